@@ -10,12 +10,14 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from scaler.app.session import read_cluster
 from scaler.gateways.process import ProcessError
 from scaler.lab.tools import wait_until
 from tests.lab.conftest import NAME
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
+    from pathlib import Path
 
     from tests.lab.conftest import Cluster
 
@@ -231,47 +233,42 @@ def test_without_a_terminal_yes_is_needed(cluster: Cluster) -> None:
     assert sorted(cluster.nodes()) == ["m1"]
 
 
-def binaries_of(cluster: Cluster) -> str:
-    lines = cluster.variables.read_text().splitlines()
-    return next(line for line in lines if line.startswith("binaries:")).split()[1]
-
-
-def test_a_wrong_byte_in_a_binary_stops_everything(cluster: Cluster) -> None:
-    store = cluster.where.root / "store"
-    source = binaries_of(cluster)
+@pytest.fixture
+def release(cluster: Cluster, tmp_path: Path) -> Path:
+    """The directory of the cluster's Kubernetes in a store of the test's own; the machine's has other versions too."""
+    source, store = read_cluster(NAME).settings.binaries, tmp_path / "store"
     shutil.copytree(source, store, copy_function=os.symlink)
-    kubelet = next(store.glob("kubernetes/*/*/kubelet"))
+    cluster.variables.write_text(cluster.variables.read_text().replace(f"binaries: {source}", f"binaries: {store}"))
+    return store / "kubernetes" / f"v{cluster.kubernetes}"
+
+
+def test_a_wrong_byte_in_a_binary_stops_everything(cluster: Cluster, release: Path) -> None:
+    kubelet = release / "linux-amd64" / "kubelet"
     content = bytearray(kubelet.read_bytes())
     kubelet.unlink()
     content[len(content) // 2] ^= 1
     kubelet.write_bytes(content)
-    cluster.variables.write_text(cluster.variables.read_text().replace(f"binaries: {source}", f"binaries: {store}"))
     before = state_of(cluster)
-    try:
-        code, envelope = cluster.add(*ALL)
-    finally:
-        shutil.rmtree(store)
-        cluster.variables.write_text(cluster.variables.read_text().replace(f"binaries: {store}", f"binaries: {source}"))
+    code, envelope = cluster.add(*ALL)
     assert (code, envelope["error"]["kind"]) == (8, "integrity")
     assert "kubelet does not match the manifest" in envelope["error"]["message"]
     assert state_of(cluster) == before
 
 
-def test_a_version_too_old_for_the_clusters_is_refused(cluster: Cluster) -> None:
+def test_a_version_too_old_for_the_clusters_is_refused(cluster: Cluster, release: Path) -> None:
     has = cluster.kubernetes
     major, minor = map(int, has.split(".")[:2])
     old = f"{major}.{minor - 4}.0"
     cluster.variables.write_text(cluster.variables.read_text().replace(f'"{has}"', f'"{old}"'))
     manifest = cluster.where.inventory / "binaries.sha256"
     digests = manifest.read_text()
-    store = binaries_of(cluster)
-    older = f"{store}/kubernetes/v{old}"
-    shutil.copytree(f"{store}/kubernetes/v{has}", older, copy_function=os.symlink)
+    older = release.with_name(f"v{old}")
+    shutil.rmtree(older, ignore_errors=True)
+    older.symlink_to(release)
     manifest.write_text(digests + digests.replace(f"v{has}", f"v{old}"))
     try:
         code, envelope = cluster.add("n1")
     finally:
-        shutil.rmtree(older)
         manifest.write_text(digests)
     assert code == 4
     assert f"{old} does not match the cluster's API server {has}" in envelope["error"]["message"]
