@@ -4,6 +4,10 @@
   gather_facts: false
   any_errors_fatal: false
   tasks:
+    - name: Refuse a cluster whose workers have another installer's files
+      ansible.builtin.fail:
+        msg: The workers of this cluster are built from {{ worker_model }}. Use scaler add-node.
+      when: worker_model | default('', true) | length > 0
     - name: Know the cluster
       ansible.builtin.import_role:
         name: cluster

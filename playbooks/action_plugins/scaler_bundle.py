@@ -26,7 +26,7 @@ from jinja2 import UndefinedError, meta
 from scaler.gateways.store import cache_dir, read_manifest
 from scaler.gateways.templates import environment
 
-_KINDS = ("template", "src", "content", "binary")
+_KINDS = ("template", "src", "content", "binary", "link")
 _RECEIPT = "/var/lib/scaler/receipt.json"
 _RESULTS = "/run/scaler"
 _CACHE = "/var/cache/scaler"
@@ -97,9 +97,11 @@ class ActionModule(ActionBase):
             raise AnsibleActionFail(f"a file needs 'dest' and one of {', '.join(_KINDS)}: {entry}")
         entry.pop("when", None)
         file = {**_DEFAULTS, **{k: v for k, v in entry.items() if k not in _KINDS}}
+        if kinds[0] == "link":
+            return {**file, "link": entry["link"], "content": ""}
         if kinds[0] == "binary":
             name = str(entry["binary"])
-            path, digest = store / name, digests.get(name)
+            path, digest = store / name, entry.get("sha256") or digests.get(name)
             if digest is None:
                 raise AnsibleActionFail(f"the manifest of binaries has no digest for {name}")
             blobs[digest] = path

@@ -325,8 +325,8 @@ class Bundle:
 
     def state(self) -> dict[str, Any]:
         """Return the state of the directories that the units, and the pods, will fill."""
-        by_pods = self.module.params["filled_by_pods"]
-        return {**state_of([*self.module.params["wipe"], *by_pods]), "filled_by_pods": by_pods}
+        by_units, by_pods = self.module.params["wipe"], self.module.params["filled_by_pods"]
+        return {**state_of([*by_units, *by_pods]), "wipe": by_units, "filled_by_pods": by_pods}
 
     def make_users(self) -> None:
         """Make the system users that files will belong to."""
@@ -343,6 +343,8 @@ class Bundle:
         path = Path(file["dest"])
         if file.get("keep") and path.exists():
             return False
+        if "link" in file:
+            return not path.is_symlink() or os.readlink(path) != file["link"]
         if digest_of(path) != file["sha256"]:
             return True
         found = path.stat()
@@ -355,6 +357,8 @@ class Bundle:
     def diff(self, file: dict[str, Any]) -> dict[str, str]:
         """Return the difference for --diff; of a secret and of a binary only that there is one."""
         dest = file["dest"]
+        if "link" in file:
+            return {"prepared": f"{dest}: will become a link to {file['link']}\n"}
         if file["secret"] or "content" not in file:
             return {"prepared": f"{dest}: will become {file['sha256'][:16]}… (content not shown)\n"}
         before = Path(dest).read_text(errors="replace") if Path(dest).exists() else ""
@@ -366,7 +370,9 @@ class Bundle:
         payload = self.module.params["payload"]
         try:
             for file in changed:
-                if "content" in file:
+                if "link" in file:
+                    self.link(file)
+                elif "content" in file:
                     self.write(file, [base64.b64decode(file["content"])])
                 elif file["sha256"] in self.here:
                     with (CACHE / file["sha256"]).open("rb") as source:
@@ -388,11 +394,22 @@ class Bundle:
             wanted.setdefault(file["sha256"], []).append(file)
         with tarfile.open(payload, mode="r|") as archive:
             for member in archive:
-                for file in wanted.pop(member.name, [])[:1]:
+                same = wanted.pop(member.name, [])
+                for file in same[:1]:
                     with gzip.GzipFile(fileobj=archive.extractfile(member)) as source:
+                        self.write(file, blocks_of(source))
+                for file in same[1:]:
+                    with self.staged[same[0]["dest"]].open("rb") as source:
                         self.write(file, blocks_of(source))
         if wanted:
             self.fail(f"the archive lacks {', '.join(f['dest'] for fs in wanted.values() for f in fs)}")
+
+    def link(self, file: dict[str, Any]) -> None:
+        """Stage a symbolic link."""
+        dest = Path(file["dest"])
+        self.make_directories(dest.parent)
+        self.staged[file["dest"]] = dest.with_name(f".{dest.name}.{os.getpid()}")
+        self.staged[file["dest"]].symlink_to(file["link"])
 
     def write(self, file: dict[str, Any], blocks: Any) -> None:  # noqa: ANN401 - any iterable of bytes
         """Stage one file and compare its digest with the expected one."""
@@ -510,7 +527,7 @@ class Bundle:
 
     def run_units(self, restart: set[str], changed: list[str]) -> list[str]:
         """Reload systemd if need be, then enable and start (or restart) the units in order; return those acted on."""
-        if any(name.startswith("/etc/systemd/") for name in changed):
+        if any("/systemd/" in name for name in changed):
             systemctl("daemon-reload")
         acted = []
         now = states(self.units)
@@ -590,6 +607,8 @@ class Bundle:
             self.module.exit_json(changed=True, changed_files=sorted(files))
         self.operation.outlive()
         units = [unit["name"] for unit in receipt["units"]]
+        beside = [os.path.dirname(name) for name in files if name.endswith("/ctr")]
+        os.environ["PATH"] = os.pathsep.join([*beside, os.environ.get("PATH", os.defpath)])
         containers = self.stop(receipt["units"])
         for command in self.module.params["before"]:
             # Continue after an error: the next preflight finds what a command has left.
@@ -604,7 +623,7 @@ class Bundle:
         before = receipt.get("before", {"paths": {}, "mounts": []})
         # Receipts of older versions do not have the state of these.
         known = [each for each in self.module.params["filled_by_pods"] if each in before.get("filled_by_pods", ())]
-        for directory in (*self.module.params["wipe"], *known):
+        for directory in dict.fromkeys((*self.module.params["wipe"], *before.get("wipe", ()), *known)):
             self.wipe(directory, before)
         restore_owners(before["paths"])
         put_back(files, self.kept, receipt["directories"])
@@ -751,9 +770,9 @@ def empty(path: Path, device: int, paths: Collection[str] = ()) -> None:
 
 
 def log_of(unit: str) -> str:
-    """Return the last 50 lines of the unit's log."""
+    """Return the end of the unit's log."""
     done = subprocess.run(
-        ["journalctl", "-u", unit, "-n", "50", "--no-pager", "-o", "short"], capture_output=True, text=True, check=False
+        ["journalctl", "-u", unit, "-n", "300", "--no-pager", "-o", "cat"], capture_output=True, text=True, check=False
     )
     return done.stdout
 

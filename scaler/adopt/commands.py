@@ -6,10 +6,12 @@ from typing import TYPE_CHECKING
 
 from cryptography import x509
 
+from scaler.adopt.kubeconfigs import server_name
 from scaler.model.base import Value
 
 if TYPE_CHECKING:
-    from scaler.adopt.model import ClusterReading
+    from scaler.adopt.model import ClusterReading, HostReading
+    from scaler.model.worker_model import WorkerModel
 
 _CONTROL_PLANE = ("add-master", "add-etcd", "remove-master", "remove-etcd", "replace-master")
 
@@ -22,11 +24,11 @@ class Command(Value):
     why: str = ""
 
 
-def judge(seen: ClusterReading, *, etcd: bool) -> tuple[Command, ...]:
+def judge(seen: ClusterReading, *, etcd: bool, model: WorkerModel | None = None) -> tuple[Command, ...]:
     """Return what each command can do on the cluster; ``etcd``: its members can be queried."""
     unknown = "" if etcd else "etcd's certificates were not found, so its state is unknown"
-    refusal = _no_join(seen)
-    join = refusal or "new nodes get scaler's own units and settings, not those of the existing nodes"
+    refusal = _no_join(seen, own_files=model is None)
+    join = refusal or _new_nodes(model)
     masters = "scaler cannot change a control plane that another installer set up"
     if seen.api.kubeadm:
         masters = "kubeadm set up the control plane: use kubeadm join --control-plane and kubeadm reset"
@@ -42,22 +44,38 @@ def judge(seen: ClusterReading, *, etcd: bool) -> tuple[Command, ...]:
     )
 
 
-def _no_join(seen: ClusterReading) -> str:
-    """Return why a new node would not be Ready; empty if it can be."""
+def _new_nodes(model: WorkerModel | None) -> str:
+    if model is None:
+        return "new nodes get scaler's own units and settings, not those of the existing nodes"
+    secret = ", ".join(path for path, file in model.files.items() if file.secret)
+    first = ["decided about the differences"] * bool(model.undecided) + [f"provided {secret}"] * bool(secret)
+    return f"new nodes are like {model.reference}" + (f", once you have {' and '.join(first)}" if first else "")
+
+
+def _no_join(seen: ClusterReading, *, own_files: bool) -> str:
+    """Return why a new node with scaler's ``own_files``, or the model's, would not be Ready; empty if it can be."""
     if seen.api.kubeadm:
         return ""
     for master in seen.masters:
-        server, manager = master.running("kube-apiserver"), master.running("kube-controller-manager")
-        tokens = server.flag("enable-bootstrap-token-auth") if server else None
-        if server and (tokens is None or tokens.value.lower() != "true"):
-            return f"the API server on {master.name} accepts no bootstrap tokens (--enable-bootstrap-token-auth)"
-        signer = manager.flag("cluster-signing-cert-file") if manager else None
-        if manager and signer is None:
-            return f"kube-controller-manager on {master.name} signs no certificates (--cluster-signing-cert-file)"
-        if signer and not _is_ca(master.facts.certificates.get(signer.value, ())):
-            return f"{signer.value} on {master.name}, which signs certificates, is not a CA's certificate"
-    if not seen.api.daemonsets:
+        if why := _refused_by(master, own_files=own_files):
+            return why
+    if own_files and not seen.api.daemonsets:
         return "the cluster has no DaemonSet that sets up the pod network on a new node"
+    return ""
+
+
+def _refused_by(master: HostReading, *, own_files: bool) -> str:
+    server, manager = master.running("kube-apiserver"), master.running("kube-controller-manager")
+    tokens = server.flag("enable-bootstrap-token-auth") if server else None
+    if own_files and server and (tokens is None or tokens.value.lower() == "false"):
+        return f"the API server on {master.name} accepts no bootstrap tokens (--enable-bootstrap-token-auth)"
+    if name := server_name(master):
+        return f"the certificate of the API server on {master.name} is for {name}, not for its address"
+    signer = manager.flag("cluster-signing-cert-file") if manager else None
+    if manager and signer is None:
+        return f"kube-controller-manager on {master.name} signs no certificates (--cluster-signing-cert-file)"
+    if signer and not _is_ca(master.facts.certificates.get(signer.value, ())):
+        return f"{signer.value} on {master.name}, which signs certificates, is not a CA's certificate"
     return ""
 
 

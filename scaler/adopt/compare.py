@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from pydantic import JsonValue
 
 from scaler.model.base import Value
+from scaler.reference import compare, stored
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
@@ -14,6 +15,7 @@ if TYPE_CHECKING:
     from scaler.adopt.commands import Command
     from scaler.adopt.model import Variable
     from scaler.model.inventory import Cluster
+    from scaler.reference.worker import Worker
 
 # The name is the operator's own choice.
 _OWN = {"cluster_name"}
@@ -39,7 +41,8 @@ def differences(
     roles = cluster.masters[0].variables
     for each in variables:
         has = settings.get(each.name, roles.get(each.name))
-        if each.name not in _OWN and has != each.value:
+        # A worker model may be anywhere.
+        if each.name not in _OWN and not (has and each.name == "worker_model") and has != each.value:
             yield Difference(what=each.name, inventory=has, cluster=each.value, source=each.source)
     for group, hosts in groups.items():
         if group == "standby":
@@ -57,3 +60,12 @@ def differences(
             yield Difference(
                 what=f"{command.name} in refused_commands", inventory=refused, cluster=now, source="scaler adopt"
             )
+
+
+def of_workers(cluster: Cluster, workers: Sequence[Worker]) -> Iterator[Difference]:
+    """Yield how the worker model differs from the workers that it was verified with, or from all if none is left."""
+    if cluster.settings.worker_model:
+        model = stored.read(cluster.settings.worker_model)
+        for worker in [each for each in workers if each.node.name in model.verified] or workers:
+            for line in compare.differences(model, worker):
+                yield Difference(what="worker model", inventory=None, cluster=line, source=worker.node.name)

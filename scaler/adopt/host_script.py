@@ -33,6 +33,7 @@ ADMINS = (
 )
 NAMED = re.compile(r"(?:certificate-authority|client-certificate|client-key):\s*[\"']?([^\s\"']+)")
 PEM = re.compile("-----BEGIN CERTIFICATE-----.+?-----END CERTIFICATE-----", re.DOTALL)
+TAG = re.compile(r"image: \S*:v?(\d+\.\d+\.\d+)")
 LARGEST = 1 << 20
 SETTINGS_OF_ETCD = re.compile(r"ETCD_[A-Z_]*(?:URLS|NAME|CLUSTER|CLUSTER_STATE|CLUSTER_TOKEN|FILE|DIR|BYTES|AUTH)$")
 
@@ -74,6 +75,14 @@ def every_process():
             except OSError:
                 continue
             yield pid, name, argv, contained or b"/kubepods" in content_of_proc("/proc/%s/cgroup" % pid)
+
+
+def on_host_network(pid):
+    """Return whether a process has the host's network, as the cluster's own components do."""
+    try:
+        return os.readlink("/proc/%s/ns/net" % pid) == os.readlink("/proc/self/ns/net")
+    except OSError:
+        return False
 
 
 def content_of_proc(path):
@@ -192,6 +201,8 @@ def main():
                 "architecture": platform.machine(),
                 "machine_id": content("/etc/machine-id").decode().strip(),
                 "contained": sorted({name for _, name, _, contained in running if contained}),
+                "pods": {name: argv for pid, name, argv, contained in running if contained and on_host_network(pid)},
+                "etcd_tag": "".join(TAG.findall(content("/etc/kubernetes/manifests/etcd.yaml").decode("latin-1"))[:1]),
                 "binaries": binaries(running),
                 "certificates": certificates(running),
                 "etcd_environment": environment(etcd[0]) if etcd else {},

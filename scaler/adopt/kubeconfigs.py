@@ -11,15 +11,16 @@ from cryptography import x509
 from cryptography.x509.oid import NameOID
 
 from scaler.errors import InputError
+from scaler.pki.certificates import alternative_names
 
 if TYPE_CHECKING:
-    from scaler.adopt.model import Administrator
+    from scaler.adopt.model import Administrator, HostReading
 
 _EMBEDDED = ("certificate-authority", "client-certificate", "client-key")
 _ADMINISTRATORS = {"system:masters", "kubeadm:cluster-admins"}
 
 
-def portable(found: Administrator, server: str) -> str:
+def portable(found: Administrator, server: str, certified_as: str = "") -> str:
     """Return ``found`` with only its current context, its files embedded, and ``server`` (HOST:PORT).
 
     Raises InputError if it is not a kubeconfig, or names a file that could not be read.
@@ -36,6 +37,8 @@ def portable(found: Administrator, server: str) -> str:
     for part in (cluster, user):
         _embed(found, part)
     cluster["server"] = f"https://{server}"
+    if certified_as:
+        cluster["tls-server-name"] = certified_as
     return yaml.safe_dump(
         {
             "apiVersion": "v1",
@@ -47,6 +50,14 @@ def portable(found: Administrator, server: str) -> str:
         },
         sort_keys=False,
     )
+
+
+def server_name(master: HostReading) -> str:
+    """Return a name in the API server's certificate, if that does not have the master's address."""
+    server = master.running("kube-apiserver")
+    file = server.flag("tls-cert-file") if server else None
+    names = alternative_names("".join(master.facts.certificates.get(file.value, ())[:1])) if file else []
+    return "" if master.address in names else next(iter(names), "")
 
 
 def _embed(found: Administrator, part: dict[str, Any]) -> None:

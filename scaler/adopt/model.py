@@ -9,6 +9,7 @@ from pydantic import Field, JsonValue, SecretStr
 from scaler.components.collect import SetUp
 from scaler.components.read import of_unit
 from scaler.model.base import Value
+from scaler.model.network import DAEMONSETS
 from scaler.model.state import ApiObject, Node
 
 if TYPE_CHECKING:
@@ -49,6 +50,9 @@ class HostFacts(Value):
     architecture: str = "x86_64"
     machine_id: str
     contained: tuple[str, ...] = ()
+    # The commands of those among them that use the host's network, and the version in etcd's static pod.
+    pods: dict[str, tuple[str, ...]] = Field(default={})
+    etcd_tag: str = ""
     binaries: dict[str, Binary] = Field(default={})
     certificates: dict[str, tuple[str, ...]] = Field(default={})
     etcd_environment: dict[str, str] = Field(default={})
@@ -74,7 +78,8 @@ class HostReading(Value):
         """Return the running ``component`` with the flags of its process; None if it does not run here."""
         unit = self.unit(component)
         if unit is None or not unit.argv:
-            return None
+            pod = self.facts.pods.get(component)
+            return of_unit(component, (), environment={}, configs={}, argv=pod) if pod else None
         # An etcd may have all its settings in its environment.
         given = self.facts.etcd_environment.items() if component == "etcd" else ()
         words = [f"--{name.removeprefix('ETCD_').lower().replace('_', '-')}={value}" for name, value in given]
@@ -115,6 +120,7 @@ class ApiReading(Value):
     daemonsets: tuple[str, ...] = ()
     images: dict[str, tuple[str, ...]] = Field(default={})
     kubeadm: bool = False
+    network_daemonset: bool = False
 
     def node_at(self, address: str) -> Node | None:
         """Return the Node with this address."""
@@ -149,6 +155,7 @@ def api_reading(version: str, objects: Iterable[dict[str, Any]]) -> ApiReading:
     """Return what ``objects`` of the API say."""
     nodes, services, masters, daemonsets = list[Node](), list[Service](), list[str](), list[str]()
     images, kubeadm = dict[str, tuple[str, ...]](), False
+    network = False
     for each in objects:
         name, namespace = each["metadata"]["name"], each["metadata"].get("namespace", "")
         if each["kind"] == "Node":
@@ -165,6 +172,8 @@ def api_reading(version: str, objects: Iterable[dict[str, Any]]) -> ApiReading:
             masters += [a["ip"] for subset in each.get("subsets") or () for a in subset.get("addresses") or ()]
         elif each["kind"] == "DaemonSet":
             daemonsets.append(name)
+            volumes = each.get("spec", {}).get("template", {}).get("spec", {}).get("volumes") or ()
+            network |= name in DAEMONSETS or any("/cni" in v.get("hostPath", {}).get("path", "") for v in volumes)
         elif each["kind"] == "ConfigMap" and name == "kubeadm-config":
             kubeadm = True
     return ApiReading(
@@ -175,4 +184,5 @@ def api_reading(version: str, objects: Iterable[dict[str, Any]]) -> ApiReading:
         daemonsets=tuple(daemonsets),
         images=images,
         kubeadm=kubeadm,
+        network_daemonset=network,
     )

@@ -8,10 +8,11 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from pydantic import TypeAdapter, ValidationError
 
-from scaler.adopt import commands, files, hosts, kubeconfigs, variables
-from scaler.adopt.compare import differences
+from scaler.adopt import commands, files, hosts, kubeconfigs, variables, workers
+from scaler.adopt.compare import differences, of_workers
 from scaler.adopt.hosts import Login
-from scaler.adopt.model import ClusterReading, api_reading
+from scaler.adopt.model import ClusterReading, Variable, api_reading
+from scaler.adopt.workers import Workers
 from scaler.app.inventories import directory_of
 from scaler.checks.preflight.system import ARCHITECTURES
 from scaler.errors import InputError, PreflightError, ScalerError
@@ -26,6 +27,7 @@ from scaler.model import versions
 from scaler.model.base import input_error
 from scaler.model.endpoints import is_loopback, join_host_port
 from scaler.model.names import NodeName
+from scaler.reference import stored
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping
@@ -34,7 +36,7 @@ if TYPE_CHECKING:
     from scaler.adopt.commands import Command
     from scaler.adopt.compare import Difference
     from scaler.adopt.hosts import Accept
-    from scaler.adopt.model import Administrator, ApiReading, HostReading, Variable
+    from scaler.adopt.model import Administrator, ApiReading, HostReading
     from scaler.gateways.kube import Kube
     from scaler.model.inventory import Cluster, Host
 
@@ -52,6 +54,7 @@ class Adopted(NamedTuple):
     variables: tuple[Variable, ...]
     commands: tuple[Command, ...]
     warnings: tuple[str, ...]
+    workers: Workers = Workers()
 
 
 def place(name: str, directory: Path | None) -> Path:
@@ -73,13 +76,19 @@ def place(name: str, directory: Path | None) -> Path:
 
 
 def adopt(
-    address: str, name: str, target: Path, login: Login, accept: Accept, progress: Callable[[str], None]
+    address: str,
+    name: str,
+    target: Path,
+    login: Login,
+    accept: Accept,
+    progress: Callable[[str], None],
+    reference: str = "",
 ) -> Adopted:
     """Read the cluster of the master at ``address``, and write its inventory to ``target``, complete or not at all."""
     missing = [parent for parent in target.parents if not parent.exists()]
     try:
         with new_directory(target) as partial:
-            found = _read(address, name, partial, login, accept, progress)
+            found = _read(address, name, partial, login, accept, progress, reference)
             progress("checking the new inventory")
             inventory.read(partial)
     finally:
@@ -91,20 +100,32 @@ def adopt(
 
 
 def refresh(
-    name: str, directory: Path | None, accept: Accept, progress: Callable[[str], None]
+    name: str, directory: Path | None, accept: Accept, progress: Callable[[str], None], reference: str = ""
 ) -> tuple[Cluster, tuple[Difference, ...]]:
-    """Read the cluster of an existing inventory again; return it, and its differences. Nothing is changed."""
+    """Read the cluster of an existing inventory again; return it, and its differences.
+
+    Nothing is changed, except that the worker model is built again if a ``reference`` node is named.
+    """
     cluster = inventory.read(directory or directory_of(name))
     master = cluster.masters[0]
     own = master.connection
     login = Login(own.user, own.port, own.key, cluster.settings.known_hosts)
     with private_directory() as private:
-        found = _read(master.address, cluster.name, private, login, accept, progress)
-    return cluster, tuple(differences(cluster, found.variables, found.groups, found.commands))
+        found = _read(master.address, cluster.name, private, login, accept, progress, reference)
+    if reference and found.workers.model:
+        progress(stored.replace(cluster.settings.worker_model or cluster.directory / stored.PLACE, found.workers.model))
+    different = differences(cluster, found.variables, found.groups, found.commands)
+    return cluster, (*different, *of_workers(cluster, found.workers.read))
 
 
 def _read(
-    address: str, name: str, directory: Path, login: Login, accept: Accept, progress: Callable[[str], None]
+    address: str,
+    name: str,
+    directory: Path,
+    login: Login,
+    accept: Accept,
+    progress: Callable[[str], None],
+    reference: str,
 ) -> Adopted:
     first = login.host(name_of(address), hosts.resolved(address))
     known_hosts = directory / "known_hosts"
@@ -119,12 +140,20 @@ def _read(
         kube = _connect(master, directory / "admin.kubeconfig", kubectl)
         progress("reading Nodes, Services and DaemonSets from the API")
         api = _api(kube)
-        seen, groups = _hosts(ssh, login, api, master, known_hosts, accept, progress)
+        seen, groups = _hosts(ssh, login, api, master, known_hosts, accept, progress, reference)
         found = variables.every(name, seen)
         _use_endpoint(directory / "admin.kubeconfig", found, kube)
-        can = commands.judge(seen, etcd=any(each.name == "etcd_client" for each in found))
+        values = {each.name: each.value for each in found}
+        progress("building the worker model")
+        built = workers.inspect(ssh, login, seen, str(values["pod_cidr"]), reference)
+        if built.model:
+            stored.write(directory / stored.PLACE, built.model)
+            found += (
+                Variable(name="worker_model", value=stored.PLACE, source=f"the files of {built.model.reference}"),
+            )
+        can = commands.judge(seen, etcd="etcd_client" in values, model=built.model)
         _write(directory, seen, groups, found, can, login, kubectl)
-        return Adopted(directory, version, groups, found, can, tuple(_warnings(seen, found)))
+        return Adopted(directory, version, groups, found, can, (*_warnings(seen, found), *built.errors), built)
 
 
 def name_of(address: str) -> str:
@@ -151,7 +180,7 @@ def _version(master: HostReading) -> str:
     if not versions.supported(found):
         raise PreflightError(
             f"{master.facts.hostname} runs Kubernetes {found or 'of an unknown version'}: scaler supports 1.20 to 1.37",
-            hint="nothing was written",
+            hint="no command works on this cluster until it runs one of these; nothing was written",
         )
     return found
 
@@ -182,7 +211,9 @@ def _connect(master: HostReading, target: Path, kubectl: Path) -> Kube:
     chosen: tuple[str, Administrator] | None = None
     for each in master.facts.administrators:
         try:
-            text = kubeconfigs.portable(each, join_host_port(master.address, _port(master)))
+            text = kubeconfigs.portable(
+                each, join_host_port(master.address, _port(master)), kubeconfigs.server_name(master)
+            )
         except InputError as e:
             wrong.append(e.message)
             continue
@@ -228,6 +259,7 @@ def _hosts(
     known_hosts: Path,
     accept: Accept,
     progress: Callable[[str], None],
+    reference: str,
 ) -> tuple[ClusterReading, dict[str, dict[str, str]]]:
     """Read every master and member of etcd, and a sample of the workers; return them, and the inventory's groups."""
     own = next((n for n in api.nodes if n.status.info.machine_id == master.facts.machine_id), None)
@@ -244,7 +276,7 @@ def _hosts(
     needed = [a for a in dict.fromkeys([*masters, *members]) if names[a] in errors]
     for address in needed:
         raise hosts.unreachable(names[address], address, errors[names[address]])
-    sample = [address for address in workers if names[address] not in errors][:SAMPLE]
+    sample = sorted((a for a in workers if names[a] not in errors), key=lambda a: names[a] != reference)[:SAMPLE]
     wanted = [address for address in dict.fromkeys([*masters, *members, *sample]) if address != master.address]
     progress(f"reading {', '.join(names[address] for address in wanted)}" if wanted else "there are no other hosts")
     readings, away = hosts.read_each(

@@ -72,13 +72,13 @@ def _versions(seen: ClusterReading) -> Iterator[Variable]:
     if architecture:
         yield Variable(name="kubernetes_arch", value=architecture, source="label kubernetes.io/arch of the Nodes")
     for host in seen.etcd:
-        if unit := host.unit("etcd"):
-            version = release(unit.running or unit.version)
+        unit = host.unit("etcd")
+        if version := release(unit.running or unit.version) if unit else host.facts.etcd_tag:
             yield Variable(name="etcd_version", value=version, source=f"the running etcd on {host.name}")
             return
     raise PreflightError(
         "no member of etcd was found on the hosts that the API servers use (--etcd-servers)",
-        hint="scaler needs members that run as a systemd unit; nothing was written",
+        hint="scaler needs members that run as a systemd unit or a static pod; nothing was written",
     )
 
 
@@ -137,13 +137,13 @@ def _dns(seen: ClusterReading) -> Iterator[Variable]:
         note = f"kubelets write {given} into pods ({where})" if given and found.address not in given.split(",") else ""
         source = f"Service kube-system/{found.name}"
         yield Variable(name="cluster_dns", value=found.address, source=source, note=note)
-    elif given:
+    elif given and not given.startswith("169.254."):
         note = "no Service in kube-system has port 53"
         yield Variable(name="cluster_dns", value=given.split(",")[0], source=where, note=note)
     else:
         services = _flag(seen, "kube-apiserver", "service-cluster-ip-range")[0] or DEFAULT_SERVICES
         network = ip_network(_one_family(services, "")[0])
-        note = "the cluster has no DNS Service, and kubelets name no DNS server"
+        note = "the cluster has no DNS Service, and kubelets name none"
         yield Variable(name="cluster_dns", value=str(network[10]), source="the usual address", note=note)
     domain, source = _kubelets(seen, "cluster-domain", "clusterDomain")
     if domain:
@@ -160,7 +160,7 @@ def _network_driver(seen: ClusterReading) -> Iterator[Variable]:
         note = f"{files} in /etc/cni/net.d of {host.name}"
         yield Variable(name="cni", value="none", source="no DaemonSet of a network that scaler knows", note=note)
     for host in (*seen.workers, *seen.masters):
-        if mode := host.facts.proxy_mode:
+        if mode := "none" if "kube-proxy" in host.facts.pods else host.facts.proxy_mode:
             yield Variable(name="kube_proxy_mode", value=mode, source=f"the running kube-proxy on {host.name}")
             return
 
@@ -219,6 +219,8 @@ def etcd_client(seen: ClusterReading) -> Iterator[Variable]:
         }
         if etcdctl := host.facts.binaries.get("etcdctl"):
             value["bin_dir"] = _directory(etcdctl.path)
+        elif "etcd" in host.facts.pods:
+            value |= {"bin_dir": "/usr/local/bin", "in_pod": True}
         yield Variable(name="etcd_client", value=value, source=f"the running etcd on {host.name}")
         return
 
@@ -233,7 +235,9 @@ _ETCD_FILES = {
 
 def _masters_take_pods(seen: ClusterReading) -> Iterator[Variable]:
     nodes = [node for host in seen.masters if (node := seen.api.node_at(host.address))]
-    if nodes and all(_open(node) for node in nodes):
+    if not nodes:
+        yield Variable(name="masters_are_nodes", value=False, source="no Node has the address of a master")
+    elif all(_open(node) for node in nodes):
         yield Variable(name="master_is_worker", value=True, source="the masters' Nodes have no taint, and take pods")
 
 

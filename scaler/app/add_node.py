@@ -5,7 +5,7 @@ from __future__ import annotations
 import platform
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.app import networks, preflight
+from scaler.app import networks, node_entries, preflight, worker_model
 from scaler.app.networks import NetworkSnapshot
 from scaler.checks.preflight.system import ARCHITECTURES
 from scaler.errors import InputError, IntegrityError, PreflightError
@@ -17,6 +17,7 @@ from scaler.model import versions
 from scaler.plan.recipes import add_node
 from scaler.plan.recipes.add_node import HostState
 from scaler.plan.refused import must_be_possible
+from scaler.steps import kept_marks
 from scaler.steps.base import worker_binaries
 
 if TYPE_CHECKING:
@@ -26,10 +27,12 @@ if TYPE_CHECKING:
     from scaler.checks.preflight import Finding
     from scaler.model.inventory import Cluster, Host
     from scaler.model.state import ClusterState
+    from scaler.plan.from_model import FromModel
     from scaler.plan.plan import Plan
 
 
 GROUPS = ("masters", "etcd", "loadbalancers", "workers", "standby")
+_JOINING = {HostState.NEW, HostState.UNFINISHED}
 OWN_GROUP = {"worker": "workers", "master": "masters", "etcd member": "etcd"}
 
 
@@ -47,6 +50,7 @@ class Examined(NamedTuple):
     stands: Mapping[str, HostState]
     findings: tuple[Finding, ...]
     existing: NetworkSnapshot = NetworkSnapshot()
+    from_model: FromModel | None = None
 
     def of(self, names: Collection[str]) -> tuple[Finding, ...]:
         """Return the findings about the hosts in ``names``."""
@@ -121,16 +125,23 @@ def prepare(session: Session, hosts: Sequence[Host], *, keep_going: bool, progre
     if refused and (not keep_going or set(refused) >= {host.name for host in candidates}):
         raise PreflightError(preflight.as_text(findings), hint="nothing was changed" + _only_some(refused, candidates))
     accepted = [host for host in hosts if host.name not in refused]
-    planning = planned(session, state, accepted, findings, examined.existing)
+    planning = planned(session, state, accepted, examined)
     return Prepared(planning, tuple(findings), refused)
 
 
-def planned(
-    session: Session, state: ClusterState, hosts: Sequence[Host], findings: Sequence[Finding], existing: NetworkSnapshot
-) -> Plan:
+def planned(session: Session, state: ClusterState, hosts: Sequence[Host], examined: Examined) -> Plan:
     """Return the plan that adds ``hosts``, which passed preflight, with the warnings about them and the network."""
+    cluster, existing, found = session.cluster, examined.existing, examined.from_model
+    findings = examined.of([host.name for host in hosts])
     warnings = [*existing.warnings, *(f"{f.host}: {f.message}" for f in findings if f.warning)]
-    return add_node.plan(session.cluster, state, hosts, warnings=warnings, existing=existing.existing_nodes)
+    joining = [host for host in hosts if examined.stands[host.name] in _JOINING]
+    plan = add_node.plan(cluster, state, hosts, existing=existing.existing_nodes)
+    if found and joining:
+        entries = node_entries.to_add(session, found.model, state, joining)
+        warnings += [*worker_model.warnings(found, cluster), *node_entries.warnings(entries, state, hosts)]
+        plan = add_node.from_model(plan, worker_model.with_pod_cidrs(found, cluster, state, joining), entries)
+    marks = kept_marks.read(session.kube, joining)
+    return plan.model_copy(update={"warnings": (*warnings, *plan.warnings), "marks": marks})
 
 
 def again(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:
@@ -148,18 +159,32 @@ def examine(session: Session, hosts: Sequence[Host], state: ClusterState, progre
     candidates = [host for host in hosts if states[host.name] is not HostState.PRESENT]
     if not candidates:
         return Examined(states, ())
-    if any(states[host.name] is not HostState.ADOPTED for host in candidates):
+    joining = not _JOINING.isdisjoint(states.values())
+    if joining:
         must_be_possible(cluster, "add-node")
+    model = worker_model.usable(cluster)
+
+    def sources() -> FromModel | None:
+        if model is None:
+            _verify_binaries(session, progress)
+        return worker_model.inspect(session, model, state, progress) if model and joining else None
+
     with Threads(2) as pool:
-        verified = pool.submit(_verify_binaries, session, progress)
+        verified = pool.submit(sources)
         network = pool.submit(networks.inspect, session, state, without=[host.name for host in candidates])
         progress(f"examining {', '.join(host.name for host in candidates)}")
         endpoints = [cluster.settings.api_endpoint, *(f"{master.address}:6443" for master in cluster.masters)]
         ca = kubeconfig.read(cluster.settings.admin_kubeconfig).ca
-        findings = preflight.inspect(session, candidates, state, ca=ca, endpoints=endpoints, existing=network.result)
-        verified.result()
+        findings = preflight.inspect(
+            session, candidates, state, ca=ca, endpoints=endpoints, existing=network.result, model=model
+        )
+    if joining and model is None and (master := network.result().proxy.without_tokens):
+        raise PreflightError(
+            f"the API server on {master} accepts no bootstrap tokens (--enable-bootstrap-token-auth)",
+            hint="write the inventory with scaler adopt: then new workers need none; nothing was changed",
+        )
     relevant = tuple(f for f in findings if not (_adopted(states, f) and f.check in preflight.RUNNING))
-    return Examined(states, relevant, network.result())
+    return Examined(states, relevant, network.result(), verified.result())
 
 
 def _verify_binaries(session: Session, progress: Callable[[str], None]) -> None:

@@ -119,7 +119,12 @@ def _first_mode(
             if "kube-proxy" not in value.components and value.proxy_mode:
                 return LivingProxy(mode="none", host=name, in_pods=True)
             if value.proxy_mode:
-                return LivingProxy(mode=value.proxy_mode, scheduler=_scheduler(value), host=name)
+                return LivingProxy(
+                    mode=value.proxy_mode,
+                    scheduler=_scheduler(value),
+                    host=name,
+                    without_tokens=name if value.refuses_tokens else "",
+                )
             if "kube-proxy" in value.components:
                 problems[name] = f"{name}: kube-proxy does not report its mode"
             else:

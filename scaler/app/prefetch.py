@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
+from scaler.app import worker_model
 from scaler.app.scale_workers import of_pool
 from scaler.errors import InputError, PreflightError, ScalerError
 from scaler.gateways.ssh import on_each
 from scaler.plan.recipes import prefetch as recipe
+from scaler.reference import binaries
 from scaler.steps.base import worker_binaries
 from scaler.steps.prefetch_hosts import has_everything
 
@@ -53,7 +55,10 @@ def prepare(session: Session, hosts: Sequence[Host], *, progress: Callable[[str]
     A host that cannot be read is refused, and the plan is for the others; raises PreflightError if there are none.
     """
     settings, store = session.cluster.settings, session.store
-    store.verify(worker_binaries(settings), progress)
+    if model := worker_model.usable(session.cluster):
+        binaries.fetch_programs(session.ssh, worker_model.sources(session.cluster, model), model, progress)
+    else:
+        store.verify(worker_binaries(settings), progress)
     progress(f"reading {', '.join(host.name for host in hosts)}")
     results = on_each(hosts, lambda host: has_everything(session.ssh, host, store, settings))
     refused = {

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from pydantic import TypeAdapter, ValidationError
 
-from scaler.app import networks
+from scaler.app import networks, node_entries
 from scaler.engine.pod_evictions import may_move, pods_of
 from scaler.errors import InputError, PreflightError, ScalerError, UnreachableError
 from scaler.gateways import kube
@@ -16,7 +16,7 @@ from scaler.model.names import NodeName
 from scaler.plan.plan import Drain, Seen
 from scaler.plan.recipes import remove_node
 from scaler.plan.recipes.remove_node import Named
-from scaler.steps import membership
+from scaler.steps import kept_marks
 from scaler.steps.host_identity import not_ours, read_identity
 
 if TYPE_CHECKING:
@@ -61,6 +61,7 @@ def prepare(
     moving = pods_of(session, state, hosts)
     if not dead:
         may_move(moving, drain)
+    entries = node_entries.to_remove(cluster, state, hosts)
     plan = remove_node.plan(
         cluster,
         Named(hosts, tuple(host.name for host in hosts) if dead else (), absent),
@@ -68,10 +69,11 @@ def prepare(
         pods=moving,
         drain=drain,
         max_unavailable=max_unavailable,
-        warnings=_warnings(cluster, state, hosts, dead=dead),
+        warnings=[*_warnings(cluster, state, hosts, dead=dead), *node_entries.warnings(entries, state, hosts)],
         network=network.leaves_work,
     )
-    return plan.model_copy(update={"to_standby": to_standby})
+    marks = {} if dead else kept_marks.to_keep(cluster, state, hosts)
+    return remove_node.with_entries(plan, entries).model_copy(update={"to_standby": to_standby, "marks": marks})
 
 
 def again(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:
@@ -133,7 +135,7 @@ def _must_be_a_name(name: str) -> None:
 
 
 def _must_be_a_worker(cluster: Cluster, name: str, node: Node | None) -> None:
-    labelled = node is not None and any(role in node.metadata.labels for role in membership.ROLES)
+    labelled = node is not None and node.is_master
     if labelled or any(host.name == name for host in cluster.masters):
         raise InputError(f"{name} is a master", hint=f"scaler remove-master {name}")
     if any(host.name == name for host in cluster.etcd):
@@ -179,7 +181,7 @@ def must_be_lost(session: Session, state: ClusterState, hosts: Sequence[Host]) -
             why = f" ({item.message})" if isinstance(item, ScalerError) else ""
             raise PreflightError(
                 f"{name} is not dead: SSH answers there{why}",
-                hint="leave --dead out; or switch the machine off first; nothing was changed",
+                hint="leave --dead out: scaler does over SSH what the kubelet cannot; nothing was changed",
             )
         if node is not None and node.ready:
             raise PreflightError(
@@ -194,7 +196,7 @@ def must_be_lost(session: Session, state: ClusterState, hosts: Sequence[Host]) -
 def _warnings(cluster: Cluster, state: ClusterState, hosts: Sequence[Host], *, dead: bool) -> list[str]:
     going = {host.name for host in hosts}
     items = [
-        f"{node.name} is not Ready ({node.why_not_ready}): its pods may not end, and then it stays"
+        f"{node.name} is not Ready ({node.why_not_ready}): scaler stops its kubelet and its evicted pods over SSH"
         for node in state.nodes
         if node.name in going and not node.ready and not dead
     ]

@@ -129,7 +129,7 @@ def _more(session: Session, state: ClusterState, sizing: Sizing, how: How, progr
     lines = [f"{name} is passed over: {why}" for name, why in passed_over.items()]
     if sizing.short:
         lines.append(f"{sizing.short} of {count} are missing: no more hosts on standby pass preflight")
-    plan = add_node.planned(session, state, chosen, examined.of(names), examined.existing)
+    plan = add_node.planned(session, state, chosen, examined)
     return plan.model_copy(update={"sizing": sizing, "warnings": (*plan.warnings, *lines)})
 
 

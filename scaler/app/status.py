@@ -14,6 +14,7 @@ from scaler.engine import history, lock
 from scaler.errors import PreflightError, ScalerError, UnreachableError
 from scaler.gateways import inventory, kubeconfig, lease
 from scaler.gateways.parallel import at_once, caught, late
+from scaler.model.state import MASTER_ROLES
 from scaler.model.status import BackendSeen, BalancerSeen, CertificateSeen, Status, Unknown
 from scaler.plan import membership
 from scaler.steps.etcd_health import client_url
@@ -27,7 +28,6 @@ if TYPE_CHECKING:
     from scaler.plan.health import Problem
 
 _SYSTEM = "DNS, workloads and the Lease of kube-system"
-_CONTROL_PLANE = ("control-plane", "master")
 
 
 def collect(session: Session) -> Status:
@@ -125,7 +125,7 @@ def _combine(
         masters.append(seen.model_copy(update={"etcd_servers": servers}))
     if isinstance(api.network, ScalerError):
         unknown.append(_unknown(f"how the network ({settings.cni}) is set up", api.network))
-    listed = {host.name for host in (*cluster.masters, *cluster.workers)}
+    listed = {host.name for host in (*(cluster.masters if settings.masters_are_nodes else ()), *cluster.workers)}
     there = {node.name for node in nodes or ()}
     return Status(
         cluster=cluster.name,
@@ -150,7 +150,9 @@ def _combine(
         certificates=certificates,
         differences=tuple(_differences(cluster, snapshots, balancers, nodes)),
         missing_nodes=tuple(sorted(listed - there)) if nodes is not None else (),
-        foreign_nodes=tuple(sorted(there - listed)) if nodes is not None else (),
+        foreign_nodes=tuple(sorted(there - listed - {host.name for host in cluster.masters}))
+        if nodes is not None
+        else (),
         runs=history.summaries(cluster.name),
         lock=lock.inspect(cluster.name),
         lease=None if system is None else lease.summary(system),
@@ -259,5 +261,5 @@ def _differences(
             membership.backends(b.name, (s.name for s in b.backends)) for b in balancers if b.backends is not None
         ],
         # Not every installer gives the masters' Nodes a role, or has Nodes for them.
-        nodes=[node.name for node in nodes or () if any(role in node.roles for role in _CONTROL_PLANE)] or None,
+        nodes=[node.name for node in nodes or () if any(role in node.roles for role in MASTER_ROLES)] or None,
     ).differences()

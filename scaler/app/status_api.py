@@ -25,7 +25,6 @@ if TYPE_CHECKING:
 
 _READY_SECONDS, _READ_SECONDS = 3, 5
 _KINDS = "deployments.apps,daemonsets.apps,services,endpoints,leases.coordination.k8s.io"
-_ROLE = "node-role.kubernetes.io/"
 
 
 @dataclass
@@ -116,11 +115,10 @@ def master_seen(host: Host, value: str | ScalerError) -> MasterSeen:
 
 def _node(data: dict[str, Any], waits: Mapping[str, str]) -> NodeSeen:
     node = Node.model_validate(data)
-    roles = sorted(label.removeprefix(_ROLE) for label in node.metadata.labels if label.startswith(_ROLE))
     return NodeSeen(
         name=node.name,
         address=node.internal_ip,
-        roles=tuple(roles),
+        roles=tuple(sorted(node.roles)),
         ready=node.ready,
         why="" if node.ready else node.why_not_ready,
         cordoned=node.spec.unschedulable,

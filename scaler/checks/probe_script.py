@@ -14,10 +14,12 @@ import re
 import shutil
 import socket
 import ssl
+import stat
 import subprocess
 import sys
 import time
 
+NO_DATA = {"lost+found", ".snapshot", ".snapshots", ".zfs", ".keep", ".kubelet-keep", ".kubernetes-cni-keep"}
 PROGRAMS_IN = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 
@@ -87,9 +89,27 @@ def space(path):
     return {
         "path": path,
         "dangling": dangling,
+        "size": disk.f_blocks * disk.f_frsize,
+        "inodes": disk.f_files,
+        "free_inodes": disk.f_favail,
+        "noexec": bool(disk.f_flag & os.ST_NOEXEC),
+        "volatile": output("stat", "--file-system", "--format=%T", where).strip() in ("tmpfs", "ramfs"),
+        "closed": closed(path),
         "free": disk.f_bavail * disk.f_frsize,
         "writable": not disk.f_flag & os.ST_RDONLY and os.access(where, os.W_OK),
     }
+
+
+def closed(path):
+    """The directory on the way to path that the user etcd cannot enter; its own data directory is given to it."""
+    where = os.path.realpath(path)
+    where = os.path.dirname(where) if path == "/var/lib/etcd" else where
+    while where != "/":
+        if os.path.isdir(where) and not os.stat(where).st_mode & stat.S_IXOTH:
+            if not output("runuser", "-u", "etcd", "--", "ls", "-d", where + "/."):
+                return where
+        where = os.path.dirname(where)
+    return ""
 
 
 def reach(endpoint, ca):
@@ -173,8 +193,12 @@ def links():
 
 
 def exists_or_holds(path):
-    """A file that is there, or a directory with something in it."""
-    return os.path.isfile(path) or (os.path.isdir(path) and bool(os.listdir(path)))
+    """A file that is there, or a directory with a file in it; what file systems and packages create does not count."""
+    for _, directories, files in os.walk(path):
+        directories[:] = [name for name in directories if name not in NO_DATA]
+        if set(files) - NO_DATA or "member" in directories:
+            return True
+    return os.path.isfile(path)
 
 
 def receipt():
@@ -240,7 +264,7 @@ def main():
                 "modules": kernel_has(request["modules"]),
                 "programs": [name for name in request["programs"] if shutil.which(name, path=PROGRAMS_IN)],
                 "links": links(),
-                "active": [name for name in request["units"] if output("systemctl", "is-active", name) == "active"],
+                "active": [name for name in request["units"] if output("systemctl", "is-active", name) == "active\n"],
                 "time": time.time(),
             }
         )

@@ -37,6 +37,12 @@ class Running(Value):
     proxy_version: str = ""
 
     @property
+    def refuses_tokens(self) -> bool:
+        """Return whether an API server runs that accepts no bootstrap tokens."""
+        flag, argv = "--enable-bootstrap-token-auth", self.components.get(APISERVER)
+        return argv is not None and not any(word.startswith(flag) and word.lower() != f"{flag}=false" for word in argv)
+
+    @property
     def etcd_servers(self) -> tuple[str, ...] | None:
         """Return the etcd URLs that the running API server uses; None if no API server runs."""
         argv = self.components.get(APISERVER)

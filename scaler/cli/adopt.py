@@ -37,17 +37,23 @@ def adopt(
     known_hosts: Annotated[
         Path, typer.Option(help="File with SSH host keys that you trust; others need your confirmation.")
     ] = Path("~/.ssh/known_hosts"),
-    refresh: Annotated[
-        bool, typer.Option("--refresh", help="Compare an existing inventory with its cluster; nothing is written.")
-    ] = False,
+    refresh: Annotated[bool, typer.Option("--refresh", help="Compare an existing inventory with its cluster.")] = False,
+    reference: Annotated[
+        str,
+        typer.Option(
+            metavar="NODE",
+            help="The worker that new ones are to be like. With --refresh its model replaces the stored one.",
+            show_default="the one that most workers equal",
+        ),
+    ] = "",
     yes: Yes = False,
     output: Format = Output.text,
 ) -> None:
     """Write the inventory of a cluster that scaler did not build.
 
     Nothing is changed on its hosts. Everything is read through one master. The new directory has the hosts, the
-    variables with the place where each was read, SSH host keys, an administrator's kubeconfig, and the digests of the
-    binaries in use.
+    variables with the place where each was read, SSH host keys, an administrator's kubeconfig, the digests of the
+    binaries in use, and the model from which add-node builds workers.
 
     Exit code 0: written, or no difference. 3: the directory exists. 4: differences, or the cluster cannot
     be adopted.
@@ -60,10 +66,11 @@ def adopt(
         if bool(address) is refresh:
             raise InputError("use either ADDRESS or --refresh", hint="ADDRESS is a master of a new cluster")
         if refresh:
-            cluster, different = service.refresh(name, directory, _accept(report, yes=yes), report.say)
+            cluster, different = service.refresh(name, directory, _accept(report, yes=yes), report.say, reference)
             error = PreflightError(
-                f"the inventory differs from the cluster: {', '.join(each.what for each in different)}",
-                hint=f"correct {cluster.directory}/group_vars/all.yml and hosts.yml, where the cluster is right",
+                f"the inventory differs from the cluster: {', '.join(dict.fromkeys(each.what for each in different))}",
+                hint=f"correct {cluster.directory}/group_vars/all.yml and hosts.yml, where the cluster is right; "
+                "--reference NODE writes the worker model again",
             )
             report.result(
                 adopt_view.differences(cluster, different),
@@ -73,7 +80,7 @@ def adopt(
             return
         login = Login(user, port, key.expanduser().absolute() if key else None, known_hosts.expanduser())
         target = service.place(name, directory)
-        found = service.adopt(address, name, target, login, _accept(report, yes=yes), report.say)
+        found = service.adopt(address, name, target, login, _accept(report, yes=yes), report.say, reference)
         report.result(adopt_view.data(found), lambda: adopt_view.show(found))
 
 

@@ -22,6 +22,8 @@ def kubectl(context: typer.Context, cluster: Cluster) -> None:
 
         known = read_any(cluster)
         kubeconfig.must_exist(known.settings.admin_kubeconfig)
+        if expired := kubeconfig.expired(known.settings.admin_kubeconfig):
+            typer.echo(f"warning: {expired}", err=True)
         binary = any_kubectl_of(known)
         argv = [str(binary), f"--kubeconfig={known.settings.admin_kubeconfig}", *context.args]
         os.execve(binary, argv, {**os.environ, **WITHOUT_PROXY})  # noqa: S606 - the terminal becomes kubectl's own

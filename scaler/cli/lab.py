@@ -130,6 +130,8 @@ def up(
         requested = {network.component: ""} if network.component else {}
         requested |= inventory.components(components or ()) | ({"kubernetes": kubernetes} if kubernetes else {})
         versions = inventory.requested_versions(Lab(name), requested)
+        if installer is LabLayout.kubeadm:
+            versions["kubeadm"] = versions["kubernetes"]
         lab.require_tools()
         filled.fill(store, versions, progress=report.say)
         wanted = shape.names()

@@ -32,6 +32,7 @@ class Unit(Value):
     configs: dict[str, str] = Field(default={})
     argv: tuple[str, ...] = ()
     api: ApiServer | None = None
+    certificates: dict[str, str] = Field(default={})
     version: str = ""
     running: str = ""
 
@@ -41,6 +42,8 @@ class SetUp(Value):
 
     units: tuple[Unit, ...]
     machine: Machine
+    # Whether scaler installed the node.
+    receipt: bool = False
 
 
 def inspect(ssh: Ssh, host: Host) -> SetUp:

@@ -3,6 +3,7 @@
 It reads, it changes nothing. Units are read from the disk, as a restart would find them, not as systemd remembers them.
 """
 
+import base64
 import glob
 import json
 import os
@@ -43,6 +44,10 @@ SERVER = re.compile(r"\bserver:\s*[\"']?(https?://[^\s\"',}]+)")
 ENVIRONMENT = re.compile(r"^\s*EnvironmentFile\s*=\s*-?(/\S+)", re.MULTILINE)
 CERT_DIR = re.compile(r"--cert-dir[= ]\s*[\"']?(/[^\s\"'\\]+)")
 VERSION = re.compile(r"\bv?(\d+\.\d+\.\d+[^\s,]*)")
+SERVING = re.compile(r"(?:tlsCertFile\"?:|--tls-cert-file[= ])\s*[\"']?(/[^\s\"'\\]+)")
+CLIENT = re.compile(r"client-certificate(-data)?:\s*[\"']?((?(1)(?:[A-Za-z0-9+/=]{4})+|[^\s\"',}]+))")
+RENEWS = re.compile(r"rotateCertificates\"?: *true|--rotate-certificates(?!=false)")
+PEM = re.compile("-----BEGIN CERTIFICATE-----.+?-----END CERTIFICATE-----", re.DOTALL)
 LARGEST = 1 << 18
 
 
@@ -111,6 +116,15 @@ def api_server(text):
     return None
 
 
+def certificates(text):
+    """Return the certificates that a kubelet or kube-proxy has and nothing renews, by path. No key goes out."""
+    found = {path: text_of(path) for path in SERVING.findall(text)}
+    for path in [] if RENEWS.search(text) else KUBECONFIG.findall(text):
+        for embedded, value in CLIENT.findall(text_of(path)):
+            found[path] = base64.b64decode(value).decode("latin-1") if embedded else text_of(value)
+    return {path: pem for path, content in found.items() for pem in PEM.findall(content)[:1]}
+
+
 def version(path):
     try:
         done = subprocess.run([path, "--version"], stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, timeout=10)
@@ -140,12 +154,14 @@ def unit(component, files, running):
     binary, process = binaries[-1] if binaries else "", "/proc/%s/exe" % pid if pid else ""
     found = version(binary or process)
     configs = {path: text_of(path) for path in sorted(paths) if os.path.isfile(path)}
+    of_node = "\n".join([*configs.values(), text]) if component in ("kubelet", "kube-proxy") else ""
     return {
         "component": component,
         "files": files,
         "environment": environment,
         "configs": configs,
-        "api": api_server("\n".join([*configs.values(), text])) if component in ("kubelet", "kube-proxy") else None,
+        "api": api_server(of_node),
+        "certificates": certificates(of_node),
         "argv": argv,
         "version": found,
         "running": "" if not process else found if not binary or same(binary, process) else version(process),
@@ -189,7 +205,7 @@ def main():
     }
     for kubelet in [each for each in units if each["component"] == "kubelet"]:
         machine.update(serving(kubelet))
-    print(json.dumps({"units": units, "machine": machine}))
+    print(json.dumps({"units": units, "machine": machine, "receipt": os.path.exists("/var/lib/scaler/worker.json")}))
 
 
 main()

@@ -47,6 +47,12 @@ _SILENT = ("connection refused", "all SubConns are in TransientFailure")
 _NO_PROGRAM = 127
 # A snapshot ends with the SHA-256 of all bytes before it.
 _DIGESTS = 'head -c -32 "$1" | sha256sum | cut -d " " -f 1; tail -c 32 "$1" | od -A n -v -t x1 | tr -d " \\n"'
+# Run the program $1 out of the container of the process that listens at $0.
+_IN_POD = r"""
+pid=$(ss -ltnp "( src $0 or src 0.0.0.0:2379 )" | sed -n 's/.*"etcd",pid=\([0-9]*\).*/\1/p' | head -n 1)
+[ -n "$pid" ] || { echo "$0: connection refused" >&2; exit 1; }
+program=/proc/$pid/root$1; shift; exec "$program" "$@"
+"""
 _STATUS = TypeAdapter(tuple[EndpointStatus, ...])
 _HEALTH = TypeAdapter(tuple[EndpointHealth, ...])
 _HASHES = TypeAdapter(tuple[EndpointHash, ...])
@@ -238,7 +244,7 @@ class Etcdctl:
         """
         tool = "etcdutl" if parsed(self._version) >= (3, 6, 0) else "etcdctl"
         # With env, a missing program gives the same exit status with and without sudo.
-        command = ["env", f"{self._bin}/{tool}", "snapshot", "status", path, "-w", "json"]
+        command = ["env", *self._program(host, tool), "snapshot", "status", path, "-w", "json"]
         result = self._ssh.run(host, command, timeout=600)
         if result.status == 0:
             return self._parse(SnapshotStatus, result.out)
@@ -324,7 +330,7 @@ class Etcdctl:
         tls = [f"--cacert={own.ca}", f"--cert={own.certificate}", f"--key={own.key}"]
         timeouts = [] if argv[0] == "snapshot" else self._timeouts
         urls = ",".join(own.url(host) if url == LOCAL else url for url in endpoints)
-        command = [f"{self._bin}/etcdctl", *tls, f"--endpoints={urls}", *timeouts, *argv, "-w", "json"]
+        command = [*self._program(host, "etcdctl"), *tls, f"--endpoints={urls}", *timeouts, *argv, "-w", "json"]
         result = self._ssh.run(host, ["env", "ETCDCTL_API=3", *command], timeout=timeout)
         if result.status != 0 and not (partial and result.out.strip().startswith("[")):
             if endpoints == [LOCAL] and any(sign in result.err for sign in _SILENT):
@@ -333,6 +339,11 @@ class Etcdctl:
             hint = _AUTH_HINT if any(refusal in words for refusal in _UNAUTHORIZED) else ""
             raise EtcdError(f"etcdctl {shlex.join(argv[:2])} on {host.name}: {words}", hint=hint)
         return result.out
+
+    def _program(self, host: Host, name: str) -> list[str]:
+        path = f"{self._bin}/{name}"
+        listener = self._client.url(host).removeprefix("https://")
+        return ["sh", "-c", _IN_POD, listener, path] if self._client.in_pod else [path]
 
     def _parse(self, model: type[T], text: str) -> T:
         return self._checked(TypeAdapter(model), text)

@@ -8,12 +8,15 @@ from __future__ import annotations
 
 import json
 import re
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Protocol
 
 from tenacity import retry, retry_if_exception_type, stop_after_attempt, wait_fixed
 
-from scaler.errors import ScalerError, UnreachableError
+from scaler import assets
+from scaler.errors import InputError, PreflightError, ScalerError, UnreachableError
 from scaler.gateways import forward
+from scaler.gateways import kubeconfig as kubeconfigs
 from scaler.gateways.process import NotStartedError, ProcessError, run
 from scaler.gateways.threads import Threads
 from scaler.model.state import ClusterState, Csr, Node
@@ -56,6 +59,13 @@ class UnauthorizedError(KubeError):
     """The API server rejects the credentials: they have expired, or belong to another cluster."""
 
 
+class ExpiredError(UnauthorizedError):
+    """The administrator's client certificate has expired."""
+
+    kind = PreflightError.kind
+    exit_code = PreflightError.exit_code
+
+
 class SilentServerError(UnreachableError):
     """The API server does not answer; ``why`` is the error message of kubectl."""
 
@@ -94,6 +104,10 @@ class Kubectl:
         self._argv = [str(binary), f"--kubeconfig={kubeconfig}", f"--cache-dir={cache}", "--request-timeout=20s"]
         if server:
             self._argv.append(f"--server=https://{server}")
+            with suppress(InputError):
+                # With --server, kubectl ignores the name in the kubeconfig.
+                if name := kubeconfigs.read(kubeconfig).server_name:
+                    self._argv.append(f"--tls-server-name={name}")
 
     def at(self, server: str) -> Kubectl:
         """Return a client for the API server at HOST:PORT, without a load balancer."""
@@ -108,7 +122,10 @@ class Kubectl:
         except ProcessError as e:
             if e.completed is None:
                 raise SilentServerError(f"no end of kubectl {' '.join(argv[:2])} after {timeout:g} s") from e
-            raise refusal(argv, e.completed.err.strip() or e.message) from e
+            error = refusal(argv, e.completed.err.strip() or e.message)
+            if isinstance(error, KubeError) and (why := kubeconfigs.expired(self._made_of[1])):
+                raise ExpiredError(why, hint=f"renew it: {assets.page('how-to/renew-certificates.md')}") from e
+            raise error from e
 
     def get(self, kind: str, names: Iterable[str] = (), *, namespace: str = "") -> list[JsonObject]:
         """Return objects of ``kind``, all or those named; a missing one is left out."""

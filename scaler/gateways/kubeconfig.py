@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 from contextlib import contextmanager
+from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import yaml
@@ -23,6 +24,7 @@ class Kubeconfig(NamedTuple):
 
     server: str
     ca_data: str
+    server_name: str = ""
 
     @property
     def ca(self) -> bytes:
@@ -38,7 +40,7 @@ def read(path: Path) -> Kubeconfig:
         if not data:
             ca_file = path.parent / cluster["certificate-authority"]
             data = base64.b64encode(ca_file.read_bytes()).decode()
-        return Kubeconfig(cluster["server"], data)
+        return Kubeconfig(cluster["server"], data, cluster.get("tls-server-name", ""))
 
 
 def client_certificate(path: Path) -> bytes:
@@ -50,6 +52,17 @@ def client_certificate(path: Path) -> bytes:
         if data := user.get("client-certificate-data"):
             return base64.b64decode(data)
         return (path.parent / file).read_bytes() if (file := user.get("client-certificate")) else b""
+
+
+def expired(path: Path) -> str:
+    """Return a message if the client certificate in the kubeconfig has expired."""
+    from cryptography import x509  # noqa: PLC0415 - slow to load, and needed only after an error
+
+    try:
+        ends = x509.load_pem_x509_certificate(client_certificate(path)).not_valid_after_utc
+    except (InputError, ValueError):
+        return ""
+    return f"the client certificate in {path} expired on {ends:%Y-%m-%d}" if ends < datetime.now(UTC) else ""
 
 
 def must_exist(path: Path) -> None:

@@ -23,6 +23,7 @@ from scaler import assets
 from scaler.errors import ScalerError
 from scaler.gateways import orphans
 from scaler.gateways.process import LOCALE
+from scaler.model.logs import cause
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping
@@ -202,7 +203,9 @@ class _Results:
 
 
 def _message(result: Mapping[str, Any]) -> str:
-    parts = [result.get(key) for key in ("msg", "stderr", "module_stderr", "log")]
+    if failed := [item for item in result.get("results", ()) if item.get("failed") or item.get("unreachable")]:
+        return _message(failed[0])
+    parts = [*(result.get(key) for key in ("msg", "stderr", "module_stderr")), cause(result.get("log") or "")]
     return "\n".join(str(part).strip() for part in parts if part) or json.dumps(result)[:500]
 
 

@@ -65,7 +65,9 @@ RELEASES: Mapping[str, Release] = MappingProxyType(
         "coredns": Release(
             _GITHUB, "coredns/coredns/releases/download/v{version}/coredns_{version}_linux_{arch}.tgz", ".sha256"
         ),
-        "kubernetes": Release("https://dl.k8s.io", "v{version}/bin/linux/{arch}/{file}", ".sha256"),
+        **dict.fromkeys(
+            ("kubernetes", "kubeadm"), Release("https://dl.k8s.io", "v{version}/bin/linux/{arch}/{file}", ".sha256")
+        ),
     }
 )
 

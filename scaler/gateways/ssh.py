@@ -38,6 +38,8 @@ _STREAM_SECONDS = 60.0
 _SUDO_SECONDS = 20.0
 # Read up to the line with the mark, which is $0, then run the command with the rest.
 _SKIP = 'while IFS= read -r line && [ "$line" != "$0" ]; do :; done; exec "$@"'
+# Printed before each command: what comes earlier is from the login shell's own files.
+_BEGIN = "scaler-output-begins"
 T = TypeVar("T")
 # The errors that paramiko raises have what it logs. Without a handler, its tracebacks would be mixed into the output.
 logging.getLogger("paramiko").addHandler(logging.NullHandler())
@@ -64,7 +66,7 @@ class LostError(UnreachableError):
 
 
 class LoginError(UnreachableError):
-    """The host answers, but does not accept the SSH key."""
+    """The host answers, but does not accept the SSH key, or runs no command for the user."""
 
     kind = "login"
 
@@ -205,9 +207,12 @@ class ParamikoSsh:
             # The channel was closed without an exit status: the host or its sshd has stopped.
             self._forget(host)
             raise LostError(f"{host.name}: lost while running {argv[0]}")
-        if host.connection.needs_sudo and result.status == 1 and result.err.startswith("sudo:"):
+        _, began, out = result.out.partition(f"{_BEGIN}\n")
+        if not began:
+            raise _no_shell(host, result)
+        if host.connection.needs_sudo and result.status == 1 and "\nsudo:" in f"\n{result.err}":
             raise _no_root(host, result.err)
-        return result
+        return result._replace(out=out)
 
     def fetch(self, host: Host, path: str, target: Path) -> None:
         """Copy the file ``path`` of ``host`` to ``target`` on this machine (0600), atomically.
@@ -223,6 +228,7 @@ class ParamikoSsh:
         try:
             writer, reader, _ = self._client(host).exec_command(line, timeout=_STREAM_SECONDS)
             _send(writer, before)
+            _skip_greeting(reader)
             with os.fdopen(os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as file:
                 while block := reader.read(_BLOCK):
                     found.update(block)
@@ -325,12 +331,12 @@ def _as_root(connection: Connection, argv: Sequence[str]) -> tuple[str, str]:
     sudo reads the password there, unless it needs none: so a shell skips everything up to a mark.
     """
     if not connection.needs_sudo:
-        return shlex.join(argv), ""
+        return f"echo {_BEGIN}; {shlex.join(argv)}", ""
     if connection.sudo_password is None:
-        return shlex.join(["sudo", "-n", "--", *argv]), ""
+        return f"echo {_BEGIN}; sudo -n -- {shlex.join(argv)}", ""
     mark = secrets.token_hex(8)
     line = shlex.join(["sudo", "-S", "-p", "", "--", "sh", "-c", _SKIP, mark, *argv])
-    return line, f"{connection.sudo_password.get_secret_value()}\n{mark}\n"
+    return f"echo {_BEGIN}; {line}", f"{connection.sudo_password.get_secret_value()}\n{mark}\n"
 
 
 def _check_sudo_password(host: Host, client: paramiko.SSHClient) -> None:
@@ -347,6 +353,22 @@ def _check_sudo_password(host: Host, client: paramiko.SSHClient) -> None:
         raise UnreachableError(f"{host.name}: sudo does not answer: {e or type(e).__name__}") from e
     if status != 0:
         raise _no_root(host, err)
+
+
+def _skip_greeting(reader: paramiko.ChannelFile) -> None:
+    seen = b""
+    while not seen.endswith(f"{_BEGIN}\n".encode()) and (byte := reader.read(1)):
+        seen = seen[-len(_BEGIN) :] + byte
+
+
+def _no_shell(host: Host, result: SshResult) -> LoginError:
+    user, output = host.connection.user, " ".join(f"{result.out} {result.err}".split())[-300:]
+    expired = f"change the password, or let it never expire: chage --lastday $(date +%F) --maxdays -1 {user}"
+    other = "check its shell, the shell's startup files and command= in authorized_keys; or set another ansible_user"
+    return LoginError(
+        f"{host.name}: {user} can log in, but no command runs: {output or f'exit status {result.status}'}",
+        hint=expired if "password" in output.lower() else other,
+    )
 
 
 def _no_root(host: Host, errors: str) -> SudoError:

@@ -11,8 +11,10 @@ from scaler.checks import masters
 from scaler.components import collect, read
 from scaler.components.model import Component, Machine, Place, Setting, Text
 from scaler.errors import InputError, PartialError, PreflightError, ScalerError, UnreachableError
+from scaler.gateways import kubeconfig
+from scaler.gateways.clock import SystemClock
 from scaler.gateways.ssh import on_each
-from scaler.lint import rules
+from scaler.lint import expiry, rules
 from scaler.lint.rules import LintFinding, Subject
 from scaler.model import versions
 from scaler.model.state import Csr
@@ -78,6 +80,8 @@ def inspect(
     for approval; if the API does not answer, the files are checked without them.
     """
     progress(f"reading {', '.join(host.name for host in hosts)}")
+    if expired := kubeconfig.expired(cluster.settings.admin_kubeconfig):
+        progress(f"warning: {expired}")
     requests = _requests(kube) if kube else {}
     seen = on_each(hosts, lambda host: collect.inspect(ssh, host))
     away = {name: item.message for name, item in seen.items() if isinstance(item, ScalerError)}
@@ -88,6 +92,11 @@ def inspect(
             continue
         judged[name] = tuple(_component(unit, cluster) for unit in item.units)
         machine = item.machine.model_copy(update={"serving_request": requests.get(name, "")})
+        # The other nodes of an adopted cluster may have certificates for decades, so nobody expects these to expire.
+        always = item.receipt and cluster.settings.worker_model is not None
+        findings += [
+            each for unit in item.units for each in expiry.findings(name, unit, SystemClock().now(), always=always)
+        ]
         for component in judged[name]:
             findings += judge(
                 name,

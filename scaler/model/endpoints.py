@@ -3,6 +3,10 @@
 from __future__ import annotations
 
 from ipaddress import ip_address
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
 
 
 def join_host_port(host: str, port: int | str) -> str:
@@ -16,3 +20,9 @@ def is_loopback(host: str) -> bool:
         return ip_address(host).is_loopback
     except ValueError:
         return host == "localhost"
+
+
+def routable_ipv6(addresses: Iterable[str]) -> str:
+    """Return the shortest IPv6 address that other hosts can reach (temporary ones are long); empty if there is none."""
+    parsed = [ip_address(each.partition("/")[0]) for each in addresses if ":" in each]
+    return min((str(each) for each in parsed if not (each.is_link_local or each.is_loopback)), key=len, default="")

@@ -23,6 +23,14 @@ class Space(Value):
     free: int
     writable: bool
     dangling: str = ""
+    size: int = 0
+    # 0 on file systems that have no fixed number of them.
+    inodes: int = 0
+    free_inodes: int = 0
+    noexec: bool = False
+    volatile: bool = False
+    # A directory on the way that the user etcd cannot enter.
+    closed: str = ""
 
 
 class Reach(Value):
@@ -39,6 +47,48 @@ class Link(Value):
     name: str
     mtu: int
     addresses: tuple[str, ...] = ()
+
+
+class DropIn(Value):
+    """A drop-in of a unit: the names of its settings, and the files and services that it needs but that are missing."""
+
+    path: str
+    keys: tuple[str, ...] = ()
+    missing: tuple[str, ...] = ()
+
+
+class UnitFacts(Value):
+    """What the host has for a unit that will be installed; ``mask`` is the link that masks it."""
+
+    name: str
+    mask: str = ""
+    drop_ins: tuple[DropIn, ...] = ()
+
+
+class Attempt(Value):
+    """A request as a service would send it: through ``proxy``, set in ``source``. No answer is an ``error``."""
+
+    target: str
+    proxy: str = ""
+    source: str = ""
+    status: int = 0
+    error: str = ""
+
+
+class Boot(Value):
+    """What a reboot does: sources of swap, and the files that set sysctls to 0 or block kernel modules."""
+
+    swaps: tuple[str, ...] = ()
+    sysctls: dict[str, str] = Field(default={})
+    modules: dict[str, str] = Field(default={})
+
+
+class Firewall(Value):
+    """iptables' ``rules`` by their source; nftables' chains ``dropping`` what is forwarded, and if they have rules."""
+
+    rules: dict[str, str] = Field(default={})
+    dropping: dict[str, bool] = Field(default={})
+    firewalld: bool = False
 
 
 class HostFacts(Value):
@@ -78,6 +128,11 @@ class HostFacts(Value):
     links: tuple[Link, ...] = ()
     # The requested units that are active.
     active: tuple[str, ...] = ()
+    units: tuple[UnitFacts, ...] = ()
+    proxied: tuple[Attempt, ...] = ()
+    pulls: tuple[Attempt, ...] = ()
+    boot: Boot = Boot()
+    firewall: Firewall = Firewall()
 
     def link_of(self, address: str) -> Link | None:
         """Return the interface that has ``address``."""

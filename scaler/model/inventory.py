@@ -88,7 +88,7 @@ class Host(Subject):
 class EtcdClient(Value):
     """How scaler queries a member of etcd on its own host: files of that host, and whether 127.0.0.1 speaks TLS.
 
-    ``bin_dir`` is where etcdctl is, if not in the cluster's ``bin_dir``.
+    ``bin_dir`` is where etcdctl is, if not in the cluster's ``bin_dir``; with ``in_pod``, in the member's container.
     """
 
     ca: RemotePath = "/etc/etcd/pki/ca.crt"
@@ -96,6 +96,7 @@ class EtcdClient(Value):
     key: RemotePath = "/etc/etcd/pki/server.key"
     loopback: bool = True
     bin_dir: RemotePath | None = None
+    in_pod: bool = False
 
     def address(self, host: Host) -> str:
         """Return the address at which the member on ``host`` answers."""
@@ -155,6 +156,8 @@ class Settings(Value):
     lease_seconds: int = Field(default=60, ge=12)
     reconnect_seconds: int = Field(default=60, ge=0)
     pools: dict[PoolName, MachinePool] = Field(default={})
+    worker_model: Path | None = None
+    masters_are_nodes: bool = True
     refused_commands: dict[Word, str] = Field(default={})
 
     @model_validator(mode="after")
@@ -171,7 +174,9 @@ class Settings(Value):
         if pods.overlaps(services):
             raise ValueError(f"pod_cidr {pods} and service_cidr {services} overlap")
         if ipaddress.ip_address(self.cluster_dns) not in services:
-            raise ValueError(f"cluster_dns {self.cluster_dns} is not in service_cidr {services}")
+            cache = ipaddress.ip_address(self.cluster_dns).is_link_local
+            hint = "; give the DNS Service's address, and the cache's in kubelet_config: {clusterDNS: […]}" * cache
+            raise ValueError(f"cluster_dns {self.cluster_dns} is not in service_cidr {services}{hint}")
         if not pods.prefixlen <= self.pod_cidr_node_mask <= pods.max_prefixlen:
             raise ValueError(f"pod_cidr_node_mask {self.pod_cidr_node_mask} does not match pod_cidr {pods}")
         return self

@@ -64,6 +64,7 @@ class PodSpec(ApiObject):
     node: str = Field(default="", alias="nodeName")
     volumes: tuple[Volume, ...] = ()
     restart_policy: str = Field(default="Always", alias="restartPolicy")
+    grace_seconds: int = Field(default=30, alias="terminationGracePeriodSeconds")
     node_selector: dict[str, str] = Field(default={}, alias="nodeSelector")
     affinity: dict[str, Any] = Field(default={})
     tolerations: tuple[Toleration, ...] = ()

@@ -27,6 +27,8 @@ class ExistingProxy(Value):
     scheduler: str = ""
     host: str = ""
     in_pods: bool = False
+    # The host, if it also runs an API server that accepts no bootstrap tokens.
+    without_tokens: str = ""
     why: str = ""
 
 

@@ -6,6 +6,8 @@ from datetime import datetime
 
 from pydantic import BaseModel, ConfigDict, Field
 
+MASTER_ROLES = ("control-plane", "controlplane", "master")
+
 
 class ApiObject(BaseModel):
     """A frozen model of a JSON object; it ignores unknown fields, since new versions of the API add some."""
@@ -93,6 +95,20 @@ class Node(ApiObject):
     def ready(self) -> bool:
         """Return whether the Ready condition is True."""
         return any(c.type == "Ready" and c.status == "True" for c in self.status.conditions)
+
+    @property
+    def roles(self) -> set[str]:
+        """Return its roles as kubectl shows them, by both conventions for labels."""
+        labels, prefix = self.metadata.labels, "node-role.kubernetes.io/"
+        return {
+            labels.get("kubernetes.io/role", ""),
+            *(k.removeprefix(prefix) for k in labels if k.startswith(prefix)),
+        } - {""}
+
+    @property
+    def is_master(self) -> bool:
+        """Return whether it has the role of the control plane."""
+        return not self.roles.isdisjoint(MASTER_ROLES)
 
     @property
     def takes_pods(self) -> bool:

@@ -96,7 +96,18 @@ def _identifier_of(
 def request(key: ec.EllipticCurvePrivateKey, subject: Subject) -> bytes:
     """Return a PEM certificate signing request for ``subject``."""
     builder = x509.CertificateSigningRequestBuilder().subject_name(_name(subject))
+    if subject.dns or subject.addresses:
+        builder = builder.add_extension(x509.SubjectAlternativeName(_alternatives(subject)), critical=False)
     return builder.sign(key, hashes.SHA256()).public_bytes(serialization.Encoding.PEM)
+
+
+def alternative_names(certificate: str) -> list[str]:
+    """Return the names and addresses in a PEM certificate; none if it cannot be read."""
+    try:
+        extensions = x509.load_pem_x509_certificate(certificate.encode()).extensions
+        return [str(each.value) for each in extensions.get_extension_for_class(x509.SubjectAlternativeName).value]
+    except (ValueError, x509.ExtensionNotFound):
+        return []
 
 
 def new_service_account_key() -> Pair:

@@ -173,8 +173,8 @@ def _nodes(status: Status) -> Iterator[Problem]:
                 message=f"node {node.name} is not Ready: {node.why}",
                 next=f"systemctl status kubelet and journalctl -u kubelet on {node.name}",
             )
-        # Some installers cordon the masters, which get no role from them, instead of a taint.
-        if node.cordoned and (node.roles or node.name not in masters):
+        # Some installers cordon the masters, which do not get this role from them, instead of a taint.
+        if node.cordoned and ("control-plane" in node.roles or node.name not in masters):
             yield Problem(
                 message=f"node {node.name} is cordoned",
                 next=f"if it needs no more maintenance: kubectl uncordon {node.name}",

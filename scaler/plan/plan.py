@@ -9,6 +9,8 @@ from pydantic import Field
 from scaler.model.base import Value
 from scaler.model.inventory import Host, Subject
 from scaler.model.names import NodeName
+from scaler.model.node_marks import Marks
+from scaler.plan.from_model import Entries, FromModel
 from scaler.plan.pods import Leaving
 from scaler.plan.standby import Sizing
 
@@ -128,7 +130,8 @@ class Plan(AnyPlan):
     hosts are removed from. ``joins`` are the hosts that are added by a plan that also removes some, to replace one by
     another. ``allow_even`` is the operator's option ``--allow-even``. ``follows`` are role variables that new nodes
     take over from the existing ones. With ``to_standby`` the removed hosts return to standby, and keep what they need
-    for the next join. ``sizing`` is the requested number of workers, if no hosts were named.
+    for the next join. ``sizing`` is the requested number of workers, if no hosts were named. ``marks`` are put on
+    the Nodes that join, or kept of those that leave. ``from_model`` and ``entries`` are for adopted clusters.
     """
 
     hosts: tuple[Host, ...]
@@ -141,6 +144,9 @@ class Plan(AnyPlan):
     follows: dict[str, str] = Field(default={})
     to_standby: bool = False
     sizing: Sizing | None = None
+    marks: dict[NodeName, Marks] = Field(default={})
+    from_model: FromModel | None = None
+    entries: Entries | None = None
     seen: dict[NodeName, Seen] = Field(default={})
 
     def host(self, name: str) -> Host:

@@ -1,4 +1,4 @@
-"""Count the free pod CIDRs in the cluster's pod network."""
+"""Count and choose free pod CIDRs in the cluster's pod network."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from scaler.errors import PreflightError
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Mapping
 
 
 def left(pod_cidr: str, node_mask: int, used: Iterable[str]) -> int:
@@ -38,3 +38,26 @@ def must_hold(pod_cidr: str, node_mask: int, used: Iterable[str], wanted: int) -
             f"pod network {pod_cidr} has {free} node ranges (/{node_mask}) left, {wanted} are needed",
             hint="add fewer nodes, or delete unused nodes (kubectl get nodes)",
         )
+
+
+def choose(pod_cidr: str, node_mask: int, known: Mapping[str, str], given: Mapping[str, str]) -> dict[str, str]:
+    """Return a pod CIDR for each new node in ``given``: the one of its Node, the operator's, or the first free one.
+
+    ``known`` has those of the existing Nodes. In both, an empty one is not known.
+    """
+    network = ipaddress.ip_network(pod_cidr)
+    used = {name: ipaddress.ip_network(cidr) for name, cidr in known.items() if cidr}
+    unknown = known.keys() - used.keys() - given.keys()
+    for name in sorted(given.keys() - used.keys(), key=lambda each: (not given[each], each)):
+        hint = f"set node_pod_cidr of {name} to a free part of {pod_cidr}; nothing was changed"
+        if unknown and not given[name]:
+            raise PreflightError(
+                f"the cluster allocates no pod CIDRs, and those of {', '.join(sorted(unknown))} are unknown", hint=hint
+            )
+        try:
+            parts = [ipaddress.ip_network(given[name])] if given[name] else network.subnets(new_prefix=node_mask)
+            used[name] = next(p for p in parts if p.overlaps(network) and not any(map(p.overlaps, used.values())))
+        except (ValueError, StopIteration):
+            what = f"node_pod_cidr {given[name]} is no" if given[name] else "there is no"
+            raise PreflightError(f"{name}: {what} free part of the pod network", hint=hint) from None
+    return {name: str(used[name]) for name in given}

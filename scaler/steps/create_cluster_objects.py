@@ -34,11 +34,10 @@ class ClusterObjects(Irreversible):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Apply the ClusterRoleBindings, and CoreDNS if the inventory has its image."""
         del hosts
-        renew = "system:certificates.k8s.io:certificatesigningrequests:selfnodeclient"
         context.kube.create(
             [
                 binding(),
-                _bind("scaler:node-certificate-renewal", renew, "Group", "system:nodes"),
+                renewal_binding(),
                 _bind("scaler:kubelet-api", "system:kubelet-api-admin", "User", "kube-apiserver-kubelet-client"),
             ],
             apply=True,
@@ -48,6 +47,12 @@ class ClusterObjects(Irreversible):
             manifest = render("coredns/coredns.yaml.j2", **settings.model_dump(mode="json"))
             context.kube.create(yaml.safe_load_all(manifest), apply=True)
         return {}
+
+
+def renewal_binding() -> dict[str, Any]:
+    """Return the ClusterRoleBinding that lets each kubelet renew its own client certificate."""
+    role = "system:certificates.k8s.io:certificatesigningrequests:selfnodeclient"
+    return _bind("scaler:node-certificate-renewal", role, "Group", "system:nodes")
 
 
 def _bind(name: str, role: str, kind: str, subject: str) -> dict[str, Any]:

@@ -8,6 +8,7 @@ from scaler.drivers import cni
 from scaler.errors import StepError, UnreachableError
 from scaler.gateways.clock import wait_until
 from scaler.gateways.kube import csrs, nodes
+from scaler.steps import kept_marks
 from scaler.steps.host_identity import another, is_same
 
 if TYPE_CHECKING:
@@ -29,9 +30,9 @@ class NodesDeleted:
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
-        del plan
         kinds = ", ".join(("the Node", "its pending certificate requests", *cni.of(settings.cni).node_kinds))
-        return [f"delete {kinds}"]
+        kept = [f"keep for the return of {name}: {', '.join(marks.words)}" for name, marks in plan.marks.items()]
+        return [*kept, f"delete {kinds}"]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Delete exactly the Nodes in the plan; a Node that does not exist any more is not an error."""
@@ -45,6 +46,7 @@ class NodesDeleted:
                 failures.update({node.name: another(node) for node in found if not is_same(context.plan, node)})
                 ours = [node.name for node in found if node.name not in failures]
                 if ours:
+                    kept_marks.keep(context.kube, context.plan.marks, [host for host in hosts if host.name in ours])
                     context.kube.delete("nodes", ours)
                     return False
                 self._delete_related(context, [name for name in names if name not in failures])
@@ -61,9 +63,10 @@ class NodesDeleted:
         return failures
 
     def undo(self, context: StepContext, host: Host) -> None:
-        """Do nothing if the Node exists; raises ScalerError if it is deleted or terminating, or the API is down."""
+        """Forget the Node's labels if it exists; raises ScalerError if it is deleted, or the API is down."""
         if not any(node.metadata.deleted is None for node in nodes(context.kube, [host.name])):
             raise StepError(f"node {host.name} is deleted; the removal can only be finished")
+        kept_marks.forget(context.kube, context.plan.marks, [host])
 
     def _delete_related(self, context: StepContext, names: Sequence[str]) -> None:
         users = {f"system:node:{name}" for name in names}

@@ -7,14 +7,14 @@ evicted. The pods of a permanently lost node are deleted at once, since it has n
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
 from scaler.errors import ScalerError, StepError, UnreachableError
 from scaler.gateways import pods
 from scaler.gateways.kube import nodes
 from scaler.gateways.threads import Threads
 from scaler.plan import pods as fates
-from scaler.plan.plan import Drain
+from scaler.plan.plan import Drain, Plan
 from scaler.steps import replacements
 from scaler.steps.context import Irreversible
 from scaler.steps.drain_order import Turns
@@ -27,6 +27,8 @@ if TYPE_CHECKING:
     from scaler.model.pods import PersistentVolume, Pod
     from scaler.plan.plan import AnyPlan
     from scaler.plan.pods import Leaving
+    from scaler.steps.base import StepContext
+    from scaler.steps.broken_nodes import BrokenNode
     from scaler.steps.context import Failures, RunContext
     from scaler.steps.replacements import Controller
 
@@ -90,6 +92,15 @@ def _delete_pods(context: RunContext, name: str) -> str:
     return ""
 
 
+def _if_broken(context: RunContext, name: str) -> BrokenNode | None:
+    """Return what terminates pods in place of the node's kubelet; there is no SSH to the nodes of a cloud."""
+    if not isinstance(context.plan, Plan):
+        return None
+    from scaler.steps.broken_nodes import BrokenNode  # noqa: PLC0415 - loads the clients to hosts
+
+    return BrokenNode(cast("StepContext", context), name)
+
+
 class _Drain:
     """Drain one node."""
 
@@ -98,6 +109,7 @@ class _Drain:
         self._turns = turns
         self._kube = context.kube
         self._name = name
+        self._broken = _if_broken(context, name)
         self._drain = context.plan.drain or Drain()
         self._blocked: dict[str, str] = {}
         self._pods: dict[str, Pod] = {}
@@ -114,6 +126,15 @@ class _Drain:
 
     def run(self) -> str:
         """Repeat until the node is drained; return the reason if it is not drained before the timeout."""
+        why = "interrupted"
+        try:
+            why = self._repeat()
+        finally:
+            if why and self._broken:
+                self._broken.undo()
+        return why
+
+    def _repeat(self) -> str:
         clock, left = self._context.clock, float(self._drain.timeout)
         since, waited = clock.monotonic(), False
         while not self._empty():
@@ -155,6 +176,8 @@ class _Drain:
             self._controllers = replacements.controllers(self._kube, self._replaced())
         self._attached = self._still_attached(here, volumes)
         ending = [pod for pod in self._rest if self._pods[pod.uid].metadata.deleted is not None]
+        if self._broken:
+            self._broken.terminate([self._pods[pod.uid] for pod in ending])
         turn = self._turns.whose(self._name, self._rest, ending, self._is_back)
         self._waiting = turn.waiting
         others = [pod for pod in self._rest if pod.fate is not fates.Fate.ordered]

@@ -65,14 +65,14 @@ def _acts(role: str, settings: Settings, proxy_mode: str) -> bool:
     return role not in others and not idle.get(role, False)
 
 
+def claim(context: StepContext, host: Host) -> dict[str, str]:
+    """Return what the receipt on ``host`` says about whose node it is."""
+    ca = sha256(context.secrets(host.name) / "ca.crt")
+    return {"cluster": context.cluster.name, "node": host.name, "run": context.run, "ca": ca}
+
+
 def _variables(context: StepContext, host: Host) -> dict[str, Any]:
     directory = context.secrets(host.name)
-    claim = {
-        "cluster": context.cluster.name,
-        "node": host.name,
-        "run": context.run,
-        "ca": sha256(directory / "ca.crt"),
-    }
     return {
         # The values of the existing nodes; an inventory with other values has already been refused.
         **context.plan.follows,
@@ -83,7 +83,7 @@ def _variables(context: StepContext, host: Host) -> dict[str, Any]:
         "ca_certificate": directory / "ca.crt",
         "kubelet_bootstrap_kubeconfig": directory / "kubelet-bootstrap.kubeconfig",
         "kube_proxy_kubeconfig": directory / "kube-proxy.kubeconfig",
-        "scaler_claim": claim,
+        "scaler_claim": claim(context, host),
         "lb_masters": [{"name": master.name, "address": master.address} for master in context.masters],
         # On a master, the local API server takes the place of a worker's local load balancer.
         "kube_lb_wanted": context.cluster.settings.loadbalancer == "local" and not context.is_master(host),

@@ -12,14 +12,13 @@ import string
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any
 
-from scaler.errors import ScalerError, StepError
-from scaler.gateways.clock import wait_until
+from scaler.errors import ScalerError
 from scaler.gateways.files import write_atomically
 from scaler.gateways.kubeconfig import read
 from scaler.gateways.templates import render
 from scaler.gateways.threads import Threads
-from scaler.model.state import Csr
 from scaler.pki.certificates import Subject, new_key, pem, request
+from scaler.steps import signing
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -31,9 +30,7 @@ if TYPE_CHECKING:
 TOKEN_LIFE = timedelta(minutes=15)
 GROUP = "system:bootstrappers:scaler"
 BINDING = "scaler:node-bootstrapper"
-SIGN_SECONDS = 20.0
 _LETTERS = string.ascii_lowercase + string.digits
-_CSR = "certificatesigningrequests.v1.certificates.k8s.io"
 
 
 class CredentialsIssued:
@@ -67,10 +64,8 @@ class CredentialsIssued:
         with Threads(1) as pool:
             bound = pool.submit(context.kube.create, [binding()], apply=True)
             context.kube.create(objects)
-            context.kube.call(["certificate", "approve", *requests.values()])
+            signed = signing.signed(context, requests.values(), "kube-proxy's certificate")
             bound.result()
-        signed = self._signed(context, requests)
-        context.kube.delete(_CSR, requests.values())
         about = read(context.cluster.settings.admin_kubeconfig)
         common = {"cluster_name": context.cluster.name, "ca": about.ca_data}
         for host in hosts:
@@ -87,29 +82,13 @@ class CredentialsIssued:
                 server=api,
                 user="kube-proxy",
                 token="",
-                certificate=signed[name],
+                certificate=signed[requests[name]],
                 key=base64.b64encode(pem(private)).decode(),
                 **common,
             )
             write_atomically(directory / "kubelet-bootstrap.kubeconfig", bootstrap.encode(), mode=0o600)
             write_atomically(directory / "kube-proxy.kubeconfig", proxy.encode(), mode=0o600)
         return {}
-
-    def _signed(self, context: StepContext, requests: dict[str, str]) -> dict[str, str]:
-        found: dict[str, str] = {}
-
-        def all_signed() -> bool:
-            result = [Csr.model_validate(csr) for csr in context.kube.get(_CSR, requests.values())]
-            by_name = {csr.metadata.name: csr.status.certificate for csr in result if csr.status.certificate}
-            found.update({host: by_name[name] for host, name in requests.items() if name in by_name})
-            return len(found) == len(requests)
-
-        if not wait_until(context.clock, all_signed, timeout=SIGN_SECONDS, every=0.05):
-            raise StepError(
-                f"the cluster did not sign kube-proxy's certificate in {SIGN_SECONDS:g} s",
-                hint="the controller manager needs --cluster-signing-cert-file and --cluster-signing-key-file",
-            )
-        return found
 
     def undo(self, context: StepContext, host: Host) -> None:
         """Delete the token."""
@@ -168,16 +147,7 @@ def _token(context: StepContext, identity: str, secret: str) -> dict[str, Any]:
 
 
 def _request(name: str, pem_request: bytes) -> dict[str, Any]:
-    return {
-        "apiVersion": "certificates.k8s.io/v1",
-        "kind": "CertificateSigningRequest",
-        "metadata": {"name": name},
-        "spec": {
-            "request": base64.b64encode(pem_request).decode(),
-            "signerName": "kubernetes.io/kube-apiserver-client",
-            "usages": ["digital signature", "client auth"],
-        },
-    }
+    return signing.request_object(name, pem_request, signing.ANY_CLIENT, ["digital signature", "client auth"])
 
 
 STEP = CredentialsIssued()

@@ -7,6 +7,7 @@ saves this time. Its key is created on the host and stays there.
 
 from __future__ import annotations
 
+from functools import cached_property
 from typing import TYPE_CHECKING
 
 from scaler.errors import ScalerError, StepError, UnreachableError
@@ -14,6 +15,7 @@ from scaler.gateways.clock import retried
 from scaler.gateways.kube import csrs, nodes
 from scaler.gateways.threads import Threads
 from scaler.pki.approval import SERVING_SIGNER, Expected, refusal
+from scaler.steps.install_model import values_of
 from scaler.steps.issue_credentials import GROUP, drop_used_token
 from scaler.steps.unit_log import log
 
@@ -56,7 +58,9 @@ class KubeletJoined:
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
-        del plan, settings
+        del settings
+        if plan.from_model and not plan.from_model.model.kubelet.requests_serving:
+            return ["wait until it is Ready"]
         return [
             "approve its client and serving certificate requests, if they are exactly its own; wait until it is Ready"
         ]
@@ -108,6 +112,12 @@ class _Join:
         self._ready: list[float] = []
         self._probed_at = context.clock.monotonic()
 
+    @cached_property
+    def addresses(self) -> frozenset[str]:
+        """Return the addresses that its serving certificate may have."""
+        second = values_of(self._context, self.host).node_ip6 if self._context.plan.from_model else ""
+        return frozenset({self.host.address, second} - {""})
+
     @property
     def waiting(self) -> bool:
         """Return whether the host has neither joined nor failed."""
@@ -138,6 +148,11 @@ class _Join:
 
     def _reports_ready(self, node: Node) -> bool:
         self._report = node.why_not_ready
+        if self._context.plan.from_model and node.internal_ip not in {"", self.host.address}:
+            self.failure = (
+                f"its kubelet reports the address {node.internal_ip}, the inventory has {self.host.address}: "
+                "correct the inventory, or give the kubelet --node-ip in the worker model"
+            )
         heartbeat = node.heartbeat
         return node.ready and heartbeat is not None and heartbeat.timestamp() >= self._since - CLOCK_SLACK
 
@@ -162,6 +177,11 @@ def _restart(context: StepContext, host: Host) -> bool:
 
     A host that is shutting down refuses the restart, so it is retried.
     """
+    if context.plan.from_model:
+        # It has started with its client certificate.
+        kubelet = context.plan.from_model.model.kubelet
+        serves = ["test", "-e", f"{kubelet.cert_dir}/kubelet-server-current.pem"]
+        return not kubelet.requests_serving or context.ssh.run(host, serves).status == 0
 
     def restart() -> bool:
         result = context.ssh.run(host, ["sh", "-c", _RESTART], timeout=90)
@@ -183,7 +203,7 @@ def _approve(context: StepContext, waiting: Sequence[_Join]) -> None:
             context.tokens.get(join.host.name, ""),
             GROUP,
             frozenset({join.host.name}),
-            frozenset({join.host.address}),
+            join.addresses,
         )
         for join in waiting
     ]

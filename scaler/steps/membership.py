@@ -19,8 +19,6 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host
     from scaler.steps.base import StepContext
 
-ROLES = ("node-role.kubernetes.io/control-plane", "node-role.kubernetes.io/master")
-
 
 def inspect(
     context: StepContext, *, everywhere: bool = True, configured: bool = False, gone: Collection[Host] = ()
@@ -52,7 +50,7 @@ def inspect(
         },
         by_url=by_url,
         backends=_backends(context, by_address, away, everywhere=everywhere, configured=configured),
-        nodes=[node.name for node in nodes(context.kube) if any(role in node.metadata.labels for role in ROLES)],
+        nodes=[node.name for node in nodes(context.kube) if node.is_master],
         serving=[master.name for master in serving],
     )
 

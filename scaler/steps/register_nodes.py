@@ -9,6 +9,7 @@ from scaler.gateways.clock import wait_until
 from scaler.gateways.kube import nodes
 from scaler.model import versions
 from scaler.model.machine_pools import carried
+from scaler.model.node_marks import Marks
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
 from scaler.verify.objects import verification_namespace
 
@@ -31,14 +32,11 @@ class NodesRegistered:
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
-        cidr = f", wait for its pod CIDR out of {settings.pod_cidr}" if cni.of(settings.cni).needs_pod_cidr else ""
+        cidr = f", wait for its pod CIDR out of {settings.pod_cidr}" if _needs_cidr(plan, settings) else ""
         lines = [f"create the Node object, cordoned until the smoke tests pass{cidr}"]
+        lines += [f"{name} gets the pod CIDR {cidr}" for name, cidr in _chosen(plan).items()]
         for host in plan.hosts:
-            result = carried(settings.pools, host.pool if plan.makes == "workers" else None, host.failure_domain)
-            words = [
-                *(f"{key}={value}" for key, value in result.labels.items()),
-                *(taint.text for taint in result.taints),
-            ]
+            words = _marks(plan, settings, host).words
             lines += [f"{host.name} carries {', '.join(words)}"] if words else []
         return lines
 
@@ -57,7 +55,7 @@ class NodesRegistered:
         if missing:
             context.kube.create(_node(context, host) for host in missing)
             context.fresh |= {host.name for host in missing}
-        if not cni.of(context.cluster.settings.cni).needs_pod_cidr:
+        if not _needs_cidr(context.plan, context.cluster.settings):
             return {}
         return self._cidrs(context, names)
 
@@ -82,10 +80,28 @@ class NodesRegistered:
         context.kube.delete("nodes", ours)
 
 
+def _needs_cidr(plan: Plan, settings: Settings) -> bool:
+    return cni.of(settings.cni).needs_pod_cidr or bool(plan.from_model and plan.from_model.model.uses("pod_cidr"))
+
+
+def _chosen(plan: Plan) -> dict[str, str]:
+    return plan.from_model.pod_cidrs if plan.from_model else {}
+
+
+def _marks(plan: Plan, settings: Settings, host: Host) -> Marks:
+    """Return what the Node carries: the model's, what it had before standby, and the inventory's; the last one wins."""
+    own = carried(settings.pools, host.pool if plan.makes == "workers" else None, host.failure_domain)
+    shared = plan.from_model.model.model_dump(include=set(Marks.model_fields)) if plan.from_model else {}
+    given = {"labels": own.labels, "taints": [taint.model_dump() for taint in own.taints]}
+    return Marks.model_validate(shared) | plan.marks.get(host.name, Marks()) | Marks.model_validate(given)
+
+
 def _node(context: StepContext, host: Host) -> dict[str, Any]:
     spec: dict[str, Any] = {"unschedulable": True}
     is_master = context.is_master(host)
-    place = context.cluster.carried_by(host, master=is_master)
+    if cidr := _chosen(context.plan).get(host.name):
+        spec |= {"podCIDR": cidr, "podCIDRs": [cidr]}
+    place = _marks(context.plan, context.cluster.settings, host)
     labels = {"kubernetes.io/hostname": host.name, **place.labels}
     taints: list[dict[str, str]] = [taint.model_dump(exclude_defaults=True) for taint in place.taints]
     if is_master:
@@ -99,7 +115,7 @@ def _node(context: StepContext, host: Host) -> dict[str, Any]:
             taints.append({"key": key, "effect": "NoSchedule"})
     if taints:
         spec["taints"] = taints
-    metadata = {"name": host.name, "labels": labels, "annotations": {RUN_ANNOTATION: context.run}}
+    metadata = {"name": host.name, "labels": labels, "annotations": {**place.annotations, RUN_ANNOTATION: context.run}}
     # Kubelets (such as 1.20) write into these maps without checking that they exist, and the node lifecycle controller
     # reads the Ready condition of every node without such a check: both panic if there is none.
     nothing_yet = {"pods": "0"}

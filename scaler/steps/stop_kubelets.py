@@ -33,20 +33,20 @@ class KubeletStopped:
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Stop the units on all hosts in parallel, except permanently lost ones."""
-        done = on_each(context.plan.reachable(hosts), lambda host: units.stop(context, host, *_units(context, host)))
+        done = on_each(context.plan.reachable(hosts), lambda host: units.stop(context, host, *units_of(context, host)))
         return {name: item.message for name, item in done.items() if isinstance(item, ScalerError)}
 
     def undo(self, context: StepContext, host: Host) -> None:
         """Start the units that this run stopped; both, if an earlier run may have stopped them."""
         if host.name in context.plan.dead:
             return
-        names = _units(context, host)
+        names = units_of(context, host)
         known = names if context.earlier.get(host.name) else context.stopped.get(host.name, names)
         if stopped := [unit for unit in known if unit in names]:
             units.start(context, host, *stopped)
 
 
-def _units(context: StepContext, host: Host) -> tuple[str, ...]:
+def units_of(context: StepContext, host: Host) -> tuple[str, ...]:
     """Return the units of kubelet and kube-proxy, which may have other names if another installer set up the host."""
     return (node_parts.inspect(context.ssh, host).units if is_foreign(context.plan, host.name) else ()) or UNITS
 

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.errors import ScalerError
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
+from scaler.steps import kept_marks
 from scaler.steps.base import Irreversible
 
 if TYPE_CHECKING:
@@ -32,6 +34,10 @@ class NodesOpened(Irreversible):
         names = [host.name for host in hosts]
         context.kube.call(["uncordon", *names])
         context.kube.call(["annotate", "nodes", *names, f"{RUN_ANNOTATION}-"])
+        try:
+            kept_marks.forget(context.kube, context.plan.marks, hosts)
+        except ScalerError as e:
+            context.warn(f"the ConfigMap kube-system/scaler-standby-… of {', '.join(names)} is left: {e.message}")
         return {}
 
 

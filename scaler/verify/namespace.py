@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
@@ -18,6 +19,7 @@ if TYPE_CHECKING:
 # In a busy cluster, the controller manager may take this long to create the service account.
 ACCOUNT_SECONDS = 45.0
 REFUSED_SECONDS = 5.0
+DELETE_SECONDS = 30.0
 # kubectl limits its requests per second, and each of its calls has a timeout.
 _OBJECTS_AT_ONCE = 50
 
@@ -93,10 +95,40 @@ class ScratchNamespace:
         self.kube.call(["delete", "pods", "--all", "-n", self.namespace, "--force", "--grace-period=0"])
         self.kube.delete("namespaces", [self.namespace])
         away = self._unavailable()
-        return away and (
+        if not away or self._finalized():
+            return self._held()
+        return (
             f"namespace {self.namespace} stays Terminating, as any deleted one, while APIService {away} is not "
             f"available: repair what serves it, or delete it where that was removed (kubectl delete apiservice {away})"
         )
+
+    def _held(self) -> str:
+        """Return a message if another program has put finalizers on the namespace, and does not remove them."""
+        names: list[str] = []
+
+        def released() -> bool:
+            found = self.kube.get("namespaces", [self.namespace])
+            names[:] = [name for each in found for name in each["metadata"].get("finalizers", ())]
+            return not names
+
+        if wait_until(self.clock, released, timeout=DELETE_SECONDS, every=0.5):
+            return ""
+        return f"namespace {self.namespace} stays Terminating: it has the finalizer {', '.join(names)}"
+
+    def _finalized(self) -> bool:
+        """Finish the deletion once the namespace is empty; scaler put no object of an unavailable API into it."""
+
+        def finalized() -> bool:
+            found = self.kube.get("namespaces", [self.namespace])
+            for each in found:
+                states = {c["type"]: c["status"] for c in each.get("status", {}).get("conditions", ())}
+                if states.get("NamespaceContentRemaining") == states.get("NamespaceDeletionContentFailure") == "False":
+                    path = f"/api/v1/namespaces/{self.namespace}/finalize"
+                    with suppress(KubeError):
+                        self.kube.call(["replace", "--raw", path, "-f", "-"], stdin=json.dumps({**each, "spec": {}}))
+            return not found
+
+        return wait_until(self.clock, finalized, timeout=DELETE_SECONDS, every=0.5)
 
     def _unavailable(self) -> str:
         """Return the APIServices that are not available: the objects of a namespace cannot be listed without them."""

@@ -187,6 +187,9 @@ class Cluster:
         for name in self.nodes():
             if name != "m1":
                 self.kubectl("delete", "node", name)
+        for name in self.kubectl("-n", "kube-system", "get", "configmaps", "-o", "name").split():
+            if name.startswith("configmap/scaler-standby-"):
+                self.kubectl("-n", "kube-system", "delete", name)
         self.inventory.write_bytes(self.baseline)
 
     def fresh(self, *names: str) -> None:

@@ -1,83 +1,40 @@
-"""scaler adopt on running clusters that are set up as other installers do it."""
+"""scaler adopt, and workers that come and go, on clusters that are set up as other installers do it."""
 
 from __future__ import annotations
 
 import json
-import os
-from typing import TYPE_CHECKING, Any, NamedTuple
+import re
+from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.gateways.process import Completed, run
-from scaler.lab import lab
-from scaler.lab.layout import Lab
 from scaler.lab.layouts import LabLayout
-from tests.lab.conftest import SCALER, TREE
+from tests.lab.foreign import Foreign, adopted, changed
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
-    from pathlib import Path
 
-    from scaler.lab.host import Host
+pytestmark = pytest.mark.lab
 
-pytestmark = [pytest.mark.lab, pytest.mark.long]
-
-NAME = f"{os.environ.get('SCALER_TEST_LAB', '')}adopt"
-
-
-class Foreign(NamedTuple):
-    """A cluster that scaler did not build, and the directory in which its user works."""
-
-    layout: LabLayout
-    hosts: dict[str, Host]
-    home: Path
-
-    def scaler(self, *argv: str) -> Completed:
-        """Run scaler as its user does."""
-        env = {"SCALER_INVENTORIES": str(self.home), "SCALER_STATE_DIR": str(self.home / "state")}
-        return run(["nice", SCALER, *argv], check=False, timeout=900, env=env)
-
-    def json(self, *argv: str) -> tuple[int, dict[str, Any]]:
-        """Run scaler; return its exit code and its envelope."""
-        done = self.scaler(*argv, "--output", "json")
-        assert done.out, done.err
-        return done.status, json.loads(done.out)
-
-    def adopt(self, name: str) -> tuple[int, dict[str, Any]]:
-        """Adopt the cluster under ``name``."""
-        where = Lab(NAME)
-        login = ("--key", str(where.client_key), "--known-hosts", str(where.known_hosts))
-        return self.json("adopt", str(self.hosts["m1"].address), "--name", name, *login)
-
-    def trees(self) -> dict[str, Any]:
-        """Return every file that scaler could have written, by host."""
-        return {name: json.loads(host.exec(["python3", "-c", TREE]).out) for name, host in self.hosts.items()}
+ROUTES = "/etc/systemd/system/node-routes.service"
+# Credentials, what kubeadm itself reads, and what the installers' habits leave on workers without a use.
+NOT_ALIKE = re.compile(r"\.(pem|crt|key)$|kubeconfig$|/etc/kubernetes/kubelet\.conf$|instance-config|^/etc/hosts$")
+LAYOUTS = [pytest.param(each, marks=() if each is LabLayout.kubeasz else pytest.mark.long) for each in LabLayout]
 
 
-@pytest.fixture(scope="module", params=LabLayout)
+@pytest.fixture(scope="module", params=LAYOUTS)
 def cluster(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Foreign]:
-    """Start a cluster in the layout of each installer, and adopt it as prod."""
-    lab.down(NAME)
-    done = run([SCALER, "lab", "up", "--name", NAME, "--layout", request.param.value], check=False, timeout=900)
-    assert done.status == 0, done.err
-    found = Foreign(request.param, {h.name: h for h in lab.find_hosts(NAME)}, tmp_path_factory.mktemp("home"))
-    before = found.trees()
-    code, result = found.adopt("prod")
-    assert code == 0, result
-    assert found.trees() == before
-    yield found
-    lab.down(NAME)
+    with adopted(request.param, tmp_path_factory.mktemp("home"), [], ["--workers", "4"]) as found:
+        found.put_on_standby("n3", "n4")
+        yield found
 
 
-def test_the_inventory_has_every_host_and_no_secret_that_others_can_read(cluster: Foreign) -> None:
-    code, result = cluster.json("adopt", "--refresh", "--name", "prod")
-    assert (code, result["data"]["differences"]) == (0, [])
+def test_the_inventory_has_no_credential_but_the_administrators(cluster: Foreign) -> None:
     directory = cluster.home / "prod"
-    assert {path.name for path in directory.iterdir()} == {
-        *("admin.kubeconfig", "binaries.sha256", "group_vars", "hosts.yml", "known_hosts")
-    }
-    private = [path for path in directory.rglob("*") if path.is_file() and b"key" in path.read_bytes()]
-    assert directory / "admin.kubeconfig" in private
+    secret = re.compile(rb"PRIVATE KEY|key-data|token:")
+    assert [p.name for p in directory.rglob("*") if p.is_file() and secret.search(p.read_bytes())] == [
+        "admin.kubeconfig"
+    ]
     assert (directory / "admin.kubeconfig").stat().st_mode & 0o077 == 0
 
 
@@ -89,39 +46,63 @@ def test_an_existing_directory_is_not_overwritten(cluster: Foreign) -> None:
     assert (cluster.home / "prod" / "hosts.yml").stat() == before
 
 
-def test_a_worker_is_no_place_to_begin(cluster: Foreign) -> None:
-    where = Lab(NAME)
-    login = ("--key", str(where.client_key), "--known-hosts", str(where.known_hosts))
-    code, result = cluster.json("adopt", str(cluster.hosts["n1"].address), "--name", "other", *login)
-    assert code == 4
-    assert "no API server runs there" in result["error"]["message"]
-    assert not (cluster.home / "other").exists()
-
-
 def test_a_healthy_cluster_is_healthy(cluster: Foreign) -> None:
-    code, result = cluster.json("status", "--cluster", "prod")
-    assert code == 0, result
-    assert [member["healthy"] for member in result["data"]["etcd"]["members"]] == [True]
+    status = cluster.does("status")
+    assert [member["healthy"] for member in status["etcd"]["members"]] == [True]
+    assert status["problems"] == []
 
 
-def test_its_units_are_read(cluster: Foreign) -> None:
-    code, result = cluster.json("lint", "--cluster", "prod")
-    assert result["data"]["away"] == {}
-    assert {each["component"] for each in result["data"]["components"]} >= {"etcd", "kube-apiserver", "kubelet"}
-    assert code in {0, 4}
+@pytest.mark.long
+def test_snapshots_and_all_checks_of_verify_work(cluster: Foreign) -> None:
+    cluster.does("snapshot")
+    assert cluster.does("verify", "n1")["passed"] == ["n1"]
 
 
-def test_a_master_is_refused_with_the_reason(cluster: Foreign) -> None:
-    code, result = cluster.json("remove-master", "m1", "--cluster", "prod", "--yes")
-    assert code == 4, result
-    assert "another installer set up" in result["error"]["message"]
+def test_new_workers_equal_the_reference_node_and_leave_without_a_trace(cluster: Foreign) -> None:
+    before = cluster.files()
+    added = cluster.does("add-node", "n3", "n4", "--yes")
+    assert (added["added"], added["plan"]["from_model"]["model"]["verified"]) == (["n3", "n4"], ["n1", "n2"])
+    after, entries = cluster.files(), added["plan"]["entries"]
+    new = re.compile(rf"\b(n3|n4|{cluster.hosts['n3'].address}|{cluster.hosts['n4'].address})$")
+    for name in ("m1", "n1", "n2"):
+        lines = changed(before[name], after[name])
+        assert set(lines) == {
+            path for path, on in (("/etc/hosts", "names_on"), (ROUTES, "routes_on")) if name in entries[on]
+        }
+        assert all(new.search(line) for each in lines.values() for line in each), lines
 
+    of_any_host = changed(before["n3"], before["n4"])
+    different = changed(*({path: general(text) for path, text in after[name].items()} for name in ("n1", "n3")))
+    rest = {
+        line
+        for path, lines in different.items()
+        if path not in of_any_host and not NOT_ALIKE.search(path)
+        for line in lines
+    }
+    assert rest <= {"rotateCertificates: true"}, different
+    assert "Client rotation is on" in cluster.shell("n3", "journalctl -u kubelet")
+    old_keys = {text for text in after["n1"].values() if re.search("PRIVATE KEY|key-data|token:", text)}
+    assert old_keys
+    assert old_keys.isdisjoint(after["n3"].values())
+    nodes = json.loads(cluster.kubectl("get", "nodes", "n1", "n3", "-o", "json"))["items"]
+    assert len({general(json.dumps([n["metadata"]["labels"], n["status"]["addresses"]])) for n in nodes}) == 1
 
-def test_smoke_tests_pass_and_a_worker_leaves(cluster: Foreign) -> None:
-    code, result = cluster.json("verify", "--cluster", "prod")
-    assert code == 0, result
-    code, result = cluster.json("remove-node", "n2", "--cluster", "prod", "--yes")
-    assert code == 0, result
-    assert cluster.hosts["n2"].exec(["systemctl", "is-active", "kubelet"], check=False).status != 0
+    lint = cluster.does("lint")
+    expiring = {each["host"] for each in lint["findings"] if each["check"] == "expiry"}
+    assert expiring == (set() if cluster.layout is LabLayout.kubeadm else {"n3", "n4"})
+
+    assert cluster.does("remove-node", "n2", "n4", "--max-unavailable", "2", "--yes")["removed"] == ["n2", "n4"]
+    end = cluster.files()
+    assert changed(before["n4"], end["n4"]) == {}
+    assert cluster.hosts["n2"].exec(["pgrep", "kubelet|pause"], check=False).out == ""
+    for name in ("n1", "n3"):
+        routes = end[name][ROUTES] + cluster.shell(name, "ip route")
+        assert not any(f"via {cluster.hosts[left].address}" in routes for left in ("n2", "n4"))
+    assert "n4" not in end["m1"]["/etc/hosts"]
     code, result = cluster.json("adopt", "--refresh", "--name", "prod")
     assert (code, result["data"]["differences"]) == (0, [])
+
+
+def general(text: str) -> str:
+    """Return ``text`` without names and addresses of nodes, and their pod CIDRs."""
+    return re.sub(r"\bn\d\b|10\.213\.\d+\.\d+|fd00:213::\d+|10\.244\.\d+\.0/24", "X", text)

@@ -69,11 +69,10 @@ def test_a_node_joins_though_the_only_worker_cannot_be_its_peer(silent: Cluster)
     silent.kubectl("create", "-f", "-", stdin=json.dumps(SERVICE))
     code, told = silent.add("n2")
     assert (code, told["data"]["added"]) == (0, ["n2"]), told
-    peer, namespace = told["data"]["warnings"]
+    (peer,) = told["data"]["warnings"]
     assert "node n1" in peer
     assert "kubectl certificate approve" in peer
-    assert "stays Terminating" in namespace
-    assert "kubectl delete apiservice v1beta1.gone.example.com" in namespace
+    assert "scaler-verify" not in silent.kubectl("get", "namespaces")
 
 
 def test_verify_warns_of_the_same_node(silent: Cluster) -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from typing import Literal, NamedTuple
+from typing import Any, Literal, NamedTuple
 
 from scaler.discovery import found
 from scaler.model.base import Value
@@ -12,6 +12,7 @@ from scaler.model.inventory import Cluster, Host
 from scaler.model.network import Network
 from scaler.model.proxy import ExistingProxy
 from scaler.model.state import ClusterState
+from scaler.model.worker_model import WorkerModel
 
 
 class Finding(Value):
@@ -37,6 +38,13 @@ class Subject(NamedTuple):
     becomes: Literal["workers", "masters", "etcd"] = "workers"
     network: Network = Network()
     existing: ExistingProxy = ExistingProxy()
+    model: WorkerModel | None = None
+
+    @property
+    def kubelet_config(self) -> dict[str, Any]:
+        """Return the settings of the host's kubelet that are the operator's."""
+        own = self.model.kubelet_config if self.model else self.cluster.variables_of(self.host).get("kubelet_config")
+        return own if isinstance(own, dict) else {}
 
     @property
     def has_member(self) -> bool:

@@ -32,7 +32,7 @@ def _check(subject: Subject) -> Iterator[Violation]:
     plugins = cni.of(settings.cni).plugins
     directory, system = _directory(subject.cluster, subject.host), systems.of(subject.facts.os_id)
     missing = [plugin for plugin in plugins if f"{directory}/{plugin}" not in there]
-    if not missing or settings.cni_plugins_version:
+    if not missing or settings.cni_plugins_version or subject.model:
         return
     if all(f"{system.cni_dir}/{plugin}" in there for plugin in plugins):
         remedy = f"set cni_bin_dir: {system.cni_dir}, where they are"

@@ -41,8 +41,7 @@ def _check(subject: Subject) -> Iterator[Violation]:
 def _old(subject: Subject) -> Iterator[Violation]:
     """Yield a violation if the kernel or the cgroup version is too old for the version of Kubernetes."""
     facts, version, table = subject.facts, subject.cluster.settings.kubernetes_version, version_facts.facts()
-    own = subject.cluster.variables_of(subject.host).get("kubelet_config")
-    v1 = facts.cgroup == 1 and not (isinstance(own, dict) and own.get("failCgroupV1") is False)
+    v1 = facts.cgroup == 1 and subject.kubelet_config.get("failCgroupV1") is not False
     if v1 and versions.refuses_cgroup_v1(version):
         remedy = f"{_BOOT}, or set kubelet_config: {{failCgroupV1: false}}"
         yield Violation(f"has cgroup v1, which a kubelet {version} refuses by default", remedy)

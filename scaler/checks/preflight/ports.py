@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
+from urllib.parse import urlsplit
 
 from scaler.checks.preflight import Check, Subject, Violation
+from scaler.model.endpoints import is_loopback
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -25,6 +27,9 @@ def _check(subject: Subject) -> Iterator[Violation]:
         **(MASTER_PORTS if subject.becomes == "masters" else {}),
         **(ETCD_PORTS if subject.has_member else {}),
     }
+    if subject.model and not subject.ours:
+        server = urlsplit(subject.model.kubelet.server)
+        wanted |= {server.port or 443: "local load balancer"} if is_loopback(server.hostname or "") else {}
     for listener in subject.facts.listeners:
         if listener.port in wanted and not (subject.ours and listener.process.startswith(tuple(_OURS))):
             yield Violation(

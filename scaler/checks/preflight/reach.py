@@ -18,6 +18,13 @@ def _check(subject: Subject) -> Iterator[Violation]:
             yield Violation(
                 f"cannot reach the API through {endpoint}: {reach.error}", "check routes and firewalls from there"
             )
+    for each in subject.facts.proxied:
+        result = f"that fails: {each.error}" if each.error else "the node would depend on it"
+        yield Violation(
+            f"its services connect to {each.target} through the proxy {each.proxy} ({each.source}); {result}",
+            f"add {each.target.rpartition(':')[0]} and the masters to NO_PROXY there, then systemctl daemon-reexec",
+            warning=not each.error,
+        )
     if direct and all(reach.error for reach in direct):
         text = "; ".join(f"{reach.endpoint}: {reach.error}" for reach in direct)
         yield Violation(f"cannot reach any master directly: {text}", "check routes and firewalls from there")

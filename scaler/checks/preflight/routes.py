@@ -21,12 +21,20 @@ def _check(subject: Subject) -> Iterator[Violation]:
 
 
 def overlapping(routes: Iterable[str], settings: Settings) -> Iterator[tuple[str, str]]:
-    """Yield each of ``routes`` that overlaps the pod network or the Service network, and which of the two."""
+    """Yield each of ``routes`` inside the pod network or the Service network, and which of the two.
+
+    A wider route does no harm: the routes to pods are more specific.
+    """
     for what, cidr in (("pod", settings.pod_cidr), ("Service", settings.service_cidr)):
         network = ipaddress.ip_network(cidr)
         for text in routes:
             route = _network(text)
-            if route and route.prefixlen and route.version == network.version and route.overlaps(network):
+            if (
+                route
+                and route.prefixlen >= network.prefixlen
+                and route.version == network.version
+                and route.overlaps(network)
+            ):
                 yield text, f"{what} network {cidr}"
 
 

@@ -16,7 +16,10 @@ RUNC_PROFILE = "/etc/apparmor.d/runc"
 
 
 def _check(subject: Subject) -> Iterator[Violation]:
-    settings = subject.cluster.settings
+    settings, model = subject.cluster.settings, subject.model
+    if model and not (subject.facts.containerd and model.path_of("containerd") in model.packages):
+        # It gets the runtime of the reference node.
+        return
     distribution = settings.runtime_source == "distribution"
     version = subject.facts.containerd if distribution else settings.containerd_version or ""
     if not version:

@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 
 
 def _check(subject: Subject) -> Iterator[Violation]:
-    if subject.facts.swaps:
+    if subject.facts.swaps and subject.kubelet_config.get("failSwapOn") is not False:
         yield Violation(
             f"swap is on: {', '.join(subject.facts.swaps)}", "swapoff -a, and take it out of fstab (or disable zram)"
         )

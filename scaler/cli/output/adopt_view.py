@@ -19,12 +19,14 @@ if TYPE_CHECKING:
 
 def data(found: Adopted) -> dict[str, Any]:
     """Return the result for programs."""
+    model = found.workers.model
     return {
         "inventory": str(found.directory),
         "kubernetes_version": found.version,
         "hosts": found.groups,
         "variables": {each.name: each.model_dump(mode="json", exclude={"name"}) for each in found.variables},
         "commands": {each.name: {"works": each.works, "why": each.why} for each in found.commands},
+        "worker_model": model and model.model_dump(mode="json"),
         "warnings": list(found.warnings),
     }
 
@@ -40,6 +42,14 @@ def show(found: Adopted) -> None:
     typer.echo("\nvariables")
     for line in lines([row for each in found.variables for row in _rows(each)]):
         typer.echo(f"  {line}")
+    if model := found.workers.model:
+        typer.echo(
+            f"\nworker model\n  {len(model.files)} files and {len(model.programs)} programs of {model.reference}"
+        )
+        typer.echo(f"  units    {', '.join(unit.removesuffix('.service') for unit in model.units)}")
+        typer.echo(f"  equals   {', '.join(model.verified)}")
+        for line in model.undecided:
+            typer.echo(f"  differs  {line}")
     typer.echo("\ncommands")
     # Commands with the same reason share a line.
     alike = dict[tuple[bool, str], list[str]]()

@@ -55,7 +55,9 @@ class Progress:
             seconds = (event.at - self._began).total_seconds() if self._began else 0.0
             console.print(f"✓ {steps.find(event.step).title}: {who} ({seconds:.1f} s)")
         elif event.kind in {"host-failed", "host-left"}:
-            console.print(f"✗ {who}: {event.message}", style="red")
+            # The error at the end has the rest, such as the line of a log.
+            first, _, _ = event.message.partition("\n")
+            console.print(f"✗ {who}: {first}", style="red")
         elif event.kind == "host-undone":
             console.print(f"↩ {who}: this run's changes were rolled back")
         elif event.kind == "lease-left":

@@ -164,6 +164,8 @@ def _settings(found: _Read, values: Mapping[str, Any]) -> Settings:
     known = {name: values[name] for name in Settings.model_fields if name in values}
     for name, default in _PATHS.items():
         known[name] = directory / Path(str(known.get(name, default))).expanduser()
+    if model := known.pop("worker_model", None):
+        known["worker_model"] = directory / Path(str(model)).expanduser()
     files = known.get("kube_apiserver_files")
     if isinstance(files, dict):
         known["kube_apiserver_files"] = {path: directory / Path(str(file)).expanduser() for path, file in files.items()}

@@ -56,7 +56,7 @@ CALICO_PLUGINS = ("bandwidth", "host-local", "loopback", "portmap", "tuning")
 _PLUGINS = "github.com/containernetworking/plugins"
 
 
-def _kubernetes(version: str) -> tuple[Module, ...]:
+def _kubernetes(version: str, programs: tuple[str, ...] = KUBERNETES) -> tuple[Module, ...]:
     # The module of 1.20 lacks generated code. Without this check, the build would fail only after a quarter of an hour.
     if not reached(version, "1.21"):
         return ()
@@ -64,7 +64,7 @@ def _kubernetes(version: str) -> tuple[Module, ...]:
     data = {"gitVersion": "V", "gitMajor": "MAJOR", "gitMinor": "MINOR", "gitTreeState": "clean"}
     packages = ("k8s.io/component-base/version", "k8s.io/client-go/pkg/version")
     stamps = {f"{package}.{name}": value for package in packages for name, value in data.items()}
-    return (Module("k8s.io/kubernetes", {name: f"cmd/{name}" for name in KUBERNETES}, stamps),)
+    return (Module("k8s.io/kubernetes", {name: f"cmd/{name}" for name in programs}, stamps),)
 
 
 def _etcd_files(version: str) -> tuple[str, ...]:
@@ -139,6 +139,7 @@ COMPONENTS = (
     Component("containerd", lambda _: CONTAINERD, _containerd),
     Component("coredns", lambda _: ("coredns",), _coredns),
     Component("kubernetes", lambda _: KUBERNETES, _kubernetes),
+    Component("kubeadm", lambda _: ("kubeadm",), lambda version: _kubernetes(version, ("kubeadm",))),
     # Images and manifests of networks, only for labs that use them.
     Component(
         "calico", lambda _: ("calico-cni.tar", "calico-kube-controllers.tar", "calico-node.tar", "calico.yaml"), _calico

@@ -8,3 +8,6 @@ class LabLayout(StrEnum):
 
     kubeasz = "kubeasz"
     opt_kubernetes = "opt-kubernetes"
+    cby = "cby"
+    hard_way = "hard-way"
+    kubeadm = "kubeadm"

@@ -1,3 +1,4 @@
+---
 # Clusters that kubeasz builds: one CA for all, every certificate issued beforehand, no bootstrap tokens, and nginx
 # (kube-lb) on each host in front of the API servers. Nodes of masters are cordoned.
 programs:
@@ -39,12 +40,6 @@ certificates:
     sans: "127.0.0.1 {{ host.address }} {{ host.name }}"
 
 files:
-  /etc/hosts:
-    text: |
-      127.0.0.1 localhost
-      {% for each in nodes %}
-      {{ each.address }} {{ each.name }}
-      {% endfor %}
   /root/.kube/config:
     text: "{{ kubeconfig('https://' ~ masters[0].address ~ ':6443', 'admin', 'system:masters') }}"
     secret: true
@@ -239,48 +234,6 @@ files:
       [Install]
       WantedBy=multi-user.target
 
-  /etc/containerd/config.toml:
-    text: |
-      version = 3
-
-      [plugins.'io.containerd.cri.v1.images'.pinned_images]
-        sandbox = '{{ pause_image }}'
-
-      [plugins.'io.containerd.cri.v1.images'.registry]
-        config_path = '/etc/containerd/certs.d'
-
-      [plugins.'io.containerd.cri.v1.runtime']
-        restrict_oom_score_adj = true
-
-        [plugins.'io.containerd.cri.v1.runtime'.cni]
-          bin_dirs = ['/opt/kube/bin']
-          conf_dir = '/etc/cni/net.d'
-
-        [plugins.'io.containerd.cri.v1.runtime'.containerd.runtimes.runc]
-          runtime_type = 'io.containerd.runc.v2'
-
-          [plugins.'io.containerd.cri.v1.runtime'.containerd.runtimes.runc.options]
-            SystemdCgroup = false
-  /etc/systemd/system/containerd.service:
-    text: |
-      [Unit]
-      Description=containerd
-      After=network.target
-
-      [Service]
-      Environment="PATH=/opt/kube/bin/containerd-bin:/bin:/sbin:/usr/bin:/usr/sbin"
-      ExecStart=/opt/kube/bin/containerd-bin/containerd
-      Type=notify
-      Delegate=yes
-      KillMode=process
-      Restart=always
-      RestartSec=3
-      LimitNPROC=infinity
-      LimitCORE=infinity
-
-      [Install]
-      WantedBy=multi-user.target
-
   /var/lib/kubelet/config.yaml:
     text: |
       kind: KubeletConfiguration
@@ -360,9 +313,6 @@ files:
       [Install]
       WantedBy=multi-user.target
 
-  /etc/cni/net.d/10-default.conflist: {text: "{{ bridge }}"}
-  /etc/systemd/system/node-routes.service: {text: "{{ routes }}"}
-
 nodes:
   masters: {labels: {kubernetes.io/role: master}, cordoned: true}
   workers: {labels: {kubernetes.io/role: node}}
@@ -376,5 +326,5 @@ objects: |
     - {apiGroup: rbac.authorization.k8s.io, kind: User, name: kubernetes}
 
 control_plane: [etcd, kube-apiserver]
-units: [kube-lb, containerd, node-routes, kubelet, kube-proxy]
+units: [kube-lb, node-routes, kubelet, kube-proxy]
 units_of_masters: [kube-controller-manager, kube-scheduler]

@@ -13,7 +13,7 @@ from scaler.model.base import Value
 if TYPE_CHECKING:
     from scaler.lab.layouts import LabLayout
 
-Group = Literal["masters", "workers", "nodes"]
+Group = Literal["masters", "workers", "nodes", "all"]
 
 
 class Programs(Value):
@@ -53,32 +53,54 @@ class File(Value):
     hosts: Group = "nodes"
 
 
+class Image(Value):
+    """An image with programs of the store; with ``tools`` it also has iptables and the like."""
+
+    name: str
+    programs: tuple[str, ...]
+    tools: bool = False
+
+
 class NodeKind(Value):
     """What the installer sets on the Nodes of a role."""
 
     labels: dict[str, str] = Field(default={})
     cordoned: bool = False
+    pod_cidr: bool = True
 
 
 class Layout(Value):
     """How an installer sets up the hosts of a cluster. Texts are Jinja templates.
 
-    The group ``nodes`` is masters and workers; one without an entry in the field ``nodes`` has no Nodes. The units of
-    ``control_plane`` start first, then ``units`` on all nodes, then ``units_of_masters``.
+    The group ``nodes`` has the hosts of the roles in the field ``nodes``. containerd starts first. Then come the
+    command ``init`` and the units of ``control_plane`` on masters, the command ``join`` on workers, ``units`` on all
+    nodes, and ``units_of_masters``. ``kubeconfig`` is the administrator's.
     """
 
     programs: tuple[Programs, ...]
-    cas: dict[str, Ca]
-    certificates: tuple[Certificate, ...]
+    images: tuple[Image, ...] = ()
+    cas: dict[str, Ca] = Field(default={})
+    certificates: tuple[Certificate, ...] = ()
     files: dict[str, File]
     nodes: dict[Group, NodeKind]
+    dual_stack: bool = False
     objects: str = ""
-    control_plane: tuple[str, ...]
+    kubeconfig: str = "/root/.kube/config"
+    init: str = ""
+    join: str = ""
+    control_plane: tuple[str, ...] = ()
     units: tuple[str, ...]
-    units_of_masters: tuple[str, ...]
+    units_of_masters: tuple[str, ...] = ()
+
+    def directory_of(self, program: str) -> str:
+        """Return the directory of ``program`` on the hosts."""
+        return next(each.to for each in self.programs if program in each.names)
 
 
 def read(name: LabLayout) -> Layout:
     """Return the layout called ``name``."""
-    text = files(__package__).joinpath(f"{name.value}.yaml").read_text(encoding="utf-8")
-    return Layout.model_validate(yaml.safe_load(text))
+    common, own = (
+        yaml.safe_load(files(__package__).joinpath(f"{each}.yaml").read_text(encoding="utf-8"))
+        for each in ("common", name.value)
+    )
+    return Layout.model_validate({**own, "files": common | own["files"]})

@@ -1,3 +1,4 @@
+---
 # The layout of many tutorials: everything in /opt/kubernetes and /opt/etcd, units of two lines with their flags in
 # environment files, a CA of its own for etcd, which listens on the host's address only, and kubeconfigs that name files.
 programs:
@@ -52,12 +53,6 @@ certificates:
     hosts: masters
 
 files:
-  /etc/hosts:
-    text: |
-      127.0.0.1 localhost
-      {% for each in nodes %}
-      {{ each.address }} {{ each.name }}
-      {% endfor %}
   /root/.kube/config:
     text: "{{ kubeconfig_of_files(api, '/opt/kubernetes/ssl/ca.pem', '/opt/kubernetes/ssl/admin') }}"
     hosts: masters
@@ -304,39 +299,6 @@ files:
       [Install]
       WantedBy=multi-user.target
 
-  /etc/containerd/config.toml:
-    text: |
-      version = 3
-
-      [plugins.'io.containerd.cri.v1.images'.pinned_images]
-        sandbox = '{{ pause_image }}'
-
-      [plugins.'io.containerd.cri.v1.runtime']
-        restrict_oom_score_adj = true
-
-        [plugins.'io.containerd.cri.v1.runtime'.cni]
-          bin_dirs = ['/opt/cni/bin']
-          conf_dir = '/etc/cni/net.d'
-  /usr/lib/systemd/system/containerd.service:
-    text: |
-      [Unit]
-      Description=containerd
-      After=network.target
-
-      [Service]
-      ExecStart=/usr/bin/containerd
-      Type=notify
-      Delegate=yes
-      KillMode=process
-      Restart=always
-      RestartSec=3
-
-      [Install]
-      WantedBy=multi-user.target
-
-  /etc/cni/net.d/10-default.conflist: {text: "{{ bridge }}"}
-  /etc/systemd/system/node-routes.service: {text: "{{ routes }}"}
-
 nodes:
   masters: {}
   workers: {}
@@ -364,5 +326,5 @@ objects: |
     - {apiGroup: rbac.authorization.k8s.io, kind: User, name: kubernetes}
 
 control_plane: [etcd, kube-apiserver]
-units: [containerd, node-routes, kubelet, kube-proxy]
+units: [node-routes, kubelet, kube-proxy]
 units_of_masters: [kube-controller-manager, kube-scheduler]

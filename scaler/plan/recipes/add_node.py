@@ -5,7 +5,7 @@
 
 The Node is created before its kubelet starts, so that its pod CIDR is known from the beginning. It stays cordoned until
 the smoke tests pass, so that no workload runs on an untested node. The CNI has a step only if it has an API, or
-daemons, of its own.
+daemons, of its own. A worker that is built from a model gets its certificates and files by other steps.
 """
 
 from __future__ import annotations
@@ -22,6 +22,7 @@ if TYPE_CHECKING:
 
     from scaler.model.inventory import Cluster, Host
     from scaler.model.state import ClusterState, Node
+    from scaler.plan.from_model import Entries, FromModel
 
 RUN_ANNOTATION = "scaler.dev/joining-in-run"
 
@@ -36,6 +37,7 @@ STEPS = (
 )
 NETWORK = "network_joined"
 ADOPTION = ("join_verified", "inventory_written")
+_FROM_MODEL = {"credentials_issued": ("certificates_issued",), "worker_installed": ("entries_added", "model_installed")}
 NOTHING = ExistingNodes()
 
 
@@ -113,6 +115,15 @@ def plan(
         warnings=(*warnings, *_not_carried(cluster, state, [by_name[name] for name in adopted])),
         untouched=f"no other host is changed: nodes that are there ({len(state.nodes)}), load balancers, etcd",
         follows=existing.follows,
+    )
+
+
+def from_model(plain: Plan, found: FromModel, entries: Entries) -> Plan:
+    """Return the plan that builds the new workers of ``plain`` from a model."""
+    specs = (StepSpec(step=name, hosts=s.hosts) for s in plain.steps for name in _FROM_MODEL.get(s.step, [s.step]))
+    untouched = entries.untouched or plain.untouched
+    return plain.model_copy(
+        update={"steps": (*specs,), "from_model": found, "entries": entries, "untouched": untouched}
     )
 
 

@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
 
     from scaler.model.inventory import Cluster, Host
+    from scaler.plan.from_model import Entries
     from scaler.plan.plan import Drain, Seen
     from scaler.plan.pods import Leaving
 
@@ -69,6 +70,16 @@ def plan(
         seen=dict(seen),
         pods=tuple(pods),
     )
+
+
+def with_entries(plain: Plan, entries: Entries | None) -> Plan:
+    """Return the plan that also deletes what other hosts have about the nodes, once these are reset."""
+    if entries is None:
+        return plain
+    more = {"hosts_wiped": ("hosts_wiped", "entries_removed")}
+    specs = (StepSpec(step=name, hosts=s.hosts) for s in plain.steps for name in more.get(s.step, [s.step]))
+    untouched = entries.untouched or plain.untouched
+    return plain.model_copy(update={"steps": (*specs,), "entries": entries, "untouched": untouched})
 
 
 def checked(names: Sequence[str], pods: Sequence[Leaving], *, dead: Collection[str] = ()) -> tuple[StepSpec, ...]:

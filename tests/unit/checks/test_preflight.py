@@ -100,7 +100,7 @@ FAULTS: list[tuple[str, dict[str, Any], str]] = [
     ("reach", {"reach": GONE}, "cannot reach the API through 192.0.2.10:6443: refused"),
     ("reach", {"reach": NO_MASTER}, "cannot reach any master directly"),
     ("routes", {"routes": ("10.244.7.0/24",)}, "overlaps the pod network"),
-    ("routes", {"routes": ("10.0.0.0/8",)}, "overlaps the pod network"),
+    ("routes", {"routes": ("10.244.0.0/16",)}, "overlaps the pod network"),
     ("routes", {"routes": ("10.96.0.10",)}, "overlaps the Service network"),
     ("runtime", {"containerd": ""}, "containerd is not installed"),
     ("cni_plugins", {"files": ()}, "/opt/cni/bin has no CNI plugin bridge, host-local, loopback, portmap"),

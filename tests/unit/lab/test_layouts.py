@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 def test_every_unit_that_is_started_has_its_file(name: LabLayout) -> None:
     layout = read(name)
     there = {found[1] for path in layout.files if (found := re.search(r"/([\w-]+)\.service$", path))}
-    assert {*layout.control_plane, *layout.units, *layout.units_of_masters} == there
+    assert {"containerd", "registry", *layout.control_plane, *layout.units, *layout.units_of_masters} == there
 
 
 @pytest.mark.parametrize("name", LabLayout)

@@ -124,7 +124,7 @@ def test_a_kubelet_that_never_asks_fails_before_the_deadline_with_its_log(joinin
     joining.ssh.machines["n1"].log = "kubelet: cannot parse its config"
     failures = STEP.apply(joining.context, joining.hosts)
     assert "no client certificate" in failures["n1"]
-    assert failures["n1"].endswith("last lines of kubelet.service on n1:\nkubelet: cannot parse its config")
+    assert failures["n1"].endswith("journalctl -u kubelet.service on n1: kubelet: cannot parse its config")
     assert joining.clock.monotonic() < JOIN_SECONDS
 
 

@@ -79,7 +79,7 @@ def test_a_unit_that_runs_and_a_member_that_does_not_answer_is_told_with_the_log
     with pytest.raises(StepError) as caught:
         STEP.apply(there.context, [M2])
     assert "has not started after 30 s: the list has no name for it" in caught.value.message
-    assert "last lines of etcd.service on m2:\npanic: freepages" in caught.value.message
+    assert "journalctl -u etcd.service on m2: panic: freepages" in caught.value.message
 
 
 def test_a_name_without_an_answer_is_a_start_since_it_answers_once_it_has_caught_up(there: FakeControlPlane) -> None:

@@ -55,7 +55,7 @@ def test_one_that_does_not_get_ready_is_told_with_its_log(there: FakeControlPlan
     with pytest.raises(StepError) as caught:
         STEP.apply(there.context, [M2])
     assert "m2: its API server is not ready after 60 s" in caught.value.message
-    assert caught.value.message.endswith("last lines of kube-apiserver.service on m2:\nE0301 cannot decrypt")
+    assert caught.value.message.endswith("journalctl -u kube-apiserver.service on m2: E0301 cannot decrypt")
 
 
 def test_flags_that_no_living_master_has_are_refused_with_both_values(there: FakeControlPlane) -> None:
@@ -147,7 +147,7 @@ def test_a_controller_that_is_not_healthy_is_told_with_its_log(voting: FakeContr
     with pytest.raises(StepError) as caught:
         STARTED.apply(voting.context, [M2])
     assert f"m2: {unit} is not healthy: HTTP 500" in caught.value.message
-    assert f"last lines of {unit} on m2" in caught.value.message
+    assert f"journalctl -u {unit} on m2" in caught.value.message
     assert [master.name for master in voting.context.masters] == ["m1"]
 
 

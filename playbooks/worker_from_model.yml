@@ -1,0 +1,27 @@
+---
+# scaler sets scaler_model for each host: the model's files for it, and its new credentials.
+- name: A worker has what the reference node has
+  hosts: workers:standby
+  gather_facts: false
+  tasks:
+    - name: Know the cluster
+      ansible.builtin.import_role:
+        name: cluster
+        tasks_from: declare
+    - name: A worker has what the reference node has
+      scaler_bundle:
+        state: "{{ scaler_model.state | default('present') }}"
+        store: "{{ scaler_model.store }}"
+        receipt: /var/lib/scaler/worker.json
+        claim: "{{ scaler_claim | default({}) }}"
+        wipe: "{{ _filled.worker + scaler_model.wipe | default([]) }}"
+        # Some installers have the CNI plugins among other programs.
+        filled_by_pods: "{{ _filled.network | difference([] if '/cni' in cni_bin_dir else [cni_bin_dir]) }}"
+        directories: "{{ ['/usr/libexec/kubernetes/kubelet-plugins/volume/exec'] + scaler_model.directories | default([]) }}"
+        files: "{{ scaler_model.files }}"
+        units: "{{ scaler_model.units | default([]) }}"
+    - name: The container runtime has the reference node's images
+      ansible.builtin.command:
+        argv: ["{{ scaler_model.ctr }}", --namespace, k8s.io, images, import, "{{ item }}"]
+      loop: "{{ scaler_model.images | default([]) }}"
+      changed_when: true

@@ -1,0 +1,196 @@
+"""Runs on a host by its own Python (3.6 and later, standard library only): what new services would find, as JSON.
+
+It reads drop-ins, masks and environments of units, and connects to the API and to registries as those units would.
+"""
+
+import glob
+import http.client
+import ipaddress
+import json
+import os
+import re
+import shlex
+import ssl
+import subprocess
+import sys
+import urllib.error
+import urllib.parse
+import urllib.request
+
+PLACES = ("/lib/systemd", "/usr/lib/systemd", "/usr/local/lib/systemd", "/run/systemd", "/etc/systemd")
+MANIFESTS = (
+    "application/vnd.docker.distribution.manifest.list.v2+json, application/vnd.docker.distribution.manifest.v2+json, "
+    "application/vnd.oci.image.index.v1+json, application/vnd.oci.image.manifest.v1+json"
+)
+IMAGES = "/var/lib/containerd/io.containerd.metadata.v1.bolt/meta.db"
+SECONDS = 4
+
+
+def text(path):
+    try:
+        with open(path, errors="replace") as file:
+            return file.read()
+    except OSError:
+        return ""
+
+
+def settings(content):
+    return re.findall(r"(?m)^[ \t]*(\w+)[ \t]*=[ \t]*(.*?)[ \t\r]*$", content.replace("\\\n", " "))
+
+
+def drop_ins(*directories):
+    """Return the files in systemd's directories of these names, in its order; one hides another of the same name."""
+    paths = [path for each in directories for place in PLACES for path in glob.glob("%s/%s/*.conf" % (place, each))]
+    return [path for _, path in sorted({os.path.basename(path): path for path in paths}.items())]
+
+
+def assignments(words, source):
+    try:
+        return {word.partition("=")[0]: (word.partition("=")[2], source) for word in shlex.split(words, comments=True)}
+    except ValueError:
+        return {}
+
+
+def environment(files, inherited):
+    """Return the value and the source of each variable that files (path and text) give a service."""
+    found, from_files = dict(inherited), {}
+    for path, content in files:
+        for key, value in settings(content):
+            if key in ("Environment", "DefaultEnvironment"):
+                found.update(assignments(value, path))
+            elif key == "EnvironmentFile":
+                from_files.update(assignments(text(value.lstrip("-")), value.lstrip("-")))
+    return dict(found, **from_files)
+
+
+def default_environment():
+    try:
+        now = subprocess.check_output(["systemctl", "show-environment"], stderr=subprocess.DEVNULL, timeout=10)
+    except (OSError, subprocess.SubprocessError):
+        now = b""
+    files = [(path, text(path)) for path in ("/etc/systemd/system.conf", *drop_ins("system.conf.d"))]
+    # systemd quotes values as $'…'.
+    return environment(
+        files, assignments(now.decode(errors="replace").replace("=$'", "='"), "systemctl set-environment")
+    )
+
+
+def drop_in(path):
+    """Return the settings of a drop-in, and what it needs that the host does not have."""
+    pairs, missing = settings(text(path)), []
+    for key, value in pairs:
+        first = (value.split() or [""])[0]
+        if key in ("EnvironmentFile", "ExecStartPre", "ConditionPathExists") and re.match(r"/[^%*]*$", first):
+            missing += [] if os.path.exists(first) else [first]
+        elif key in ("Requires", "BindsTo", "Requisite"):
+            services = re.findall(r"(?<!\S)[\w.-]+\.service", value)
+            missing += [name for name in services if not any(glob.glob("%s/*/%s" % (p, name)) for p in PLACES)]
+    return {"path": path, "keys": sorted({key for key, _ in pairs}), "missing": missing}
+
+
+def is_exempt(host, port, no_proxy):
+    """Return whether Go connects to host without a proxy."""
+    for entry in ["localhost", "127.0.0.0/8", "::1", *(each.strip().lower() for each in no_proxy.split(","))]:
+        try:
+            if ipaddress.ip_address(host) in ipaddress.ip_network(entry, strict=False):
+                return True
+        except ValueError:
+            name = re.sub(":%s$" % port, "", entry).strip("[]")
+            if name in ("*", host) or (name and host[-1].isalpha() and host.endswith("." + name.lstrip("*."))):
+                return True
+    return False
+
+
+def proxy_for(url, variables):
+    """Return the proxy that a service with these variables uses for url, and where it is set."""
+
+    def get(name):
+        return next((variables[key] for key in (name.upper(), name) if variables.get(key, ("",))[0]), ("", ""))
+
+    parts = urllib.parse.urlsplit(url)
+    return ("", "") if is_exempt(parts.hostname, parts.port, get("no_proxy")[0]) else get(parts.scheme + "_proxy")
+
+
+def fetch(url, variables, headers=(), *, verify=True):
+    proxy = proxy_for(url, variables)[0]
+    context = ssl.create_default_context() if verify else ssl._create_unverified_context()
+    context.verify_flags &= ~getattr(ssl, "VERIFY_X509_STRICT", 0)
+    proxies = urllib.request.ProxyHandler({url.partition(":")[0]: proxy} if proxy else {})
+    opener = urllib.request.build_opener(proxies, urllib.request.HTTPSHandler(context=context))
+    return opener.open(urllib.request.Request(url, headers=dict(headers)), timeout=SECONDS).read(1 << 20)  # noqa: S310
+
+
+def attempt(target, url, variables, action):
+    """Return what came of a request: an error if nothing answers, else the status."""
+    proxy, source = proxy_for(url, variables)
+    result = {"target": target, "proxy": re.sub(r"^(\w+://|).*@", r"\1", proxy), "source": source}
+    try:
+        action()
+    except urllib.error.HTTPError as e:
+        return dict(result, status=e.code)
+    except (OSError, ValueError, http.client.HTTPException) as e:
+        why = getattr(e, "reason", e) if isinstance(e, OSError) else type(e).__name__
+        return dict(result, error=str(why))
+    return dict(result, status=200)
+
+
+def through_proxy(endpoint, variables):
+    url = "https://%s/version" % endpoint
+    return attempt(endpoint, url, variables, lambda: fetch(url, variables, verify=False))
+
+
+def manifest(url, variables, verify):
+    try:
+        fetch(url, variables, {"Accept": MANIFESTS}, verify=verify)
+    except urllib.error.HTTPError as e:
+        challenge = dict(re.findall(r'(\w+)="([^"]*)"', e.headers.get("WWW-Authenticate", "")))
+        realm = challenge.pop("realm", "")
+        if not realm.startswith(("https://", "http://")):
+            raise
+        answer = json.loads(fetch(realm + "?" + urllib.parse.urlencode(challenge), variables, verify=verify).decode())
+        token = answer.get("token") or answer.get("access_token")
+        fetch(url, variables, {"Accept": MANIFESTS, "Authorization": "Bearer %s" % token}, verify=verify)
+
+
+def pull(image, variables):
+    """Request the manifest of an image from its mirrors and its registry, as containerd does."""
+    registry, name, tag, digest = re.match(r"(?:(localhost|[^/]*[.:][^/]*)/)?([^:@]+):?([^@]*)@?(.*)", image).groups()
+    registry = registry or "docker.io"
+    name = "library/" + name if registry == "docker.io" and "/" not in name else name
+    own = list(filter(os.path.isdir, ("/etc/containerd/certs.d/" + each for each in (registry, "_default"))))
+    hosts = text(own[0] + "/hosts.toml") if own else ""
+    default = ["https://" + ("registry-1.docker.io" if registry == "docker.io" else registry)]
+    default += ["http://" + registry] if is_exempt(registry.partition(":")[0], 0, "") else []
+    servers = re.findall(r"(?m)^\s*\[host\.[\"'](https?://[^\"']+)[\"']\]", hosts)
+    results = []
+    for server in servers + (re.findall(r"(?m)^\s*server\s*=\s*[\"'](https?://[^\"']+)", hosts) or default):
+        base = server.rstrip("/") + ("" if "/v2" in server else "/v2")
+        url = "%s/%s/manifests/%s?ns=%s" % (base, name, digest or tag or "latest", registry)
+        results.append(attempt(image, url, variables, lambda url=url: manifest(url, variables, not own)))
+        if results[-1].get("status") == 200:
+            break
+    return min(results, key=lambda each: each.get("status", 1000))
+
+
+def main():
+    request, default = json.loads(sys.argv[1]), default_environment()
+    # The exceptions of the login are not those of the services.
+    for name in ("no_proxy", "NO_PROXY"):
+        os.environ.pop(name, None)
+    units, variables, proxied = [], {}, {}
+    for name, own in request["services"].items():
+        paths = drop_ins("system/service.d", "system/%s-.service.d" % name.partition("-")[0], "system/%s.d" % name)
+        masks = [path for path in ("%s/system/%s" % (p, name) for p in PLACES) if os.path.realpath(path) == os.devnull]
+        units.append({"name": name, "mask": "".join(masks[-1:]), "drop_ins": [drop_in(path) for path in paths]})
+        variables[name] = environment([("the inventory", own), *((path, text(path)) for path in paths)], default)
+        for endpoint in request["endpoints"][:1] if name in request["api_clients"] else ():
+            proxy = proxy_for("https://" + endpoint, variables[name])
+            if proxy[0] and proxy not in proxied:
+                proxied[proxy] = through_proxy(endpoint, variables[name])
+    missing = [image for image in request["images"] if subprocess.call(["grep", "-qsF", "--", image, IMAGES])]
+    pulls = [pull(image, variables["containerd.service"]) for image in missing]
+    print(json.dumps({"units": units, "proxied": list(proxied.values()), "pulls": pulls}))
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,164 @@
+"""What the templates of a layout may use, and how they are rendered."""
+
+from __future__ import annotations
+
+import base64
+import json
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+import jinja2
+import yaml
+
+from scaler.gateways.templates import render
+from scaler.lab import images
+from scaler.lab.network import POD_NETWORK, SERVICE_NETWORK
+from scaler.pki import certificates
+from scaler.pki.certificates import Pair, Subject
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Mapping
+    from datetime import datetime
+
+    from scaler.lab.host import Host
+    from scaler.lab.layouts.model import Group, Layout
+
+DNS = str(SERVICE_NETWORK[10])
+_API_NAMES = "kubernetes kubernetes.default kubernetes.default.svc kubernetes.default.svc.cluster.local"
+
+
+class Place(NamedTuple):
+    """A host as the templates see it."""
+
+    name: str
+    address: str
+    pod_cidr: str
+
+    @property
+    def address6(self) -> str:
+        """Its second address in a dual-stack cluster."""
+        return address6(self.address)
+
+
+class Build(NamedTuple):
+    """What all hosts of a cluster share while it is set up."""
+
+    layout: Layout
+    masters: tuple[Host, ...]
+    workers: tuple[Host, ...]
+    places: dict[str, Place]
+    cas: dict[str, Pair]
+    now: datetime
+    on_cgroup_v1: bool
+    versions: Mapping[str, str]
+    secret: bytes
+
+    def of(self, hosts: Group) -> tuple[Host, ...]:
+        """Return the hosts that a data file calls ``hosts``."""
+        if hosts == "nodes":
+            return tuple(host for role in self.layout.nodes for host in self.of(role))
+        return {"masters": self.masters, "workers": self.workers, "all": (*self.masters, *self.workers)}[hosts]
+
+    def issue(self, ca: str, subject: Subject) -> Pair:
+        """Return a new certificate for a server that is a client too."""
+        return certificates.issue(self.cas[ca], subject, [certificates.SERVER, certificates.CLIENT], self.now)
+
+    def filled(self, text: str, host: Host) -> str:
+        """Render a template for ``host``."""
+        environment = jinja2.Environment(  # noqa: S701 - unit files and YAML, no HTML
+            undefined=jinja2.StrictUndefined, trim_blocks=True, lstrip_blocks=True, keep_trailing_newline=True
+        )
+        environment.filters["service"] = _service
+        return environment.from_string(text).render(**_values(self, host))
+
+
+def address6(address: str) -> str:
+    """Return the IPv6 address that a host with ``address`` has in a dual-stack cluster."""
+    return f"fd00:213::{address.rpartition('.')[2]}"
+
+
+def _values(build: Build, host: Host) -> dict[str, Any]:
+    """Return what the templates of ``host`` may use."""
+    places = [build.places[each.name] for each in build.of("nodes")]
+    masters = [build.places[each.name] for each in build.masters]
+    own = build.places[host.name]
+
+    def kubeconfig(server: str, user: str, organization: str = "", token: str = "") -> str:
+        pair = build.issue("ca", Subject(user, organization))
+        files = {"ca": build.cas["ca"].certificate, "certificate": pair.certificate, "key": pair.key}
+        data = {name: base64.b64encode(pem).decode() for name, pem in files.items()}
+        return render("kubeconfig.j2", cluster_name="kubernetes", server=server, user=user, token=token, **data)
+
+    return {
+        "host": own,
+        "hosts": build.places.values(),
+        "versions": build.versions,
+        "directory_of": build.layout.directory_of,
+        "service": _service,
+        "token": f"{build.secret[:3].hex()}.{build.secret[3:11].hex()}",
+        "encryption_key": base64.b64encode(build.secret[-32:]).decode(),
+        "initial_cluster": ",".join(f"{each.name}=https://{each.address}:2380" for each in masters),
+        "etcd_servers": ",".join(f"https://{each.address}:2379" for each in masters),
+        "masters": masters,
+        "api": f"https://{masters[0].address}:6443",
+        "kubeconfig_of_files": _kubeconfig_of_files,
+        "addresses": lambda each: [place.address for place in each],
+        "kubeconfig": kubeconfig,
+        "pod_cidr": str(POD_NETWORK),
+        "service_cidr": str(SERVICE_NETWORK),
+        "api_service": str(SERVICE_NETWORK[1]),
+        "api_names": _API_NAMES,
+        "cluster_dns": DNS,
+        "pause_image": images.PAUSE_TAG,
+        "on_cgroup_v1": build.on_cgroup_v1,
+        "bridge": _bridge(own),
+        "routes": _routes(own, places),
+    }
+
+
+def _kubeconfig_of_files(server: str, ca: str, credential: str) -> str:
+    """Return a kubeconfig that names its files; ``credential`` is the path of the certificate without its ending."""
+    cluster = {"certificate-authority": ca, "server": server}
+    user = {"client-certificate": f"{credential}.pem", "client-key": f"{credential}-key.pem"}
+    config = {
+        "apiVersion": "v1",
+        "kind": "Config",
+        "clusters": [{"name": "kubernetes", "cluster": cluster}],
+        "users": [{"name": "user", "user": user}],
+        "contexts": [{"name": "default", "context": {"cluster": "kubernetes", "user": "user"}}],
+        "current-context": "default",
+    }
+    return yaml.safe_dump(config, sort_keys=False)
+
+
+def _bridge(own: Place) -> str:
+    """Return the CNI configuration of a host whose pods are behind a bridge."""
+    ipam = {"type": "host-local", "ranges": [[{"subnet": own.pod_cidr}]], "routes": [{"dst": "0.0.0.0/0"}]}
+    bridge = {"type": "bridge", "bridge": "cni0", "isGateway": True, "hairpinMode": True, "ipam": ipam}
+    portmap = {"type": "portmap", "capabilities": {"portMappings": True}, "snat": True}
+    return json.dumps({"cniVersion": "0.4.0", "name": "bridge", "plugins": [bridge, portmap]}, indent=2) + "\n"
+
+
+def _routes(own: Place, places: Iterable[Place]) -> str:
+    """Return a unit with the routes to the pods of the other hosts."""
+    return "\n".join(
+        [
+            "[Unit]",
+            "Description=Routes to the pods of other nodes",
+            "After=network-online.target",
+            "",
+            "[Service]",
+            "Type=oneshot",
+            "RemainAfterExit=yes",
+            *(f"ExecStart=/usr/sbin/ip route replace {p.pod_cidr} via {p.address}" for p in places if p != own),
+            "",
+            "[Install]",
+            "WantedBy=multi-user.target",
+            "",
+        ]
+    )
+
+
+def _service(command: str) -> str:
+    """Return a unit that runs ``command``, which may have several lines."""
+    start = " \\\n  ".join(command.strip().splitlines())
+    return f"[Service]\nExecStart={start}\nRestart=always\nRestartSec=3\n\n[Install]\nWantedBy=multi-user.target\n"

@@ -1,0 +1,77 @@
+"""Follow the first packet of a TCP connection through the rules that iptables-save prints."""
+
+from __future__ import annotations
+
+import re
+from fnmatch import fnmatchcase
+from ipaddress import ip_network
+from typing import NamedTuple
+
+_OPTION = re.compile(r"(! )?(?<!\S)(--?[a-z][\w-]*)(?: ([^-!\s]\S*))?")
+_QUOTED = re.compile(r'"(?:\\.|[^"\\])*"')
+_NO_CONDITION = {"-m", "--comment", "-j", "-g", "--reject-with"}
+_OF_OTHERS = ("docker", "br-", "virbr", "lo")
+
+
+class Packet(NamedTuple):
+    """From an address or network to another, arriving at ``interface``; the ``port`` 0 is any."""
+
+    source: str
+    destination: str
+    interface: str
+    port: int = 0
+
+
+def dropped_by(rules: str, chain: str, packet: Packet) -> str:
+    """Return the rule or policy that drops ``packet``; empty if it passes, or may pass by an unknown condition."""
+    verdict = _walk(rules, (chain,), packet)
+    if verdict is None and re.search(rf"(?m)^:{chain} DROP\b", rules):
+        return f"-P {chain} DROP"
+    return verdict or ""
+
+
+def _walk(rules: str, chains: tuple[str, ...], packet: Packet) -> str | None:
+    """Return the rule of the last of ``chains`` that drops; empty if one accepts, None if none decides."""
+    for rule in re.findall(rf"(?m)^(?:\[\S+\] )?(-A {re.escape(chains[-1])} .*)", rules):
+        options = _OPTION.findall(_QUOTED.sub("text", rule))
+        results = [
+            _holds(name, value, packet, negated=bool(no)) for no, name, value in options if name not in _NO_CONDITION
+        ]
+        target = next((value for _, name, value in options if name in {"-j", "-g"}), "")
+        if False in results or target in {"", *chains}:
+            continue
+        if target == "RETURN":
+            return "" if None in results else None
+        known = {"ACCEPT": "", "NFQUEUE": "", "DROP": rule, "REJECT": rule}
+        verdict = known[target] if target in known else _walk(rules, (*chains, target), packet)
+        if verdict == "" or (verdict and None not in results):
+            return verdict
+    return None
+
+
+def _holds(name: str, value: str, packet: Packet, *, negated: bool) -> bool | None:
+    """Return whether a condition holds; None if that is not known."""
+    result: bool | None = None
+    if name in {"-s", "-d"}:
+        result = _within(packet.source if name == "-s" else packet.destination, value)
+    elif name == "-p":
+        result = value in {"tcp", "6", "all"}
+    elif name == "-i":
+        result = fnmatchcase(packet.interface, value.replace("+", "*"))
+    elif name == "-o" and value.startswith(_OF_OTHERS):
+        result = False
+    elif name in {"--state", "--ctstate"}:
+        result = "NEW" in value.split(",")
+    elif name == "--dst-type" and packet.port:
+        result = "LOCAL" in value.split(",")
+    elif name in {"--dport", "--dports"} and packet.port:
+        result = any(int(a) <= packet.port <= int(b or a) for a, b in re.findall(r"(\d{1,5})(?::(\d{1,5}))?", value))
+    return None if result is None else result != negated
+
+
+def _within(part: str, whole: str) -> bool | None:
+    try:
+        inner, outer = ip_network(part), ip_network(whole, strict=False)
+    except ValueError:
+        return None
+    return inner.overlaps(outer) and (inner.prefixlen >= outer.prefixlen or None)

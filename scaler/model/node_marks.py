@@ -1,0 +1,72 @@
+"""The labels, taints and annotations that people put on a Node, without those that programs manage."""
+
+from __future__ import annotations
+
+import re
+from typing import TYPE_CHECKING
+
+from pydantic import Field
+
+from scaler.model.base import Value
+from scaler.model.state import Taint
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from scaler.model.state import Node
+
+_LABELS = re.compile(r"(beta\.)?kubernetes\.io/(hostname|os|arch)$|feature\.node\.kubernetes\.io/|scaler\.dev/")
+_TAINTS = re.compile(r"node\.(cloudprovider\.)?kubernetes\.io/|node\.cilium\.io/|\w+ClusterAutoscaler$")
+# Networks record addresses here, which may be another node's by the time this one returns.
+_ANNOTATIONS = re.compile(
+    r"(?!cluster-autoscaler\.|projectcalico\.org/(ASNumber|RouteReflectorClusterID)$|.*-overwrite$)"
+    r"([\w-]+\.)*(kubernetes\.io|scaler\.dev|projectcalico\.org|coreos\.com|cilium\.io|ovn\.org|antrea\.io)/|io\.cilium\."
+)
+# True of one machine, even if all present ones have the same value.
+_OF_A_MACHINE = re.compile(r"topology\.|failure-domain\.|.*/instance-type$")
+
+
+class Marks(Value):
+    """Labels, taints and annotations for a Node."""
+
+    labels: dict[str, str] = Field(default={})
+    taints: tuple[Taint, ...] = ()
+    annotations: dict[str, str] = Field(default={})
+
+    def __or__(self, other: Marks) -> Marks:
+        taints = {(each.key, each.effect): each for each in (*self.taints, *other.taints)}
+        return Marks(
+            labels=self.labels | other.labels,
+            taints=tuple(taints.values()),
+            annotations=self.annotations | other.annotations,
+        )
+
+    @property
+    def words(self) -> list[str]:
+        """All of them, as kubectl writes them."""
+        return [
+            *(f"{key}={value}" for key, value in self.labels.items()),
+            *(f"{each.key}{'=' if each.value else ''}{each.value}:{each.effect}" for each in self.taints),
+            *(f"annotation {key}" for key in self.annotations),
+        ]
+
+
+def of(node: Node) -> Marks:
+    """Return what people put on ``node``."""
+    return Marks(
+        labels=_without(_LABELS, node.metadata.labels),
+        taints=tuple(each for each in node.spec.taints if not _TAINTS.match(each.key)),
+        annotations=_without(_ANNOTATIONS, node.metadata.annotations),
+    )
+
+
+def shared(nodes: Sequence[Node]) -> Marks:
+    """Return the labels and taints that people put on all of ``nodes``, and that suit another machine too."""
+    first, *others = map(of, nodes)
+    labels = {key: value for key, value in first.labels.items() if all(o.labels.get(key) == value for o in others)}
+    taints = tuple(each for each in first.taints if all(each in other.taints for other in others))
+    return Marks(labels=_without(_OF_A_MACHINE, labels), taints=taints)
+
+
+def _without(keys: re.Pattern[str], given: Mapping[str, str]) -> dict[str, str]:
+    return {key: value for key, value in given.items() if not keys.match(key)}

@@ -1,0 +1,173 @@
+"""The model of a worker: what a reference node has, with placeholders for its name and addresses.
+
+Texts are bytes decoded as Latin-1, so that a file in any encoding keeps its exact bytes.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import TYPE_CHECKING, Annotated, Any, Literal, NamedTuple
+
+import yaml
+from pydantic import AfterValidator, Field
+
+from scaler.model.base import Value
+from scaler.model.state import Taint
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+PLACEHOLDER = re.compile(r"\{\{ *scaler\.(\w+) *\}\}")
+# A line with these is written once for every other node.
+PEER_FIELDS = ("peer_ip", "peer_pod_cidr")
+
+
+def _normal(path: str) -> str:
+    if not re.fullmatch(r"(/[\w.@+:=-]+)+", PLACEHOLDER.sub("x", path)) or {".", ".."} & set(path.split("/")):
+        raise ValueError("is not a plain absolute path")
+    return path
+
+
+HostPath = Annotated[str, AfterValidator(_normal)]
+
+
+class NodeValues(NamedTuple):
+    """The values of the placeholders for one node."""
+
+    node_name: str
+    node_ip: str
+    node_ip6: str = ""
+    pod_cidr: str = ""
+
+    def fill(self, text: str) -> str:
+        """Return ``text`` with these values."""
+        return filled(text, self._asdict())
+
+
+class File(Value):
+    """A text file. The operator provides a ``secret`` one; without ``compare`` it may differ from running nodes."""
+
+    mode: str = Field(default="0644", pattern=r"^0[0-7]{3}$")
+    secret: bool = False
+    compare: bool = True
+    crlf: bool = False
+
+
+class Program(Value):
+    """A binary that is copied from a running node."""
+
+    sha256: str = Field(pattern=r"^[0-9a-f]{64}$")
+    compare: bool = True
+
+
+class Client(Value):
+    """A kubeconfig that is written with a new certificate."""
+
+    kubeconfig: HostPath
+    server: str = Field(pattern=r"^https://\S")
+    user: str
+    group: str = ""
+
+
+class Serving(Value):
+    """The kubelet's serving certificate, where its configuration names one; ``names`` has addresses, too."""
+
+    certificate: HostPath
+    key: HostPath
+    names: tuple[str, ...]
+
+
+class Kubelet(Client):
+    """The kubelet's credentials and directories; with ``uses_hostname`` its Node has the host's own name."""
+
+    config: HostPath | None = None
+    cert_dir: HostPath = "/var/lib/kubelet/pki"
+    root_dir: HostPath = "/var/lib/kubelet"
+    serving: Serving | None = None
+    requests_serving: bool = False
+    uses_hostname: bool = False
+
+
+class ControlPlane(Value):
+    """What the control plane does for a new node; ``needs_names``: API servers find kubelets by name."""
+
+    needs_names: bool = False
+    allocates_pod_cidrs: bool = False
+    network_daemonset: bool = False
+    certificate_days: int = Field(default=365, ge=0, le=1_000_000)
+
+
+class WorkerModel(Value):
+    """``index.yml`` of a model, and the ``texts`` of its files; docs/reference/worker-model.md explains the fields."""
+
+    version: Literal[1]
+    reference: str
+    verified: tuple[str, ...] = ()
+    undecided: tuple[str, ...] = ()
+    units: tuple[Annotated[str, Field(pattern=r"^\w[\w.@-]*\.(service|socket)$")], ...]
+    kubelet: Kubelet
+    kube_proxy: Client | None = None
+    control_plane: ControlPlane = ControlPlane()
+    labels: dict[str, str] = Field(default={})
+    taints: tuple[Taint, ...] = ()
+    annotations: dict[str, str] = Field(default={})
+    hosts: tuple[str, ...] = ()
+    directories: tuple[HostPath, ...] = ()
+    packages: dict[HostPath, str] = Field(default={})
+    programs: dict[HostPath, Program] = Field(default={})
+    files: dict[HostPath, File] = Field(default={})
+    ignored: tuple[HostPath, ...] = ()
+    # Never part of a plan's output or a journal: the operator may have provided secrets.
+    texts: dict[str, str] = Field(default={}, exclude=True, repr=False)
+
+    def uses(self, field: str) -> bool:
+        """Return whether a file, or the serving certificate, has the placeholder ``field``."""
+        names = self.kubelet.serving.names if self.kubelet.serving else ()
+        return any(field in PLACEHOLDER.findall(text) for text in (*self.texts.values(), *names))
+
+    def path_of(self, program: str) -> str:
+        """Return where the nodes have ``program``; empty if they do not have it."""
+        return next((path for path in (*self.programs, *self.packages) if path.endswith(f"/{program}")), "")
+
+    @property
+    def kubelet_config(self) -> dict[str, Any]:
+        """The kubelet's configuration file, with the flags that decide whether it starts on a host."""
+        try:
+            found = yaml.safe_load(PLACEHOLDER.sub("x", readable(self.texts.get(self.kubelet.config or "", ""))))
+        except yaml.YAMLError:
+            found = None
+        flags = {"failSwapOn": "--fail-swap-on=false", "failCgroupV1": "--fail-cgroupv1=false"}
+        off = {field: False for field, flag in flags.items() if any(flag in text for text in self.texts.values())}
+        return (found if isinstance(found, dict) else {}) | off
+
+    def rendered(self, values: NodeValues, routes: Mapping[str, str]) -> dict[str, str]:
+        """Return the files of a node by their paths in the model; ``routes`` are pod CIDRs by their node's address."""
+        peers = [dict(zip(PEER_FIELDS, each, strict=True)) for each in routes.items() if each[0] != values.node_ip]
+        return {
+            path: "\n".join(
+                filled(line, values._asdict() | peer)
+                for line in text.split("\n")
+                for peer in (peers if is_for_peers(line) else [{}])
+            )
+            for path, text in self.texts.items()
+        }
+
+
+def placeholder(field: str) -> str:
+    """Return the placeholder for ``field``."""
+    return f"{{{{ scaler.{field} }}}}"
+
+
+def filled(text: str, values: Mapping[str, str]) -> str:
+    """Return ``text`` with ``values`` for its placeholders. Nothing else in it has a meaning."""
+    return PLACEHOLDER.sub(lambda found: values.get(found[1], found[0]), text)
+
+
+def is_for_peers(line: str) -> bool:
+    """Return whether ``line`` is written once for every other node."""
+    return any(field in PEER_FIELDS for field in PLACEHOLDER.findall(line))
+
+
+def readable(text: str) -> str:
+    """Return the text of a file for people and parsers."""
+    return text.encode("latin-1").decode(errors="replace")

@@ -1,0 +1,71 @@
+"""Copy the programs and images of running workers to scaler's cache, where each is named by its SHA-256."""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+import secrets
+from typing import TYPE_CHECKING
+
+from scaler.errors import IntegrityError, ScalerError
+from scaler.gateways.digests import digest_of
+from scaler.gateways.files import sha256, write_atomically
+from scaler.gateways.places import cache_dir
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+    from pathlib import Path
+
+    from scaler.gateways.ssh import Ssh, SshFiles
+    from scaler.model.inventory import Host
+    from scaler.model.worker_model import WorkerModel
+
+_EXPORT = '{ "$1" --namespace k8s.io images export - "$2" && echo exported >&2; } | base64'
+
+
+def directory() -> Path:
+    """Return the directory of the copies."""
+    return cache_dir() / "copied"
+
+
+def fetch_programs(ssh: SshFiles, hosts: Sequence[Host], model: WorkerModel, progress: Callable[[str], None]) -> None:
+    """Ensure that this machine has the model's programs; raises IntegrityError if none of ``hosts`` has one."""
+    directory().mkdir(parents=True, exist_ok=True)
+    for path, program in model.programs.items():
+        target, errors = directory() / program.sha256, []
+        if digest_of(target, cache_dir() / "digests.json") == program.sha256:
+            continue
+        for host in hosts:
+            progress(f"copying {path} from {host.name}")
+            try:
+                _fetch(ssh, host, path, target)
+                break
+            except ScalerError as e:
+                errors.append(e.message)
+        else:
+            raise IntegrityError(
+                f"{path} of the worker model could not be copied: {'; '.join(errors) or 'no worker is Ready'}",
+                hint=f"put the program with that SHA-256 at {target}; nothing was changed",
+            )
+
+
+def _fetch(ssh: SshFiles, host: Host, path: str, target: Path) -> None:
+    copy = target.with_name(secrets.token_hex(8))
+    try:
+        ssh.fetch(host, path, copy)
+        if sha256(copy) != target.name:
+            raise IntegrityError(f"{host.name} has another build")
+        copy.replace(target)
+    finally:
+        copy.unlink(missing_ok=True)
+
+
+def fetch_image(ssh: Ssh, host: Host, ctr: str, image: str) -> str:
+    """Export ``image`` from the containerd of ``host``; return the archive's SHA-256, empty if it is not there."""
+    result = ssh.run(host, ["sh", "-c", _EXPORT, "sh", ctr, image])
+    if "exported" not in result.err.splitlines():
+        return ""
+    archive = base64.b64decode(result.out)
+    digest = hashlib.sha256(archive).hexdigest()
+    write_atomically(directory() / digest, archive)
+    return digest

@@ -1,0 +1,144 @@
+"""Read a running worker: its units, files and programs, and which of the files are credentials."""
+
+from __future__ import annotations
+
+import json
+import re
+from dataclasses import dataclass
+from functools import cached_property
+from ipaddress import ip_network
+from typing import TYPE_CHECKING
+
+from pydantic import Field
+
+from scaler.components.read import of_unit
+from scaler.errors import PreflightError
+from scaler.gateways import host_script
+from scaler.model.base import Value
+from scaler.model.worker_model import NodeValues, readable
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from scaler.components.model import Component
+    from scaler.gateways.ssh import Ssh
+    from scaler.model.inventory import Host
+    from scaler.model.state import Node
+
+_CIDR = r"\d+\.\d+\.\d+\.\d+/\d+"
+_ROUTE = re.compile(rf"[^#]*\bip route (?:add|replace) ({_CIDR}) via ([\d.]+)")
+
+
+class FoundFile(Value):
+    """A file on the host; a secret one has no text."""
+
+    mode: str = "0644"
+    text: str | None
+
+
+class FoundKubeconfig(Value):
+    """The public parts of a kubeconfig."""
+
+    server: str
+    certificate: str = ""
+
+
+class Found(Value):
+    """The output of ``worker_script.py``; ``commands`` are those of the running kubelet and kube-proxy."""
+
+    units: tuple[str, ...]
+    commands: dict[str, tuple[str, ...]]
+    files: dict[str, FoundFile]
+    kubeconfigs: dict[str, FoundKubeconfig]
+    programs: dict[str, str] = Field(default={})
+    packages: dict[str, str] = Field(default={})
+    directories: tuple[str, ...] = ()
+    hosts: str = ""
+
+
+@dataclass
+class Worker:
+    """A running worker of a cluster whose pods are in ``pod_network``."""
+
+    node: Node
+    found: Found
+    pod_network: str
+
+    @cached_property
+    def _components(self) -> dict[str, Component]:
+        configs = {path: readable(file.text or "") for path, file in self.found.files.items()}
+        return {
+            name: of_unit(name, (), environment={}, configs=configs, argv=argv)
+            for name, argv in self.found.commands.items()
+        }
+
+    def setting(self, flag: str, field: str = "", *, of: str = "kubelet", bare: str = "") -> str:
+        """Return a setting of a running component; empty if it is not set, ``bare`` if it has no value."""
+        found = self._components[of].value(flag, field) if of in self._components else None
+        return found.value or bare if found else ""
+
+    def kubeconfig(self, component: str) -> str:
+        """Return the path of a component's kubeconfig."""
+        return self.setting("kubeconfig", "clientConnection.kubeconfig", of=component)
+
+    @property
+    def serving(self) -> tuple[str, str]:
+        """The paths of the kubelet's serving certificate and key, if it has configured ones."""
+        return self.setting("tls-cert-file", "tlsCertFile"), self.setting("tls-private-key-file", "tlsPrivateKeyFile")
+
+    @cached_property
+    def files(self) -> dict[str, FoundFile]:
+        """Its files, without the credentials that a new node gets its own of."""
+        own = {*map(self.kubeconfig, self.found.commands), self.setting("bootstrap-kubeconfig"), *self.serving}
+        return {path: file for path, file in self.found.files.items() if path not in own}
+
+    @cached_property
+    def lines(self) -> list[str]:
+        """The lines of all its files."""
+        return [line for file in self.files.values() for line in (file.text or "").split("\n")]
+
+    @cached_property
+    def values(self) -> NodeValues:
+        """Its own name and addresses. A pod CIDR that was chosen by hand is only in its files."""
+        node = self.node
+        second = [each.address for each in node.status.addresses if each.type == "InternalIP" and ":" in each.address]
+        written = (cidr for line in self.lines if not self.route(line) for cidr in re.findall(_CIDR, line))
+        cidr = node.spec.pod_cidr or next(filter(self._is_pod_cidr, written), "")
+        return NodeValues(node.name, node.internal_ip, next(iter(second), ""), cidr)
+
+    @property
+    def routes(self) -> dict[str, str]:
+        """The pod CIDRs that it knows, by the address of their node."""
+        own = {self.values.node_ip: self.values.pod_cidr} if self.values.pod_cidr else {}
+        return dict(filter(None, map(self.route, self.lines))) | own
+
+    def route(self, line: str) -> tuple[str, str] | None:
+        """Return address and pod CIDR of a node, if ``line`` sets the route to its pods."""
+        found = _ROUTE.match(line)
+        return (found[2], found[1]) if found and self._is_pod_cidr(found[1]) else None
+
+    def _is_pod_cidr(self, text: str) -> bool:
+        try:
+            part, whole = ip_network(text), ip_network(self.pod_network)
+        except ValueError:
+            return False
+        return part.network_address in whole and whole.prefixlen < part.prefixlen < part.max_prefixlen
+
+
+def read(ssh: Ssh, host: Host, node: Node, pod_network: str, *, daemonset: bool, paths: Iterable[str] = ()) -> Worker:
+    """Read ``host``, and ``paths`` there; if a ``daemonset`` sets up the pod network, its files are left out."""
+    wanted = {"pod_network": "" if daemonset else pod_network, "paths": list(paths)}
+    found = host_script.output_of(
+        ssh,
+        host,
+        ["-", json.dumps(wanted)],
+        Found,
+        failed="its files could not be read",
+        nonsense="unexpected output from the worker probe",
+        stdin=host_script.script(__package__, "worker_script.py"),
+        timeout=120,
+    )
+    worker = Worker(node, found, pod_network)
+    if worker.kubeconfig("kubelet") not in found.kubeconfigs:
+        raise PreflightError(f"{host.name}: no systemd service runs a kubelet with a kubeconfig there")
+    return worker

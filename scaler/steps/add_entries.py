@@ -1,0 +1,68 @@
+"""Add the names of new nodes to /etc/hosts, and routes to their pods, where the existing nodes have theirs."""
+
+from __future__ import annotations
+
+import re
+from typing import TYPE_CHECKING, Any
+
+from scaler.errors import StepError
+from scaler.model.worker_model import NodeValues, filled
+from scaler.plan.from_model import Entries
+from scaler.steps.install_model import model_of
+from scaler.steps.remove_entries import removed, route_to, written
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.model.inventory import Host, Settings
+    from scaler.plan.plan import Plan
+    from scaler.steps.base import Failures, StepContext
+
+
+class EntriesAdded:
+    """Ensure that the API servers resolve the new names, and that the existing nodes reach the new pods."""
+
+    title = "Add host names and routes"
+    commits = ""
+
+    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
+        """Describe what the step will do."""
+        del settings
+        entries = plan.entries or Entries()
+        lines = ["add its own name, and the entries that all workers have, to its /etc/hosts"]
+        if entries.names_on:
+            lines.append(f"on {', '.join(entries.names_on)}: add its name to /etc/hosts")
+        if entries.routes_on:
+            lines.append(f"on {', '.join(entries.routes_on)}: set the route to its pods, and add it to {entries.file}")
+        return lines
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Change all hosts in parallel; if an existing one fails, no new node would work."""
+        entries, known = context.plan.entries or Entries(), context.cluster.hosts()
+        shared = model_of(context.plan).model.hosts
+        names = {name: {h.name: f"{h.address} {h.name}" for h in hosts} for name in entries.names_on}
+        for host in hosts:
+            others = [line for line in shared if host.name not in line.split()]
+            names[host.name] = {host.name: "\n".join([f"{host.address} {host.name}", *others])}
+        routes = {name: [_route(context, entries, known[name], host) for host in hosts] for name in entries.routes_on}
+        failures, new = written(context, "present", names, routes), [host.name for host in hosts]
+        existing = "; ".join(f"on {name}: {why}" for name, why in failures.items() if name not in new)
+        return dict.fromkeys(new, existing) if existing else failures
+
+    def undo(self, context: StepContext, host: Host) -> None:
+        """Delete the entries; another new host that has failed too needs no change."""
+        failures = removed(context, [host])
+        new = {each.name for each in context.plan.hosts} - {host.name}
+        if left := [f"{name}: {why}" for name, why in failures.items() if name not in new]:
+            raise StepError(f"the name or the route of {host.name} is left on {'; '.join(left)}")
+
+
+def _route(context: StepContext, entries: Entries, on: Host, to: Host) -> dict[str, Any]:
+    cidr = context.pod_cidrs[to.name]
+    line = filled(NodeValues(on.name, on.address).fill(entries.route), {"peer_ip": to.address, "peer_pod_cidr": cidr})
+    after = rf"^{re.escape(entries.after)}$|^[^#]*\bip route (add|replace) "
+    command = ["ip", "route", "replace", cidr, "via", to.address]
+    return {**route_to(context, to), "line": line, "after": after, "command": command}
+
+
+STEP = EntriesAdded()

@@ -1,0 +1,122 @@
+"""Issue the certificates of workers that are built from a model. This takes no bootstrap token and no CA key."""
+
+from __future__ import annotations
+
+import base64
+import re
+import secrets
+from typing import TYPE_CHECKING
+
+import yaml
+
+from scaler.errors import ScalerError
+from scaler.gateways import kubeconfig
+from scaler.gateways.files import write_atomically
+from scaler.gateways.ssh import on_each
+from scaler.pki.approval import CLIENT_SIGNER, SERVING_SIGNER
+from scaler.pki.certificates import Pair, Subject, new_key, pem, request
+from scaler.reference.bundle import current_certificate
+from scaler.steps import signing
+from scaler.steps.base import Irreversible
+from scaler.steps.create_cluster_objects import renewal_binding
+from scaler.steps.install_model import model_of, values_of
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping, Sequence
+
+    from scaler.model.inventory import Host, Settings
+    from scaler.model.worker_model import Client, NodeValues, WorkerModel
+    from scaler.plan.plan import Plan
+    from scaler.steps.base import Failures, StepContext
+
+_ADDRESS = re.compile(r"[\d.]+$|.*:")
+
+
+class CertificatesIssued(Irreversible):
+    """Ensure that the private directory of each host has its certificates and kubeconfigs."""
+
+    title = "Issue certificates"
+
+    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
+        """Describe what the step will do."""
+        del settings
+        found = model_of(plan)
+        others = {
+            "the kubelet's serving certificate": found.model.kubelet.serving,
+            "kube-proxy's certificate": found.model.kube_proxy,
+        }
+        return [
+            "have the cluster sign the kubelet's client certificate, which the kubelet renews",
+            f"allow that with the ClusterRoleBinding {renewal_binding()['metadata']['name']}, which stays",
+            *(
+                f"have it sign {what}: expires on {found.expires}, and is not renewed"
+                for what, has in others.items()
+                if has
+            ),
+        ]
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Request all certificates in one call, and write each host's credentials."""
+        model = model_of(context.plan).model
+        read = on_each(hosts, lambda host: values_of(context, host))
+        nodes = [each for each in read.values() if not isinstance(each, ScalerError)]
+        objects, keys = [], {}
+        for values in nodes:
+            for signer, subject in _subjects(model, values):
+                name, key = f"scaler-{context.run}-{secrets.token_hex(6)}", new_key()
+                # Signers for kubelets before 1.27 insist on key encipherment.
+                usages = [
+                    "digital signature",
+                    "key encipherment",
+                    "server auth" if signer == SERVING_SIGNER else "client auth",
+                ]
+                objects.append(signing.request_object(name, request(key, subject), signer, usages))
+                keys[name] = values, signer, pem(key)
+        if objects:
+            context.kube.create([renewal_binding(), *objects], apply=True)
+            ca = kubeconfig.read(context.cluster.settings.admin_kubeconfig).ca_data
+            for name, certificate in signing.signed(context, keys, "the nodes' certificates").items():
+                values, signer, private = keys[name]
+                for file, content in _files(model, values, signer, Pair(base64.b64decode(certificate), private), ca):
+                    write_atomically(context.secrets(values.node_name) / file, content, mode=0o600)
+        return {name: each.message for name, each in read.items() if isinstance(each, ScalerError)}
+
+
+def _subjects(model: WorkerModel, values: NodeValues) -> Iterator[tuple[str, Subject]]:
+    """Yield signer and subject of each certificate of a node."""
+    node = Subject(values.fill(model.kubelet.user), model.kubelet.group)
+    yield CLIENT_SIGNER, node
+    if model.kubelet.serving:
+        names = dict.fromkeys(map(values.fill, model.kubelet.serving.names))
+        addresses = tuple(filter(_ADDRESS.match, names))
+        yield SERVING_SIGNER, node._replace(dns=tuple(n for n in names if n not in addresses), addresses=addresses)
+    if model.kube_proxy:
+        yield signing.ANY_CLIENT, Subject(values.fill(model.kube_proxy.user), model.kube_proxy.group)
+
+
+def _files(model: WorkerModel, values: NodeValues, signer: str, pair: Pair, ca: str) -> Iterator[tuple[str, bytes]]:
+    if signer == CLIENT_SIGNER:
+        current = dict.fromkeys(("client-certificate", "client-key"), values.fill(current_certificate(model)))
+        yield "ca.crt", base64.b64decode(ca)
+        yield "kubelet.pem", pair.certificate + pair.key
+        yield "kubelet.kubeconfig", _kubeconfig(model.kubelet, ca, current)
+    elif signer == SERVING_SIGNER:
+        yield from zip(("serving.crt", "serving.key"), pair, strict=True)
+    elif model.kube_proxy:
+        embedded = {f"client-{name}-data": base64.b64encode(data).decode() for name, data in pair._asdict().items()}
+        yield "kube-proxy.kubeconfig", _kubeconfig(model.kube_proxy, ca, embedded)
+
+
+def _kubeconfig(client: Client, ca: str, user: Mapping[str, str]) -> bytes:
+    config = {
+        "apiVersion": "v1",
+        "kind": "Config",
+        "clusters": [{"name": "default", "cluster": {"server": client.server, "certificate-authority-data": ca}}],
+        "users": [{"name": "default", "user": user}],
+        "contexts": [{"name": "default", "context": {"cluster": "default", "user": "default"}}],
+        "current-context": "default",
+    }
+    return yaml.safe_dump(config, sort_keys=False).encode()
+
+
+STEP = CertificatesIssued()

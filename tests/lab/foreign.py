@@ -1,0 +1,119 @@
+"""Clusters that are set up as other installers do it, and adopted as prod."""
+
+from __future__ import annotations
+
+import json
+import os
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from scaler.gateways.process import Completed, run
+from scaler.lab import lab
+from scaler.lab.layout import Lab
+from tests.lab.conftest import SCALER, kept
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+    from pathlib import Path
+
+    from scaler.lab.host import Host
+    from scaler.lab.layouts import LabLayout
+
+NAME = f"{os.environ.get('SCALER_TEST_LAB', '')}adopt"
+# The text of each file, or the checksum of a large one, without what running programs write by themselves.
+FILES = r"""
+import json, os, re, sys, zlib
+found = {}
+state = re.compile(r"/(pods|logs|plugins|plugins_registry|device-plugins|checkpoints|image_manager)(/|$)|_state$|\.pyc$")
+for top in ("/etc", "/usr/local", "/usr/lib/systemd/system", "/opt", "/var/lib/kubelet", "/var/lib/kube-proxy",
+            "/var/lib/kubernetes"):
+    for place, directories, files in os.walk(top):
+        directories[:] = [each for each in directories if not state.search("/" + each)]
+        for path in (os.path.join(place, name) for name in files):
+            if os.path.islink(path):
+                found[path] = os.readlink(path)
+            elif os.path.isfile(path) and not state.search(path):
+                data = open(path, "rb").read()
+                found[path] = data.decode("latin-1") if len(data) < 20000 else str(zlib.crc32(data))
+json.dump(found, sys.stdout)
+"""
+Files = dict[str, dict[str, str]]
+
+
+class Foreign(NamedTuple):
+    """A cluster that scaler did not build, and the directory in which its user works."""
+
+    layout: LabLayout
+    hosts: dict[str, Host]
+    home: Path
+
+    def scaler(self, *argv: str) -> Completed:
+        """Run scaler as its user does."""
+        env = {"SCALER_INVENTORIES": str(self.home), "SCALER_STATE_DIR": str(self.home / "state")}
+        return run(["nice", SCALER, *argv], check=False, timeout=900, env=env)
+
+    def json(self, *argv: str) -> tuple[int, dict[str, Any]]:
+        """Run scaler; return its exit code and its envelope."""
+        done = self.scaler(*argv, "--output", "json")
+        assert done.out, done.err
+        return done.status, json.loads(done.out)
+
+    def does(self, *argv: str) -> Any:
+        """Run a command on prod that must succeed; return its data."""
+        code, result = self.json(*argv, "--cluster", "prod")
+        assert code == 0, (result["error"], (result["data"] or {}).get("problems"))
+        return result["data"]
+
+    def kubectl(self, *argv: str) -> str:
+        done = self.scaler("kubectl", "--cluster", "prod", "--", *argv)
+        assert done.status == 0, done.err
+        return done.out
+
+    def shell(self, host: str, line: str) -> str:
+        return self.hosts[host].exec(["sh", "-ec", line]).out
+
+    def adopt(self, name: str, *options: str, through: str = "m1") -> tuple[int, dict[str, Any]]:
+        """Adopt the cluster under ``name``."""
+        login = ("--key", str(Lab(NAME).client_key), "--known-hosts", str(Lab(NAME).known_hosts))
+        return self.json("adopt", str(self.hosts[through].address), "--name", name, *login, *options)
+
+    def files(self) -> Files:
+        """Return the files of each running host."""
+        running = {name: host for name, host in self.hosts.items() if host.running}
+        with ThreadPoolExecutor() as pool:
+            found = pool.map(lambda host: json.loads(host.exec(["python3", "-c", FILES]).out), running.values())
+            return dict(zip(running, found, strict=True))
+
+    def put_on_standby(self, *names: str) -> None:
+        path = self.home / "prod" / "hosts.yml"
+        hosts = "".join(f"\n        {name}:\n          ansible_host: {self.hosts[name].address}" for name in names)
+        path.write_text(path.read_text().replace("standby:\n      hosts: {}", f"standby:\n      hosts:{hosts}"))
+        path.with_name("known_hosts").write_bytes(Lab(NAME).known_hosts.read_bytes())
+
+
+def changed(before: dict[str, str], after: dict[str, str]) -> dict[str, set[str]]:
+    """Return the lines that only one side has, for each file that differs."""
+    return {
+        path: set(before.get(path, "").splitlines()) ^ set(after.get(path, "").splitlines())
+        for path in before.keys() | after.keys()
+        if before.get(path) != after.get(path)
+    }
+
+
+@contextmanager
+def adopted(layout: LabLayout, home: Path, first: list[str], then: list[str], *options: str) -> Iterator[Foreign]:
+    """Start a cluster with the options ``first`` of lab up, add empty hosts by those in ``then``, and adopt it."""
+    lab.down(NAME)
+    try:
+        for shape in (first, then):
+            run([SCALER, "lab", "up", "--name", NAME, "--layout", layout.value, *shape], timeout=3600)
+        found = Foreign(layout, {host.name: host for host in lab.find_hosts(NAME)}, home)
+        before = found.files()
+        code, result = found.adopt("prod", *options)
+        assert code == 0, result
+        assert found.files() == before
+        yield found
+    finally:
+        if not kept():
+            lab.down(NAME)
