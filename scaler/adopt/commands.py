@@ -14,6 +14,11 @@ if TYPE_CHECKING:
     from scaler.model.worker_model import WorkerModel
 
 _CONTROL_PLANE = ("add-master", "add-etcd", "remove-master", "remove-etcd", "replace-master")
+_KUBEADM = (
+    "kubeadm set up the control plane: use kubeadm join --control-plane and kubeadm reset; a master prints the join "
+    "command with: kubeadm token create --print-join-command "
+    "--certificate-key $(kubeadm init phase upload-certs --upload-certs | tail -n 1)"
+)
 
 
 class Command(Value):
@@ -24,14 +29,17 @@ class Command(Value):
     why: str = ""
 
 
-def judge(seen: ClusterReading, *, etcd: bool, model: WorkerModel | None = None) -> tuple[Command, ...]:
-    """Return what each command can do on the cluster; ``etcd``: its members can be queried."""
+def judge(
+    seen: ClusterReading, *, etcd: bool, model: WorkerModel | None = None, front: str = ""
+) -> tuple[Command, ...]:
+    """Return what each command can do on the cluster; ``etcd``: its members can be queried.
+
+    ``front`` is why its load balancers cannot be changed.
+    """
     unknown = "" if etcd else "etcd's certificates were not found, so its state is unknown"
     refusal = _no_join(seen, own_files=model is None)
     join = refusal or _new_nodes(model)
-    masters = "scaler cannot change a control plane that another installer set up"
-    if seen.api.kubeadm:
-        masters = "kubeadm set up the control plane: use kubeadm join --control-plane and kubeadm reset"
+    masters = _no_masters(seen) or unknown or front
     return (
         Command(name="status", why=unknown),
         Command(name="lint"),
@@ -40,8 +48,16 @@ def judge(seen: ClusterReading, *, etcd: bool, model: WorkerModel | None = None)
         Command(name="snapshot", works=etcd, why=unknown),
         Command(name="remove-node"),
         Command(name="add-node", works=not refusal, why=join),
-        *(Command(name=name, works=False, why=masters) for name in _CONTROL_PLANE),
+        *(Command(name=name, works=not masters, why=masters) for name in _CONTROL_PLANE),
     )
+
+
+def _no_masters(seen: ClusterReading) -> str:
+    if seen.api.kubeadm:
+        return _KUBEADM
+    if any("kube-apiserver" in master.facts.contained for master in seen.masters):
+        return "the control plane runs in containers, not as systemd services"
+    return _no_join(seen, own_files=False)
 
 
 def _new_nodes(model: WorkerModel | None) -> str:

@@ -41,6 +41,8 @@ def differences(
     roles = cluster.masters[0].variables
     for each in variables:
         has = settings.get(each.name, roles.get(each.name))
+        if isinstance(has, dict) and isinstance(each.value, dict):
+            has = {key: value for key, value in has.items() if value or key in each.value}
         # A worker model may be anywhere.
         if each.name not in _OWN and not (has and each.name == "worker_model") and has != each.value:
             yield Difference(what=each.name, inventory=has, cluster=each.value, source=each.source)

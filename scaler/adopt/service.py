@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import json
+import shutil
 from contextlib import closing, suppress
 from typing import TYPE_CHECKING, NamedTuple
 
 from pydantic import TypeAdapter, ValidationError
 
-from scaler.adopt import commands, files, hosts, kubeconfigs, variables, workers
+from scaler.adopt import commands, control_plane, files, hosts, kubeconfigs, variables, workers
 from scaler.adopt.compare import differences, of_workers
 from scaler.adopt.hosts import Login
 from scaler.adopt.model import ClusterReading, Variable, api_reading
@@ -43,6 +44,14 @@ if TYPE_CHECKING:
 APISERVER = "kube-apiserver"
 # Of more workers only so many are read; all others are in the inventory too.
 SAMPLE = 20
+
+
+class Choices(NamedTuple):
+    """The operator's options: the reference worker, addresses of load balancers, and whether CA keys are fetched."""
+
+    reference: str = ""
+    loadbalancers: tuple[str, ...] = ()
+    with_keys: bool = False
 
 
 class Adopted(NamedTuple):
@@ -82,15 +91,15 @@ def adopt(
     login: Login,
     accept: Accept,
     progress: Callable[[str], None],
-    reference: str = "",
+    choices: Choices,
 ) -> Adopted:
     """Read the cluster of the master at ``address``, and write its inventory to ``target``, complete or not at all."""
     missing = [parent for parent in target.parents if not parent.exists()]
     try:
         with new_directory(target) as partial:
-            found = _read(address, name, partial, login, accept, progress, reference)
+            found = _read(address, name, partial, login, accept, progress, choices)
             progress("checking the new inventory")
-            inventory.read(partial)
+            _fetch_keys(inventory.read(partial), choices, progress)
     finally:
         for parent in missing:
             # After an error the directories above are empty.
@@ -100,19 +109,25 @@ def adopt(
 
 
 def refresh(
-    name: str, directory: Path | None, accept: Accept, progress: Callable[[str], None], reference: str = ""
+    name: str, directory: Path | None, accept: Accept, progress: Callable[[str], None], choices: Choices
 ) -> tuple[Cluster, tuple[Difference, ...]]:
     """Read the cluster of an existing inventory again; return it, and its differences.
 
-    Nothing is changed, except that the worker model is built again if a ``reference`` node is named.
+    Nothing is changed, except for what the ``choices`` ask: a new worker model, or the keys of the CAs.
     """
     cluster = inventory.read(directory or directory_of(name))
     master = cluster.masters[0]
     own = master.connection
     login = Login(own.user, own.port, own.key, cluster.settings.known_hosts)
+    named = (*choices.loadbalancers, *(host.address for host in cluster.loadbalancers))
+    choices = choices._replace(loadbalancers=tuple(dict.fromkeys(named)))
     with private_directory() as private:
-        found = _read(master.address, cluster.name, private, login, accept, progress, reference)
-    if reference and found.workers.model:
+        # Masters that scaler added have no administrator's kubeconfig.
+        with suppress(OSError):
+            shutil.copy(cluster.settings.admin_kubeconfig, private / "admin.kubeconfig")
+        found = _read(master.address, cluster.name, private, login, accept, progress, choices)
+    _fetch_keys(cluster, choices, progress)
+    if choices.reference and found.workers.model:
         progress(stored.replace(cluster.settings.worker_model or cluster.directory / stored.PLACE, found.workers.model))
     different = differences(cluster, found.variables, found.groups, found.commands)
     return cluster, (*different, *of_workers(cluster, found.workers.read))
@@ -125,7 +140,7 @@ def _read(
     login: Login,
     accept: Accept,
     progress: Callable[[str], None],
-    reference: str,
+    choices: Choices,
 ) -> Adopted:
     first = login.host(name_of(address), hosts.resolved(address))
     known_hosts = directory / "known_hosts"
@@ -140,20 +155,45 @@ def _read(
         kube = _connect(master, directory / "admin.kubeconfig", kubectl)
         progress("reading Nodes, Services and DaemonSets from the API")
         api = _api(kube)
-        seen, groups = _hosts(ssh, login, api, master, known_hosts, accept, progress, reference)
+        seen, groups = _hosts(ssh, login, api, master, known_hosts, accept, progress, choices.reference)
         found = variables.every(name, seen)
         _use_endpoint(directory / "admin.kubeconfig", found, kube)
         values = {each.name: each.value for each in found}
         progress("building the worker model")
-        built = workers.inspect(ssh, login, seen, str(values["pod_cidr"]), reference)
+        built = workers.inspect(ssh, login, seen, str(values["pod_cidr"]), choices.reference)
         if built.model:
             stored.write(directory / stored.PLACE, built.model)
             found += (
                 Variable(name="worker_model", value=stored.PLACE, source=f"the files of {built.model.reference}"),
             )
-        can = commands.judge(seen, etcd="etcd_client" in values, model=built.model)
+        named = _named(ssh, login, seen, choices.loadbalancers, known_hosts, accept)
+        front = control_plane.inspect(ssh, login, seen, str(values["api_endpoint"]), named)
+        found += front.variables
+        groups = ({"loadbalancers": front.hosts} if front.hosts else {}) | groups
+        can = commands.judge(seen, etcd="etcd_client" in values, model=built.model, front=front.refusal)
         _write(directory, seen, groups, found, can, login, kubectl)
         return Adopted(directory, version, groups, found, can, (*_warnings(seen, found), *built.errors), built)
+
+
+def _fetch_keys(cluster: Cluster, choices: Choices, progress: Callable[[str], None]) -> None:
+    with closing(ParamikoSsh(cluster.settings.known_hosts)) as ssh:
+        for line in control_plane.fetch_keys(ssh, cluster) if choices.with_keys else ():
+            progress(line)
+
+
+def _named(
+    ssh: ParamikoSsh, login: Login, seen: ClusterReading, given: tuple[str, ...], known_hosts: Path, accept: Accept
+) -> list[Host]:
+    """Return the hosts at the ``given`` addresses, by the names that they have in the cluster or give themselves."""
+    addresses, names = list(map(hosts.resolved, given)), {host.address: host.name for host in seen.hosts}
+    new = {name_of(address): address for address in addresses if address not in names}
+    for name, error in hosts.trust(login, new, known_hosts, accept).items():
+        raise hosts.unreachable(name, new[name], error)
+    names |= {
+        address: ssh.run(login.host(name, address), ["uname", "-n"]).out.strip().lower()
+        for name, address in new.items()
+    }
+    return [login.host(names[address], address) for address in addresses]
 
 
 def name_of(address: str) -> str:
@@ -221,13 +261,14 @@ def _connect(master: HostReading, target: Path, kubectl: Path) -> Kube:
             chosen = text, each
             if kubeconfigs.is_administrator(text):
                 break
-    if chosen is None:
+    if chosen is None and not target.exists():
         raise PreflightError(
             f"{master.facts.hostname} has no administrator's kubeconfig: "
             + ("; ".join(wrong) or "/root/.kube/config and /etc/kubernetes/admin.conf do not exist"),
             hint="copy one to /root/.kube/config there, and run the same command again; nothing was written",
         )
-    write_atomically(target, chosen[0].encode(), mode=0o600)
+    if chosen:
+        write_atomically(target, chosen[0].encode(), mode=0o600)
     return Kubectl(kubectl, target, cache_dir() / "kubectl" / "adopt")
 
 

@@ -217,6 +217,9 @@ def etcd_client(seen: ClusterReading) -> Iterator[Variable]:
             "key": flags["key-file"],
             "loopback": any(url.startswith(_LOOPBACK) for url in (listens.items if listens else ())),
         }
+        quota = member.value("quota-backend-bytes", "quota-backend-bytes")
+        if quota and quota.value.isdigit():
+            value["quota_bytes"] = int(quota.value)
         if etcdctl := host.facts.binaries.get("etcdctl"):
             value["bin_dir"] = _directory(etcdctl.path)
         elif "etcd" in host.facts.pods:

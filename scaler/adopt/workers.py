@@ -2,25 +2,21 @@
 
 from __future__ import annotations
 
-import re
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import PreflightError, ScalerError
 from scaler.gateways.ssh import each
-from scaler.model.worker_model import ControlPlane
 from scaler.reference import worker
 from scaler.reference.build import build
+from scaler.reference.control_plane import of_flags
+from scaler.reference.master import CONTROL_PLANE
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from scaler.adopt.hosts import Login
     from scaler.adopt.model import ClusterReading
     from scaler.gateways.ssh import Ssh
-    from scaler.model.worker_model import WorkerModel
+    from scaler.model.worker_model import ControlPlane, WorkerModel
     from scaler.reference.worker import Worker
-
-_MANAGER = "kube-controller-manager"
 
 
 class Workers(NamedTuple):
@@ -52,25 +48,6 @@ def inspect(ssh: Ssh, login: Login, seen: ClusterReading, pod_network: str, refe
 
 def control_plane(seen: ClusterReading) -> ControlPlane:
     """Return what the masters do for a new node."""
-    types = _flags(seen, "kube-apiserver", "kubelet-preferred-address-types", "Hostname")
-    # Without a cloud provider a Node has only these two kinds of address.
-    first = [re.findall("Hostname|InternalIP", text)[:1] for text in types]
-    durations = [
-        text
-        for flag in ("cluster-signing-duration", "experimental-cluster-signing-duration")
-        for text in _flags(seen, _MANAGER, flag, "")
-    ]
-    hours = [int(found[1] or 0) for text in durations if text and (found := re.match(r"(?:(\d+)h)?", text))]
-    return ControlPlane(
-        needs_names=["Hostname"] in first,
-        allocates_pod_cidrs=any(text != "false" for text in _flags(seen, _MANAGER, "allocate-node-cidrs", "false")),
-        network_daemonset=seen.api.network_daemonset,
-        certificate_days=min(hours) // 24 if hours else ControlPlane().certificate_days,
-    )
-
-
-def _flags(seen: ClusterReading, component: str, flag: str, default: str) -> Iterator[str]:
-    for master in seen.masters:
-        if running := master.running(component):
-            setting = running.flag(flag)
-            yield setting.value if setting else default
+    running = [filter(None, map(master.running, CONTROL_PLANE)) for master in seen.masters]
+    flags = [{flag.name: flag.value for component in each for flag in component.flags} for each in running]
+    return of_flags(flags, network_daemonset=seen.api.network_daemonset)

@@ -27,7 +27,8 @@ def prepare(session: Session, hosts: Sequence[Host], *, allow_even: bool, progre
         )
     snapshot = control_plane.inspect(session, hosts, becomes="etcd", progress=progress)
     voters = snapshot.table.hosts_of(Kind.VOTERS)
-    return add_etcd.plan(cluster, hosts, voters=voters, allow_even=allow_even, warnings=snapshot.warnings)
+    plan = add_etcd.plan(cluster, hosts, voters=voters, allow_even=allow_even, warnings=snapshot.warnings)
+    return snapshot.finished(session, plan)
 
 
 def again(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:

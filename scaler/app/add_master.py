@@ -21,7 +21,7 @@ def prepare(session: Session, hosts: Sequence[Host], *, allow_even: bool, progre
     snapshot = control_plane.inspect(session, hosts, becomes="masters", progress=progress)
     voters, backends = snapshot.table.hosts_of(Kind.VOTERS), snapshot.table.hosts_of(Kind.BACKENDS)
     states = {host.name: add_master.standing(host, session.cluster, voters, backends) for host in hosts}
-    return add_master.plan(
+    plan = add_master.plan(
         session.cluster,
         snapshot.state,
         hosts,
@@ -31,6 +31,7 @@ def prepare(session: Session, hosts: Sequence[Host], *, allow_even: bool, progre
         warnings=snapshot.warnings,
         existing=snapshot.existing,
     )
+    return snapshot.finished(session, plan)
 
 
 def again(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:

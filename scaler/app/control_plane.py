@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 from typing import TYPE_CHECKING, Literal, NamedTuple
 
-from scaler.app import networks, preflight
+from scaler.app import networks, node_entries, preflight, reference_master
 from scaler.app.add_node import versions_agree
 from scaler.checks import masters
 from scaler.errors import GuardError, InputError, PreflightError, ScalerError, StepError
@@ -18,6 +18,7 @@ from scaler.pki.names import check_leaf
 from scaler.plan import etcd_versions
 from scaler.plan.membership import Kind
 from scaler.plan.plan import ExistingNodes, Plan
+from scaler.plan.recipes.add_master import from_reference
 from scaler.plan.refused import must_be_possible
 from scaler.steps import etcd_health, membership
 from scaler.steps.base import etcd_binaries, master_binaries, worker_binaries
@@ -28,6 +29,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Sequence
     from datetime import datetime
 
+    from scaler.app.reference_master import Prepared
     from scaler.app.session import Session
     from scaler.model.etcd import EtcdState
     from scaler.model.inventory import Cluster, Host, Settings
@@ -45,6 +47,14 @@ class ClusterSnapshot(NamedTuple):
     table: Table
     warnings: tuple[str, ...]
     existing: ExistingNodes = ExistingNodes()
+    prepared: Prepared | None = None
+
+    def finished(self, session: Session, plan: Plan) -> Plan:
+        """Return ``plan`` as it has to be on an adopted cluster, and give ``session`` the files for it."""
+        if self.prepared is None:
+            return plan
+        session.reference = self.prepared.reference
+        return from_reference(plan, self.prepared.summary, self.prepared.node, self.prepared.entries)
 
 
 def inspect(
@@ -63,7 +73,8 @@ def inspect(
     session.needs_local_files()
     cluster = session.cluster
     must_be_possible(cluster, "add-master" if becomes == "masters" else "add-etcd")
-    check_credentials(cluster, hosts, session)
+    if not cluster.settings.masters_from_reference:
+        check_credentials(cluster, hosts, session)
     _check_etcd_version(cluster)
     progress(f"reading cluster {cluster.name}: masters, load balancers, etcd for {etcd_health.HOLD_SECONDS:g} s")
     with Threads(3) as pool:
@@ -72,10 +83,10 @@ def inspect(
             etcd_health.wait_until_stable, session.etcd, session.clock, session.own_members(), going=going
         )
         binaries = pool.submit(_binaries, session, becomes, progress)
-        seen = pool.submit(_cluster, session, hosts, becomes, lost)
+        seen = pool.submit(_cluster, session, hosts, becomes, lost, progress)
         # If etcd is unhealthy, most other checks fail too: report the cause and not its effects.
         etcd_state = etcd.result()
-        state, table, warnings, network = seen.result()
+        snapshot = seen.result()
         binaries.result()
     if lost:
         _others_must_be_healthy(etcd_state, going or [])
@@ -91,7 +102,7 @@ def inspect(
         )
     settings = cluster.settings
     old = etcd_versions.beside(settings.etcd_version, settings.kubernetes_version)
-    return ClusterSnapshot(state, table, (*warnings, *etcd_versions.traps(settings.etcd_version), *old), network)
+    return snapshot._replace(warnings=(*snapshot.warnings, *etcd_versions.traps(settings.etcd_version), *old))
 
 
 def _others_must_be_healthy(state: EtcdState, going: Collection[str]) -> None:
@@ -128,7 +139,10 @@ def check_credentials(cluster: Cluster, hosts: Sequence[Host], session: Session)
         "encryption.yaml",
     ):
         if not (pki / name).is_file():
-            raise InputError(f"{pki / name} is missing", hint="bring it from a master or a backup")
+            raise InputError(
+                f"{pki / name} is missing",
+                hint="bring it from a master or a backup; if another installer set up the cluster, use scaler adopt",
+            )
         if not name.endswith((".crt", ".pub")):
             must_be_private(pki / name)
     for name in AUTHORITIES:
@@ -165,12 +179,16 @@ def _binaries(session: Session, becomes: str, progress: Callable[[str], None]) -
     wanted = etcd_binaries(settings)
     if becomes == "masters":
         wanted = (*master_binaries(settings), *worker_binaries(settings))
-    session.store.verify(wanted, progress)
+    session.store.verify(() if settings.masters_from_reference else wanted, progress)
 
 
 def _cluster(
-    session: Session, hosts: Sequence[Host], becomes: Literal["masters", "etcd"], lost: Sequence[Host]
-) -> tuple[ClusterState, Table, list[str], ExistingNodes]:
+    session: Session,
+    hosts: Sequence[Host],
+    becomes: Literal["masters", "etcd"],
+    lost: Sequence[Host],
+    progress: Callable[[str], None],
+) -> ClusterSnapshot:
     """Read nodes, masters, load balancers and the new hosts; raises PreflightError with the problems."""
     cluster = session.cluster
     state = kube.inspect(session.kube)
@@ -182,6 +200,7 @@ def _cluster(
                 f"{state.server_version}",
                 hint="a new master runs what the others run; correct kubernetes_version",
             )
+    reference_master.must_be_changeable(session, cluster.masters)
     _masters_are_alike(session)
     dead = tuple(host.name for host in lost)
     plan = Plan(change="look", cluster=cluster.name, hosts=(*hosts, *lost), steps=(), makes=becomes, dead=dead)
@@ -196,17 +215,30 @@ def _cluster(
     findings, network = [], networks.NetworkSnapshot()
     if becomes == "masters" and hosts:
         network = networks.inspect(session, state, without=[host.name for host in (*hosts, *lost)])
+    prepared = None
+    if new and cluster.settings.masters_from_reference:
+        staying = state.model_copy(update={"nodes": tuple(node for node in state.nodes if node.name not in dead)})
+        prepared = reference_master.prepare(session, staying, new, becomes, progress)
+        warnings += [*prepared.warnings, *node_entries.warnings(prepared.entries, staying, new)]
     if new:
         ca = kubeconfig.read(cluster.settings.admin_kubeconfig).ca
         endpoints = [f"{master.address}:6443" for master in cluster.masters] if becomes == "masters" else []
         findings = preflight.inspect(
-            session, new, state, ca=ca, endpoints=endpoints, becomes=becomes, existing=lambda: network
+            session,
+            new,
+            state,
+            ca=ca,
+            endpoints=endpoints,
+            becomes=becomes,
+            existing=lambda: network,
+            model=prepared.node.model if prepared and prepared.node else None,
+            leftovers=prepared.leftovers if prepared else (),
         )
     # On a host that already is a voting member or a backend, the components are expected to run.
     runs = table.hosts_of(Kind.VOTERS) | table.hosts_of(Kind.BACKENDS)
     findings = [f for f in findings if not (f.host in runs and f.check in preflight.RUNNING)]
     all_warnings = [*warnings, *network.warnings, *preflight.must_pass(findings)]
-    return state, table, all_warnings, network.existing_nodes
+    return ClusterSnapshot(state, table, tuple(all_warnings), network.existing_nodes, prepared)
 
 
 def _masters_are_alike(session: Session) -> None:
@@ -224,7 +256,7 @@ def _masters_are_alike(session: Session) -> None:
         if flags is None:
             problems.append(f"{name}: no API server runs there")
             continue
-        for flag, file in _SHARED.items():
+        for flag, file in () if cluster.settings.masters_from_reference else _SHARED.items():
             mine = hashlib.sha256((cluster.settings.pki_dir / file).read_bytes()).hexdigest()
             theirs = found.files.get(flags.get(flag, ""))
             if theirs != mine:

@@ -28,15 +28,18 @@ def to_add(session: Session, model: WorkerModel, state: ClusterState, hosts: Seq
     for error in lacking.values():
         if isinstance(error, ScalerError):
             raise error
-    return _entries(session.cluster, model, state, hosts, [name for name, lacks in lacking.items() if lacks])
+    entries = _entries(session.cluster, model, state, hosts, [name for name, lacks in lacking.items() if lacks])
+    return entries.model_copy(update={"hosts": model.hosts})
 
 
 def to_remove(cluster: Cluster, state: ClusterState, hosts: Sequence[Host]) -> Entries | None:
     """Return where ``hosts`` may have entries; None if the cluster has no worker model."""
     if cluster.settings.worker_model is None:
         return None
+    if not cluster.settings.masters_are_nodes and any(host in cluster.masters for host in hosts):
+        return Entries()
     model = stored.read(cluster.settings.worker_model)
-    masters = [master.name for master in cluster.masters if model.control_plane.needs_names]
+    masters = [master.name for master in cluster.masters if model.control_plane.needs_names and master not in hosts]
     return _entries(cluster, model, state, hosts, masters)
 
 

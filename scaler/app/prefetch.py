@@ -56,7 +56,7 @@ def prepare(session: Session, hosts: Sequence[Host], *, progress: Callable[[str]
     """
     settings, store = session.cluster.settings, session.store
     if model := worker_model.usable(session.cluster):
-        binaries.fetch_programs(session.ssh, worker_model.sources(session.cluster, model), model, progress)
+        binaries.fetch_programs(session.ssh, worker_model.sources(session.cluster, model), model.programs, progress)
     else:
         store.verify(worker_binaries(settings), progress)
     progress(f"reading {', '.join(host.name for host in hosts)}")

@@ -25,7 +25,7 @@ RUNNING = frozenset(
 )
 
 
-def inspect(
+def inspect(  # noqa: PLR0913 - all but three are named
     session: Session,
     hosts: Sequence[Host],
     state: ClusterState,
@@ -35,6 +35,7 @@ def inspect(
     becomes: Literal["workers", "masters", "etcd"] = "workers",
     existing: Callable[[], NetworkSnapshot] = NetworkSnapshot,
     model: WorkerModel | None = None,
+    leftovers: Sequence[str] = (),
 ) -> list[Finding]:
     """Probe ``hosts`` and return all findings about all of them, for the group that they join (``becomes``).
 
@@ -42,7 +43,9 @@ def inspect(
     """
     results = on_each(
         hosts,
-        lambda host: probe.read(session.ssh, host, probe.request(session.cluster, host, becomes, ca, endpoints, model)),
+        lambda host: probe.read(
+            session.ssh, host, probe.request(session.cluster, host, becomes, ca, endpoints, model, leftovers)
+        ),
     )
     findings, probed = [], {}
     for host in hosts:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Literal
 from cryptography import x509
 
 from scaler import assets
-from scaler.app import api_clients, control_plane, networks, status_etcd
+from scaler.app import api_clients, control_plane, networks, node_entries, reference_master, status_etcd
 from scaler.app.remove_node import must_be_lost, must_be_same
 from scaler.engine.pod_evictions import may_move, pods_of
 from scaler.errors import GuardError, InputError, PreflightError, ScalerError, StepError, UnreachableError
@@ -82,6 +82,7 @@ def inspect(
         if not dead or joining or absent or voting != {host.name for host in hosts} or _answers(among):
             raise
         return _without_api(session, etcd, hosts, group)
+    reference_master.must_be_changeable(session, [master for master in cluster.masters if master not in hosts])
     table = _table(among, hosts, group, dead=dead)
     _must_be_absent(table, etcd, state, absent, group)
     leaving = {host.name for host in hosts}
@@ -107,6 +108,7 @@ def inspect(
         pods=tuple(pods),
         warnings=(*warnings, *(_kept(cluster, host, group) for host in hosts if dead)),
         network=network.leaves_work,
+        entries=node_entries.to_remove(cluster, state, hosts) if group == "masters" else None,
     )
 
 
@@ -236,6 +238,8 @@ def _kept(cluster: Cluster, host: Host, group: Group) -> str:
 
     The issue dates of certificates that scaler created are not known on this machine.
     """
+    if cluster.settings.masters_from_reference:
+        return f"{host.name} is not contacted and still holds its certificates, keys and data: erase its disk"
     pki, which = cluster.settings.pki_dir, "etcd-ca" if group == "etcd" else "ca"
     ends = []
     for path in sorted((pki / "hosts" / host.name).glob("*.crt")):

@@ -70,7 +70,7 @@ def _addition(session: Session, new: Host, dead: Sequence[Host], progress: Calla
     away = {host.name for host in dead}
     voters, backends = snapshot.table.hosts_of(Kind.VOTERS) - away, snapshot.table.hosts_of(Kind.BACKENDS) - away
     states = {new.name: add_master.standing(new, among.cluster, voters, backends)}
-    return add_master.plan(
+    plan = add_master.plan(
         among.cluster,
         snapshot.state,
         [new],
@@ -80,3 +80,4 @@ def _addition(session: Session, new: Host, dead: Sequence[Host], progress: Calla
         warnings=snapshot.warnings,
         existing=snapshot.existing,
     )
+    return snapshot.finished(session, plan)

@@ -39,6 +39,7 @@ if TYPE_CHECKING:
     from scaler.gateways.etcd import Etcd
     from scaler.model.inventory import Cluster, Host
     from scaler.plan.plan import AnyPlan
+    from scaler.reference.master_bundle import Reference
 
 
 @dataclass
@@ -53,6 +54,8 @@ class Session(Runner):
     scratch: Path
     steady_at: float = float("-inf")
     changes: bool = False
+    # It has keys, so it is no part of the plan.
+    reference: Reference | None = None
 
     @property
     def kube(self) -> Kubectl:
@@ -140,6 +143,7 @@ class Session(Runner):
             own_members=self.own_members(),
             steady_at=self.steady_at,
             answered=self.ssh.answered,
+            reference=self.reference,
         )
 
     def check(self, plan: AnyPlan) -> None:

@@ -56,21 +56,28 @@ def inspect(session: Session, model: WorkerModel, state: ClusterState, progress:
     cluster, settings = session.cluster, session.cluster.settings
     hosts = sources(cluster, model, state)
     running = _running(session, model, state, hosts, progress)
-    routes = {node.internal_ip: node.spec.pod_cidr for node in state.nodes if node.internal_ip and node.spec.pod_cidr}
-    images = {}
-    if running:
+    if running and (different := list(differences(model, running))):
         name = running.node.name
-        if different := list(differences(model, running)):
-            raise PreflightError(
-                "\n".join([f"the running node {name} differs from the worker model:", *different]),
-                hint=f"if {name} is right: {_again(cluster, name)}; if the model is right, give these files "
-                f"'compare: false', or list them under 'ignored', in {settings.worker_model}/{stored.INDEX}; "
-                "nothing was changed",
-            )
-        hosts, routes = [cluster.hosts()[name]], running.routes | routes
-        for image in (settings.pause_image, settings.verify_image) if model.path_of("ctr") else ():
-            images[image] = binaries.fetch_image(session.ssh, hosts[0], model.path_of("ctr"), image)
-    binaries.fetch_programs(session.ssh, hosts, model, progress)
+        raise PreflightError(
+            "\n".join([f"the running node {name} differs from the worker model:", *different]),
+            hint=f"if {name} is right: {_again(cluster, name)}; if the model is right, give these files "
+            f"'compare: false', or list them under 'ignored', in {settings.worker_model}/{stored.INDEX}; "
+            "nothing was changed",
+        )
+    return supplied(session, model, state, running, progress)
+
+
+def supplied(
+    session: Session, model: WorkerModel, state: ClusterState, running: Worker | None, progress: Callable[[str], None]
+) -> FromModel:
+    """Copy programs and images from the ``running`` node, if there is one."""
+    settings, ctr = session.cluster.settings, model.path_of("ctr")
+    hosts = [session.cluster.hosts()[running.node.name]] if running else []
+    routes = running.routes if running else {}
+    routes |= {node.internal_ip: node.spec.pod_cidr for node in state.nodes if node.internal_ip and node.spec.pod_cidr}
+    wanted = (settings.pause_image, settings.verify_image) if ctr else ()
+    images = {image: binaries.fetch_image(session.ssh, host, ctr, image) for image in wanted for host in hosts}
+    binaries.fetch_programs(session.ssh, hosts, model.programs, progress)
     return FromModel(
         model=model,
         expires=(session.clock.now() + timedelta(days=model.control_plane.certificate_days)).date(),

@@ -52,6 +52,7 @@ OWN_FLAGS = frozenset(
         "kubelet-client-key",
         "log-dir",
         "logging-format",
+        "master",
         "profiling",
         "proxy-client-cert-file",
         "proxy-client-key-file",

@@ -46,7 +46,13 @@ class Probed(NamedTuple):
 
 
 def request(
-    cluster: Cluster, host: Host, becomes: str, ca: bytes, endpoints: Sequence[str], model: WorkerModel | None
+    cluster: Cluster,
+    host: Host,
+    becomes: str,
+    ca: bytes,
+    endpoints: Sequence[str],
+    model: WorkerModel | None,
+    leftovers: Sequence[str],
 ) -> dict[str, Any]:
     """Return what to read on a host that joins the group ``becomes``."""
     settings, services = cluster.settings, _services(cluster, host, becomes, model)
@@ -55,6 +61,7 @@ def request(
     return {
         "spaces": disk.paths(settings, model),
         "leftovers": [
+            *leftovers,
             *OF_WORKERS,
             *(_OF_MEMBERS if becomes != "workers" else ()),
             *(_leftovers(model) if model else ()),
@@ -70,7 +77,7 @@ def request(
         "services": services,
         "api_clients": [name for name in services if name.startswith(("kube", "etcd")) and not local],
         "images": []
-        if model or settings.images or becomes == "etcd"
+        if model or leftovers or settings.images or becomes == "etcd"
         else [settings.pause_image, settings.verify_image],
     }
 

@@ -46,6 +46,13 @@ def adopt(
             show_default="the one that most workers equal",
         ),
     ] = "",
+    loadbalancer: Annotated[
+        list[str] | None,
+        typer.Option(metavar="ADDRESS", help="A host outside the cluster with HAProxy or nginx for it; name each one."),
+    ] = None,
+    with_keys: Annotated[
+        bool, typer.Option("--with-keys", help="Copy the CA keys from the masters; new masters need them.")
+    ] = False,
     yes: Yes = False,
     output: Format = Output.text,
 ) -> None:
@@ -65,8 +72,9 @@ def adopt(
 
         if bool(address) is refresh:
             raise InputError("use either ADDRESS or --refresh", hint="ADDRESS is a master of a new cluster")
+        choices = service.Choices(reference, tuple(loadbalancer or ()), with_keys)
         if refresh:
-            cluster, different = service.refresh(name, directory, _accept(report, yes=yes), report.say, reference)
+            cluster, different = service.refresh(name, directory, _accept(report, yes=yes), report.say, choices)
             error = PreflightError(
                 f"the inventory differs from the cluster: {', '.join(dict.fromkeys(each.what for each in different))}",
                 hint=f"correct {cluster.directory}/group_vars/all.yml and hosts.yml, where the cluster is right; "
@@ -80,7 +88,7 @@ def adopt(
             return
         login = Login(user, port, key.expanduser().absolute() if key else None, known_hosts.expanduser())
         target = service.place(name, directory)
-        found = service.adopt(address, name, target, login, _accept(report, yes=yes), report.say, reference)
+        found = service.adopt(address, name, target, login, _accept(report, yes=yes), report.say, choices)
         report.result(adopt_view.data(found), lambda: adopt_view.show(found))
 
 

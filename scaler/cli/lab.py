@@ -98,7 +98,7 @@ def up(
         LabLayout | None,
         typer.Option(
             help="Start a cluster in the layout of this installer, for scaler adopt; the last worker stays empty. "
-            "Options for load balancers, etcd, networks and variables do not go with it."
+            "opt-kubernetes also takes --vip and --etcd, hard-way --loadbalancer haproxy."
         ),
     ] = None,
     output: Format = Output.text,
@@ -122,7 +122,7 @@ def up(
             {"--etcd": etcd, "--loadbalancer": loadbalancer, "--vip": vip, "--set": variables}
             | {"--network": network is not LabNetwork.routed, "--subnets": subnets > 1},
         )
-        loadbalancers = 0 if installer else loadbalancers
+        loadbalancers = 0 if installer and not (vip or loadbalancer) else loadbalancers
         shape = roles.Shape(masters, loadbalancers, workers, etcd, loadbalancer or Balancer.haproxy, vip)
         given = network.variables() | inventory.variables(variables or ())
         inventory.must_agree(Lab(name), balancer=loadbalancer, vip=vip, given=given)

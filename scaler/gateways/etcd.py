@@ -170,7 +170,9 @@ class Etcdctl:
         healthy = frozenset(owner[h.endpoint] for h in health if h.health and owner[h.endpoint] in status)
         alarms = self._parse(Alarms, self._call(["alarm", "list"])).alarms if healthy else ()
         why = {owner[h.endpoint]: h.error for h in health if not h.health}
-        return EtcdState(members=members, status=status, healthy=healthy, why=why, alarms=alarms)
+        return EtcdState(
+            members=members, status=status, healthy=healthy, why=why, alarms=alarms, quota=self._client.quota_bytes
+        )
 
     def hashes(self, members: Iterable[Member], revision: int) -> dict[int, HashKv]:
         """Return the digest of each member's data at ``revision``."""

@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 import json
-from importlib.resources import files
+from http import HTTPStatus
 from typing import TYPE_CHECKING, Any
 
 from scaler.errors import ScalerError
+from scaler.gateways import host_script
 from scaler.model.base import Value
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Mapping, Sequence
 
     from scaler.gateways.ssh import Ssh
     from scaler.model.inventory import Host
@@ -40,6 +41,11 @@ class Answer(Value):
     status: int = 0
     error: str = ""
 
+    @property
+    def anonymous_error(self) -> str:
+        """The error of a request without credentials, which a healthy API server may refuse."""
+        return "" if self.status in {HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN} else self.error
+
 
 def send(ssh: Ssh, host: Host, asks: Sequence[Request], *, seconds: float = 5.0) -> list[Answer]:
     """Send all requests in ``asks`` from ``host``, one after another, each with a timeout of ``seconds``."""
@@ -47,16 +53,16 @@ def send(ssh: Ssh, host: Host, asks: Sequence[Request], *, seconds: float = 5.0)
 
 
 def listen(
-    ssh: Ssh, host: Host, ports: Sequence[int], *, pki: str, path: str, clients: int, seconds: float
+    ssh: Ssh, host: Host, ports: Sequence[int], *, files: Mapping[str, str], path: str, clients: int, seconds: float
 ) -> list[tuple[str, int]]:
-    """Answer TLS on ``ports`` of ``host`` with the peer certificate in ``pki``; return the clients of each port.
+    """Answer TLS on ``ports`` of ``host`` with ``files`` as in a Request; return the clients of each port.
 
     Only clients count that have a certificate of the same CA and request ``path``. It ends when each port had requests
     from ``clients`` of them, or after ``seconds``. It waits for a port that is in use, also for ``seconds`` at most.
     """
     data = {
         "listen": list(ports),
-        "pki": pki,
+        **files,
         "address": host.address,
         "path": path,
         "clients": clients * len(ports),
@@ -70,7 +76,7 @@ def _dumped(asks: Sequence[Request]) -> list[dict[str, Any]]:
 
 
 def _run(ssh: Ssh, host: Host, data: dict[str, Any]) -> list[Any]:
-    script = files("scaler.gateways").joinpath("https_script.py").read_text(encoding="utf-8")
+    script = host_script.script(__package__, "https_script.py")
     # The script is an argument, so that standard input is free for the data.
     result = ssh.run(host, [host.connection.python, "-c", script], stdin=json.dumps(data), timeout=120)
     if result.status != 0:

@@ -75,8 +75,8 @@ def listen(request):
 
     Members of etcd that already know the new host connect, too, for other paths: they are answered, but not counted.
     """
-    tls = trusting(ssl.Purpose.CLIENT_AUTH, None, request["pki"] + "/ca.crt")
-    tls.load_cert_chain(request["pki"] + "/peer.crt", request["pki"] + "/peer.key")
+    tls = trusting(ssl.Purpose.CLIENT_AUTH, None, request["ca_file"])
+    tls.load_cert_chain(request["certificate"], request["key"])
     tls.verify_mode = ssl.CERT_REQUIRED
     free = time.time() + request["seconds"]
     listeners = {bound(request["address"], port, free): port for port in request["listen"]}

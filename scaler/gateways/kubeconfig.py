@@ -12,7 +12,7 @@ import yaml
 from scaler.errors import InputError
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterator, Mapping
     from pathlib import Path
 
 # The C loader takes a twentieth of the time, and a change of the control plane reads the file dozens of times.
@@ -63,6 +63,27 @@ def expired(path: Path) -> str:
     except (InputError, ValueError):
         return ""
     return f"the client certificate in {path} expired on {ends:%Y-%m-%d}" if ends < datetime.now(UTC) else ""
+
+
+def written(server: str, ca: str, user: Mapping[str, str]) -> bytes:
+    """Return a kubeconfig; ``ca`` is in base64."""
+    config = {
+        "apiVersion": "v1",
+        "kind": "Config",
+        "clusters": [{"name": "default", "cluster": {"server": server, "certificate-authority-data": ca}}],
+        "users": [{"name": "default", "user": user}],
+        "contexts": [{"name": "default", "context": {"cluster": "default", "user": "default"}}],
+        "current-context": "default",
+    }
+    return yaml.safe_dump(config, sort_keys=False).encode()
+
+
+def embedded(certificate: bytes, key: bytes) -> dict[str, str]:
+    """Return the user of a kubeconfig that has its certificate and key in it."""
+    return {
+        "client-certificate-data": base64.b64encode(certificate).decode(),
+        "client-key-data": base64.b64encode(key).decode(),
+    }
 
 
 def must_exist(path: Path) -> None:

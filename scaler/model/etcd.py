@@ -122,6 +122,8 @@ class EtcdState(ApiObject):
     healthy: frozenset[int] = frozenset()
     why: dict[int, str] = Field(default={})
     alarms: tuple[Alarm, ...] = ()
+    # In bytes; 0 is etcd's default.
+    quota: int = 0
 
     @property
     def voting_members(self) -> tuple[Member, ...]:

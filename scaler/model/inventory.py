@@ -89,6 +89,7 @@ class EtcdClient(Value):
     """How scaler queries a member of etcd on its own host: files of that host, and whether 127.0.0.1 speaks TLS.
 
     ``bin_dir`` is where etcdctl is, if not in the cluster's ``bin_dir``; with ``in_pod``, in the member's container.
+    ``quota_bytes`` is the members' ``quota-backend-bytes``, if they do not have the default.
     """
 
     ca: RemotePath = "/etc/etcd/pki/ca.crt"
@@ -97,6 +98,7 @@ class EtcdClient(Value):
     loopback: bool = True
     bin_dir: RemotePath | None = None
     in_pod: bool = False
+    quota_bytes: int = Field(default=0, ge=0)
 
     def address(self, host: Host) -> str:
         """Return the address at which the member on ``host`` answers."""
@@ -157,6 +159,7 @@ class Settings(Value):
     reconnect_seconds: int = Field(default=60, ge=0)
     pools: dict[PoolName, MachinePool] = Field(default={})
     worker_model: Path | None = None
+    masters_from_reference: bool = False
     masters_are_nodes: bool = True
     refused_commands: dict[Word, str] = Field(default={})
 
@@ -197,6 +200,11 @@ class Settings(Value):
         if master:
             return join_host_port(host.address, 6443)
         return f"127.0.0.1:{self.local_api_port}" if self.loadbalancer == "local" else self.api_endpoint
+
+    @property
+    def balancer_on_each_node(self) -> bool:
+        """Whether each worker runs a load balancer of its own."""
+        return self.loadbalancer in {"local", "existing-local"}
 
     @property
     def api_host(self) -> str:

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal, NamedTuple
 import yaml
 from pydantic import AfterValidator, Field
 
+from scaler.model import backend_lines
 from scaler.model.base import Value
 from scaler.model.state import Taint
 
@@ -139,6 +140,14 @@ class WorkerModel(Value):
         flags = {"failSwapOn": "--fail-swap-on=false", "failCgroupV1": "--fail-cgroupv1=false"}
         off = {field: False for field, flag in flags.items() if any(flag in text for text in self.texts.values())}
         return (found if isinstance(found, dict) else {}) | off
+
+    def with_masters(self, masters: Mapping[str, str]) -> WorkerModel:
+        """Return the model whose local load balancer has ``masters``, which are addresses by name."""
+        texts = {
+            path: backend_lines.with_backends(text, {**{h: h for h in backend_lines.hosts(text)}, **masters}, masters)
+            for path, text in self.texts.items()
+        }
+        return self.model_copy(update={"texts": texts})
 
     def rendered(self, values: NodeValues, routes: Mapping[str, str]) -> dict[str, str]:
         """Return the files of a node by their paths in the model; ``routes`` are pod CIDRs by their node's address."""

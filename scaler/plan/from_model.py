@@ -20,14 +20,25 @@ class FromModel(Value):
     model: WorkerModel
     expires: date
     compared: str = ""
+    cordoned: bool = False
     routes: dict[str, str] = Field(default={})
     pod_cidrs: dict[str, str] = Field(default={})
     images: dict[str, str] = Field(default={})
 
 
+class FromMaster(Value):
+    """The files that a new master or etcd member gets from its ``reference``, and those that are issued for it."""
+
+    reference: str
+    copied: tuple[str, ...]
+    issued: tuple[str, ...]
+
+
 class Entries(Value):
     """The existing hosts that name each node: in /etc/hosts, and with a ``route`` in a ``file``, ``after`` a line."""
 
+    # What a new host gets in its own /etc/hosts.
+    hosts: tuple[str, ...] = ()
     names_on: tuple[str, ...] = ()
     routes_on: tuple[str, ...] = ()
     file: str = ""

@@ -10,7 +10,7 @@ from scaler.model.base import Value
 from scaler.model.inventory import Host, Subject
 from scaler.model.names import NodeName
 from scaler.model.node_marks import Marks
-from scaler.plan.from_model import Entries, FromModel
+from scaler.plan.from_model import Entries, FromMaster, FromModel
 from scaler.plan.pods import Leaving
 from scaler.plan.standby import Sizing
 
@@ -131,7 +131,7 @@ class Plan(AnyPlan):
     another. ``allow_even`` is the operator's option ``--allow-even``. ``follows`` are role variables that new nodes
     take over from the existing ones. With ``to_standby`` the removed hosts return to standby, and keep what they need
     for the next join. ``sizing`` is the requested number of workers, if no hosts were named. ``marks`` are put on
-    the Nodes that join, or kept of those that leave. ``from_model`` and ``entries`` are for adopted clusters.
+    the Nodes that join, or kept of those that leave. The three fields after it are for adopted clusters.
     """
 
     hosts: tuple[Host, ...]
@@ -146,6 +146,7 @@ class Plan(AnyPlan):
     sizing: Sizing | None = None
     marks: dict[NodeName, Marks] = Field(default={})
     from_model: FromModel | None = None
+    from_master: FromMaster | None = None
     entries: Entries | None = None
     seen: dict[NodeName, Seen] = Field(default={})
 

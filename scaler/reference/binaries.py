@@ -13,12 +13,12 @@ from scaler.gateways.files import sha256, write_atomically
 from scaler.gateways.places import cache_dir
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Mapping, Sequence
     from pathlib import Path
 
     from scaler.gateways.ssh import Ssh, SshFiles
     from scaler.model.inventory import Host
-    from scaler.model.worker_model import WorkerModel
+    from scaler.model.worker_model import Program
 
 _EXPORT = '{ "$1" --namespace k8s.io images export - "$2" && echo exported >&2; } | base64'
 
@@ -28,10 +28,12 @@ def directory() -> Path:
     return cache_dir() / "copied"
 
 
-def fetch_programs(ssh: SshFiles, hosts: Sequence[Host], model: WorkerModel, progress: Callable[[str], None]) -> None:
-    """Ensure that this machine has the model's programs; raises IntegrityError if none of ``hosts`` has one."""
+def fetch_programs(
+    ssh: SshFiles, hosts: Sequence[Host], programs: Mapping[str, Program], progress: Callable[[str], None]
+) -> None:
+    """Ensure that this machine has the ``programs``; raises IntegrityError if none of ``hosts`` has one."""
     directory().mkdir(parents=True, exist_ok=True)
-    for path, program in model.programs.items():
+    for path, program in programs.items():
         target, errors = directory() / program.sha256, []
         if digest_of(target, cache_dir() / "digests.json") == program.sha256:
             continue
@@ -44,7 +46,7 @@ def fetch_programs(ssh: SshFiles, hosts: Sequence[Host], model: WorkerModel, pro
                 errors.append(e.message)
         else:
             raise IntegrityError(
-                f"{path} of the worker model could not be copied: {'; '.join(errors) or 'no worker is Ready'}",
+                f"{path} could not be copied: {'; '.join(errors) or 'no worker is Ready'}",
                 hint=f"put the program with that SHA-256 at {target}; nothing was changed",
             )
 

@@ -5,19 +5,19 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from cryptography import x509
-from cryptography.x509.oid import NameOID
 from pydantic import ValidationError
 
 from scaler.errors import InputError, PreflightError
 from scaler.model import node_marks
+from scaler.model.backend_lines import is_backend
 from scaler.model.base import input_error
 from scaler.model.worker_model import PEER_FIELDS, Client, File, Kubelet, Program, Serving, WorkerModel, placeholder
+from scaler.pki.alike import identity
 from scaler.pki.certificates import alternative_names
 from scaler.reference.compare import differences
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
+    from collections.abc import Iterable, Iterator, Mapping, Sequence
 
     from scaler.model.worker_model import ControlPlane
     from scaler.reference.worker import Worker
@@ -28,10 +28,13 @@ _NAMING = re.compile(r"(?i)hostname|node.?name|kubeconfig|\.(pem|crt|key)\b")
 _CRI_SOCKET = "kubeadm.alpha.kubernetes.io/cri-socket"
 
 
-def build(workers: Sequence[Worker], control_plane: ControlPlane, reference: str = "") -> WorkerModel:
+def build(
+    workers: Sequence[Worker], control_plane: ControlPlane, reference: str = "", common: Iterable[str] = ()
+) -> WorkerModel:
     """Return the model of ``reference``, or of the worker that most others equal.
 
-    Its differences from other workers are undecided, unless the operator has named the reference node.
+    Its differences from other workers are undecided, unless the operator has named the reference node. The lines in
+    ``common`` are known not to be about a node.
     """
     candidates = [each for each in workers if reference in {"", each.node.name}]
     if not candidates:
@@ -40,7 +43,7 @@ def build(workers: Sequence[Worker], control_plane: ControlPlane, reference: str
     models = []
     for worker in candidates:
         try:
-            model = _Builder(worker, [each for each in workers if each is not worker]).model(control_plane)
+            model = _Builder(worker, [each for each in workers if each is not worker], common).model(control_plane)
         except ValidationError as e:
             raise PreflightError(input_error(f"the model of {worker.node.name}", e).message) from e
         found = {each.node.name: list(differences(model, each)) for each in workers}
@@ -55,10 +58,11 @@ def build(workers: Sequence[Worker], control_plane: ControlPlane, reference: str
 class _Builder:
     """Replace what is the reference node's own with placeholders."""
 
-    def __init__(self, worker: Worker, others: Sequence[Worker]) -> None:
+    def __init__(self, worker: Worker, others: Sequence[Worker], common: Iterable[str]) -> None:
         self._worker, self._others = worker, others
         # A line that another worker has too is not about this node, even if it has its name: a list, or a certificate.
         self._shared = {line for each in others for line in (*each.lines, *each.found.files, *each.found.directories)}
+        self._shared.update(common)
 
     def model(self, control_plane: ControlPlane) -> WorkerModel:
         worker, general = self._worker, self._general
@@ -74,7 +78,11 @@ class _Builder:
             labels=marks.labels,
             taints=marks.taints,
             annotations={key: value for key, value in worker.node.metadata.annotations.items() if key == _CRI_SOCKET},
-            hosts=tuple(line for line in _hosts(worker) if all(line in _hosts(each) for each in self._others)),
+            hosts=tuple(
+                line
+                for line in worker.found.host_entries
+                if all(line in each.found.host_entries for each in self._others)
+            ),
             directories=tuple(map(general, worker.found.directories)),
             packages=worker.found.packages,
             programs={path: Program(sha256=digest) for path, digest in sorted(worker.found.programs.items())},
@@ -96,7 +104,11 @@ class _Builder:
                 yield self._own(_replaced(line, dict(zip(PEER_FIELDS, route, strict=True))))
 
     def _general(self, line: str) -> str:
-        return line if line in self._shared else self._own(line, named=bool(self._others or _NAMING.search(line)))
+        return (
+            line
+            if line in self._shared or is_backend(line)
+            else self._own(line, named=bool(self._others or _NAMING.search(line)))
+        )
 
     def _own(self, text: str, *, named: bool = True) -> str:
         values = self._worker.values
@@ -112,7 +124,7 @@ class _Builder:
         return Kubelet.model_validate(
             {
                 "kubeconfig": self._general(path),
-                "server": worker.found.kubeconfigs[path].server,
+                "server": self._own(worker.found.kubeconfigs[path].server, named=False),
                 "user": f"system:node:{placeholder('node_name')}",
                 "group": "system:nodes",
                 "serving": self._serving(),
@@ -139,11 +151,16 @@ class _Builder:
         found = self._worker.found.kubeconfigs.get(path)
         if found is None or path == self._worker.kubeconfig("kubelet"):
             return None
-        user, group = _subject(found.certificate)
-        if "proxy" not in user or group == "system:masters":
+        user, groups = identity(found.certificate)
+        if "proxy" not in user or "system:masters" in groups:
             # It has a token, or an administrator's certificate. Every cluster lets this user do what kube-proxy needs.
-            user, group = "system:kube-proxy", ""
-        return Client(kubeconfig=self._general(path), server=found.server, user=self._own(user), group=group)
+            user, groups = "system:kube-proxy", []
+        return Client(
+            kubeconfig=self._general(path),
+            server=self._own(found.server, named=False),
+            user=self._own(user),
+            group="".join(groups[:1]),
+        )
 
 
 def _replaced(text: str, values: Mapping[str, str]) -> str:
@@ -151,18 +168,3 @@ def _replaced(text: str, values: Mapping[str, str]) -> str:
     fields = {value: field for field, value in reversed(list(values.items())) if value}
     words = "|".join(map(re.escape, sorted(fields, key=len, reverse=True)))
     return re.sub(rf"(?<![A-Za-z0-9])(?<!scaler\.)({words})(?![A-Za-z0-9])", lambda m: placeholder(fields[m[1]]), text)
-
-
-def _hosts(worker: Worker) -> list[str]:
-    """Return the entries of /etc/hosts that are not about the host's own loopback."""
-    lines = (" ".join(line.partition("#")[0].split()) for line in worker.found.hosts.split("\n"))
-    return [line for line in lines if line and not re.search(r"\b(localhost|ip6-)|^127\.0\.1\.1 ", line)]
-
-
-def _subject(pem: str) -> tuple[str, str]:
-    try:
-        subject = x509.load_pem_x509_certificate(pem.encode()).subject
-    except ValueError:
-        return "", ""
-    user, group = (subject.get_attributes_for_oid(oid) for oid in (NameOID.COMMON_NAME, NameOID.ORGANIZATION_NAME))
-    return str(user[0].value) if user else "", str(group[0].value) if group else ""

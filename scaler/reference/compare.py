@@ -5,6 +5,7 @@ from __future__ import annotations
 from itertools import zip_longest
 from typing import TYPE_CHECKING
 
+from scaler.model.backend_lines import is_backend
 from scaler.model.worker_model import readable
 from scaler.reference.renewal import renewing
 
@@ -16,7 +17,7 @@ if TYPE_CHECKING:
 
 
 def differences(model: WorkerModel, worker: Worker) -> Iterator[str]:
-    """Yield a line for each file in which ``worker`` differs. Routes to other nodes, and renewal, may differ."""
+    """Yield a line for each file in which ``worker`` differs. Lines for other hosts, and renewal, may differ."""
     found = (*_files(model, worker), *_programs(model, worker), *_servers(model, worker), *_others(model, worker))
     return (f"{worker.node.name}: {path}: {what}" for path, what in found)
 
@@ -31,9 +32,12 @@ def _files(model: WorkerModel, worker: Worker) -> Iterator[tuple[str, str]]:
         if found is None or found.text is None:
             yield path, "has a secret, unlike the model's" if found else "is missing"
             continue
-        lines = [line for line in found.text.split("\n") if not worker.route(line)]
-        if "\n".join(lines) not in {plain[name], renewed[name]}:
-            has, wanted = next(pair for pair in zip_longest(lines, plain[name].split("\n")) if pair[0] != pair[1])
+        lines, *allowed = (
+            [line for line in text.split("\n") if not (worker.route(line) or is_backend(line))]
+            for text in (found.text, plain[name], renewed[name])
+        )
+        if lines not in allowed:
+            has, wanted = next(pair for pair in zip_longest(lines, allowed[0]) if pair[0] != pair[1])
             yield path, f"has {_quoted(has)} where the model has {_quoted(wanted)}"
 
 
@@ -52,7 +56,7 @@ def _servers(model: WorkerModel, worker: Worker) -> Iterator[tuple[str, str]]:
     for client in filter(None, (model.kubelet, model.kube_proxy)):
         path = worker.values.fill(client.kubeconfig)
         found = worker.found.kubeconfigs.get(path)
-        if found and found.server != client.server and client.kubeconfig not in model.ignored:
+        if found and found.server != worker.values.fill(client.server) and client.kubeconfig not in model.ignored:
             yield path, f"names {found.server} where the model has {client.server}"
 
 

@@ -2,58 +2,26 @@
 
 from __future__ import annotations
 
-import json
 import re
 from dataclasses import dataclass
 from functools import cached_property
 from ipaddress import ip_network
 from typing import TYPE_CHECKING
 
-from pydantic import Field
-
-from scaler.components.read import of_unit
 from scaler.errors import PreflightError
-from scaler.gateways import host_script
-from scaler.model.base import Value
-from scaler.model.worker_model import NodeValues, readable
+from scaler.model.worker_model import NodeValues
+from scaler.reference.found import Found, FoundFile, find
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from scaler.components.model import Component
     from scaler.gateways.ssh import Ssh
     from scaler.model.inventory import Host
     from scaler.model.state import Node
 
+_COMPONENTS = ("flanneld", "containerd", "crio", "dockerd", "cri-dockerd", "kubelet", "kube-proxy")
 _CIDR = r"\d+\.\d+\.\d+\.\d+/\d+"
 _ROUTE = re.compile(rf"[^#]*\bip route (?:add|replace) ({_CIDR}) via ([\d.]+)")
-
-
-class FoundFile(Value):
-    """A file on the host; a secret one has no text."""
-
-    mode: str = "0644"
-    text: str | None
-
-
-class FoundKubeconfig(Value):
-    """The public parts of a kubeconfig."""
-
-    server: str
-    certificate: str = ""
-
-
-class Found(Value):
-    """The output of ``worker_script.py``; ``commands`` are those of the running kubelet and kube-proxy."""
-
-    units: tuple[str, ...]
-    commands: dict[str, tuple[str, ...]]
-    files: dict[str, FoundFile]
-    kubeconfigs: dict[str, FoundKubeconfig]
-    programs: dict[str, str] = Field(default={})
-    packages: dict[str, str] = Field(default={})
-    directories: tuple[str, ...] = ()
-    hosts: str = ""
 
 
 @dataclass
@@ -64,22 +32,13 @@ class Worker:
     found: Found
     pod_network: str
 
-    @cached_property
-    def _components(self) -> dict[str, Component]:
-        configs = {path: readable(file.text or "") for path, file in self.found.files.items()}
-        return {
-            name: of_unit(name, (), environment={}, configs=configs, argv=argv)
-            for name, argv in self.found.commands.items()
-        }
-
-    def setting(self, flag: str, field: str = "", *, of: str = "kubelet", bare: str = "") -> str:
-        """Return a setting of a running component; empty if it is not set, ``bare`` if it has no value."""
-        found = self._components[of].value(flag, field) if of in self._components else None
-        return found.value or bare if found else ""
+    def setting(self, flag: str, field: str = "", *, bare: str = "") -> str:
+        """Return a setting of the running kubelet."""
+        return self.found.setting("kubelet", flag, field, bare=bare)
 
     def kubeconfig(self, component: str) -> str:
         """Return the path of a component's kubeconfig."""
-        return self.setting("kubeconfig", "clientConnection.kubeconfig", of=component)
+        return self.found.setting(component, "kubeconfig", "clientConnection.kubeconfig")
 
     @property
     def serving(self) -> tuple[str, str]:
@@ -125,19 +84,18 @@ class Worker:
         return part.network_address in whole and whole.prefixlen < part.prefixlen < part.max_prefixlen
 
 
-def read(ssh: Ssh, host: Host, node: Node, pod_network: str, *, daemonset: bool, paths: Iterable[str] = ()) -> Worker:
+def read(
+    ssh: Ssh,
+    host: Host,
+    node: Node,
+    pod_network: str,
+    *,
+    daemonset: bool,
+    paths: Iterable[str] = (),
+    secrets: bool = False,
+) -> Worker:
     """Read ``host``, and ``paths`` there; if a ``daemonset`` sets up the pod network, its files are left out."""
-    wanted = {"pod_network": "" if daemonset else pod_network, "paths": list(paths)}
-    found = host_script.output_of(
-        ssh,
-        host,
-        ["-", json.dumps(wanted)],
-        Found,
-        failed="its files could not be read",
-        nonsense="unexpected output from the worker probe",
-        stdin=host_script.script(__package__, "worker_script.py"),
-        timeout=120,
-    )
+    found = find(ssh, host, _COMPONENTS, pod_network="" if daemonset else pod_network, paths=paths, secrets=secrets)
     worker = Worker(node, found, pod_network)
     if worker.kubeconfig("kubelet") not in found.kubeconfigs:
         raise PreflightError(f"{host.name}: no systemd service runs a kubelet with a kubeconfig there")

@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, Any
 from scaler.errors import StepError
 from scaler.model.worker_model import NodeValues, filled
 from scaler.plan.from_model import Entries
-from scaler.steps.install_model import model_of
 from scaler.steps.remove_entries import removed, route_to, written
 
 if TYPE_CHECKING:
@@ -29,7 +28,7 @@ class EntriesAdded:
         """Describe what the step will do."""
         del settings
         entries = plan.entries or Entries()
-        lines = ["add its own name, and the entries that all workers have, to its /etc/hosts"]
+        lines = ["add its own name, and the entries of the reference node, to its /etc/hosts"]
         if entries.names_on:
             lines.append(f"on {', '.join(entries.names_on)}: add its name to /etc/hosts")
         if entries.routes_on:
@@ -39,12 +38,15 @@ class EntriesAdded:
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Change all hosts in parallel; if an existing one fails, no new node would work."""
         entries, known = context.plan.entries or Entries(), context.cluster.hosts()
-        shared = model_of(context.plan).model.hosts
-        names = {name: {h.name: f"{h.address} {h.name}" for h in hosts} for name in entries.names_on}
+        # Masters join one after the other, so the earlier ones of this run are existing hosts by now.
+        earlier = [each.name for each in context.masters if each in context.plan.hosts and each not in hosts]
+        shared = dict.fromkeys([*entries.hosts, *(f"{known[name].address} {name}" for name in earlier)])
+        names_on, routes_on = (on and (*on, *earlier) for on in (entries.names_on, entries.routes_on))
+        names = {name: {h.name: f"{h.address} {h.name}" for h in hosts} for name in names_on}
         for host in hosts:
             others = [line for line in shared if host.name not in line.split()]
             names[host.name] = {host.name: "\n".join([f"{host.address} {host.name}", *others])}
-        routes = {name: [_route(context, entries, known[name], host) for host in hosts] for name in entries.routes_on}
+        routes = {name: [_route(context, entries, known[name], host) for host in hosts] for name in routes_on}
         failures, new = written(context, "present", names, routes), [host.name for host in hosts]
         existing = "; ".join(f"on {name}: {why}" for name, why in failures.items() if name not in new)
         return dict.fromkeys(new, existing) if existing else failures

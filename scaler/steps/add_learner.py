@@ -51,7 +51,8 @@ class LearnerAdded:
             context.asked_for.add(url)
             context.own_members.add(member.id)
             context.note({"member": member.hex, "peer_url": url})
-            context.initial_cluster[host.name] = initial_cluster(context.etcd.members(), host.name, url)
+            name = context.reference.part(etcd=True).member_name(host) if context.reference else host.name
+            context.initial_cluster[host.name] = initial_cluster(context.etcd.members(), name, url)
         return {}
 
     def undo(self, context: StepContext, host: Host) -> None:

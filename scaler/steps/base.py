@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from scaler.gateways.store import Store
     from scaler.model.inventory import Cluster, Host, Settings
     from scaler.plan.plan import Plan
+    from scaler.reference.master_bundle import Reference
 
 __all__ = [
     "Failures",
@@ -54,7 +55,7 @@ class StepContext(RunContext):
     the etcd members that runs of scaler added, ``asked_for`` the peer URLs of the members that this run adds.
     ``answered`` are the hosts that responded in this run: if the connection to one of them is lost, scaler waits for
     it. ``ssh`` does so itself and repeats the command, so use it only for commands that may run twice. ``stopped`` are
-    the units that this run stopped, by host.
+    the units that this run stopped, by host. ``reference`` is what new masters of an adopted cluster are built from.
     """
 
     cluster: Cluster
@@ -76,6 +77,7 @@ class StepContext(RunContext):
     etcd_servers: dict[str, tuple[str, ...]] = field(default_factory=dict)
     initial_cluster: dict[str, str] = field(default_factory=dict)
     answered: set[str] = field(default_factory=set)
+    reference: Reference | None = None
 
     @property
     def api_version(self) -> str:

@@ -90,8 +90,9 @@ def refuse_add(state: EtcdState, ours: Collection[int]) -> Refusal | None:
     if refused:
         return refused
     size = max(state.status[m.id].db_size for m in state.voting_members)
-    if size > FULL * QUOTA_BYTES:
-        text = f"the database has {size >> 20} MiB, more than {FULL:.0%} of etcd's default quota"
+    if size > FULL * (state.quota or QUOTA_BYTES):
+        quota = "its quota" if state.quota else "etcd's default quota"
+        text = f"the database has {size >> 20} MiB, more than {FULL:.0%} of {quota}"
         return Refusal(Reason.UNHEALTHY, text, "compact and defragment it: etcdctl compact, etcdctl defrag")
     return None
 

@@ -63,8 +63,8 @@ def seen(plan: AnyPlan, name: str) -> Seen:
 
 
 def is_foreign(plan: AnyPlan, name: str) -> bool:
-    """Return whether ``name`` is a worker that another installer set up."""
-    return plan.leaves == "workers" and not seen(plan, name).receipt
+    """Return whether ``name`` is a worker or master that another installer set up."""
+    return plan.leaves in {"workers", "masters"} and not seen(plan, name).receipt
 
 
 def is_same(plan: AnyPlan, node: Node) -> bool:

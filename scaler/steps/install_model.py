@@ -31,8 +31,9 @@ class ModelInstalled(WorkerInstalled):
         """Describe what the step will do."""
         found = model_of(plan)
         model, same = found.model, f", as the running node {found.compared} has them" if found.compared else ""
+        source = "a node" if plan.from_master else settings.worker_model
         return [
-            f"write the {len(model.files)} files in {settings.worker_model}{same}",
+            f"write the {len(model.files)} files of {source}{same}",
             f"write {', '.join(PurePosixPath(path).name for path in model.programs)}",
             f"create missing directories; start {', '.join(unit.removesuffix('.service') for unit in model.units)}",
             *(f"import the image {image}" for image in found.images),
@@ -41,11 +42,12 @@ class ModelInstalled(WorkerInstalled):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Run the playbook on all hosts in parallel."""
         found = model_of(context.plan)
-        routes = found.routes | {h.address: context.pod_cidrs[h.name] for h in hosts if h.name in context.pod_cidrs}
+        # Masters join one after the other, so the earlier ones of this run are nodes too.
+        nodes = [host for host in (*context.masters, *hosts) if host.name in context.pod_cidrs]
+        routes = found.routes | {host.address: context.pod_cidrs[host.name] for host in nodes}
+        model = found.model.with_masters({master.name: master.address for master in context.masters})
         variables = {
-            host.name: bundle.present(
-                found.model, values_of(context, host), routes, found.images, context.secrets(host.name)
-            )
+            host.name: bundle.present(model, values_of(context, host), routes, found.images, context.secrets(host.name))
             | {"scaler_claim": claim(context, host)}
             for host in hosts
         }

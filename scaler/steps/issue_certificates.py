@@ -7,8 +7,6 @@ import re
 import secrets
 from typing import TYPE_CHECKING
 
-import yaml
-
 from scaler.errors import ScalerError
 from scaler.gateways import kubeconfig
 from scaler.gateways.files import write_atomically
@@ -22,10 +20,10 @@ from scaler.steps.create_cluster_objects import renewal_binding
 from scaler.steps.install_model import model_of, values_of
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
+    from collections.abc import Iterator, Sequence
 
     from scaler.model.inventory import Host, Settings
-    from scaler.model.worker_model import Client, NodeValues, WorkerModel
+    from scaler.model.worker_model import NodeValues, WorkerModel
     from scaler.plan.plan import Plan
     from scaler.steps.base import Failures, StepContext
 
@@ -99,24 +97,14 @@ def _files(model: WorkerModel, values: NodeValues, signer: str, pair: Pair, ca: 
         current = dict.fromkeys(("client-certificate", "client-key"), values.fill(current_certificate(model)))
         yield "ca.crt", base64.b64decode(ca)
         yield "kubelet.pem", pair.certificate + pair.key
-        yield "kubelet.kubeconfig", _kubeconfig(model.kubelet, ca, current)
+        yield "kubelet.kubeconfig", kubeconfig.written(values.fill(model.kubelet.server), ca, current)
     elif signer == SERVING_SIGNER:
         yield from zip(("serving.crt", "serving.key"), pair, strict=True)
     elif model.kube_proxy:
-        embedded = {f"client-{name}-data": base64.b64encode(data).decode() for name, data in pair._asdict().items()}
-        yield "kube-proxy.kubeconfig", _kubeconfig(model.kube_proxy, ca, embedded)
-
-
-def _kubeconfig(client: Client, ca: str, user: Mapping[str, str]) -> bytes:
-    config = {
-        "apiVersion": "v1",
-        "kind": "Config",
-        "clusters": [{"name": "default", "cluster": {"server": client.server, "certificate-authority-data": ca}}],
-        "users": [{"name": "default", "user": user}],
-        "contexts": [{"name": "default", "context": {"cluster": "default", "user": "default"}}],
-        "current-context": "default",
-    }
-    return yaml.safe_dump(config, sort_keys=False).encode()
+        yield (
+            "kube-proxy.kubeconfig",
+            kubeconfig.written(values.fill(model.kube_proxy.server), ca, kubeconfig.embedded(*pair)),
+        )
 
 
 STEP = CertificatesIssued()

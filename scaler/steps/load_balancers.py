@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
 
     from scaler.drivers.lb import Backend, Balancer, Clients, LoadBalancer
-    from scaler.model.inventory import Host
+    from scaler.model.inventory import Cluster, Host
     from scaler.steps.base import StepContext
 
 UP_SECONDS = 30.0
@@ -43,13 +43,23 @@ def clients(context: StepContext) -> Clients:
     ) -> dict[str, str]:
         return played(context, playbook, group, hosts, variables, check=check)
 
-    return lb.Clients(context.cluster, context.ssh, play, ca_of(context))
+    return lb.Clients(_with_new_masters(context), context.ssh, play, ca_of(context))
+
+
+def _with_new_masters(context: StepContext) -> Cluster:
+    """Return the cluster with the masters that serve already, but are not in the inventory yet."""
+    masters = {host.name: host for host in (*context.cluster.masters, *context.masters)}
+    return context.cluster.model_copy(update={"masters": tuple(masters.values())})
 
 
 def reachable(context: StepContext, away: Collection[str] = ()) -> list[Balancer]:
     """Return the load balancers that may be contacted: not those on hosts in ``away`` or on permanently lost hosts."""
     excluded = {*away, *context.plan.dead}
-    return [balancer for balancer in driver_of(context).balancers(context.cluster) if balancer.name not in excluded]
+    return [
+        balancer
+        for balancer in driver_of(context).balancers(_with_new_masters(context))
+        if balancer.name not in excluded
+    ]
 
 
 def in_order(context: StepContext, balancers: Sequence[Balancer]) -> list[Balancer]:

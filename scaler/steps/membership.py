@@ -50,7 +50,10 @@ def inspect(
         },
         by_url=by_url,
         backends=_backends(context, by_address, away, everywhere=everywhere, configured=configured),
-        nodes=[node.name for node in nodes(context.kube) if node.is_master],
+        # Other installers give the Nodes of masters any role or none, or have no such Nodes.
+        nodes=None
+        if cluster.settings.masters_from_reference
+        else [node.name for node in nodes(context.kube) if node.is_master],
         serving=[master.name for master in serving],
     )
 

@@ -5,10 +5,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, Literal
 
 from scaler.errors import StepError
+from scaler.gateways import kubeconfig
 from scaler.gateways.files import sha256
+from scaler.reference import master_bundle
 from scaler.steps import master_credentials
 from scaler.steps.base import played
-from scaler.steps.etcd_health import client_urls
+from scaler.steps.etcd_health import client_urls, peer_url
+from scaler.steps.host_identity import RECEIPTS
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -44,7 +47,9 @@ def place(
     """
     group = group or ("etcd" if context.plan.makes == "etcd" else "masters")
     directory = context.secrets(f"{host.name}-{group}")
-    if not (directory / "ca.crt").exists():
+    if context.reference:
+        (directory / "ca.crt").write_bytes(kubeconfig.read(context.cluster.settings.admin_kubeconfig).ca)
+    elif not (directory / "ca.crt").exists():
         master_credentials.write(context.cluster, host, directory, context.clock.now(), etcd_only=group == "etcd")
     variables: dict[str, Any] = {
         "node_name": host.name,
@@ -70,14 +75,21 @@ def place(
         context.etcd_servers[host.name] = tuple(etcd_servers)
     if etcd_servers:
         variables["kube_apiserver_etcd_servers"] = list(etcd_servers)
-    failure = played(context, PLAYBOOKS[group], group, [host], {host.name: variables}).get(host.name)
+    if context.reference:
+        members = context.initial_cluster.get(host.name, "")
+        variables["scaler_receipt"] = RECEIPTS[group]
+        variables["scaler_model"] = context.reference.variables(
+            host, directory, initial_cluster=members, etcd_servers=etcd_servers, start_seconds=start_seconds
+        )
+    playbook = master_bundle.PLAYBOOK if context.reference else PLAYBOOKS[group]
+    failure = played(context, playbook, group, [host], {host.name: variables}).get(host.name)
     if failure:
         raise StepError(f"{host.name}: {failure}")
 
 
 def other_members(context: StepContext, host: Host) -> list[str]:
     """Return the client URLs of all voting members but ``host``'s, for an API server whose own does not vote yet."""
-    members = [m for m in context.etcd.members() if m.name != host.name]
+    members = [m for m in context.etcd.members() if peer_url(host) not in m.peer_urls]
     return client_urls(members)
 
 

@@ -104,7 +104,7 @@ def _node(context: StepContext, host: Host) -> dict[str, Any]:
     place = _marks(context.plan, context.cluster.settings, host)
     labels = {"kubernetes.io/hostname": host.name, **place.labels}
     taints: list[dict[str, str]] = [taint.model_dump(exclude_defaults=True) for taint in place.taints]
-    if is_master:
+    if is_master and not context.plan.from_model:
         # A kubelet may not set its own role labels. Up to 1.24, tools use either key (release notes 1.20, 1.24).
         labels["node-role.kubernetes.io/control-plane"] = ""
         key = "node-role.kubernetes.io/control-plane"

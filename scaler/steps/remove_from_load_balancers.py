@@ -25,7 +25,7 @@ class BalancersWithout:
         """Describe what the step will do."""
         del plan
         last = ", the holder of the VIP last" if settings.vip else ""
-        each = "on each worker, one first and then in batches" if settings.loadbalancer == "local" else "one by one"
+        each = "on each worker, one first and then in batches" if settings.balancer_on_each_node else "one by one"
         return [f"{each}{last}: validate, reload, the masters that stay are up, the API answers through it"]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:

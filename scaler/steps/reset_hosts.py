@@ -85,12 +85,18 @@ class HostsReset(Irreversible):
                 for h in left
             }
             for name, found in detached.items():
-                variables[name]["scaler_detach"] = found.variables
+                variables.get(name, {})["scaler_detach"] = found.variables
             results: dict[str, HostRun] = {}
             failures |= played(context, playbook, group, left, variables, results=results) if left else {}
-            for name in detached.keys() - failures.keys():
+            for name in detached.keys() - failures.keys() if group == "workers" else ():
                 detach_host.report_leftovers(context, name, detached[name], results[name])
+        for host in existing if self._has_data(context) else ():
+            if not seen(context.plan, host.name).receipt:
+                context.postpone(host.name, "if it ran etcd, delete the data directory, which has all Secrets")
         return failures
+
+    def _has_data(self, context: StepContext) -> bool:
+        return context.plan.leaves != "workers" and context.cluster.settings.masters_from_reference
 
     def _keep(self, context: StepContext, hosts: Sequence[Host]) -> None:
         """Cache what each host needs to join again, while it is still installed there and does not have to be sent."""
@@ -107,7 +113,7 @@ class HostsReset(Irreversible):
         if found.machine_id != known:
             return f"it is another machine than was planned for (machine-id {found.machine_id}, not {known})"
         wrong = not_ours(found, host, context.cluster.name)
-        if not wrong and found.claim is None and found.files:
+        if not wrong and found.claim is None and (found.files or self._has_data(context)):
             context.later[host.name] = (
                 "scaler did not install it and does not know which files to take away: they stay, with "
                 f"{_HOLDS[group]}; its units are stopped and disabled"

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from scaler.checks import masters
 from scaler.errors import ScalerError, StepError
+from scaler.steps import etcd_servers
 from scaler.steps.api_servers import is_ready, must_be_ready
 from scaler.steps.base import played
 from scaler.steps.etcd_health import client_urls, peer_url
@@ -26,7 +27,7 @@ PLAYBOOK = "apiserver_lists.yml"
 
 
 class EtcdListsRolled:
-    """Ensure that each API server's ``--etcd-servers`` has every voting member, its own first."""
+    """Ensure that each API server's ``--etcd-servers`` has every voting member, in any order."""
 
     title = "Restart API servers with new --etcd-servers"
     commits = ""
@@ -45,7 +46,11 @@ class EtcdListsRolled:
         members = [m for m in context.etcd.members() if not going & set(m.peer_urls)]
         for master in [each for each in context.masters if each.name not in {host.name for host in leaving}]:
             urls = client_urls(members, master)
-            if masters.inspect(context.ssh, master).etcd_servers == tuple(urls):
+            running = masters.inspect(context.ssh, master).etcd_servers
+            if set(running) == set(urls):
+                if context.cluster.settings.masters_from_reference:
+                    # An earlier change may have written another list without a restart.
+                    etcd_servers.write(context.ssh, master, running)
                 continue
             context.say(f"{master.name}: knows {len(urls)} members of etcd after this restart")
             _restart(context, master, urls)
@@ -95,6 +100,11 @@ def _restart(context: StepContext, master: Host, urls: list[str]) -> None:
 
 
 def _place(context: StepContext, master: Host, urls: list[str], *, run: list[str]) -> None:
+    if context.cluster.settings.masters_from_reference:
+        etcd_servers.write(context.ssh, master, urls)
+        if run:
+            etcd_servers.end(context.ssh, master, "restart")
+        return
     variables = {"node_name": master.name, "node_ip": master.address, "scaler_run": run}
     own = {master.name: {**variables, "kube_apiserver_etcd_servers": urls}}
     failure = played(context, PLAYBOOK, "masters", [master], own).get(master.name)

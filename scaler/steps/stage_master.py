@@ -44,9 +44,17 @@ class MasterStaged:
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
         files = etcd_binaries(settings) if plan.makes == "etcd" else master_binaries(settings)
-        return [
+        lines = [
             f"write {', '.join(f'{b.name} {b.version}' for b in files)}, certificates of its own, configuration, units",
             "read its certificates there: every name and address it will be called by",
+        ]
+        if found := plan.from_master:
+            lines = [
+                f"write as on {found.reference}, with its own address and list of members: {', '.join(found.copied)}",
+                f"issue from the same CAs, with the same subjects: {', '.join(found.issued)}",
+            ]
+        return [
+            *lines,
             "make TLS handshakes both ways between it and each member, on 2379 and 2380, with those certificates",
         ]
 
@@ -86,7 +94,14 @@ def _must_have_all_names(context: StepContext, host: Host) -> None:
             )
 
 
+def _tls(context: StepContext, *, peer: bool) -> dict[str, str]:
+    """Return the files with which a member, or an API server, connects to etcd."""
+    return context.reference.part(etcd=peer).tls if context.reference else _AS_PEER if peer else _AS_API_SERVER
+
+
 def _is_placed(context: StepContext, path: str) -> bool:
+    if context.reference:
+        return False
     if path == APISERVER_CERTIFICATE:
         return context.plan.makes == "masters"
     return context.plan.makes == "etcd" or context.own_etcd
@@ -99,9 +114,9 @@ def _must_reach_members(context: StepContext, host: Host) -> None:
         if each.name == host.name:
             continue
         if context.plan.makes == "etcd" or context.own_etcd:
-            asks.append(https.Request(address=each.address, port=2380, path="/members", **_AS_PEER))
+            asks.append(https.Request(address=each.address, port=2380, path="/members", **_tls(context, peer=True)))
         if context.plan.makes == "masters":
-            asks.append(https.Request(address=each.address, port=2379, path="/health", **_AS_API_SERVER))
+            asks.append(https.Request(address=each.address, port=2379, path="/health", **_tls(context, peer=False)))
     for ask, answer in zip(asks, https.send(context.ssh, host, asks), strict=True):
         if answer.error:
             raise StepError(
@@ -121,7 +136,7 @@ def _must_be_reached_by_members(context: StepContext, host: Host) -> None:
         runs = state in {"running", "start"}
         ports = (2380,) if runs else (2379, 2380)
         clients, seconds = len(others), LISTEN_SECONDS
-        listen = partial(https.listen, context.ssh, host, ports, pki=PKI, path=_REACH)
+        listen = partial(https.listen, context.ssh, host, ports, files=_tls(context, peer=True), path=_REACH)
         listening = None if runs else pool.submit(listen, clients=clients, seconds=seconds)
         results = on_each(others, lambda other: _reaches(context, other, host, ports))
         if listening:
@@ -138,7 +153,7 @@ def _must_be_reached_by_members(context: StepContext, host: Host) -> None:
 def _reaches(context: StepContext, other: Host, host: Host, ports: Sequence[int]) -> str:
     """Connect from ``other`` to each port until it answers; return the last error if one does not."""
     for port in ports:
-        ask = https.Request(address=host.address, port=port, path=_REACH, **_AS_PEER)
+        ask = https.Request(address=host.address, port=port, path=_REACH, **_tls(context, peer=True))
         why = ""
 
         def answers(ask: https.Request = ask) -> bool:

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.checks import masters
 from scaler.errors import StepError
 from scaler.gateways import https
 from scaler.gateways.clock import wait_until
+from scaler.steps import etcd_servers
 from scaler.steps.api_servers import must_be_ready
 from scaler.steps.base import Irreversible
 from scaler.steps.etcd_health import client_urls
@@ -46,6 +48,8 @@ class ControlPlaneStarted(Irreversible):
             urls = client_urls(members, host)
             # After an earlier run, the host may already be a load balancer backend when its API server needs a restart.
             aside = set_aside(context, host)
+            if context.reference and set(masters.inspect(context.ssh, host).etcd_servers) != set(urls):
+                etcd_servers.end(context.ssh, host, "stop")
             place(context, host, [*own, APISERVER, *CONTROLLERS], etcd_servers=urls)
             must_be_ready(context, host)
             enable(context, aside, host)
@@ -56,7 +60,12 @@ class ControlPlaneStarted(Irreversible):
         return {}
 
     def _must_be_healthy(self, context: StepContext, host: Host, unit: str, port: int) -> None:
-        ask = https.Request(address="127.0.0.1", port=port, path="/healthz")
+        address = "127.0.0.1"
+        if context.reference:
+            part, name = context.reference.part(etcd=False), unit.removesuffix(".service")
+            address = host.address if part.setting("bind-address", name) == part.host.address else address
+            port = int(part.setting("secure-port", name) or port)
+        ask = https.Request(address=address, port=port, path="/healthz")
         why = ""
 
         def healthy() -> bool:

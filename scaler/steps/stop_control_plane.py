@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from scaler.checks import masters
 from scaler.errors import ScalerError, StepError
 from scaler.gateways.clock import wait_until
+from scaler.steps import etcd_servers
 from scaler.steps.api_servers import must_be_ready
 from scaler.steps.place_files import APISERVER, CONTROLLERS
 from scaler.steps.units import start, stop
@@ -40,6 +41,9 @@ class ControlPlaneStopped:
         """Stop the units; from then on the host is not one of the masters in service."""
         for host in hosts:
             prefix = _prefix(context, host)
+            if context.cluster.settings.masters_from_reference:
+                stop(context, host, *CONTROLLERS)
+                etcd_servers.end(context.ssh, host, "stop")
             stop(context, host, *CONTROLLERS, APISERVER)
             context.masters[:] = [master for master in context.masters if master.name != host.name]
             _must_leave_endpoints(context, host, prefix)

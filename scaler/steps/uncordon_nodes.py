@@ -26,13 +26,16 @@ class NodesOpened(Irreversible):
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
-        del plan, settings
+        del settings
+        if plan.from_model and plan.from_model.cordoned:
+            return [f"leave it cordoned, as {plan.from_model.compared} is"]
         return ["uncordon it"]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Uncordon all hosts' nodes."""
         names = [host.name for host in hosts]
-        context.kube.call(["uncordon", *names])
+        if not (context.plan.from_model and context.plan.from_model.cordoned):
+            context.kube.call(["uncordon", *names])
         context.kube.call(["annotate", "nodes", *names, f"{RUN_ANNOTATION}-"])
         try:
             kept_marks.forget(context.kube, context.plan.marks, hosts)

@@ -37,7 +37,7 @@ class BalancersUpdated(Irreversible):
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
         del plan
-        if settings.loadbalancer == "local":
+        if settings.balancer_on_each_node:
             return [
                 "on each worker, one first and then in batches: validate, reload, backend up, API answers through it"
             ]

@@ -76,10 +76,17 @@ def _runs_as_the_others(context: StepContext, host: Host) -> None:
 def _answers_under_every_name(context: StepContext, host: Host) -> None:
     subject, ca = master_credentials.apiserver_subject(context.cluster, host), ca_of(context)
     names = [*subject.dns, *subject.addresses]
+    if context.reference:
+        names = [host.address, context.cluster.settings.api_host]
     asks = [https.Request(address=host.address, port=lb.API_SERVER_PORT, name=name, ca=ca) for name in names]
     for name, answer in zip(names, https.send(context.ssh, host, asks), strict=True):
-        if answer.error:
+        if _fails(context, answer):
             raise StepError(f"{host.name}: its API server does not answer as {name}: {answer.error}")
+
+
+def _fails(context: StepContext, answer: https.Answer) -> bool:
+    """Return whether a request has failed; scaler's own load balancers need /readyz without credentials."""
+    return bool(answer.anonymous_error if context.reference else answer.error)
 
 
 def _is_reached(context: StepContext, host: Host) -> None:
@@ -90,7 +97,7 @@ def _is_reached(context: StepContext, host: Host) -> None:
     ask = https.Request(address=host.address, port=lb.API_SERVER_PORT, ca=ca_of(context))
     for other in everyone.values():
         answer = https.send(context.ssh, other, [ask])[0]
-        if answer.error:
+        if _fails(context, answer):
             raise StepError(
                 f"{other.name} does not reach the API server of {host.name}: {answer.error}",
                 hint=f"check firewalls for {host.address}:{lb.API_SERVER_PORT}",

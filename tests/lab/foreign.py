@@ -25,7 +25,7 @@ NAME = f"{os.environ.get('SCALER_TEST_LAB', '')}adopt"
 FILES = r"""
 import json, os, re, sys, zlib
 found = {}
-state = re.compile(r"/(pods|logs|plugins|plugins_registry|device-plugins|checkpoints|image_manager)(/|$)|_state$|\.pyc$")
+state = re.compile(r"/(pods|logs|plugins|plugins_registry|device-plugins|checkpoints|image_manager)(/|$)|_state$")
 for top in ("/etc", "/usr/local", "/usr/lib/systemd/system", "/opt", "/var/lib/kubelet", "/var/lib/kube-proxy",
             "/var/lib/kubernetes"):
     for place, directories, files in os.walk(top):
@@ -102,15 +102,16 @@ def changed(before: dict[str, str], after: dict[str, str]) -> dict[str, set[str]
 
 
 @contextmanager
-def adopted(layout: LabLayout, home: Path, first: list[str], then: list[str], *options: str) -> Iterator[Foreign]:
+def adopted(layout: LabLayout, home: Path, first: list[str], then: list[str]) -> Iterator[Foreign]:
     """Start a cluster with the options ``first`` of lab up, add empty hosts by those in ``then``, and adopt it."""
     lab.down(NAME)
     try:
-        for shape in (first, then):
+        for shape in (first, [*first, *then]):
             run([SCALER, "lab", "up", "--name", NAME, "--layout", layout.value, *shape], timeout=3600)
         found = Foreign(layout, {host.name: host for host in lab.find_hosts(NAME)}, home)
         before = found.files()
-        code, result = found.adopt("prod", *options)
+        balancers = [f"--loadbalancer={host.address}" for name, host in found.hosts.items() if name.startswith("lb")]
+        code, result = found.adopt("prod", *balancers)
         assert code == 0, result
         assert found.files() == before
         yield found

@@ -52,6 +52,12 @@ def test_a_healthy_cluster_is_healthy(cluster: Foreign) -> None:
     assert status["problems"] == []
 
 
+def test_only_kubeadm_keeps_its_own_way_for_masters(cluster: Foreign) -> None:
+    done = cluster.scaler("remove-master", "m1", "--cluster", "prod", "--plan")
+    kubeadm = cluster.layout is LabLayout.kubeadm
+    assert ("kubeadm token create --print-join-command" if kubeadm else "is the last master") in done.err
+
+
 @pytest.mark.long
 def test_snapshots_and_all_checks_of_verify_work(cluster: Foreign) -> None:
     cluster.does("snapshot")

@@ -130,8 +130,7 @@ def test_a_prefetched_node_pulls_from_the_private_registry_and_survives_a_reboot
     cluster.does("prefetch", "n3", "--yes")
     assert cluster.does("add-node", "n3", "--yes")["measures"]["payload_bytes"] < 20 << 20
     image = cluster.kubectl("-n", "kube-system", "get", "deploy/coredns", "-o", "jsonpath={..image}")
-    cluster.hosts["n3"].power_off()
-    cluster.hosts["n3"].power_on()
+    cluster.hosts["n3"].reboot()
     where = {"spec": {"nodeSelector": {"kubernetes.io/role": "node", "kubernetes.io/hostname": "n3"}}}
     cluster.kubectl("run", "pulled", f"--image={image}", f"--overrides={json.dumps(where)}")
     cluster.kubectl("wait", "--for=condition=Ready", "pod/pulled", "--timeout=90s")

@@ -53,7 +53,8 @@ REPORTED = {
         + file("/etc/sysctl.conf", "net.ipv4.ip_forward=0"): "/etc/sysctl.conf sets net.ipv4.ip_forward to 0",
         file("/etc/modprobe.d/cis.conf", "install overlay /bin/true"): "keeps the kernel module overlay from loading",
         "iptables -A FORWARD -j REJECT --reject-with icmp-host-prohibited": "pods: -A FORWARD -j REJECT",
-        "iptables -N site; iptables -A INPUT -j site; iptables -A site -p tcp --dport 1024:11000 -j DROP": "from the kubelet's port 10250: -A site",
+        "iptables -N site; iptables -A INPUT -j site; "
+        "iptables -A site -p tcp --dport 1024:11000 -j DROP": "from the kubelet's port 10250: -A site",
         drop_in(
             "kubelet.service.d/env.conf", "EnvironmentFile=/etc/sysconfig/kubelet"
         ): "need /etc/sysconfig/kubelet: not found",
@@ -66,15 +67,19 @@ REPORTED = {
         file("/etc/default/proxy", PROXY, "NO_PROXY=10.213.*")
         + drop_in("kubelet.service.d/proxy.conf", "EnvironmentFile=/etc/default/proxy"): "3128 (/etc/default/proxy)",
         drop_in("kubelet.service.d/docker.conf", "[Unit]", "Requires=docker.service"): "need docker.service",
-        "nft 'add table inet site; add chain inet site forward { type filter hook forward priority 0; policy drop; }'": "chain inet site forward has the policy drop",
+        "nft 'add table inet site; add chain inet site forward "
+        "{ type filter hook forward priority 0; policy drop; }'": "chain inet site forward has the policy drop",
         file("/etc/iptables/rules.v4", "*filter", ":FORWARD DROP [0:0]", "COMMIT")
-        + "ln -s /x /etc/systemd/system/multi-user.target.wants/netfilter-persistent.service": "rules.v4, which is loaded at boot, drops",
+        + file(
+            "/etc/systemd/system/multi-user.target.wants/netfilter-persistent.service"
+        ): "rules.v4, which is loaded at boot, drops",
     },
 }
 LOGINS = {
     "n1": {"usermod -s /usr/sbin/nologin root": "no command runs: This account is currently not available"},
     "n2": {
-        "sed -i 's/^/command=\"echo Please login as the user ubuntu\" /' /root/.ssh/authorized_keys": "no command runs: Please login as the user ubuntu"
+        "sed -i 's/^/command=\"echo Please login as the user ubuntu\" /' "
+        "/root/.ssh/authorized_keys": "no command runs: Please login as the user ubuntu"
     },
 }
 HARMLESS = (

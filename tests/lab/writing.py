@@ -56,10 +56,16 @@ class Written:
 
 @contextmanager
 def writing(
-    lab: Lab, prefix: str, *, on: Host | None = None, endpoint: str = "", pace: Pace = OFTEN
+    lab: Lab,
+    prefix: str,
+    *,
+    on: Host | None = None,
+    endpoint: str = "",
+    pace: Pace = OFTEN,
+    inventory: Path | None = None,
 ) -> Iterator[Written]:
     """Write at ``pace`` through ``endpoint`` (the kubeconfig's) from here, or from ``on``, until left."""
-    yaml = YAML(typ="safe", pure=True).load((lab.inventory / "admin.kubeconfig").read_text())
+    yaml = YAML(typ="safe", pure=True).load(((inventory or lab.inventory) / "admin.kubeconfig").read_text())
     server, user = yaml["clusters"][0]["cluster"], yaml["users"][0]["user"]
     host, _, port = (endpoint or server["server"].removeprefix("https://")).rpartition(":")
     asked = {

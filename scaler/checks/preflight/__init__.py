@@ -47,6 +47,11 @@ class Subject(NamedTuple):
         return own if isinstance(own, dict) else {}
 
     @property
+    def is_node(self) -> bool:
+        """Return whether a kubelet will run on the host."""
+        return self.becomes == "workers" or (self.becomes == "masters" and self.cluster.settings.masters_are_nodes)
+
+    @property
     def has_member(self) -> bool:
         """Return whether a member of etcd will run on the host."""
         return self.becomes == "etcd" or (self.becomes == "masters" and self.cluster.own_etcd)
@@ -67,7 +72,7 @@ class Violation(NamedTuple):
 
 
 class Check(NamedTuple):
-    """A check of one host; ``of_nodes`` means that it does not apply to hosts that only run etcd."""
+    """A check of one host; ``of_nodes`` means that it does not apply to hosts without a kubelet."""
 
     name: str
     inspect: Callable[[Subject], Iterable[Violation]]
@@ -81,6 +86,6 @@ def examine(subject: Subject) -> list[Finding]:
             check=check.name, host=subject.host.name, message=item.message, remedy=item.remedy, warning=item.warning
         )
         for check in found(__name__, "CHECK").values()
-        if not (check.of_nodes and subject.becomes == "etcd")
+        if subject.is_node or not check.of_nodes
         for item in check.inspect(subject)
     ]

@@ -38,7 +38,7 @@ def show(found: Adopted) -> None:
         if hosts:
             names = [f"{name} {address}" for name, address in hosts.items()]
             more = f" and {len(names) - _SHOWN} more" if len(names) > _SHOWN else ""
-            typer.echo(f"  {group:8} {', '.join(names[:_SHOWN])}{more}")
+            typer.echo(f"  {group:13} {', '.join(names[:_SHOWN])}{more}")
     typer.echo("\nvariables")
     for line in lines([row for each in found.variables for row in _rows(each)]):
         typer.echo(f"  {line}")

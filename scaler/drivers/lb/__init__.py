@@ -82,7 +82,7 @@ class LoadBalancer(Protocol):
 
 def of(name: str) -> LoadBalancer:
     """Return the driver called ``name``; raises InputError where there is none."""
-    drivers: dict[str, LoadBalancer] = found(__name__, "DRIVER")
+    drivers: dict[str, LoadBalancer] = {key.replace("_", "-"): each for key, each in found(__name__, "DRIVER").items()}
     if name not in drivers:
         raise InputError(f"loadbalancer: there is no driver {name!r}", hint=f"one of {', '.join(drivers)}")
     return drivers[name]

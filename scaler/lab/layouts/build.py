@@ -24,7 +24,7 @@ from scaler.lab.layouts import LabLayout, registry
 from scaler.lab.layouts.model import read
 from scaler.lab.layouts.values import DNS, Build, Place, address6
 from scaler.lab.network import POD_NETWORK
-from scaler.lab.roles import MASTER, role_of
+from scaler.lab.roles import ETCD, LOADBALANCER, MASTER, WORKER, role_of
 from scaler.lab.tools import wait_until
 from scaler.pki import certificates
 from scaler.pki.certificates import Pair, Subject
@@ -53,7 +53,7 @@ def chosen(lab: Lab, wanted: LabLayout | None, others: Mapping[str, object]) -> 
             hint="take it down first",
         )
     found = wanted or has
-    if found and (options := [name for name, value in others.items() if value]):
+    if found and (options := [name for name, value in others.items() if value and name not in read(found).options]):
         raise InputError(
             f"{', '.join(options)} cannot be used with the layout {found.value}",
             hint="the installer's layout decides that",
@@ -91,17 +91,31 @@ def ensure(
         raise LabError(
             f"the cluster of lab {lab.name} was not completed", hint=f"scaler lab down --name {lab.name}, then again"
         )
-    masters = tuple(host for host in hosts if role_of(host.name) == MASTER)
-    workers = tuple(host for host in hosts if host not in masters)[:-1]
+    masters, workers, etcd, balancers = (
+        tuple(host for host in hosts if role_of(host.name) == role) for role in (MASTER, WORKER, ETCD, LOADBALANCER)
+    )
+    workers = workers[:-1]
     if layout.init and len(masters) > 1:
         raise InputError(f"the layout {name.value} has one master in the lab", hint="leave out --masters")
     subnets = POD_NETWORK.subnets(new_prefix=24)
     places = {
         host.name: Place(host.name, str(host.address), str(subnet))
-        for host, subnet in zip((*masters, *workers), subnets, strict=False)
+        for host, subnet in zip((*masters, *workers, *etcd, *balancers), subnets, strict=False)
     }
     cas = {key: _traditional(certificates.new_ca(ca.name, now)) for key, ca in layout.cas.items()}
-    build = Build(layout, masters, workers, places, cas, now, not cgroups.unified(), versions, secrets.token_bytes(48))
+    build = Build(
+        layout,
+        masters,
+        workers,
+        places,
+        cas,
+        now,
+        not cgroups.unified(),
+        versions,
+        secrets.token_bytes(48),
+        etcd,
+        balancers,
+    )
     (lab.root / _STARTED).write_text(f"{name.value}\n", encoding="utf-8")
     progress(f"{name.value}: files of {', '.join(places)}")
     programs = _programs(store, versions)
@@ -111,7 +125,9 @@ def ensure(
     _each(build.of("nodes"), partial(_start_runtime, layout, archives))
     progress(f"{name.value}: starting the control plane")
     _run(build, layout.init, masters[0])
-    _each(masters, partial(_start, units=layout.control_plane))
+    _each(etcd, partial(_start, units=["etcd"]))
+    _each(balancers, partial(_start, units=layout.balancer_units))
+    _each(masters, partial(_start, units=[unit for unit in layout.control_plane if unit != "etcd" or not etcd]))
     kubectl = partial(_kubectl, build)
     wait_until(
         lambda: kubectl("get", "--raw", "/readyz", check=False) == "ok",

@@ -162,6 +162,31 @@ files:
   /etc/systemd/system/kube-proxy.service:
     text: "{{ service('/usr/local/bin/kube-proxy --config=/var/lib/kube-proxy/kube-proxy-config.yaml') }}"
 
+  /etc/haproxy/haproxy.cfg:
+    hosts: balancers
+    text: |
+      global
+          maxconn 1000
+      defaults
+          mode tcp
+          timeout connect 1s
+          timeout client 1h
+          timeout server 1h
+      frontend kubernetes
+          bind {{ host.address }}:6443
+          default_backend kubernetes-master-nodes
+      backend kubernetes-master-nodes
+          balance roundrobin
+      {% for each in masters %}
+          server master-{{ loop.index }} {{ each.address }}:6443 check fall 3 rise 2
+      {% endfor %}
+      listen ingress
+          bind :80
+          server ingress-1 {{ masters[0].address }}:30080
+
+options: [--loadbalancer]
+balancer_units: [haproxy]
+
 nodes:
   workers: {pod_cidr: false}
 

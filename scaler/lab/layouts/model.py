@@ -13,7 +13,7 @@ from scaler.model.base import Value
 if TYPE_CHECKING:
     from scaler.lab.layouts import LabLayout
 
-Group = Literal["masters", "workers", "nodes", "all"]
+Group = Literal["masters", "workers", "etcd", "balancers", "nodes", "all"]
 
 
 class Programs(Value):
@@ -83,6 +83,9 @@ class Layout(Value):
     certificates: tuple[Certificate, ...] = ()
     files: dict[str, File]
     nodes: dict[Group, NodeKind]
+    # The options of lab up that give it hosts for etcd or for load balancers, and the units of the latter.
+    options: tuple[str, ...] = ()
+    balancer_units: tuple[str, ...] = ()
     dual_stack: bool = False
     objects: str = ""
     kubeconfig: str = "/root/.kube/config"

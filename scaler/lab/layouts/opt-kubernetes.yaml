@@ -13,7 +13,7 @@ programs:
     hosts: masters
   - to: /opt/etcd/bin
     names: [etcd, etcdctl]
-    hosts: masters
+    hosts: etcd
 
 cas:
   ca: {certificate: /opt/kubernetes/ssl/ca.pem, key: /opt/kubernetes/ssl/ca-key.pem, name: kubernetes}
@@ -48,9 +48,9 @@ certificates:
   - certificate: /opt/etcd/ssl/server.pem
     key: /opt/etcd/ssl/server-key.pem
     name: etcd
-    sans: "{{ addresses(masters) | join(' ') }}"
+    sans: "{{ addresses(members) | join(' ') }}"
     ca: etcd
-    hosts: masters
+    hosts: all
 
 files:
   /root/.kube/config:
@@ -83,7 +83,7 @@ files:
     hosts: masters
 
   /opt/etcd/cfg/etcd.conf:
-    hosts: masters
+    hosts: etcd
     text: |
       #[Member]
       ETCD_NAME="{{ host.name }}"
@@ -94,11 +94,11 @@ files:
       #[Clustering]
       ETCD_INITIAL_ADVERTISE_PEER_URLS="https://{{ host.address }}:2380"
       ETCD_ADVERTISE_CLIENT_URLS="https://{{ host.address }}:2379"
-      ETCD_INITIAL_CLUSTER="{% for each in masters %}{{ each.name }}=https://{{ each.address }}:2380{{ '' if loop.last else ',' }}{% endfor %}"
+      ETCD_INITIAL_CLUSTER="{% for each in members %}{{ each.name }}=https://{{ each.address }}:2380{{ '' if loop.last else ',' }}{% endfor %}"
       ETCD_INITIAL_CLUSTER_TOKEN="etcd-cluster"
       ETCD_INITIAL_CLUSTER_STATE="new"
   /usr/lib/systemd/system/etcd.service:
-    hosts: masters
+    hosts: etcd
     text: |
       [Unit]
       Description=etcd
@@ -126,7 +126,7 @@ files:
     hosts: masters
     text: |
       KUBE_APISERVER_OPTS="--v=2 \
-      --etcd-servers={% for each in masters %}https://{{ each.address }}:2379{{ '' if loop.last else ',' }}{% endfor %} \
+      --etcd-servers={% for each in members %}https://{{ each.address }}:2379{{ '' if loop.last else ',' }}{% endfor %} \
       --bind-address={{ host.address }} \
       --secure-port=6443 \
       --advertise-address={{ host.address }} \
@@ -298,6 +298,49 @@ files:
 
       [Install]
       WantedBy=multi-user.target
+
+  /etc/nginx/nginx.conf:
+    hosts: balancers
+    text: |
+      pid /run/nginx.pid;
+      include /etc/nginx/modules-enabled/*.conf;
+      events {}
+      stream {
+          include /etc/nginx/k8s.conf;
+      }
+      http {
+          server { listen 80; return 200 "another site"; }
+      }
+  /etc/nginx/k8s.conf:
+    hosts: balancers
+    text: |
+      upstream k8s-apiserver {
+      {% for each in masters %}
+          server {{ each.address }}:6443;  # {{ each.name }}
+      {% endfor %}
+      }
+      server {
+          listen 6443;
+          proxy_connect_timeout 300ms;
+          proxy_pass k8s-apiserver;
+      }
+  /etc/keepalived/keepalived.conf:
+    hosts: balancers
+    text: |
+      vrrp_instance VI_1 {
+          interface host0
+          virtual_router_id 51
+          authentication {
+              auth_type PASS
+              auth_pass 1111
+          }
+          virtual_ipaddress {
+              {{ endpoint }}/24
+          }
+      }
+
+options: [--vip, --etcd]
+balancer_units: [nginx, keepalived]
 
 nodes:
   masters: {}

@@ -51,12 +51,21 @@ class Build(NamedTuple):
     on_cgroup_v1: bool
     versions: Mapping[str, str]
     secret: bytes
+    etcd: tuple[Host, ...]
+    balancers: tuple[Host, ...]
 
     def of(self, hosts: Group) -> tuple[Host, ...]:
         """Return the hosts that a data file calls ``hosts``."""
         if hosts == "nodes":
             return tuple(host for role in self.layout.nodes for host in self.of(role))
-        return {"masters": self.masters, "workers": self.workers, "all": (*self.masters, *self.workers)}[hosts]
+        if hosts == "all":
+            return *self.masters, *self.workers, *self.etcd, *self.balancers
+        return {
+            "masters": self.masters,
+            "workers": self.workers,
+            "etcd": self.etcd or self.masters,
+            "balancers": self.balancers,
+        }[hosts]
 
     def issue(self, ca: str, subject: Subject) -> Pair:
         """Return a new certificate for a server that is a client too."""
@@ -81,6 +90,8 @@ def _values(build: Build, host: Host) -> dict[str, Any]:
     places = [build.places[each.name] for each in build.of("nodes")]
     masters = [build.places[each.name] for each in build.masters]
     own = build.places[host.name]
+    front = (*build.balancers, *build.masters)[0]
+    endpoint = front.subnet[-2] if build.balancers and "keepalived" in build.layout.balancer_units else front.address
 
     def kubeconfig(server: str, user: str, organization: str = "", token: str = "") -> str:
         pair = build.issue("ca", Subject(user, organization))
@@ -99,14 +110,16 @@ def _values(build: Build, host: Host) -> dict[str, Any]:
         "initial_cluster": ",".join(f"{each.name}=https://{each.address}:2380" for each in masters),
         "etcd_servers": ",".join(f"https://{each.address}:2379" for each in masters),
         "masters": masters,
-        "api": f"https://{masters[0].address}:6443",
+        "members": [build.places[each.name] for each in build.of("etcd")],
+        "endpoint": endpoint,
+        "api": f"https://{endpoint}:6443",
         "kubeconfig_of_files": _kubeconfig_of_files,
         "addresses": lambda each: [place.address for place in each],
         "kubeconfig": kubeconfig,
         "pod_cidr": str(POD_NETWORK),
         "service_cidr": str(SERVICE_NETWORK),
         "api_service": str(SERVICE_NETWORK[1]),
-        "api_names": _API_NAMES,
+        "api_names": f"{_API_NAMES} {endpoint}",
         "cluster_dns": DNS,
         "pause_image": images.PAUSE_TAG,
         "on_cgroup_v1": build.on_cgroup_v1,

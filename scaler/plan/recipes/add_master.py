@@ -24,6 +24,7 @@ if TYPE_CHECKING:
 
     from scaler.model.inventory import Cluster, Host
     from scaler.model.state import ClusterState
+    from scaler.plan.from_model import Entries, FromMaster, FromModel
     from scaler.plan.plan import ExistingNodes
 
 REHEARSAL = ("etcd_steady", "etcd_snapshot", "master_staged", "balancers_rehearsed", "apiserver_rehearsed")
@@ -32,6 +33,7 @@ SERVICE = ("control_plane_started", "balancers_updated")
 # The other API servers are restarted last: a controller manager that lost its API server allocates nothing for half a
 # minute.
 END = ("etcd_lists_rolled", "sets_equal", "inventory_written")
+_OTHER_LINES = "on other hosts, every line that names no master; the existing members of etcd are never restarted"
 
 
 class HostState(Enum):
@@ -83,13 +85,32 @@ def plan(
         present=tuple(host.name for host in hosts if stands[host.name] is HostState.PRESENT),
         warnings=(*warnings, *result) if changing else tuple(warnings),
         untouched=(
-            "workers, but for their own load balancers; " if cluster.settings.loadbalancer == "local" else "workers; "
+            "workers, but for their own load balancers; " if cluster.settings.balancer_on_each_node else "workers; "
         )
         + "the members of etcd that are there are never restarted",
         on_failure="undo",
         allow_even=allow_even,
         makes="masters",
         follows=existing.follows,
+    )
+
+
+def from_reference(plain: Plan, summary: FromMaster, node: FromModel | None, entries: Entries | None) -> Plan:
+    """Return the plan that builds the new hosts of ``plain`` after a running one, which may be no ``node``.
+
+    The node joins before the controllers start, since these may use its local load balancer.
+    """
+    steps, of_node = list[StepSpec](), set(add_node.steps(network=True)) - set(END)
+    for spec in plain.steps:
+        if spec.step == SERVICE[0]:
+            own = [each for each in plain.steps if each.hosts == spec.hosts and each.step in of_node]
+            steps += own if node else [StepSpec(step="entries_added", hosts=spec.hosts)]
+        steps += [] if spec.step in of_node else [spec]
+    built = plain.model_copy(update={"steps": tuple(steps), "from_master": summary, "entries": entries})
+    return (
+        add_node.from_model(built, node, entries).model_copy(update={"untouched": _OTHER_LINES})
+        if node and entries
+        else built
     )
 
 

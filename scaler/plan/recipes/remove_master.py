@@ -19,12 +19,13 @@ from scaler import assets
 from scaler.errors import GuardError
 from scaler.plan import quorum
 from scaler.plan.plan import Plan, StepSpec
-from scaler.plan.recipes.remove_node import checked, with_network
+from scaler.plan.recipes.remove_node import checked, with_entries, with_network
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
 
     from scaler.model.inventory import Cluster, Host
+    from scaler.plan.from_model import Entries
     from scaler.plan.plan import Drain, Seen
     from scaler.plan.pods import Leaving
 
@@ -68,12 +69,13 @@ class Removal(NamedTuple):
     warnings: tuple[str, ...] = ()
     network: bool = False
     api: bool = True
+    entries: Entries | None = None
 
 
 def plan(cluster: Cluster, going: Removal, *, drain: Drain, allow_even: bool) -> Plan:
     """Return the plan that removes the masters; empty if all of them are removed already."""
     result = aloud(going, allow_even=allow_even) if cluster.own_etcd else []
-    return Plan(
+    plain = Plan(
         change="remove-master",
         cluster=cluster.name,
         hosts=going.hosts,
@@ -90,12 +92,13 @@ def plan(cluster: Cluster, going: Removal, *, drain: Drain, allow_even: bool) ->
         pods=going.pods,
         without_api=not going.api,
     )
+    return with_entries(plain, going.entries)
 
 
 def _untouched(cluster: Cluster, going: Removal) -> str:
     if not going.api:
         return "all but etcd's list of members, since the API does not answer"
-    return "workers, but for their own load balancers" if cluster.settings.loadbalancer == "local" else "workers"
+    return "workers, but for their own load balancers" if cluster.settings.balancer_on_each_node else "workers"
 
 
 def steps(cluster: Cluster, going: Removal) -> tuple[StepSpec, ...]:

@@ -78,8 +78,8 @@ def with_entries(plain: Plan, entries: Entries | None) -> Plan:
         return plain
     more = {"hosts_wiped": ("hosts_wiped", "entries_removed")}
     specs = (StepSpec(step=name, hosts=s.hosts) for s in plain.steps for name in more.get(s.step, [s.step]))
-    untouched = entries.untouched or plain.untouched
-    return plain.model_copy(update={"steps": (*specs,), "entries": entries, "untouched": untouched})
+    untouched = entries.untouched if plain.leaves == "workers" else "on other hosts, every line that names no master"
+    return plain.model_copy(update={"steps": (*specs,), "entries": entries, "untouched": untouched or plain.untouched})
 
 
 def checked(names: Sequence[str], pods: Sequence[Leaving], *, dead: Collection[str] = ()) -> tuple[StepSpec, ...]:

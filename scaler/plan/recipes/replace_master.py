@@ -41,5 +41,8 @@ def plan(cluster: Cluster, removal: Plan, addition: Plan | None) -> Plan:
         seen=removal.seen,
         pods=removal.pods,
         follows=addition.follows if addition else {},
+        from_master=addition and addition.from_master,
+        from_model=addition and addition.from_model,
+        entries=(addition and addition.entries) or removal.entries,
         without_api=removal.without_api,
     )

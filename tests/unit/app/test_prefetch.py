@@ -6,8 +6,9 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from scaler import assets
-from scaler.app import preflight
 from scaler.app.prefetch import Prepared, choose, prepare
+from scaler.checks import probe
+from scaler.checks.preflight.leftovers import OF_WORKERS
 from scaler.errors import InputError, PreflightError
 from scaler.gateways.ssh import SshResult
 from scaler.steps.base import roles_of, worker_binaries
@@ -117,7 +118,7 @@ def test_a_host_is_brought_ahead_of_time_all_that_a_worker_gets() -> None:
 
 
 def test_the_cache_is_no_leftover() -> None:
-    found = [path for path in (*preflight.LEFTOVERS, *preflight.MEMBER_LEFTOVERS) if Path(CACHE).is_relative_to(path)]
+    found = [path for path in (*OF_WORKERS, *probe._OF_MEMBERS) if Path(CACHE).is_relative_to(path)]
     assert found == []
 
 

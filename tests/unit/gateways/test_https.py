@@ -174,7 +174,15 @@ PATH = "/version?scaler"
 
 
 def listening(pki: Path, ports: Sequence[int], *, clients: int = 1, seconds: float = 10) -> list[tuple[str, int]]:
-    return https.listen(Here(), HERE, ports, pki=str(pki), path=PATH, clients=clients, seconds=seconds)
+    return https.listen(
+        Here(),
+        HERE,
+        ports,
+        files={"ca_file": f"{pki}/ca.crt", "certificate": f"{pki}/peer.crt", "key": f"{pki}/peer.key"},
+        path=PATH,
+        clients=clients,
+        seconds=seconds,
+    )
 
 
 def reached(pki: Path, port: int, name: str, path: str = PATH) -> str:

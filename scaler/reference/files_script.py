@@ -1,7 +1,7 @@
-"""Runs on a host by its own Python (3.6 and later, standard library only): what makes it a worker, as JSON.
+"""Runs on a host by its own Python (3.6 and later, standard library only): what its components need, as JSON.
 
-It follows the node's units to the files that they name, and only reads. Of a file with a key, a token or a password,
-no more than a certificate and the API server's URL leave the host.
+It follows their units to the files that they name, and only reads. Of a file with a key, a token or a password,
+no more than a certificate and the API server's URL leave the host, unless secrets are wanted for a new master.
 """
 
 import base64
@@ -15,7 +15,6 @@ import shutil
 import subprocess
 import sys
 
-RUNTIMES = ("flanneld", "containerd", "crio", "dockerd", "cri-dockerd")
 KUBERNETES = ("kubelet", "kube-proxy")
 # What a program uses although no file names it.
 HELPERS = {
@@ -23,6 +22,8 @@ HELPERS = {
     "dockerd": ("docker", "docker-init", "docker-proxy"),
     "crio": ("conmon", "crun", "pinns", "runc", "crictl"),
     "kubelet": ("kubeadm", "kubectl"),
+    "kube-apiserver": ("kubectl",),
+    "etcd": ("etcdctl", "etcdutl"),
 }
 DEFAULTS = {
     "containerd": ("/etc/containerd/config.toml", "/etc/containerd/conf.d", "/etc/containerd/certs.d"),
@@ -84,8 +85,15 @@ def service(pid):
         return None
     if contained or not units or not argv:
         return None
-    name = text_of("/proc/%s/comm" % pid).strip()
+    name = os.path.basename(argv[0].partition(":")[0])
     return {"name": name, "program": program, "unit": units[-1], "argv": argv, "pid": pid}
+
+
+def command(found):
+    """Return the arguments of a service, with what etcd has in its environment as flags."""
+    given = re.findall(r"(?:^|\0)ETCD_(\w+)=([^\0]*)", text_of("/proc/%s/environ" % found["pid"]))
+    flags = ["--%s=%s" % (key.lower().replace("_", "-"), value) for key, value in given if found["name"] == "etcd"]
+    return [found["argv"][0], *flags, *found["argv"][1:]]
 
 
 def package_of(path):
@@ -107,10 +115,11 @@ def field(name, text):
     return (re.findall(r"(?<![\w-])%s\"?:\s*[\"']?([^\s\"',}]+)" % name, uncommented(text)) or [""])[0]
 
 
-class Worker:
+class Found:
     """What was found so far."""
 
-    def __init__(self):
+    def __init__(self, secrets):
+        self.secrets = secrets
         self.units, self.directories = [], set()
         self.files, self.programs, self.packages, self.kubeconfigs = {}, {}, {}, {}
 
@@ -153,7 +162,7 @@ class Worker:
             text = text_of(path)
             runs = text.startswith(("\x7fELF", "#!"))
             # The kubelet is always copied: a package of today may be newer than the API server.
-            package = package_of(path) if runs and not os.path.basename(path).startswith("kube") else ""
+            package = package_of(path) if runs and not os.path.basename(path).startswith(("kube", "etcd")) else ""
             if package:
                 self.packages[path] = package
             elif text.startswith("\x7fELF"):
@@ -165,7 +174,10 @@ class Worker:
         is_kubeconfig = bool(re.search(r"\bclusters\"?:", text) and field("server", text))
         secret = is_kubeconfig or "\0" in text or len(text) == LARGEST or SECRET.search(text)
         secret = secret or re.search("token|secret|passw|credential[^/]*$(?<!yaml)", os.path.basename(path))
-        self.files[path] = {"mode": "%04o" % (os.stat(path).st_mode & 0o777), "text": None if secret else text}
+        self.files[path] = {
+            "mode": "%04o" % (os.stat(path).st_mode & 0o777),
+            "text": None if secret and not self.secrets else text,
+        }
         if is_kubeconfig:
             named = text_of(os.path.join(os.path.dirname(path), field("client-certificate", text)))
             pems = PEM.findall(base64.b64decode(field("client-certificate-data", text)).decode("latin-1") or named)
@@ -190,7 +202,7 @@ class Worker:
         for port in set(re.findall(r"//(?:127[\d.]+|localhost|\[::1\]):(\d+)", servers)):
             for pid in re.findall(r"pid=(\d+)", output("ss", "-ltnp", "sport = :" + port)):
                 found = service(pid)
-                if found and "worker process" not in found["argv"][0]:
+                if found and not re.search("worker process|kube-apiserver", found["argv"][0]):
                     self.add_service(found)
 
     def add_network(self, pods):
@@ -212,23 +224,26 @@ class Worker:
 
 
 def main():
-    wanted, worker = json.loads(sys.argv[1]), Worker()
+    wanted = json.loads(sys.argv[1])
+    found = Found(wanted["secrets"])
     running = {each["name"]: each for each in map(service, filter(str.isdigit, os.listdir("/proc"))) if each}
-    for name in (*RUNTIMES, *KUBERNETES):
-        if name in running:
-            worker.add_service(running[name])
-    worker.add_local_balancer()
-    if wanted["pod_network"]:
-        worker.add_network(ipaddress.ip_network(wanted["pod_network"]))
-    worker.add_tuning()
-    for path in wanted["paths"]:
-        worker.add(path, follow=False)
+    running = {name: running[name] for name in wanted["components"] if name in running}
+    for each in running.values():
+        found.add_service(each)
+    if "kubelet" in running:
+        found.add_local_balancer()
+        if wanted["pod_network"]:
+            found.add_network(ipaddress.ip_network(wanted["pod_network"]))
+        found.add_tuning()
+    for pattern in wanted["paths"]:
+        for path in glob.glob(pattern):
+            found.add(path, follow=False)
     last = [running[name]["unit"] for name in KUBERNETES if name in running]
     answer = dict(
-        vars(worker),
-        units=sorted(worker.units, key=last.__contains__),
-        directories=sorted(worker.directories),
-        commands={name: running[name]["argv"] for name in KUBERNETES if name in running},
+        {key: value for key, value in vars(found).items() if key != "secrets"},
+        units=sorted(found.units, key=last.__contains__),
+        directories=sorted(found.directories),
+        commands={name: command(each) for name, each in running.items()},
         hosts=text_of("/etc/hosts"),
     )
     print(json.dumps(answer))

@@ -1,0 +1,147 @@
+"""Prepare changes of a control plane that another installer set up: new hosts are built after a running one."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, NamedTuple
+
+from scaler.app import node_entries, worker_model
+from scaler.checks import masters, permissions
+from scaler.components import collect
+from scaler.components.read import of_unit
+from scaler.errors import PreflightError
+from scaler.gateways import kubeconfig, text
+from scaler.gateways.ssh import on_each
+from scaler.model.worker_model import Program
+from scaler.pki.alike import identity
+from scaler.plan.from_model import Entries, FromMaster
+from scaler.reference import binaries, control_plane, master, master_credentials, stored, worker
+from scaler.reference.build import build
+from scaler.reference.master_bundle import Reference
+from scaler.steps import etcd_servers
+from scaler.steps.create_pki import must_be_private
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from scaler.app.session import Session
+    from scaler.model.inventory import Host
+    from scaler.model.state import ClusterState
+    from scaler.model.worker_model import WorkerModel
+    from scaler.plan.from_model import FromModel
+    from scaler.reference.master import Part
+
+# etcd reads these only at its first start, and scaler itself changes the last one ahead of a restart.
+_MAY_DIFFER = {"initial-cluster", "initial-cluster-state", "etcd-servers"}
+_OWN_CERTIFICATE = "/etc/kubernetes/pki/etcd-client.crt"
+
+
+class Prepared(NamedTuple):
+    """What new hosts get: the reference's components, its node if it is one, and lines on other hosts."""
+
+    reference: Reference
+    summary: FromMaster
+    node: FromModel | None = None
+    entries: Entries | None = None
+    warnings: tuple[str, ...] = ()
+
+    @property
+    def leftovers(self) -> list[str]:
+        """What a new host must not have yet."""
+        parts = self.reference.parts
+        units = [path for part in parts for path in part.found.files if path.endswith(".service")]
+        return list(dict.fromkeys([*units, *(path for part in parts for path in (*part.data, *part.certificates))]))
+
+
+def must_be_changeable(session: Session, hosts: Sequence[Host]) -> None:
+    """Raise PreflightError if scaler could not restart the API servers of ``hosts`` safely with other etcd members."""
+
+    def check(host: Host) -> None:
+        if session.cluster.settings.masters_from_reference:
+            _must_run_as_written(session, host)
+            etcd_servers.changes(session.ssh, host, ["https://"])
+            return
+        flags = masters.inspect(session.ssh, host).components.get(masters.APISERVER, {})
+        if flags.get("etcd-certfile", _OWN_CERTIFICATE) != _OWN_CERTIFICATE:
+            raise PreflightError(
+                f"another installer set up {host.name}: scaler's own files would replace those of this cluster",
+                hint=f"write the inventory with: scaler adopt {host.address} --name NAME; nothing was changed",
+            )
+
+    for error in filter(None, on_each(hosts, check).values()):
+        raise error
+
+
+def _must_run_as_written(session: Session, host: Host) -> None:
+    for unit in collect.inspect(session.ssh, host).units:
+        if unit.component not in {master.ETCD, *master.CONTROL_PLANE} or not unit.argv:
+            continue
+        both = (
+            of_unit(unit.component, files, environment=unit.environment, configs={}, argv=unit.argv)
+            for files in ((), unit.files)
+        )
+        now, later = ({(flag.name, flag.value) for flag in each.flags if flag.source == "flag"} for each in both)
+        # A unit without flags starts a script that has them.
+        if later and (changed := sorted({name for name, _ in now ^ later} - _MAY_DIFFER)):
+            raise PreflightError(
+                f"{unit.component} on {host.name} does not run as its files say: --{', --'.join(changed)}",
+                hint="restart it, or restore its files; nothing was changed",
+            )
+
+
+def prepare(
+    session: Session, state: ClusterState, hosts: Sequence[Host], becomes: str, progress: Callable[[str], None]
+) -> Prepared:
+    """Read the reference, issue the certificates of ``hosts`` in memory, and copy its programs to this machine."""
+    cluster, settings, now = session.cluster, session.cluster.settings, session.clock.now()
+    source = (cluster.masters if becomes == "masters" else cluster.etcd)[0]
+    progress(f"reading the files of {source.name}")
+    parts = [master.read(session.ssh, source, [master.ETCD])] if becomes == "etcd" or cluster.own_etcd else []
+    if becomes == "masters":
+        parts.append(master.read(session.ssh, source, master.CONTROL_PLANE))
+    else:
+        _must_run_as_written(session, source)
+    keys = sorted(settings.pki_dir.glob("*.key"))
+    for path in keys:
+        must_be_private(path)
+    cas = master_credentials.with_keys(parts, settings.pki_dir, map(text.read, keys), now)
+    ca_data = kubeconfig.read(settings.admin_kubeconfig).ca_data
+    reference = Reference(parts, {h.name: master_credentials.issue(parts, cas, h, ca_data, now) for h in hosts})
+    programs = {path: Program(sha256=digest) for part in parts for path, digest in part.found.programs.items()}
+    binaries.fetch_programs(session.ssh, [source], programs, progress)
+    issued = reference.credentials[hosts[0].name]
+    copied = sorted({*programs, *(path for part in parts for path in part.found.files)} - issued.keys())
+    found = Prepared(reference, FromMaster(reference=source.name, copied=tuple(copied), issued=tuple(issued)))
+    return _with_node(session, state, hosts, found, progress) if becomes == "masters" else found
+
+
+def _with_node(
+    session: Session, state: ClusterState, hosts: Sequence[Host], found: Prepared, progress: Callable[[str], None]
+) -> Prepared:
+    cluster, settings, part = session.cluster, session.cluster.settings, found.reference.part(etcd=False)
+    of_workers = stored.read(settings.worker_model) if settings.worker_model else None
+    node = state.node(part.host.name)
+    if node is None:
+        _check_kubelet_user(session, part, of_workers)
+        return found._replace(entries=Entries(hosts=part.found.host_entries))
+    daemonset = of_workers.control_plane.network_daemonset if of_workers else settings.cni != "none"
+    flags = {k: v for each in masters.inspect(session.ssh, part.host).components.values() for k, v in each.items()}
+    running = worker.read(session.ssh, part.host, node, settings.pod_cidr, daemonset=daemonset, secrets=True)
+    common = "\n".join(of_workers.texts.values() if of_workers else ()).split("\n")
+    model = build([running], control_plane.of_flags([flags], network_daemonset=daemonset), node.name, common)
+    _check_kubelet_user(session, part, model)
+    supplied = worker_model.supplied(session, model, state, running, progress)
+    renews = permissions.may_renew(session.kube, hosts[0].name)
+    return found._replace(
+        node=worker_model.with_pod_cidrs(supplied, cluster, state, hosts).model_copy(
+            update={"cordoned": node.spec.unschedulable}
+        ),
+        entries=node_entries.to_add(session, model, state, hosts),
+        warnings=() if renews else ("kubelets may not renew their client certificates yet: this run allows it",),
+    )
+
+
+def _check_kubelet_user(session: Session, part: Part, model: WorkerModel | None) -> None:
+    user, groups = identity(part.found.text(part.setting("kubelet-client-certificate")))
+    # Without a configuration file a kubelet allows everything by default.
+    if user and model and model.kubelet.config and not any("AlwaysAllow" in each for each in model.texts.values()):
+        permissions.must_reach_kubelets(session.kube, user, groups)

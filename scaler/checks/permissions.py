@@ -1,0 +1,35 @@
+"""Ask the API server what the users of a new master may do: installers bind different roles to different users."""
+
+from __future__ import annotations
+
+import json
+from typing import TYPE_CHECKING
+
+from scaler.errors import PreflightError
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.gateways.kube import Kube
+
+
+def must_reach_kubelets(kube: Kube, user: str, groups: Sequence[str]) -> None:
+    """Raise PreflightError if kubelets would refuse an API server that is ``user``."""
+    if not _may_create(kube, user, groups, resource="nodes", subresource="proxy"):
+        raise PreflightError(
+            f"the API server's user {user} may not use kubelets: kubectl logs and exec would fail",
+            hint=f"kubectl create clusterrolebinding kubelet-api --clusterrole=system:kubelet-api-admin --user={user}",
+        )
+
+
+def may_renew(kube: Kube, node: str) -> bool:
+    """Return whether the cluster approves a kubelet's request for its next client certificate."""
+    what = {"group": "certificates.k8s.io", "resource": "certificatesigningrequests", "subresource": "selfnodeclient"}
+    return _may_create(kube, f"system:node:{node}", ["system:nodes"], **what)
+
+
+def _may_create(kube: Kube, user: str, groups: Sequence[str], **what: str) -> bool:
+    spec = {"user": user, "groups": [*groups, "system:authenticated"], "resourceAttributes": {"verb": "create", **what}}
+    review = {"apiVersion": "authorization.k8s.io/v1", "kind": "SubjectAccessReview", "spec": spec}
+    argv = ["create", "--raw", "/apis/authorization.k8s.io/v1/subjectaccessreviews", "-f", "-"]
+    return bool(json.loads(kube.call(argv, stdin=json.dumps(review)))["status"]["allowed"])

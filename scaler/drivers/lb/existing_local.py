@@ -1,0 +1,26 @@
+"""Use the HAProxy or nginx that already runs on every node, like kube-lb and kube-nginx."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.drivers.lb import Balancer
+from scaler.drivers.lb_in_place import InPlace
+
+if TYPE_CHECKING:
+    from scaler.model.inventory import Cluster
+
+
+class OnEveryNode(InPlace):
+    """The load balancers of all nodes, and those of the group ``loadbalancers``."""
+
+    everywhere = True
+
+    def balancers(self, cluster: Cluster) -> tuple[Balancer, ...]:
+        """Return one for each host, workers first."""
+        masters = cluster.masters if cluster.settings.masters_are_nodes else ()
+        hosts = {host.name: host for host in (*cluster.workers, *masters, *cluster.loadbalancers)}
+        return tuple(Balancer(name, host) for name, host in hosts.items())
+
+
+DRIVER = OnEveryNode()

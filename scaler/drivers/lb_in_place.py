@@ -1,0 +1,126 @@
+"""Change an HAProxy or nginx that somebody else set up: only the lines that name masters, then reload it."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.drivers.lb import API_SERVER_PORT, Backend, Balancer, Clients, on
+from scaler.errors import ScalerError, StepError, UnreachableError
+from scaler.gateways import host_files, host_script, https
+from scaler.gateways.playbooks import Lost
+from scaler.gateways.ssh import on_each
+from scaler.model import backend_lines
+from scaler.model.base import Value
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from scaler.gateways.ssh import Ssh
+    from scaler.model.inventory import Cluster, Host
+
+
+class Program(Value):
+    """A running load balancer: its files, the command that validates them, and the shell line that reloads it."""
+
+    unit: str
+    files: dict[str, str]
+    check: tuple[str, ...]
+    reload: str
+
+
+class _Programs(Value):
+    running: tuple[Program, ...]
+
+
+def find(ssh: Ssh, host: Host, known: Mapping[str, str]) -> list[tuple[Program, str]]:
+    """Return each load balancer on ``host`` with the file that has one of the ``known`` hosts as a backend."""
+    found = host_script.output_of(
+        ssh,
+        host,
+        ["-"],
+        _Programs,
+        failed="its load balancer could not be read",
+        nonsense="unexpected output about its load balancer",
+        stdin=host_script.script("scaler.gateways", "balancer_script.py"),
+    )
+    return [
+        (each, path) for each in found.running for path in each.files if backend_lines.backends(each.files[path], known)
+    ]
+
+
+class InPlace:
+    """The load balancers on the hosts of the group ``loadbalancers``."""
+
+    title = "existing load balancers"
+    everywhere = False
+
+    def balancers(self, cluster: Cluster) -> tuple[Balancer, ...]:
+        """Return one for each host of the group."""
+        return tuple(Balancer(host.name, host) for host in cluster.loadbalancers)
+
+    def validate(self, clients: Clients, balancers: Sequence[Balancer], masters: Sequence[Host]) -> dict[str, str]:
+        """Let each program validate the file that it would get."""
+        return _failures(on_each(map(on, balancers), lambda host: _write(clients, host, masters, only_validate=True)))
+
+    def put(self, clients: Clients, balancers: Sequence[Balancer], masters: Sequence[Host]) -> dict[str, str]:
+        """Add and delete lines, validate, and reload."""
+        return _failures(on_each(map(on, balancers), lambda host: _write(clients, host, masters)))
+
+    def serving(self, clients: Clients, balancer: Balancer) -> tuple[Backend, ...]:
+        """Return the servers in the files, and whether each answers this host."""
+        host, known = on(balancer), _known(clients)
+        texts = [program.files[path] for program, path in _found(clients, host)]
+        addresses = dict.fromkeys(address for text in texts for address in backend_lines.backends(text, known))
+        asks = [https.Request(address=address, port=API_SERVER_PORT, ca=clients.ca) for address in addresses]
+        answers = zip(addresses, https.send(clients.ssh, host, asks, seconds=3), strict=True)
+        return tuple(
+            Backend(address, up=not each.anonymous_error, told=each.anonymous_error) for address, each in answers
+        )
+
+    def set_aside(self, clients: Clients, balancer: Balancer, masters: Sequence[Host], master: Host) -> None:
+        """Comment out the line of ``master``, so that it returns as it was."""
+        _write(clients, on(balancer), masters, aside=[master.address])
+
+    def enable(self, clients: Clients, balancer: Balancer, masters: Sequence[Host], master: Host) -> None:
+        """Restore the line."""
+        del master
+        _write(clients, on(balancer), masters)
+
+    def probe(self, clients: Clients, balancer: Balancer) -> str:
+        """Request /readyz through the load balancer, from its own host; it may listen only at the VIP."""
+        settings, host = clients.cluster.settings, on(balancer)
+        places = [("127.0.0.1", settings.local_api_port)]
+        if host in clients.cluster.loadbalancers:
+            places = [(address, settings.api_port) for address in (host.address, settings.vip) if address]
+        asks = [https.Request(address=address, port=port) for address, port in places]
+        return min(each.anonymous_error for each in https.send(clients.ssh, host, asks))
+
+
+def _known(clients: Clients) -> dict[str, str]:
+    return {host.name: host.address for host in clients.cluster.masters}
+
+
+def _found(clients: Clients, host: Host) -> list[tuple[Program, str]]:
+    found = find(clients.ssh, host, _known(clients))
+    if not found:
+        raise StepError(
+            f"{host.name}: no running HAProxy or nginx has a line 'server … ADDRESS:{API_SERVER_PORT}' for a master",
+            hint="start it, and see that its configuration is valid",
+        )
+    return found
+
+
+def _write(
+    clients: Clients, host: Host, masters: Sequence[Host], *, aside: Sequence[str] = (), only_validate: bool = False
+) -> None:
+    wanted = {master.name: master.address for master in masters}
+    for program, path in _found(clients, host):
+        if not program.reload:
+            raise StepError(f"{program.unit} cannot be reloaded: give it an ExecReload")
+        old = program.files[path]
+        change = host_files.Change(path, old, backend_lines.with_backends(old, _known(clients), wanted, aside))
+        host_files.replace(clients.ssh, host, change, check=program.check, then="" if only_validate else program.reload)
+
+
+def _failures(results: Mapping[str, ScalerError | None]) -> dict[str, str]:
+    return {name: Lost(e.message) if isinstance(e, UnreachableError) else e.message for name, e in results.items() if e}

@@ -1,0 +1,52 @@
+"""Replace the text of a file that scaler does not own, unless somebody else has changed it since it was read."""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+from typing import TYPE_CHECKING, NamedTuple
+
+from scaler.errors import StepError
+from scaler.model.logs import cause
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.gateways.ssh import Ssh
+    from scaler.model.inventory import Host
+
+# The program that validates sees the new text at the file's own path, in a mount namespace of its own.
+_REPLACE = r"""
+trap '' HUP
+file=$(realpath "$1") old=$2 wanted=$3 after=$4; shift 4
+new=$(mktemp "${file%/*}/.scaler.XXXXXX"); trap 'rm -f "$new" "$new.old"' EXIT
+cp -a "$file" "$new"; base64 -d > "$new"
+[ "$(sha256sum < "$new")" = "$wanted  -" ] || { echo "the new text did not arrive whole"; exit 1; }
+[ $# = 0 ] || unshare --mount sh -ec 'mount --bind "$0" "$1"; shift; exec "$@"' "$new" "$file" "$@"
+[ -n "$after" ] || exit 0
+case $(sha256sum < "$file") in "$old"* | "$wanted"*) ;; *) echo "somebody else has just changed it"; exit 1 ;; esac
+sync "$new"; ln "$file" "$new.old"; mv "$new" "$file"
+sh -ec "$after" || { mv "$new.old" "$file"; exit 1; }
+"""
+
+
+class Change(NamedTuple):
+    """A file with its old and its new text, as Latin-1."""
+
+    path: str
+    old: str
+    new: str
+
+
+def replace(ssh: Ssh, host: Host, change: Change, *, check: Sequence[str] = (), then: str) -> None:
+    """Validate with ``check``, replace the file atomically, and run the shell line ``then``; without it only validate.
+
+    Owner and mode stay. Raises StepError, with the old file in place.
+    """
+    old, new = change.old.encode("latin-1"), change.new.encode("latin-1")
+    digests = [hashlib.sha256(each).hexdigest() for each in (old, new)]
+    argv = ["sh", "-ec", _REPLACE, "replace", change.path, *digests, then, *check]
+    result = ssh.run(host, argv, stdin=base64.b64encode(new).decode())
+    if result.status != 0:
+        backwards = "\n".join(reversed(f"{result.out}\n{result.err}".splitlines()))
+        raise StepError(f"{change.path} stays as it was: {cause(backwards)}")

@@ -1,0 +1,95 @@
+"""Issue a certificate like an existing one: the same CA, subject, usages, names and kind of key."""
+
+from __future__ import annotations
+
+import re
+from contextlib import suppress
+from ipaddress import ip_address
+from typing import TYPE_CHECKING
+
+from cryptography import x509
+from cryptography.exceptions import InvalidSignature
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric import ec, rsa
+
+from scaler.errors import InputError
+from scaler.pki.certificates import BACKDATE, LEAF_LIFE, Pair, new_key, pem
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable
+    from datetime import datetime
+
+_CERTIFICATE = re.compile("-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----")
+
+
+def issued_by(certificate: str, bundle: str) -> str:
+    """Return the certificate in ``bundle`` that has signed ``certificate``; empty if there is none."""
+    for ca in _CERTIFICATE.findall(bundle):
+        with suppress(ValueError, TypeError, InvalidSignature):
+            _load(certificate).verify_directly_issued_by(_load(ca))
+            return f"{ca}\n"
+    return ""
+
+
+def key_of(certificate: str, texts: Iterable[str]) -> str:
+    """Return the one of ``texts`` that has the private key of ``certificate``; empty if there is none."""
+    for text in texts:
+        with suppress(InputError):
+            if "PRIVATE KEY" in text and _key(text.encode()).public_key() == _load(certificate).public_key():
+                return text
+    return ""
+
+
+def identity(certificate: str) -> tuple[str, list[str]]:
+    """Return user and groups of a client certificate; empty if it cannot be read."""
+    try:
+        subject = _load(certificate).subject
+    except ValueError:
+        return "", []
+    oids = x509.NameOID.COMMON_NAME, x509.NameOID.ORGANIZATION_NAME
+    users, groups = ([str(each.value) for each in subject.get_attributes_for_oid(oid)] for oid in oids)
+    return "".join(users[:1]), groups
+
+
+def issue(like: str, ca: Pair, renamed: Callable[[str], str], now: datetime, key: str = "") -> Pair:
+    """Return a certificate that has the names of ``like``, and each of them ``renamed``; with a new key or ``key``.
+
+    It expires with ``like``, but after a year at the earliest, and with the CA at the latest.
+    """
+    old, issuer = _load(like), _load(ca.certificate.decode())
+    public = old.public_key()
+    # The cluster's cipher suites may allow only one kind of key.
+    fresh = (
+        rsa.generate_private_key(65537, max(2048, public.key_size))
+        if isinstance(public, rsa.RSAPublicKey)
+        else new_key()
+    )
+    private = _key(key.encode()) if key else fresh
+    ends = min(issuer.not_valid_after_utc, max(old.not_valid_after_utc, now + LEAF_LIFE))
+    builder = x509.CertificateBuilder(
+        issuer.subject, old.subject, private.public_key(), x509.random_serial_number(), now - BACKDATE, ends
+    )
+    for extension in old.extensions:
+        value = extension.value
+        if isinstance(value, x509.SubjectAlternativeName):
+            names = [x509.DNSName(renamed(each)) for each in value.get_values_for_type(x509.DNSName)]
+            addresses = [x509.IPAddress(ip_address(renamed(str(e)))) for e in value.get_values_for_type(x509.IPAddress)]
+            value = x509.SubjectAlternativeName(dict.fromkeys([*value, *names, *addresses]))
+        if not isinstance(value, x509.SubjectKeyIdentifier):
+            builder = builder.add_extension(value, extension.critical)
+    certificate = builder.sign(_key(ca.key), hashes.SHA256()).public_bytes(serialization.Encoding.PEM)
+    # What follows the first certificate is its chain.
+    chain = "".join(f"{each}\n" for each in _CERTIFICATE.findall(like)[1:])
+    return Pair(certificate + chain.encode(), key.encode("latin-1") or pem(private))
+
+
+def _load(certificate: str) -> x509.Certificate:
+    return x509.load_pem_x509_certificate(certificate.encode())
+
+
+def _key(data: bytes) -> ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey:
+    with suppress(ValueError, TypeError):
+        key = serialization.load_pem_private_key(data, password=None)
+        if isinstance(key, ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey):
+            return key
+    raise InputError("a key is not a plain ECDSA or RSA key in PEM")

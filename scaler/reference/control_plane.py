@@ -1,0 +1,28 @@
+"""Work out from the flags of the masters what the control plane does for a new node."""
+
+from __future__ import annotations
+
+import re
+from typing import TYPE_CHECKING
+
+from scaler.model.worker_model import ControlPlane
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+
+def of_flags(masters: Sequence[Mapping[str, str]], *, network_daemonset: bool) -> ControlPlane:
+    """Return it for the flags that API server and controller manager have on each of the ``masters``."""
+    # Without a cloud provider a Node has only these two kinds of address.
+    first = [
+        re.findall("Hostname|InternalIP", each.get("kubelet-preferred-address-types", "Hostname"))[:1]
+        for each in masters
+    ]
+    durations = [value for each in masters for flag, value in each.items() if flag.endswith("cluster-signing-duration")]
+    hours = [int("".join(re.findall(r"^(\d+)h", text)) or 0) for text in durations]
+    return ControlPlane(
+        needs_names=["Hostname"] in first,
+        allocates_pod_cidrs=any(each.get("allocate-node-cidrs", "false") != "false" for each in masters),
+        network_daemonset=network_daemonset,
+        certificate_days=min(hours) // 24 if hours else ControlPlane().certificate_days,
+    )
