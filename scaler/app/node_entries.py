@@ -33,9 +33,9 @@ def to_add(session: Session, model: WorkerModel, state: ClusterState, hosts: Seq
 
 
 def to_remove(cluster: Cluster, state: ClusterState, hosts: Sequence[Host]) -> Entries | None:
-    """Return where ``hosts`` may have entries; None if the cluster has no worker model."""
+    """Return where ``hosts`` may have entries; None if the cluster is not adopted."""
     if cluster.settings.worker_model is None:
-        return None
+        return Entries() if cluster.settings.masters_from_reference else None
     if not cluster.settings.masters_are_nodes and any(host in cluster.masters for host in hosts):
         return Entries()
     model = stored.read(cluster.settings.worker_model)

@@ -151,6 +151,7 @@ def unit(component, files, running):
     if component == "containerd":
         paths.add("/etc/containerd/config.toml")
     binaries = re.findall(r"(/[\w./-]*/%s)(?=[\s\"']|$)" % component, texts, re.MULTILINE)
+    binaries = [path for path in binaries if not os.path.isdir(path)]
     binary, process = binaries[-1] if binaries else "", "/proc/%s/exe" % pid if pid else ""
     found = version(binary or process)
     configs = {path: text_of(path) for path in sorted(paths) if os.path.isfile(path)}

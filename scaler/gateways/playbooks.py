@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import shutil
 import sys
 import tempfile
@@ -18,6 +19,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from ruamel.yaml import YAML
 from ruamel.yaml.comments import TaggedScalar
+from ruamel.yaml.scalarstring import DoubleQuotedScalarString
 
 from scaler import assets
 from scaler.errors import ScalerError
@@ -31,6 +33,8 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Connection, Host
 
 _MAX_FORKS = 50
+# With a tag Ansible would read these as none, booleans, dates or numbers in spite of quotes. None can be a template.
+_OTHER_TYPE = re.compile(r"(?i)|~|null|yes|no|on|off|true|false|[-+]?\.(inf|nan)|[-+.]?\d[\w:+-]*(\.[\w+-]*)?")
 
 # The longest directory for SSH's control sockets: a socket's path has at most 103 bytes (macOS), and SSH adds 28.
 _LONGEST_CONTROL = 75
@@ -258,8 +262,8 @@ def _unsafe(value: Any) -> Any:  # noqa: ANN401 - any JSON value
         return {key: _unsafe(inner) for key, inner in value.items()}
     if isinstance(value, list | tuple):
         return [_unsafe(inner) for inner in value]
-    if value == "":
-        return value  # Ansible reads a tagged empty string as none
+    if isinstance(value, str) and _OTHER_TYPE.fullmatch(value):
+        return DoubleQuotedScalarString(value)
     if isinstance(value, str | Path):
         return TaggedScalar(str(value), style='"', tag="!unsafe")
     return value

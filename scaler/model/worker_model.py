@@ -99,7 +99,7 @@ class ControlPlane(Value):
 
 
 class WorkerModel(Value):
-    """``index.yml`` of a model, and the ``texts`` of its files; docs/reference/worker-model.md explains the fields."""
+    """``index.yml`` of a model, and the ``texts`` of its files."""
 
     version: Literal[1]
     reference: str

@@ -46,7 +46,7 @@ OF_THE_HOST = re.compile(
 WRITTEN = re.compile(r"^/var/log/|\.(log|pid|lock|sock)$")
 SECRET = re.compile(
     r"PRIVATE KEY|client-key-data|://[^/\s:@]+:[^/\s@]+@"
-    r"|(?i:pass(?:word|wd)?|token|secret|(?:access|api|secret)[-_]?key|\bauth|authorization)[\"']?[ \t]*[:=][ \t\[\"']*"
+    r"|(?i:pass(?:word|wd)?|token|secret|(?:access|api|secret|encryption)[-_]?key|\bauth|authorization)[\"']?[ \t]*[:=][ \t\[\"']*"
     r"(?!true\b|false\b)[^\s\"'{\[\]]|\bstats auth\s|\b(?:insecure-)?password[ \t]+[^\s=:]+[ \t]*$",
     re.MULTILINE,
 )
@@ -126,8 +126,10 @@ class Found:
     def add_service(self, found):
         self.add_unit(found["unit"])
         own = [word[5:] for word in text_of("/proc/%s/environ" % found["pid"]).split("\0") if word.startswith("PATH=")]
-        places = ":".join([*own, os.path.dirname(found["program"])])
-        helpers = [shutil.which(name, path=places) for name in HELPERS.get(found["name"], ())]
+        beside = os.path.dirname(found["program"])
+        # Others in the PATH may belong to a package that the node does not use.
+        places = dict.fromkeys(("runc", "crun", "conmon"), ":".join([*own, beside]))
+        helpers = [shutil.which(name, path=places.get(name, beside)) for name in HELPERS.get(found["name"], ())]
         command = " ".join(found["argv"])
         defaults = () if found["name"] == "nginx" and " -c " in command else DEFAULTS.get(found["name"], ())
         for path in filter(None, [found["program"], *helpers, *defaults]):
@@ -146,8 +148,11 @@ class Found:
         self.add(top)
         for place, _, names in os.walk(top):
             for name in sorted(names):
-                if re.match(r"\w[\w.@+:=-]*$", name, re.ASCII):
-                    self.add(os.path.join(place, name))
+                path = os.path.join(place, name)
+                # Installers leave their own scripts among the CNI plugins.
+                wanted = not top.endswith("/bin") or (os.path.isfile(path) and text_of(path).startswith("\x7fELF"))
+                if wanted and re.match(r"\w[\w.@+:=-]*$", name, re.ASCII):
+                    self.add(path)
 
     def add(self, path, *, follow=True):
         path = os.path.normpath(path)
@@ -168,7 +173,7 @@ class Found:
             elif text.startswith("\x7fELF"):
                 self.programs[path] = digest(path)
             else:
-                self.add_text(path, text, follow=follow and not runs and not path.endswith((".md", "LICENSE")))
+                self.add_text(path, text, follow=follow and not runs)
 
     def add_text(self, path, text, *, follow):
         is_kubeconfig = bool(re.search(r"\bclusters\"?:", text) and field("server", text))

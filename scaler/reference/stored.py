@@ -24,7 +24,7 @@ PLACE = "layout/worker"
 INDEX = "index.yml"
 _HEADER = """\
 # What a new worker gets. The texts of its files are in files/. You may correct both.
-# docs/reference/worker-model.md explains the fields.
+# The page "Worker model" of scaler's documentation explains the fields.
 """
 
 

@@ -6,7 +6,7 @@ import json
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from scaler.errors import ScalerError
-from scaler.plan.plan import Seen
+from scaler.plan.plan import Plan, Seen
 
 if TYPE_CHECKING:
     from scaler.gateways.ssh import Ssh
@@ -63,8 +63,9 @@ def seen(plan: AnyPlan, name: str) -> Seen:
 
 
 def is_foreign(plan: AnyPlan, name: str) -> bool:
-    """Return whether ``name`` is a worker or master that another installer set up."""
-    return plan.leaves in {"workers", "masters"} and not seen(plan, name).receipt
+    """Return whether ``name`` is a worker, or a master of an adopted cluster, that another installer set up."""
+    adopted = isinstance(plan, Plan) and plan.entries is not None
+    return (plan.leaves == "workers" or adopted) and not seen(plan, name).receipt
 
 
 def is_same(plan: AnyPlan, node: Node) -> bool:

@@ -108,7 +108,8 @@ class _Join:
         self._report = "its kubelet has not reported"
         self._alive: Future[object] | None = None
         self._context = context
-        self._since = context.clock.now().timestamp()
+        # A kubelet with a certificate may have reported before this step, and reports again only after minutes.
+        self._since = 0.0 if context.plan.from_model else context.clock.now().timestamp()
         self._ready: list[float] = []
         self._probed_at = context.clock.monotonic()
 

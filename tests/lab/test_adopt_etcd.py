@@ -35,7 +35,8 @@ def test_a_missing_ca_key_is_named_and_can_be_fetched(cluster: Foreign) -> None:
 
 def test_an_api_server_that_may_not_use_kubelets_is_refused(cluster: Foreign) -> None:
     name = "clusterrolebinding apiserver-to-kubelet"
-    again = f"kubectl --kubeconfig /root/.kube/config create {name} --clusterrole=system:kubelet-api-admin --user=kubernetes"
+    binding = "--clusterrole=system:kubelet-api-admin --user=kubernetes"
+    again = f"kubectl --kubeconfig /root/.kube/config create {name} {binding}"
     with planted(cluster, "m1", f"kubectl --kubeconfig /root/.kube/config delete {name}", again):
         assert "user kubernetes may not use kubelets" in failure(cluster, 4, *ADD)
 

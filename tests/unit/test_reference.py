@@ -135,7 +135,7 @@ def test_every_cni_driver_has_its_heading(name: str) -> None:
 
 @pytest.mark.parametrize("name", sorted(found("scaler.drivers.lb", "DRIVER")))
 def test_every_load_balancer_driver_has_its_heading(name: str) -> None:
-    assert f"`{name}`" in _sections("load-balancers.md")
+    assert f"`{name.replace('_', '-')}`" in _sections("load-balancers.md")
 
 
 @pytest.mark.parametrize("name", providers.kinds())

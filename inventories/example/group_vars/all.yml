@@ -34,6 +34,7 @@ api_endpoint: 192.0.2.10:6443
 # The load balancer for the API servers. With haproxy or nginx, it runs on the hosts of group 'loadbalancers' (the
 # distribution's package). With local, HAProxy runs on every worker at 127.0.0.1, and api_endpoint is where this machine
 # reaches the API. With external, loadbalancer_command updates your own load balancer. Set it before scaler init.
+# scaler adopt writes existing or existing-local, which change only the masters' lines in the files that you have.
 # loadbalancer: haproxy
 
 # For an external load balancer: a program on this machine and its arguments. It gets JSON on its standard input, see
@@ -47,11 +48,12 @@ api_endpoint: 192.0.2.10:6443
 # Keepalived's virtual router id, 1 to 255: unlike that of any other VRRP on the same network.
 # vrrp_router_id: 117
 
-# Port of the load balancers on the workers with loadbalancer: local.
+# Port of the load balancers on the workers with loadbalancer: local or existing-local.
 # local_api_port: 6443
 
 # How scaler queries etcd on the hosts of its members, if another installer set it up: files of these hosts, the
-# directory of etcdctl, and whether etcd speaks TLS at 127.0.0.1. scaler adopt writes it.
+# directory of etcdctl, and whether etcd speaks TLS at 127.0.0.1. in_pod: true takes etcdctl from the member's
+# container; quota_bytes is the members' quota-backend-bytes. scaler adopt writes it.
 # etcd_client: {ca: /etc/etcd/pki/ca.crt, certificate: /etc/etcd/pki/server.crt, key: /etc/etcd/pki/server.key, loopback: true}
 
 # Snapshots of etcd that are kept on this machine, in scaler's state directory. One is taken before each change of members.
@@ -81,6 +83,15 @@ api_endpoint: 192.0.2.10:6443
 # no Node. For example:
 # {web: {min: 2, max: 10, labels: {disk: ssd}, taints: ["dedicated=web:NoSchedule"], cpu: 8, memory: 32Gi}, batch: {}}
 # pools: {}
+
+# The directory of the model from which add-node builds workers, in place of scaler's own files. scaler adopt writes it.
+# worker_model: layout/worker
+
+# Whether new masters and etcd members get the files of a running one, in place of scaler's own. scaler adopt sets it.
+# masters_from_reference: false
+
+# Whether the masters run a kubelet. Only on adopted clusters can it be false.
+# masters_are_nodes: true
 
 # Commands that scaler refuses on this cluster, each with the reason. scaler adopt writes them.
 # refused_commands: {}

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 import pytest
+import trustme
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -107,7 +108,7 @@ def test_a_cluster_without_bootstrap_tokens_refuses_new_nodes_with_the_flag() ->
         can = {each.name: each for each in commands.judge(seen, etcd=True)}
         assert can["add-node"].works is works
         assert ("--enable-bootstrap-token-auth" in can["add-node"].why) is not works
-        assert not can["add-master"].works
+        assert can["add-master"].works
         assert can["remove-node"].works
 
 
@@ -125,3 +126,12 @@ def test_any_flag_gives_a_value_or_a_clear_error(flag: str, text: str) -> None:
     manager = f"/opt/kube/bin/kube-controller-manager --cluster-cidr=172.20.0.0/16 --{flag}={text}"
     error = readings.error_of(lambda: value(readings.cluster(manager=manager), "pod_cidr"))
     assert error is None or (isinstance(error, PreflightError) and error.hint)
+
+
+def test_an_api_server_whose_certificate_lacks_its_address_is_read_by_name_and_gets_no_nodes() -> None:
+    pem = trustme.CA().issue_cert("server.kubernetes.local").cert_chain_pems[0].bytes().decode()
+    apiserver = f"{readings.APISERVER} --enable-bootstrap-token-auth --tls-cert-file=/api.crt"
+    seen = readings.cluster(apiserver=apiserver, master={"certificates": {"/api.crt": [pem]}})
+    can = {each.name: each for each in commands.judge(seen, etcd=False)}
+    assert "is for server.kubernetes.local, not for its address" in can["add-node"].why
+    assert [name for name in can if can[name].works] == ["status", "lint", "verify", "kubectl", "remove-node"]

@@ -11,6 +11,7 @@ from scaler.drivers import cni
 from scaler.model.facts import HostFacts, Listener, Reach, Space
 from scaler.model.network import Network
 from tests.unit.examples import MACHINE, N1, N2, cluster, facts, node, settings, state
+from tests.unit.reference.workers import model_of, worker
 
 OURS = {"cluster": "prod", "node": "n1", "run": "earlier", "ca": "digest"}
 
@@ -27,6 +28,7 @@ def subject(*, clock: float = 0.0, **changes: Any) -> Subject:
         ca_digest="digest",
         network=changes.get("network", Network()),
         becomes=changes.get("becomes", "workers"),
+        model=changes.get("model"),
     )
 
 
@@ -44,6 +46,28 @@ def test_a_good_host_has_no_finding() -> None:
     assert examine(subject()) == []
 
 
+def space(**changes: int) -> dict[str, Any]:
+    return {"spaces": [{"path": "/var/lib/containerd", "free": 9 << 30, "writable": True, **changes}]}
+
+
+def with_kubelet_config(**config: Any) -> dict[str, Any]:
+    return {"host": N1.model_copy(update={"variables": {"kubelet_config": config}})}
+
+
+@pytest.mark.parametrize(
+    "harmless",
+    [
+        {"routes": ("10.0.0.0/8",)},
+        space(inodes=0, free_inodes=0),
+        space(free=70 << 30, size=500 << 30) | with_kubelet_config(evictionHard={"imagefs.available": "10Gi"}),
+        {"boot": {"swaps": ["/swapfile"]}} | with_kubelet_config(failSwapOn=False),
+        {"boot": {"sysctls": {"net.ipv4.ip_forward": "/etc/sysctl.d/60-cis.conf"}}},
+    ],
+)
+def test_what_does_no_harm_is_no_finding(harmless: dict[str, Any]) -> None:
+    assert examine(subject(**harmless)) == []
+
+
 PLUGINS = tuple(f"/opt/cni/bin/{plugin}" for plugin in cni.PLUGINS)
 # Ubuntu 24.04 has AppArmor 4.
 CONFINED = (*PLUGINS, "/etc/apparmor.d/runc")
@@ -57,6 +81,15 @@ SAYS_2 = cluster(settings=settings(kubernetes_version="1.31.2", containerd_versi
 OLD_RUNC = cluster(settings=settings(**{**STORE, "containerd_version": "1.6.20", "runc_version": "0.1.1"}))
 STORE_TOO_NEW = cluster(settings=settings(**STORE))
 FAULTS: list[tuple[str, dict[str, Any], str]] = [
+    ("disk", space(free=70 << 30, size=500 << 30), "has 14% of its space free"),
+    ("disk", space(inodes=10**6, free_inodes=40_000), "has 4% of its inodes free"),
+    ("firewall", {"firewall": {"dropping": {"inet site forward": False}}}, "has the policy drop"),
+    ("images", {"pulls": [{"target": "pause:1", "error": "timed out"}]}, "cannot pull pause:1: timed out"),
+    ("model", {"model": model_of(worker(1)), "files": ()}, "/usr/sbin/nginx is missing"),
+    ("model", {"model": model_of(worker(1, flags="")), "hostname": "web"}, "its host name is web"),
+    ("reach", {"proxied": [{"target": "a:1", "proxy": "p:3128", "error": "403"}]}, "through the proxy p:3128"),
+    ("reboot", {"boot": {"swaps": ["/swapfile"]}}, "would not start after a reboot"),
+    ("units", {"units": [{"name": "kubelet.service", "mask": "/run/x"}]}, "kubelet.service is masked"),
     ("clock", {"clock": 3600.0}, "3600.0 s ahead of"),
     ("clock", {"clock": -3600.0}, "3600.0 s behind"),
     ("disk", {"spaces": (Space(path="/var/lib/kubelet", free=900 << 20, writable=True),)}, "has 900 MiB free, 1024"),

@@ -280,7 +280,7 @@ def test_a_master_that_is_a_worker_too_has_no_balancer_of_its_own(tmp_path: Path
 def test_an_unknown_kind_is_refused_with_those_there_are() -> None:
     with pytest.raises(InputError) as caught:
         lb.of("f5")
-    assert caught.value.hint == "one of external, haproxy, local, nginx"
+    assert caught.value.hint == "one of existing, existing-local, external, haproxy, local, nginx"
 
 
 @pytest.mark.parametrize(

@@ -150,7 +150,7 @@ def test_a_user_who_is_not_root_reads_by_sudo(tmp_path: Path, shell: Shell, remo
     ssh._clients["m1"] = cast("paramiko.SSHClient", shell)
     with pytest.raises(ScalerError):
         ssh.fetch(host("m1", 1, user="ops"), str(remote) + ".no", tmp_path / "etcd.db")
-    assert shell.lines[0].startswith("sudo -n -- sha256sum")
+    assert "; sudo -n -- sha256sum" in shell.lines[0]
 
 
 def test_a_file_that_is_not_there_is_told_in_the_hosts_words(ssh: ParamikoSsh, tmp_path: Path) -> None:

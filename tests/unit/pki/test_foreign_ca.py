@@ -123,7 +123,8 @@ def https(told: dict[str, Any]) -> subprocess.Popen[str]:
 
 def test_members_of_etcd_with_certificates_of_such_a_ca_reach_each_other(pki: Pki) -> None:
     port = free_port()
-    where = {"pki": str(pki.directory), "address": "127.0.0.1", "path": "/new"}
+    where = {"ca_file": f"{pki.directory}/ca.crt", "address": "127.0.0.1", "path": "/new"}
+    where |= {"certificate": f"{pki.directory}/peer.crt", "key": f"{pki.directory}/peer.key"}
     listener = https({**where, "listen": [port], "clients": 1, "seconds": 20})
     ask = {"address": "127.0.0.1", "port": port, "name": "", "path": "/new", "ca": "", "ca_file": ""}
     ask |= {"ca_file": f"{pki.directory}/ca.crt"}

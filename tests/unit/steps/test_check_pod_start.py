@@ -71,8 +71,9 @@ def test_a_kubeconfig_that_may_not_create_namespaces_is_a_warning(tmp_path: Path
     assert "was not checked" in fakes.context.warnings[0]
 
 
-def test_an_api_service_without_a_backend_is_named_since_no_namespace_ends(tmp_path: Path) -> None:
+def test_an_api_service_without_a_backend_is_named_if_the_namespace_stays(tmp_path: Path) -> None:
     fakes = leaving(tmp_path, "n1")
+    fakes.kube.delete = lambda *_, **__: None  # type: ignore[method-assign]
     away = {"conditions": [{"type": "Available", "status": "False"}]}
     fakes.kube.add("APIService", "v1beta1.metrics.k8s.io", status=away)
     assert STEP.apply(fakes.context, fakes.hosts) == {}
