@@ -68,6 +68,12 @@ class ActionModule(ActionBase):
         result.update(answer)
         return result
 
+    def _low_level_execute_command(self, cmd: str, *args: Any, **kwargs: Any) -> dict[str, Any]:  # noqa: ANN401 - Ansible's
+        """Begin a new line first: Ansible takes the last one for the home directory, with the end of a greeting."""
+        line = f"echo && {cmd}" if cmd.startswith("echo ~") else cmd
+        result: dict[str, Any] = super()._low_level_execute_command(line, *args, **kwargs)
+        return result
+
     def _has_a_cache(self) -> bool:
         """Tell whether something was brought to the host ahead of time."""
         return bool(self._low_level_execute_command(f"test -d {_CACHE}")["rc"] == 0)

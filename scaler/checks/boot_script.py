@@ -43,7 +43,12 @@ def enabled(pattern):
 
 
 def swaps():
-    """Yield what switches swap on at boot."""
+    """Yield what switches swap on at boot, unless a unit switches it off again."""
+    for path in (*glob.glob("/etc/systemd/system/*.wants/*"), *glob.glob("/etc/systemd/system/kubelet.service.d/*")):
+        if any(re.match(r"ExecStart(Pre)?=.*swapoff +(-a|--all)", line) for line in lines(path)):
+            return
+    zram = filter(os.path.lexists, (top + "/systemd/zram-generator.conf" for top in ("/etc", "/usr/lib")))
+    yield from (path for path in list(zram)[:1] if "[zram0]" in lines(path) and not is_masked("dev-zram0.swap"))
     for words in [] if is_masked("swap.target") else map(str.split, lines("/etc/fstab")):
         if words[2:3] == ["swap"] and "noauto" not in "".join(words[3:4]).split(","):
             if not is_masked(output("systemd-escape", "--path", "--suffix=swap", words[0]).strip()):

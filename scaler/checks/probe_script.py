@@ -20,6 +20,8 @@ import sys
 import time
 
 NO_DATA = {"lost+found", ".snapshot", ".snapshots", ".zfs", ".keep", ".kubelet-keep", ".kubernetes-cni-keep"}
+# useradd copies these to the home of the user etcd, which is its data directory.
+NO_DATA |= {".bashrc", ".bash_logout", ".bash_profile", ".profile"}
 PROGRAMS_IN = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 

@@ -111,9 +111,12 @@ def address_of(text):
 
 
 def proxy_mode():
+    """Return the mode of kube-proxy, which may answer only at the host's own address."""
+    own = [a for a, port, _, state in sockets() if (port, state) == (10249, 10) and a.strip("0.") and ":" not in a]
+    url = "http://%s:10249/proxyMode" % (own[0] if own else "127.0.0.1")
     try:
         opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-        return opener.open("http://127.0.0.1:10249/proxyMode", timeout=2).read(64).decode(errors="replace").strip()
+        return opener.open(url, timeout=2).read(64).decode(errors="replace").strip()
     except (OSError, ValueError):
         return ""
 

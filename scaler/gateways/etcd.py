@@ -115,6 +115,9 @@ class Etcd(Protocol):
     def without(self, hosts: Iterable[Host]) -> Etcd:
         """Return a client for the same etcd that does not use ``hosts``."""
 
+    def including(self, hosts: Iterable[Host]) -> Etcd:
+        """Return a client for the same etcd that also uses the new members on ``hosts``."""
+
     def snapshot(self, target: Path) -> SnapshotStatus:
         """Save a verified snapshot of a voting member to ``target`` on this machine."""
 
@@ -218,6 +221,12 @@ class Etcdctl:
         rest = [host for host in self._hosts if host.name not in names]
         other = copy.copy(self)
         other._hosts = tuple(rest)  # noqa: SLF001 - a copy of this very object
+        return other
+
+    def including(self, hosts: Iterable[Host]) -> Etcdctl:
+        """Return a client for the same etcd that also uses the new members on ``hosts``."""
+        other = copy.copy(self)
+        other._hosts = (*self._hosts, *hosts)  # noqa: SLF001 - as above
         return other
 
     def snapshot(self, target: Path) -> SnapshotStatus:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import Any
 
 import jinja2
@@ -9,6 +10,8 @@ import jinja2
 from scaler import assets
 from scaler.gateways import extra_settings
 from scaler.model import versions
+
+_NO_TEXT = re.compile(r"y|n|yes|no|on|off|true|false|null|\d+(\.\d*)?(e-?\d+)?|0[box][\da-f]+")
 
 
 def environment() -> jinja2.Environment:
@@ -25,7 +28,13 @@ def environment() -> jinja2.Environment:
     env.tests["version_needing_gate"] = versions.needs_gate
     env.filters["with_fields"] = extra_settings.with_fields
     env.filters["with_flags"] = extra_settings.with_flags
+    env.filters["as_name"] = _as_name
     return env
+
+
+def _as_name(name: object) -> str:
+    """Quote a name that YAML would read as a number, a boolean or null."""
+    return f'"{name}"' if _NO_TEXT.fullmatch(str(name)) else str(name)
 
 
 def render(template: str, **values: Any) -> str:  # noqa: ANN401 - a template takes any value

@@ -20,7 +20,11 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host
     from scaler.model.worker_model import Program
 
-_EXPORT = '{ "$1" --namespace k8s.io images export - "$2" && echo exported >&2; } | base64'
+# Without --local, which containerd has since 1.7, ctr 2 may end with success before it has written everything.
+_EXPORT = """
+own=$("$1" images export --help | grep -ow -m 1 -e --local)
+{ "$1" --namespace k8s.io images export $own - "$2" && echo exported >&2; } | base64
+"""
 
 
 def directory() -> Path:

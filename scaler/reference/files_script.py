@@ -5,6 +5,7 @@ no more than a certificate and the API server's URL leave the host, unless secre
 """
 
 import base64
+import functools
 import glob
 import hashlib
 import ipaddress
@@ -46,7 +47,8 @@ OF_THE_HOST = re.compile(
 WRITTEN = re.compile(r"^/var/log/|\.(log|pid|lock|sock)$")
 SECRET = re.compile(
     r"PRIVATE KEY|client-key-data|://[^/\s:@]+:[^/\s@]+@"
-    r"|(?i:pass(?:word|wd)?|token|secret|(?:access|api|secret|encryption)[-_]?key|\bauth|authorization)[\"']?[ \t]*[:=][ \t\[\"']*"
+    r"|(?i:pass(?:word|wd)?|token|secret|(?:access|api|secret|encryption)[-_]?key|\bauth|authorization)"
+    r"[\"']?[ \t]*[:=][ \t\[\"']*"
     r"(?!true\b|false\b)[^\s\"'{\[\]]|\bstats auth\s|\b(?:insecure-)?password[ \t]+[^\s=:]+[ \t]*$",
     re.MULTILINE,
 )
@@ -101,6 +103,12 @@ def package_of(path):
     found = re.search(r"(?m)^([\w.+-]+)[:,]", output("dpkg-query", "-S", real, re.sub("^/usr/", "/", real)))
     found = found or re.match(r"=(\S+)", output("rpm", "-qf", "--qf", "=%{NAME}\n", real))
     return found.group(1) if found else ""
+
+
+@functools.lru_cache(maxsize=None)
+def replaced_in(package):
+    """Return the names of the package's files that somebody has overwritten."""
+    return re.findall(r"(?m)^..5.*/(.*)$", output("dpkg", "--verify", package) or output("rpm", "-V", package))
 
 
 def digest(path):
@@ -168,7 +176,7 @@ class Found:
             runs = text.startswith(("\x7fELF", "#!"))
             # The kubelet is always copied: a package of today may be newer than the API server.
             package = package_of(path) if runs and not os.path.basename(path).startswith(("kube", "etcd")) else ""
-            if package:
+            if package and os.path.basename(os.path.realpath(path)) not in replaced_in(package):
                 self.packages[path] = package
             elif text.startswith("\x7fELF"):
                 self.programs[path] = digest(path)

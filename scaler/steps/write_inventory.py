@@ -30,6 +30,9 @@ class InventoryWritten(Irreversible):
         cluster, group = context.cluster, context.plan.makes
         digest = inventory.move(cluster, hosts, group)
         groups = {group, "etcd"} if group == "masters" and cluster.own_etcd else {group}
+        if "etcd" in groups:
+            # A later step of this run may remove the only member that there was.
+            context.etcd = context.etcd.including(hosts)
         known = {name: [*getattr(cluster, name), *hosts] for name in groups}
         # The steps for the next host of this run need the updated cluster.
         context.cluster = cluster.model_copy(

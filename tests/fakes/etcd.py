@@ -179,6 +179,10 @@ class FakeEtcd:
         self._answer()
         return {key: value for key, value in self.keys.items() if key.startswith(prefix)}
 
+    def including(self, hosts: Iterable[Host]) -> FakeEtcd:
+        self.left_out -= {host.name for host in hosts}
+        return self
+
     def without(self, hosts: Iterable[Host]) -> FakeEtcd:
         self.left_out |= {host.name for host in hosts}
         return self

@@ -75,13 +75,27 @@ REPORTED = {
         ): "rules.v4, which is loaded at boot, drops",
     },
 }
-LOGINS = {
+MORE = {
+    "n3": {
+        file("/usr/lib/systemd/zram-generator.conf", "[zram0]"): "reboot: /usr/lib/systemd/zram-generator.conf",
+        file("/etc/sysctl.d/99-gce.conf", "net.ipv4.ip_forward = 0"): "99-gce.conf sets net.ipv4.ip_forward to 0",
+        "iptables -A INPUT -m state --state RELATED,ESTABLISHED -j ACCEPT; "
+        "iptables -A INPUT -p tcp --dport 22 -j ACCEPT; iptables -A INPUT -j REJECT": "port 10250: -A INPUT -j REJECT",
+    },
+    "n4": {
+        drop_in("multi-user.target.wants/zramswap.service", "ExecStart=/bin/true"): "the unit zramswap.service",
+        "iptables -P FORWARD DROP; iptables -N ufw-before-forward; iptables -A FORWARD -j ufw-before-forward; "
+        "iptables -A ufw-before-forward -p icmp -j ACCEPT": "packets of pods: -P FORWARD DROP",
+    },
     "n1": {"usermod -s /usr/sbin/nologin root": "no command runs: This account is currently not available"},
     "n2": {
         "sed -i 's/^/command=\"echo Please login as the user ubuntu\" /' "
         "/root/.ssh/authorized_keys": "no command runs: Please login as the user ubuntu"
     },
 }
+SWAP_OFF_AT_BOOT = file("/etc/fstab", "/swapfile none swap sw 0 0") + drop_in(
+    "multi-user.target.wants/swapoff.service", "ExecStart=/sbin/swapoff -a"
+)
 HARMLESS = (
     "ip route add 10.0.0.0/8 dev host0",
     file("/root/.bashrc", "umask 077", "printf 'Welcome {'", "echo no tty >&2"),
@@ -109,7 +123,7 @@ def plant(cluster: Cluster, name: str, *lines: str) -> None:
     cluster.hosts[name].exec(["sh", "-ec", "\n".join(lines)])
 
 
-@pytest.mark.parametrize("faults", [REPORTED, pytest.param(LOGINS, marks=pytest.mark.long)])
+@pytest.mark.parametrize("faults", [REPORTED, pytest.param(MORE, marks=pytest.mark.long)])
 def test_preflight_names_each_cause(cluster: Cluster, faults: dict[str, dict[str, str]]) -> None:
     for name, planted in faults.items():
         plant(cluster, name, *planted)
@@ -130,7 +144,7 @@ def test_a_host_with_harmless_habits_joins_and_leaves(cluster: Cluster) -> None:
 
 @pytest.mark.long
 def test_a_master_is_checked_as_the_user_of_etcd(cluster: Cluster) -> None:
-    plant(cluster, "n1", "mkdir -p /var/lib/etcd/lost+found")
+    plant(cluster, "n1", "mkdir -p /var/lib/etcd/lost+found", "cp -a /etc/skel/. /var/lib/etcd", SWAP_OFF_AT_BOOT)
     plant(cluster, "n2", "chmod 750 /usr/local", in_memory("/var/lib/etcd", "size=3G"))
     other_installers = ("node-role.kubernetes.io/control-plane-", "kubernetes.io/role=master")
     cluster.kubectl("label", "node", "m1", *other_installers)

@@ -158,6 +158,8 @@ files:
         kubeconfig: "/var/lib/kube-proxy/kubeconfig"
       conntrack: {maxPerCore: 0, min: 0}
       mode: "iptables"
+      # The masters have no routes to pods.
+      iptables: {masqueradeAll: true}
       clusterCIDR: "{{ pod_cidr }}"
   /etc/systemd/system/kube-proxy.service:
     text: "{{ service('/usr/local/bin/kube-proxy --config=/var/lib/kube-proxy/kube-proxy-config.yaml') }}"
