@@ -38,6 +38,14 @@ class Change(NamedTuple):
     new: str
 
 
+def read(ssh: Ssh, host: Host, path: str) -> str:
+    """Return a file as Latin-1; empty if it does not exist."""
+    result = ssh.run(host, ["sh", "-c", '[ ! -e "$0" ] || base64 "$0"', path])
+    if result.status != 0:
+        raise StepError(f"{path} cannot be read: {result.err.strip()}")
+    return base64.b64decode(result.out).decode("latin-1")
+
+
 def replace(ssh: Ssh, host: Host, change: Change, *, check: Sequence[str] = (), then: str) -> None:
     """Validate with ``check``, replace the file atomically, and run the shell line ``then``; without it only validate.
 

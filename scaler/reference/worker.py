@@ -5,10 +5,10 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 from functools import cached_property
-from ipaddress import ip_network
 from typing import TYPE_CHECKING
 
 from scaler.errors import PreflightError
+from scaler.model import entry_lines
 from scaler.model.worker_model import NodeValues
 from scaler.reference.found import Found, FoundFile, find
 
@@ -20,8 +20,6 @@ if TYPE_CHECKING:
     from scaler.model.state import Node
 
 _COMPONENTS = ("flanneld", "containerd", "crio", "dockerd", "cri-dockerd", "kubelet", "kube-proxy")
-_CIDR = r"\d+\.\d+\.\d+\.\d+/\d+"
-_ROUTE = re.compile(rf"[^#]*\bip route (?:add|replace) ({_CIDR}) via ([\d.]+)")
 
 
 @dataclass
@@ -61,8 +59,10 @@ class Worker:
         """Its own name and addresses. A pod CIDR that was chosen by hand is only in its files."""
         node = self.node
         second = [each.address for each in node.status.addresses if each.type == "InternalIP" and ":" in each.address]
-        written = (cidr for line in self.lines if not self.route(line) for cidr in re.findall(_CIDR, line))
-        cidr = node.spec.pod_cidr or next(filter(self._is_pod_cidr, written), "")
+        written = (cidr for line in self.lines if not self.route(line) for cidr in re.findall(entry_lines.CIDR, line))
+        cidr = node.spec.pod_cidr or next(
+            (each for each in written if entry_lines.is_pod_cidr(each, self.pod_network)), ""
+        )
         return NodeValues(node.name, node.internal_ip, next(iter(second), ""), cidr)
 
     @property
@@ -73,15 +73,7 @@ class Worker:
 
     def route(self, line: str) -> tuple[str, str] | None:
         """Return address and pod CIDR of a node, if ``line`` sets the route to its pods."""
-        found = _ROUTE.match(line)
-        return (found[2], found[1]) if found and self._is_pod_cidr(found[1]) else None
-
-    def _is_pod_cidr(self, text: str) -> bool:
-        try:
-            part, whole = ip_network(text), ip_network(self.pod_network)
-        except ValueError:
-            return False
-        return part.network_address in whole and whole.prefixlen < part.prefixlen < part.max_prefixlen
+        return entry_lines.route(line, self.pod_network)
 
 
 def read(

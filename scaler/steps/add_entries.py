@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import re
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from scaler.errors import StepError
-from scaler.model.worker_model import NodeValues, filled
 from scaler.plan.from_model import Entries
-from scaler.steps.remove_entries import removed, route_to, written
+from scaler.steps.entries import removed, written
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -46,8 +44,8 @@ class EntriesAdded:
         for host in hosts:
             others = [line for line in shared if host.name not in line.split()]
             names[host.name] = {host.name: "\n".join([f"{host.address} {host.name}", *others])}
-        routes = {name: [_route(context, entries, known[name], host) for host in hosts] for name in routes_on}
-        failures, new = written(context, "present", names, routes), [host.name for host in hosts]
+        routes = {host.address: context.pod_cidrs.get(host.name, "") for host in hosts}
+        failures, new = written(context, names, routes_on, routes), [host.name for host in hosts]
         existing = "; ".join(f"on {name}: {why}" for name, why in failures.items() if name not in new)
         return dict.fromkeys(new, existing) if existing else failures
 
@@ -57,14 +55,6 @@ class EntriesAdded:
         new = {each.name for each in context.plan.hosts} - {host.name}
         if left := [f"{name}: {why}" for name, why in failures.items() if name not in new]:
             raise StepError(f"the name or the route of {host.name} is left on {'; '.join(left)}")
-
-
-def _route(context: StepContext, entries: Entries, on: Host, to: Host) -> dict[str, Any]:
-    cidr = context.pod_cidrs[to.name]
-    line = filled(NodeValues(on.name, on.address).fill(entries.route), {"peer_ip": to.address, "peer_pod_cidr": cidr})
-    after = rf"^{re.escape(entries.after)}$|^[^#]*\bip route (add|replace) "
-    command = ["ip", "route", "replace", cidr, "via", to.address]
-    return {**route_to(context, to), "line": line, "after": after, "command": command}
 
 
 STEP = EntriesAdded()

@@ -67,7 +67,7 @@ def test_a_worker_is_no_place_to_begin(cluster: Foreign) -> None:
 
 def test_status_names_a_missing_kubeconfig(cluster: Foreign, inventory: Path) -> None:
     (inventory / "admin.kubeconfig").unlink()
-    assert "admin.kubeconfig: no such file" in failure(cluster, 3, "status")
+    assert "admin.kubeconfig: No such file" in failure(cluster, 3, "status")
 
 
 @pytest.mark.parametrize(("old", "new"), [("ssl/etcd.pem", "ssl/other.pem"), ("loopback: false", "loopback: true")])
@@ -144,8 +144,9 @@ def test_the_new_kubelet_renews_its_client_certificate(cluster: Foreign) -> None
     cluster.shell(
         "m1",
         "cd /srv/shared; ca=/etc/kubernetes/ssl/ca; openssl pkey -in n3.pem > old.pem;"
+        "openssl req -new -key old.pem -subj /O=system:nodes/CN=system:node:n3 | "
         "LD_PRELOAD=$(ls /usr/lib/*/faketime/libfaketime.so.1) FAKETIME=-99d "
-        "openssl x509 -in n3.pem -CA $ca.pem -CAkey $ca-key.pem -days 100 >> old.pem",
+        "openssl x509 -req -CA $ca.pem -CAkey $ca-key.pem -days 100 >> old.pem",
     )
     cluster.shell("n3", f"cat /srv/shared/old.pem > {current}; systemctl restart kubelet")
     wait_until(lambda: "first" not in cluster.shell("n3", f"readlink {current}"), "it has a new one", timeout=60)

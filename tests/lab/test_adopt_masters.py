@@ -45,7 +45,9 @@ def cluster(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFac
 def no_write_lost(cluster: Foreign, what: str) -> Iterator[None]:
     local, prefix = LOCAL.get(cluster.layout, ""), f"{cluster.layout}-{what}"
     on = cluster.hosts["n1"] if local else None
-    with writing(Lab(NAME), prefix, on=on, endpoint=local, pace=Pace(0.02, 1), inventory=cluster.home / "prod") as done:
+    with writing(
+        Lab(NAME), prefix, on=on, endpoint=local, pace=Pace(0.02, 1, 10), inventory=cluster.home / "prod"
+    ) as done:
         yield
     assert (done.told["failures"], done.told["lost"]) == ([], []), done.told
     assert done.told["written"] > 40 * done.told["seconds"], done.told

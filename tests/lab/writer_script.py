@@ -1,4 +1,4 @@
-"""Writes ConfigMaps through a load balancer, many times a second, each over a connection of its own, and counts.
+"""Writes ConfigMaps through a load balancer, many times a second, over ever new connections, and counts.
 
 There are few of them, so that the cluster's controllers are not kept busy by what only a test needs; each write names
 the version that the one before it was answered with, so that a write that was lost later is a conflict. One that fails
@@ -20,6 +20,8 @@ from typing import Any
 
 # A write that fails is tried again for so long.
 AGAIN_SECONDS = 1
+# nginx has no health checks: now and then it lets a new connection wait a whole second for a master that is lost.
+CONNECT_SECONDS = 0.3
 # ConfigMaps that are written in turn.
 MAPS = 20
 # Seconds without an answered write from which on it is told when that was.
@@ -48,21 +50,30 @@ class Writer:
         # (seconds, when it ended) of each time without an answered write that an operator would ask about.
         self.gaps: list[tuple[float, str]] = []
         self.slowest = 0.0
+        self.open: http.client.HTTPSConnection | None = None
 
     def ask(self, method: str, path: str, body: object = None, seconds: float = 10) -> Any:
-        connection = http.client.HTTPSConnection(
+        connection = self.open or http.client.HTTPSConnection(
             self.told["host"], self.told["port"], timeout=seconds, context=self.tls
         )
+        self.open = None
         try:
+            if connection.sock is None and self.told["per_connection"] > 1:
+                connection.timeout = min(seconds, CONNECT_SECONDS)
+                connection.connect()
+            if connection.sock is not None:
+                connection.sock.settimeout(seconds)
             text = None if body is None else json.dumps(body)
             connection.request(method, path, body=text, headers={"Content-Type": "application/json"})
             answer = connection.getresponse()
             said = answer.read()
             if answer.status >= 300:
                 raise OSError(f"HTTP {answer.status}: {said[:200].decode(errors='replace')}")
+            self.open = connection if self.written % self.told["per_connection"] else None
             return json.loads(said)
         finally:
-            connection.close()
+            if self.open is None:
+                connection.close()
 
     def path(self, name: str = "") -> str:
         return f"/api/v1/namespaces/{self.told['namespace']}/configmaps" + (f"/{name}" if name else "")

@@ -30,6 +30,8 @@ class Pace(NamedTuple):
 
     every: float
     patience: float
+    # A handshake for each write takes a whole processor at 50 writes a second.
+    per_connection: int = 1
 
 
 # The processors are those of the cluster too.
