@@ -24,6 +24,7 @@ pytestmark = pytest.mark.lab
 
 
 def test_every_command_names_the_expired_certificate(cluster: Cluster) -> None:
+    cluster.pristine()
     settings = read_cluster(NAME).settings
     path, valid = settings.admin_kubeconfig, settings.admin_kubeconfig.read_text()
     ca = Pair(*((settings.pki_dir / name).read_bytes() for name in ("ca.crt", "ca.key")))
