@@ -437,12 +437,18 @@ def test_a_read_is_repeated(gke: Cloud, server: GkeServer, action: str, fault: s
     assert [pool.target for pool in pools] == [6]
 
 
-def test_a_read_that_breaks_each_time_is_no_question_of_what_was_done(gke: Cloud, server: GkeServer) -> None:
+def test_a_read_that_breaks_each_time_is_no_question_of_what_was_done(
+    gke: Cloud, server: GkeServer, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    pauses: list[float] = []
+    monkeypatch.setattr(FakeClock, "sleep", lambda _, seconds: pauses.append(seconds))
     server.faults.set("cut", 99, LIST)
     with pytest.raises(CloudError) as told:
         gke.pools()
     assert not isinstance(told.value, AmbiguousError)
-    assert len(server.asked(LIST)) == ATTEMPTS
+    # These pauses take no time, so an attempt may meet the connection that was just cut, and not reach the server.
+    assert len(pauses) + 1 == ATTEMPTS
+    assert 0 < len(server.asked(LIST)) <= ATTEMPTS
 
 
 def test_one_operation_at_a_time_in_a_cluster(gke: Cloud, server: GkeServer) -> None:

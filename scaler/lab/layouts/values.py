@@ -153,6 +153,7 @@ def _bridge(own: Place) -> str:
 
 def _routes(own: Place, places: Iterable[Place]) -> str:
     """Return a unit with the routes to the pods of the other hosts."""
+    routes = [f"ExecStart=/usr/sbin/ip route replace {p.pod_cidr} via {p.address}" for p in places if p != own]
     return "\n".join(
         [
             "[Unit]",
@@ -162,7 +163,7 @@ def _routes(own: Place, places: Iterable[Place]) -> str:
             "[Service]",
             "Type=oneshot",
             "RemainAfterExit=yes",
-            *(f"ExecStart=/usr/sbin/ip route replace {p.pod_cidr} via {p.address}" for p in places if p != own),
+            *(routes or ["ExecStart=/bin/true"]),
             "",
             "[Install]",
             "WantedBy=multi-user.target",
