@@ -137,7 +137,7 @@ def up(
         wanted = shape.names()
         hosts = lab.up(name, wanted, cache=cache_dir(), progress=report.say, debian=debian, subnets=subnets)
         if installer:
-            build.ensure(Lab(name), hosts, installer, store, versions, report.say)
+            build.ensure(Lab(name), hosts, installer, store, versions, report.say, vip=vip)
             data = {"layout": installer.value, "versions": versions, "hosts": {h.name: str(h.address) for h in hosts}}
             report.result(data, lambda: typer.echo(build.summary(Lab(name), installer, hosts)))
             return

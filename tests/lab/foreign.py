@@ -91,6 +91,16 @@ class Foreign(NamedTuple):
         path.write_text(path.read_text().replace("standby:\n      hosts: {}", f"standby:\n      hosts:{hosts}"))
         path.with_name("known_hosts").write_bytes(Lab(NAME).known_hosts.read_bytes())
 
+    def share_the_vip_with(self, *names: str) -> None:
+        """Give hosts on standby the nginx and Keepalived of m1, as the manual says."""
+        for rank, name in enumerate(names, 1):
+            for file in ("/etc/nginx/nginx.conf", "/etc/nginx/k8s.conf", "/etc/keepalived/keepalived.conf"):
+                text = self.shell("m1", f"cat {file}").replace("priority 100", f"priority {100 - 10 * rank}")
+                self.hosts[name].exec(["tee", file], stdin=text)
+            self.shell(name, "systemctl enable --now nginx keepalived")
+        path, group = self.home / "prod" / "hosts.yml", "loadbalancers:\n      hosts:"
+        path.write_text(path.read_text().replace(group, group + "".join(f"\n        {name}:" for name in names)))
+
 
 def changed(before: dict[str, str], after: dict[str, str]) -> dict[str, set[str]]:
     """Return the lines that only one side has, for each file that differs."""

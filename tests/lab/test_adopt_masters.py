@@ -23,7 +23,7 @@ pytestmark = [pytest.mark.lab, pytest.mark.long, pytest.mark.alone]
 FRONTS = {
     LabLayout.kubeasz: [],
     LabLayout.cby: [],
-    LabLayout.opt_kubernetes: ["--vip", "--loadbalancers", "2"],
+    LabLayout.opt_kubernetes: ["--vip", "--loadbalancers", "0"],
     LabLayout.hard_way: ["--loadbalancer", "haproxy"],
 }
 LOCAL = {LabLayout.kubeasz: "127.0.0.1:6443", LabLayout.cby: "127.0.0.1:8443"}
@@ -38,6 +38,8 @@ def cluster(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFac
         found.put_on_standby("m2", "m3", "m4", "n2")
         code, result = found.json("adopt", "--refresh", "--with-keys", "--name", "prod")
         assert code == 0, result
+        if request.param is LabLayout.opt_kubernetes:
+            found.share_the_vip_with("m2", "m3", "m4")
         yield found
 
 

@@ -80,8 +80,13 @@ def ensure(
     store: Path,
     versions: Mapping[str, str],
     progress: Callable[[str], None],
+    *,
+    vip: bool,
 ) -> None:
-    """Set up the cluster unless it exists: every host is a part of it but the last worker, which stays empty."""
+    """Set up the cluster unless it exists: every host is a part of it but the last worker, which stays empty.
+
+    With a ``vip`` and no hosts for load balancers, these run on the masters.
+    """
     layout, now = read(name), datetime.now(UTC)
     for host in hosts if layout.dual_stack else ():
         host.exec(["ip", "address", "replace", f"{address6(str(host.address))}/64", "dev", "host0", "nodad"])
@@ -114,7 +119,7 @@ def ensure(
         versions,
         secrets.token_bytes(48),
         etcd,
-        balancers,
+        masters if vip and not balancers else balancers,
     )
     (lab.root / _STARTED).write_text(f"{name.value}\n", encoding="utf-8")
     progress(f"{name.value}: files of {', '.join(places)}")
@@ -126,7 +131,7 @@ def ensure(
     progress(f"{name.value}: starting the control plane")
     _run(build, layout.init, masters[0])
     _each(etcd, partial(_start, units=["etcd"]))
-    _each(balancers, partial(_start, units=layout.balancer_units))
+    _each(build.balancers, partial(_start, units=layout.balancer_units))
     _each(masters, partial(_start, units=[unit for unit in layout.control_plane if unit != "etcd" or not etcd]))
     kubectl = partial(_kubectl, build)
     wait_until(

@@ -320,7 +320,7 @@ files:
       {% endfor %}
       }
       server {
-          listen 6443;
+          listen {{ api_port }};
           proxy_connect_timeout 300ms;
           proxy_pass k8s-apiserver;
       }
@@ -330,6 +330,7 @@ files:
       vrrp_instance VI_1 {
           interface host0
           virtual_router_id 51
+          priority 100
           authentication {
               auth_type PASS
               auth_pass 1111

@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from scaler.lab.layouts.model import Group, Layout
 
 DNS = str(SERVICE_NETWORK[10])
+_BESIDE_API_SERVER = 16443
 _API_NAMES = "kubernetes kubernetes.default kubernetes.default.svc kubernetes.default.svc.cluster.local"
 
 
@@ -59,7 +60,9 @@ class Build(NamedTuple):
         if hosts == "nodes":
             return tuple(host for role in self.layout.nodes for host in self.of(role))
         if hosts == "all":
-            return *self.masters, *self.workers, *self.etcd, *self.balancers
+            return tuple(
+                {each.name: each for each in (*self.masters, *self.workers, *self.etcd, *self.balancers)}.values()
+            )
         return {
             "masters": self.masters,
             "workers": self.workers,
@@ -92,6 +95,7 @@ def _values(build: Build, host: Host) -> dict[str, Any]:
     own = build.places[host.name]
     front = (*build.balancers, *build.masters)[0]
     endpoint = front.subnet[-2] if build.balancers and "keepalived" in build.layout.balancer_units else front.address
+    port = _BESIDE_API_SERVER if build.balancers == build.masters else 6443
 
     def kubeconfig(server: str, user: str, organization: str = "", token: str = "") -> str:
         pair = build.issue("ca", Subject(user, organization))
@@ -112,7 +116,8 @@ def _values(build: Build, host: Host) -> dict[str, Any]:
         "masters": masters,
         "members": [build.places[each.name] for each in build.of("etcd")],
         "endpoint": endpoint,
-        "api": f"https://{endpoint}:6443",
+        "api_port": port,
+        "api": f"https://{endpoint}:{port}",
         "kubeconfig_of_files": _kubeconfig_of_files,
         "addresses": lambda each: [place.address for place in each],
         "kubeconfig": kubeconfig,
