@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from scaler.steps.base import Failures, StepContext
 
 PLAYBOOK = "apiserver_lists.yml"
+_OWN_FILE = "/etc/kubernetes/kube-apiserver.env"
 
 
 class EtcdListsRolled:
@@ -48,9 +49,7 @@ class EtcdListsRolled:
             urls = client_urls(members, master)
             running = masters.inspect(context.ssh, master).etcd_servers
             if set(running) == set(urls):
-                if context.cluster.settings.masters_from_reference:
-                    # An earlier change may have written another list without a restart.
-                    etcd_servers.write(context.ssh, master, running)
+                _keep(context, master, list(running))
                 continue
             context.say(f"{master.name}: knows {len(urls)} members of etcd after this restart")
             _restart(context, master, urls)
@@ -62,6 +61,15 @@ class EtcdListsRolled:
         for master in context.masters:
             if master.name != host.name and not is_ready(context, master):
                 raise StepError(f"{master.name} is not ready: the load balancers may send nothing to it until it is")
+
+
+def _keep(context: StepContext, master: Host, running: list[str]) -> None:
+    """Write the ``running`` list, if an earlier change wrote another one without a restart."""
+    if not context.cluster.settings.masters_from_reference:
+        written = context.ssh.run(master, ["cat", _OWN_FILE]).out.partition("ETCD_SERVERS=")[2].strip()
+        if set(written.split(",")) == set(running):
+            return
+    _place(context, master, running, run=[])
 
 
 def _restart(context: StepContext, master: Host, urls: list[str]) -> None:

@@ -490,6 +490,8 @@ class FakeControlPlane:
                 return SshResult(0, json.dumps({"claim": machine.claim}), "")
             case ["ip", "-json", "address", "show"]:
                 return SshResult(0, json.dumps(self._addresses(host)), "")
+            case ["cat", "/etc/kubernetes/kube-apiserver.env" as path]:
+                return SshResult(0, f"ETCD_SERVERS={machine.files[path]}\n", "")
             case ["cat", "/etc/machine-id"]:
                 return SshResult(0, f"machine-{host.name}\n", "")
             case ["sh", "-c", script, "vip", *_]:

@@ -66,6 +66,22 @@ def test_the_only_api_server_is_told_and_restarted_later_by_hand(tmp_path: Path)
     assert "systemctl restart kube-apiserver.service" in there.context.later["m1"]
 
 
+def test_the_order_of_the_list_does_not_matter(there: FakeControlPlane) -> None:
+    for name in ("m1", "m2", "m3"):
+        there.machines[name].lists = tuple(f"https://{address}:2379" for address in reversed(KNOWN))
+    STEP.apply(there.context, [NEW])
+    assert there.events == []
+
+
+def test_a_member_that_leaves_before_the_restart_leaves_the_file_too(tmp_path: Path) -> None:
+    there = grown(tmp_path, 1)
+    STEP.apply(there.context, [NEW])
+    there.etcd.all.pop()
+    STEP.apply(there.context, [NEW])
+    assert there.machines["m1"].files["/etc/kubernetes/kube-apiserver.env"] == "https://10.0.0.31:2379"
+    assert there.events == []
+
+
 def test_one_that_does_not_get_ready_is_not_taken_back_and_no_other_is_touched(there: FakeControlPlane) -> None:
     there.heard.append(lambda: there.sick.add(("m1", APISERVER)) if there.events[-1] == "start m1 2" else None)
     with pytest.raises(StepError) as caught:
