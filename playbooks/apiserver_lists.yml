@@ -8,7 +8,7 @@
     - name: Know the cluster
       ansible.builtin.import_role:
         name: cluster
-        tasks_from: declare
+        tasks_from: own
     - name: Know what kube_apiserver needs
       ansible.builtin.import_role:
         name: kube_apiserver

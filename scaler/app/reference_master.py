@@ -32,6 +32,7 @@ if TYPE_CHECKING:
 
 # etcd reads these only at its first start, and scaler itself changes the last one ahead of a restart.
 _MAY_DIFFER = {"initial-cluster", "initial-cluster-state", "etcd-servers"}
+_IN_PLACE = {"haproxy": "existing", "nginx": "existing", "local": "existing-local"}
 _OWN_CERTIFICATE = "/etc/kubernetes/pki/etcd-client.crt"
 
 
@@ -53,10 +54,16 @@ class Prepared(NamedTuple):
 
 
 def must_be_changeable(session: Session, hosts: Sequence[Host]) -> None:
-    """Raise PreflightError if scaler could not restart the API servers of ``hosts`` safely with other etcd members."""
+    """Raise PreflightError if scaler cannot safely change the load balancers, or the API servers of ``hosts``."""
+    settings = session.cluster.settings
+    if settings.masters_from_reference and (in_place := _IN_PLACE.get(settings.loadbalancer)):
+        raise PreflightError(
+            f"loadbalancer: {settings.loadbalancer} would replace the whole configuration of existing load balancers",
+            hint=f"set loadbalancer: {in_place}, which changes only the lines that name masters; nothing was changed",
+        )
 
     def check(host: Host) -> None:
-        if session.cluster.settings.masters_from_reference:
+        if settings.masters_from_reference:
             _must_run_as_written(session, host)
             etcd_servers.changes(session.ssh, host, ["https://"])
             return

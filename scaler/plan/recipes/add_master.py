@@ -76,6 +76,7 @@ def plan(
     """Return the plan that makes ``hosts`` masters, one after the other; empty if all of them are already."""
     changing = [host for host in hosts if stands[host.name] is not HostState.PRESENT]
     result = aloud([h.name for h in changing], voters, allow_even=allow_even) if cluster.own_etcd else []
+    result += _without_the_vip(cluster, changing)
     steps = [step for host in changing for step in _steps(host, cluster, state, stands[host.name], existing)]
     return Plan(
         change="add-master",
@@ -93,6 +94,15 @@ def plan(
         makes="masters",
         follows=existing.follows,
     )
+
+
+def _without_the_vip(cluster: Cluster, new: Sequence[Host]) -> list[str]:
+    """Return a warning if the masters are the load balancers, and a new one will not be."""
+    balancers = [host.name for host in cluster.loadbalancers]
+    others = ", ".join(host.name for host in new if host.name not in balancers)
+    if not (cluster.settings.vip and others and any(master.name in balancers for master in cluster.masters)):
+        return []
+    return [f"{others}: not in the group 'loadbalancers', so only {', '.join(balancers)} can hold the VIP"]
 
 
 def from_reference(plain: Plan, summary: FromMaster, node: FromModel | None, entries: Entries | None) -> Plan:

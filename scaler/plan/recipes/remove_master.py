@@ -177,5 +177,5 @@ def may_stay(cluster: Cluster, group: str, leaving: Collection[str], *, joining:
     if group == "masters" and fronts and not fronts - set(leaving):
         raise GuardError(
             f"{', '.join(sorted(fronts))} is the last load balancer, which would leave with it",
-            hint="put another host under 'loadbalancers' first: ansible-playbook playbooks/loadbalancer_install.yml",
+            hint=f"set up another one first; see {assets.page('reference/load-balancers.md')}",
         )

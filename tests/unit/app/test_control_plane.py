@@ -227,6 +227,21 @@ def test_a_backend_that_is_missing_is_a_warning_since_the_run_puts_it_right(ther
     assert "backends of lb2: m1 is missing; this run puts it right" in prepared(there).warnings
 
 
+@pytest.mark.parametrize("on_masters", [True, False])
+def test_the_plan_says_that_new_masters_cannot_hold_the_vip(tmp_path: Path, *, on_masters: bool) -> None:
+    warnings = prepared(FakeControlPlane(tmp_path, "m2", "m3", vip=True, on_masters=on_masters)).warnings
+    expected = ["m2, m3: not in the group 'loadbalancers', so only m1 can hold the VIP"]
+    assert [each for each in warnings if "VIP" in each] == (expected if on_masters else [])
+
+
+@pytest.mark.parametrize(
+    ("kind", "instead"), [("haproxy", "existing"), ("nginx", "existing"), ("local", "existing-local")]
+)
+def test_the_load_balancers_of_an_adopted_cluster_are_never_replaced(tmp_path: Path, kind: str, instead: str) -> None:
+    there = FakeControlPlane(tmp_path, "m2", "m3", masters_from_reference=True, loadbalancer=kind)
+    assert f"set loadbalancer: {instead}," in refused(there).hint
+
+
 @pytest.mark.parametrize("harm", ["unreachable", "silent"])
 def test_a_balancer_that_cannot_be_asked_is_refused(there: FakeControlPlane, harm: str) -> None:
     if harm == "unreachable":
