@@ -26,7 +26,8 @@ while [ "$pid" != 0 ] && [ -d "/proc/$pid" ] && kill -0 $job 2> /dev/null; do
   [ $left -gt 0 ] || kill -KILL "$pid"
   sleep 0.1
 done
-wait $job
+wait $job || exit
+[ "$1" != stop ] || systemctl reset-failed $unit 2> /dev/null || true
 """
 
 

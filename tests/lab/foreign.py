@@ -48,10 +48,13 @@ class Foreign(NamedTuple):
     hosts: dict[str, Host]
     home: Path
 
+    @property
+    def environment(self) -> dict[str, str]:
+        return {"SCALER_INVENTORIES": str(self.home), "SCALER_STATE_DIR": str(self.home / "state")}
+
     def scaler(self, *argv: str) -> Completed:
         """Run scaler as its user does."""
-        env = {"SCALER_INVENTORIES": str(self.home), "SCALER_STATE_DIR": str(self.home / "state")}
-        return run(["nice", SCALER, *argv], check=False, timeout=900, env=env)
+        return run(["nice", SCALER, *argv], check=False, timeout=900, env=self.environment)
 
     def json(self, *argv: str) -> tuple[int, dict[str, Any]]:
         """Run scaler; return its exit code and its envelope."""
@@ -90,6 +93,12 @@ class Foreign(NamedTuple):
         hosts = "".join(f"\n        {name}:\n          ansible_host: {self.hosts[name].address}" for name in names)
         path.write_text(path.read_text().replace("standby:\n      hosts: {}", f"standby:\n      hosts:{hosts}"))
         path.with_name("known_hosts").write_bytes(Lab(NAME).known_hosts.read_bytes())
+
+    def use_master(self, name: str) -> None:
+        """Let scaler use ``name`` instead of m1, where there is no central load balancer."""
+        old, new = (f"{self.hosts[each].address}:6443" for each in ("m1", name))
+        for path in (self.home / "prod" / each for each in ("group_vars/all.yml", "admin.kubeconfig")):
+            path.write_text(path.read_text().replace(old, new))
 
     def share_the_vip_with(self, *names: str) -> None:
         """Give hosts on standby the nginx and Keepalived of m1, as the manual says."""

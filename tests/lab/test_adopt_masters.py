@@ -111,10 +111,7 @@ def test_the_leader_leaves_and_one_master_is_left(cluster: Foreign) -> None:
     before, leader = cluster.files(), members(cluster)[1]
     stays = "m4" if leader == "m2" else "m2"
     leaving = sorted({"m1", "m2", "m4"} - {stays}, key=lambda name: name != leader)
-    # Without a central load balancer scaler itself uses one master.
-    old, new = (f"{cluster.hosts[name].address}:6443" for name in ("m1", stays))
-    for path in (cluster.home / "prod" / name for name in ("group_vars/all.yml", "admin.kubeconfig")):
-        path.write_text(path.read_text().replace(old, new))
+    cluster.use_master(stays)
     with no_write_lost(cluster, "shrink"):
         removed = cluster.does("remove-master", *leaving, "--yes")
     assert members(cluster) == ([stays], stays)
