@@ -4,25 +4,29 @@ from __future__ import annotations
 
 import re
 
-_VALUE = r"[^\s\"'\\]"
+# A list may go on in the next line after a comma and a backslash.
+_VALUE = r"(?:,\\\r?\n|[^\s\"'\\])"
+_LINE_END = re.compile(r"(?<!,\\)(?<!,\\\r)\n")
+_IS = r"(?:=|[ \t]+)"
 # Settings that have the host's own address. Elsewhere it is meant as it is: a list of members, a token issuer.
 _OWN_ADDRESS = re.compile(rf"(?i)(advertise|bind|listen|--address|--master)[\w-]*[=: ]+[\"']?{_VALUE}+")
 
 
 def with_value(text: str, flag: str, value: str, variables: frozenset[str] = frozenset()) -> str | None:
     """Return ``text`` with ``value`` for ``flag`` and ``variables``; None if it sets none of them literally."""
-    names = [rf"(?<![\w-])--?{flag}[= ]", rf"^{flag}: *", *(rf"\b{name}=" for name in sorted(variables))]
+    names = [rf"(?<![\w-])--?{flag}{_IS}", rf"^{flag}: *", *(rf"\b{name}=" for name in sorted(variables))]
     setting = re.compile(rf"((?:{'|'.join(names)})[\"']?)(?![$-]){_VALUE}+")
     lines = [
         (line, 0) if line.lstrip().startswith("#") else setting.subn(lambda found: found[1] + value, line)
-        for line in text.split("\n")
+        for line in _LINE_END.split(text)
     ]
     return "\n".join(line for line, _ in lines) if any(count for _, count in lines) else None
 
 
 def changed(texts: dict[str, str], flag: str, value: str, variable: str = "") -> dict[str, str]:
     """Return those of a component's files that set ``flag``, also through a variable, with the new ``value``."""
-    used = {name for text in texts.values() for name in re.findall(rf"--{flag}[= ][\"']?\$\{{?(\w+)", text)}
+    whole_value = re.compile(rf"--{flag}{_IS}[\"']?\$\{{?(\w+)\}}?(?!{_VALUE})")
+    used = {name for text in texts.values() for name in whole_value.findall(text)}
     variables = frozenset({*used, variable} - {""})
     return {path: new for path, text in texts.items() if (new := with_value(text, flag, value, variables))}
 
