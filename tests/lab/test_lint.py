@@ -7,8 +7,12 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import pytest
 
+from scaler.lab import cgroups, lab
+from tests.lab.conftest import made
+
 if TYPE_CHECKING:
     from collections.abc import Iterator
+    from pathlib import Path
 
     from tests.lab.conftest import Cluster
 
@@ -53,14 +57,14 @@ def planted(cluster: Cluster) -> Iterator[int]:
         f"EnvironmentFile={ENVIRONMENT}",
         "ExecStart=",
         f"{command} $PLANTED \\",
-        "  --seccomp-default",
+        "  --container-runtime=remote",
     ]
     run(["mkdir", "-p", DROP_IN.rpartition("/")[0]])
     try:
         run(["tee", DROP_IN], stdin="\n".join([*lines, ""]))
         run(
             ["tee", ENVIRONMENT],
-            stdin="# what a guide of another version says\nPLANTED=--feature-gates=NodeSwap=true\n",
+            stdin="# what a guide of another version says\nPLANTED=--feature-gates=IPv6DualStack=true\n",
         )
         run(["tee", CONFIG], stdin=f"{before}clusterDns: [10.96.0.10]\n")
         yield len(before.splitlines()) + 1
@@ -72,7 +76,10 @@ def planted(cluster: Cluster) -> Iterator[int]:
 def test_an_untouched_cluster_is_clean(cluster: Cluster) -> None:
     cluster.pristine()
     linted = lint(cluster)
-    assert (linted.code, linted.data["findings"], linted.data["away"]) == (0, [], {})
+    # The lab's hosts have the cgroups of this machine.
+    expected = [] if cgroups.unified() else ["the host has cgroup v1"]
+    found = [each["message"].partition(",")[0] for each in linted.data["findings"]]
+    assert (linted.code, found, linted.data["away"]) == (0, expected, {})
     told = {(c["host"], c["component"]): (c["version"], c["running"]) for c in linted.data["components"]}
     named = {component for host, component in told if host == HOST}
     assert named == {
@@ -100,10 +107,12 @@ def test_what_is_planted_is_found_with_host_and_line_while_it_runs_on(cluster: C
     assert cluster.processes(HOST) == before
 
 
-def test_what_a_later_version_breaks_is_found_before_it_comes(cluster: Cluster) -> None:
-    linted = lint(cluster, HOST, "--for", "1.27")
-    assert linted.code == 4
-    gone = {f["message"].split()[0] for f in linted.data["findings"] if f["error"]}
-    # What scaler wrote for 1.20 is right for 1.20: a kubelet of 1.27 does not know it any more.
-    assert gone == {"--container-runtime"}
-    assert {f["at"] for f in linted.data["findings"] if f["error"]} == {"1.27"}
+def test_what_a_later_version_breaks_is_found_before_it_comes(tmp_path: Path) -> None:
+    try:
+        cluster = made("older", tmp_path, keep=False, up=("--kubernetes", "1.30", "--workers", "0"))
+        cluster.hosts[HOST].exec(["sed", "-i", "/^kind:/a featureGates: {CPUManager: true}", CONFIG])
+        line = int(cluster.hosts[HOST].exec(["sed", "-n", "/CPUManager/=", CONFIG]).out)
+        linted = lint(cluster, HOST, "--for", "1.33")
+        assert (linted.code, linted.errors(), linted.errors("1.33")) == (4, set(), {(HOST, CONFIG, line, "gates")})
+    finally:
+        lab.down("older")
