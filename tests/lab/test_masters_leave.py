@@ -157,8 +157,8 @@ def test_a_dead_master_leaves_etcd_while_the_api_is_down_and_the_rest_once_it_an
     assert (code, envelope["data"]["removed"]) == (0, ["m3"]), envelope
     assert equal(envelope), envelope["data"]["measures"]["sets"]
     assert set(cluster.nodes()) == {"m1", "m2"}
-    cluster.hosts["m3"].power_on()
-    cluster.fresh("m3")
+    # Erased while it is off, or its kubelet would register it again.
+    cluster.anew("m3")
     # The inventory has forgotten the dead one.
     address, key = str(cluster.hosts["m3"].address), str(cluster.where.client_key)
     code, told = cluster.change("add-master", address, "--name", "m3", "--user", "ops", "--key", key)

@@ -252,6 +252,11 @@ def test_a_balancer_that_cannot_be_asked_is_refused(there: FakeControlPlane, har
         assert "lb2: HAProxy does not answer" in refused(there, PreflightError).message
 
 
+def test_a_ready_node_whose_host_was_erased_is_refused(there: FakeControlPlane) -> None:
+    there.fakes.kube.add_node("m2", address=M2.address)
+    assert "its Node is still Ready, but no kubelet listens" in refused(there).message
+
+
 @pytest.mark.parametrize("port", [6443, 10257, 2379, 2380])
 def test_a_port_of_a_master_that_somebody_has_is_refused(there: FakeControlPlane, port: int) -> None:
     there.fakes.ssh.machines["m2"].facts = facts(M2, listeners=[{"port": port, "process": "nginx"}])
