@@ -81,8 +81,8 @@ class _Login(paramiko.ServerInterface):
 
 
 def _feed(channel: paramiko.Channel, stdin: IO[bytes]) -> None:
-    # The command may end without reading all.
-    with contextlib.suppress(OSError):
+    # The command may end without reading all, and its input is closed then.
+    with contextlib.suppress(OSError, ValueError):
         while data := channel.recv(4096):
             stdin.write(data)
             stdin.flush()
