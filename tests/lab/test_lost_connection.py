@@ -65,7 +65,7 @@ def test_a_change_goes_on_over_a_link_that_is_cut_and_is_done_once(cluster: Clus
                 (result,) = held.exec(["find", "/run/scaler", "-type", "f"]).out.split()
                 assert held.exec(["stat", "-c", "%a", result, "/run/scaler"]).out.split() == ["600", "700"]
                 assert "PRIVATE" not in held.exec(["cat", result]).out
-            if event.get("message", "").startswith("n1 is lost"):
+            if event.get("message", "").startswith("lost connection to n1"):
                 lost += 1
                 held.mend()
     assert (process.returncode, event["data"]["added"]) == (0, ["n1"]), event
