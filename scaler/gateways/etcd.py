@@ -170,9 +170,9 @@ class Etcdctl:
         owner = {m.client_urls[0]: m.id for m in voters}
         health = self._checked(_HEALTH, self._call(["endpoint", "health"], list(owner), partial=True))
         status = self.status(members)
-        healthy = frozenset(owner[h.endpoint] for h in health if h.health and owner[h.endpoint] in status)
+        healthy = frozenset(owner[h.endpoint] for h in health if h.reads and owner[h.endpoint] in status)
         alarms = self._parse(Alarms, self._call(["alarm", "list"])).alarms if healthy else ()
-        why = {owner[h.endpoint]: h.error for h in health if not h.health}
+        why = {owner[h.endpoint]: h.error for h in health if not h.reads}
         return EtcdState(
             members=members, status=status, healthy=healthy, why=why, alarms=alarms, quota=self._client.quota_bytes
         )

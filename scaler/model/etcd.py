@@ -65,11 +65,16 @@ class EndpointStatus(ApiObject):
 
 
 class EndpointHealth(ApiObject):
-    """One line of ``endpoint health``: whether a linearizable read succeeded there."""
+    """One line of ``endpoint health``."""
 
     endpoint: str
     health: bool
     error: str = ""
+
+    @property
+    def reads(self) -> bool:
+        """Whether a linearizable read succeeded. After it, etcdctl 3.5 and later fail for an alarm of any member."""
+        return self.health or self.error.startswith("Active Alarm(s):")
 
 
 class HashKv(ApiObject):

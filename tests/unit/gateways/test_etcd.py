@@ -156,6 +156,9 @@ class Shells:
         told: list[dict[str, Any]]
         if verb[0] == "health":
             well = {"health": True, "took": "3.7ms"}
+            if self.alarms and not self.version.startswith("3.4"):
+                names = "".join(f"{('NOSPACE', 'CORRUPT')[a['alarm'] - 1]} " for a in self.alarms["alarms"])
+                well |= {"health": False, "error": f"Active Alarm(s): {names}"}
             ill = {"health": False, "took": "5s", "error": "context deadline exceeded"}
             told = [{"endpoint": e, **(well if e in up else ill)} for e in endpoints]
         elif verb[0] == "hashkv":
@@ -222,9 +225,13 @@ def test_a_voter_that_is_down_is_not_healthy_and_the_others_are_told(etcd: Etcdc
 
 
 @pytest.mark.parametrize(("number", "name"), [(1, "NOSPACE"), (2, "CORRUPT")])
-def test_an_alarm_is_told_by_its_name(etcd: Etcdctl, shells: Shells, number: int, name: str) -> None:
+@pytest.mark.parametrize("version", ["3.4.23", "3.5.36"])
+def test_an_alarm_is_told_by_its_name(etcd: Etcdctl, shells: Shells, number: int, name: str, version: str) -> None:
+    shells.version = version
     shells.alarms = {"header": HEADER, "alarms": [{"memberID": M2, "alarm": number}]}
-    (alarm,) = etcd.inspect().alarms
+    seen = etcd.inspect()
+    assert (seen.healthy, seen.why) == ({M1, M2}, {}), "an alarm is no loss of quorum"
+    (alarm,) = seen.alarms
     assert (alarm.member, alarm.called) == (M2, name)
 
 
