@@ -42,6 +42,9 @@ def put_together(cluster: Cluster, snapshots: Mapping[str, HostSnapshot]) -> tup
     # A member that is cut off may still report itself, or no leader at all: only healthy members count.
     healthy = {name for name in status if snapshots[name].etcd_healthy}
     leaders = {status[name].leader for name in healthy}
+    if raised and not healthy:
+        # One alarm makes every member report itself as unhealthy, though they keep their leader.
+        leaders = {s.leader for s in status.values() if s.leader}
     leader = leaders.pop() if len(leaders) == 1 else 0
     seen = []
     for member, host in listed:

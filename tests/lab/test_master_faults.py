@@ -378,8 +378,11 @@ def test_an_alarm_of_etcd_refuses_the_change(masters: Masters) -> None:
             # m1's controllers end by themselves, since no lease can be renewed.
             with masters.unchanged(but=("m1",)):
                 code, envelope = cluster.change("add-master", "m2", "--allow-even")
+            status = cluster.scaler("status", "--cluster", FRONTED).out
     finally:
         disarm(cluster)
+    assert "m1 has raised the alarm NOSPACE" in status
+    assert "no leader" not in status, status
     assert code == 5, envelope
     assert "etcd has an alarm: NOSPACE of m1" in envelope["error"]["message"]
     again = ("add-master", "m2", "--allow-even", "--plan", "--cluster", FRONTED)
