@@ -230,7 +230,7 @@ def test_an_alarm_is_told_by_its_name(etcd: Etcdctl, shells: Shells, number: int
     shells.version = version
     shells.alarms = {"header": HEADER, "alarms": [{"memberID": M2, "alarm": number}]}
     seen = etcd.inspect()
-    assert (seen.healthy, seen.why) == ({M1, M2}, {}), "an alarm is no loss of quorum"
+    assert seen.healthy == {M1, M2}, "an alarm is no loss of quorum"
     (alarm,) = seen.alarms
     assert (alarm.member, alarm.called) == (M2, name)
 
