@@ -71,7 +71,9 @@ class _Login(paramiko.ServerInterface):
             assert process.stdin
             assert process.stdout
             assert process.stderr
-            threading.Thread(target=_feed, args=(channel, process.stdin), daemon=True).start()
+            # Only the thread that writes the input closes it.
+            stdin, process.stdin = process.stdin, None
+            threading.Thread(target=_feed, args=(channel, stdin), daemon=True).start()
             errors = threading.Thread(target=_copy, args=(process.stderr, channel.sendall_stderr))
             errors.start()
             _copy(process.stdout, channel.sendall)
@@ -81,12 +83,11 @@ class _Login(paramiko.ServerInterface):
 
 
 def _feed(channel: paramiko.Channel, stdin: IO[bytes]) -> None:
-    # The command may end without reading all, and its input is closed then.
-    with contextlib.suppress(OSError, ValueError):
+    # The command may end without reading all.
+    with contextlib.suppress(OSError), stdin:
         while data := channel.recv(4096):
             stdin.write(data)
             stdin.flush()
-        stdin.close()
 
 
 def _copy(source: IO[bytes], target: Callable[[bytes], None]) -> None:
