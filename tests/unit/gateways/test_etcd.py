@@ -231,6 +231,7 @@ def test_an_alarm_is_told_by_its_name(etcd: Etcdctl, shells: Shells, number: int
     shells.alarms = {"header": HEADER, "alarms": [{"memberID": M2, "alarm": number}]}
     seen = etcd.inspect()
     assert seen.healthy == {M1, M2}, "an alarm is no loss of quorum"
+    assert seen.why == {}
     (alarm,) = seen.alarms
     assert (alarm.member, alarm.called) == (M2, name)
 
