@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from pydantic import ValidationError
 
 from scaler.errors import InputError, all_mistakes
-from scaler.gateways.inventory import ansible, connections, sources, variables
+from scaler.gateways.inventory import ansible, hosts, sources, variables
 from scaler.gateways.inventory.groups import GROUPS, members, names
 from scaler.gateways.places import inventory_of
 from scaler.model.base import input_error
@@ -18,10 +18,6 @@ from scaler.model.inventory import Cluster, Host, Settings
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
-_PLACE = ("pool", "failure_domain")
-# kubeasz has the name of a host's Node in k8s_nodename, kubespray its address for Kubernetes in ip.
-_NODE_NAME, _NODE_ADDRESS = "k8s_nodename", "ip"
-_OWN = (*_PLACE, _NODE_NAME, _NODE_ADDRESS, "kind")
 _PATHS = {
     "pki_dir": "pki",
     "admin_kubeconfig": "admin.kubeconfig",
@@ -37,7 +33,6 @@ class _Read(NamedTuple):
 
     path: Path
     directory: Path
-    roles: Mapping[str, str]
     hosts: Mapping[str, Mapping[str, Any]]
     files: sources.Sources
 
@@ -67,11 +62,11 @@ def read(place: Path) -> Cluster:
     # Other hosts, like a registry of kubeasz, do not concern scaler.
     given = {name: output["_meta"]["hostvars"].get(name, {}) for group in inside.values() for name in group}
     mistakes = _Mistakes()
-    found = _Read(path, directory, roles, _known(path, directory, given, files, roles, mistakes), files)
-    hosts = dict[str, Host]()
-    for name in found.hosts:
+    found = _Read(path, directory, _known(path, directory, given, files, roles, mistakes), files)
+    by_name = dict[str, Host]()
+    for name, values in found.hosts.items():
         with mistakes.collected():
-            hosts[name] = _host(found, name)
+            by_name[name] = hosts.build(path, directory, name, values)
     with mistakes.collected():
         _must_agree(found)
     with mistakes.collected():
@@ -85,7 +80,7 @@ def read(place: Path) -> Cluster:
             hosts_digest=sources.digest(path),
             group_names={group: name for group, name in groups.items() if name != group},
             settings=settings,
-            **{group: tuple(hosts[name] for name in inside[group]) for group in GROUPS},
+            **{group: tuple(by_name[name] for name in inside[group]) for group in GROUPS},
         )
     except ValidationError as e:
         raise input_error(str(path), e) from e
@@ -101,7 +96,7 @@ def _known(
 ) -> dict[str, dict[str, Any]]:
     """Return the variables of each host that scaler knows, decrypted; unknown ones are ``mistakes``."""
     cluster_wide, own_file = {*Settings.model_fields, *roles}, directory / OWN_FILE
-    wanted = {*cluster_wide, *_OWN, *connections.NAMES}
+    wanted = {*cluster_wide, *hosts.NAMES, "kind"}
     if own_file.is_file():
         own, places = sources.variables(own_file)
         if wrong := variables.unknown(own, cluster_wide):
@@ -110,9 +105,9 @@ def _known(
         wanted -= cluster_wide
     else:
         own = {}
-        hosts = {name: host for host, values in hostvars.items() for name in variables.unknown(values, wanted)}
-        if hosts:
-            places = {name: files.places(host).get(name, f"{path}: host {host}") for name, host in hosts.items()}
+        users = {name: host for host, values in hostvars.items() for name in variables.unknown(values, wanted)}
+        if users:
+            places = {name: files.places(host).get(name, f"{path}: host {host}") for name, host in users.items()}
             mistakes.append(variables.refused(places, wanted, own_file))
     known = {
         host: {name: value for name, value in values.items() if name in wanted} | own
@@ -133,30 +128,6 @@ def _must_agree(found: _Read) -> None:
                     f"{place}: {variable} is {values[variable]!r} for {name} and {value!r} for {other}",
                     hint="it applies to the whole cluster: set it once, in group_vars/all.yml",
                 )
-
-
-def _host(found: _Read, name: str) -> Host:
-    values, where = found.hosts[name], f"{found.path}: host {name}"
-    connection = connections.fields(where, name, values)
-    if connection.get("key"):
-        connection["key"] = (found.directory / Path(connection["key"]).expanduser()).resolve()
-    address = values.get(_NODE_ADDRESS) or connection["address"]
-    if address != connection["address"]:
-        raise InputError(
-            f"{where}: ip is {address}, and the address for SSH is {connection['address']}",
-            hint=f"scaler uses one address for both: set ansible_host: {address}, and ssh_jump if it is not reachable",
-        )
-    own = variables.checked(where, values, found.roles, set(Settings.model_fields))
-    node = values.get(_NODE_NAME) or name
-    place = {field: values[field] for field in _PLACE if field in values}
-    try:
-        return Host.model_validate(
-            {"name": node, "listed_as": "" if node == name else name, "connection": connection, "variables": own}
-            | place
-        )
-    except ValidationError as e:
-        known = {field: others[0] for field, others in connections.VARIABLES.items()}
-        raise input_error(where, e, names={**known, "connection": ""}) from e
 
 
 def _settings(found: _Read, values: Mapping[str, Any]) -> Settings:
