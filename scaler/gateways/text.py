@@ -6,6 +6,7 @@ import codecs
 import re
 from typing import TYPE_CHECKING
 
+from scaler import assets
 from scaler.errors import InputError
 
 if TYPE_CHECKING:
@@ -31,12 +32,23 @@ _MISTYPED = {
 }
 
 
+def read_bytes(path: Path) -> bytes:
+    """Return the content of ``path``; raises InputError if it is too large, which a pipe shows only when it is read."""
+    with path.open("rb") as file:
+        data = file.read(MAX_BYTES + 1)
+    if len(data) > MAX_BYTES:
+        raise over_limit(path, f"is larger than {MAX_BYTES >> 20} MB")
+    return data
+
+
+def over_limit(where: Path | str, problem: str) -> InputError:
+    """Return the error for input that exceeds a limit."""
+    return InputError(f"{where}: {problem}", hint=f"{assets.page('reference/limits.md')} has the limits")
+
+
 def read(path: Path) -> str:
     """Return the text of ``path`` without its byte-order mark; raises InputError if it is in no Unicode encoding."""
-    size = path.stat().st_size
-    if size > MAX_BYTES:
-        raise InputError(f"{path}: has {size >> 20} MB, and scaler reads at most {MAX_BYTES >> 20} MB")
-    data = path.read_bytes()
+    data = read_bytes(path)
     encoding = encoding_of(data)
     try:
         return data.decode(encoding)
@@ -70,7 +82,7 @@ def encoding_of(data: bytes) -> str:
     return {b"\0": "utf-16-be"}.get(data[:1]) or {b"\0": "utf-16-le"}.get(data[1:2], "utf-8")
 
 
-def not_yaml(path: Path, content: str, line: int | None, problem: str) -> InputError:
+def not_yaml(path: Path | str, content: str, line: int | None, problem: str) -> InputError:
     """Return the error about a ``line`` of YAML, counted from 0.
 
     It names a typing mistake that causes the error, which can be in the line before.

@@ -20,9 +20,9 @@ def test_a_file_of_any_unicode_encoding_is_read(tmp_path: Path, encoding: str) -
     assert text.read(path) == "cluster: prod # 主节点\r\n"
 
 
-def test_a_file_past_the_limit_is_refused_before_it_is_read(tmp_path: Path) -> None:
+def test_a_file_past_the_limit_is_refused(tmp_path: Path) -> None:
     path = tmp_path / "hosts.yml"
     with path.open("wb") as file:
         file.truncate(text.MAX_BYTES + 1)
-    with pytest.raises(InputError, match=r"hosts\.yml: has 32 MB, and scaler reads at most 32 MB"):
+    with pytest.raises(InputError, match=r"hosts\.yml: is larger than 32 MB"):
         text.read(path)
