@@ -28,6 +28,13 @@ def _kubernetes_versions() -> list[str]:
     return [version.rpartition(".")[0] for version in table().newest["kubernetes"]]
 
 
+def _pythons() -> list[str]:
+    """Return the releases of Python that a lab's hosts can get, for shell completion."""
+    from scaler.lab.pythons import installed
+
+    return list(installed())
+
+
 commands = typer.Typer(
     name="lab",
     help="Create hosts on this machine, to try scaler on.",
@@ -66,6 +73,17 @@ def up(
     subnets: Annotated[
         int, typer.Option(min=1, max=2, help="With 2, workers with even numbers are in a second subnet.")
     ] = 1,
+    ssh_network: Annotated[
+        bool, typer.Option("--ssh-network", help="Give the hosts a second network, the only one on which sshd listens.")
+    ] = False,
+    python: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="[HOST=]RELEASE",
+            help="The Python of all hosts, like 3.6, or of one, like n1=3.6; from pyenv, conda or uv.",
+            autocompletion=_pythons,
+        ),
+    ] = None,
     variables: Annotated[
         list[str] | None,
         typer.Option("--set", metavar="NAME=VALUE", help="A variable of the inventory, like cni_routing=bgp-mesh."),
@@ -110,8 +128,9 @@ def up(
     minutes the first time. scaler's cache keeps them.
     """
     with reporting("lab up", output) as report:
+        from scaler.errors import InputError
         from scaler.gateways.store import cache_dir
-        from scaler.lab import inventory, lab, roles
+        from scaler.lab import inventory, lab, pythons, roles
         from scaler.lab.components import store as filled
         from scaler.lab.layout import Lab
         from scaler.lab.layouts import build
@@ -124,6 +143,10 @@ def up(
         )
         loadbalancers = 0 if installer and not (vip or loadbalancer) else loadbalancers
         shape = roles.Shape(masters, loadbalancers, workers, etcd, loadbalancer or Balancer.haproxy, vip)
+        if ssh_network and subnets > 1:
+            raise InputError("--ssh-network and --subnets 2 do not go together", hint="make a lab for each")
+        wanted = shape.names()
+        interpreters = pythons.requested(python or (), wanted)
         given = network.variables() | inventory.variables(variables or ())
         inventory.must_agree(Lab(name), balancer=loadbalancer, vip=vip, given=given)
         store = cache_dir() / "store"
@@ -134,8 +157,16 @@ def up(
             versions["kubeadm"] = versions["kubernetes"]
         lab.require_tools()
         filled.fill(store, versions, progress=report.say)
-        wanted = shape.names()
-        hosts = lab.up(name, wanted, cache=cache_dir(), progress=report.say, debian=debian, subnets=subnets)
+        hosts = lab.up(
+            name,
+            wanted,
+            cache=cache_dir(),
+            progress=report.say,
+            debian=debian,
+            subnets=subnets,
+            ssh_network=ssh_network,
+            pythons=interpreters,
+        )
         if installer:
             build.ensure(Lab(name), hosts, installer, store, versions, report.say, vip=vip)
             data = {"layout": installer.value, "versions": versions, "hosts": {h.name: str(h.address) for h in hosts}}
@@ -189,7 +220,7 @@ def ssh(context: typer.Context, host: HostName, name: Name = "lab") -> None:
         where = Lab(name)
         found = _host(lab.find_hosts(name), host)
         argv = ["ssh", "-i", str(where.client_key), "-o", f"UserKnownHostsFile={where.known_hosts}"]
-        argv += ["-o", "StrictHostKeyChecking=yes", f"root@{found.address}", *context.args]
+        argv += ["-o", "StrictHostKeyChecking=yes", f"root@{found.ssh_address}", *context.args]
         os.execvp("ssh", argv)  # noqa: S606 - the terminal becomes ssh's own
 
 

@@ -8,6 +8,7 @@ import signal
 import socket
 import uuid
 from dataclasses import dataclass
+from ipaddress import IPv4Interface
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -38,6 +39,16 @@ exec < /dev/null > "$log" 2>&1
 set +e
 while "$@"; [ $? -eq 133 ]; do :; done
 """
+_SSH_NETWORK = """\
+[Service]
+ExecStart=sysctl -qw net.ipv4.conf.all.arp_ignore=1
+ExecStart=ip link add name ssh0 link host0 address {mac} type macvlan mode bridge
+ExecStart=ip address add {own} dev ssh0
+ExecStart=ip link set ssh0 up
+ExecStart=ip route replace default via {gateway}
+"""
+# Where a host sees the installation of another Python.
+_PYTHON = "/usr/lib/scaler-lab-python"
 _PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 
@@ -59,6 +70,11 @@ class Host:
     def address(self) -> IPv4Address:
         """Return the address on the lab's bridge."""
         return self.spec.address
+
+    @property
+    def ssh_address(self) -> IPv4Address:
+        """Return the address at which sshd listens."""
+        return self.spec.ssh_address or self.spec.address
 
     @property
     def directory(self) -> Path:
@@ -91,7 +107,7 @@ class Host:
     def answers(self, *, timeout: float = 0.5) -> bool:
         """Return whether the host's sshd answers with its banner."""
         try:
-            with socket.create_connection((str(self.address), 22), timeout=timeout) as connection:
+            with socket.create_connection((str(self.ssh_address), 22), timeout=timeout) as connection:
                 return connection.recv(4) == b"SSH-"
         except OSError:
             return False
@@ -106,7 +122,7 @@ class Host:
                 raise LabError(f"{self.name} did not start: {self._end_of_console()}", hint=f"see {self.console}")
             return self.answers()
 
-        wait_until(up, f"{self.name} answers on {self.address} (console: {self.console})", timeout=timeout)
+        wait_until(up, f"{self.name} answers on {self.ssh_address} (console: {self.console})", timeout=timeout)
 
     def stop(self, *, timeout: float = 120) -> None:
         """Shut the host down cleanly: units are stopped, disks are written."""
@@ -224,6 +240,7 @@ class Host:
             f"--hostname={self.name}",
             f"--directory={self.disk.root}",
             "--bind=/dev/kmsg",
+            *([f"--bind-ro={self.spec.python.parents[1]}:{_PYTHON}"] if self.spec.python else []),
             f"--bind={shared}:/srv/shared",
             *(f"--bind={self.disk.mount / name}:{target}" for name, target in REAL.items()),
             # systemd 257 and newer boot on cgroup v1 only with this variable.
@@ -266,7 +283,26 @@ class Host:
             self._write(f"{home}/.ssh/authorized_keys", f"{client}\n", mode=0o600)
             for path in (self.disk.root / home / ".ssh", self.disk.root / home / ".ssh" / "authorized_keys"):
                 os.chown(path, owner, owner)
+        if self.spec.ssh_address:
+            self._add_ssh_network(self.spec.ssh_address)
+        if self.spec.python:
+            self._replace_python(self.spec.python)
         self.disk.seeded()
+
+    def _add_ssh_network(self, address: IPv4Address) -> None:
+        """Add a second interface. It has the default route, and sshd listens only there."""
+        own = IPv4Interface(f"{address}/{self.subnet.prefixlen}")
+        unit = _SSH_NETWORK.format(mac=self.spec.mac.replace("02:5c", "02:5e", 1), own=own, gateway=own.network[1])
+        self._write("etc/systemd/system/scaler-lab-early.service.d/ssh-network.conf", unit)
+        self._write("etc/ssh/sshd_config.d/ssh-network.conf", f"ListenAddress {address}\n")
+
+    def _replace_python(self, python: Path) -> None:
+        """Make ``python`` the host's python3, as on a distribution that ships that release."""
+        libraries = (python.parents[1] / "lib").glob("libpython3.*.so.*")
+        links = {f"usr/lib/{library.name}": f"{_PYTHON}/lib/{library.name}" for library in libraries}
+        for name, target in {"usr/bin/python3": f"{_PYTHON}/bin/{python.name}", **links}.items():
+            (self.disk.root / name).unlink(missing_ok=True)
+            (self.disk.root / name).symlink_to(target)
 
     def _write(self, name: str, text: str, *, mode: int = 0o644) -> None:
         path = self.disk.root / name.removeprefix("/")

@@ -78,6 +78,7 @@ def write(
         "etcd": members,
         "loadbalancers": masters if shared else balancers,
         "standby": [host for host in hosts if host not in active],
+        "addresses": {host.name: _addresses(host) for host in hosts},
         "reflectors": network.reflectors,
         "loadbalancer": shape.balancer.value,
         "vip": vip,
@@ -185,6 +186,10 @@ def _of(hosts: Sequence[Host], role: str) -> list[Host]:
     return [host for host in hosts if role_of(host.name) == role]
 
 
+def _addresses(host: Host) -> dict[str, str]:
+    return {"ansible_host": str(host.ssh_address)} | ({"node_ip": str(host.address)} if host.spec.ssh_address else {})
+
+
 def _manifest(path: Path, store: Path) -> None:
     lines = []
     for sums in sorted(store.glob(f"*/*/*/{SUMS}")):
@@ -208,7 +213,7 @@ def _extend(path: Path, hosts: Sequence[Host]) -> None:
     standby = children["standby"]
     standby["hosts"] = standby.get("hosts") or {}
     for host in new:
-        standby["hosts"][host.name] = {"ansible_host": str(host.address)}
+        standby["hosts"][host.name] = _addresses(host)
     with path.with_suffix(".new").open("w", encoding="utf-8") as file:
         yaml.dump(tree, file)
     path.with_suffix(".new").replace(path)

@@ -22,7 +22,7 @@ from scaler.lab.record import Record
 from scaler.lab.tools import wait_until
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
+    from collections.abc import Callable, Iterator, Mapping, Sequence
     from ipaddress import IPv4Address, IPv4Network
     from pathlib import Path
 
@@ -69,7 +69,7 @@ class LabStatus:
     hosts: tuple[HostStatus, ...]
 
 
-def up(
+def up(  # noqa: PLR0913 - the options of a lab
     name: str,
     hosts: Sequence[str],
     *,
@@ -78,6 +78,8 @@ def up(
     disk_bytes: int = DISK_BYTES,
     debian: int = min(RELEASES),
     subnets: int = 1,
+    ssh_network: bool = False,
+    pythons: Mapping[str, Path] | None = None,
 ) -> tuple[Host, ...]:
     """Create the lab and ``hosts``, and return them when all answer on SSH. Existing hosts stay as they are."""
     require_tools()
@@ -89,8 +91,10 @@ def up(
         # A host's disk needs the base image with which it was created. Only a new lab uses a newer recipe.
         base = known.base if known and known.base.is_dir() else ensure_base(cache, RELEASES[debian], progress)
         with _machine_locked():
-            known = known or Record(subnet=_free_subnet(lab), base=base, disk_bytes=disk_bytes, subnets=subnets)
-            known = known.model_copy(update={"base": base}).with_hosts(hosts)
+            known = known or Record(
+                subnet=_free_subnet(lab), base=base, disk_bytes=disk_bytes, subnets=subnets, ssh_network=ssh_network
+            )
+            known = known.model_copy(update={"base": base}).with_hosts(hosts, pythons)
             record.save(lab, known)
             share(lab.root)
             progress(f"bridge {lab.bridge}, {known.subnet}")
@@ -105,7 +109,7 @@ def up(
 
         def switch_on(host: Host) -> None:
             host.power_on()
-            progress(f"{host.name} answers on {host.address}")
+            progress(f"{host.name} answers on {host.ssh_address}")
 
         _all_at_once(switch_on, wanted)
     return tuple(wanted)
@@ -184,7 +188,7 @@ def _free_subnet(lab: Lab) -> IPv4Network:
 
 
 def _write_known_hosts(lab: Lab, hosts: Sequence[Host]) -> None:
-    lines = [f"{host.name},{host.address} {' '.join(host.public_key.split()[:2])}\n" for host in hosts]
+    lines = [f"{host.name},{host.ssh_address} {' '.join(host.public_key.split()[:2])}\n" for host in hosts]
     new = lab.known_hosts.with_suffix(".new")
     new.write_text("".join(lines))
     new.replace(lab.known_hosts)

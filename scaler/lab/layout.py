@@ -29,11 +29,17 @@ def _parent() -> Path:
 
 @dataclass(frozen=True)
 class LabHost:
-    """What never changes for a host: its name, IP address and MAC address."""
+    """What never changes for a host: its name, IP address and MAC address.
+
+    ``ssh_address`` is its address on a second network for SSH. ``python`` is the interpreter of this machine that
+    replaces the host's own.
+    """
 
     name: str
     address: IPv4Address
     mac: str
+    ssh_address: IPv4Address | None = None
+    python: Path | None = None
 
 
 @dataclass(frozen=True)

@@ -2,18 +2,19 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from ipaddress import IPv4Network
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pydantic import BaseModel, ConfigDict, ValidationError
 
-from scaler.errors import LabError
+from scaler.errors import InputError, LabError
 from scaler.lab.layout import LabHost, place
 from scaler.lab.roles import WORKER, role_of
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Mapping, Sequence
 
     from scaler.lab.layout import Lab
 
@@ -27,20 +28,27 @@ class Record(BaseModel):
     base: Path
     disk_bytes: int
     subnets: int = 1
+    ssh_network: bool = False
     hosts: tuple[LabHost, ...] = ()
 
     @property
     def parts(self) -> tuple[IPv4Network, ...]:
-        """Return the subnet, or its two halves. This machine is the router between them."""
-        return tuple(self.subnet.subnets(self.subnets - 1))
+        """Return the subnet, or its two halves: for more workers, or for SSH. This machine is their router."""
+        return tuple(self.subnet.subnets(int(self.subnets > 1 or self.ssh_network)))
 
-    def with_hosts(self, names: Sequence[str]) -> Record:
+    def with_hosts(self, names: Sequence[str], pythons: Mapping[str, Path] | None = None) -> Record:
         """Return the record with ``names`` added. New hosts get the next address, existing ones keep theirs."""
-        hosts = list(self.hosts)
+        hosts, pythons = list(self.hosts), pythons or {}
+        if others := [host.name for host in hosts if pythons.get(host.name, host.python) != host.python]:
+            raise InputError(
+                f"{', '.join(others)}: created with another Python",
+                hint="give it only to new hosts, like --python n4=3.6, or take the lab down first",
+            )
         for name in names:
             if all(host.name != name for host in hosts):
-                part = self.parts[-1 if role_of(name) == WORKER and name[-1] in "02468" else 0]
-                hosts.append(place(name, part, len(hosts)))
+                part = self.parts[self.subnets - 1 if role_of(name) == WORKER and name[-1] in "02468" else 0]
+                ssh_address = place(name, self.parts[-1], len(hosts)).address if self.ssh_network else None
+                hosts.append(replace(place(name, part, len(hosts)), ssh_address=ssh_address, python=pythons.get(name)))
         return self.model_copy(update={"hosts": tuple(hosts)})
 
 

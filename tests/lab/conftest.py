@@ -18,7 +18,7 @@ import pytest
 from scaler.app.session import kubectl_of, read_cluster
 from scaler.gateways.kube import WITHOUT_PROXY
 from scaler.gateways.process import Completed, run
-from scaler.lab import lab
+from scaler.lab import lab, pythons
 from scaler.lab.layout import Lab
 
 if TYPE_CHECKING:
@@ -30,6 +30,8 @@ if TYPE_CHECKING:
 NAME = os.environ.get("SCALER_TEST_LAB", "test") + os.environ.get("PYTEST_XDIST_WORKER", "")
 FRONTED = os.environ.get("SCALER_TEST_LAB", "") + "fronted"
 WORKERS = ("n1", "n2", "n3", "n4")
+# The oldest Python that scaler supports on hosts, as far as this machine has one older than the hosts' own.
+OLDEST_PYTHON = next((release for release in ("3.6", "3.7", "3.8", "3.9") if release in pythons.installed()), "")
 SCALER = str(Path(sys.executable).with_name("scaler"))
 
 # What scaler could write on a host: every file's checksum, mode and owner.
@@ -97,17 +99,22 @@ class Cluster:
     baseline: bytes = b""
     untouched: dict[str, dict[str, Any]] = field(default_factory=dict)
     environment: dict[str, str] = field(default_factory=dict)
+    # A command that scaler is started through, for example in a mount namespace with other DNS names.
+    wrapper: tuple[str, ...] = ()
 
     def scaler(self, *argv: str, **environment: str) -> Completed:
         """Run scaler as a user does; below the hosts' own work, since in life the controller is another machine."""
         return run(
-            ["nice", "-n", "10", SCALER, *argv], check=False, timeout=1200, env={**self.environment, **environment}
+            [*self.wrapper, "nice", "-n", "10", SCALER, *argv],
+            check=False,
+            timeout=1200,
+            env={**self.environment, **environment},
         )
 
     def start(self, *argv: str) -> subprocess.Popen[str]:
         """Start scaler and leave it running, its JSON lines to be read."""
         return subprocess.Popen(
-            ["nice", "-n", "10", SCALER, *argv],
+            [*self.wrapper, "nice", "-n", "10", SCALER, *argv],
             stdout=subprocess.PIPE,
             stderr=subprocess.DEVNULL,
             text=True,
@@ -278,7 +285,7 @@ def fronted(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 @pytest.fixture(scope="session")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    up = ("--workers", str(len(WORKERS)))
+    up = ("--workers", str(len(WORKERS)), *(("--python", f"n2={OLDEST_PYTHON}") if OLDEST_PYTHON else ()))
     try:
         yield made(NAME, tmp_path_factory.mktemp("state"), keep=kept(), up=up)
     finally:

@@ -65,10 +65,10 @@ def summary(lab: Lab, name: LabLayout, hosts: Sequence[Host]) -> str:
     """Return what a user has to know about a new cluster: how to log in, and which host is not a part of it."""
     master = next(host for host in hosts if role_of(host.name) == MASTER)
     members = (lab.root / _COMPLETE).read_text(encoding="utf-8").split()
-    others = ", ".join(f"{host.name} {host.address}" for host in hosts if host.name not in members)
+    others = ", ".join(f"{host.name} {host.ssh_address}" for host in hosts if host.name not in members)
     return (
         f"lab {lab.name} is up: a cluster in the layout of {name.value} on {', '.join(members)}; "
-        f"other hosts: {others}\nmaster: {master.address}, user root, key {lab.client_key}, "
+        f"other hosts: {others}\nmaster: {master.ssh_address}, user root, key {lab.client_key}, "
         f"known hosts {lab.known_hosts}"
     )
 

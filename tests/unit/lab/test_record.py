@@ -42,3 +42,11 @@ def test_a_spoilt_record_is_named(tmp_path: Path) -> None:
     lab.record.write_text("{")
     with pytest.raises(LabError, match=r"lab\.json"):
         record.load(lab)
+
+
+def test_with_a_network_for_ssh_each_host_has_an_address_in_both_halves(tmp_path: Path) -> None:
+    hosts = make(tmp_path).model_copy(update={"ssh_network": True}).with_hosts(["m1", "n2"]).hosts
+    assert [(str(host.address), str(host.ssh_address)) for host in hosts] == [
+        ("10.213.0.2", "10.213.0.130"),
+        ("10.213.0.3", "10.213.0.131"),
+    ]
