@@ -70,7 +70,7 @@ def test_a_mistyped_colon_is_told_with_its_line(tmp_path: Path) -> None:
     [
         ("    windw: {}\n", 5, "jobs.down.windw: there is no such key"),
         ("    guards:\n      max_change: lots\n", 6, "jobs.down.guards.max_change: Input should be a valid integer"),
-        ("    limit: soon\n", 5, "jobs.down.limit: is not a duration: 90, 90s, 10m, 2h or 7d (given: 'soon')"),
+        ("    limit: soon\n", 5, "jobs.down.limit: is not a duration: 90, 90s, 10m, 1h30m or 7d (given: 'soon')"),
         ("    time_zone: Berlin\n", 5, "jobs.down.time_zone: is not a time zone"),
         ("    window: {not_before: 25:00}\n", 5, "jobs.down.window.not_before: is not a time of day"),
         ("    window: {days: [mon, monday]}\n", 5, "jobs.down.window.days[1]: Input should be 'mon'"),
