@@ -10,7 +10,7 @@ from __future__ import annotations
 import re
 import shlex
 from functools import cached_property
-from pathlib import Path
+from pathlib import Path, PurePosixPath
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import InputError, IntegrityError
@@ -25,7 +25,12 @@ if TYPE_CHECKING:
 
     from scaler.model.inventory import Settings
 
-_ENTRY = re.compile(r"\s*([0-9a-fA-F]{64})\s+\*?(\S.*?)\s*")
+_DIGEST = r"(?P<digest>[0-9a-fA-F]{64})"
+# As sha256sum writes it, and with --tag, as on BSD and by openssl. A line with an escaped path starts with a backslash.
+_ENTRIES = (
+    re.compile(rf"\\?{_DIGEST}\s+\*?(?P<path>\S.*)"),
+    re.compile(rf"\\?SHA(?:2-)?256 ?\((?P<path>.+)\) ?= ?{_DIGEST}", re.IGNORECASE),
+)
 
 __all__ = ["CACHE_VARIABLE", "Binary", "Store", "add_digests", "cache_dir", "read_manifest"]
 
@@ -114,20 +119,28 @@ class Store:
 
 
 def read_manifest(path: Path, *, hint: str = "") -> dict[str, str]:
-    """Read lines of ``<sha256>  <path in the store>``, as sha256sum writes them (with ``*`` for binary mode)."""
+    """Return the digests in the output of sha256sum, by their paths in the store.
+
+    A path can have backslashes, and the store's own directory before it. A line without that directory has priority.
+    """
     try:
-        lines = text.read(path).splitlines()
+        lines = [line.strip() for line in text.read(path).splitlines()]
     except OSError as e:
         raise InputError(f"{path}: the manifest of binaries cannot be read: {e.strerror}", hint=hint) from e
-    manifest = {}
+    written = dict[tuple[str, ...], str]()
     for number, line in enumerate(lines, 1):
-        if not line.strip() or line.startswith("#"):
+        if not line or line.startswith("#"):
             continue
-        found = _ENTRY.fullmatch(line)
+        found = next(filter(None, (entry.fullmatch(line) for entry in _ENTRIES)), None)
         if not found:
-            raise InputError(f"{path}:{number}: not '<sha256>  <path>'")
-        manifest[found[2]] = found[1].lower()
-    return manifest
+            raise InputError(f"{path}:{number}: not '<sha256>  <path>'", hint="write it as sha256sum does")
+        parts, digest = PurePosixPath(found["path"].replace("\\", "/")).parts, found["digest"].lower()
+        if written.setdefault(parts, digest) != digest:
+            raise InputError(
+                f"{path}:{number}: {'/'.join(parts)} is there twice, with different digests",
+                hint="delete the line that is wrong",
+            )
+    return {"/".join(parts[-len(Binary._fields) :]): written[parts] for parts in sorted(written, key=len, reverse=True)}
 
 
 def add_digests(path: Path, digests: Mapping[str, str]) -> None:

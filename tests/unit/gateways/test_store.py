@@ -137,3 +137,31 @@ def test_a_manifest_is_read_as_programs_on_windows_write_it(tmp_path: Path, line
 def test_a_manifest_that_is_not_there_is_said(tmp_path: Path) -> None:
     with pytest.raises(InputError, match="cannot be read: No such file"):
         read_manifest(tmp_path / "none")
+
+
+WINDOWS_PATH = KUBELET.path.replace("/", "\\")
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        f"{DIGEST}  ./{KUBELET.path}",
+        f"{DIGEST} *./{KUBELET.path}",
+        f"{DIGEST}  /srv/my store/{KUBELET.path}",
+        f"{DIGEST.upper()}\t.\\{WINDOWS_PATH}",
+        f"\\{DIGEST}  {WINDOWS_PATH}".replace("\\k", "\\\\k"),
+        f"SHA256 (./{KUBELET.path}) = {DIGEST}",
+        f"SHA2-256({KUBELET.path})= {DIGEST}",
+        f"  # twice\r\n{DIGEST}  {KUBELET.path}\r\n{DIGEST}  ./{KUBELET.path}",
+        f"{DIGEST}  {KUBELET.path}\n{'0' * 64}  old/{KUBELET.path}",
+    ],
+)
+def test_a_manifest_is_read_as_checksum_programs_write_it(tmp_path: Path, line: str) -> None:
+    (tmp_path / "sums").write_text(f"{line}\n")
+    assert read_manifest(tmp_path / "sums") == {KUBELET.path: DIGEST}
+
+
+def test_two_digests_of_one_file_are_refused(tmp_path: Path) -> None:
+    (tmp_path / "sums").write_text(f"{DIGEST}  {KUBELET.path}\n{'0' * 64}  ./{KUBELET.path}\n")
+    with pytest.raises(InputError, match=f"sums:2: {KUBELET.path} is there twice, with different digests"):
+        read_manifest(tmp_path / "sums")
