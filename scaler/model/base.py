@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import reprlib
+from datetime import date
 from typing import TYPE_CHECKING
 
 from pydantic import BaseModel, ConfigDict, ValidationError
@@ -11,11 +13,31 @@ from scaler.errors import InputError
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
+    from pydantic_core import ErrorDetails
+
+_SHORT = reprlib.Repr()
+_SHORT.maxstring, _SHORT.maxlevel = 200, 2
+
 
 class Value(BaseModel):
     """A frozen model that refuses unknown fields: a typo in a field's name is an error with its path."""
 
     model_config = ConfigDict(frozen=True, extra="forbid", defer_build=True)
+
+
+def needs_quotes(value: object) -> str:
+    """Return the message for ``value`` where text is wanted, if YAML made it of text without quotes; else "".
+
+    The text cannot be restored: ``yes`` is True, ``010`` is 8 and ``1.30`` is 1.3.
+    """
+    kinds = ((bool, "a boolean"), (int | float, "a number"), (date, "a date"))
+    return next((f"is read as {name}: put it in quotes" for kind, name in kinds if isinstance(value, kind)), "")
+
+
+def message_of(finding: ErrorDetails) -> str:
+    """Return the message of one of pydantic's findings, for the person who wrote the value."""
+    wants_text = finding["type"] in {"string_type", "path_type"}
+    return (wants_text and needs_quotes(finding["input"])) or finding["msg"].removeprefix("Value error, ")
 
 
 def input_error(
@@ -38,8 +60,8 @@ def input_error(
         value = finding["input"]
         # The input of a finding about a whole model is all its fields; the message names those that matter.
         result = finding["type"] != "missing" and not (isinstance(value, dict) and finding["type"] == "value_error")
-        given = f" (given: {value!r})" if result else ""
-        message = finding["msg"].removeprefix("Value error, ")
+        given = f" (given: {_SHORT.repr(value)})" if result else ""
+        message = message_of(finding)
         if value is None and finding["type"].endswith("_type"):
             message, given = "has no value", ""
         if finding["type"] == "missing":
