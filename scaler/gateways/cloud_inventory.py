@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING
 from pydantic import ValidationError
 from ruamel.yaml import YAML
 from ruamel.yaml.constructor import RoundTripConstructor
-from ruamel.yaml.error import YAMLError
 
 from scaler.errors import InputError
+from scaler.gateways import safe_yaml, text
 from scaler.model.base import input_error
 from scaler.model.cloud_cluster import CloudCluster
 from scaler.model.clouds import BINARY, KINDS, MANAGED
@@ -61,18 +61,19 @@ def is_one(directory: Path) -> bool:
 
 def _variables(file: Path) -> dict[str, object]:
     # The file of a self-managed cluster can be large, and is not parsed if it has no kind.
-    if not file.is_file() or not _KIND.search(file.read_text(encoding="utf-8", errors="replace")):
+    if not file.is_file():
         return {}
+    # The round-trip loader accepts tags like !vault.
+    yaml = YAML(pure=True)
+    yaml.Constructor = _DatesAsText
     try:
-        # The round-trip loader accepts tags like !vault.
-        yaml = YAML(pure=True)
-        yaml.Constructor = _DatesAsText
-        parsed = yaml.load(file.read_bytes())
-    except YAMLError as e:
+        content = text.read(file)
+        parsed = safe_yaml.load_with(yaml, file, content) if _KIND.search(content) else None
+    except InputError:
         if (file.parents[1] / "hosts.yml").exists():
-            # The code that reads inventories of self-managed clusters reports the error, with its line.
+            # The code that reads inventories of self-managed clusters has its own limits, and reports any error.
             return {}
-        mark = getattr(e, "problem_mark", None)
-        line = f":{mark.line + 1}" if mark else ""
-        raise InputError(f"{file}{line}: not YAML: {getattr(e, 'problem', None) or e}") from e
+        raise
+    except OSError as e:
+        raise InputError(f"{file} cannot be read: {e.strerror}") from e
     return {str(key): value for key, value in parsed.items()} if isinstance(parsed, dict) else {}

@@ -10,13 +10,11 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import yaml
 
 from scaler.errors import InputError
+from scaler.gateways import safe_yaml
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
     from pathlib import Path
-
-# The C loader takes a twentieth of the time, and a change of the control plane reads the file dozens of times.
-_LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 
 
 class Kubeconfig(NamedTuple):
@@ -104,9 +102,9 @@ def _missing(path: Path | str, why: str) -> InputError:
 def _current_context(path: Path) -> Iterator[tuple[Any, Any]]:
     """Yield the file's content and its current context; raise InputError if something is missing in them."""
     try:
-        config = yaml.load(path.read_text(encoding="utf-8"), Loader=_LOADER)  # noqa: S506 - both loaders are safe
+        config = safe_yaml.read(path)
         yield config, next(c["context"] for c in config["contexts"] if c["name"] == config["current-context"])
     except OSError as e:
         raise _missing(e.filename, e.strerror or "cannot be read") from e
-    except (yaml.YAMLError, KeyError, TypeError, StopIteration, ValueError) as e:
+    except (AttributeError, KeyError, TypeError, StopIteration, ValueError) as e:
         raise InputError(f"{path}: not a kubeconfig with a current context: {e!r}") from e

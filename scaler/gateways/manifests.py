@@ -4,9 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-import yaml
-
 from scaler.errors import InputError
+from scaler.gateways import safe_yaml, text
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -14,30 +13,13 @@ if TYPE_CHECKING:
 
     from scaler.gateways.kube import JsonObject
 
-# The largest published manifests of CNI plugins have a tenth of this size.
-MAX_BYTES = 32 << 20
-
-
-# libyaml reads the manifest of a CNI plugin in 1 s, the parser in Python in 10 s.
-class _Loader(getattr(yaml, "CSafeLoader", yaml.SafeLoader)):  # type: ignore[misc]
-    """Reads a date as text, as the API server does."""
-
-    yaml_implicit_resolvers = {  # noqa: RUF012 - PyYAML's own
-        first: [each for each in found if each[0] != "tag:yaml.org,2002:timestamp"]
-        for first, found in yaml.SafeLoader.yaml_implicit_resolvers.items()
-    }
-
 
 def read(path: Path) -> list[JsonObject]:
     """Return the objects in ``path``; raises InputError if it is not a manifest, with the line of a syntax error."""
     try:
-        if path.stat().st_size > MAX_BYTES:
-            raise InputError(f"{path}: larger than {MAX_BYTES >> 20} MiB", hint="split it; nothing was changed")
-        found = [each for part in yaml.load_all(path.read_bytes(), Loader=_Loader) for each in _objects(part)]
+        found = [each for part in safe_yaml.load_all(path, text.read(path)) for each in _objects(part)]
     except OSError as e:
         raise InputError(f"{path}: {e.strerror}", hint="correct the path; nothing was changed") from e
-    except (yaml.YAMLError, UnicodeDecodeError) as e:
-        raise InputError(f"{path}: not YAML: {' '.join(str(e).split())}", hint="nothing was changed") from e
     for each in found:
         if not (isinstance(each, dict) and _has_a_name(each)):
             raise InputError(

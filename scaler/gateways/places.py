@@ -25,7 +25,8 @@ _NAMES = (
 )
 # Other files in an inventory's directory; Ansible gets the same list.
 IGNORED = (
-    *(r"^\.", r"^known_hosts", r"^jobs\.yaml$", r"^scaler\.yml$", r"\.(sha256|kubeconfig|crt|key|pub|pem)$"),
+    *(r"^\.", r"^known_hosts", r"^jobs\.ya?ml$", r"^scaler\.ya?ml$", r"^(pki|layout)$"),
+    r"\.(sha256|kubeconfig|crt|key|pub|pem)$",
     *(r"\.(py[co]|swp|bak|rpm|md|txt|rst|orig|cfg|retry|j2|sample)$", r"~$"),
 )
 

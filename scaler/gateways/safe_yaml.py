@@ -6,7 +6,7 @@ in errors: a file, or an option.
 
 from __future__ import annotations
 
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -36,7 +36,7 @@ Loader.add_constructor("tag:yaml.org,2002:timestamp", Loader.construct_scalar)
 
 
 @dataclass
-class Size:
+class _Size:
     """The size of a value with all aliases expanded."""
 
     values: int = 0
@@ -52,22 +52,28 @@ def read(path: Path) -> Any:  # noqa: ANN401 - any YAML value
 def load(where: Path | str, content: str, loader: type[Loader] = Loader) -> Any:  # noqa: ANN401 - as above
     """Return the only document in ``content``."""
     with _input_errors(where, content):
-        _measure(where, yaml.parse(content, Loader=Loader))
+        _check_events(where, yaml.parse(content, Loader=Loader))
         return yaml.load(content, Loader=loader)  # noqa: S506 - a safe loader
 
 
 def load_all(where: Path | str, content: str) -> list[Any]:
     """Return all documents in ``content``."""
     with _input_errors(where, content):
-        _measure(where, yaml.parse(content, Loader=Loader))
+        _check_events(where, yaml.parse(content, Loader=Loader))
         return list(yaml.load_all(content, Loader=Loader))
 
 
-def compose(where: Path | str, content: str) -> tuple[Any, Size]:
-    """Return the nodes of the only document in ``content``, which have their lines, and its size."""
+def compose(where: Path | str, content: str) -> Any:  # noqa: ANN401 - any kind of node
+    """Return the nodes of the only document in ``content``, which have their lines."""
     with _input_errors(where, content):
-        size = _measure(where, yaml.parse(content, Loader=Loader))
-        return yaml.compose(content, Loader=Loader), size
+        _check_events(where, yaml.parse(content, Loader=Loader))
+        return yaml.compose(content, Loader=Loader)
+
+
+def check_limits(where: Path | str, content: str) -> None:
+    """Refuse ``content`` if it exceeds a limit, but not if it is not YAML."""
+    with suppress(yaml.YAMLError):
+        _check_events(where, yaml.parse(content, Loader=Loader))
 
 
 def load_with(ruamel: YAML, where: Path | str, content: str) -> Any:  # noqa: ANN401 - as above
@@ -78,34 +84,34 @@ def load_with(ruamel: YAML, where: Path | str, content: str) -> Any:  # noqa: AN
         raise text.over_limit(where, f"is larger than {MAX_RUAMEL_BYTES >> 20} MB")
     with _input_errors(where, content, YAMLError):
         try:
-            _measure(where, yaml.parse(content, Loader=Loader))
+            _check_events(where, yaml.parse(content, Loader=Loader))
         except yaml.YAMLError:
             # YAML 1.2 allows some text that the fast parser refuses.
-            _measure(where, YAML(pure=True).parse(content))
+            _check_events(where, YAML(pure=True).parse(content))
         return ruamel.load(content)
 
 
-def _measure(where: Path | str, events: Iterable[Any]) -> Size:
-    total = Size()
+def _check_events(where: Path | str, events: Iterable[Any]) -> None:
+    total = _Size()
     # None for a list or map that has not ended yet.
-    anchors: dict[str, Size | None] = {}
+    anchors: dict[str, _Size | None] = {}
     # Each open list or map: its anchor, and the totals before it with the depth of its content.
-    opened: list[tuple[str | None, Size]] = []
+    opened: list[tuple[str | None, _Size]] = []
     for event in events:
         # By name, since PyYAML and ruamel.yaml each have their own classes.
         kind, anchor = type(event).__name__, getattr(event, "anchor", None)
         if kind in {"MappingStartEvent", "SequenceStartEvent"}:
-            opened.append((anchor, Size(total.values, total.characters)))
-            size, added = None, Size(1)
+            opened.append((anchor, _Size(total.values, total.characters)))
+            size, added = None, _Size(1)
         elif kind in {"MappingEndEvent", "SequenceEndEvent"}:
             anchor, before = opened.pop()
-            size = Size(total.values - before.values, total.characters - before.characters, before.depth + 1)
-            added = Size(depth=size.depth)
+            size = _Size(total.values - before.values, total.characters - before.characters, before.depth + 1)
+            added = _Size(depth=size.depth)
         elif kind == "ScalarEvent":
-            size = added = Size(1, len(event.value))
+            size = added = _Size(1, len(event.value))
         elif kind == "AliasEvent":
             # The loader reports an alias without an anchor.
-            size = anchors.get(event.anchor, Size())
+            size = anchors.get(event.anchor, _Size())
             if size is None:
                 raise InputError(f"{where}:{event.start_mark.line + 1}: *{anchor} is inside its own anchor")
             added = size
@@ -120,10 +126,9 @@ def _measure(where: Path | str, events: Iterable[Any]) -> Size:
         total.depth = max(total.depth, len(opened) + added.depth)
         if problem := _excess(total):
             raise text.over_limit(f"{where}:{event.start_mark.line + 1}", problem)
-    return total
 
 
-def _excess(size: Size) -> str:
+def _excess(size: _Size) -> str:
     if size.depth > MAX_DEPTH:
         return f"is nested more than {MAX_DEPTH} levels deep"
     if size.values > MAX_VALUES:

@@ -30,6 +30,7 @@ _MISTYPED = {
     re.compile(r"^\s*```"): "it was copied with the text: remove the lines with ```",
     re.compile(r"^[\s{-]*[A-Za-z_][\w.-]*:[^\s:/]"): "add a space after the colon",
 }
+_SECRET = re.compile(r"((?:pass|token|secret|key)[\w-]*\W).+", re.IGNORECASE)
 
 
 def read_bytes(path: Path) -> bytes:
@@ -94,5 +95,6 @@ def not_yaml(path: Path | str, content: str, line: int | None, problem: str) -> 
     for number, text in reversed(written[-2:]):
         for pattern, hint in _MISTYPED.items():
             if pattern.search(text):
-                return InputError(f"{path}:{number}: {text.strip()!r} is not 'name: value'", hint=hint)
+                shown = _SECRET.sub(r"\1***", text.strip()[:200])
+                return InputError(f"{path}:{number}: {shown!r} is not 'name: value'", hint=hint)
     return InputError(f"{path}:{line + 1}: {problem}")

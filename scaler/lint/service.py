@@ -11,9 +11,10 @@ from scaler.checks import masters
 from scaler.components import collect, read
 from scaler.components.model import Component, Machine, Place, Setting, Text
 from scaler.errors import InputError, PartialError, PreflightError, ScalerError, UnreachableError
-from scaler.gateways import kubeconfig
+from scaler.gateways import kubeconfig, safe_yaml
 from scaler.gateways.clock import SystemClock
 from scaler.gateways.ssh import on_each
+from scaler.gateways.text import read as read_text
 from scaler.lint import expiry, rules
 from scaler.lint.rules import LintFinding, Subject
 from scaler.model import versions
@@ -146,9 +147,10 @@ def inspect_file(path: Path, name: str, *, target: str) -> LintReport:
     if not target:
         raise InputError("the version that the file is for is missing", hint="use --for VERSION")
     try:
-        text = Text(path=str(path), text=path.read_text(encoding="utf-8"))
-    except (OSError, UnicodeDecodeError) as e:
-        raise InputError(f"{path} cannot be read: {getattr(e, 'strerror', None) or e}") from e
+        text = Text(path=str(path), text=read_text(path))
+    except OSError as e:
+        raise InputError(f"{path} cannot be read: {e.strerror}") from e
+    safe_yaml.check_limits(path, text.text)
     component = read.of_file(text, name)
     if component is None:
         raise InputError(f"{path} does not show its component", hint=f"use --component, one of {', '.join(read.NAMES)}")

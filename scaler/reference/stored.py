@@ -10,7 +10,7 @@ import yaml
 from pydantic import ValidationError
 
 from scaler.errors import InputError
-from scaler.gateways import text
+from scaler.gateways import safe_yaml, text
 from scaler.gateways.files import new_directory, write_atomically
 from scaler.model.base import input_error
 from scaler.model.worker_model import PEER_FIELDS, PLACEHOLDER, NodeValues, WorkerModel
@@ -58,7 +58,7 @@ def read(directory: Path) -> WorkerModel:
     """Return the model in ``directory``, without the secret files that are not provided yet; raises InputError."""
     index = directory / INDEX
     try:
-        model = WorkerModel.model_validate(yaml.safe_load(text.read(index)))
+        model = WorkerModel.model_validate(safe_yaml.read(index))
         texts = {
             path: _text(place_of(directory, path), file)
             for path, file in model.files.items()
@@ -67,8 +67,6 @@ def read(directory: Path) -> WorkerModel:
     except OSError as e:
         hint = "restore it, or write the model again: scaler adopt --refresh --reference NODE --name CLUSTER"
         raise InputError(f"{e.filename}: {e.strerror}", hint=hint) from e
-    except yaml.YAMLError as e:
-        raise InputError(f"{index} is not YAML: {' '.join(str(e).split())}") from e
     except ValidationError as e:
         raise input_error(str(index), e) from e
     _must_know_placeholders(index, model.model_dump_json())
@@ -77,7 +75,7 @@ def read(directory: Path) -> WorkerModel:
 
 def _text(path: Path, file: File) -> str:
     """Return a file without what an editor or git on Windows has added."""
-    data = path.read_bytes()
+    data = text.read_bytes(path)
     if data.startswith((codecs.BOM_UTF8, codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
         data = text.read(path).encode()
     content = (data if file.crlf or b"\0" in data else data.replace(b"\r\n", b"\n")).decode("latin-1")

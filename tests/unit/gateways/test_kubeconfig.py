@@ -42,7 +42,7 @@ def test_an_authority_in_a_file_is_looked_for_beside_the_kubeconfig(tmp_path: Pa
 @pytest.mark.parametrize("text", ["", "a: [", "- 1", "current-context: none\ncontexts: []\nclusters: []\n"])
 def test_what_is_no_kubeconfig_is_refused_with_its_path(tmp_path: Path, text: str) -> None:
     (tmp_path / "admin").write_text(text)
-    with pytest.raises(InputError, match="admin: not a kubeconfig with a current context"):
+    with pytest.raises(InputError, match=r"admin(: not a kubeconfig with a current context|:2: not YAML)"):
         kubeconfig.read(tmp_path / "admin")
 
 

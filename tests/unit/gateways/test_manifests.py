@@ -12,6 +12,7 @@ from hypothesis import strategies as st
 
 from scaler.errors import InputError
 from scaler.gateways import manifests
+from scaler.gateways.text import MAX_BYTES
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -50,10 +51,10 @@ def test_a_date_is_text(tmp_path: Path) -> None:
     [
         (b"", "no object of Kubernetes is in it"),
         (b"---\n# nothing\n", "no object of Kubernetes is in it"),
-        (b"kind: [", "not YAML: .* line 2"),
+        (b"kind: [", ":2: not YAML"),
         (b"<html>not found</html>", "not an object of Kubernetes: <html>"),
         (b"apiVersion: v1\nkind: Namespace\n", "not an object of Kubernetes"),
-        ("name: \xe9".encode("latin-1"), "not YAML"),
+        ("name: \xe9".encode("latin-1"), ":1: is not UTF-8"),
         (b"a: !!python/object/apply:os.getcwd []", "not YAML"),
     ],
 )
@@ -74,8 +75,8 @@ def test_a_file_that_is_not_there_is_refused(tmp_path: Path) -> None:
 def test_a_file_past_the_limit_is_not_read(tmp_path: Path) -> None:
     path = tmp_path / "large.yaml"
     with path.open("wb") as file:
-        file.truncate(manifests.MAX_BYTES + 1)
-    with pytest.raises(InputError, match="larger than 32 MiB"):
+        file.truncate(MAX_BYTES + 1)
+    with pytest.raises(InputError, match="larger than 32 MB"):
         manifests.read(path)
 
 

@@ -85,7 +85,12 @@ def count(value: object) -> int:
 @given(st.recursive(st.integers(), lambda inner: st.lists(inner) | st.dictionaries(st.text("ab"), inner), max_leaves=9))
 def test_the_size_counts_each_alias_as_its_value(value: object) -> None:
     shared = [value, {"again": value}, value]
-    assert safe_yaml.compose("f", yaml.safe_dump(shared))[1].values == count(shared)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(safe_yaml, "MAX_VALUES", count(shared))
+        assert safe_yaml.load("f", yaml.safe_dump(shared)) == shared
+        patch.setattr(safe_yaml, "MAX_VALUES", count(shared) - 1)
+        with pytest.raises(InputError, match="values"):
+            safe_yaml.load("f", yaml.safe_dump(shared))
 
 
 @settings(deadline=None, max_examples=200)

@@ -26,3 +26,8 @@ def test_a_file_past_the_limit_is_refused(tmp_path: Path) -> None:
         file.truncate(text.MAX_BYTES + 1)
     with pytest.raises(InputError, match=r"hosts\.yml: is larger than 32 MB"):
         text.read(path)
+
+
+def test_a_mistyped_line_is_quoted_without_its_secret() -> None:
+    error = text.not_yaml("admin", "user:\n  client-key-data:LS0tLS1C\n", 1, "")
+    assert error.message == "admin:2: 'client-key-data:***' is not 'name: value'"

@@ -80,7 +80,7 @@ def test_a_model_that_was_saved_on_windows_is_the_same(tmp_path: Path, encoding:
     [
         ("index.yml", OTHER, "/k/../../x", "not a plain absolute path"),
         ("index.yml", "version: 1", "version: 2", "version"),
-        ("index.yml", "units:", "units: [", "is not YAML"),
+        ("index.yml", "units:", "units: [", "not YAML"),
         (f"files{UNIT}", "node_ip", "nodeip", "unknown placeholder"),
     ],
 )
