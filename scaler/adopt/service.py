@@ -52,6 +52,7 @@ class Choices(NamedTuple):
     reference: str = ""
     loadbalancers: tuple[str, ...] = ()
     with_keys: bool = False
+    ssh_addresses: tuple[str, ...] = ()
 
 
 class Adopted(NamedTuple):

@@ -29,5 +29,5 @@ def interface_of(ssh: Ssh, host: Host, address: str) -> str:
     """Return the interface that has ``address``; raises ScalerError if none has."""
     found = interfaces(ssh, host).get(address)
     if found is None:
-        raise ScalerError(f"{host.name}: no interface has {address}", hint="correct ansible_host")
+        raise ScalerError(f"{host.name}: no interface has {address}", hint="correct its node_ip or ansible_host")
     return found

@@ -10,6 +10,7 @@ from __future__ import annotations
 import json
 import os
 import re
+import shlex
 import shutil
 import sys
 import tempfile
@@ -25,6 +26,7 @@ from scaler import assets
 from scaler.errors import ScalerError
 from scaler.gateways import orphans
 from scaler.gateways.process import LOCALE
+from scaler.model.endpoints import split_host_port
 from scaler.model.logs import cause
 
 if TYPE_CHECKING:
@@ -33,6 +35,7 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Connection, Host
 
 _MAX_FORKS = 50
+_STRICT = "-o StrictHostKeyChecking=yes -o GlobalKnownHostsFile=/dev/null -o ConnectTimeout=8"
 # With a tag Ansible would read these as none, booleans, dates or numbers in spite of quotes. None can be a template.
 _OTHER_TYPE = re.compile(r"(?i)|~|null|yes|no|on|off|true|false|[-+]?\.(inf|nan)|[-+.]?\d[\w:+-]*(\.[\w+-]*)?")
 
@@ -117,7 +120,7 @@ class RunnerPlaybooks:
         try:
             inventory = private / "inventory.yml"
             with inventory.open("w", encoding="utf-8") as file:
-                _yaml().dump(_inventory(group, hosts, variables, host_variables or {}), file)
+                _yaml().dump(_inventory(group, hosts, variables, host_variables or {}, self._known_hosts), file)
             seen = _Results(progress)
             done = ansible_runner.run(
                 private_data_dir=str(private),
@@ -155,9 +158,7 @@ class RunnerPlaybooks:
             "ANSIBLE_CONFIG": str(assets.PLAYBOOKS / "ansible.cfg"),
             # Ansible needs a writable directory.
             "ANSIBLE_LOCAL_TEMP": str(self._private),
-            "ANSIBLE_SSH_ARGS": f"-o UserKnownHostsFile={self._known_hosts} {shared}"
-            "-o StrictHostKeyChecking=yes "
-            "-o GlobalKnownHostsFile=/dev/null -o ConnectTimeout=8 "
+            "ANSIBLE_SSH_ARGS": f"-o UserKnownHostsFile={self._known_hosts} {shared}{_STRICT} "
             "-o ServerAliveInterval=5 -o ServerAliveCountMax=3",
             "ANSIBLE_SSH_CONTROL_PATH_DIR": str(self._control),
         }
@@ -220,7 +221,11 @@ def _yaml() -> YAML:
 
 
 def _inventory(
-    group: str, hosts: Iterable[Host], variables: Mapping[str, Any], host_variables: Mapping[str, Mapping[str, Any]]
+    group: str,
+    hosts: Iterable[Host],
+    variables: Mapping[str, Any],
+    host_variables: Mapping[str, Mapping[str, Any]],
+    known_hosts: Path,
 ) -> dict[str, Any]:
     return {
         "all": {
@@ -228,7 +233,7 @@ def _inventory(
             "children": {
                 group: {
                     "hosts": {
-                        host.name: _unsafe({**_connection(host.connection), **host_variables.get(host.name, {})})
+                        host.name: _unsafe({**_of_host(host, known_hosts), **host_variables.get(host.name, {})})
                         for host in hosts
                     }
                 }
@@ -237,8 +242,10 @@ def _inventory(
     }
 
 
-def _connection(connection: Connection) -> dict[str, Any]:
+def _of_host(host: Host, known_hosts: Path) -> dict[str, Any]:
+    connection = host.connection
     facts: dict[str, Any] = {
+        "node_ip": host.address,
         "ansible_host": connection.address,
         "ansible_user": connection.user,
         "ansible_port": connection.port,
@@ -248,12 +255,24 @@ def _connection(connection: Connection) -> dict[str, Any]:
     if connection.key:
         facts["ansible_ssh_private_key_file"] = str(connection.key)
     if connection.jump:
-        facts["ansible_ssh_common_args"] = f"-o ProxyJump={connection.jump_user}@{connection.jump}"
+        facts["ansible_ssh_common_args"] = shlex.join(["-o", f"ProxyCommand={_jump(connection, known_hosts)}"])
     if connection.password:
         facts["ansible_password"] = connection.password.get_secret_value()
     if connection.sudo_password:
         facts["ansible_become_password"] = connection.sudo_password.get_secret_value()
     return facts
+
+
+def _jump(connection: Connection, known_hosts: Path) -> str:
+    """Return the command that connects through the jump host.
+
+    ProxyJump would pass on neither known_hosts nor the key, and it gives the user's name to a shell unquoted.
+    """
+    address, port = split_host_port(connection.jump or "")
+    words = ["ssh", "-o", f'UserKnownHostsFile="{known_hosts}"', *_STRICT.split(), "-o", "BatchMode=yes"]
+    words += ["-i", str(connection.key)] if connection.key else []
+    words += ["-l", connection.jump_user, "-p", str(port)]
+    return f"{shlex.join(words).replace('%', '%%')} -W '[%h]:%p' {address}"
 
 
 def _unsafe(value: Any) -> Any:  # noqa: ANN401 - any JSON value

@@ -21,6 +21,7 @@ import paramiko
 from scaler.errors import IntegrityError, ScalerError, UnreachableError
 from scaler.gateways.clock import retried
 from scaler.gateways.threads import Threads
+from scaler.model.endpoints import split_host_port
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -30,6 +31,7 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Connection, Host
 
 CONNECT_TIMEOUT = 8.0
+SSH_PORT = 22
 _FORKS = 50
 _BLOCK = 1 << 20
 # The timeout of a copy that receives no data.
@@ -250,7 +252,7 @@ class ParamikoSsh:
         """Return the SSH host key of ``host``, without verification and without a login there."""
         channel = self._through(host)
         if channel is None:
-            return host_key(host.address, host.connection.port)
+            return host_key(host.connection.address, host.connection.port)
         try:
             return _shown_key(channel)
         except (OSError, paramiko.SSHException, EOFError) as e:
@@ -310,19 +312,27 @@ class ParamikoSsh:
         connection = host.connection
         if connection.jump is None:
             return None
-        address, _, port = connection.jump.rpartition(":")
-        jump = _new_client(self._known_hosts, address)
+        address, port = split_host_port(connection.jump)
+        # As the arguments of scaler trust.
+        name = address if port == SSH_PORT else f"{address} --port {port}"
+        jump = _new_client(self._known_hosts, name)
         where = f"{host.name}: its jump host ({connection.jump_user}@{connection.jump})"
-        with _explained(jump, where, address):
-            jump.connect(address, port=int(port), username=connection.jump_user, **_login(connection))
+        with _explained(jump, where, name):
+            jump.connect(address, port=port, username=connection.jump_user, **_login(connection))
         with self._guard:
-            self._clients[f"jump:{connection.jump}:{connection.address}"] = jump
+            self._clients[f"jump:{host.name}"] = jump
         transport = jump.get_transport()
         if transport is None:
             raise UnreachableError(f"{where} closed the connection", hint="check sshd there")
-        return transport.open_channel(
-            "direct-tcpip", (connection.address, connection.port), ("127.0.0.1", 0), timeout=CONNECT_TIMEOUT
-        )
+        try:
+            return transport.open_channel(
+                "direct-tcpip", (connection.address, connection.port), ("127.0.0.1", 0), timeout=CONNECT_TIMEOUT
+            )
+        except (OSError, paramiko.SSHException, EOFError) as e:
+            raise UnreachableError(
+                f"{where} does not reach {connection.address}:{connection.port}: {e or type(e).__name__}",
+                hint="check the host's name or address there, its port and sshd",
+            ) from e
 
 
 def _as_root(connection: Connection, argv: Sequence[str]) -> tuple[str, str]:
@@ -363,7 +373,8 @@ def _skip_greeting(reader: paramiko.ChannelFile) -> None:
 
 def _no_shell(host: Host, result: SshResult) -> LoginError:
     user, output = host.connection.user, " ".join(f"{result.out} {result.err}".split())[-300:]
-    expired = f"change the password, or let it never expire: chage --lastday $(date +%F) --maxdays -1 {user}"
+    chage = f"chage --lastday $(date +%F) --maxdays -1 {shlex.quote(user)}"
+    expired = f"change the password, or let it never expire: {chage}"
     other = "check its shell, the shell's startup files and command= in authorized_keys; or set another ansible_user"
     return LoginError(
         f"{host.name}: {user} can log in, but no command runs: {output or f'exit status {result.status}'}",
@@ -410,6 +421,10 @@ def _explained(client: paramiko.SSHClient, where: str, name: str, credential: st
         client.close()
         hint = "put the public key into authorized_keys there" if credential == "key" else "correct ansible_password"
         raise LoginError(f"{where}: the {credential} is not accepted: {e}", hint=hint) from e
+    except socket.gaierror as e:
+        client.close()
+        why = f"its name does not resolve on this machine: {e.strerror}"
+        raise UnreachableError(f"{where}: {why}", hint="correct the name, or add it to DNS") from e
     except (OSError, paramiko.SSHException, EOFError) as e:
         client.close()
         why = "no answer" if isinstance(e, TimeoutError | socket.timeout) else (str(e) or type(e).__name__)

@@ -14,6 +14,12 @@ def join_host_port(host: str, port: int | str) -> str:
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
 
 
+def split_host_port(endpoint: str) -> tuple[str, int]:
+    """Return the host, without brackets, and the port of HOST:PORT."""
+    host, _, port = endpoint.rpartition(":")
+    return host.strip("[]"), int(port)
+
+
 def is_loopback(host: str) -> bool:
     """Return whether ``host``, a name or an address, is the host itself."""
     try:

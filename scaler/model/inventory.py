@@ -4,16 +4,17 @@ from __future__ import annotations
 
 import ipaddress
 from pathlib import Path
-from typing import Literal
+from typing import TYPE_CHECKING, Annotated, Literal
 
-from pydantic import Field, JsonValue, SecretStr, model_validator
+from pydantic import BeforeValidator, Field, JsonValue, SecretStr, model_validator
 
 from scaler.model import versions
 from scaler.model.base import Value
 from scaler.model.endpoints import join_host_port
-from scaler.model.machine_pools import Carried, MachinePool, PoolName, carried
+from scaler.model.machine_pools import Carried, LabelValue, MachinePool, PoolName, carried
 from scaler.model.names import (
     Address,
+    Architecture,
     ArchivePath,
     Domain,
     Endpoint,
@@ -22,25 +23,41 @@ from scaler.model.names import (
     NodeName,
     Port,
     RemotePath,
+    SshEndpoint,
+    SshHost,
     User,
     Version,
     Word,
+    canonical,
+    is_address,
+    number_as_text,
 )
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+_GROUPS = ("masters", "etcd", "workers", "loadbalancers", "standby")
+FailureDomain = Annotated[LabelValue, Field(min_length=1), BeforeValidator(number_as_text)]
 
 
 class Connection(Value):
-    """How Ansible and paramiko connect to a host."""
+    """How Ansible and paramiko connect to a host; ``address`` can be a DNS name."""
 
-    address: Address
+    address: SshHost
     user: User = "root"
     port: Port = 22
     key: Path | None = None
-    jump: Endpoint | None = None
+    jump: SshEndpoint | None = None
     jump_user: User = "root"
     python: RemotePath = "/usr/bin/python3"
     # Never part of a journal, a plan or any other output.
     password: SecretStr | None = Field(default=None, exclude=True, repr=False)
     sudo_password: SecretStr | None = Field(default=None, exclude=True, repr=False)
+
+    @property
+    def target(self) -> tuple[str, int, str | None]:
+        """Return what identifies the SSH server: hosts behind one address have different ports or jump hosts."""
+        return self.address, self.port, self.jump
 
     @property
     def needs_sudo(self) -> bool:
@@ -65,19 +82,36 @@ class Host(Subject):
     ``listed_as`` is its name in the inventory if that is another one. ``variables`` are the roles' variables with their
     values for this host. ``pool`` names one of the cluster's pools. The host stays in its pool when it moves between
     standby and the workers. ``failure_domain`` names something that can fail as a whole, such as a rack.
+
+    ``node_ip`` is the host's address in the cluster, if the operator gave one beside the address for SSH. A host with
+    only a DNS name has ``resolved_ip``, from its Node or from DNS, or else the reason in ``unresolved``. Without
+    ``arch``, a host has the cluster's architecture.
     """
 
     name: NodeName
     listed_as: str = ""
     connection: Connection
     pool: PoolName | None = None
-    failure_domain: PoolName | None = None
+    failure_domain: FailureDomain | None = None
     variables: dict[str, JsonValue] = Field(default={})
+    node_ip: Address | None = None
+    resolved_ip: Address | None = None
+    unresolved: str = Field(default="", exclude=True)
+    arch: Architecture | None = None
 
     @property
     def address(self) -> str:
-        """The host's address for Kubernetes, etcd and the load balancers."""
-        return self.connection.address
+        """The host's address for Kubernetes, etcd and the load balancers; its DNS name if that is unresolved."""
+        return self.node_ip or self.resolved_ip or self.connection.address
+
+    @property
+    def by_dns(self) -> bool:
+        """Whether the operator gave only a DNS name for the host, and no IP address."""
+        return self.node_ip is None and not is_address(self.connection.address)
+
+    def at(self, address: str) -> Host:
+        """Return the host with its DNS name resolved to ``address``."""
+        return self.model_copy(update={"resolved_ip": address, "unresolved": ""})
 
     @property
     def display_name(self) -> str:
@@ -115,7 +149,7 @@ class Settings(Value):
 
     cluster_name: NodeName = Field(description="a name for the cluster, like prod")
     kubernetes_version: Version = Field(description='the version of the API servers, like "1.30.4"')
-    kubernetes_arch: Literal["amd64", "arm64"] = "amd64"
+    kubernetes_arch: Architecture = "amd64"
     etcd_version: Version = Field(description='the version of etcd, like "3.5.9"')
     api_endpoint: Endpoint = Field(description="HOST:PORT at which clients reach the API, like 192.0.2.10:6443")
     pod_cidr: Network = Field(description="the network of all pods, like 10.244.0.0/16")
@@ -192,6 +226,11 @@ class Settings(Value):
             raise ValueError("loadbalancer 'external' needs loadbalancer_command")
         return self
 
+    def for_host(self, host: Host) -> Settings:
+        """Return the settings with the architecture of ``host``."""
+        same = host.arch in {None, self.kubernetes_arch}
+        return self if same else self.model_copy(update={"kubernetes_arch": host.arch})
+
     def endpoint_for(self, host: Host, *, master: bool) -> str:
         """Return HOST:PORT of the API for the components of ``host``.
 
@@ -247,8 +286,17 @@ class Cluster(Value):
 
     def hosts(self) -> dict[str, Host]:
         """Return every host of the inventory by its name."""
-        groups = (self.masters, self.etcd, self.workers, self.loadbalancers, self.standby)
-        return {host.name: host for group in groups for host in group}
+        return {host.name: host for group in _GROUPS for host in getattr(self, group)}
+
+    def host_named(self, name: str) -> Host | None:
+        """Return the host that an operator means by ``name``: the name of its Node, or its name in the inventory."""
+        known, wanted = self.hosts(), canonical(name)
+        return known.get(wanted) or next((h for h in known.values() if canonical(h.listed_as) == wanted != ""), None)
+
+    def with_hosts(self, changed: Iterable[Host]) -> Cluster:
+        """Return the cluster with the ``changed`` hosts in place of those with the same names."""
+        new = {host.name: host for host in changed}
+        return self.model_copy(update={g: tuple(new.get(h.name, h) for h in getattr(self, g)) for g in _GROUPS})
 
     def group_name(self, group: str) -> str:
         """Return the name of ``group`` in the inventory."""
@@ -289,12 +337,21 @@ class Cluster(Value):
         return self
 
     @model_validator(mode="after")
-    def _addresses_are_unique(self) -> Cluster:
+    def _names_are_unique(self) -> Cluster:
         owner: dict[str, str] = {}
+        for host in (host for group in _GROUPS for host in getattr(self, group)):
+            listed = host.listed_as or host.name
+            if (other := owner.setdefault(host.name, listed)) != listed:
+                raise ValueError(f"{other} and {listed} would both be the node {host.name}")
+        return self
+
+    @model_validator(mode="after")
+    def _addresses_are_unique(self) -> Cluster:
+        owner: dict[object, str] = {}
         for host in self.hosts().values():
-            other = owner.setdefault(host.address, host.name)
-            if other != host.name:
-                raise ValueError(f"address {host.address} belongs to both {other} and {host.name}")
+            for key, address in ((host.address, host.address), (host.connection.target, host.connection.address)):
+                if (other := owner.setdefault(key, host.name)) != host.name:
+                    raise ValueError(f"address {address} belongs to both {other} and {host.name}")
         return self
 
 

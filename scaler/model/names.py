@@ -1,29 +1,52 @@
 """Types for values that operators write: host names, addresses, users, ports, versions.
 
 These values end up in command lines, unit files and Ansible variables. Each type accepts only what its standard allows,
-so later code does not have to quote or escape them.
+so later code does not have to quote or escape them, except for the backslash in a user's name.
 """
 
 from __future__ import annotations
 
 import ipaddress
 import re
-from typing import Annotated
+from typing import Annotated, Literal
 
 from pydantic import AfterValidator, BeforeValidator, Field
 
-from scaler.model.endpoints import join_host_port
+from scaler.model.endpoints import is_loopback, join_host_port
 
 # RFC 1123, the rule for a Node's name; 63 as for a label, since the name becomes the kubernetes.io/hostname label.
 _LABEL = r"[a-z0-9](?:[-a-z0-9]*[a-z0-9])?"
 _NODE_NAME = re.compile(rf"{_LABEL}(?:\.{_LABEL})*")
-_USER = re.compile(r"[a-z_][-a-z0-9_]{0,31}")
+# Resolvers accept '_' too. They read a name that ends with a number, like 10.1 or 0x7f, as an address.
+_DNS_LABEL = r"[a-z0-9_](?:[-a-z0-9_]{0,61}[a-z0-9_])?"
+_DNS_NAME = re.compile(rf"(?=.{{1,253}}\Z)(?:{_DNS_LABEL}\.)*(?![0-9]+\Z|0x[0-9a-f]*\Z){_DNS_LABEL}")
+# Also jane.doe, jane@corp.example and CORP\jane, from LDAP and Active Directory; never an option of ssh.
+_USER = re.compile(r"(?=.{1,256}\Z)\w[-\w.+]*(?:[@\\]\w[-\w.]*)?")
 _VERSION = re.compile(r"[0-9]+\.[0-9]+\.[0-9]+")
 _PORT = re.compile(r"[1-9][0-9]{0,4}")
 _PATH = re.compile(r"/[-._/A-Za-z0-9]*")
 _DOMAIN = _NODE_NAME
 _BROADCAST = ipaddress.IPv4Address("255.255.255.255")
 MAX_NAME = 63
+# By the output of ``uname -m``.
+ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64", "arm64": "arm64"}
+
+
+def canonical(name: str) -> str:
+    """Return a host name in lower case and without a trailing dot, which make no difference in DNS."""
+    return name.lower().removesuffix(".") if name.isascii() else name
+
+
+def is_address(text: str) -> bool:
+    """Return whether ``text`` is meant as an IP address, even a wrong one like 999.1.1.1, and not as a name."""
+    return ":" in text or bool(re.fullmatch(r"[0-9.]+", text))
+
+
+def number_as_text(given: object) -> object:
+    """Return a whole number as text, since YAML reads ``failure_domain: 2`` as a number."""
+    if isinstance(given, bool | float):
+        raise ValueError("is not text in YAML: put it in quotes")  # noqa: TRY004 - pydantic reports only this type
+    return str(given) if isinstance(given, int) else given
 
 
 def _node_name(text: str) -> str:
@@ -34,7 +57,8 @@ def _node_name(text: str) -> str:
     return text
 
 
-def _address(text: str) -> str:
+def node_address(text: str) -> str:
+    """Return the IP address in ``text``; raises ValueError unless other hosts could reach a host there."""
     try:
         address = ipaddress.ip_address(text)
     except ValueError:
@@ -50,6 +74,20 @@ def _address(text: str) -> str:
     if itself.is_multicast or itself.is_unspecified or itself.is_loopback or itself == _BROADCAST:
         raise ValueError("is not the address of a host (unspecified, loopback, multicast or broadcast)")
     return str(address)
+
+
+def _ssh_host(text: str) -> str:
+    if not is_address(text):
+        if not _DNS_NAME.fullmatch(canonical(text)):
+            raise ValueError("is not an IP address or a DNS name")
+        return canonical(text)
+    # A forwarded port on this machine can lead to a host.
+    return str(ipaddress.ip_address(text)) if is_loopback(text) and "%" not in text else node_address(text)
+
+
+def _ssh_endpoint(text: str) -> str:
+    host, port = _host_and_port(text)
+    return join_host_port(_ssh_host(host), port)
 
 
 def _network(text: str) -> str:
@@ -75,22 +113,27 @@ def _version(given: object) -> object:
     return given.strip().removeprefix("v") if isinstance(given, str) else given
 
 
-def _endpoint(text: str) -> str:
+def _host_and_port(text: str) -> tuple[str, str]:
     if "://" in text:
         raise ValueError("is not HOST:PORT: leave out https:// and any path")
     host, _, port = text.rpartition(":")
     if not host or not _PORT.fullmatch(port) or int(port) >= 2**16:
         raise ValueError("is not HOST:PORT")
-    if re.fullmatch(r"[0-9.]+", host) or ":" in host:
-        address = _address(host.strip("[]"))
-        return join_host_port(address, port)
-    return f"{_node_name(host)}:{port}"
+    return host.strip("[]"), port
+
+
+def _endpoint(text: str) -> str:
+    host, port = _host_and_port(text)
+    return join_host_port(node_address(host) if is_address(host) else _node_name(canonical(host)), port)
 
 
 NodeName = Annotated[str, AfterValidator(_node_name)]
-Address = Annotated[str, AfterValidator(_address)]
+Address = Annotated[str, AfterValidator(node_address)]
+SshHost = Annotated[str, AfterValidator(_ssh_host)]
+SshEndpoint = Annotated[str, AfterValidator(_ssh_endpoint)]
+Architecture = Literal["amd64", "arm64"]
 Network = Annotated[str, AfterValidator(_network)]
-User = Annotated[str, _matches(_USER, "a user's name")]
+User = Annotated[str, BeforeValidator(number_as_text), _matches(_USER, "a user's name")]
 Port = Annotated[int, Field(ge=1, le=65535)]
 Version = Annotated[str, BeforeValidator(_version), _matches(_VERSION, "a version like 1.20.2")]
 RemotePath = Annotated[str, _matches(_PATH, "an absolute path of letters, digits, '.', '_', '-' and '/'")]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import platform
 import secrets
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -14,11 +15,12 @@ from scaler.errors import ScalerError, UnreachableError
 from scaler.gateways.clock import difference
 from scaler.gateways.ssh import HostKeyError, on_each
 from scaler.gateways.store import Binary
+from scaler.model.names import ARCHITECTURES
 from scaler.plan import etcd_versions
 from scaler.steps.context import Failures, Irreversible, RunContext, Step
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Callable, Iterable
     from pathlib import Path
 
     from scaler.gateways.etcd import Etcd
@@ -34,8 +36,11 @@ __all__ = [
     "Irreversible",
     "Step",
     "StepContext",
+    "binaries_for",
     "etcd_binaries",
+    "kubectl_binary",
     "master_binaries",
+    "needed_binaries",
     "played",
     "roles_of",
     "worker_binaries",
@@ -137,7 +142,14 @@ def played(
     """
     settings = context.cluster.settings
     hosts = list(hosts)
-    merged = {host.name: {**context.cluster.variables_of(host), **host_variables.get(host.name, {})} for host in hosts}
+    merged = {
+        host.name: {
+            **context.cluster.variables_of(host),
+            "kubernetes_arch": settings.for_host(host).kubernetes_arch,
+            **host_variables.get(host.name, {}),
+        }
+        for host in hosts
+    }
     variables: dict[str, Any] = {
         **settings.model_dump(mode="json", exclude_none=True),
         "scaler_store": str(context.store.root),
@@ -171,6 +183,32 @@ def _measure(context: StepContext, done: dict[str, HostRun]) -> None:
     for result in done.values():
         for item in result.results.values():
             context.measures["payload_bytes"] = context.measures.get("payload_bytes", 0) + item.get("payload_bytes", 0)
+
+
+def binaries_for(
+    settings: Settings, hosts: Iterable[Host], *kinds: Callable[[Settings], Iterable[Binary]]
+) -> tuple[Binary, ...]:
+    """Return the store's files of all ``kinds``, like worker_binaries, for each architecture among ``hosts``."""
+    one_each = {host.arch: host for host in hosts}.values()
+    return tuple(dict.fromkeys(file for host in one_each for kind in kinds for file in kind(settings.for_host(host))))
+
+
+def kubectl_binary(settings: Settings) -> Binary:
+    """Return the kubectl that runs on this machine, whose architecture may be that of no host."""
+    arch = ARCHITECTURES.get(platform.machine(), settings.kubernetes_arch)
+    return Binary("kubernetes", settings.kubernetes_version, arch, "kubectl")
+
+
+def needed_binaries(cluster: Cluster) -> tuple[Binary, ...]:
+    """Return all files of the store that a change of ``cluster`` may need; a host on standby can get any role."""
+    settings = cluster.settings
+    needed = (
+        *binaries_for(settings, (*cluster.masters, *cluster.standby), master_binaries, worker_binaries),
+        *binaries_for(settings, cluster.workers, worker_binaries),
+        *binaries_for(settings, cluster.etcd, etcd_binaries),
+        kubectl_binary(settings),
+    )
+    return tuple(dict.fromkeys(needed))
 
 
 def worker_binaries(settings: Settings) -> tuple[Binary, ...]:

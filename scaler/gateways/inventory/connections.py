@@ -26,6 +26,9 @@ VARIABLES = {
     "password": ("ansible_password", "ansible_ssh_pass", "ansible_ssh_password"),
     "sudo_password": ("ansible_become_password", "ansible_become_pass", "ansible_sudo_pass"),
 }
+# Without a value these mean "none", which overrides a group's value; the others would silently get their defaults.
+_OPTIONAL = ("key", "jump", "password", "sudo_password")
+_OWN_NAME = re.compile(r"\{\{\s*inventory_hostname\s*\}\}")
 _PASSWORDS = ("password", "sudo_password")
 _ARGUMENTS = ("ansible_ssh_common_args", "ansible_ssh_extra_args", "ansible_ssh_args")
 _KEY = "use a key without a passphrase, or load it into ssh-agent"
@@ -72,8 +75,11 @@ def fields(where: str, name: str, values: Mapping[str, Any]) -> dict[str, Any]:
         given = next((variable for variable in variables if values.get(variable) is not None), None)
         if given:
             found[field] = _password(where, given, values[given]) if field in _PASSWORDS else values[given]
+        elif field not in _OPTIONAL:
+            must_have_values(where, variables, values)
     # As for Ansible, a host without an address is at its name.
-    found.setdefault("address", name)
+    address = found.get("address", name)
+    found["address"] = _OWN_NAME.sub(lambda _: name, address) if isinstance(address, str) else address
     if str(found.get("python", "")).startswith("auto"):
         del found["python"]
     for variable in _ARGUMENTS:
@@ -81,6 +87,13 @@ def fields(where: str, name: str, values: Mapping[str, Any]) -> dict[str, Any]:
         if jump and "jump" not in found:
             found |= {"jump": jump.endpoint, "jump_user": jump.user}
     return found
+
+
+def must_have_values(where: str, variables: Iterable[str], values: Mapping[str, Any]) -> None:
+    """Raise InputError if one of ``variables`` is written without a value."""
+    for variable in variables:
+        if variable in values and values[variable] is None:
+            raise InputError(f"{where}: {variable} has no value", hint="give it one, or delete the line")
 
 
 def _must_be_supported(where: str, values: Mapping[str, Any]) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -10,15 +11,20 @@ from pydantic import ValidationError
 from scaler.errors import InputError
 from scaler.gateways.inventory import connections, variables
 from scaler.model.base import input_error
+from scaler.model.endpoints import is_loopback
 from scaler.model.inventory import Host, Settings
+from scaler.model.names import canonical
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
 _PLACE = ("pool", "failure_domain")
-# kubeasz has the name of a host's Node in k8s_nodename, kubespray its address for Kubernetes in ip.
-_NODE_NAME, _NODE_ADDRESS = "k8s_nodename", "ip"
-NAMES = (*_PLACE, _NODE_NAME, _NODE_ADDRESS, *connections.NAMES)
+# kubeasz has the name of a host's Node in k8s_nodename, kubespray its address in the cluster in ip.
+_NODE_NAME, _NODE_IP = "k8s_nodename", ("node_ip", "ip")
+_ARCH = "kubernetes_arch"
+_SAME = re.compile(r"|\{\{\s*ansible_host\s*\}\}")
+# The variables that describe one host, even where the cluster's variables are in a file of their own.
+NAMES = (*_PLACE, _NODE_NAME, *_NODE_IP, _ARCH, *connections.NAMES)
 
 
 def build(path: Path, directory: Path, name: str, values: Mapping[str, Any]) -> Host:
@@ -27,20 +33,41 @@ def build(path: Path, directory: Path, name: str, values: Mapping[str, Any]) -> 
     connection = connections.fields(where, name, values)
     if connection.get("key"):
         connection["key"] = (directory / Path(connection["key"]).expanduser()).resolve()
-    address = values.get(_NODE_ADDRESS) or connection["address"]
-    if address != connection["address"]:
-        raise InputError(
-            f"{where}: ip is {address}, and the address for SSH is {connection['address']}",
-            hint=f"scaler uses one address for both: set ansible_host: {address}, and ssh_jump if it is not reachable",
-        )
-    own = variables.checked(where, values, variables.types(), set(Settings.model_fields))
-    node = values.get(_NODE_NAME) or name
-    place = {field: values[field] for field in _PLACE if field in values}
+    node = canonical(str(values.get(_NODE_NAME) or name))
+    fields = {
+        "name": node,
+        "listed_as": "" if node == name else name,
+        "connection": connection,
+        "variables": variables.checked(where, values, variables.types(), {*Settings.model_fields, *NAMES}),
+        "arch": values.get(_ARCH) or Settings.model_fields[_ARCH].default,
+        **_node_ip(where, values),
+        **{field: values[field] for field in _PLACE if field in values},
+    }
+    names = {field: others[0] for field, others in connections.VARIABLES.items()}
+    return validated(where, fields, names | {"arch": _ARCH, "node_ip": "node_ip" if "node_ip" in values else "ip"})
+
+
+def validated(where: str, fields: Mapping[str, Any], names: Mapping[str, str]) -> Host:
+    """Return the host with ``fields``; errors have the ``names`` under which the operator gave them."""
     try:
-        return Host.model_validate(
-            {"name": node, "listed_as": "" if node == name else name, "connection": connection, "variables": own}
-            | place
-        )
+        host = Host.model_validate(fields)
     except ValidationError as e:
-        known = {field: others[0] for field, others in connections.VARIABLES.items()}
-        raise input_error(where, e, names={**known, "connection": ""}) from e
+        raise input_error(where, e, names={**names, "connection": ""}) from e
+    if is_loopback(host.address):
+        raise InputError(
+            f"{where}: {names['address']}: is not the address of a host, but a loopback address ({host.address})",
+            hint="if SSH goes through a forwarded port, give the host's address in the cluster as its node_ip",
+        )
+    return host
+
+
+def _node_ip(where: str, values: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the fields of a host for its address in the cluster, if that is not the one for SSH."""
+    connections.must_have_values(where, _NODE_IP, values)
+    given = {name: values[name] for name in _NODE_IP if name in values and not _SAME.fullmatch(str(values[name]))}
+    for name, value in given.items():
+        if "{{" in str(value):
+            return {"unresolved": f"its {name} is a Jinja expression, which scaler does not evaluate"}
+    if len(set(map(str, given.values()))) > 1:
+        raise InputError(f"{where}: node_ip is {given['node_ip']}, but ip is {given['ip']}", hint="keep one of them")
+    return {"node_ip": next(iter(given.values()), None)}

@@ -18,7 +18,8 @@ def inventory_of(**told: Any) -> str:
     key = Path("/keys/{{ 7 * 7 }}")
     hosts = [host("n1", 11, user="ops", port=2222, key=key, jump="10.0.0.9:22", jump_user="hop"), host("n2", 12)]
     out = io.StringIO()
-    _yaml().dump(_inventory("workers", hosts, told.get("variables", {}), told.get("host_variables", {})), out)
+    variables = told.get("variables", {}), told.get("host_variables", {})
+    _yaml().dump(_inventory("workers", hosts, *variables, Path("/known_hosts")), out)
     return out.getvalue()
 
 
@@ -65,7 +66,7 @@ def test_only_the_hosts_of_the_run_are_in_it_with_how_they_are_reached() -> None
     assert set(told["workers"]["hosts"]) == {"n1", "n2"}
     first = told["workers"]["hosts"]["n1"]
     assert (first["ansible_user"].value, first["ansible_port"], first["ansible_become"]) == ("ops", 2222, True)
-    assert first["ansible_ssh_common_args"].value == "-o ProxyJump=hop@10.0.0.9:22"
+    assert first["ansible_ssh_common_args"].value.startswith("-o 'ProxyCommand=ssh ")
     assert told["workers"]["hosts"]["n2"]["ansible_become"] is False
 
 

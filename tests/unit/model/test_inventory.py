@@ -68,9 +68,9 @@ def test_values_do_not_change() -> None:
 
 def test_a_finding_is_told_with_file_path_and_value() -> None:
     with pytest.raises(ValidationError) as caught:
-        Connection.model_validate({"address": "m3.local", "port": 0})
+        Connection.model_validate({"address": "m3 local", "port": 0})
     told = input_error("inventories/prod/hosts.yml: host m3", caught.value, names={"address": "ansible_host"})
     assert isinstance(told, InputError)
-    assert "inventories/prod/hosts.yml: host m3: ansible_host: is not an IP address; Kubernetes needs" in told.message
-    assert "(given: 'm3.local')" in told.message
+    assert "inventories/prod/hosts.yml: host m3: ansible_host: is not an IP address or a DNS name" in told.message
+    assert "(given: 'm3 local')" in told.message
     assert "port: " in told.message

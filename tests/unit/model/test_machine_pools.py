@@ -66,7 +66,7 @@ def test_a_mistake_is_told(more: dict[str, Any], told: str) -> None:
         pool(**more)
 
 
-@pytest.mark.parametrize("name", ["web-", "w" * 64, "Web", "web pool"])
+@pytest.mark.parametrize("name", ["web-", "w" * 64, "web pool", ""])
 def test_a_pool_and_a_failure_domain_are_also_values_of_labels(name: str) -> None:
     for field in ("pool", "failure_domain"):
         with pytest.raises(ValidationError):

@@ -163,7 +163,7 @@ def test_what_is_no_archives_path_is_refused(text: str) -> None:
     assert not accepts(names.ArchivePath, text)
 
 
-@pytest.mark.parametrize("text", ["Root", "root;", "a b", "-x", "$USER", "a" * 33, "", "root\n", "{{ u }}"])
+@pytest.mark.parametrize("text", ["a\\", "root;", "a b", "-x", "$USER", "a" * 257, "", "root\n", "{{ u }}"])
 def test_what_is_no_user_is_refused(text: str) -> None:
     assert not accepts(names.User, text)
 

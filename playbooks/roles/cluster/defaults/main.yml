@@ -13,11 +13,14 @@ etcd_wanted: true
 cni_bin_dir: /opt/cni/bin
 kubernetes_arch: amd64
 # With a VIP, listen on all addresses: the load balancer must answer at the VIP before and after Keepalived moves it.
-lb_bind: "{{ '*' if vip else ansible_host }}:{{ api_endpoint | split(':') | last }}"
+# Also on a host with another address or a name for SSH, since administrators may reach only that one.
+lb_bind: "{{ '*' if vip or (node_ip != ansible_host and ':' not in node_ip) else node_ip }}:{{ api_endpoint | split(':') | last }}"
 loadbalancer: haproxy
 local_api_port: 6443
-node_ip: "{{ ansible_host }}"
-node_name: "{{ inventory_hostname }}"
+node_ip: >-
+  {{ ip | default(ansible_host if ansible_host is match('[0-9.]+$|.*:')
+  else undef(hint=inventory_hostname ~ ' has only a DNS name: set node_ip to its address in the cluster')) }}
+node_name: "{{ inventory_hostname | lower | trim('.') }}"
 operating_system: debian
 runtime_source: distribution
 pause_image: registry.k8s.io/pause:3.9

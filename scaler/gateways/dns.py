@@ -1,0 +1,94 @@
+"""Resolve the DNS names of hosts to their addresses in the cluster."""
+
+from __future__ import annotations
+
+import socket
+from collections import deque
+from contextlib import suppress
+from ipaddress import ip_address
+from typing import TYPE_CHECKING
+
+from scaler.errors import InputError
+from scaler.gateways.clock import SystemClock
+from scaler.gateways.parallel import at_once
+from scaler.model.names import node_address
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from scaler.model.inventory import Cluster, Host, Settings
+
+# For all names together. Longer than one retry of the system's resolver, which asks its second server after 5 s.
+SECONDS = 8.0
+_AT_ONCE = 64
+
+
+def lookup(name: str) -> list[str]:
+    """Return the addresses of ``name``, from the system's resolver; raises InputError if it has none."""
+    try:
+        answers = socket.getaddrinfo(name, None, type=socket.SOCK_STREAM)
+    except (OSError, UnicodeError) as e:
+        raise InputError(f"{name} does not resolve on this machine: {getattr(e, 'strerror', None) or e}") from e
+    return list(dict.fromkeys(str(answer[4][0]) for answer in answers))
+
+
+def resolve(hosts: Iterable[Host], settings: Settings) -> list[Host]:
+    """Return ``hosts``; each that has only a DNS name gets its address, or the reason why it has none.
+
+    One host's name is no error for the others. Only addresses of the cluster's IP version count.
+    """
+    hosts = list(hosts)
+    waiting = deque(host for host in hosts if host.by_dns and not host.unresolved)
+    found = {host.name: _without(host, f"DNS has no answer within {SECONDS:g} s") for host in waiting}
+    version = ip_address(settings.cluster_dns).version
+
+    def work() -> None:
+        with suppress(IndexError):
+            while True:
+                host = waiting.popleft()
+                found[host.name] = _resolved(host, version)
+
+    at_once(SystemClock(), {str(n): work for n in range(min(len(waiting), _AT_ONCE))}, seconds=SECONDS)
+    waiting.clear()
+    return _each_address_once([found.get(host.name, host) for host in hosts])
+
+
+def resolve_all(cluster: Cluster) -> Cluster:
+    """Return ``cluster`` with the names of all its hosts resolved."""
+    return cluster.with_hosts(resolve(cluster.hosts().values(), cluster.settings))
+
+
+def _resolved(host: Host, version: int) -> Host:
+    name = host.connection.address
+    try:
+        answers = lookup(name)
+    except InputError as e:
+        return _without(host, e.message)
+    usable = [answer for answer in answers if ip_address(answer).version == version]
+    if not usable:
+        return _without(host, f"{name} has no IPv{version} address, only {', '.join(answers)}")
+    if len(usable) > 1:
+        return _without(host, f"{name} has several addresses: {', '.join(sorted(usable))}")
+    try:
+        return host.at(node_address(usable[0]))
+    except ValueError as e:
+        return _without(host, f"{name} resolves to {usable[0]}, which {e}")
+
+
+def _each_address_once(hosts: list[Host]) -> list[Host]:
+    """Reject an answer that is another host's address, as from a wildcard or a stale record."""
+    owners = dict[str, list[str]]()
+    for host in hosts:
+        owners.setdefault(host.address, []).append(host.name)
+
+    def checked(host: Host) -> Host:
+        other = next((name for name in owners[host.address] if name != host.name), None)
+        if not (other and host.resolved_ip):
+            return host
+        return _without(host, f"{host.connection.address} resolves to {host.address}, which {other} has too")
+
+    return list(map(checked, hosts))
+
+
+def _without(host: Host, why: str) -> Host:
+    return host.model_copy(update={"resolved_ip": None, "unresolved": why})
