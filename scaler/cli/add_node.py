@@ -49,7 +49,7 @@ def add_node(
     port: SshPort = 22,
     key: Key = None,
     keep_going: Annotated[
-        bool, typer.Option("--keep-going", help="Continue with the hosts that pass preflight.")
+        bool, typer.Option("--keep-going", help="Self-managed cluster: continue with the hosts that pass preflight.")
     ] = False,
     pool: Annotated[
         str, typer.Option(help="Managed cluster: the pool to add nodes to.", autocompletion=names.pools)
@@ -84,7 +84,7 @@ def add_node(
                 "name the hosts that become workers"
                 if not pool
                 else f"{cluster} is a binary cluster, --pool is not for it",
-                hint="scaler add-node n2 n3 --cluster prod; scaler scale picks hosts on standby itself",
+                hint="scaler add-node HOST; or take any host on standby: scaler scale --workers +1",
             )
         # Code that connects to hosts is only imported if the cluster has hosts of its own.
         from scaler.app import add_node as use_case
@@ -116,7 +116,7 @@ def _add_to_pool(
     if hosts or not pool:
         raise InputError(
             f"cluster {known.name} is of kind {known.settings.kind}: the cloud creates its machines",
-            hint="use --pool POOL --count N; scaler pool list shows the pools",
+            hint="use --pool POOL --count N; list the pools: scaler pool list",
         )
     change_pools(
         report,

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from scaler.cli.options import Cluster, EmptyDir, Force, Format, PlanOnly, Timeout, seconds
+from scaler.cli.options import Cluster, EmptyDir, Force, Format, PlanOnly, Timeout
 from scaler.cli.output.report import Output, reporting
 from scaler.errors import InputError
 
@@ -158,8 +158,9 @@ def _how(
     _needs_grpc()
     from scaler.autoscaler import server as use_case
     from scaler.autoscaler.worker import Drain
+    from scaler.model.durations import of_option
 
-    seconds(drain[0])
+    of_option("--timeout", drain[0])
     where = use_case.endpoint(listen, "--listen")
     shown = use_case.endpoint(metrics, "--metrics-listen") if metrics else None
     given = dict(zip(("--cert", "--key", "--client-ca"), files, strict=True))

@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+import shlex
 from enum import StrEnum
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
 
 
 class Shell(StrEnum):
@@ -41,6 +45,27 @@ def completion(shell: Annotated[Shell, typer.Argument(metavar="SHELL", help="bas
 
     script = get_completion_script(prog_name="scaler", complete_var="_SCALER_COMPLETE", shell=shell)
     typer.echo(script + (_AUTOLOADED if shell is Shell.zsh else ""))
+
+
+def rejoined(environment: Mapping[str, str]) -> dict[str, str]:
+    """Return bash's variables for completion with the words whole that it splits at = and :, like --cluster=prod."""
+    try:
+        words, cursor = shlex.split(environment["COMP_WORDS"]), int(environment["COMP_CWORD"])
+    except (KeyError, ValueError):
+        return {}
+    before: list[str] = []
+    split = False
+    for word in words[:cursor]:
+        joins = word in {"=", ":", "::"} and bool(before)
+        before.append(before.pop() + word if split or joins else word)
+        split = joins
+    current = "".join(words[cursor : cursor + 1])
+    if split and before[-1].startswith("--") and before[-1].endswith("="):
+        # bash replaces only the value.
+        before[-1] = before[-1].removesuffix("=")
+    elif split:
+        current = before.pop() + current
+    return {"COMP_WORDS": shlex.join([*before, current]), "COMP_CWORD": str(len(before))}
 
 
 def register(app: typer.Typer) -> None:

@@ -11,10 +11,7 @@ from scaler.cli.output.report import Output, reporting
 
 
 def kubectl(context: typer.Context, cluster: Cluster) -> None:
-    """Run kubectl as the cluster's administrator.
-
-    Example: scaler kubectl --cluster lab -- get nodes
-    """
+    """Run kubectl as the cluster's administrator."""
     with reporting("kubectl", Output.text):
         from scaler.app.session import any_kubectl_of, read_any
         from scaler.gateways import kubeconfig
@@ -32,4 +29,9 @@ def kubectl(context: typer.Context, cluster: Cluster) -> None:
 def register(app: typer.Typer) -> None:
     """Add the command."""
     settings = {"allow_extra_args": True, "ignore_unknown_options": True}
-    app.command("kubectl", context_settings=settings)(kubectl)
+    app.command(
+        "kubectl",
+        epilog="Example: scaler kubectl --cluster prod -- get nodes",
+        options_metavar="[OPTIONS] -- ARGUMENTS...",
+        context_settings=settings,
+    )(kubectl)

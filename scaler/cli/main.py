@@ -10,6 +10,7 @@ from pathlib import Path
 import typer
 
 from scaler import assets
+from scaler.cli import usage
 from scaler.cli.version import version
 from scaler.discovery import found
 
@@ -17,7 +18,8 @@ app = typer.Typer(
     name="scaler",
     help="Grow and shrink Kubernetes clusters safely.",
     epilog=(
-        "Begin with: scaler inventory new prod. To try scaler on this machine: scaler lab up\n\n"
+        "Begin with: scaler inventory new prod\n\n"
+        "To try it on this machine: scaler lab up\n\n"
         f"Documentation: {assets.DOCS}"
     ),
     no_args_is_help=True,
@@ -44,6 +46,7 @@ def _root(
 
 for _register in found("scaler.cli", "register").values():
     _register(app)
+usage.apply_to(app)
 
 
 def main() -> None:

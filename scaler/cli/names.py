@@ -57,6 +57,25 @@ def runs(ctx: typer.Context) -> list[str]:
     return _names(ctx, _runs)
 
 
+def labs() -> list[str]:
+    """Return the labs on this machine."""
+    with suppress(Exception):
+        return sorted(_labs())
+    return []
+
+
+def lab_hosts(ctx: typer.Context) -> list[str]:
+    """Return the hosts of the command's lab."""
+    with suppress(Exception):
+        return list(_hosts(_labs()[ctx.params.get("name") or "lab"], None))
+    return []
+
+
+def _labs() -> dict[str, Path]:
+    directory = Path(os.environ.get("SCALER_LAB_DIR") or "/var/lib/scaler-lab")
+    return {path.parent.name: path for path in directory.glob("*/inventory")}
+
+
 def _names(ctx: typer.Context, find: Callable[[Path], Iterable[str]]) -> list[str]:
     """Return what ``find`` finds in the inventory of the command's cluster, without names that are given already."""
     with suppress(Exception):
@@ -68,8 +87,7 @@ def _names(ctx: typer.Context, find: Callable[[Path], Iterable[str]]) -> list[st
 def _inventories() -> dict[str, Path]:
     """Return the inventory of each cluster, from the directories in which ``scaler.gateways.places`` finds them."""
     roots = [Path(root) for root in os.environ.get("SCALER_INVENTORIES", "").split(os.pathsep) if root]
-    labs = Path(os.environ.get("SCALER_LAB_DIR") or "/var/lib/scaler-lab")
-    found = {path.parent.name: path for path in labs.glob("*/inventory")}
+    found = _labs()
     for root in (Path("inventories"), *reversed(roots)):
         found |= {path.name: path for path in root.glob("*")}
     return {name: path for name, path in found.items() if (path / _HOSTS).is_file() or (path / _VARIABLES).is_file()}
@@ -80,7 +98,7 @@ def _directory(ctx: typer.Context) -> Path:
     known = _inventories()
     given = ctx.params.get("cluster") or os.environ.get("SCALER_CLUSTER")
     if given:
-        return known.get(given) or Path(given)
+        return known.get(given) or Path(given).expanduser()
     [only] = known.values()
     return only
 
@@ -107,11 +125,10 @@ def _runs(directory: Path) -> Iterable[str]:
 
 
 def _read(path: Path) -> dict[str, Any]:
-    import yaml
+    from scaler.gateways import safe_yaml, text
 
-    class Loader(getattr(yaml, "CSafeLoader", yaml.SafeLoader)):  # type: ignore[misc]
+    class Loader(safe_yaml.Loader):
         """Reads values with a tag, like ``!vault``, as nothing."""
 
     Loader.add_multi_constructor("!", lambda *_: None)
-    with path.open("rb") as file:
-        return dict(yaml.load(file, Loader))  # noqa: S506 - a safe loader
+    return dict(safe_yaml.load(path, text.read(path), Loader))

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Literal
 
@@ -10,13 +9,9 @@ import typer
 
 from scaler.cli import names
 from scaler.cli.output.report import Output
-from scaler.errors import InputError
 
 if TYPE_CHECKING:
     from scaler.plan.plan import Drain
-
-_UNITS = {"": 1, "s": 1, "m": 60, "h": 3600}
-
 
 Cluster = Annotated[
     str,
@@ -24,6 +19,7 @@ Cluster = Annotated[
         "--cluster",
         "-c",
         envvar="SCALER_CLUSTER",
+        metavar="NAME|PATH",
         help="The cluster: a name under an inventories directory, or a path.",
         autocompletion=names.clusters,
     ),
@@ -34,13 +30,13 @@ Hosts = Annotated[
 ]
 Name = Annotated[str, typer.Option(help="The node's name, where HOST is an address.")]
 User = Annotated[str, typer.Option(help="SSH user, where HOST is an address.")]
-SshPort = Annotated[int, typer.Option(help="SSH port, where HOST is an address.")]
+SshPort = Annotated[int, typer.Option(metavar="PORT", help="SSH port, where HOST is an address.")]
 Key = Annotated[Path | None, typer.Option(help="SSH private key, where HOST is an address.")]
 Format = Annotated[Output, typer.Option("--output", "-o", help="text for people, json or jsonl for programs.")]
 Yes = Annotated[bool, typer.Option("--yes", "-y", help="Do not prompt for confirmation; required without a terminal.")]
 PlanOnly = Annotated[bool, typer.Option("--plan", help="Show what would be done, change nothing.")]
 Nodes = Annotated[list[str], typer.Argument(metavar="NODE...", help="Names of the nodes.", autocompletion=names.hosts)]
-Timeout = Annotated[str, typer.Option(help="Timeout for draining one node: 300, 300s, 5m.")]
+Timeout = Annotated[str, typer.Option(metavar="DURATION", help="Timeout for draining one node: 300, 5m, 1h30m.")]
 Force = Annotated[bool, typer.Option("--force", help="Also delete pods not managed by a controller.")]
 EmptyDir = Annotated[
     bool, typer.Option("--delete-emptydir-data", help="Also evict pods with emptyDir volumes; their data is deleted.")
@@ -54,34 +50,30 @@ DaemonSets = Annotated[
 ]
 Autoscaler = Annotated[
     Literal["keep", "pin", "disable"] | None,
-    typer.Option(help="Autoscaling of the pool: keep it, pin it to the new size, or disable it."),
+    typer.Option(help="Managed cluster: keep the pool's autoscaling, pin it to the new size, or disable it."),
 ]
 Rollback = Annotated[
-    bool, typer.Option("--rollback", help="If not all nodes arrive, reduce the size to those that have.")
+    bool,
+    typer.Option("--rollback", help="Managed cluster: if not all nodes arrive, reduce the size to those that have."),
 ]
 
 Verify = Annotated[
     bool,
-    typer.Option("--verify", help="Also run the smoke tests on the new nodes, or on all nodes if none is new."),
+    typer.Option(
+        "--verify", help="Managed cluster: also run the smoke tests on the new nodes, or on all if none is new."
+    ),
 ]
-
-
-def seconds(text: str) -> int:
-    """Return the seconds of 300, 300s, 5m or 1h."""
-    result = re.fullmatch(r"([1-9]\d{0,6})([smh]?)", text)
-    if not result:
-        raise InputError(f"--timeout {text}: not a duration", hint="300, 300s, 5m or 1h")
-    return int(result[1]) * _UNITS[result[2]]
 
 
 def drain_of(
     timeout: str, *, force: bool, delete_emptydir_data: bool, ignore_daemonsets: bool, keep_cordon: bool
 ) -> Drain:
     """Return the options for draining nodes; raises InputError if ``timeout`` is no duration."""
+    from scaler.model.durations import of_option
     from scaler.plan.plan import Drain
 
     return Drain(
-        timeout=seconds(timeout),
+        timeout=of_option("--timeout", timeout),
         force=force,
         delete_emptydir_data=delete_emptydir_data,
         ignore_daemonsets=ignore_daemonsets,

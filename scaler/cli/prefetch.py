@@ -27,7 +27,7 @@ def prefetch(
     hosts: Annotated[
         list[str],
         typer.Argument(
-            metavar="[HOST...]",
+            metavar="HOST...",
             help="Names in the inventory; all hosts on standby by default.",
             autocompletion=names.hosts,
         ),

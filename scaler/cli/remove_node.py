@@ -10,7 +10,6 @@ from scaler.cli.options import (
     Autoscaler,
     Cluster,
     DaemonSets,
-    Dead,
     EmptyDir,
     Force,
     Format,
@@ -45,11 +44,14 @@ def remove_node(
     ignore_daemonsets: DaemonSets = True,
     keep_cordon: KeepCordon = False,
     max_unavailable: Annotated[int, typer.Option(min=1, help="Maximum number of nodes to drain in parallel.")] = 1,
-    dead: Dead = False,
+    dead: Annotated[
+        bool,
+        typer.Option("--dead", help="Self-managed cluster: the hosts are permanently lost; this is verified."),
+    ] = False,
     to_standby: Annotated[
         bool,
         typer.Option(
-            "--to-standby", help="Return the hosts to standby; they keep binaries and images for the next join."
+            "--to-standby", help="Self-managed cluster: return the hosts to standby, with their binaries and images."
         ),
     ] = False,
     autoscaler: Autoscaler = None,

@@ -54,7 +54,7 @@ def scale(
     to: Annotated[str, typer.Option(metavar="SIZE", help="Nodes of the whole pool: 10, or +3, or -2.")] = "",
     workers: Annotated[
         str,
-        typer.Option(metavar="SIZE", help="Workers of a self-managed cluster: 10, or +3, or -2."),
+        typer.Option(metavar="SIZE", help="Self-managed cluster: number of all workers: 10, or +3, or -2."),
     ] = "",
     partial: Annotated[
         bool,
@@ -65,7 +65,7 @@ def scale(
     verify: Verify = False,
     provider_picks: Annotated[
         bool,
-        typer.Option("--provider-picks", help="The provider chooses which instances to terminate; no drain."),
+        typer.Option("--provider-picks", help="Managed cluster: the provider chooses the instances; no drain."),
     ] = False,
     timeout: Timeout = "300",
     force: Force = False,

@@ -8,17 +8,11 @@ import shutil
 import subprocess
 import sys
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import pytest
-import typer.main
-from typer.core import TyperGroup
 from typer.testing import CliRunner
 
 from scaler.cli.main import app
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
 
 HOSTS = """\
 all:
@@ -58,8 +52,12 @@ def prod(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 def offered(line: str) -> list[str]:
     """Return the words that bash offers at the end of ``line``."""
-    words = line.split(" ")
-    environment = {"COMP_WORDS": line, "COMP_CWORD": str(len(words) - 1), "_SCALER_COMPLETE": "complete_bash"}
+    words = re.sub(r"([=:])$", r" \1", re.sub(r"([=:])(?!$)", r" \1 ", line)).split(" ")
+    environment = {
+        "COMP_WORDS": "\n".join(words),
+        "COMP_CWORD": str(len(words) - 1),
+        "_SCALER_COMPLETE": "complete_bash",
+    }
     done = CliRunner().invoke(app, prog_name="scaler", env=environment)
     assert (done.exit_code, done.stderr) == (0, "")
     return done.stdout.split()
@@ -70,6 +68,15 @@ def offered(line: str) -> list[str]:
     [
         ("scaler status -c ", ["prod"]),
         ("scaler status -c q", []),
+        ("scaler status --cluster=", ["prod"]),
+        ("scaler status --cluster=p", ["prod"]),
+        ("scaler remove-node --cluster=prod ", ["w1", "w2"]),
+        ("scaler remove-node --timeout=5m --cluster=inventories/prod w", ["w1", "w2"]),
+        ("scaler job run --cluster=prod ", ["night"]),
+        ("scaler runs show --output=json --cluster=prod ", ["20260301-020000-1f3c"]),
+        ("scaler status --output=js", ["json", "jsonl"]),
+        ("scaler trust --fingerprint SHA256:w1 w", ["w1", "w2"]),
+        ("scaler lab do k", ["kill"]),
         ("scaler add-node ", ["s1"]),
         ("scaler remove-node -c prod ", ["w1", "w2"]),
         ("scaler remove-node -c prod w1 ", ["w2"]),
@@ -102,6 +109,8 @@ def test_a_lab_is_a_cluster_too(tmp_path: Path) -> None:
     (tmp_path / "labs" / "lab" / "inventory").mkdir(parents=True)
     (tmp_path / "labs" / "lab" / "inventory" / "hosts.yml").write_text(HOSTS)
     assert offered("scaler status -c ") == ["lab", "prod"]
+    assert offered("scaler lab do kill w") == ["w1", "w2"]
+    assert offered("scaler lab down --name ") == ["lab"]
 
 
 @pytest.mark.parametrize("text", ["a: [", "- 1", "", "all: 3"])
@@ -143,18 +152,3 @@ def test_help_and_version_are_commands_too() -> None:
     assert run(app, ["help", "job", "run"]).stdout == run(app, ["job", "run", "--help"], prog_name="scaler").stdout
     assert run(app, ["help", "nope"]).exit_code == 2
     assert run(app, ["version"]).stdout == run(app, ["--version"]).stdout
-
-
-def groups(command: TyperGroup, *path: str) -> Iterator[tuple[str, ...]]:
-    yield path
-    for name, child in command.commands.items():
-        if isinstance(child, TyperGroup):
-            yield from groups(child, *path, name)
-
-
-@pytest.mark.parametrize("path", [*groups(typer.main.get_group(app))], ids=" ".join)
-def test_the_summary_of_each_command_fits_on_its_line(path: tuple[str, ...]) -> None:
-    text = CliRunner().invoke(app, [*path, "--help"], env={"COLUMNS": "80"}).stdout.partition("\nCommands:\n")[2]
-    commands = re.findall(r"^  ([a-z-]+) +(.+)$", text.partition("\n\n")[0], re.MULTILINE)
-    assert commands
-    assert not [name for name, summary in commands if not summary.endswith(".") or summary.endswith("...")]

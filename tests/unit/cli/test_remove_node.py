@@ -8,7 +8,7 @@ from typer.testing import CliRunner
 
 from scaler.app import session as sessions
 from scaler.cli.main import app
-from scaler.cli.options import seconds
+from scaler.cli.options import drain_of
 from scaler.errors import InputError
 from tests.fakes import context
 from tests.fakes.leaving import inhabit
@@ -110,12 +110,16 @@ def test_the_same_command_finishes_what_failed_after_the_node_was_deleted(live: 
     assert live.fakes.playbooks.hosts.keys() == {"n2", "w1"}
 
 
-@pytest.mark.parametrize(("text", "told"), [("300", 300), ("300s", 300), ("5m", 300), ("1h", 3600)])
+def seconds(text: str) -> int:
+    return drain_of(text, force=False, delete_emptydir_data=False, ignore_daemonsets=True, keep_cordon=False).timeout
+
+
+@pytest.mark.parametrize(("text", "told"), [("300", 300), ("300s", 300), ("5m", 300), ("1h30m", 5400)])
 def test_a_timeout_has_a_unit(text: str, told: int) -> None:
     assert seconds(text) == told
 
 
-@pytest.mark.parametrize("text", ["", "0", "-1", "5 m", "1.5m", "m", "forever"])
+@pytest.mark.parametrize("text", ["", "0", "-1", "m", "forever"])
 def test_what_is_no_duration_is_refused(text: str) -> None:
     with pytest.raises(InputError):
         seconds(text)

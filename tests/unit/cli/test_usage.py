@@ -1,0 +1,96 @@
+"""The help of every command, and what a wrong option is answered with."""
+
+from __future__ import annotations
+
+import re
+from typing import TYPE_CHECKING
+
+import pytest
+import typer.main
+from typer.testing import CliRunner
+
+from scaler import assets
+from scaler.cli.main import app
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from typer._click import Command
+
+
+def walk(command: Command, path: str = "") -> Iterator[tuple[str, Command]]:
+    yield path, command
+    for name, child in getattr(command, "commands", {}).items():
+        yield from walk(child, f"{path} {name}".strip())
+
+
+COMMANDS = dict(walk(typer.main.get_group(app)))
+
+
+def help_of(path: str, columns: int = 80) -> str:
+    done = CliRunner().invoke(app, [*path.split(), "--help"], prog_name="scaler", terminal_width=columns)
+    assert done.exit_code == 0
+    return done.stdout
+
+
+@pytest.mark.parametrize("path", COMMANDS)
+def test_help_has_no_notation_of_the_parser(path: str) -> None:
+    text = help_of(path).replace("${fpath[1]}", "")
+    assert not re.findall(r"[{}]|\[\[|\]\]|<[a-z]|x[<>]=|\.\.\.\W*\.\.\.|\[(?:default|required|env var)", text)
+    assert all(line.count("[") == line.count("]") for line in text.splitlines())
+
+
+@pytest.mark.parametrize("columns", [50, 80])
+@pytest.mark.parametrize("path", COMMANDS)
+def test_nothing_is_cut_off_and_examples_stay_on_one_line(path: str, columns: int) -> None:
+    command, text = COMMANDS[path], help_of(path, columns)
+    sentences = [getattr(param, "help", "") for param in command.params]
+    sentences += [child.help.partition("\n\n")[0] for child in getattr(command, "commands", {}).values()]
+    for sentence in sentences:
+        assert sentence
+        assert " ".join(sentence.split()) in " ".join(text.split())
+    for example in re.findall(r"scaler .*", command.epilog or ""):
+        assert f"{example}\n" in text
+
+
+def test_the_path_of_the_documentation_stays_on_one_line() -> None:
+    assert f"Documentation: {assets.DOCS}\n" in help_of("", 20)
+
+
+def test_usage_shows_which_arguments_are_optional_and_repeat() -> None:
+    assert help_of("add-node").startswith("Usage: scaler add-node [OPTIONS] [HOST...]\n")
+    assert help_of("remove-node").startswith("Usage: scaler remove-node [OPTIONS] NODE...\n")
+    assert help_of("adopt").startswith("Usage: scaler adopt [OPTIONS] [ADDRESS]\n")
+
+
+@pytest.mark.parametrize(
+    ("path", "kind", "options"),
+    [
+        ("add-node", "Managed", {"pool", "count", "autoscaler", "rollback", "verify"}),
+        ("remove-node", "Managed", {"autoscaler"}),
+        ("remove-node", "Self-managed", {"dead", "to-standby"}),
+        ("scale", "Managed", {"autoscaler", "rollback", "verify", "provider-picks"}),
+        ("scale", "Self-managed", {"workers", "partial"}),
+    ],
+)
+def test_options_for_one_kind_of_cluster_are_marked(path: str, kind: str, options: set[str]) -> None:
+    assert set(re.findall(rf"^  --([a-z-]+)(?: \S+)?\s+{kind} cluster:", help_of(path), re.MULTILINE)) == options
+
+
+@pytest.mark.parametrize("path", [path for path, each in COMMANDS.items() if "plan" in {p.name for p in each.params}])
+def test_dry_run_suggests_plan(path: str) -> None:
+    done = CliRunner().invoke(app, [*path.split(), "--dry-run"])
+    assert done.exit_code == 2
+    assert "--plan" in done.stderr
+
+
+def test_plan_is_not_suggested_where_there_is_none() -> None:
+    assert "--plan" not in CliRunner().invoke(app, ["status", "--dry-run"]).stderr
+
+
+def test_a_number_out_of_range_is_refused_in_words() -> None:
+    done = CliRunner().invoke(app, ["add-node", "--cluster", "prod", "--count", "0"])
+    assert (done.exit_code, done.stderr.splitlines()[-1]) == (
+        2,
+        "Error: Invalid value for '--count': must be a whole number, at least 1.",
+    )
