@@ -23,7 +23,7 @@ def prepare(session: Session, hosts: Sequence[Host], *, allow_even: bool, progre
     if cluster.own_etcd:
         raise InputError(
             f"{cluster.hosts_file}: etcd of {cluster.name} runs on its masters",
-            hint="scaler add-master adds a master with its member",
+            hint=f"add a master, which gets a member: scaler add-master {' '.join(host.name for host in hosts)}",
         )
     snapshot = control_plane.inspect(session, hosts, becomes="etcd", progress=progress)
     voters = snapshot.table.hosts_of(Kind.VOTERS)

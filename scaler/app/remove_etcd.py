@@ -24,7 +24,7 @@ def prepare(
     if cluster.own_etcd:
         raise InputError(
             f"{cluster.hosts_file}: etcd of {cluster.name} runs on its masters",
-            hint="scaler remove-master takes a master away with its member",
+            hint=f"remove the master with its member: scaler remove-master {' '.join(names)}",
         )
     going = removal.inspect(session, names, group="etcd", drain=Drain(), dead=dead, progress=progress)
     return remove_etcd.plan(cluster, going, allow_even=allow_even)

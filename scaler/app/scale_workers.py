@@ -174,8 +174,8 @@ def _unfinished(cluster: Cluster, state: ClusterState, pool: str | None) -> tupl
 
     def warning(host: Host) -> str:
         return (
-            f"{host.name} is one of the workers in the inventory and has no node: "
-            f"scaler add-node {host.name} or scaler remove-node {host.name} finishes that"
+            f"{host.name} is one of the workers in the inventory and has no node; "
+            f"join it: scaler add-node {host.name}; or remove it: scaler remove-node {host.name}"
         )
 
     return tuple(warning(host) for host in cluster.working(pool) if state.node(host.name) is None)

@@ -130,12 +130,12 @@ def error(done: Verified) -> ScalerError | None:
         text = "".join(f"\n{result.node}: {reasons(result)}" for result in done.failed)
         return PreflightError(
             f"{len(done.failed)} of {len(done.results)} nodes failed{text}",
-            hint=f"see {assets.page('reference/checks.md')}; scaler verify NODE --checks NAME repeats one check",
+            hint=f"see {assets.page('reference/checks.md')}; repeat one check: scaler verify NODE --checks NAME",
         )
     if done.left:
         return ScalerError(
             f"all checks passed, but the test objects could not be deleted: {done.left}",
-            hint="the next scaler verify deletes it",
+            hint="the next run deletes them: scaler verify",
         )
     return None
 

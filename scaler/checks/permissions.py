@@ -18,7 +18,8 @@ def must_reach_kubelets(kube: Kube, user: str, groups: Sequence[str]) -> None:
     if not _may_create(kube, user, groups, resource="nodes", subresource="proxy"):
         raise PreflightError(
             f"the API server's user {user} may not use kubelets: kubectl logs and exec would fail",
-            hint=f"kubectl create clusterrolebinding kubelet-api --clusterrole=system:kubelet-api-admin --user={user}",
+            hint="scaler kubectl -- create clusterrolebinding kubelet-api "
+            f"--clusterrole=system:kubelet-api-admin --user={user}",
         )
 
 

@@ -20,7 +20,7 @@ def host_by_address(hosts: Sequence[str], *, name: str, user: str, port: int, ke
     addresses = [host for host in hosts if _is_address(host)]
     if not addresses:
         if name:
-            raise InputError("--name goes with an address", hint="scaler add-node 10.0.0.17 --name n7 …")
+            raise InputError("--name goes with an address", hint="leave it out, or give the host's address as HOST")
         return None
     if len(hosts) > 1:
         raise InputError("one address at a time", hint="put several hosts under 'standby' in the inventory, name them")

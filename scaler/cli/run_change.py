@@ -99,7 +99,8 @@ def managed(cluster: str) -> CloudCluster:
     known = read_cluster(cluster)
     raise InputError(
         f"cluster {known.name} is of kind binary: its pools are defined in its inventory",
-        hint=f"write 'pools' in {known.directory}/group_vars/all.yml; scaler scale changes how many nodes they have",
+        hint=f"write 'pools' in {known.directory}/group_vars/all.yml; set the size of one: "
+        "scaler scale --pool POOL --to SIZE",
     )
 
 

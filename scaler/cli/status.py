@@ -131,7 +131,7 @@ def _redraw(snapshots: Iterator[Snapshot]) -> None:
 def _show(snapshot: Snapshot) -> None:
     from scaler.cli.output.console import out
 
-    out(soft_wrap=False).print(snapshot.screen(), crop=False)
+    out().print(snapshot.screen())
 
 
 def _print(report: Report, snapshot: Snapshot) -> None:

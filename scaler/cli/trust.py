@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from pathlib import Path
 from typing import Annotated
 
@@ -16,7 +17,7 @@ _EPILOG = """Examples:
 
 scaler trust --cluster prod
 
-scaler trust n7 --fingerprint SHA256:… --cluster prod
+scaler trust n7 --fingerprint SHA256:FINGERPRINT --cluster prod
 
 scaler trust --known-hosts ~/.ssh/known_hosts --cluster prod
 
@@ -36,7 +37,7 @@ def trust(
     fingerprint: Annotated[
         list[str],
         typer.Option(
-            metavar="SHA256:…",
+            metavar="SHA256:FINGERPRINT",
             help="Expected fingerprint, read on the host's console; repeat it for each HOST, in the same order.",
         ),
     ] = [],  # noqa: B006 - never changed
@@ -80,7 +81,7 @@ def trust(
                 names = " ".join(keys.fingerprints)
                 options = " ".join(f"--fingerprint {each['fingerprint']}" for each in listed)
                 typer.echo("compare with the hosts' own keys. If all are the same:")
-                typer.echo(f"scaler trust {names} --cluster {cluster} {options}")
+                typer.echo(f"scaler trust {names} --cluster {shlex.quote(cluster)} {options}")
 
         report.result(data, show, keys.error)
 

@@ -24,7 +24,7 @@ STATUS = "cluster-autoscaler-status"
 # The Cluster Autoscaler writes its status every 10 seconds. It may be without a leader for up to this long.
 FRESH = timedelta(minutes=15)
 # The Cluster Autoscaler cannot be pinned or disabled from here, but it keeps to the min and max size of its group.
-_KEEP = "use --autoscaler keep, then scaler pool autoscale {pool} --min SIZE --max SIZE lets it have that size only"
+_KEEP = "use --autoscaler keep, then pin the size: scaler pool autoscale {pool} --min SIZE --max SIZE"
 _UPDATED = "cluster-autoscaler.kubernetes.io/last-updated"
 _TIME = re.compile(r"(\d{4}-\d\d-\d\d)[ T](\d\d:\d\d:\d\d)")
 _GROUP = re.compile(r"^[ -]*name:\s*(\S+)", re.IGNORECASE | re.MULTILINE)
@@ -47,7 +47,7 @@ def must_be_there(session: CloudSession, pool: Pool, autoscaler: Autoscaler) -> 
     if autoscaler == "pin" and not pool.autoscaled:
         raise InputError(
             f"--autoscaler pin: no autoscaler moves pool {pool.name}",
-            hint=f"leave it out; scaler pool autoscale {pool.name} --min SIZE --max SIZE puts one on it",
+            hint=f"leave it out; or enable autoscaling: scaler pool autoscale {pool.name} --min SIZE --max SIZE",
         )
 
 

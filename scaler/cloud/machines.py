@@ -115,7 +115,7 @@ def must_match(pool: Pool, instances: Sequence[Instance], named: Iterable[Node],
             f"which machine node {lost.name} runs on is not clear: no machine of pool {pool.name} has its providerID "
             f"({lost.spec.provider_id or 'none'}), and {', '.join(others)} has no node",
             hint="wait until all machines have joined; where the node's machine no longer exists: "
-            f"kubectl delete node {lost.name}",
+            f"scaler kubectl -- delete node {lost.name}",
         )
 
 

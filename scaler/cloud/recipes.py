@@ -53,7 +53,7 @@ def must_be_idle(pool: Pool) -> None:
     if pool.state == "changing":
         raise ConflictError(
             f"the cloud is changing pool {pool.name} already",
-            hint="wait until it is done; scaler status shows it",
+            hint="wait until it is done: scaler status --watch",
             code=pool.told,
         )
 
@@ -96,7 +96,8 @@ def _may_change(pool: Pool, autoscaler: Autoscaler, *, going: bool) -> None:
     if pool.autoscaled and not autoscaler:
         raise GuardError(
             f"an autoscaler moves pool {pool.name} between {pool.min} and {pool.max}: it may change the size again",
-            hint="say --autoscaler keep, pin (it may have this size only) or disable; or scaler pool autoscale",
+            hint="use --autoscaler keep, pin (it may have this size only) or disable; or change its limits: "
+            f"scaler pool autoscale {pool.name} --min SIZE --max SIZE",
         )
 
 
@@ -106,7 +107,7 @@ def _within(pool: Pool, size: int) -> None:
             which = "max" if bound == pool.max and size > bound else "min"
             raise GuardError(
                 f"pool {pool.name} has {which} {bound}, {size} was requested",
-                hint=f"scaler pool autoscale {pool.name} --{which} {size} moves the bound",
+                hint=f"change the limit: scaler pool autoscale {pool.name} --{which} {size}",
             )
 
 
@@ -289,7 +290,8 @@ def autoscale(cluster: str, pool: Pool, wanted: Autoscaling, *, off: bool = Fals
         raise GuardError(
             f"pool {pool.name} has {pool.target} nodes: between {wanted.min} and {wanted.max} some would be ended at "
             "once, or started",
-            hint="scaler scale first, then the bounds",
+            hint="set the size first: "
+            f"scaler scale --pool {pool.name} --to {min(max(pool.target, wanted.min), wanted.max)}",
         )
     return PoolPlan(
         change=AUTOSCALE,

@@ -40,7 +40,7 @@ def _again(
         if pool.target not in {wants.before, wants.size}:
             raise ConflictError(
                 f"pool {pool.name} was to have {wants.size} nodes in place of {wants.before}, now it has {pool.target}",
-                hint="it was changed since; set the size with scaler scale",
+                hint=f"it was changed since; set the size: scaler scale --pool {pool.name} --to {wants.size}",
             )
         # Use the absolute size that was meant then: another "+3" would add more nodes.
         how = scale.How(
@@ -108,7 +108,7 @@ def _refilled(session: CloudSession, first: Wants, again: Wants) -> list[str]:
         if pool.target > left:
             items.append(
                 f"pool {pool.name} has a target of {pool.target} nodes, {left} were to remain: others start in place "
-                f"of those that went; scaler scale --pool {pool.name} --to {left} takes away what came last"
+                f"of those that went; remove the newest: scaler scale --pool {pool.name} --to {left}"
             )
     return items
 

@@ -98,7 +98,7 @@ def picked(pool: Pool, instances: Sequence[Instance], nodes: Sequence[Node], siz
         raise GuardError(
             f"pool {pool.name} has a target of {pool.target} instances and has {len(there)}: which to "
             "remove is not clear",
-            hint=f"scaler remove-node NODE... names them, or use --provider-picks; or --to {len(there)} first",
+            hint=f"name the nodes: scaler remove-node NODE; or use --provider-picks; or --to {len(there)} first",
         )
     ranked = _ranked(there, nodes)
     names = {each.id: name for name, each in ranked}

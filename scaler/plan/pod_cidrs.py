@@ -36,7 +36,7 @@ def must_hold(pod_cidr: str, node_mask: int, used: Iterable[str], wanted: int) -
     if free < wanted:
         raise PreflightError(
             f"pod network {pod_cidr} has {free} node ranges (/{node_mask}) left, {wanted} are needed",
-            hint="add fewer nodes, or delete unused nodes (kubectl get nodes)",
+            hint="add fewer nodes, or delete unused nodes (scaler kubectl -- get nodes)",
         )
 
 

@@ -66,7 +66,7 @@ def with_keys(parts: Sequence[Part], pki_dir: Path, keys: Iterable[str], now: da
     if missing:
         raise InputError(
             "\n".join(sorted(missing)),
-            hint="scaler adopt --refresh --with-keys fetches what is on the hosts; copy others from the machine that "
+            hint="fetch what is on the hosts: scaler adopt --refresh --with-keys; copy others from the machine that "
             "created the cluster, with mode 0600; nothing was changed",
         )
     for path, ca in cas.items():

@@ -44,7 +44,8 @@ class PodsStart(Irreversible):
         usable = [node for node in staying if node.ready and not node.spec.unschedulable]
         if not usable:
             raise StepError(
-                "no node that stays takes pods", hint="uncordon one: kubectl get nodes; nothing was evicted"
+                "no node that stays takes pods",
+                hint="uncordon one of these: scaler kubectl -- get nodes; nothing was evicted",
             )
         # Tolerate the taints of masters and dedicated nodes only if there are no other nodes.
         taints = () if any(node.takes_pods for node in usable) else {t for node in usable for t in node.spec.taints}

@@ -40,8 +40,8 @@ class Reason(Enum):
 # Waiting does not help against these.
 _LASTING = {Reason.LEARNER, Reason.ALARM}
 _HINTS = {
-    Reason.UNKNOWN: "no member was changed; scaler status shows the state of each member",
-    Reason.NO_QUORUM: "start the members that are down; scaler status shows the state of each member",
+    Reason.UNKNOWN: "no member was changed; see the state of each member: scaler status",
+    Reason.NO_QUORUM: "start the members that are down; see the state of each member: scaler status",
     Reason.LEARNER: "finish or remove it first: etcdctl member list, etcdctl member remove ID",
     Reason.ALARM: "etcdctl alarm list; after making room: etcdctl defrag, etcdctl alarm disarm",
     Reason.UNHEALTHY: "bring the unhealthy member back, or remove that one first",

@@ -68,8 +68,8 @@ class NodesRegistered:
 
         wait_until(context.clock, all_have, timeout=CIDR_SECONDS, every=0.1)
         why = (
-            f"no pod CIDR after {CIDR_SECONDS:g} s: check for CIDRNotAvailable in kubectl get events, "
-            "and whether the controller manager runs"
+            f"no pod CIDR after {CIDR_SECONDS:g} s: check for CIDRNotAvailable in the events "
+            "(scaler kubectl -- get events), and whether the controller manager runs"
         )
         return {name: why for name in names if name not in context.pod_cidrs}
 

@@ -79,7 +79,7 @@ def _must_leave_endpoints(context: StepContext, host: Host, prefix: str) -> None
     if not _left(context, host):
         raise StepError(
             f"{host.address} is still an endpoint of the Service 'kubernetes' though its API server is stopped",
-            hint="kubectl get endpoints kubernetes; then run the same command again",
+            hint="scaler kubectl -- get endpoints kubernetes; then run the same command again",
         )
 
 

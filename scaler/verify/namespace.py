@@ -99,7 +99,8 @@ class ScratchNamespace:
             return self._held()
         return (
             f"namespace {self.namespace} stays Terminating, as any deleted one, while APIService {away} is not "
-            f"available: repair what serves it, or delete it where that was removed (kubectl delete apiservice {away})"
+            f"available: repair what serves it, or delete it where that was removed "
+            f"(scaler kubectl -- delete apiservice {away})"
         )
 
     def _held(self) -> str:

@@ -72,5 +72,5 @@ def _explained(kube: Kube, silent: dict[str, str]) -> dict[str, str]:
 def _sentence(name: str, why: str, request: str) -> str:
     text = f"kubectl exec and logs fail on node {name}, its kubelet does not answer the API servers: {why}"
     if request:
-        return f"{text}; its request for a serving certificate waits: kubectl certificate approve {request}"
+        return f"{text}; its request for a serving certificate waits: scaler kubectl -- certificate approve {request}"
     return f"{text}; see journalctl -u kubelet on {name}"

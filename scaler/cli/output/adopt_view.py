@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import typer
 
+from scaler.cli.output.console import out, paragraph
 from scaler.cli.output.table import lines
 
 if TYPE_CHECKING:
@@ -56,10 +57,10 @@ def show(found: Adopted) -> None:
     for each in found.commands:
         alike.setdefault((each.works, each.why), []).append(each.name)
     for (works, why), names in alike.items():
-        typer.echo(f"  {'work   ' if works else 'refused'}  {', '.join(names)}{f': {why}' if why else ''}")
+        out().print(f"  {'work   ' if works else 'refused'}  {', '.join(names)}{f': {why}' if why else ''}")
     for warning in found.warnings:
-        typer.echo(f"\nwarning: {warning}")
-    typer.echo(f"\nThe inventory is in {found.directory}\nNext: scaler status --cluster {found.directory.name}")
+        paragraph(out(), f"\nwarning: {warning}")
+    paragraph(out(), f"\nThe inventory is in {found.directory}\nNext: scaler status")
 
 
 def _rows(variable: Variable) -> Iterator[tuple[str, str, str]]:

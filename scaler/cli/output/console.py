@@ -1,15 +1,22 @@
 """Create the consoles that commands print with.
 
 Text from users, hosts and clouds is printed as it is; rich would take a part of an IPv6 address for an emoji. Only a
-terminal wraps lines, so that users can copy them, and find them with grep.
+terminal gets wrapped lines, so that users can find them with grep. They are wrapped between words, and never inside a
+command, so that users can copy it.
 """
 
 from __future__ import annotations
 
 import io
-from typing import TYPE_CHECKING
+import re
+from itertools import pairwise
+from typing import TYPE_CHECKING, Any
 
-from rich.console import Console
+from rich.cells import cell_len
+from rich.console import Console, Group
+from rich.text import Text
+
+from scaler.cli.output import hints
 
 if TYPE_CHECKING:
     from typing import IO
@@ -18,6 +25,48 @@ if TYPE_CHECKING:
 
 # rich has no console without a width.
 _UNLIMITED = 100_000
+# The start of a line, up to the column at which its further lines begin.
+_LABEL = re.compile(r" *(?:(?:next:|\d+\.|[✓✗↩!]) +)?")
+
+
+class _Console(Console):
+    """A console that wraps text itself: rich either breaks commands, or leaves it to the terminal to break words."""
+
+    def print(self, *objects: Any, **options: Any) -> None:  # noqa: ANN401 - inherited
+        """Print ``objects``."""
+        if self.soft_wrap and self.width < _UNLIMITED:
+            objects = tuple(map(self._wrapped, objects))
+        super().print(*objects, **options)
+
+    def _wrapped(self, item: RenderableType) -> RenderableType:
+        if isinstance(item, Group):
+            return Group(*map(self._wrapped, item.renderables))
+        if isinstance(item, str | Text):
+            lines = (Text(item) if isinstance(item, str) else item).split(allow_blank=True)
+            return Text("\n").join(_wrapped_line(line, self.width) for line in lines)
+        return item
+
+
+def _wrapped_line(line: Text, width: int) -> Text:
+    """Break ``line`` between words, and indent its further lines; a word or a command may be longer than ``width``."""
+    plain = line.plain
+    if cell_len(plain) <= width:
+        return line
+    label = _LABEL.match(plain)
+    start = label.end() if label else 0
+    indent = start or 2
+    commands = [found.span() for found in hints.commands(plain)]
+    gaps = [
+        gap.span()
+        for gap in re.finditer(r" +|$", plain)
+        if gap.start() > start and not any(first < gap.start() < last for first, last in commands)
+    ]
+    rows, begin, room = [], 0, width
+    for (end, after), (next_end, _) in pairwise(gaps):
+        if cell_len(plain[begin:next_end]) > room:
+            rows.append(line[begin:end])
+            begin, room = after, width - indent
+    return Text("\n" + " " * indent).join([*rows, line[begin:]])
 
 
 def out(*, soft_wrap: bool = True) -> Console:
@@ -30,6 +79,11 @@ def err() -> Console:
     return _console(stderr=True)
 
 
+def paragraph(console: Console, words: str, style: str = "") -> None:
+    """Print text that can have a command for the user, with the user's cluster."""
+    console.print(hints.for_cluster(words), style=style)
+
+
 def text(screen: RenderableType) -> str:
     """Return ``screen`` as text without colours."""
     result = io.StringIO()
@@ -38,7 +92,7 @@ def text(screen: RenderableType) -> str:
 
 
 def _console(*, file: IO[str] | None = None, stderr: bool = False, soft_wrap: bool = True) -> Console:
-    result = Console(file=file, stderr=stderr, highlight=False, markup=False, emoji=False, soft_wrap=soft_wrap)
+    result = _Console(file=file, stderr=stderr, highlight=False, markup=False, emoji=False, soft_wrap=soft_wrap)
     if not result.file.isatty():
         result.width = _UNLIMITED
     return result

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 from rich.box import SIMPLE
 from rich.table import Table as RichTable
 
-from scaler.cli.output.console import out
+from scaler.cli.output.console import out, paragraph
 from scaler.errors import PartialError, ScalerError, StepError
 from scaler.plan.membership import Table
 
@@ -61,9 +61,9 @@ def show(outcome: Outcome | None) -> None:
     if outcome and "sets" in outcome.measures:
         _show_membership(Table.model_validate(outcome.measures["sets"]))
     for warning in outcome.warnings if outcome else ():
-        out().print(f"warning: {warning}", style="yellow")
+        paragraph(out(), f"warning: {warning}", "yellow")
     for name, why in (outcome.later if outcome else {}).items():
-        out().print(f"later: {name}: {why}", style="yellow")
+        paragraph(out(), f"later: {name}: {why}", "yellow")
 
 
 def _show_membership(table: Table) -> None:

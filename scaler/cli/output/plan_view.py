@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler import steps
-from scaler.cli.output.console import out
+from scaler.cli.output.console import out, paragraph
 
 if TYPE_CHECKING:
     from scaler.plan.plan import AnyPlan
@@ -17,7 +17,7 @@ def show(plan: AnyPlan, settings: object) -> None:
     for name in plan.present:
         console.print(f"{name} is {_there(plan)} already: nothing to do")
     for warning in plan.warnings:
-        console.print(f"warning: {warning}", style="yellow")
+        paragraph(console, f"warning: {warning}", "yellow")
     if plan.empty:
         return
     console.print(f"Plan: {plan.change} on cluster {plan.cluster}", style="bold")
@@ -29,7 +29,7 @@ def show(plan: AnyPlan, settings: object) -> None:
         console.print(f"{number:3}. {step.title}: {', '.join(spec.hosts)}")
         # The second master has the same steps as the first one, so they are only described once.
         for line in step.describe(plan, settings) if spec.step not in names else ():
-            console.print(f"       {line}", style="dim")
+            paragraph(console, f"       {line}", "dim")
         names.add(spec.step)
     if plan.untouched:
         console.print(f"Not touched: {plan.untouched}")

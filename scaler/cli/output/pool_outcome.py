@@ -10,6 +10,7 @@ from rich.text import Text
 from scaler.cli.output import outcome as ending
 from scaler.cli.output import table
 from scaler.cli.output.console import out
+from scaler.cli.output.hints import for_cluster
 from scaler.errors import CloudError, PartialError, ScalerError
 
 if TYPE_CHECKING:
@@ -129,7 +130,7 @@ def _parts(status: CloudStatus, problems: Sequence[Problem]) -> Iterator[Rendera
         yield _line(f"lock: {status.lock.sentence}")
     for problem in problems:
         yield _line(f"{'!' if problem.warning else '✗'} {problem.message}", "yellow" if problem.warning else "red")
-        yield _line(f"  next: {problem.next}")
+        yield _line(f"  next: {for_cluster(problem.next)}")
     if not problems:
         yield _line("healthy", "bold green")
 

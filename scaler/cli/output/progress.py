@@ -7,9 +7,12 @@ from typing import TYPE_CHECKING
 from rich.text import Text
 
 from scaler import steps
+from scaler.cli.output.console import paragraph
+from scaler.cli.output.hints import for_cluster
 from scaler.cli.output.report import Output
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
     from datetime import datetime
 
     from rich.status import Status
@@ -18,17 +21,32 @@ if TYPE_CHECKING:
     from scaler.engine.events import Event
 
 
+class _Elapsed:
+    """The text beside a spinner, with the seconds since it started."""
+
+    def __init__(self, text: str, now: Callable[[], float]) -> None:
+        self.text = text
+        self._now = now
+        self._began = now()
+
+    def __rich__(self) -> Text:
+        """Return the text for this refresh."""
+        return Text.assemble(self.text, (f" {self._now() - self._began:.0f} s", "dim"))
+
+
 class Progress:
     """An observer that prints the events of a run."""
 
     def __init__(self, report: Report) -> None:
         self._report = report
         self._status: Status | None = None
+        self._label: _Elapsed
         self._began: datetime | None = None
 
     def hear(self, event: Event) -> None:
         """Print one event."""
         if self._report.output is Output.jsonl:
+            event = event.model_copy(update={"message": for_cluster(event.message)})
             self._report.line(event.model_dump(mode="json", exclude_defaults=True))
         elif self._report.output is Output.text:
             self._print(event)
@@ -41,9 +59,9 @@ class Progress:
         elif event.kind == "undo-intent":
             self._spin(f"rolling back: {steps.find(event.step).title} ({who})")
         elif event.kind == "step-progress" and self._status is not None:
-            self._status.update(Text(f"{steps.find(event.step).title}: {event.message}"))
+            self._label.text = f"{steps.find(event.step).title}: {event.message}"
         elif event.kind == "notice":
-            self._report.err.print(event.message)
+            paragraph(self._report.err, event.message)
         else:
             self._print_outcome(event, who)
 
@@ -57,16 +75,17 @@ class Progress:
         elif event.kind in {"host-failed", "host-left"}:
             # The error at the end has the rest, such as the line of a log.
             first, _, _ = event.message.partition("\n")
-            console.print(f"✗ {who}: {first}", style="red")
+            paragraph(console, f"✗ {who}: {first}", "red")
         elif event.kind == "host-undone":
             console.print(f"↩ {who}: this run's changes were rolled back")
         elif event.kind == "lease-left":
-            console.print(f"warning: {event.message}", style="yellow")
+            paragraph(console, f"warning: {event.message}", "yellow")
 
     def _spin(self, text: str) -> None:
         self._stop()
         if self._report.err.is_terminal:
-            self._status = self._report.err.status(Text(text))
+            self._label = _Elapsed(text, self._report.err.get_time)
+            self._status = self._report.err.status(self._label)
             self._status.start()
         else:
             self._report.err.print(f"… {text}")

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any
 
 import typer
 
+from scaler.cli.output import hints
 from scaler.errors import AbortedError, ScalerError
 
 if TYPE_CHECKING:
@@ -60,6 +61,7 @@ class Report:
 
     def say(self, message: str) -> None:
         """Report the progress."""
+        message = hints.for_cluster(message)
         if self.output is Output.text:
             self.err.print(message, style="dim")
         elif self.output is Output.jsonl:
@@ -121,12 +123,12 @@ class Report:
         }
         if error is not None:
             envelope["error"] = {"kind": error.kind, "message": error.message, "hint": error.hint}
-        return envelope
+        return {key: hints.in_data(value, key=key) for key, value in envelope.items()}
 
     def _print_error(self, error: ScalerError) -> None:
-        self.err.print(f"error: {error.message}", style="red")
+        self.err.print(f"error: {hints.for_cluster(error.message)}", style="red")
         if error.hint:
-            self.err.print(f"next:  {error.hint}")
+            self.err.print(f"next:  {hints.for_cluster(error.hint)}")
 
 
 @contextmanager

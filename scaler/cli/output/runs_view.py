@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 from scaler import steps
 from scaler.app.runs import next_move
 from scaler.cli.output import table
-from scaler.cli.output.console import out
+from scaler.cli.output.console import out, paragraph
 from scaler.engine.history import changed_later, known_steps, left_half_way
 from scaler.engine.journal import runs_dir
 from scaler.errors import PartialError, ScalerError, StepError
@@ -96,12 +96,12 @@ def show(run: Run, all_runs: Sequence[Run]) -> None:
             words.append(" ".join(f"{key}={value}" for key, value in event.data.items()))
         console.print(f"{event.at:%H:%M:%S}  {'  '.join(filter(None, words))}", style="dim")
     for name, reason in run.failed.items():
-        console.print(f"✗ {name}: {reason}", style="red")
+        paragraph(console, f"✗ {name}: {reason}", "red")
     for name, reason in run.left.items():
-        console.print(f"✗ {name}: left as it is: {reason}", style="red")
+        paragraph(console, f"✗ {name}: left as it is: {reason}", "red")
     move = next_move(run, all_runs)
     if move:
-        console.print(f"next:  {move}")
+        paragraph(console, f"next:  {move}")
 
 
 def _title(step: str) -> str:
@@ -118,7 +118,7 @@ def show_rollback(prepared: Prepared) -> None:
         result = [_title(step) for step in reversed(prepared.begun[host.name])]
         console.print(f"  host {host.name} ({host.address}): roll back {', '.join(result)}")
     for name, why in prepared.keeps.items():
-        console.print(f"  host {name} is not changed: {why}", style="yellow")
+        paragraph(console, f"  host {name} is not changed: {why}", "yellow")
 
 
 def rollback_data(prepared: Prepared, outcome: Outcome | None) -> dict[str, Any]:

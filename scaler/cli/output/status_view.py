@@ -9,6 +9,7 @@ from rich.measure import Measurement
 from rich.table import Table
 from rich.text import Text
 
+from scaler.cli.output.hints import for_cluster
 from scaler.plan.health import FULL, URGENT, WARN
 from scaler.plan.quorum import quorum
 
@@ -235,8 +236,8 @@ def _problems(problems: Sequence[Problem]) -> Iterator[Text]:
         yield Text("healthy", f"bold {GOOD}")
     for problem in problems:
         style = DOUBT if problem.warning else BAD
-        yield Text.assemble(("! " if problem.warning else "✗ ", style), (problem.message, style))
-        yield Text(f"  next: {problem.next}")
+        yield Text.assemble(("! " if problem.warning else "✗ ", style), (for_cluster(problem.message), style))
+        yield Text(f"  next: {for_cluster(problem.next)}")
 
 
 def _since(then: datetime | None) -> str:

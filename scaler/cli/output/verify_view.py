@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 from rich.text import Text
 
 from scaler.cli.output.console import out
+from scaler.cli.output.hints import for_cluster
 
 if TYPE_CHECKING:
     from scaler.app.verify import Verified
@@ -49,4 +50,6 @@ def _head(node: NodeResult) -> Text:
 def _line(result: Result) -> Text:
     sign, colour = _SIGNS[result.outcome]
     why = f"not there: {result.reason}" if result.outcome == "not there" else result.reason
-    return Text.assemble((f"  {sign} ", colour), f"{result.check:<22} {result.seconds:6.1f} s  ", (why, colour))
+    return Text.assemble(
+        (f"  {sign} ", colour), f"{result.check:<22} {result.seconds:6.1f} s  ", (for_cluster(why), colour)
+    )

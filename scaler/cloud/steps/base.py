@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from scaler.model.state import Node
     from scaler.plan.pool_plan import PoolPlan
 
-RESUME = "scaler runs resume waits on"
+RESUME = "continue to wait: scaler runs resume"
 
 
 @dataclass(kw_only=True)

@@ -21,7 +21,7 @@ class PoolCreated(Irreversible):
     """Ensure that a pool of that name exists."""
 
     title = "Create the node pool"
-    commits = "the pool was made; scaler pool delete takes it away"
+    commits = "the pool was created; delete it: scaler pool delete POOL"
 
     def describe(self, plan: PoolPlan, settings: object) -> Sequence[str]:
         """Describe what the step will do."""

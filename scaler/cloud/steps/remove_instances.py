@@ -117,7 +117,7 @@ class PoolInstancesRemoved:
             raise ConflictError(
                 f"pool {pool.name}: the instances are terminated, and others start in their place: "
                 f"the target is {now.target}",
-                hint=f"scaler scale --pool {pool.name} --to {size} takes away what came last",
+                hint=f"remove the newest: scaler scale --pool {pool.name} --to {size}",
             )
         base.intend(context, f"set-size {pool.id} {size}")
         operation = base.requested(context, base.sized_surely(context, now, size))

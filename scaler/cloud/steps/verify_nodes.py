@@ -47,7 +47,7 @@ class PoolNodesVerified:
         except ScalerError as e:
             raise PartialError(
                 f"pool {name}: its nodes are Ready, but the smoke tests could not run: {e.message}",
-                hint="they stay, and run pods; scaler runs resume repeats the tests",
+                hint="they stay, and run pods; repeat the tests: scaler runs resume",
             ) from e
         if not failed:
             return {}
@@ -110,8 +110,8 @@ def _next(plan: PoolPlan, names: Sequence[str]) -> str:
     if plan.on_failure == "undo" and not _all(plan):
         return "the new nodes that failed are drained and terminated; the others stay"
     return (
-        f"they stay, and run pods; scaler runs resume repeats the tests, scaler remove-node {' '.join(names)} "
-        "takes them away"
+        f"they stay, and run pods; repeat the tests: scaler runs resume; or remove them: "
+        f"scaler remove-node {' '.join(names)}"
     )
 
 

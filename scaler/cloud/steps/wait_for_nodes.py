@@ -56,7 +56,7 @@ class PoolNodesReady(Irreversible):
             unproven = ", and was not verified" if context.plan.wants.verify else ""
             raise base.partial(
                 text,
-                f"the nodes that arrived stay{unproven}; scaler runs resume continues with the rest",
+                f"the nodes that arrived stay{unproven}; continue with the rest: scaler runs resume",
                 context.operation,
             )
         raise base.cause_of(context.progress, CloudError)(text, **base.handles(context.operation))

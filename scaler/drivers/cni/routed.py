@@ -77,7 +77,8 @@ class Routed(Plain):
         elif not network.reflectors and not wanted and nodes:
             yield Violation(
                 f"no node is a reflector (label {REFLECTOR_LABEL}): it would get no route",
-                f"kubectl label node NODE {REFLECTOR_LABEL}=true, two of them; or cni_reflector: true on this host",
+                f"label two nodes: scaler kubectl -- label node NODE {REFLECTOR_LABEL}=true; "
+                "or set cni_reflector: true on this host",
             )
 
     def may_leave(self, network: Network, names: Sequence[str], nodes: Sequence[Node]) -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from typing import TYPE_CHECKING
 
 from scaler.lint.rules import Check, Subject, Violation
@@ -40,7 +41,7 @@ def _check(subject: Subject) -> Iterator[Violation]:
             yield Violation(
                 f"--node-labels {key}: a kubelet may not give itself that one, and does not start",
                 labels.place if labels else subject.component.place,
-                instead="kubectl label after the join; scaler labels masters itself",
+                instead=f"label the node after it joined: scaler kubectl -- label node NODE {shlex.quote(item)}",
             )
 
 

@@ -9,7 +9,10 @@ from scaler.lint.rules import Check, Subject, Violation
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-_AGAIN = "systemctl restart kubelet, which requests one again; then kubectl get csr and kubectl certificate approve"
+_AGAIN = (
+    "systemctl restart kubelet, which requests one again; find the request: scaler kubectl -- get csr; "
+    "approve it: scaler kubectl -- certificate approve REQUEST"
+)
 _FAILS = "kubectl logs and exec fail on this node"
 
 
@@ -33,7 +36,7 @@ def _check(subject: Subject) -> Iterator[Violation]:
     yield Violation(
         f"{setting.display_name}: {why}; nothing in Kubernetes approves requests of kubernetes.io/kubelet-serving",
         setting.place,
-        instead=f"kubectl certificate approve {request}" if request else _AGAIN,
+        instead=f"scaler kubectl -- certificate approve {request}" if request else _AGAIN,
         warning=valid,
     )
 

@@ -141,7 +141,7 @@ def aloud(going: Removal, *, allow_even: bool) -> list[str]:
     if why and not allow_even:
         raise GuardError(
             f"etcd would end with an even number of voting members: {why}",
-            hint="use --allow-even; or replace it (scaler replace-master), or remove one more in the same command",
+            hint="use --allow-even; or replace it with replace-master, or remove one more in the same command",
         )
     result = [why] if why else []
     for number, name in enumerate(leaving, 1):

@@ -49,7 +49,7 @@ CHAIN = (
     "AZURE_TENANT_ID, AZURE_CLIENT_ID and AZURE_CLIENT_SECRET, workload identity, managed identity or az login, as "
     "Azure's DefaultAzureCredential finds them"
 )
-_CHECK_STATUS = "scaler status shows what was done"
+_CHECK_STATUS = "see what was done: scaler status"
 # The first match counts: Compute's code for a quota is OperationNotAllowed too, so the quota is first.
 _KINDS: tuple[tuple[re.Pattern[str], type[CloudError]], ...] = tuple(
     (re.compile(pattern, re.IGNORECASE), kind)

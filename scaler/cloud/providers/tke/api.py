@@ -53,7 +53,7 @@ def translate(error: Exception) -> ScalerError | None:
     if code == "ClientNetworkError":
         if _NEVER_SENT.search(message):
             return UnreachableError(message, hint="check region, endpoints and the way to the cloud")
-        return AmbiguousError(message, hint="scaler status shows what was done", code=code)
+        return AmbiguousError(message, hint="see what was done: scaler status", code=code)
     kind = meaning(code)
     if kind is CredentialsError or code == "ClientSideError":
         return CredentialsError(message, hint=f"credentials come from {CHAIN}", code=code, request=request)
