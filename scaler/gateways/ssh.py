@@ -22,6 +22,7 @@ from scaler.errors import IntegrityError, ScalerError, UnreachableError
 from scaler.gateways.clock import retried
 from scaler.gateways.threads import Threads
 from scaler.model.endpoints import split_host_port
+from scaler.model.inventory import DEFAULT_PYTHON
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -40,6 +41,10 @@ _STREAM_SECONDS = 60.0
 _SUDO_SECONDS = 20.0
 # Read up to the line with the mark, which is $0, then run the command with the rest.
 _SKIP = 'while IFS= read -r line && [ "$line" != "$0" ]; do :; done; exec "$@"'
+# RHEL 8 has only platform-python, unless python3 was installed.
+_FIND_PYTHON = (
+    f'for p in {DEFAULT_PYTHON} /usr/libexec/platform-python; do [ -x $p ] && exec $p "$@"; done; exec python3 "$@"'
+)
 # Printed before each command: what comes earlier is from the login shell's own files.
 _BEGIN = "scaler-output-begins"
 T = TypeVar("T")
@@ -340,6 +345,8 @@ def _as_root(connection: Connection, argv: Sequence[str]) -> tuple[str, str]:
 
     sudo reads the password there, unless it needs none: so a shell skips everything up to a mark.
     """
+    if argv[0] == DEFAULT_PYTHON:
+        argv = ["sh", "-c", _FIND_PYTHON, "python3", *argv[1:]]
     if not connection.needs_sudo:
         return f"echo {_BEGIN}; {shlex.join(argv)}", ""
     if connection.sudo_password is None:

@@ -32,10 +32,12 @@ from scaler.model.names import (
     is_address,
     number_as_text,
 )
+from scaler.model.runtime import NoProxy, Proxy, RegistryMirrors
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
+DEFAULT_PYTHON = "/usr/bin/python3"
 _GROUPS = ("masters", "etcd", "workers", "loadbalancers", "standby")
 FailureDomain = Annotated[LabelValue, Field(min_length=1), BeforeValidator(number_as_text)]
 
@@ -49,7 +51,7 @@ class Connection(Value):
     key: Path | None = None
     jump: SshEndpoint | None = None
     jump_user: User = "root"
-    python: RemotePath = "/usr/bin/python3"
+    python: RemotePath = DEFAULT_PYTHON
     # Never part of a journal, a plan or any other output.
     password: SecretStr | None = Field(default=None, exclude=True, repr=False)
     sudo_password: SecretStr | None = Field(default=None, exclude=True, repr=False)
@@ -167,6 +169,10 @@ class Settings(Value):
     runtime_source: Literal["store", "distribution"] = "distribution"
     containerd_version: Version | None = None
     runc_version: Version | None = None
+    containerd_static: bool = False
+    containerd_proxy: Proxy = Field(default="", repr=False)
+    containerd_no_proxy: NoProxy = ()
+    registry_mirrors: RegistryMirrors = Field(default={})
     cgroup_driver: Literal["cgroupfs", "systemd"] = "systemd"
     pause_image: ImageName = "registry.k8s.io/pause:3.9"
     verify_image: ImageName = "docker.io/library/busybox:1.36"

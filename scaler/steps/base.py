@@ -217,7 +217,8 @@ def worker_binaries(settings: Settings) -> tuple[Binary, ...]:
     names = ("kubelet",) if settings.kube_proxy_mode == "none" else ("kubelet", "kube-proxy")
     files = [Binary("kubernetes", kubernetes, arch, name) for name in names]
     if settings.runtime_source == "store":
-        files += [Binary("containerd", settings.containerd_version or "", arch, name) for name in CONTAINERD]
+        containerd = "containerd-static" if settings.containerd_static else "containerd"
+        files += [Binary(containerd, settings.containerd_version or "", arch, name) for name in CONTAINERD]
         files.append(Binary("runc", settings.runc_version or "", arch, "runc"))
     if settings.cni_plugins_version:
         files += [Binary("cni-plugins", settings.cni_plugins_version, arch, name) for name in cni.PLUGINS]
