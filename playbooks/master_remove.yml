@@ -17,9 +17,9 @@
     # The previous task has removed the API server's list with the master's files. Restoring its former version from
     # this receipt would start the API server again.
     - name: What was written when the API server's list changed is forgotten
-      ansible.builtin.file:
-        path: "{{ item }}"
-        state: absent
+      scaler_command:
+        argv: [rm, -rf, "{{ item }}"]
+        unless: [test, "!", -e, "{{ item }}"]
       loop:
         - /var/lib/scaler/apiserver-lists.json
         - /var/lib/scaler/apiserver-lists.kept

@@ -16,12 +16,11 @@
         claim: "{{ scaler_claim | default({}) }}"
         wipe: "{{ _filled.worker + scaler_model.wipe | default([]) }}"
         # Some installers have the CNI plugins among other programs.
-        filled_by_pods: "{{ _filled.network | difference([] if '/cni' in cni_bin_dir else [cni_bin_dir]) }}"
+        filled_by_pods: "{{ _filled.network | reject('in', [] if '/cni' in cni_bin_dir else [cni_bin_dir]) | list }}"
         directories: "{{ ['/usr/libexec/kubernetes/kubelet-plugins/volume/exec'] + scaler_model.directories | default([]) }}"
         files: "{{ scaler_model.files }}"
         units: "{{ scaler_model.units | default([]) }}"
     - name: The container runtime has the reference node's images
-      ansible.builtin.command:
+      scaler_command:
         argv: ["{{ scaler_model.ctr }}", --namespace, k8s.io, images, import, "{{ item }}"]
       loop: "{{ scaler_model.images | default([]) }}"
-      changed_when: true

@@ -9,11 +9,9 @@ import tempfile
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-import ansible.module_utils
 from hypothesis import settings
 from xdist.scheduler import LoadScopeScheduling
 
-from scaler import assets
 from scaler.cloud.providers import kinds
 from tests.lab.writing import FIGURES
 
@@ -28,9 +26,6 @@ settings.load_profile(os.environ.get("SCALER_TEST_EXAMPLES", "same"))
 
 # No test asks a download site: what the lab's cache lacks is built.
 os.environ["SCALER_OFFLINE"] = "1"
-
-# Ansible itself finds what the modules share by its configuration.
-ansible.module_utils.__path__.append(str(assets.PLAYBOOKS / "module_utils"))
 
 _PROVIDER = re.compile(rf"(?:/test_|\[)({'|'.join(kinds())})(?=[]_.-])")
 

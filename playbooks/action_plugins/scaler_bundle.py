@@ -20,9 +20,9 @@ from typing import Any
 from uuid import uuid4
 
 from ansible.errors import AnsibleActionFail, AnsibleConnectionFailure
-from ansible.plugins.action import ActionBase
 from jinja2 import UndefinedError, meta
 
+from scaler.gateways.host_modules import HostModule
 from scaler.gateways.store import cache_dir, read_manifest
 from scaler.gateways.templates import environment
 
@@ -33,17 +33,13 @@ _CACHE = "/var/cache/scaler"
 _DEFAULTS: dict[str, Any] = {"mode": "0644", "owner": "root", "group": "root", "secret": False, "units": []}
 
 
-class ActionModule(ActionBase):
+class ActionModule(HostModule):
     """Controller's half of ``scaler_bundle``; the other half is ``library/scaler_bundle.py``."""
 
-    _supports_check_mode = True
-    _supports_diff = True
+    module = "scaler_bundle"
 
-    def run(self, tmp: str | None = None, task_vars: dict[str, Any] | None = None) -> dict[str, Any]:
+    def act(self, args: dict[str, Any], variables: dict[str, Any]) -> dict[str, Any]:
         """Render, ask, send, apply."""
-        result: dict[str, Any] = super().run(tmp, task_vars)
-        variables = task_vars or {}
-        args = dict(self._task.args)
         store, manifest = Path(args.pop("store", "/nonexistent")), args.pop("manifest", None)
         digests = read_manifest(Path(manifest)) if manifest else {}
         blobs: dict[str, Path] = {}
@@ -58,15 +54,14 @@ class ActionModule(ActionBase):
         if args.pop("fresh", False) and blobs and not self._task.check_mode and not self._has_a_cache():
             # The host has no files yet, so do not query which ones are missing.
             args["payload"] = self._send(list(blobs.items()))
-        answer = self._module(args, variables)
+        answer = super().act(args, variables)
         missing = answer.get("missing", [])
         if missing and not answer.get("failed") and not self._task.check_mode:
             args["payload"] = self._send([(digest, blobs[digest]) for digest in missing])
-            answer = self._module(args, variables)
+            answer = super().act(args, variables)
         if not self._task.check_mode:
             self._arrived(args["operation"])
-        result.update(answer)
-        return result
+        return answer
 
     def _low_level_execute_command(self, cmd: str, *args: Any, **kwargs: Any) -> dict[str, Any]:  # noqa: ANN401 - Ansible's
         """Begin a new line first: Ansible takes the last one for the home directory, with the end of a greeting."""
@@ -82,13 +77,6 @@ class ActionModule(ActionBase):
         """Let the host forget the result; where it cannot be told, the next operation there does."""
         with contextlib.suppress(AnsibleConnectionFailure):
             self._low_level_execute_command(f"rm -f {shlex.quote(f'{_RESULTS}/{operation}.json')}")
-
-    def _module(self, args: dict[str, Any], variables: dict[str, Any]) -> dict[str, Any]:
-        # A module writes its arguments to the host's log, and the files include private keys.
-        quiet = {**variables, "ansible_no_target_syslog": True}
-        answer: dict[str, Any] = self._execute_module(module_name="scaler_bundle", module_args=args, task_vars=quiet)
-        answer.pop("invocation", None)
-        return answer
 
     def _file(
         self,

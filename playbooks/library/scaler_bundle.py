@@ -1,8 +1,6 @@
 """Apply a bundle on a host: all files staged and verified, then put in place, then units reloaded and started."""
 
-# The standard library only: this runs with the host's own Python.
-
-from __future__ import annotations
+# This runs on hosts: Python 3.6 and its standard library only.
 
 DOCUMENTATION = r"""
 module: scaler_bundle
@@ -22,22 +20,23 @@ options:
   files: {description: Files, type: list, elements: dict, default: []}
   units: {description: 'Units in the order in which they start ({name}). A start is waited for, with {start_seconds} for
           that long at most: one that is at it then goes on by itself', type: list, elements: dict, default: []}
-  users: {description: System users to make first ({name, home}), type: list, elements: dict, default: []}
-  payload: {description: Archive on the host with what was missing, type: path}
-  receipt: {description: Where the receipt is kept, type: path, default: /var/lib/scaler/receipt.json}
+  users: {description: 'System users to create first ({name, home})', type: list, elements: dict, default: []}
+  payload: {description: Archive on the host with what was missing, type: str}
+  receipt: {description: Where the receipt is kept, type: str, default: /var/lib/scaler/receipt.json}
   claim: {description: Whose bundle this is; with absent what is another's stays, type: dict, default: {}}
   wipe: {description: 'Directories that the units fill. With present their state is recorded, with absent what was added
-         since is unmounted and removed', type: list, elements: path, default: []}
+         since is unmounted and removed', type: list, elements: str, default: []}
   filled_by_pods: {description: 'Directories that daemons of the network fill: as O(wipe), but for those whose state was
-                   not recorded, which stay', type: list, elements: path, default: []}
+                   not recorded, which stay', type: list, elements: str, default: []}
   networks: {description: 'Networks of the pods: with absent, addresses and routes in them go', type: list,
              elements: str, default: []}
   directories: {description: Directories that the units would make; they go with the files unless something is in them,
-                type: list, elements: path, default: []}
-  run: {description: Units to enable and start, all where it is not given; the others are only known, type: list,
+                type: list, elements: str, default: []}
+  run: {description: 'Units to enable and start, by default all; the others are only recorded', type: list,
         elements: str}
-  pods: {description: With absent, whether pods and Kubernetes' packet filter chains end too, type: bool, default: true}
-  before: {description: With absent, commands to run once the units have stopped, type: list, elements: list,
+  pods: {description: 'With absent, whether pods and their packet filter chains are removed too', type: bool,
+         default: true}
+  before: {description: 'With absent, commands to run once the units have stopped', type: list, elements: list,
            default: []}
   operation: {description: Name of this change of this host; one that is asked for again is not done again, type: str,
               required: true}
@@ -74,23 +73,20 @@ import re
 import shutil
 import signal
 import stat
-import subprocess
 import sys
 import tarfile
 import tempfile
 import time
 import traceback
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NoReturn
+from subprocess import CompletedProcess
+from typing import Any, Collection, Dict, List, NoReturn, Optional, Set, Tuple
 
-from ansible.module_utils.basic import AnsibleModule
-from ansible.module_utils.scaler_digests import BLOCK, KNOWN, digest_of
-from ansible.module_utils.scaler_networks import remove_networks
-from ansible.module_utils.scaler_pods import end_pods, mounts_below, remove_containers, unmount
-from ansible.module_utils.scaler_rules import remove_chains
-
-if TYPE_CHECKING:
-    from collections.abc import Collection
+from scaler_digests import BLOCK, KNOWN, digest_of
+from scaler_module import NOT_FOUND, TIMED_OUT, Module, read, remove, run
+from scaler_networks import remove_networks
+from scaler_pods import end_pods, mounts_below, remove_containers, unmount
+from scaler_rules import remove_chains
 
 CACHE = Path("/var/cache/scaler")
 STARTING = ("--property=Job", "--property=ActiveState", "--property=SubState")
@@ -105,14 +101,14 @@ def in_cache(digest: str) -> bool:
     return digest_of(CACHE / digest) == digest
 
 
-def owner_of(file: dict[str, Any]) -> tuple[int, int]:
+def owner_of(file: Dict[str, Any]) -> Tuple[int, int]:
     """Return the user's and the group's number of ``file``."""
     return pwd.getpwnam(file["owner"]).pw_uid, grp.getgrnam(file["group"]).gr_gid
 
 
-def systemctl(*argv: str) -> subprocess.CompletedProcess[str]:
+def systemctl(*argv: str) -> CompletedProcess:
     """Run systemctl; the caller looks at the result."""
-    return subprocess.run(["systemctl", *argv], capture_output=True, text=True, check=False)
+    return run(["systemctl", *argv])
 
 
 def act(verb: str, name: str, seconds: float) -> str:
@@ -130,21 +126,21 @@ def act(verb: str, name: str, seconds: float) -> str:
     return ""
 
 
-def states(units: list[dict[str, Any]]) -> dict[str, tuple[bool, bool]]:
+def states(units: List[Dict[str, Any]]) -> Dict[str, Tuple[bool, bool]]:
     """Return, by one question, of each unit whether it is active and whether it is enabled."""
     names = [unit["name"] for unit in units]
     told = systemctl("show", "--property=ActiveState", "--property=UnitFileState", *names).stdout if names else ""
     blocks = [dict(line.split("=", 1) for line in block.splitlines()) for block in told.strip().split("\n\n")]
     return {
         name: (block.get("ActiveState") == "active", block.get("UnitFileState") == "enabled")
-        for name, block in zip(names, blocks, strict=False)
+        for name, block in zip(names, blocks)
     }
 
 
 class Operation:
     """One change of this host: the only one that runs, done once, and done to its end if nobody waits for it."""
 
-    def __init__(self, module: AnsibleModule) -> None:
+    def __init__(self, module: Module) -> None:
         self.module = module
         self.name: str = module.params["operation"]
         self.result = RUNNING / f"{self.name}.json"
@@ -179,8 +175,7 @@ class Operation:
         child = os.fork()
         if child:
             os.close(self.lock)
-            # Continue after a hangup: this process ends after its child, and then Ansible's files on this host are
-            # removed.
+            # Continue after a hangup, to reap the child.
             signal.signal(signal.SIGHUP, signal.SIG_IGN)
             os.waitpid(child, 0)
             os.lseek(partial, 0, os.SEEK_SET)
@@ -207,22 +202,15 @@ class Operation:
         manager = ["org.freedesktop.systemd1", "/org/freedesktop/systemd1", "org.freedesktop.systemd1.Manager"]
         # If systemd does not notice that the unit is empty, the stop ends with a timeout. Do not keep that as a failed
         # unit.
-        forgotten = ["TimeoutStopUSec", "t", "1000000", "CollectMode", "s", "inactive-or-failed"]
-        asked = ["ssa(sv)a(sa(sv))", unit, "fail", "3", "PIDs", "au", "1", own, *forgotten, "0"]
-        why = ""
-        try:
-            done = subprocess.run(
-                ["busctl", "call", *manager, "StartTransientUnit", *asked],
-                capture_output=True,
-                text=True,
-                timeout=30,
-                check=False,
-            )
-            why = done.stderr.strip()
-        except (OSError, subprocess.TimeoutExpired) as e:
-            why = str(e)
+        properties = ["PIDs", "au", "1", own, "TimeoutStopUSec", "t", "1000000"]
+        start = ["busctl", "call", *manager, "StartTransientUnit", "ssa(sv)a(sa(sv))", unit, "fail"]
+        done = run([*start, "3", *properties, "CollectMode", "s", "inactive-or-failed", "0"], timeout=30)
+        if done.returncode not in {0, TIMED_OUT}:
+            # systemd has CollectMode from 236 on.
+            done = run([*start, "2", *properties, "0"], timeout=30)
+        why = done.stderr.strip()
         deadline = time.monotonic() + SCOPE_SECONDS
-        while not why and f"/{unit}" not in Path("/proc/self/cgroup").read_text():
+        while not why and f"/{unit}" not in read(Path("/proc/self/cgroup")):
             if time.monotonic() > deadline:
                 why = f"it is not in {unit} after {SCOPE_SECONDS:g} s"
             time.sleep(0.002)
@@ -234,7 +222,7 @@ class Operation:
         """Put the result, whole, where it is looked for, and end the process that outlives."""
         try:
             if not isinstance(error, SystemExit):
-                self.module.fail_json(msg=f"a defect of scaler's own: {error!r}", exception=traceback.format_exc())
+                self.module.fail_json(msg=f"internal error: {error!r}", exception=traceback.format_exc())
         except SystemExit:
             pass
         finally:
@@ -259,29 +247,28 @@ class Operation:
 class Bundle:
     """One run of the module."""
 
-    def __init__(self, module: AnsibleModule, operation: Operation) -> None:
+    def __init__(self, module: Module, operation: Operation) -> None:
         self.module = module
         self.operation = operation
-        # Remove the files from the parameters, which are repeated in the result: they include private keys.
-        self.files: list[dict[str, Any]] = module.params.pop("files")
-        self.units: list[dict[str, Any]] = module.params["units"]
-        run = module.params["run"]
+        self.files: List[Dict[str, Any]] = module.params["files"]
+        self.units: List[Dict[str, Any]] = module.params["units"]
+        wanted = module.params["run"]
         # The units to start now. The receipt has all units, since all are stopped when the bundle is removed.
-        self.running = [unit for unit in self.units if run is None or unit["name"] in run]
+        self.running = [unit for unit in self.units if wanted is None or unit["name"] in wanted]
         self.receipt = Path(module.params["receipt"])
         # The files that this bundle replaced. Each bundle has its own directory, since its receipt has its own
         # lifetime.
         self.kept = self.receipt.with_suffix(".kept")
-        self.staged: dict[str, Path] = {}
+        self.staged: Dict[str, Path] = {}
         # Digests of the binaries that are on this host already and need not be sent.
-        self.here: set[str] = set()
-        self.made: list[str] = []
-        self.new_users: list[str] = []
+        self.here: Set[str] = set()
+        self.made: List[str] = []
+        self.new_users: List[str] = []
 
     def fail(self, message: str, **more: object) -> NoReturn:
         """End with ``message``; what was staged is removed, so every old file is intact."""
         for temporary in self.staged.values():
-            temporary.unlink(missing_ok=True)
+            remove(temporary)
         for directory in reversed(self.made):
             with contextlib.suppress(OSError):
                 Path(directory).rmdir()
@@ -299,8 +286,8 @@ class Bundle:
         self.here = {digest for digest in binaries if in_cache(digest)}
         missing = sorted(binaries - self.here) if not self.module.params["payload"] else []
         names = [file["dest"] for file in changed]
-        answer: dict[str, Any] = {"changed_files": names, "missing": missing, "payload_bytes": 0}
-        if self.module._diff:  # noqa: SLF001 - Ansible's own name for --diff
+        answer: Dict[str, Any] = {"changed_files": names, "missing": missing, "payload_bytes": 0}
+        if self.module.diff:
             answer["diff"] = [self.diff(file) for file in changed]
         if self.module.check_mode:
             self.rehearse(changed)
@@ -323,7 +310,7 @@ class Bundle:
         started = self.run_units({unit for file in changed for unit in file["units"]}, names)
         self.module.exit_json(changed=bool(changed or started), units=started, **{**answer, "missing": []})
 
-    def state(self) -> dict[str, Any]:
+    def state(self) -> Dict[str, Any]:
         """Return the state of the directories that the units, and the pods, will fill."""
         by_units, by_pods = self.module.params["wipe"], self.module.params["filled_by_pods"]
         return {**state_of([*by_units, *by_pods]), "wipe": by_units, "filled_by_pods": by_pods}
@@ -336,9 +323,12 @@ class Bundle:
             except KeyError:
                 line = f"u {user['name']} - - {user['home']}"
                 self.new_users.append(user["name"])
-                subprocess.run(["systemd-sysusers", "--inline", line], check=True, capture_output=True)
+                # From standard input, since systemd has --inline only from 238 on.
+                done = run(["systemd-sysusers", "-"], stdin=f"{line}\n")
+                if done.returncode != 0:
+                    self.fail(f"user {user['name']} cannot be created: {done.stderr.strip()}")
 
-    def differs(self, file: dict[str, Any]) -> bool:
+    def differs(self, file: Dict[str, Any]) -> bool:
         """Tell whether ``file`` is not what it should be: content, mode or owner."""
         path = Path(file["dest"])
         if file.get("keep") and path.exists():
@@ -354,18 +344,18 @@ class Bundle:
             return True
         return found.st_mode & 0o7777 != int(file["mode"], 8) or (found.st_uid, found.st_gid) != (owner, group)
 
-    def diff(self, file: dict[str, Any]) -> dict[str, str]:
+    def diff(self, file: Dict[str, Any]) -> Dict[str, str]:
         """Return the difference for --diff; of a secret and of a binary only that there is one."""
         dest = file["dest"]
         if "link" in file:
             return {"prepared": f"{dest}: will become a link to {file['link']}\n"}
         if file["secret"] or "content" not in file:
-            return {"prepared": f"{dest}: will become {file['sha256'][:16]}… (content not shown)\n"}
-        before = Path(dest).read_text(errors="replace") if Path(dest).exists() else ""
+            return {"prepared": f"{dest}: will become {file['sha256'][:16]}... (content not shown)\n"}
+        before = Path(dest).read_text(encoding="utf-8", errors="replace") if Path(dest).exists() else ""
         after = base64.b64decode(file["content"]).decode(errors="replace")
         return {"before_header": dest, "after_header": dest, "before": before, "after": after}
 
-    def stage(self, changed: list[dict[str, Any]]) -> int:
+    def stage(self, changed: List[Dict[str, Any]]) -> int:
         """Write every changed file beside its place, verified and flushed; return the archive's size in bytes."""
         payload = self.module.params["payload"]
         try:
@@ -385,11 +375,11 @@ class Bundle:
             self.fail(f"cannot write to this host: {e.strerror} ({e.filename}); every old file is as it was")
         finally:
             if payload:
-                Path(payload).unlink(missing_ok=True)
+                remove(Path(payload))
 
-    def unpack(self, payload: str, files: list[dict[str, Any]]) -> None:
+    def unpack(self, payload: str, files: List[Dict[str, Any]]) -> None:
         """Stage ``files`` out of the archive, whose members are gzip files named by the digest of their content."""
-        wanted: dict[str, list[dict[str, Any]]] = {}
+        wanted: Dict[str, List[Dict[str, Any]]] = {}
         for file in files:
             wanted.setdefault(file["sha256"], []).append(file)
         with tarfile.open(payload, mode="r|") as archive:
@@ -404,14 +394,14 @@ class Bundle:
         if wanted:
             self.fail(f"the archive lacks {', '.join(f['dest'] for fs in wanted.values() for f in fs)}")
 
-    def link(self, file: dict[str, Any]) -> None:
+    def link(self, file: Dict[str, Any]) -> None:
         """Stage a symbolic link."""
         dest = Path(file["dest"])
         self.make_directories(dest.parent)
         self.staged[file["dest"]] = dest.with_name(f".{dest.name}.{os.getpid()}")
         self.staged[file["dest"]].symlink_to(file["link"])
 
-    def write(self, file: dict[str, Any], blocks: Any) -> None:  # noqa: ANN401 - any iterable of bytes
+    def write(self, file: Dict[str, Any], blocks: Any) -> None:  # noqa: ANN401 - any iterable of bytes
         """Stage one file and compare its digest with the expected one."""
         dest, found = Path(file["dest"]), hashlib.sha256()
         self.make_directories(dest.parent)
@@ -428,13 +418,13 @@ class Bundle:
         if found.hexdigest() != file["sha256"]:
             self.fail(f"{dest}: SHA-256 {found.hexdigest()} arrived, {file['sha256']} is expected; nothing was changed")
 
-    def validate(self, changed: list[dict[str, Any]]) -> None:
+    def validate(self, changed: List[Dict[str, Any]]) -> None:
         """Let the program in a file's ``check`` look at what is staged; a refusal leaves the old file in place."""
         for file in changed:
             if file.get("check"):
                 self.must_be_taken(file, self.staged[file["dest"]])
 
-    def rehearse(self, changed: list[dict[str, Any]]) -> None:
+    def rehearse(self, changed: List[Dict[str, Any]]) -> None:
         """Validate in check mode: each program looks at a copy that is removed again."""
         for file in changed:
             if file.get("check") and "content" in file:
@@ -445,13 +435,12 @@ class Bundle:
                     copy.flush()
                     self.must_be_taken(file, Path(copy.name))
 
-    def must_be_taken(self, file: dict[str, Any], path: Path) -> None:
+    def must_be_taken(self, file: Dict[str, Any], path: Path) -> None:
         """End where the program in the ``check`` of ``file`` refuses its content, which is at ``path``."""
         argv = [*file["check"], str(path)]
-        try:
-            done = subprocess.run(argv, capture_output=True, text=True, timeout=60, check=False)
-        except (OSError, subprocess.TimeoutExpired) as e:
-            self.fail(f"{file['dest']} cannot be checked, the old one stays: {e}")
+        done = run(argv, timeout=60)
+        if done.returncode in {NOT_FOUND, TIMED_OUT}:
+            self.fail(f"{file['dest']} cannot be checked, the old one stays: {done.stderr.strip()}")
         if done.returncode != 0:
             self.fail(f"{file['dest']} is refused by {argv[0]}, the old one stays: {done.stderr.strip()}")
 
@@ -470,7 +459,7 @@ class Bundle:
                 "Mount its disk, or create that directory"
             )
 
-    def remember(self, changed: list[dict[str, Any]], before: dict[str, Any]) -> None:
+    def remember(self, changed: List[Dict[str, Any]], before: Dict[str, Any]) -> None:
         """Write the receipt before anything is replaced: what was there, and whose bundle this is."""
         receipt = self.read_receipt() or {"files": {}, "units": [], "directories": [], "before": before}
         receipt["directories"] += self.made
@@ -501,15 +490,15 @@ class Bundle:
             os.fsync(out.fileno())
         temporary.replace(self.receipt)
 
-    def read_receipt(self) -> dict[str, Any] | None:
+    def read_receipt(self) -> Optional[Dict[str, Any]]:
         """Return what an earlier run left, None where there was none."""
         try:
-            receipt: dict[str, Any] = json.loads(self.receipt.read_text())
+            receipt: Dict[str, Any] = json.loads(self.receipt.read_text())
         except (FileNotFoundError, ValueError):
             return None
         return receipt
 
-    def put(self, changed: list[dict[str, Any]]) -> None:
+    def put(self, changed: List[Dict[str, Any]]) -> None:
         """Rename all staged files into place and make that last."""
         for file in changed:
             self.staged.pop(file["dest"]).replace(file["dest"])
@@ -518,14 +507,14 @@ class Bundle:
             os.fsync(descriptor)
             os.close(descriptor)
 
-    def units_differ(self, changed: list[str]) -> bool:
+    def units_differ(self, changed: List[str]) -> bool:
         """Tell, for check mode, whether a unit would be started or enabled."""
         del changed
         now = states(self.units)
         started = any(not now[u["name"]][0] for u in self.running if u.get("state", "started") == "started")
         return started or any(not now[u["name"]][1] for u in self.running if u.get("enabled", True))
 
-    def run_units(self, restart: set[str], changed: list[str]) -> list[str]:
+    def run_units(self, restart: Set[str], changed: List[str]) -> List[str]:
         """Reload systemd if need be, then enable and start (or restart) the units in order; return those acted on."""
         if any("/systemd/" in name for name in changed):
             systemctl("daemon-reload")
@@ -546,7 +535,8 @@ class Bundle:
             reload = unit.get("reload") and f"/etc/systemd/system/{name}" not in changed
             verb = "start" if name not in restart else "reload" if active and reload else "restart"
             acted.append(name)
-            if why := act(verb, name, float(unit.get("start_seconds", 0))):
+            why = act(verb, name, float(unit.get("start_seconds", 0)))
+            if why:
                 self.fail(f"{name} does not start: {why}", log=log_of(name))
         return acted
 
@@ -562,7 +552,7 @@ class Bundle:
         missing = sorted(set(lacking) - self.here) if not self.module.params["payload"] else []
         changed = bool(lacking or old)
         names = [str(wanted[digest]) for digest in lacking] + [str(path) for path in old]
-        answer: dict[str, Any] = {"changed_files": names, "missing": missing, "payload_bytes": 0}
+        answer: Dict[str, Any] = {"changed_files": names, "missing": missing, "payload_bytes": 0}
         if self.module.check_mode:
             self.module.exit_json(changed=changed, **answer)
         if missing or not changed:
@@ -573,7 +563,7 @@ class Bundle:
             path.unlink()
         self.module.exit_json(changed=True, **answer)
 
-    def fill(self, lacking: dict[str, Path]) -> int:
+    def fill(self, lacking: Dict[str, Path]) -> int:
         """Put each of ``lacking`` into the cache, whole or not at all; return the archive's size in bytes."""
         common = {"mode": "0644", "owner": "root", "group": "root"}
         entries = [{"dest": str(CACHE / digest), "sha256": digest, **common} for digest in lacking]
@@ -591,7 +581,7 @@ class Bundle:
             self.fail(f"cannot write to this host: {e.strerror} ({e.filename}); the cache is as it was")
         finally:
             if payload:
-                Path(payload).unlink(missing_ok=True)
+                remove(Path(payload))
 
     # -- absent -------------------------------------------------------------------------------------------------
 
@@ -602,7 +592,7 @@ class Bundle:
             self.module.exit_json(changed=False, changed_files=[])
             return
         self.must_be_ours(receipt.get("claim", {}))
-        files: dict[str, str | None] = receipt["files"]
+        files: Dict[str, Optional[str]] = receipt["files"]
         if self.module.check_mode:
             self.module.exit_json(changed=True, changed_files=sorted(files))
         self.operation.outlive()
@@ -612,14 +602,13 @@ class Bundle:
         containers = self.stop(receipt["units"])
         for command in self.module.params["before"]:
             # Continue after an error: the next preflight finds what a command has left.
-            with contextlib.suppress(OSError, subprocess.TimeoutExpired):
-                subprocess.run(command, capture_output=True, timeout=60, check=False)
+            run(command, timeout=60)
         if self.module.params["pods"]:
             end_pods()
             for why in remove_chains(containers):
                 self.module.warn(f"rules of Kubernetes are left in the packet filter: {why}")
             remove_networks(self.module.params["networks"])
-        KNOWN.unlink(missing_ok=True)
+        remove(KNOWN)
         before = receipt.get("before", {"paths": {}, "mounts": []})
         # Receipts of older versions do not have the state of these.
         known = [each for each in self.module.params["filled_by_pods"] if each in before.get("filled_by_pods", ())]
@@ -639,7 +628,7 @@ class Bundle:
             self.receipt.parent.rmdir()
         self.module.exit_json(changed=True, changed_files=sorted(files), units=units)
 
-    def stop(self, units: list[dict[str, Any]]) -> set[str]:
+    def stop(self, units: List[Dict[str, Any]]) -> Set[str]:
         """Stop the units, the last one first, and the pods' containers once no kubelet starts them; return those."""
         names = [unit["name"] for unit in reversed(units)]
         containers = set()
@@ -652,7 +641,7 @@ class Bundle:
         systemctl("disable", "--no-reload", *[unit["name"] for unit in units if not unit["enabled"]])
         return containers
 
-    def wipe(self, directory: str, before: dict[str, Any]) -> None:
+    def wipe(self, directory: str, before: Dict[str, Any]) -> None:
         """Reset ``directory`` to its state ``before``; end where something cannot be unmounted there."""
         mounted = wipe(Path(directory), before["paths"], before["mounts"])
         if mounted:
@@ -661,7 +650,7 @@ class Bundle:
             )
             self.module.fail_json(msg=why)
 
-    def must_be_ours(self, claim: dict[str, Any]) -> None:
+    def must_be_ours(self, claim: Dict[str, Any]) -> None:
         """End where the host is another's than is said."""
         said = self.module.params["claim"]
         other = [key for key in ("cluster", "node") if said.get(key) and claim.get(key, said[key]) != said[key]]
@@ -670,10 +659,10 @@ class Bundle:
             self.module.fail_json(msg=f"this host is {whose}; nothing was changed")
 
 
-def remove_users(names: list[str]) -> None:
+def remove_users(names: List[str]) -> None:
     """Remove the system users that were made for the files."""
     for name in names:
-        subprocess.run(["userdel", name], capture_output=True, check=False)
+        run(["userdel", name])
 
 
 def blocks_of(source: Any) -> Any:  # noqa: ANN401 - any binary file, and an iterator of its blocks
@@ -681,12 +670,12 @@ def blocks_of(source: Any) -> Any:  # noqa: ANN401 - any binary file, and an ite
     return iter(lambda: source.read(BLOCK), b"")
 
 
-def put_back(files: dict[str, str | None], kept: Path, directories: list[str]) -> None:
+def put_back(files: Dict[str, Optional[str]], kept: Path, directories: List[str]) -> None:
     """Give each file its former content out of ``kept``, or remove it; then the directories made for them."""
     for name, before in files.items():
         path = Path(name)
         if before is None:
-            path.unlink(missing_ok=True)
+            remove(path)
         elif os.path.lexists(kept / before):
             path.parent.mkdir(parents=True, exist_ok=True)
             copy(kept / before, path)
@@ -700,7 +689,7 @@ def put_back(files: dict[str, str | None], kept: Path, directories: list[str]) -
 def copy(source: Path, target: Path) -> None:
     """Make ``target`` what ``source`` is: the same link, or a file with its content, owner, mode and times."""
     if source.is_symlink():
-        target.unlink(missing_ok=True)
+        remove(target)
         target.symlink_to(os.readlink(source))
         return
     descriptor, name = tempfile.mkstemp(dir=target.parent, prefix=f".{target.name[:200]}.")
@@ -712,7 +701,7 @@ def copy(source: Path, target: Path) -> None:
     os.replace(name, target)
 
 
-def state_of(directories: list[str]) -> dict[str, Any]:
+def state_of(directories: List[str]) -> Dict[str, Any]:
     """Return mode and owner of each path in ``directories``, and what is mounted below them."""
     tops = [Path(directory).resolve() for directory in directories if Path(directory).is_dir()]
     paths = {}
@@ -724,7 +713,7 @@ def state_of(directories: list[str]) -> dict[str, Any]:
     return {"paths": paths, "mounts": [mount for top in tops for mount in mounts_below(top)]}
 
 
-def restore_owners(paths: dict[str, list[int]]) -> None:
+def restore_owners(paths: Dict[str, List[int]]) -> None:
     """Give each of ``paths`` its former mode and owner: a unit may have changed them, for a user that is removed."""
     for name, (mode, uid, gid) in paths.items():
         with contextlib.suppress(OSError):
@@ -735,7 +724,7 @@ def restore_owners(paths: dict[str, list[int]]) -> None:
                     os.chmod(name, stat.S_IMODE(mode))
 
 
-def wipe(given: Path, paths: Collection[str] = (), mounts: Collection[str] = ()) -> list[str]:
+def wipe(given: Path, paths: Collection[str] = (), mounts: Collection[str] = ()) -> List[str]:
     """Unmount and remove what is in the directory ``given``, and the directory itself; ``paths`` and ``mounts`` stay.
 
     Return what cannot be unmounted: then nothing was removed. A link is followed once, at the top, and stays with its
@@ -747,7 +736,7 @@ def wipe(given: Path, paths: Collection[str] = (), mounts: Collection[str] = ())
     if left or not path.is_dir():
         return left
     empty(path, path.stat().st_dev, paths)
-    if not (given.is_symlink() or path.is_mount() or str(path) in paths):
+    if not (given.is_symlink() or os.path.ismount(path) or str(path) in paths):
         with contextlib.suppress(OSError):
             path.rmdir()
     return []
@@ -771,36 +760,13 @@ def empty(path: Path, device: int, paths: Collection[str] = ()) -> None:
 
 def log_of(unit: str) -> str:
     """Return the end of the unit's log."""
-    done = subprocess.run(
-        ["journalctl", "-u", unit, "-n", "300", "--no-pager", "-o", "cat"], capture_output=True, text=True, check=False
-    )
-    return done.stdout
+    return run(["journalctl", "-u", unit, "-n", "300", "--no-pager", "-o", "cat"]).stdout
 
 
-def main() -> None:
-    """Ansible's entry."""
+def main(module: Module) -> None:
+    """Run the module."""
     # The modes of new directories are the same whatever the login's umask is.
     os.umask(0o022)
-    module = AnsibleModule(
-        argument_spec={
-            "files": {"type": "list", "elements": "dict", "default": [], "no_log": False},
-            "units": {"type": "list", "elements": "dict", "default": []},
-            "users": {"type": "list", "elements": "dict", "default": []},
-            "payload": {"type": "path"},
-            "receipt": {"type": "path", "default": "/var/lib/scaler/receipt.json"},
-            "claim": {"type": "dict", "default": {}},
-            "wipe": {"type": "list", "elements": "path", "default": []},
-            "filled_by_pods": {"type": "list", "elements": "path", "default": []},
-            "networks": {"type": "list", "elements": "str", "default": []},
-            "directories": {"type": "list", "elements": "path", "default": []},
-            "run": {"type": "list", "elements": "str"},
-            "pods": {"type": "bool", "default": True},
-            "before": {"type": "list", "elements": "list", "default": []},
-            "operation": {"type": "str", "required": True},
-            "state": {"type": "str", "choices": ["present", "absent", "cached"], "default": "present"},
-        },
-        supports_check_mode=True,
-    )
     operation = Operation(module)
     if not re.fullmatch(r"[A-Za-z0-9_-]{1,200}", operation.name):
         module.fail_json(msg=f"{operation.name!r} is no name of an operation")
@@ -813,7 +779,3 @@ def main() -> None:
         if operation.detached:
             operation.end(e)
         raise
-
-
-if __name__ == "__main__":
-    main()

@@ -1,18 +1,13 @@
 """What daemons of pod networks leave in a host's kernel: links, addresses, routes, sets, tables and eBPF programs."""
 
-# The standard library only: this runs with the host's own Python.
+# This runs on hosts: Python 3.6 and its standard library only.
 
-from __future__ import annotations
-
-import contextlib
 import re
 import shutil
-import subprocess
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import Collection
 
-if TYPE_CHECKING:
-    from collections.abc import Collection
+import scaler_module
 
 # Links of Calico, flannel, Cilium and kube-proxy. The host's end of a pod's link is removed with the pod.
 LINKS = re.compile(
@@ -71,6 +66,4 @@ def _detach_programs(device: str) -> None:
 
 def run(*argv: str) -> str:
     """Run a program and return what it printed; one that is not there prints nothing."""
-    with contextlib.suppress(OSError, subprocess.TimeoutExpired):
-        return subprocess.run(argv, capture_output=True, text=True, timeout=30, check=False).stdout
-    return ""
+    return scaler_module.run(argv, timeout=30).stdout

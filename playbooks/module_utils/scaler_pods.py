@@ -1,55 +1,46 @@
 """What runs of Kubernetes' pods on a host ends: containers, processes, networks and mounts. Other containers stay."""
 
-# The standard library only: this runs with the host's own Python.
-
-from __future__ import annotations
+# This runs on hosts: Python 3.6 and its standard library only.
 
 import contextlib
 import os
 import re
 import signal
-import subprocess
 import time
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import Iterable, List, Set
 
-if TYPE_CHECKING:
-    from collections.abc import Iterable
+from scaler_module import read, remove, run
 
 MOUNTS = Path("/proc/self/mountinfo")
 
 
-def remove_containers() -> set[str]:
+def remove_containers() -> Set[str]:
     """Have containerd end and forget every container of Kubernetes', which takes their mounts and snapshots away.
 
     Return their IDs.
     """
     found = set()
-    for kind, remove in (("tasks", ["tasks", "rm", "--force"]), ("containers", ["containers", "rm"])):
+    for kind, removal in (("tasks", ["tasks", "rm", "--force"]), ("containers", ["containers", "rm"])):
         names = ctr(kind, "ls", "--quiet").split()
         for name in names:
-            ctr(*remove, name)
+            ctr(*removal, name)
         found.update(names)
     return found
 
 
 def ctr(*argv: str) -> str:
     """Run containerd's own client in Kubernetes' namespace; without one, or without containerd, it says nothing."""
-    command = ["ctr", "--namespace", "k8s.io", *argv]
-    with contextlib.suppress(OSError, subprocess.TimeoutExpired):
-        return subprocess.run(command, capture_output=True, text=True, timeout=60, check=False).stdout
-    return ""
+    return run(["ctr", "--namespace", "k8s.io", *argv], timeout=60).stdout
 
 
-def remove_docker_containers() -> set[str]:
+def remove_docker_containers() -> Set[str]:
     """Have Docker remove the containers of pods, which have labels of the kubelet's; return their IDs."""
     listed = ["docker", "ps", "--all", "--quiet", "--no-trunc", "--filter", "label=io.kubernetes.pod.uid"]
-    with contextlib.suppress(OSError, subprocess.TimeoutExpired):
-        names = subprocess.run(listed, capture_output=True, text=True, timeout=60, check=False).stdout.split()
-        if names:
-            subprocess.run(["docker", "rm", "--force", *names], capture_output=True, timeout=120, check=False)
-        return set(names)
-    return set()
+    names = run(listed, timeout=60).stdout.split()
+    if names:
+        run(["docker", "rm", "--force", *names], timeout=120)
+    return set(names)
 
 
 def end_pods() -> None:
@@ -66,10 +57,10 @@ def end_pods() -> None:
     for namespace in Path("/run/netns").glob("cni-*"):
         if namespace.stat().st_ino not in used:
             unmount([str(namespace)])
-            namespace.unlink(missing_ok=True)
+            remove(namespace)
 
 
-def networks_in_use() -> set[int]:
+def networks_in_use() -> Set[int]:
     """Return the inodes of the network namespaces that have processes."""
     used = set()
     for network in Path("/proc").glob("[0-9]*/ns/net"):
@@ -78,23 +69,23 @@ def networks_in_use() -> set[int]:
     return used
 
 
-def of_pods() -> list[int]:
+def of_pods() -> List[int]:
     """Return the processes of pods, and the shims of Kubernetes' containers."""
     found = []
     for process in Path("/proc").glob("[0-9]*"):
         with contextlib.suppress(OSError):
-            shim = (process / "comm").read_text().strip() == "containerd-shim"
+            shim = read(process / "comm").strip() == "containerd-shim"
             ours = shim and b"k8s.io" in (process / "cmdline").read_bytes()
             # A process that has ended but was not reaped yet holds no resources.
-            ended = (process / "stat").read_text().rpartition(")")[2].split()[0] == "Z"
-            if (ours or "kubepods" in (process / "cgroup").read_text()) and not ended:
+            ended = read(process / "stat").rpartition(")")[2].split()[0] == "Z"
+            if (ours or "kubepods" in read(process / "cgroup")) and not ended:
                 found.append(int(process.name))
     return found
 
 
-def mounts_below(path: Path) -> list[str]:
+def mounts_below(path: Path) -> List[str]:
     """Return every mount point below ``path``, as often as something is mounted there."""
-    points = [line.split()[4] for line in MOUNTS.read_text().splitlines()]
+    points = [line.split()[4] for line in read(MOUNTS).splitlines()]
     names = [re.sub(r"\\([0-7]{3})", lambda code: chr(int(code[1], 8)), point) for point in points]
     return [name for name in names if name.startswith(f"{path}/")]
 
@@ -102,4 +93,4 @@ def mounts_below(path: Path) -> list[str]:
 def unmount(points: Iterable[str]) -> None:
     """Unmount ``points``, the innermost first; one that is in use goes once it is not."""
     for point in sorted(points, reverse=True):
-        subprocess.run(["umount", "-l", point], capture_output=True, check=False)
+        run(["umount", "-l", point])

@@ -1,16 +1,12 @@
 """Chains in iptables of Kubernetes and of pod networks. Other programs have rules there too, and theirs stay."""
 
-# The standard library only: this runs with the host's own Python.
-
-from __future__ import annotations
+# This runs on hosts: Python 3.6 and its standard library only.
 
 import re
 import shutil
-import subprocess
-from typing import TYPE_CHECKING
+from typing import Collection, List, Set
 
-if TYPE_CHECKING:
-    from collections.abc import Collection
+from scaler_module import run
 
 # The kubelet's, kube-proxy's in each of its modes, and kube-router's. Chains of a Service, an endpoint or a pod end
 # with a hash in base32. An administrator's own chain may be called KUBE-SOMETHING too.
@@ -58,7 +54,7 @@ def deletions(saved: str, containers: Collection[str] = ()) -> str:
     return "".join(f"{line}\n" for line in lines)
 
 
-def _of_plugins(rules: list[str], containers: Collection[str]) -> set[str]:
+def _of_plugins(rules: List[str], containers: Collection[str]) -> Set[str]:
     """Return the chains of CNI's plugins for ``containers``, and those of all host ports with the last of them."""
     jumps = [found.groups() for found in map(PLUGIN.search, rules) if found]
     ended = {chain for container, chain in jumps if container in containers}
@@ -66,7 +62,7 @@ def _of_plugins(rules: list[str], containers: Collection[str]) -> set[str]:
     return ended if used or not ended else ended | HOST_PORTS
 
 
-def remove_chains(containers: Collection[str] = ()) -> list[str]:
+def remove_chains(containers: Collection[str] = ()) -> List[str]:
     """Delete these chains, a table at once, and leave all other rules alone; return why some are left."""
     left = [_remove(program, containers) for program in PROGRAMS if shutil.which(f"{program}-save")]
     return [why for why in left if why]
@@ -75,12 +71,12 @@ def remove_chains(containers: Collection[str] = ()) -> list[str]:
 def _remove(program: str, containers: Collection[str]) -> str:
     why = ""
     for _ in range(TRIES):
-        saved = subprocess.run([f"{program}-save"], capture_output=True, text=True, check=False).stdout
+        saved = run([f"{program}-save"]).stdout
         wanted = deletions(saved, containers)
         if not wanted:
             return ""
         restore = [f"{program}-restore", "--noflush", "-w", "10"]
-        done = subprocess.run(restore, input=wanted, capture_output=True, text=True, check=False)
+        done = run(restore, stdin=wanted)
         if done.returncode == 0:
             return ""
         why = f"{restore[0]}: {done.stderr.strip()}"

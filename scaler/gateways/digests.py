@@ -1,9 +1,7 @@
 """The SHA-256 of files. Binaries have hundreds of megabytes, so a large file is read again only after a change.
 
-playbooks/module_utils links to this module, which also runs on hosts with their own Python (standard library only).
+playbooks/module_utils links to this module, which also runs on hosts with Python 3.6 (standard library only).
 """
-
-from __future__ import annotations
 
 import contextlib
 import hashlib
@@ -11,7 +9,7 @@ import json
 import os
 import time
 from pathlib import Path
-from typing import Any
+from typing import Any, Dict, Optional
 
 BLOCK = 1 << 20
 # On a host; it does not survive a reboot.
@@ -20,7 +18,7 @@ KNOWN = Path("/run/scaler-digests.json")
 _SETTLED_SECONDS = 2.0
 
 
-def digest_of(path: Path, known: Path = KNOWN) -> str | None:
+def digest_of(path: Path, known: Path = KNOWN) -> Optional[str]:
     """Return the SHA-256 of ``path``, None if it does not exist; ``known`` has those of large files."""
     try:
         with path.open("rb") as file:
@@ -30,7 +28,7 @@ def digest_of(path: Path, known: Path = KNOWN) -> str | None:
             if digests.get(str(path), {}).get("state") == state:
                 return str(digests[str(path)]["sha256"])
             digest = hashlib.sha256()
-            while block := file.read(BLOCK):
+            for block in iter(lambda: file.read(BLOCK), b""):
                 digest.update(block)
     except FileNotFoundError:
         return None
@@ -39,14 +37,14 @@ def digest_of(path: Path, known: Path = KNOWN) -> str | None:
     return digest.hexdigest()
 
 
-def _read(known: Path) -> dict[str, dict[str, Any]]:
+def _read(known: Path) -> Dict[str, Dict[str, Any]]:
     try:
         return dict(json.loads(known.read_text(encoding="utf-8")))
     except (OSError, ValueError):
         return {}
 
 
-def _write(known: Path, digests: dict[str, dict[str, Any]]) -> None:
+def _write(known: Path, digests: Dict[str, Dict[str, Any]]) -> None:
     """Write the digests; if that fails, the files are read again."""
     new = known.with_name(f"{known.name}.{os.getpid()}")
     with contextlib.suppress(OSError):

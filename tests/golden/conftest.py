@@ -2,16 +2,15 @@
 
 from __future__ import annotations
 
-import importlib.util
+import importlib
 import json
 import os
 import signal
 from typing import TYPE_CHECKING, Any
 
 import pytest
-from ansible.module_utils.testing import patch_module_args
 
-from scaler import assets
+from tests.golden.modules import call
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -22,11 +21,7 @@ if TYPE_CHECKING:
 @pytest.fixture
 def module(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[ModuleType]:
     """Return the module, whose operations are in a directory of this machine's own."""
-    spec = importlib.util.spec_from_file_location("bundle", assets.PLAYBOOKS / "library" / "scaler_bundle.py")
-    assert spec is not None
-    assert spec.loader is not None
-    made = importlib.util.module_from_spec(spec)
-    spec.loader.exec_module(made)
+    made = importlib.import_module("scaler_bundle")
     monkeypatch.setattr(made, "RUNNING", tmp_path / "running")
     # This process is in nobody's session that might end.
     monkeypatch.setattr(made.Operation, "leave_the_session", lambda _: None)
@@ -52,10 +47,9 @@ def asked(
     monkeypatch.setattr(module.Operation, "outlive", lambda _: None)
     numbers = iter(range(100))
 
-    def run(*files: dict[str, Any], state: str = "cached", **more: Any) -> dict[str, Any]:
+    def run(*files: dict[str, Any], state: str = "cached", check_mode: bool = False, **more: Any) -> dict[str, Any]:
         args = {"files": list(files), "receipt": str(tmp_path / "r.json"), "state": state, **more}
-        with patch_module_args({**args, "operation": f"op-{next(numbers)}"}), pytest.raises(SystemExit):
-            module.main()
+        call(module, {**args, "operation": f"op-{next(numbers)}"}, check_mode=check_mode)
         # As the end of its process does.
         while begun:
             os.close(begun.pop().lock)

@@ -91,11 +91,11 @@ def ran(host: _Host, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, **args: An
     task = {"store": str(tmp_path), "manifest": str(tmp_path / "sums"), "files": files[: 2 - bool(args.get("fresh"))]}
     made._task = SimpleNamespace(args={**task, **args}, check_mode=False)
 
-    def module(given: dict[str, Any], _: Any) -> dict[str, Any]:
+    def module(_plugin: Any, given: dict[str, Any], _: Any) -> dict[str, Any]:
         host.asked.append(dict(given))
         return {"missing": [] if host.cached or "payload" in given else [digest]}
 
-    monkeypatch.setattr(made, "_module", module)
+    monkeypatch.setattr("scaler.gateways.host_modules.HostModule.act", module)
 
     def send(blobs: list[tuple[str, Path]]) -> str:
         host.sent.extend(digest for digest, _ in blobs)

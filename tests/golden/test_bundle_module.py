@@ -16,7 +16,8 @@ import time
 from typing import TYPE_CHECKING, Any
 
 import pytest
-from ansible.module_utils.testing import patch_module_args
+
+from tests.golden.modules import call
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -48,9 +49,8 @@ def told(tmp_path: Path, module: ModuleType, capsys: pytest.CaptureFixture[str])
 
     def run(*files: dict[str, Any]) -> dict[str, Any]:
         receipt = str(tmp_path / "receipt.json")
-        args = {"files": list(files), "receipt": receipt, "operation": OPERATION, "_ansible_check_mode": True}
-        with patch_module_args(args), pytest.raises(SystemExit):
-            module.main()
+        args = {"files": list(files), "receipt": receipt, "operation": OPERATION}
+        call(module, args, check_mode=True)
         answer: dict[str, Any] = json.loads(capsys.readouterr().out)
         return answer
 
@@ -94,8 +94,7 @@ def test_a_program_that_is_not_there_is_told(tmp_path: Path, told: Any) -> None:
 def done(module: ModuleType, tmp_path: Path, *files: dict[str, Any], operation: str = OPERATION) -> None:
     """Run the module for real."""
     args = {"files": list(files), "receipt": str(tmp_path / "receipt.json"), "operation": operation}
-    with patch_module_args(args), pytest.raises(SystemExit):
-        module.main()
+    call(module, args)
 
 
 def mine(dest: Path, text: str, **more: Any) -> dict[str, Any]:
@@ -288,7 +287,7 @@ def test_a_mount_points_name_is_read_whole(module: Any, monkeypatch: pytest.Monk
     told.write_text(
         f"36 35 98:0 / {tmp_path}/a\\040b rw - ext4 /dev/x rw\n37 35 98:0 / /elsewhere rw - ext4 /dev/x rw\n"
     )
-    monkeypatch.setattr("ansible.module_utils.scaler_pods.MOUNTS", told)
+    monkeypatch.setattr("scaler_pods.MOUNTS", told)
     assert module.mounts_below(tmp_path) == [f"{tmp_path}/a b"]
 
 
@@ -300,8 +299,7 @@ def test_a_host_that_is_anothers_is_not_cleaned(
     receipt.write_text(json.dumps(kept))
     claim = {"cluster": "prod", "node": "n1"}
     args = {"state": "absent", "receipt": str(receipt), "claim": claim, "pods": False, "operation": OPERATION}
-    with patch_module_args(args), pytest.raises(SystemExit):
-        module.main()
+    call(module, args)
     told = json.loads(capsys.readouterr().out)
     assert told["failed"]
     assert told["msg"] == "this host is node x of cluster other; nothing was changed"
@@ -364,12 +362,12 @@ def test_what_no_worker_has_any_more_does_not_stay(tmp_path: Path, cache: Path, 
         (cache / sha256(text)).write_text(text)
     (cache / ".half.x1y2").write_text("of a copy that was cut off")
     file = binary(tmp_path / "kubelet", "k")
-    rehearsed = asked(file, _ansible_check_mode=True)
+    rehearsed = asked(file, check_mode=True)
     assert rehearsed["changed"] is True
     assert len(everything(cache)) == 3
     assert asked(file)["changed"] is True
     assert everything(cache) == {sha256("k"): "k"}
-    assert asked(file, _ansible_check_mode=True)["changed"] is False
+    assert asked(file, check_mode=True)["changed"] is False
 
 
 def test_a_wrong_byte_on_the_way_leaves_the_cache_as_it_was(tmp_path: Path, cache: Path, asked: Any) -> None:

@@ -12,6 +12,7 @@ from typing import Any
 import pytest
 
 from scaler import assets
+from scaler.lab import pythons
 
 RESULTS = Path("/run/scaler")
 
@@ -21,11 +22,13 @@ pytestmark = [
 ]
 
 
-def play(directory: Path, task: dict[str, Any], *more: str) -> dict[str, Any]:
-    """Run one bundle task on this machine; return its result."""
+def play(
+    directory: Path, task: dict[str, Any], *more: str, module: str = "scaler_bundle", python: object = "auto"
+) -> dict[str, Any]:
+    """Run one task of scaler's on this machine; return its result."""
     playbook, told = directory / "play.yml", directory / "told.json"
     tasks = [
-        {"scaler_bundle": task, "register": "told", "ignore_errors": True},
+        {module: task, "register": "told", "ignore_errors": True, "vars": {"ansible_python_interpreter": str(python)}},
         {"copy": {"dest": str(told), "content": "{{ told | to_json }}"}, "check_mode": False},
     ]
     playbook.write_text(
@@ -81,3 +84,35 @@ def test_check_mode_waits_for_nobody_and_leaves_nothing(tmp_path: Path) -> None:
     task = {"receipt": str(tmp_path / "r.json"), "files": [{"dest": str(tmp_path / "x"), "content": "new"}]}
     assert play(tmp_path, task, "--check")["changed"] is True
     assert not (tmp_path / "x").exists()
+
+
+@pytest.mark.parametrize("release", ["3.6", "3.9"])
+def test_files_are_shown_placed_and_removed_with_the_python_of_an_older_distribution(
+    tmp_path: Path, release: str
+) -> None:
+    python = pythons.installed().get(release) or pytest.skip(
+        f"Python {release} is not installed: pyenv install {release}"
+    )
+    dest = tmp_path / "节点.conf"
+    dest.write_text("# 旧的\n", encoding="utf-8")
+    task = {"receipt": str(tmp_path / "r.json"), "files": [{"dest": str(dest), "content": "# 新的\n"}]}
+    (shown,) = play(tmp_path, task, "--check", "--diff", python=python)["diff"]
+    assert (shown["before"], shown["after"]) == ("# 旧的\n", "# 新的\n")
+    assert play(tmp_path, task, python=python)["changed_files"] == [str(dest)]
+    assert dest.read_text(encoding="utf-8") == "# 新的\n"
+    assert play(tmp_path, {"receipt": task["receipt"], "state": "absent", "pods": False}, python=python)["changed"]
+    assert dest.read_text(encoding="utf-8") == "# 旧的\n"
+
+
+def test_an_interpreter_that_is_missing_is_named(tmp_path: Path) -> None:
+    result = play(tmp_path, {"receipt": str(tmp_path / "r.json")}, python="/no/such/python")
+    assert result["failed"] is True
+    assert "/no/such/python" in result["msg"]
+
+
+def test_a_command_runs_once_and_not_in_check_mode(tmp_path: Path) -> None:
+    made = tmp_path / "$HOME ~ made"
+    task = {"argv": ["touch", str(made)], "unless": ["test", "-e", str(made)]}
+    assert (play(tmp_path, task, "--check", module="scaler_command")["changed"], made.exists()) == (True, False)
+    assert (play(tmp_path, task, module="scaler_command")["changed"], made.exists()) == (True, True)
+    assert play(tmp_path, task, module="scaler_command")["changed"] is False

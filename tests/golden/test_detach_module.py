@@ -2,16 +2,15 @@
 
 from __future__ import annotations
 
-import importlib.util
+import importlib
 import json
 import os
 import subprocess
 from typing import TYPE_CHECKING, Any
 
 import pytest
-from ansible.module_utils.testing import patch_module_args
 
-from scaler import assets
+from tests.golden.modules import call
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -29,11 +28,7 @@ esac
 @pytest.fixture
 def detach(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> Any:
     """Return a function that runs the module; nothing but Docker and the file system is there for it."""
-    spec = importlib.util.spec_from_file_location("detach", assets.PLAYBOOKS / "library" / "scaler_detach.py")
-    assert spec is not None
-    assert spec.loader is not None
-    module = importlib.util.module_from_spec(spec)
-    spec.loader.exec_module(module)
+    module = importlib.import_module("scaler_detach")
     for name in ("remove_containers", "end_pods"):
         monkeypatch.setattr(module, name, set)
     for name in ("remove_chains", "remove_networks"):
@@ -45,10 +40,9 @@ def detach(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.Captu
     (tmp_path / "bin" / "docker").chmod(0o755)
     (tmp_path / "pods").write_text("pod-1\npod-2\n")
 
-    def run(**more: Any) -> dict[str, Any]:
+    def run(*, check_mode: bool = False, **more: Any) -> dict[str, Any]:
         args = {"programs": [str(tmp_path / "bin")], "directory": str(tmp_path / "kubelet"), **more}
-        with patch_module_args(args), pytest.raises(SystemExit):
-            module.main()
+        call(module, args, check_mode=check_mode)
         told: dict[str, Any] = json.loads(capsys.readouterr().out)
         return told
 
@@ -65,7 +59,7 @@ def test_credentials_go_and_leftovers_are_reported(tmp_path: Path, detach: Any) 
         "leftovers": [str(tmp_path / name) for name in ("kept", "empty", "bin", "not-there")],
     }
     wanted = [str(tmp_path / "kubelet.key"), str(tmp_path / "link")]
-    assert detach(**asked, _ansible_check_mode=True)["changed_files"] == wanted
+    assert detach(**asked, check_mode=True)["changed_files"] == wanted
     assert (tmp_path / "kubelet.key").exists()
     told = detach(**asked)
     assert (told["changed_files"], told["leftovers"]) == (wanted, [str(tmp_path / "kept"), str(tmp_path / "bin")])

@@ -4,19 +4,9 @@
     name: cluster
     tasks_from: declare
 
-- name: See whether the container runtime is there
-  ansible.builtin.command:
-    argv: [containerd, --version]
-  when: runtime_source == 'distribution'
-  register: __prefetch_runtime
-  changed_when: false
-  failed_when: false
-  check_mode: false
-
+# By the package manager's program: Ansible's modules need its bindings, which belong to the system's old Python.
 - name: The distribution's container runtime is installed
-  ansible.builtin.package:
-    name: "{{ prefetch_packages }}"
-    state: present
-  when:
-    - runtime_source == 'distribution'
-    - __prefetch_runtime.rc != 0
+  scaler_command:
+    argv: "{{ ['sh', '-c', _prefetch_install, 'install'] + prefetch_packages }}"
+    unless: [containerd, --version]
+  when: runtime_source == 'distribution'

@@ -1,0 +1,9 @@
+"""Run ``library/scaler_detach.py`` with the host's own Python."""
+
+from scaler.gateways.host_modules import HostModule
+
+
+class ActionModule(HostModule):
+    """The controller's half of ``scaler_detach``."""
+
+    module = "scaler_detach"

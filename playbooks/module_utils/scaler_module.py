@@ -1,0 +1,69 @@
+"""What scaler's modules use in place of AnsibleModule, which needs a newer Python than many hosts have."""
+
+import contextlib
+import json
+import os
+import subprocess
+import sys
+from pathlib import Path
+from typing import Any, Dict, List, NoReturn, Optional, Sequence
+
+NOT_FOUND, TIMED_OUT = 127, 124
+
+
+class Module:
+    """One run of a module: its arguments, which the controller has validated, and its result."""
+
+    def __init__(self, request: Dict[str, Any]) -> None:
+        self.params: Dict[str, Any] = request["params"]
+        self.check_mode: bool = request["check_mode"]
+        self.diff: bool = request["diff"]
+        self.warnings: List[str] = []
+
+    def warn(self, text: str) -> None:
+        """Add a warning to the result."""
+        self.warnings.append(text)
+
+    def exit_json(self, **result: object) -> NoReturn:
+        """Print the result, and end."""
+        self._end(result, 0)
+
+    def fail_json(self, msg: str, **result: object) -> NoReturn:
+        """Print the result of a failure, and end."""
+        self._end({**result, "failed": True, "msg": msg}, 1)
+
+    def _end(self, result: Dict[str, object], status: int) -> NoReturn:
+        # On a line of its own, since a login's greeting may lack its line break.
+        sys.stdout.write("\n" + json.dumps({**result, "warnings": self.warnings}) + "\n")
+        sys.stdout.flush()
+        raise SystemExit(status)
+
+
+def run(argv: Sequence[str], *, timeout: Optional[float] = None, stdin: str = "") -> "subprocess.CompletedProcess[str]":
+    """Run a program and return its output. One that is missing or too slow fails, with the reason in ``stderr``."""
+    try:
+        return subprocess.run(
+            argv,
+            input=stdin,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE,
+            encoding="utf-8",
+            errors="surrogateescape",
+            timeout=timeout,
+            check=False,
+        )
+    except OSError as e:
+        return subprocess.CompletedProcess(argv, NOT_FOUND, "", str(e))
+    except subprocess.TimeoutExpired as e:
+        return subprocess.CompletedProcess(argv, TIMED_OUT, "", str(e))
+
+
+def read(path: Path) -> str:
+    """Return the content of a file of the kernel, in which paths are decoded as Python decodes their names."""
+    return os.fsdecode(path.read_bytes())
+
+
+def remove(path: Path) -> None:
+    """Remove a file if it exists."""
+    with contextlib.suppress(FileNotFoundError):
+        path.unlink()

@@ -1,0 +1,20 @@
+"""Load the modules that run on hosts, and call them in this process."""
+
+from __future__ import annotations
+
+import importlib
+from typing import TYPE_CHECKING, Any
+
+import pytest
+
+from scaler.gateways.host_modules import request
+
+if TYPE_CHECKING:
+    from types import ModuleType
+
+
+def call(module: ModuleType, args: dict[str, Any], *, check_mode: bool = False) -> None:
+    """Run ``module`` with ``args``; it prints its result."""
+    called_with = request(module.__name__, args, check_mode=check_mode)
+    with pytest.raises(SystemExit):
+        module.main(importlib.import_module("scaler_module").Module(called_with))
