@@ -2,23 +2,20 @@
 
 from __future__ import annotations
 
-import platform
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.app import networks, node_entries, preflight, worker_model
+from scaler.app import addresses, architectures, networks, node_entries, preflight, worker_model
 from scaler.app.networks import NetworkSnapshot
-from scaler.checks.preflight.system import ARCHITECTURES
 from scaler.errors import InputError, IntegrityError, PreflightError
-from scaler.gateways import kube, kubeconfig
+from scaler.gateways import dns, kube, kubeconfig
 from scaler.gateways.process import run
-from scaler.gateways.store import Binary
 from scaler.gateways.threads import Threads
 from scaler.model import versions
 from scaler.plan.recipes import add_node
 from scaler.plan.recipes.add_node import HostState
 from scaler.plan.refused import must_be_possible
 from scaler.steps import kept_marks
-from scaler.steps.base import worker_binaries
+from scaler.steps.base import binaries_for, kubectl_binary, worker_binaries
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Mapping, Sequence
@@ -61,21 +58,14 @@ def choose(
     cluster: Cluster, names: Sequence[str], new: Host | None = None, *, to_be: str = "worker"
 ) -> tuple[Host, ...]:
     """Return the hosts in ``names``, or the ``new`` host of the command line; refuse hosts with another role."""
-    known, chosen = cluster.hosts(), []
+    chosen = [_checked(cluster, new)] if new else []
     for name in names if new is None else ():
-        if name not in known:
+        if (host := cluster.host_named(name)) is None:
             candidates = ", ".join(host.name for host in cluster.standby) or "none"
             raise InputError(
                 f"{name} is not in {cluster.hosts_file}",
-                hint=f"hosts on standby: {candidates}; or give an address with --name",
+                hint=f"hosts on standby: {candidates}; or give an address or DNS name with --name",
             )
-        chosen.append(known[name])
-    for host in (new,) if new else ():
-        owner = next((other for other in known.values() if other.address == host.address), None)
-        if owner and owner.name != host.name:
-            raise InputError(f"address {host.address} is {owner.name}'s in {cluster.hosts_file}")
-        if host.name in known and known[host.name].address != host.address:
-            raise InputError(f"{host.name} is in {cluster.hosts_file} with address {known[host.name].address}")
         chosen.append(host)
     _each_once(chosen)
     for host in chosen:
@@ -97,6 +87,28 @@ def choose(
     return tuple(chosen)
 
 
+def _checked(cluster: Cluster, new: Host) -> Host:
+    """Return the host of the command line with its address; raises InputError if it contradicts the inventory."""
+    path, target = cluster.hosts_file, new.connection.address
+    if new.by_dns and (listed := cluster.host_named(target)) and listed.name != new.name:
+        raise InputError(
+            f"--name goes with an address or DNS name, and {target} is a host in {path}", hint="leave --name out"
+        )
+    (host,) = dns.resolve([new], cluster.settings)
+    if host.unresolved:
+        raise InputError(host.unresolved, hint="correct the name, or give its address in the cluster with --node-ip")
+    for other in cluster.hosts().values():
+        if other.name == host.name:
+            if other.address != host.address:
+                raise InputError(f"{host.name} is in {path} with address {other.address}")
+            host = host.model_copy(update={"arch": other.arch, "listed_as": other.listed_as})
+        elif other.address == host.address:
+            raise InputError(f"address {host.address} is {other.name}'s in {path}")
+        elif other.connection.target == host.connection.target:
+            raise InputError(f"address {target} is {other.name}'s in {path}")
+    return host
+
+
 def _each_once(hosts: Sequence[Host]) -> None:
     for attribute in ("name", "address"):
         seen = [getattr(host, attribute) for host in hosts]
@@ -112,6 +124,9 @@ def prepare(session: Session, hosts: Sequence[Host], *, keep_going: bool, progre
     """
     session.needs_local_files()
     cluster = session.cluster
+    # A worker has the address of its Node, which the session has read since the hosts were chosen.
+    members = {host.name: host for host in addresses.named_members(cluster)}
+    hosts = [members.get(host.name, host) for host in hosts]
     progress(f"reading cluster {cluster.name}")
     state = kube.inspect(session.kube)
     versions_agree(cluster, state)
@@ -166,7 +181,7 @@ def examine(session: Session, hosts: Sequence[Host], state: ClusterState, progre
 
     def sources() -> FromModel | None:
         if model is None:
-            _verify_binaries(session, progress)
+            _verify_binaries(session, candidates, progress)
         return worker_model.inspect(session, model, state, progress) if model and joining else None
 
     with Threads(2) as pool:
@@ -184,15 +199,20 @@ def examine(session: Session, hosts: Sequence[Host], state: ClusterState, progre
             hint="write the inventory with scaler adopt: then new workers need none; nothing was changed",
         )
     relevant = tuple(f for f in findings if not (_adopted(states, f) and f.check in preflight.RUNNING))
-    return Examined(states, relevant, network.result(), verified.result())
+    found = verified.result()
+    if found:
+        new = [host for host in candidates if states[host.name] in _JOINING]
+        relevant += tuple(architectures.findings(session.ssh, new, found.model.programs, found.model.reference))
+    return Examined(states, relevant, network.result(), found)
 
 
-def _verify_binaries(session: Session, progress: Callable[[str], None]) -> None:
+def _verify_binaries(session: Session, hosts: Sequence[Host], progress: Callable[[str], None]) -> None:
     """Verify the digests of a worker's binaries, and that the kubelet reports the version that the store has for it."""
     settings = session.cluster.settings
-    session.store.verify(worker_binaries(settings), progress)
-    kubelet = Binary("kubernetes", settings.kubernetes_version, settings.kubernetes_arch, "kubelet")
-    if ARCHITECTURES.get(platform.machine()) == settings.kubernetes_arch:
+    wanted = binaries_for(settings, hosts, worker_binaries)
+    session.store.verify(wanted, progress)
+    # Only a kubelet of this machine's architecture runs here.
+    if (kubelet := kubectl_binary(settings)._replace(name="kubelet")) in wanted:
         output = run([str(session.store.path(kubelet)), "--version"]).out.strip()
         if not output.endswith(f" v{settings.kubernetes_version}"):
             raise IntegrityError(f"{kubelet.path} says {output!r}", hint="put the right file into the store")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 from typing import TYPE_CHECKING, Literal, NamedTuple
 
-from scaler.app import networks, node_entries, preflight, reference_master
+from scaler.app import addresses, networks, node_entries, preflight, reference_master
 from scaler.app.add_node import versions_agree
 from scaler.checks import masters
 from scaler.errors import GuardError, InputError, PreflightError, ScalerError, StepError
@@ -21,7 +21,7 @@ from scaler.plan.plan import ExistingNodes, Plan
 from scaler.plan.recipes.add_master import from_reference
 from scaler.plan.refused import must_be_possible
 from scaler.steps import etcd_health, membership
-from scaler.steps.base import etcd_binaries, master_binaries, worker_binaries
+from scaler.steps.base import binaries_for, etcd_binaries, master_binaries, worker_binaries
 from scaler.steps.create_pki import must_be_private
 from scaler.steps.master_credentials import AUTHORITIES, leaves, read_pair
 
@@ -73,6 +73,7 @@ def inspect(
     session.needs_local_files()
     cluster = session.cluster
     must_be_possible(cluster, "add-master" if becomes == "masters" else "add-etcd")
+    addresses.must_be_known([*hosts, *lost, *addresses.control_plane(cluster)])
     if not cluster.settings.masters_from_reference:
         check_credentials(cluster, hosts, session)
     _check_etcd_version(cluster)
@@ -82,7 +83,7 @@ def inspect(
         etcd = pool.submit(
             etcd_health.wait_until_stable, session.etcd, session.clock, session.own_members(), going=going
         )
-        binaries = pool.submit(_binaries, session, becomes, progress)
+        binaries = pool.submit(_binaries, session, hosts, becomes, progress)
         seen = pool.submit(_cluster, session, hosts, becomes, lost, progress)
         # If etcd is unhealthy, most other checks fail too: report the cause and not its effects.
         etcd_state = etcd.result()
@@ -174,12 +175,10 @@ def _minor(cluster: Cluster) -> list[str]:
     return cluster.settings.etcd_version.split(".")[:2]
 
 
-def _binaries(session: Session, becomes: str, progress: Callable[[str], None]) -> None:
+def _binaries(session: Session, hosts: Sequence[Host], becomes: str, progress: Callable[[str], None]) -> None:
     settings = session.cluster.settings
-    wanted = etcd_binaries(settings)
-    if becomes == "masters":
-        wanted = (*master_binaries(settings), *worker_binaries(settings))
-    session.store.verify(() if settings.masters_from_reference else wanted, progress)
+    kinds = (master_binaries, worker_binaries) if becomes == "masters" else (etcd_binaries,)
+    session.store.verify(() if settings.masters_from_reference else binaries_for(settings, hosts, *kinds), progress)
 
 
 def _cluster(

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.app import worker_model
+from scaler.app import architectures, worker_model
 from scaler.app.scale_workers import of_pool
 from scaler.errors import InputError, PreflightError, ScalerError
 from scaler.gateways.ssh import on_each
 from scaler.plan.recipes import prefetch as recipe
 from scaler.reference import binaries
-from scaler.steps.base import worker_binaries
+from scaler.steps.base import binaries_for, worker_binaries
 from scaler.steps.prefetch_hosts import has_everything
 
 if TYPE_CHECKING:
@@ -38,6 +38,7 @@ def choose(cluster: Cluster, names: Sequence[str], pool: str | None) -> tuple[Ho
             raise InputError(f"no host {whose}is on standby in {cluster.hosts_file}")
         return waiting
     known = {host.name: host for host in (*cluster.standby, *cluster.workers)}
+    names = [host.name if (host := cluster.host_named(name)) else name for name in names]
     for name in names:
         if name not in known:
             raise InputError(
@@ -58,17 +59,21 @@ def prepare(session: Session, hosts: Sequence[Host], *, progress: Callable[[str]
     if model := worker_model.usable(session.cluster):
         binaries.fetch_programs(session.ssh, worker_model.sources(session.cluster, model), model.programs, progress)
     else:
-        store.verify(worker_binaries(settings), progress)
+        store.verify(binaries_for(settings, hosts, worker_binaries), progress)
     progress(f"reading {', '.join(host.name for host in hosts)}")
-    results = on_each(hosts, lambda host: has_everything(session.ssh, host, store, settings))
+    results = on_each(hosts, lambda host: has_everything(session.ssh, host, store, settings.for_host(host)))
     refused = {
         n: f"{e.message} ({e.hint})" if e.hint else e.message for n, e in results.items() if isinstance(e, ScalerError)
     }
+    if model:
+        others = architectures.findings(session.ssh, hosts, model.programs, model.reference)
+        refused |= {finding.host: finding.message for finding in others}
     if refused and len(refused) == len(hosts):
         lines = [f"{name}: {why}" for name, why in refused.items()]
         raise PreflightError("\n".join(lines), hint="nothing was changed")
-    lacking = [host for host in hosts if results[host.name] is False]
-    present = [host.name for host in hosts if results[host.name] is True]
+    accepted = [host for host in hosts if host.name not in refused]
+    lacking = [host for host in accepted if results[host.name] is False]
+    present = [host.name for host in accepted if results[host.name] is True]
     left_out = [f"{name} is left out: {why}" for name, why in refused.items()]
     return Prepared(recipe.plan(session.cluster, lacking, present=present, warnings=left_out), refused)
 

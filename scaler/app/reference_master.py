@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.app import node_entries, worker_model
+from scaler.app import architectures, node_entries, preflight, worker_model
 from scaler.checks import masters, permissions
 from scaler.components import collect
 from scaler.components.read import of_unit
@@ -71,7 +71,7 @@ def must_be_changeable(session: Session, hosts: Sequence[Host]) -> None:
         if flags.get("etcd-certfile", _OWN_CERTIFICATE) != _OWN_CERTIFICATE:
             raise PreflightError(
                 f"another installer set up {host.name}: scaler's own files would replace those of this cluster",
-                hint=f"write the inventory with: scaler adopt {host.address} --name NAME; nothing was changed",
+                hint=f"write the inventory: scaler adopt {host.connection.address} --name NAME; nothing was changed",
             )
 
     for error in filter(None, on_each(hosts, check).values()):
@@ -115,6 +115,7 @@ def prepare(
     reference = Reference(parts, {h.name: master_credentials.issue(parts, cas, h, ca_data, now) for h in hosts})
     programs = {path: Program(sha256=digest) for part in parts for path, digest in part.found.programs.items()}
     binaries.fetch_programs(session.ssh, [source], programs, progress)
+    preflight.must_pass(list(architectures.findings(session.ssh, hosts, programs, source.name)))
     issued = reference.credentials[hosts[0].name]
     copied = sorted({*programs, *(path for part in parts for path in part.found.files)} - issued.keys())
     found = Prepared(reference, FromMaster(reference=source.name, copied=tuple(copied), issued=tuple(issued)))

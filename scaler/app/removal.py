@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Literal
 from cryptography import x509
 
 from scaler import assets
-from scaler.app import api_clients, control_plane, networks, node_entries, reference_master, status_etcd
+from scaler.app import addresses, api_clients, control_plane, networks, node_entries, reference_master, status_etcd
 from scaler.app.remove_node import must_be_lost, must_be_same
 from scaler.engine.pod_evictions import may_move, pods_of
 from scaler.errors import GuardError, InputError, PreflightError, ScalerError, StepError, UnreachableError
@@ -66,6 +66,8 @@ def inspect(
     session.needs_local_files()
     cluster = session.cluster
     must_be_possible(cluster, COMMANDS[group])
+    addresses.must_be_known(addresses.control_plane(cluster))
+    names = [host.name if (host := cluster.host_named(name)) else name for name in names]
     hosts = choose(cluster, names, group)
     absent = tuple(name for name in names if name not in {host.name for host in hosts})
     remove_master.may_stay(cluster, group, [host.name for host in hosts], joining=bool(joining))

@@ -5,10 +5,11 @@ from __future__ import annotations
 import shlex
 import shutil
 from contextlib import closing, contextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from scaler.app import addresses
 from scaler.app.inventories import argument, place_of, read_managed
 from scaler.cloud import session as cloud_session
 from scaler.cloud.session import CloudSession
@@ -24,12 +25,13 @@ from scaler.gateways.etcd import Etcdctl
 from scaler.gateways.kube import Kubectl
 from scaler.gateways.playbooks import RunnerPlaybooks
 from scaler.gateways.private import private_directory
+from scaler.gateways.routes import Routes
 from scaler.gateways.ssh import ParamikoSsh, RetryingSsh
-from scaler.gateways.store import Binary, Store, cache_dir
+from scaler.gateways.store import Store, cache_dir
 from scaler.model.cloud_cluster import CloudCluster
 from scaler.plan.plan import Plan
 from scaler.steps import remove_from_inventory, write_inventory
-from scaler.steps.base import StepContext
+from scaler.steps.base import StepContext, kubectl_binary
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -56,6 +58,20 @@ class Session(Runner):
     changes: bool = False
     # It has keys, so it is no part of the plan.
     reference: Reference | None = None
+    routes: Routes = field(default_factory=Routes)
+    # About the inventory's hosts, for every command.
+    warnings: tuple[str, ...] = ()
+
+    def use(self, cluster: Cluster) -> None:
+        """Work on ``cluster`` from now on; its members that have only a DNS name get the addresses of their Nodes."""
+        self.cluster = cluster
+        self.routes.add(cluster.hosts().values())
+        if addresses.named_members(cluster):
+            # Without the API, the answers of DNS stay; every change compares them with etcd's members or the Nodes.
+            with suppress(ScalerError):
+                self.cluster = addresses.from_nodes(cluster, self.kube)
+            self.routes.add(self.cluster.hosts().values())
+        self.warnings = tuple(addresses.warnings(cluster, self.cluster))
 
     @property
     def kube(self) -> Kubectl:
@@ -63,7 +79,8 @@ class Session(Runner):
         if not self.changes:
             kubeconfig.must_exist(self.cluster.settings.admin_kubeconfig)
         binary = kubectl_of(self.cluster, self.store, changes=self.changes)
-        return Kubectl(binary, self.cluster.settings.admin_kubeconfig, cache_dir() / "kubectl" / self.cluster.name)
+        cache = cache_dir() / "kubectl" / self.cluster.name
+        return Kubectl(binary, self.cluster.settings.admin_kubeconfig, cache, routes=self.routes)
 
     @property
     def etcd(self) -> Etcdctl:
@@ -104,7 +121,7 @@ class Session(Runner):
 
     def certificate_at(self, address: str, port: int) -> str:
         """Return the certificate (PEM) that a server presents in the TLS handshake."""
-        return tls.shown(address, port)
+        return tls.shown(self.routes.to(address, port), port)
 
     def own_members(self) -> set[int]:
         """Return the IDs of the members of etcd that runs of scaler added to this cluster.
@@ -127,6 +144,7 @@ class Session(Runner):
         """Return the context for the steps of ``plan``; without the name of a ``run``, only for reading."""
         if not isinstance(plan, Plan):
             raise InputError(f"{plan.change} is a change of a managed cluster")
+        self.routes.add([*self.cluster.hosts().values(), *plan.hosts])
         return StepContext(
             run=run,
             cluster=self.cluster,
@@ -147,12 +165,13 @@ class Session(Runner):
         )
 
     def check(self, plan: AnyPlan) -> None:
-        """Raise InputError if the inventory could not be written at the end of ``plan``.
+        """Raise InputError if the inventory could not be written at the end of ``plan``, or an address is unknown.
 
         Raises StalePlanError if another command changed it since planning.
         """
         if isinstance(plan, Plan):
             _must_be_current(self.cluster)
+            addresses.must_be_known(addresses.needed_by(plan, self.cluster))
             remove_from_inventory.must_be_possible(plan, self.cluster)
             write_inventory.must_be_possible(plan, self.cluster)
 
@@ -211,9 +230,7 @@ def kubectl_of(cluster: Cluster, store: Store | None = None, *, changes: bool = 
 
     Unless it ``changes`` the cluster, the one on the PATH will do if the own one is not on this machine yet.
     """
-    settings = cluster.settings
-    store = store or store_of(cluster)
-    own = Binary("kubernetes", settings.kubernetes_version, settings.kubernetes_arch, "kubectl")
+    store, own = store or store_of(cluster), kubectl_binary(cluster.settings)
     if not changes and (found := store.here(own) or shutil.which("kubectl")):
         return Path(found)
     return store.path(own)
@@ -232,7 +249,9 @@ def opened(cluster: Cluster) -> Iterator[Session]:
         playbooks = RunnerPlaybooks(cluster.settings.known_hosts, private)
         scratch = private / "credentials"
         scratch.mkdir(mode=0o700)
-        yield Session(cluster, ssh, playbooks, store_of(cluster), SystemClock(), scratch)
+        session = Session(cluster, ssh, playbooks, store_of(cluster), SystemClock(), scratch)
+        session.use(cluster)
+        yield session
 
 
 def _must_be_current(cluster: Cluster) -> None:

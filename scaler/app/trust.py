@@ -10,7 +10,9 @@ from paramiko.hostkeys import HostKeyEntry, InvalidHostKey
 
 from scaler.errors import InputError, IntegrityError, PartialError, ScalerError, UnreachableError
 from scaler.gateways.files import write_atomically
-from scaler.gateways.ssh import ParamikoSsh, each, fingerprint, host_key
+from scaler.gateways.ssh import SSH_PORT, ParamikoSsh, each, fingerprint, host_key
+from scaler.model.endpoints import split_host_port
+from scaler.model.names import canonical
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -18,11 +20,9 @@ if TYPE_CHECKING:
 
     from scaler.model.inventory import Cluster, Host
 
-_SSH_PORT = 22
-
 
 class Target(NamedTuple):
-    """A host by the name that the user gave, with its address; ``host`` is None if it is not in the inventory."""
+    """A host by the name that the user gave, with its SSH address; ``host`` is None if the inventory lacks it."""
 
     name: str
     address: str
@@ -32,8 +32,17 @@ class Target(NamedTuple):
     @property
     def names(self) -> set[str]:
         """Return the names of the host in a known_hosts file."""
-        names = {self.name, self.address}
-        return names if self.port == _SSH_PORT else {f"[{name}]:{self.port}" for name in names}
+        return {self.entry(name) for name in (self.host.name if self.host else self.address, self.address)}
+
+    @property
+    def aliases(self) -> set[str]:
+        """Return the names under which ssh may have recorded the host in the user's own known_hosts."""
+        resolved = self.host.resolved_ip if self.host else None
+        return self.names | {self.entry(name) for name in (f"{self.address}.", resolved) if name}
+
+    def entry(self, name: str) -> str:
+        """Return ``name`` with the port, as known_hosts has it."""
+        return name if self.port == SSH_PORT else f"[{name}]:{self.port}"
 
 
 class Keys(NamedTuple):
@@ -53,19 +62,34 @@ def targets(cluster: Cluster, names: Sequence[str], port: int | None) -> tuple[T
     """Return the hosts called ``names``, in the inventory or by address; without names, all of the inventory."""
     known, found = cluster.hosts(), list[Target]()
     for name in dict.fromkeys(names or known):
-        host = known.get(name)
-        if host and port not in {None, _SSH_PORT, host.connection.port}:
+        host = known.get(name) or cluster.host_named(name) or _at(cluster, canonical(name), port)
+        if host and port not in {None, SSH_PORT, host.connection.port}:
             raise InputError(f"{name} has port {host.connection.port} in {cluster.hosts_file}, not {port}")
-        address, at = (host.address, host.connection.port) if host else (name, port or _SSH_PORT)
-        found.append(Target(name, address, at, host))
+        if host:
+            found.append(Target(name, host.connection.address, host.connection.port, host))
+        else:
+            address = canonical(name)
+            found.append(Target(name, address, port or _jump_hosts(cluster).get(address, SSH_PORT), None))
     return tuple(found)
+
+
+def _at(cluster: Cluster, address: str, port: int | None) -> Host | None:
+    """Return the only host of the inventory with this address for SSH, unless it is also a jump host's."""
+    hosts = cluster.hosts().values()
+    found = [host for host in hosts if host.connection.address == address and port in {None, host.connection.port}]
+    return found[0] if len(found) == 1 and address not in _jump_hosts(cluster) else None
+
+
+def _jump_hosts(cluster: Cluster) -> dict[str, int]:
+    """Return the port of each jump host."""
+    return dict(split_host_port(host.connection.jump) for host in cluster.hosts().values() if host.connection.jump)
 
 
 def unknown(cluster: Cluster) -> tuple[str, ...]:
     """Return the hosts of the inventory without a key in known_hosts; none is contacted."""
     path = cluster.settings.known_hosts
     known = _read(path) if path.exists() else paramiko.HostKeys()
-    return tuple(host.name for host in targets(cluster, (), None) if not any(map(known.lookup, host.names)))
+    return tuple(host.name for host in targets(cluster, (), None) if not known.lookup(host.entry(host.address)))
 
 
 def show(cluster: Cluster, hosts: Sequence[Target]) -> Keys:
@@ -101,7 +125,7 @@ def take(cluster: Cluster, hosts: Sequence[Target], source: Path) -> Keys:
     """Replace the keys of ``hosts`` in known_hosts by those in ``source``, a file like it; no host is contacted."""
     known, found, missing = _read(source), dict[str, list[paramiko.PKey]](), dict[str, str]()
     for host in hosts:
-        keys = {key.asbytes(): key for name in sorted(host.names) for key in (known.lookup(name) or {}).values()}
+        keys = {key.asbytes(): key for name in sorted(host.aliases) for key in (known.lookup(name) or {}).values()}
         if keys:
             found[host.name] = list(keys.values())
         else:

@@ -47,7 +47,13 @@ def usable(cluster: Cluster) -> WorkerModel | None:
 
 def sources(cluster: Cluster, model: WorkerModel, state: ClusterState | None = None) -> list[Host]:
     """Return a few workers that should equal the model, the reference node first; with ``state`` only Ready ones."""
-    ready = [host for host in cluster.working() if state is None or ((node := state.node(host.name)) and node.ready)]
+    ready = list(cluster.working())
+    if state is not None:
+        nodes = {node.name: node for node in state.nodes}
+        # Nodes of another architecture have other programs.
+        arch = nodes[model.reference].arch if model.reference in nodes else binaries.architecture(model.programs)
+        alike = {name for name, node in nodes.items() if node.ready and (not arch or node.arch in {"", arch})}
+        ready = [host for host in ready if host.name in alike]
     return sorted(ready, key=lambda host: (host.name != model.reference, host.name not in model.verified))[:_TRIED]
 
 

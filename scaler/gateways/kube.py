@@ -10,6 +10,7 @@ import json
 import re
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Protocol
+from urllib.parse import urlsplit
 
 from tenacity import retry, retry_if_exception_type, stop_after_attempt, wait_fixed
 
@@ -19,11 +20,14 @@ from scaler.gateways import forward
 from scaler.gateways import kubeconfig as kubeconfigs
 from scaler.gateways.process import NotStartedError, ProcessError, run
 from scaler.gateways.threads import Threads
+from scaler.model.endpoints import join_host_port
 from scaler.model.state import ClusterState, Csr, Node
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
     from pathlib import Path
+
+    from scaler.gateways.routes import Routes
 
 # kubectl would otherwise send requests for a cluster's network through the operator's proxy.
 WITHOUT_PROXY = dict.fromkeys(("HTTPS_PROXY", "https_proxy", "HTTP_PROXY", "http_proxy", "ALL_PROXY", "KUBECONFIG"), "")
@@ -97,21 +101,37 @@ class Kube(Protocol):
 
 
 class Kubectl:
-    """kubectl with one kubeconfig, against one server."""
+    """kubectl with one kubeconfig, against one server, at the address that ``routes`` choose for it."""
 
-    def __init__(self, binary: Path, kubeconfig: Path, cache: Path, server: str = "") -> None:
+    def __init__(
+        self, binary: Path, kubeconfig: Path, cache: Path, server: str = "", routes: Routes | None = None
+    ) -> None:
         self._made_of = (binary, kubeconfig, cache)
-        self._argv = [str(binary), f"--kubeconfig={kubeconfig}", f"--cache-dir={cache}", "--request-timeout=20s"]
-        if server:
-            self._argv.append(f"--server=https://{server}")
-            with suppress(InputError):
-                # With --server, kubectl ignores the name in the kubeconfig.
-                if name := kubeconfigs.read(kubeconfig).server_name:
-                    self._argv.append(f"--tls-server-name={name}")
+        self._server, self._routes = server, routes
+
+    @property
+    def _argv(self) -> list[str]:
+        binary, kubeconfig, cache = self._made_of
+        argv = [str(binary), f"--kubeconfig={kubeconfig}", f"--cache-dir={cache}", "--request-timeout=20s"]
+        return [*argv, *self._server_options()] if self._server or self._routes else argv
+
+    def _server_options(self) -> list[str]:
+        own = kubeconfigs.Kubeconfig("", "")
+        with suppress(InputError):
+            own = kubeconfigs.read(self._made_of[1])
+        url, name = urlsplit(f"https://{self._server}" if self._server else own.server), own.server_name
+        host, port = url.hostname or "", url.port or 443
+        if self._routes and (address := self._routes.to(host, port)) != host:
+            # The certificate has the address in the cluster.
+            url, name = url._replace(netloc=join_host_port(address, port)), name or host
+        elif not self._server:
+            return []
+        # With --server, kubectl ignores the name in the kubeconfig.
+        return [f"--server={url.geturl()}", *([f"--tls-server-name={name}"] if name else [])]
 
     def at(self, server: str) -> Kubectl:
         """Return a client for the API server at HOST:PORT, without a load balancer."""
-        return Kubectl(*self._made_of, server=server)
+        return Kubectl(*self._made_of, server=server, routes=self._routes)
 
     def call(self, argv: Sequence[str], *, stdin: str = "", timeout: float = 30) -> str:
         """Run kubectl with ``argv``; raises UnreachableError or KubeError with the server's message."""

@@ -318,11 +318,9 @@ class ParamikoSsh:
         if connection.jump is None:
             return None
         address, port = split_host_port(connection.jump)
-        # As the arguments of scaler trust.
-        name = address if port == SSH_PORT else f"{address} --port {port}"
-        jump = _new_client(self._known_hosts, name)
+        jump = _new_client(self._known_hosts, address)
         where = f"{host.name}: its jump host ({connection.jump_user}@{connection.jump})"
-        with _explained(jump, where, name):
+        with _explained(jump, where, address):
             jump.connect(address, port=port, username=connection.jump_user, **_login(connection))
         with self._guard:
             self._clients[f"jump:{host.name}"] = jump

@@ -106,6 +106,11 @@ class Node(ApiObject):
         } - {""}
 
     @property
+    def arch(self) -> str:
+        """Return the architecture that its kubelet reports, like amd64; empty if it has not yet."""
+        return self.metadata.labels.get("kubernetes.io/arch", "")
+
+    @property
     def is_master(self) -> bool:
         """Return whether it has the role of the control plane."""
         return not self.roles.isdisjoint(MASTER_ROLES)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import hashlib
 import secrets
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from scaler.errors import IntegrityError, ScalerError
@@ -20,6 +21,8 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host
     from scaler.model.worker_model import Program
 
+# The field e_machine in the header of a program.
+_ELF_MACHINES = {b"\x3e\x00": "amd64", b"\xb7\x00": "arm64"}
 # Without --local, which containerd has since 1.7, ctr 2 may end with success before it has written everything.
 _EXPORT = """
 own=$("$1" images export --help | grep -ow -m 1 -e --local)
@@ -30,6 +33,16 @@ own=$("$1" images export --help | grep -ow -m 1 -e --local)
 def directory() -> Path:
     """Return the directory of the copies."""
     return cache_dir() / "copied"
+
+
+def architecture(programs: Mapping[str, Program]) -> str:
+    """Return the architecture of the copies of ``programs``; empty if this machine has none yet."""
+    for program in programs.values():
+        with suppress(OSError), (directory() / program.sha256).open("rb") as file:
+            header = file.read(20)
+            if header.startswith(b"\x7fELF") and header[18:] in _ELF_MACHINES:
+                return _ELF_MACHINES[header[18:]]
+    return ""
 
 
 def fetch_programs(

@@ -20,8 +20,10 @@ def _check(subject: Subject) -> Iterator[Violation]:
     if not facts.machine_id:
         yield Violation("/etc/machine-id is empty", "run systemd-machine-id-setup")
     if host.address not in facts.addresses:
+        source = f", to which {host.connection.address} resolves," if host.by_dns else ""
         yield Violation(
-            f"address {host.address} is not on the host (it has {', '.join(facts.addresses)})", "correct ansible_host"
+            f"address {host.address}{source} is not on the host (it has {', '.join(facts.addresses)})",
+            "correct node_ip" if host.node_ip else "set node_ip to its address in the cluster, or correct ansible_host",
         )
     yield from _among_nodes(subject)
     for other, theirs in subject.others:

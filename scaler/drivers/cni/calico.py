@@ -202,10 +202,15 @@ def _own_endpoints(clients: Clients, environment: Mapping[str, str]) -> set[str]
 
 def _labels(cluster: Cluster) -> dict[str, dict[str, str]]:
     """Return the labels that scaler and kubelet give to nodes, by host; a host on standby gets those of a worker."""
-    arch = {"kubernetes.io/arch": cluster.settings.kubernetes_arch}
     hosts = {host.name: host for host in (*cluster.standby, *cluster.workers, *cluster.masters)}
     masters = {host.name for host in cluster.masters}
-    return {n: {**arch, **cluster.carried_by(h, master=n in masters).labels} for n, h in hosts.items()}
+    return {
+        name: {
+            "kubernetes.io/arch": cluster.settings.for_host(host).kubernetes_arch,
+            **cluster.carried_by(host, master=name in masters).labels,
+        }
+        for name, host in hosts.items()
+    }
 
 
 def _join(clients: Clients, network: Calico, host: Host) -> None:
