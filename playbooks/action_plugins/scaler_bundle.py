@@ -12,6 +12,7 @@ import contextlib
 import gzip
 import hashlib
 import os
+import re
 import shlex
 import tarfile
 import tempfile
@@ -90,6 +91,7 @@ class ActionModule(HostModule):
         if len(kinds) != 1 or "dest" not in entry:
             raise AnsibleActionFail(f"a file needs 'dest' and one of {', '.join(_KINDS)}: {entry}")
         entry.pop("when", None)
+        variables = {**variables, **self._inherited(entry["dest"], entry.pop("inherit", {}), variables)}
         file = {**_DEFAULTS, **{k: v for k, v in entry.items() if k not in _KINDS}}
         if kinds[0] == "link":
             return {**file, "link": entry["link"], "content": ""}
@@ -106,6 +108,14 @@ class ActionModule(HostModule):
             "content": base64.b64encode(content).decode(),
             "sha256": hashlib.sha256(content).hexdigest(),
         }
+
+    def _inherited(self, dest: str, patterns: dict[str, str], variables: dict[str, Any]) -> dict[str, str]:
+        """Return the values that the host's file ``dest`` has for ``patterns``, if the first variable is not set."""
+        unset = [name for name in patterns if not self._templar.template(variables.get(name, ""))]
+        if not patterns or next(iter(patterns)) not in unset:
+            return {}
+        text = self._low_level_execute_command(f"cat {shlex.quote(dest)}")["stdout"]
+        return {name: value for name in unset for value in re.findall(patterns[name], text, re.MULTILINE)}
 
     def _content(self, kind: str, value: object, variables: dict[str, Any]) -> bytes:
         if kind == "src":

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 # Preflight checks that compare a host with its cluster. ``existing`` finds what earlier installations left.
 _OF_CLUSTERS = frozenset({"leftovers", "network"})
 _NEXT = (
-    "nothing was changed. scaler init only builds new clusters: use hosts on which no other cluster runs. "
+    "nothing was changed. init only builds new clusters: use hosts on which no other cluster runs. "
     "To manage the existing cluster, set admin_kubeconfig to its administrator's kubeconfig, then run: scaler status"
 )
 

@@ -45,7 +45,9 @@ class NetworkSnapshot(NamedTuple):
     @property
     def warnings(self) -> tuple[str, ...]:
         """Return the warnings about the network."""
-        return self.network.told
+        host = self.proxy.host
+        fails = f"kube-proxy.service fails on {host}; for the reason run there: journalctl -u kube-proxy.service -n 20"
+        return (*self.network.told, *([fails] if self.proxy.fails else []))
 
 
 def inspect(session: Session, state: ClusterState, *, without: Collection[str] = ()) -> NetworkSnapshot:
@@ -116,16 +118,19 @@ def _first_mode(
             except ScalerError as e:
                 problems[name] = e.message
                 continue
-            if "kube-proxy" not in value.components and value.proxy_mode:
+            if "kube-proxy" not in value.components and value.proxy_mode and not value.proxy_fails:
                 return LivingProxy(mode="none", host=name, in_pods=True)
             if value.proxy_mode:
                 return LivingProxy(
                     mode=value.proxy_mode,
                     scheduler=_scheduler(value),
                     host=name,
+                    fails=value.proxy_fails,
                     without_tokens=name if value.refuses_tokens else "",
                 )
-            if "kube-proxy" in value.components:
+            if value.proxy_fails:
+                problems[name] = f"{name}: kube-proxy.service fails"
+            elif "kube-proxy" in value.components:
                 problems[name] = f"{name}: kube-proxy does not report its mode"
             else:
                 del problems[name]

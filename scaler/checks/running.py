@@ -24,6 +24,7 @@ class Running(Value):
 
     ``etcd_listens``: something listens on the port of etcd's clients. ``api_connections``: own and remote address of
     each connection to the API server's port. ``kubeconfigs``: those of kubelet and kube-proxy, with their server.
+    ``proxy_fails``: the unit of kube-proxy has failed or keeps exiting; ``proxy_mode`` is then the configured one.
     """
 
     components: dict[str, tuple[str, ...]]
@@ -33,6 +34,7 @@ class Running(Value):
     api_connections: tuple[tuple[str, str], ...] = ()
     kubeconfigs: dict[str, tuple[str, str]] = Field(default={})
     proxy_mode: str = ""
+    proxy_fails: bool = False
     proxy_scheduler: str = ""
     proxy_version: str = ""
 

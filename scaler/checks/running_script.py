@@ -136,6 +136,18 @@ def proxy_settings(argv):
     return option(argv, "--proxy-mode"), option(argv, "--ipvs-scheduler")
 
 
+def failing_proxy():
+    """Return the command line of a kube-proxy that systemd has given up or waits to start again; else None."""
+    show = ["systemctl", "show", "--property=ActiveState,ExecStart", "kube-proxy.service"]
+    try:
+        text = subprocess.check_output(show, stderr=subprocess.DEVNULL, timeout=5).decode(errors="replace")
+    except (OSError, subprocess.SubprocessError):
+        return None
+    if not re.search(r"^ActiveState=(failed|activating)$", text, re.MULTILINE):
+        return None
+    return " ".join(re.findall(r"argv\[\]=(.*?) ;", text)).split() or None
+
+
 def kubeconfig(argv):
     """Return the kubeconfig that a component was started with, and the API server that it names."""
     path = (KUBECONFIG.findall(text_of(option(argv, "--config"))) or [option(argv, "--kubeconfig")])[0]
@@ -170,7 +182,9 @@ def main():
     kubeconfigs = {name: kubeconfig(components[name]) for name in ("kubelet", "kube-proxy") if name in components}
     api_port = int(option(components.get("kube-apiserver", []), "--secure-port") or 6443)
     connections = list(sockets())
-    wanted_mode, scheduler = proxy_settings(components.get("kube-proxy", []))
+    failing = None if "kube-proxy" in components else failing_proxy()
+    wanted_mode, scheduler = proxy_settings(failing or components.get("kube-proxy", []))
+    mode = proxy_mode()
     if "etcd" in components and wanted["etcd"]:
         try:
             address, certificate, key = wanted["etcd"]
@@ -184,7 +198,8 @@ def main():
         "etcd_listens": any(port == 2379 and state == 10 for _, port, _, state in connections),
         "api_connections": sorted({(a, b) for a, port, b, state in connections if (port, state) == (api_port, 1)}),
         "kubeconfigs": {name: found for name, found in kubeconfigs.items() if found},
-        "proxy_mode": proxy_mode() or wanted_mode,
+        "proxy_mode": mode or wanted_mode,
+        "proxy_fails": bool(failing and not mode),
         "proxy_scheduler": scheduler,
         "proxy_version": proxy_version,
     }

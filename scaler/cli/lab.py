@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from scaler.cli import names
 from scaler.cli.options import Format
 from scaler.cli.output.report import Output, reporting
 from scaler.lab.layouts import LabLayout
@@ -17,8 +18,20 @@ from scaler.lab.roles import Balancer
 if TYPE_CHECKING:
     from scaler.lab.host import Host
 
-Name = Annotated[str, typer.Option("--name", "-n", help="Name of the lab; labs are independent of each other.")]
-HostName = Annotated[str, typer.Argument(metavar="HOST", help="A host of the lab, like n1.")]
+Name = Annotated[
+    str,
+    typer.Option(
+        "--name", "-n", help="Name of the lab; labs are independent of each other.", autocompletion=names.labs
+    ),
+]
+HostName = Annotated[
+    str, typer.Argument(metavar="HOST", help="A host of the lab, like n1.", autocompletion=names.lab_hosts)
+]
+
+
+def _verbs() -> list[str]:
+    """Return what can be done to a host, for shell completion."""
+    return ["on", "stop", "kill", "reboot", "cut", "mend", "fill", "unfill", "reset", "clock="]
 
 
 def _kubernetes_versions() -> list[str]:
@@ -43,7 +56,7 @@ commands = typer.Typer(
 )
 
 
-@commands.command(epilog="Then: scaler init --cluster lab, and: scaler add-node n1 n2 --cluster lab")
+@commands.command(epilog="Then:\n\nscaler init --cluster lab\n\nscaler add-node n1 n2 --cluster lab")
 def up(
     name: Name = "lab",
     workers: Annotated[int, typer.Option(min=0, help="Workers n1, n2, …, on standby at first.")] = 3,
@@ -115,7 +128,7 @@ def up(
     layout: Annotated[
         LabLayout | None,
         typer.Option(
-            help="Start a cluster in the layout of this installer, for scaler adopt; the last worker stays empty. "
+            help="Start a cluster in the layout of this installer, to try adopt; the last worker stays empty. "
             "opt-kubernetes also takes --vip and --etcd, hard-way --loadbalancer haproxy."
         ),
     ] = None,
@@ -239,7 +252,8 @@ def do(
     verb: Annotated[
         str,
         typer.Argument(
-            help="on, stop, kill (power), reboot, cut (cable), mend, fill (disk), unfill, reset, clock=SECONDS."
+            help="on, stop, kill (power), reboot, cut (cable), mend, fill (disk), unfill, reset, clock=SECONDS.",
+            autocompletion=_verbs,
         ),
     ],
     host: HostName,

@@ -5,25 +5,42 @@ from __future__ import annotations
 import re
 
 _LONGEST = 600
-# Each start of the unit begins with one of these lines of systemd.
-_START = re.compile(r"(?m)^Start(?:ing|ed) \S+\.service.*$")
+# Each start of the unit begins with one of these lines of systemd; old releases print only the unit's description.
+_START = re.compile(r"(?m)^Start(?:ing|ed) (?:\S+\.service.*|.*\.)$")
+_EXIT = re.compile(r"(?mi)^\S+\.service: main process exited, code=exited")
 # systemd reports that a unit has failed, never why; Kubernetes components log all their flags.
 _NOISE = re.compile(r"\S+\.service: (?!Failed (at step|to ))|(Failed to start|Stopp(ed|ing)) |-- |\s|.* FLAG: ")
-# The most decisive kind first.
-_KINDS = (
-    re.compile(r"^(panic|Error|fatal error|ctr|containerd): |^F\d{4} |command failed|level\W+(fatal|panic)|\[emerg\]"),
-    re.compile(
-        r"(?i)Failed at step|x509:|unauthorized|proxyconnect|no space left|permission denied|address already in use"
-    ),
-    re.compile(r"^E\d{4} |level\W+error|\[ALERT\]|\.service: Failed"),
+_FATAL = re.compile(
+    r"^(panic|Error|fatal error|ctr|containerd): |^F\d{4} |command failed|level\W+(fatal|panic)|\[emerg\]"
 )
+_TELLING = re.compile(
+    r"(?i)Failed at step|x509:|unauthorized|proxyconnect|no space left|permission denied|address already in use"
+)
+_ERROR = re.compile(r"^E\d{4} |level\W+error|\[ALERT\]|\.service: Failed")
+# A program goes on after these, whatever words they have.
+_HARMLESS = re.compile(r"^[IW]\d{4} |level\W+(debug|info)")
+_WHERE = re.compile(r"\w+\.go:\d+")
 
 
 def cause(log: str) -> str:
     """Return the most decisive line of the last start that logged an error, or else the last line."""
-    starts = [[line for line in part.splitlines() if line and not _NOISE.match(line)] for part in _START.split(log)]
     # An older start may be that of an earlier installation.
-    newest = [lines[::-1] for lines in reversed(starts) if lines][:2]
-    errors = (line for lines in newest for kind in _KINDS for line in lines if kind.search(line))
-    line = next(errors, newest[0][0] if newest else "")
-    return line.partition(',"stacktrace"')[0][:_LONGEST]
+    starts = [start for start in reversed(_START.split(log)) if _lines(start)][:2]
+    lines = [line for start in starts for line in _lines(start)]
+    found = [*(line for start in starts for line in _errors(start)), *filter(_TELLING.search, lines), *lines, ""]
+    return found[0].partition(',"stacktrace"')[0][:_LONGEST]
+
+
+def _lines(start: str) -> list[str]:
+    """Return the program's own lines, the last one first."""
+    return [line for line in reversed(start.splitlines()) if line and not _NOISE.match(line)]
+
+
+def _errors(start: str) -> list[str]:
+    """Return the errors of one start, the most decisive first."""
+    lines = [line for line in _lines(start) if not _HARMLESS.search(line)]
+    errors = list(filter(_ERROR.search, lines))
+    # A program that exits logs why in its last error, unless it has gone on after the same one before.
+    where = errors and _WHERE.search(errors[0])
+    last = errors[:1] if where and _EXIT.search(start) and start.count(where[0]) == 1 else []
+    return [*filter(_FATAL.search, lines), *last, *filter(_TELLING.search, lines), *errors]

@@ -21,12 +21,14 @@ class ExistingProxy(Value):
     """The mode of kube-proxy on the existing nodes, as read from ``host``; ``why`` is the reason if it is unknown.
 
     ``in_pods`` means that a DaemonSet runs kube-proxy; then scaler does not install it on new nodes.
+    ``fails`` means that kube-proxy does not run on ``host``, although it should.
     """
 
     mode: str = ""
     scheduler: str = ""
     host: str = ""
     in_pods: bool = False
+    fails: bool = False
     # The host, if it also runs an API server that accepts no bootstrap tokens.
     without_tokens: str = ""
     why: str = ""

@@ -17,7 +17,7 @@ from scaler.gateways.threads import Threads
 from scaler.pki.approval import SERVING_SIGNER, Expected, refusal
 from scaler.steps.install_model import values_of
 from scaler.steps.issue_credentials import GROUP, drop_used_token
-from scaler.steps.unit_log import log
+from scaler.steps.unit_log import failing_units, log
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -85,7 +85,7 @@ class KubeletJoined:
             for join in joins:
                 drop_used_token(context, join.host.name)
                 if join.failure:
-                    join.failure += log(context, join.host, "kubelet.service")
+                    join.failure += failing_units(context, join.host) or log(context, join.host, "kubelet.service")
         return {join.host.name: join.failure for join in joins if join.failure}
 
     def undo(self, context: StepContext, host: Host) -> None:

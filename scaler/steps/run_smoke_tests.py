@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.gateways.kube import nodes
 from scaler.steps import smoke_test
+from scaler.steps.unit_log import failing_units
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -31,7 +32,10 @@ class JoinVerified:
         names = [host.name for host in hosts]
         masters = [master.name for master in context.cluster.masters]
         peers = smoke_test.peers_for(context, names, nodes(context.kube), last=masters)
-        return smoke_test.failures(context, names, peers, context.cluster.settings.verify_image)
+        failures = smoke_test.failures(context, names, peers, context.cluster.settings.verify_image)
+        return {
+            host.name: failures[host.name] + failing_units(context, host) for host in hosts if host.name in failures
+        }
 
     def undo(self, context: StepContext, host: Host) -> None:
         """Delete the run's namespace, if a killed run left it."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import ast
+import importlib
 import re
 import subprocess
 import sys
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 ROOT = assets.PLAYBOOKS.parent
 FILES = ("playbooks/library/*.py", "playbooks/module_utils/*.py", "templates/**/*.py", "scaler/**/*_script.py")
-INLINE = re.compile(r'^\w+ = (r?"""\\?\nimport .*?""")', re.MULTILINE | re.DOTALL)
+INLINE = re.compile(r'^(\w+) = [rf]*"""\\?\nimport ', re.MULTILINE)
 # It runs the others.
 ON_THE_CONTROLLER = "scaler/gateways/host_script.py"
 # vermin does not know the type of a variable, and so misses its methods.
@@ -39,8 +39,9 @@ def _sources() -> Iterator[tuple[str, str]]:
         yield str(path.relative_to(ROOT)), path.read_text(encoding="utf-8")
     # Short scripts are texts in the modules that send them.
     for path in sorted((ROOT / "scaler").rglob("*.py")):
-        for text in INLINE.findall(path.read_text(encoding="utf-8")):
-            yield str(path.relative_to(ROOT)), ast.literal_eval(text)
+        module = ".".join(path.relative_to(ROOT).with_suffix("").parts)
+        for name in INLINE.findall(path.read_text(encoding="utf-8")):
+            yield f"{module}.{name}", getattr(importlib.import_module(module), name)
 
 
 SOURCES = [pytest.param(text, id=name) for name, text in _sources() if name != ON_THE_CONTROLLER]

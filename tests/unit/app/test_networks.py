@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from threading import Event
 from typing import TYPE_CHECKING, Any
 
@@ -10,6 +11,7 @@ import pytest
 from scaler.app import add_node, networks
 from scaler.errors import PreflightError
 from scaler.gateways import kube
+from scaler.gateways.ssh import SshResult
 from scaler.model.network import Network
 from tests.fakes import session as sessions
 from tests.fakes.context import hosts
@@ -17,7 +19,6 @@ from tests.fakes.context import hosts
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from scaler.gateways.ssh import SshResult
     from scaler.model.inventory import Host
 
 
@@ -87,6 +88,17 @@ def test_nodes_without_a_kube_proxy_have_none(tmp_path: Path) -> None:
     made = sessions.session(tmp_path, hosts("n1"))
     made.fakes.ssh.machines["m1"].running.discard("kube-proxy.service")
     assert looked(made).existing_nodes.follows == {"kube_proxy_mode": "none"}
+
+
+@pytest.mark.parametrize(("configured", "follows"), [("nftables", {"kube_proxy_mode": "nftables"}), ("", {})])
+def test_a_kube_proxy_that_keeps_exiting_is_reported_and_not_taken_for_none(
+    tmp_path: Path, configured: str, follows: dict[str, str]
+) -> None:
+    made = sessions.session(tmp_path, hosts("n1"))
+    answer = json.dumps({"components": {}, "certificates": {}, "proxy_mode": configured, "proxy_fails": True})
+    made.fakes.ssh.programs.append(lambda _, argv, __: SshResult(0, answer, "") if "proxyMode" in str(argv) else None)
+    assert looked(made).existing_nodes.follows == follows
+    assert [text for text in (*looked(made).warnings, looked(made).proxy.why) if "kube-proxy.service fails" in text]
 
 
 def test_the_plan_gives_a_new_node_what_the_old_ones_have(tmp_path: Path) -> None:

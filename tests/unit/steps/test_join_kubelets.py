@@ -239,3 +239,11 @@ def test_undo_leaves_the_cluster_as_it_is(joining: Joining) -> None:
     before = set(joining.kube.objects)
     STEP.undo(joining.context, joining.hosts[0])
     assert set(joining.kube.objects) == before
+
+
+def test_a_failed_join_names_the_unit_that_keeps_exiting(joining: Joining) -> None:
+    joining.ssh.machines["n1"].crashing = {"containerd.service": "containerd: failed to load TOML"}
+    assert STEP.apply(joining.context, joining.hosts)["n1"].splitlines()[1:] == [
+        "containerd.service fails on n1",
+        "journalctl -u containerd.service on n1: containerd: failed to load TOML",
+    ]

@@ -163,3 +163,14 @@ def test_what_the_step_says_it_does_names_every_check(fakes: Fakes) -> None:
     (said,) = STEP.describe(fakes.context.plan, fakes.context.cluster.settings)
     for check in ("exec-answers", "service-answers", "reaches-old-node", "reached-from-old-node"):
         assert check in said
+
+
+def test_a_failed_check_names_the_unit_that_keeps_exiting_and_its_last_error(fakes: Fakes) -> None:
+    fakes.kube.pod_answers = without("service-answers")
+    error = 'E0101 server.go:135] "Error running ProxyServer" err="open nf_conntrack_max: permission denied"'
+    fakes.ssh.machines["n2"].crashing = {"kube-proxy.service": error}
+    assert STEP.apply(fakes.context, fakes.hosts)["n2"].splitlines() == [
+        "service-answers: no bytes came",
+        "kube-proxy.service fails on n2",
+        f"journalctl -u kube-proxy.service on n2: {error}",
+    ]

@@ -23,8 +23,10 @@ _kube_proxy_bundle:
     - dest: /var/lib/kube-proxy/config.yaml
       template: kube-proxy/config.yaml.j2
       when: "{{ _kube_proxy_wanted }}"
-      # If the inventory does not set the mode, keep the file that scaler wrote at the join.
-      keep: "{{ kube_proxy_mode | length == 0 }}"
+      # If the inventory does not set them, the node keeps those that it got at its join.
+      inherit:
+        kube_proxy_mode: '^mode: "?(\w+)'
+        kube_proxy_ipvs_scheduler: '^  scheduler: "?([\w-]+)'
       mode: "0600"
       units: [kube-proxy.service]
     - dest: /etc/systemd/system/kube-proxy.service
