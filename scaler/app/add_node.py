@@ -196,7 +196,7 @@ def examine(session: Session, hosts: Sequence[Host], state: ClusterState, progre
     if joining and model is None and (master := network.result().proxy.without_tokens):
         raise PreflightError(
             f"the API server on {master} accepts no bootstrap tokens (--enable-bootstrap-token-auth)",
-            hint="write the inventory with scaler adopt: then new workers need none; nothing was changed",
+            hint="workers of an adopted cluster need none: scaler adopt ADDRESS --name NAME; nothing was changed",
         )
     relevant = tuple(f for f in findings if not (_adopted(states, f) and f.check in preflight.RUNNING))
     found = verified.result()

@@ -114,7 +114,7 @@ def _others_must_be_healthy(state: EtcdState, going: Collection[str]) -> None:
     if unhealthy:
         raise GuardError(
             f"{', '.join(unhealthy)} is down too: no member can be added then",
-            hint="bring it back first, or take both out (scaler remove-master --dead); nothing was changed",
+            hint="bring it back first, or remove both with remove-master --dead; nothing was changed",
         )
 
 
@@ -142,7 +142,8 @@ def check_credentials(cluster: Cluster, hosts: Sequence[Host], session: Session)
         if not (pki / name).is_file():
             raise InputError(
                 f"{pki / name} is missing",
-                hint="bring it from a master or a backup; if another installer set up the cluster, use scaler adopt",
+                hint="copy it from a master or a backup; if another installer set up the cluster: "
+                "scaler adopt ADDRESS --name NAME",
             )
         if not name.endswith((".crt", ".pub")):
             must_be_private(pki / name)

@@ -35,7 +35,7 @@ def usable(cluster: Cluster) -> WorkerModel | None:
         raise PreflightError(
             "\n".join([f"some workers differ from the model of {model.reference}:", *model.undecided]),
             hint=f"if new workers are to be like {model.reference}, delete 'undecided' in {directory / stored.INDEX}; "
-            f"or choose another node: {_again(cluster, 'NODE')}; nothing was changed",
+            f"or choose another node: {_again('NODE')}; nothing was changed",
         )
     if secret := [path for path in model.files if path not in model.texts]:
         raise PreflightError(
@@ -66,7 +66,7 @@ def inspect(session: Session, model: WorkerModel, state: ClusterState, progress:
         name = running.node.name
         raise PreflightError(
             "\n".join([f"the running node {name} differs from the worker model:", *different]),
-            hint=f"if {name} is right: {_again(cluster, name)}; if the model is right, give these files "
+            hint=f"if {name} is right: {_again(name)}; if the model is right, give these files "
             f"'compare: false', or list them under 'ignored', in {settings.worker_model}/{stored.INDEX}; "
             "nothing was changed",
         )
@@ -118,8 +118,8 @@ def _running(
     return None
 
 
-def _again(cluster: Cluster, node: str) -> str:
-    return f"scaler adopt --refresh --reference {node} --name {cluster.directory.name}"
+def _again(node: str) -> str:
+    return f"scaler adopt --refresh --reference {node}"
 
 
 def with_pod_cidrs(found: FromModel, cluster: Cluster, state: ClusterState, hosts: Sequence[Host]) -> FromModel:

@@ -191,7 +191,7 @@ def refusal(argv: Sequence[str], text: str) -> ScalerError:
     if any(sign in text for sign in _NO_ETCD):
         return UnreachableError(
             f"the API server has no answer from etcd: {text}",
-            hint="see `scaler status`: more than half of etcd's voting members must run and reach each other",
+            hint="more than half of etcd's voting members must run and reach each other; see: scaler status",
         )
     message = f"kubectl {' '.join(argv[:2])}: {text}"
     if _WEBHOOK in text:

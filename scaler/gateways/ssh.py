@@ -420,7 +420,7 @@ def _explained(client: paramiko.SSHClient, where: str, name: str, credential: st
         client.close()
         raise HostKeyError(
             f"{where}: the host's key changed: it shows {fingerprint(e.key)}, known is {fingerprint(e.expected_key)}",
-            hint=f"find out why; if the machine was reinstalled: scaler trust {name} --fingerprint …",
+            hint=f"find out why; if the machine was reinstalled: scaler trust {name} --fingerprint FINGERPRINT",
         ) from e
     except paramiko.AuthenticationException as e:
         client.close()
