@@ -6,6 +6,8 @@ from typing import TYPE_CHECKING, Any
 
 import yaml
 
+from scaler.model.names import ARCHITECTURES
+
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
 
@@ -44,10 +46,18 @@ def _entry(name: str, value: object, comment: str) -> str:
     return f"# {' '.join(comment.split())}\n{text}"
 
 
-def hosts_file(groups: Mapping[str, Mapping[str, str]]) -> str:
-    """Return ``hosts.yml`` with the hosts of each group and their addresses."""
+def hosts_file(groups: Mapping[str, Mapping[str, str]], seen: ClusterReading, login: Login) -> str:
+    """Return ``hosts.yml`` with the hosts of each group, their addresses, and architectures that differ."""
+    others = set(ARCHITECTURES.values()) - {seen.masters[0].arch}
+    archs = {node.internal_ip: node.arch for node in seen.api.nodes} | {host.address: host.arch for host in seen.hosts}
+
+    def variables(name: str, address: str) -> dict[str, str]:
+        target = login.target(name, address)
+        found = {"ansible_host": target} | ({} if target == address else {"node_ip": address})
+        return found | ({"kubernetes_arch": archs[address]} if archs.get(address) in others else {})
+
     children: dict[str, Any] = {
-        group: {"hosts": {name: {"ansible_host": address} for name, address in hosts.items()}}
+        group: {"hosts": {name: variables(name, address) for name, address in hosts.items()}}
         for group, hosts in groups.items()
     }
     text = yaml.safe_dump({"all": {"children": children}}, sort_keys=False, default_flow_style=False)
@@ -55,15 +65,15 @@ def hosts_file(groups: Mapping[str, Mapping[str, str]]) -> str:
 
 
 def manifest(seen: ClusterReading, versions: Mapping[str, str], architecture: str, kubectl: str) -> str:
-    """Return ``binaries.sha256``: the digests of the binaries that run on the cluster, ``kubectl`` being this one's."""
-    digests = {"kubectl": (kubectl, "the store")}
+    """Return ``binaries.sha256``: the digests of the cluster's binaries, and of this machine's ``kubectl``."""
+    digests = {("kubectl", architecture): (kubectl, "the store")}
     for host in seen.hosts:
         for name, binary in host.facts.binaries.items():
-            digests.setdefault(name, (binary.sha256, f"{binary.path} on {host.name}"))
+            digests.setdefault((name, host.arch), (binary.sha256, f"{binary.path} on {host.name}"))
     lines = ["# SHA-256 of the binaries that the cluster runs, by their path in the store.\n"]
-    for name, (digest, source) in sorted(digests.items()):
+    for (name, arch), (digest, source) in sorted(digests.items()):
         component = "kubernetes" if name in _KUBERNETES else _COMPONENTS.get(name, "")
         if component and digest and versions.get(component):
-            path = f"{component}/v{versions[component]}/linux-{architecture}/{name}"
+            path = f"{component}/v{versions[component]}/linux-{arch}/{name}"
             lines.append(f"# {source}\n{digest}  {path}\n")
     return "".join(lines)

@@ -2,46 +2,77 @@
 
 from __future__ import annotations
 
-import socket
 from ipaddress import ip_address
+from types import MappingProxyType
 from typing import TYPE_CHECKING, NamedTuple
 
 import paramiko
-from pydantic import ValidationError
+from pydantic import TypeAdapter, ValidationError
 
 from scaler.adopt.model import HostFacts, HostReading
 from scaler.components.collect import SetUp
-from scaler.errors import InputError, ScalerError, UnreachableError
-from scaler.gateways import host_script
-from scaler.gateways.ssh import HostKeyError, each, fingerprint, host_key
+from scaler.errors import InputError, PreflightError, ScalerError, UnreachableError
+from scaler.gateways import dns, host_script
+from scaler.gateways.ssh import SSH_PORT, HostKeyError, each, fingerprint, host_key
 from scaler.model.base import input_error
-from scaler.model.inventory import Connection, Host
+from scaler.model.inventory import Host
+from scaler.model.names import SshHost, canonical, is_address
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
+    from collections.abc import Callable, Iterable, Mapping, Sequence
     from pathlib import Path
 
     from scaler.gateways.ssh import Ssh
+    from scaler.model.state import Node
 
     # Raises an error unless the operator accepts these fingerprints, by host.
     Accept = Callable[[Mapping[str, str]], None]
 
 
 class Login(NamedTuple):
-    """How to log in to every host of the cluster; ``known_hosts`` has keys that the operator trusts already."""
+    """How to log in to every host of the cluster; ``known_hosts`` has keys that the operator trusts already.
+
+    ``targets`` has the addresses or DNS names for SSH, by a host's name or by its address in the cluster.
+    """
 
     user: str
     port: int
     key: Path | None
     known_hosts: Path
+    targets: Mapping[str, str] = MappingProxyType({})
+
+    def with_targets(self, more: Mapping[str, str]) -> Login:
+        """Return the login with ``more`` addresses for SSH."""
+        return self._replace(targets={**self.targets, **more})
+
+    def target(self, name: str, address: str) -> str:
+        """Return the address for SSH of the host with this name and this address in the cluster."""
+        return self.targets.get(address) or self.targets.get(name) or address
 
     def host(self, name: str, address: str) -> Host:
         """Return a host with this login."""
+        target = self.target(name, address)
+        connection = {"address": target, "user": self.user, "port": self.port, "key": self.key}
         try:
-            connection = Connection(address=address, user=self.user, port=self.port, key=self.key)
-            return Host(name=name, connection=connection)
+            return Host.model_validate(
+                {"name": name, "connection": connection, "node_ip": None if target == address else address}
+            )
         except ValidationError as e:
             raise input_error(f"host {name}", e, names={"connection": ""}) from e
+
+
+def targets(options: Iterable[str]) -> dict[str, str]:
+    """Return the addresses for SSH in the values of --ssh-address."""
+    found = {}
+    for option in options:
+        host, _, target = option.partition("=")
+        if not host or not target:
+            raise InputError(f"--ssh-address {option}: is not NODE=ADDRESS", hint="like --ssh-address w1=192.0.2.21")
+        try:
+            found[canonical(host)] = TypeAdapter(SshHost).validate_python(target)
+        except ValidationError as e:
+            raise input_error(f"--ssh-address {host}", e) from e
+    return found
 
 
 def resolved(address: str) -> str:
@@ -49,43 +80,76 @@ def resolved(address: str) -> str:
     try:
         return str(ip_address(address))
     except ValueError:
-        pass
-    try:
-        return str(socket.getaddrinfo(address, None, type=socket.SOCK_STREAM)[0][4][0])
-    except OSError as e:
-        raise InputError(f"{address} is no address, and no name that can be resolved: {e.strerror or e}") from e
+        return dns.lookup(address)[0]
 
 
-def trust(login: Login, hosts: Mapping[str, str], target: Path, accept: Accept) -> dict[str, ScalerError]:
-    """Add the SSH keys of ``hosts`` (addresses by name) to ``target``; return the errors of those that show none.
+def trust(
+    login: Login, hosts: Mapping[str, Sequence[str]], target: Path, accept: Accept
+) -> tuple[dict[str, str], dict[str, ScalerError]]:
+    """Add the SSH keys of ``hosts`` to ``target``; each has the addresses or DNS names that are tried, in order.
 
-    Keys that the operator does not trust yet are confirmed by ``accept``. Raises HostKeyError if a key has changed.
+    Returns the one that shows a key for each host, and the errors of the other hosts. Keys that the operator does not
+    trust yet are confirmed by ``accept``. Raises HostKeyError if a key has changed.
     """
     trusted = paramiko.HostKeys(str(login.known_hosts) if login.known_hosts.is_file() else None)
-    shown = each(hosts, lambda name: host_key(hosts[name], login.port))
-    keys = {name: key for name, key in shown.items() if not isinstance(key, ScalerError)}
+    shown = each(hosts, lambda name: _first_key(hosts[name], login.port))
+    keys = {name: found for name, found in shown.items() if not isinstance(found, ScalerError)}
     unknown = {}
-    for name, key in keys.items():
-        entry = _entry(hosts[name], login.port)
-        known = trusted.lookup(entry)
+    for name, (address, key) in keys.items():
+        known = trusted.lookup(_entry(address, login.port)) or trusted.lookup(_entry(resolved(address), login.port))
         same = known.get(key.get_name()) if known else None
         if same is not None and same != key:
             raise HostKeyError(
-                f"{name} ({hosts[name]}) shows {fingerprint(key)}, {login.known_hosts} has {fingerprint(same)}",
+                f"{name} ({address}) shows {fingerprint(key)}, {login.known_hosts} has {fingerprint(same)}",
                 hint="find out why; the connection may be intercepted",
             )
         if same is None:
-            unknown[name] = fingerprint(key)
+            unknown[name if name == address else f"{name} ({address})"] = fingerprint(key)
     if unknown:
-        accept({f"{name} ({hosts[name]})" if name != hosts[name] else name: text for name, text in unknown.items()})
-    lines = [f"{_entry(hosts[name], login.port)} {key.get_name()} {key.get_base64()}\n" for name, key in keys.items()]
+        accept(unknown)
     with target.open("a", encoding="utf-8") as file:
-        file.writelines(lines)
-    return {name: key for name, key in shown.items() if isinstance(key, ScalerError)}
+        file.writelines(f"{_entry(at, login.port)} {key.get_name()} {key.get_base64()}\n" for at, key in keys.values())
+    errors = {name: error for name, error in shown.items() if isinstance(error, ScalerError)}
+    return {name: address for name, (address, _) in keys.items()}, errors
+
+
+def _first_key(addresses: Sequence[str], port: int) -> tuple[str, paramiko.PKey]:
+    errors = []
+    for address in addresses:
+        try:
+            return address, host_key(address, port)
+        except UnreachableError as e:
+            errors.append(e.message)
+    raise UnreachableError("; ".join(errors))
+
+
+def candidates(login: Login, name: str, address: str, node: Node | None, master: str) -> list[str]:
+    """Return the addresses and DNS names at which SSH may answer for a host; the likeliest comes first.
+
+    Only if the first ``master`` was not reached at its address in the cluster are there others: the Node's name in the
+    master's domain, its external addresses, and its name.
+    """
+    first = login.target("", master)
+    if node is None or first == master or login.targets.keys() & {name, address}:
+        return [login.target(name, address)]
+    domain = "" if is_address(first) else first.partition(".")[2]
+    beside = [f"{name.partition('.')[0]}.{domain}"] if domain else []
+    external = [each.address for each in node.status.addresses if each.type == "ExternalIP"]
+    return list(dict.fromkeys([address, *beside, *external, name]))
+
+
+def must_be_the_node(login: Login, host: HostReading, node: Node | None) -> None:
+    """Raise PreflightError if the address for SSH of ``node`` led to another machine."""
+    target = login.target(host.name, host.address)
+    if node and target != host.address and node.status.info.machine_id not in {"", host.facts.machine_id}:
+        raise PreflightError(
+            f"{target} is {host.facts.hostname}, another machine than node {node.name}",
+            hint=f"add --ssh-address {node.name}=ADDRESS; nothing was written",
+        )
 
 
 def _entry(address: str, port: int) -> str:
-    return address if port == 22 else f"[{address}]:{port}"  # noqa: PLR2004 - SSH's own
+    return address if port == SSH_PORT else f"[{address}]:{port}"
 
 
 def read(ssh: Ssh, host: Host, wanted: str = "") -> HostReading:
@@ -124,7 +188,7 @@ def read_each(ssh: Ssh, hosts: Sequence[Host], binaries_of: str) -> tuple[dict[s
     return readings, {name: item.message for name, item in found.items() if isinstance(item, ScalerError)}
 
 
-def unreachable(name: str, address: str, error: ScalerError) -> UnreachableError:
+def unreachable(name: str, error: ScalerError) -> UnreachableError:
     """Return the error that a host without which nothing can be adopted does not answer."""
-    where = "" if name == address else f"{name}: "
-    return UnreachableError(f"{where}{error.message}", hint=error.hint or "check address, port and sshd")
+    other = f"if SSH goes to another address, add --ssh-address {name}=ADDRESS"
+    return UnreachableError(f"{name}: {error.message}", hint=f"check address, port and sshd; {other}")

@@ -9,6 +9,7 @@ from pydantic import Field, JsonValue, SecretStr
 from scaler.components.collect import SetUp
 from scaler.components.read import of_unit
 from scaler.model.base import Value
+from scaler.model.names import ARCHITECTURES
 from scaler.model.network import DAEMONSETS
 from scaler.model.state import ApiObject, Node
 
@@ -69,6 +70,11 @@ class HostReading(Value):
     address: str
     set_up: SetUp
     facts: HostFacts
+
+    @property
+    def arch(self) -> str:
+        """Return its architecture, like amd64."""
+        return ARCHITECTURES.get(self.facts.architecture, self.facts.architecture)
 
     def unit(self, component: str) -> Unit | None:
         """Return how ``component`` is set up; None if the host does not have it."""

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import json
+import platform
 import shutil
 from contextlib import closing, suppress
+from ipaddress import ip_address
 from typing import TYPE_CHECKING, NamedTuple
 
 from pydantic import TypeAdapter, ValidationError
@@ -15,9 +17,9 @@ from scaler.adopt.hosts import Login
 from scaler.adopt.model import ClusterReading, Variable, api_reading
 from scaler.adopt.workers import Workers
 from scaler.app.inventories import directory_of
-from scaler.checks.preflight.system import ARCHITECTURES
-from scaler.errors import InputError, PreflightError, ScalerError
+from scaler.errors import InputError, PreflightError, ScalerError, UnreachableError
 from scaler.gateways import inventory
+from scaler.gateways.addresses import interfaces
 from scaler.gateways.files import new_directory, sha256, write_atomically
 from scaler.gateways.kube import Kubectl
 from scaler.gateways.places import roots
@@ -27,7 +29,7 @@ from scaler.gateways.store import Binary, cache_dir
 from scaler.model import versions
 from scaler.model.base import input_error
 from scaler.model.endpoints import is_loopback, join_host_port
-from scaler.model.names import NodeName
+from scaler.model.names import ARCHITECTURES, NodeName, canonical, is_address
 from scaler.reference import stored
 
 if TYPE_CHECKING:
@@ -47,7 +49,7 @@ SAMPLE = 20
 
 
 class Choices(NamedTuple):
-    """The operator's options: the reference worker, addresses of load balancers, and whether CA keys are fetched."""
+    """The operator's options: the reference worker, load balancers, whether CA keys are fetched, addresses for SSH."""
 
     reference: str = ""
     loadbalancers: tuple[str, ...] = ()
@@ -119,14 +121,15 @@ def refresh(
     cluster = inventory.read(directory or directory_of(name))
     master = cluster.masters[0]
     own = master.connection
-    login = Login(own.user, own.port, own.key, cluster.settings.known_hosts)
+    targets = {key: host.connection.address for host in cluster.hosts().values() for key in (host.name, host.address)}
+    login = Login(own.user, own.port, own.key, cluster.settings.known_hosts, targets)
     named = (*choices.loadbalancers, *(host.address for host in cluster.loadbalancers))
     choices = choices._replace(loadbalancers=tuple(dict.fromkeys(named)))
     with private_directory() as private:
         # Masters that scaler added have no administrator's kubeconfig.
         with suppress(OSError):
             shutil.copy(cluster.settings.admin_kubeconfig, private / "admin.kubeconfig")
-        found = _read(master.address, cluster.name, private, login, accept, progress, choices)
+        found = _read(own.address, cluster.name, private, login, accept, progress, choices)
     _fetch_keys(cluster, choices, progress)
     if choices.reference and found.workers.model:
         progress(stored.replace(cluster.settings.worker_model or cluster.directory / stored.PLACE, found.workers.model))
@@ -143,20 +146,23 @@ def _read(
     progress: Callable[[str], None],
     choices: Choices,
 ) -> Adopted:
-    first = login.host(name_of(address), hosts.resolved(address))
-    known_hosts = directory / "known_hosts"
-    for error in hosts.trust(login, {first.name: first.address}, known_hosts, accept).values():
-        raise hosts.unreachable(first.name, first.address, error)
+    given, address = hosts.targets(choices.ssh_addresses), canonical(address)
+    first = login._replace(targets={}).host(name_of(address), address)
+    known_hosts, reached = directory / "known_hosts", hosts.resolved(address)
+    for error in hosts.trust(login, {first.name: [first.address]}, known_hosts, accept)[1].values():
+        raise UnreachableError(error.message, hint="check address, port and sshd")
     with closing(ParamikoSsh(known_hosts)) as ssh:
         progress(f"reading {address}")
-        master = hosts.read(ssh, first, "administrators binaries")
+        master = hosts.read(ssh, first, "administrators binaries").model_copy(update={"address": reached})
         _must_be_a_master(master)
         version = _version(master)
         kubectl = _kubectl(ssh, first, master, version, progress)
         kube = _connect(master, directory / "admin.kubeconfig", kubectl)
         progress("reading Nodes, Services and DaemonSets from the API")
         api = _api(kube)
-        seen, groups = _hosts(ssh, login, api, master, known_hosts, accept, progress, choices.reference)
+        master = master.model_copy(update={"address": _cluster_address(ssh, first, master, api)})
+        login = _with_given(login, given, api, master).with_targets({master.address: first.address})
+        seen, groups, login = _hosts(ssh, login, api, master, known_hosts, accept, progress, choices.reference)
         found = variables.every(name, seen)
         _use_endpoint(directory / "admin.kubeconfig", found, kube)
         values = {each.name: each.value for each in found}
@@ -168,12 +174,34 @@ def _read(
                 Variable(name="worker_model", value=stored.PLACE, source=f"the files of {built.model.reference}"),
             )
         named = _named(ssh, login, seen, choices.loadbalancers, known_hosts, accept)
+        login = login.with_targets({host.address: host.connection.address for host in named})
         front = control_plane.inspect(ssh, login, seen, str(values["api_endpoint"]), named)
         found += front.variables
         groups = ({"loadbalancers": front.hosts} if front.hosts else {}) | groups
         can = commands.judge(seen, etcd="etcd_client" in values, model=built.model, front=front.refusal)
         _write(directory, seen, groups, found, can, login, kubectl)
         return Adopted(directory, version, groups, found, can, (*_warnings(seen, found), *built.errors), built)
+
+
+def _cluster_address(ssh: ParamikoSsh, host: Host, master: HostReading, api: ApiReading) -> str:
+    """Return the address in the cluster of ``master``, which may have been reached at another one."""
+    node = next((n for n in api.nodes if n.status.info.machine_id == master.facts.machine_id), None)
+    if node and node.internal_ip:
+        return node.internal_ip
+    own = () if master.address in api.masters else interfaces(ssh, host)
+    return next((address for address in api.masters if address in own), master.address)
+
+
+def _with_given(login: Login, given: Mapping[str, str], api: ApiReading, master: HostReading) -> Login:
+    """Return ``login`` with the ``given`` addresses for SSH; raises InputError for a name that no Node has."""
+    nodes = {node.name: node.internal_ip for node in api.nodes} | {master.facts.hostname: master.address}
+    for name in given:
+        if name not in nodes and not is_address(name):
+            raise InputError(
+                f"--ssh-address {name}: the cluster has no such Node",
+                hint="give a host that is no Node by its address in the cluster",
+            )
+    return login.with_targets({nodes.get(name, name): target for name, target in given.items()})
 
 
 def _fetch_keys(cluster: Cluster, choices: Choices, progress: Callable[[str], None]) -> None:
@@ -187,9 +215,14 @@ def _named(
 ) -> list[Host]:
     """Return the hosts at the ``given`` addresses, by the names that they have in the cluster or give themselves."""
     addresses, names = list(map(hosts.resolved, given)), {host.address: host.name for host in seen.hosts}
-    new = {name_of(address): address for address in addresses if address not in names}
-    for name, error in hosts.trust(login, new, known_hosts, accept).items():
-        raise hosts.unreachable(name, new[name], error)
+    as_given = {
+        address: canonical(each) for address, each in zip(addresses, given, strict=True) if address not in names
+    }
+    login = login._replace(targets={**as_given, **login.targets})
+    new = {name_of(address): address for address in as_given}
+    tried = {name: [login.target(name, address)] for name, address in new.items()}
+    for name, error in hosts.trust(login, tried, known_hosts, accept)[1].items():
+        raise hosts.unreachable(new[name], error)
     names |= {
         address: ssh.run(login.host(name, address), ["uname", "-n"]).out.strip().lower()
         for name, address in new.items()
@@ -226,17 +259,21 @@ def _version(master: HostReading) -> str:
     return found
 
 
+def _own_architecture(master: HostReading) -> str:
+    """Return the architecture of this machine."""
+    return ARCHITECTURES.get(platform.machine(), master.arch)
+
+
 def _kubectl(ssh: ParamikoSsh, host: Host, master: HostReading, version: str, progress: Callable[[str], None]) -> Path:
     """Return the cluster's kubectl on this machine; copy it from the master if the store does not have it."""
-    architecture = ARCHITECTURES.get(master.facts.architecture, master.facts.architecture)
-    binary = Binary("kubernetes", version, architecture, "kubectl")
-    path = cache_dir() / "store" / binary.path
+    own = _own_architecture(master)
+    path = cache_dir() / "store" / Binary("kubernetes", version, own, "kubectl").path
     if path.is_file():
         return path
     there = master.facts.binaries.get("kubectl")
-    if there is None:
+    if there is None or own != master.arch:
         raise PreflightError(
-            f"{master.facts.hostname} has no kubectl beside its components",
+            f"{master.facts.hostname} has no kubectl for {own} beside its components",
             hint=f"put kubectl {version} to {path} on this machine, and run the same command again",
         )
     progress(f"copying kubectl {version} from {master.facts.hostname}")
@@ -252,9 +289,7 @@ def _connect(master: HostReading, target: Path, kubectl: Path) -> Kube:
     chosen: tuple[str, Administrator] | None = None
     for each in master.facts.administrators:
         try:
-            text = kubeconfigs.portable(
-                each, join_host_port(master.address, _port(master)), kubeconfigs.server_name(master)
-            )
+            text = kubeconfigs.portable(each, _server(master), kubeconfigs.server_name(master))
         except InputError as e:
             wrong.append(e.message)
             continue
@@ -273,10 +308,12 @@ def _connect(master: HostReading, target: Path, kubectl: Path) -> Kube:
     return Kubectl(kubectl, target, cache_dir() / "kubectl" / "adopt")
 
 
-def _port(master: HostReading) -> int:
+def _server(master: HostReading) -> str:
+    """Return HOST:PORT of the master's API server: where the master was reached, unless it listens elsewhere."""
     server = master.running(APISERVER)
-    setting = server.flag("secure-port") if server else None
-    return int(setting.value) if setting and setting.value.isdigit() else variables.API_PORT
+    port, bound = (flag.value if server and (flag := server.flag(n)) else "" for n in ("secure-port", "bind-address"))
+    everywhere = not bound or ip_address(bound).is_unspecified or is_loopback(bound)
+    return join_host_port(master.address if everywhere else bound, port if port.isdigit() else variables.API_PORT)
 
 
 def _api(kube: Kube) -> ApiReading:
@@ -302,10 +339,12 @@ def _hosts(
     accept: Accept,
     progress: Callable[[str], None],
     reference: str,
-) -> tuple[ClusterReading, dict[str, dict[str, str]]]:
-    """Read every master and member of etcd, and a sample of the workers; return them, and the inventory's groups."""
-    own = next((n for n in api.nodes if n.status.info.machine_id == master.facts.machine_id), None)
-    main = (own.internal_ip if own else "") or master.address
+) -> tuple[ClusterReading, dict[str, dict[str, str]], Login]:
+    """Read every master and member of etcd, and a sample of the workers.
+
+    Returns them, the inventory's groups, and the login with the addresses at which SSH answered.
+    """
+    main = master.address
     masters = list(dict.fromkeys([main, *(address for address in api.masters)]))
     members = [kubeconfigs.endpoint_of(url)[0] for url in _etcd_servers(master)]
     members = [main if is_loopback(each) else hosts.resolved(each) for each in members]
@@ -314,10 +353,14 @@ def _hosts(
     every = list(dict.fromkeys([*masters, *members, *workers]))
     names = {address: nodes.get(address, address) for address in every}
     others = {names[address]: address for address in every if address != master.address}
-    errors = hosts.trust(login, others, known_hosts, accept) if others else {}
+    tried = {
+        name: hosts.candidates(login, name, address, api.node_at(address), main) for name, address in others.items()
+    }
+    answered, errors = hosts.trust(login, tried, known_hosts, accept)
+    login = login.with_targets({others[name]: target for name, target in answered.items()})
     needed = [a for a in dict.fromkeys([*masters, *members]) if names[a] in errors]
     for address in needed:
-        raise hosts.unreachable(names[address], address, errors[names[address]])
+        raise hosts.unreachable(names[address], errors[names[address]])
     sample = sorted((a for a in workers if names[a] not in errors), key=lambda a: names[a] != reference)[:SAMPLE]
     wanted = [address for address in dict.fromkeys([*masters, *members, *sample]) if address != master.address]
     progress(f"reading {', '.join(names[address] for address in wanted)}" if wanted else "there are no other hosts")
@@ -328,6 +371,8 @@ def _hosts(
     for address in (*masters, *members):
         if address not in by_address:
             raise PreflightError(away[names[address]], hint="every master and etcd member must be readable")
+    for address, reading in by_address.items():
+        hosts.must_be_the_node(login, reading, api.node_at(address))
     # A master that is no Node has only the name that it gives itself.
     names |= {a: r.facts.hostname for a, r in by_address.items() if a not in nodes}
     named = {a: r.model_copy(update={"name": names.get(a, r.name)}) for a, r in by_address.items()}
@@ -339,7 +384,7 @@ def _hosts(
         away={name: error.message for name, error in errors.items()} | away,
     )
     groups = {"masters": masters, "etcd": list(dict.fromkeys(members)), "workers": workers}
-    return seen, {group: {names[a]: a for a in every} for group, every in groups.items()} | {"standby": {}}
+    return seen, {group: {names[a]: a for a in every} for group, every in groups.items()} | {"standby": {}}, login
 
 
 def _etcd_servers(master: HostReading) -> tuple[str, ...]:
@@ -371,10 +416,10 @@ def _write(
 ) -> None:
     values = {each.name: str(each.value) for each in found}
     known = {name: values.get(f"{name}_version", "") for name in ("kubernetes", "etcd", "containerd")}
-    architecture = values.get("kubernetes_arch", "amd64")
+    own = _own_architecture(seen.masters[0])
     write_atomically(directory / "group_vars" / "all.yml", files.variables_file(found, can, login).encode())
-    write_atomically(directory / "binaries.sha256", files.manifest(seen, known, architecture, sha256(kubectl)).encode())
-    write_atomically(directory / "hosts.yml", files.hosts_file(groups).encode())
+    write_atomically(directory / "binaries.sha256", files.manifest(seen, known, own, sha256(kubectl)).encode())
+    write_atomically(directory / "hosts.yml", files.hosts_file(groups, seen, login).encode())
 
 
 def _warnings(seen: ClusterReading, found: tuple[Variable, ...]) -> Iterator[str]:

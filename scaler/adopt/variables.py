@@ -68,9 +68,8 @@ def endpoint(seen: ClusterReading) -> Variable:
 
 def _versions(seen: ClusterReading) -> Iterator[Variable]:
     yield Variable(name="kubernetes_version", value=release(seen.api.version), source="/version of the API server")
-    architecture = next((a for n in seen.api.nodes if (a := n.metadata.labels.get("kubernetes.io/arch"))), "")
-    if architecture:
-        yield Variable(name="kubernetes_arch", value=architecture, source="label kubernetes.io/arch of the Nodes")
+    first = seen.masters[0]
+    yield Variable(name="kubernetes_arch", value=first.arch, source=f"uname -m on {first.name}")
     for host in seen.etcd:
         unit = host.unit("etcd")
         if version := release(unit.running or unit.version) if unit else host.facts.etcd_tag:

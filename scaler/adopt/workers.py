@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from statistics import mode
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import PreflightError, ScalerError
@@ -38,8 +39,14 @@ def inspect(ssh: Ssh, login: Login, seen: ClusterReading, pod_network: str, refe
     results = each(nodes, one).values()
     read = tuple(item for item in results if not isinstance(item, ScalerError))
     errors = tuple(item.message for item in results if isinstance(item, ScalerError))
+    # A model has the programs of one architecture.
+    archs = {item.node.name: item.node.arch for item in read}
+    arch = archs.get(reference) or mode(archs.values() or [""])
+    alike = [item for item in read if item.node.arch == arch]
+    if others := ", ".join(name for name, other in archs.items() if other != arch):
+        errors += (f"the worker model is for {arch}; not compared, since their architecture differs: {others}",)
     try:
-        return Workers(read, build(read, control_plane(seen), reference) if read or reference else None, errors)
+        return Workers(read, build(alike, control_plane(seen), reference) if read or reference else None, errors)
     except PreflightError as e:
         if reference:
             raise
