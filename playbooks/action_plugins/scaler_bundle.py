@@ -24,8 +24,10 @@ from ansible.errors import AnsibleActionFail, AnsibleConnectionFailure
 from jinja2 import UndefinedError, meta
 
 from scaler.gateways.host_modules import HostModule
+from scaler.gateways.inventory.variables import types
 from scaler.gateways.store import cache_dir, read_manifest
 from scaler.gateways.templates import environment
+from scaler.model import role_values
 
 _KINDS = ("template", "src", "content", "binary", "link")
 _RECEIPT = "/var/lib/scaler/receipt.json"
@@ -129,6 +131,10 @@ class ActionModule(HostModule):
         source = env.loader.get_source(env, str(value))[0] if env.loader else ""
         names = meta.find_undeclared_variables(env.parse(source))
         values = {name: self._templar.template(variables[name]) for name in sorted(names) if name in variables}
+        # scaler has checked them with the inventory; this is for a playbook that is run by hand.
+        for name in sorted(values.keys() & types().keys() - {"containerd_proxy"}):
+            if why := role_values.problem(name, values[name]):
+                raise AnsibleActionFail(f"{name}: {why}")
         try:
             return env.get_template(str(value)).render(**values).encode()
         except UndefinedError as e:

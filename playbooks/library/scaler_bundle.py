@@ -89,6 +89,7 @@ from scaler_pods import end_pods, mounts_below, remove_containers, unmount
 from scaler_rules import remove_chains
 
 CACHE = Path("/var/cache/scaler")
+PYTHON = "/usr/bin/python3"
 STARTING = ("--property=Job", "--property=ActiveState", "--property=SubState")
 RUNNING = Path("/run/scaler")
 # Longer than all units of a host together need to start or to fail.
@@ -104,6 +105,14 @@ def in_cache(digest: str) -> bool:
 def owner_of(file: Dict[str, Any]) -> Tuple[int, int]:
     """Return the user's and the group's number of ``file``."""
     return pwd.getpwnam(file["owner"]).pw_uid, grp.getgrnam(file["group"]).gr_gid
+
+
+def with_own_python(file: Dict[str, Any]) -> Dict[str, Any]:
+    """Return ``file``; if it ``runs_python`` and this host has no /usr/bin/python3, with this interpreter instead."""
+    if not file.get("runs_python") or os.path.exists(PYTHON):
+        return file
+    content = base64.b64decode(file["content"]).replace(f"{PYTHON} ".encode(), os.fsencode(f"{sys.executable} "))
+    return {**file, "content": base64.b64encode(content).decode(), "sha256": hashlib.sha256(content).hexdigest()}
 
 
 def systemctl(*argv: str) -> CompletedProcess:
@@ -250,7 +259,7 @@ class Bundle:
     def __init__(self, module: Module, operation: Operation) -> None:
         self.module = module
         self.operation = operation
-        self.files: List[Dict[str, Any]] = module.params["files"]
+        self.files: List[Dict[str, Any]] = [with_own_python(file) for file in module.params["files"]]
         self.units: List[Dict[str, Any]] = module.params["units"]
         wanted = module.params["run"]
         # The units to start now. The receipt has all units, since all are stopped when the bundle is removed.
@@ -602,7 +611,7 @@ class Bundle:
         containers = self.stop(receipt["units"])
         for command in self.module.params["before"]:
             # Continue after an error: the next preflight finds what a command has left.
-            run(command, timeout=60)
+            run([sys.executable if word == PYTHON else word for word in command], timeout=60)
         if self.module.params["pods"]:
             end_pods()
             for why in remove_chains(containers):

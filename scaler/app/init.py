@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
-from scaler.app import preflight
+from scaler.app import addresses, preflight
 from scaler.app.control_plane import files_are_here
 from scaler.checks import existing
 from scaler.drivers import cni
@@ -14,7 +14,7 @@ from scaler.gateways import manifests, vrrp
 from scaler.gateways.ssh import on_each
 from scaler.model.state import NO_CLUSTER
 from scaler.plan.recipes import init
-from scaler.steps.base import master_binaries, worker_binaries
+from scaler.steps.base import binaries_for, etcd_binaries, master_binaries, worker_binaries
 from scaler.steps.join_kubelets import JOIN_SECONDS
 
 if TYPE_CHECKING:
@@ -52,7 +52,9 @@ def prepare(session: Session, *, progress: Callable[[str], None]) -> Plan:
     cluster = session.cluster
     files_are_here(cluster.settings)
     plan = planned(cluster)
-    session.store.verify((*master_binaries(cluster.settings), *worker_binaries(cluster.settings)), progress)
+    addresses.must_be_known(addresses.control_plane(cluster))
+    of_master = binaries_for(cluster.settings, cluster.masters, master_binaries, worker_binaries)
+    session.store.verify((*of_master, *binaries_for(cluster.settings, cluster.etcd, etcd_binaries)), progress)
     own = must_be_new(session, plan, progress=progress)
     progress("checking the hosts")
     warnings = [*plan.warnings, *_preflight(session, own)]

@@ -18,6 +18,7 @@ from ansible.plugins.action import ActionBase
 from ansible.utils.display import Display
 
 from scaler import assets
+from scaler.model.inventory import DEFAULT_PYTHON
 
 _DOCUMENTATION = re.compile(r'^DOCUMENTATION = r"""(.*?)"""', re.MULTILINE | re.DOTALL)
 # The others import it.
@@ -36,7 +37,7 @@ for name, source in sources:
 module.main(sys.modules["scaler_module"].Module(request))
 """
 # RHEL 8 always has the second one, and the first only with the package python3.
-_ANY_PYTHON = '"$(command -v /usr/bin/python3 || command -v /usr/libexec/platform-python || echo python3)"'
+_ANY_PYTHON = f'"$(command -v {DEFAULT_PYTHON} || command -v /usr/libexec/platform-python || echo python3)"'
 
 
 def options(module: str) -> dict[str, dict[str, Any]]:
@@ -79,7 +80,7 @@ class HostModule(ActionBase):  # type: ignore[misc]
         """Run the module on the host, and return its result."""
         called_with = request(self.module, args, check_mode=bool(self._task.check_mode), diff=bool(self._task.diff))
         given = str(self._templar.template(variables.get("ansible_python_interpreter") or "auto"))
-        python = _ANY_PYTHON if given.startswith("auto") else shlex.join(shlex.split(given))
+        python = _ANY_PYTHON if given == DEFAULT_PYTHON or given.startswith("auto") else shlex.join(shlex.split(given))
         # Python 3.6 takes the encoding of file names from the locale.
         command = f"{self._compute_environment_string()} LC_ALL=C.UTF-8 {python} -"
         done = self._low_level_execute_command(command, in_data=program(self.module, called_with).encode())

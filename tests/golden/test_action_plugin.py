@@ -1,11 +1,13 @@
 from __future__ import annotations
 
+import base64
 import hashlib
 import importlib.util
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import pytest
+import yaml
 from ansible.errors import AnsibleActionFail
 from ansible.parsing.dataloader import DataLoader
 from ansible.template import Templar, trust_as_template
@@ -125,3 +127,33 @@ def test_only_binaries_are_brought_ahead_of_time_and_nothing_is_rendered(
     digest = ran(host, tmp_path, monkeypatch, state="cached")
     assert host.sent == [digest]
     assert [file["dest"] for file in host.asked[0]["files"]] == ["/bin/kubelet"]
+
+
+@pytest.mark.parametrize(
+    ("in_inventory", "on_host", "wanted"),
+    [
+        ("", "", {"mode": "iptables"}),
+        ("", "ipvs:\n  scheduler: sh\nmode: ipvs\n", {"mode": "ipvs", "ipvs": {"scheduler": "sh"}}),
+        ("nftables", "mode: iptables\n", {"mode": "nftables"}),
+    ],
+)
+def test_kube_proxy_gets_a_corrected_setting_and_keeps_a_mode_that_the_inventory_does_not_set(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, in_inventory: str, on_host: str, wanted: dict[str, Any]
+) -> None:
+    role = yaml.safe_load((assets.PLAYBOOKS / "roles/kube_proxy/defaults/main.yml").read_text())
+    (entry,) = [file for file in role["_kube_proxy_bundle"]["files"] if file["dest"].endswith("config.yaml")]
+    variables = {**EVERYTHING, "kube_proxy_mode": in_inventory, "kube_proxy_ipvs_scheduler": ""}
+    variables |= {"kube_proxy_conntrack_min": 0}
+    made = plugin(variables)
+    monkeypatch.setattr(made, "_low_level_execute_command", lambda _: {"stdout": on_host})
+    file = made._file(entry, variables, tmp_path, {}, {})
+    config = yaml.safe_load(base64.b64decode(file["content"]))
+    assert not file.get("keep")
+    assert config["conntrack"]["min"] == 0
+    assert {key: config[key] for key in ("mode", "ipvs") if key in config} == wanted
+
+
+def test_a_line_break_in_a_variable_is_refused_in_a_playbook_that_is_run_by_hand() -> None:
+    variables = {**EVERYTHING, "kubelet_environment": ["B=b\nc"]}
+    with pytest.raises(AnsibleActionFail, match="kubelet_environment"):
+        plugin(variables)._content("template", "kubelet/kubelet.service.j2", variables)

@@ -11,6 +11,7 @@ import hashlib
 import json
 import os
 import signal
+import sys
 import tarfile
 import time
 from typing import TYPE_CHECKING, Any
@@ -391,3 +392,17 @@ def test_a_bundle_takes_from_the_cache_what_is_right_there_and_asks_for_the_rest
     sent = asked(*files, state="present", payload=packed(tmp_path, "p"))
     assert sent["changed"] is True
     assert ((tmp_path / "kubelet").read_text(), (tmp_path / "proxy").read_text()) == ("k", "p")
+
+
+@pytest.mark.parametrize("has_python3", [True, False])
+def test_a_unit_runs_the_modules_interpreter_only_on_a_host_without_python3(
+    tmp_path: Path, module: ModuleType, asked: Any, monkeypatch: pytest.MonkeyPatch, *, has_python3: bool
+) -> None:
+    python3 = tmp_path / "python3"
+    if has_python3:
+        python3.touch()
+    monkeypatch.setattr(module, "PYTHON", str(python3))
+    unit = mine(tmp_path / "x.service", f"ExecStart={python3} x", runs_python=True)
+    assert asked(unit, state="present")["changed"] is True
+    assert (tmp_path / "x.service").read_text() == f"ExecStart={python3 if has_python3 else sys.executable} x"
+    assert asked(unit, state="present")["changed"] is False
