@@ -13,16 +13,17 @@ from scaler.cli.output.report import Output, reporting
 def kubectl(context: typer.Context, cluster: Cluster) -> None:
     """Run kubectl as the cluster's administrator."""
     with reporting("kubectl", Output.text):
+        from scaler.app.kubeconfig import path_of
         from scaler.app.session import any_kubectl_of, read_any
         from scaler.gateways import kubeconfig
         from scaler.gateways.kube import WITHOUT_PROXY
 
         known = read_any(cluster)
-        kubeconfig.must_exist(known.settings.admin_kubeconfig)
-        if expired := kubeconfig.expired(known.settings.admin_kubeconfig):
+        path = path_of(known)
+        if expired := kubeconfig.expired(path):
             typer.echo(f"warning: {expired}", err=True)
         binary = any_kubectl_of(known)
-        argv = [str(binary), f"--kubeconfig={known.settings.admin_kubeconfig}", *context.args]
+        argv = [str(binary), f"--kubeconfig={path}", *context.args]
         os.execve(binary, argv, {**os.environ, **WITHOUT_PROXY})  # noqa: S606 - the terminal becomes kubectl's own
 
 

@@ -1,4 +1,4 @@
-"""Write files on this machine atomically."""
+"""Write files on this machine, whole or not at all."""
 
 from __future__ import annotations
 
@@ -45,6 +45,18 @@ def write_atomically(path: Path, content: bytes, *, mode: int = 0o644, owner: tu
         Path(temporary).unlink(missing_ok=True)
         raise
     fsync_directory(path.parent)
+
+
+def create_private(path: Path, content: bytes) -> None:
+    """Create ``path`` with mode 0600; raises FileExistsError if it exists, also as a symbolic link."""
+    path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+    descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
+    try:
+        with os.fdopen(descriptor, "wb") as file:
+            file.write(content)
+    except BaseException:
+        path.unlink()
+        raise
 
 
 @contextmanager

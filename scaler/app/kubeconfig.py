@@ -1,0 +1,61 @@
+"""Export the administrator's kubeconfig of a cluster of any kind."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import yaml
+
+from scaler.errors import InputError
+from scaler.gateways import files, kubeconfig, kubeconfig_export
+from scaler.model.cloud_cluster import CloudCluster
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+    from scaler.gateways.kubeconfig_export import Exported
+    from scaler.model.inventory import Cluster
+
+
+def path_of(cluster: Cluster | CloudCluster) -> Path:
+    """Return the administrator's kubeconfig; raises InputError, with where to get one, if there is none."""
+    path = cluster.settings.admin_kubeconfig
+    if isinstance(cluster, CloudCluster) and not path.is_file():
+        raise InputError(
+            f"{path}: no such file",
+            hint=f"download the cluster's kubeconfig from the cloud ({cluster.settings.kind}), and save it there; "
+            "or set admin_kubeconfig in the inventory",
+        )
+    kubeconfig.must_exist(path)
+    return path
+
+
+def export(cluster: Cluster | CloudCluster) -> tuple[Exported, list[str]]:
+    """Return the kubeconfig of ``cluster`` with its certificates and keys in it, and warnings about it."""
+    path = path_of(cluster)
+    found = kubeconfig_export.export(path, cluster.name)
+    plugin = found.plugin and f"this kubeconfig gets its credentials from {found.plugin}, which must be installed"
+    return found, [each for each in (kubeconfig.expired(path), plugin) if each]
+
+
+def as_text(exported: Exported) -> str:
+    """Return the content of the file."""
+    return yaml.safe_dump(exported.document(), sort_keys=False)
+
+
+def write(exported: Exported, path: Path) -> bool:
+    """Create ``path`` with mode 0600; return False if it has this content already. No other file is replaced."""
+    content = as_text(exported).encode()
+    try:
+        if path.is_file() and path.read_bytes() == content:
+            path.chmod(0o600)
+            return False
+        if path.exists() or path.is_symlink():
+            raise InputError(
+                f"{path} exists already, and was not changed",
+                hint="choose another file; kubectl reads all files in $KUBECONFIG, separated by ':'",
+            )
+        files.create_private(path, content)
+    except OSError as e:
+        raise InputError(f"{path} cannot be written: {e.strerror}", hint="choose another file") from e
+    return True
