@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from pydantic import TypeAdapter, ValidationError
 
 from scaler.app import networks, node_entries
+from scaler.engine import unknown_names
 from scaler.engine.pod_evictions import may_move, pods_of
 from scaler.errors import InputError, PreflightError, ScalerError, UnreachableError
 from scaler.gateways import kube
@@ -48,6 +49,7 @@ def prepare(
     unreachable and not Ready. With ``to_standby``, the hosts return to standby. Raises InputError and PreflightError.
     """
     cluster = session.cluster
+    names = [host.name if (host := cluster.host_named(name)) else name for name in names]
     if to_standby:
         _may_wait(cluster, names, dead=dead)
     if state is None:
@@ -62,6 +64,8 @@ def prepare(
     if not dead:
         may_move(moving, drain)
     entries = node_entries.to_remove(cluster, state, hosts)
+    unlisted = [name for name in absent if name not in cluster.hosts()]
+    unknown = unknown_names.warnings(cluster.name, unlisted, "workers", [host.name for host in cluster.workers])
     plan = remove_node.plan(
         cluster,
         Named(hosts, tuple(host.name for host in hosts) if dead else (), absent),
@@ -69,7 +73,11 @@ def prepare(
         pods=moving,
         drain=drain,
         max_unavailable=max_unavailable,
-        warnings=[*_warnings(cluster, state, hosts, dead=dead), *node_entries.warnings(entries, state, hosts)],
+        warnings=[
+            *unknown,
+            *_warnings(cluster, state, hosts, dead=dead),
+            *node_entries.warnings(entries, state, hosts),
+        ],
         network=network.leaves_work,
     )
     marks = {} if dead else kept_marks.to_keep(cluster, state, hosts)

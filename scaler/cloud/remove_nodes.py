@@ -8,6 +8,7 @@ from scaler.cloud import cluster_autoscaler, recipes
 from scaler.cloud.machines import Machines
 from scaler.cloud.recipes import Removal
 from scaler.cloud.session import api_version
+from scaler.engine import unknown_names
 from scaler.engine.pod_evictions import may_move, pods_of
 from scaler.errors import InputError
 from scaler.gateways import kube
@@ -103,7 +104,8 @@ def _plan(
 ) -> PoolPlan:
     theirs = {machine.pool: machines.pools[machine.pool] for machine in found.values()}
     seen, pods = seen_and_pods(session, state, list(found), drain)
-    warnings = machines.warnings(found)
+    warnings = unknown_names.warnings(session.name, absent, "nodes", [node.name for node in state.nodes])
+    warnings += machines.warnings(found)
     if found and not any(node.takes_pods and node.name not in found for node in state.nodes):
         warnings.append("no node is left that takes pods: what moves off waits for one")
     going = Removal(machines.in_order(found), theirs, seen, pods, absent, tuple(warnings))

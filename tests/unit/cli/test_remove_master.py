@@ -56,6 +56,20 @@ def removed(*argv: str) -> dict[str, Any]:
     return found
 
 
+@pytest.mark.parametrize(
+    ("command", "name", "ending"),
+    [
+        ("remove-master", "m22", "Did you mean m2? The masters are: m1, m2"),
+        ("remove-etcd", "e33", "Did you mean e3? The etcd members are: e1, e2, e3"),
+    ],
+)
+@pytest.mark.usefixtures("members")
+def test_a_name_that_nothing_knows_gets_the_near_name(command: str, name: str, ending: str) -> None:
+    [warning] = removed(command, name)["plan"]["warnings"]
+    assert warning.startswith(f"{name} is unknown: ")
+    assert warning.endswith(ending)
+
+
 def test_a_leader_leaves_and_every_set_is_without_it(there: FakeControlPlane) -> None:
     data = removed("remove-master", "m1", "--allow-even")
     assert (data["removed"], data["added"]) == (["m1"], [])

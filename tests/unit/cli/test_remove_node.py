@@ -10,6 +10,7 @@ from scaler.app import session as sessions
 from scaler.cli.main import app
 from scaler.cli.options import drain_of
 from scaler.errors import InputError
+from scaler.gateways.inventory import digest
 from tests.fakes import context
 from tests.fakes.leaving import inhabit
 from tests.fakes.playbooks import Placed
@@ -97,6 +98,23 @@ def test_what_is_absent_already_is_told(live: FakeSession) -> None:
     assert result.exit_code == 0, result.output
     assert "n9 is absent already: nothing to do" in result.stdout
     assert len(live.fakes.kube.of("Node")) == 4
+
+
+def test_a_name_that_nothing_knows_gets_the_near_name_and_the_workers() -> None:
+    warning = (
+        "n22 is unknown: it is not in the cluster, its inventory or this machine's journals. Did you mean n2? "
+        "The workers are: n1, n2, w1"
+    )
+    result = invoked("n22", "--yes")
+    assert (result.exit_code, result.stdout.splitlines()[-1]) == (0, f"warning: {warning}")
+    assert json.loads(invoked("n22", "--yes", "-o", "json").stdout)["data"]["plan"]["warnings"] == [warning]
+
+
+def test_a_node_that_a_run_removed_is_not_unknown(live: FakeSession) -> None:
+    assert invoked("n1", "--yes").exit_code == 0
+    others = {"workers": WORKERS[1:], "standby": ()}
+    live.cluster = live.cluster.model_copy(update={**others, "hosts_digest": digest(live.cluster.hosts_file)})
+    assert invoked("n1", "--yes").stdout == "n1 is absent already: nothing to do\n"
 
 
 def test_the_same_command_finishes_what_failed_after_the_node_was_deleted(live: FakeSession) -> None:
