@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import math
 import os
 import sys
-from contextlib import closing
+from collections import deque
+from contextlib import contextmanager
 from functools import partial
 from typing import TYPE_CHECKING, Annotated, NamedTuple
 
@@ -12,15 +14,17 @@ import typer
 
 from scaler.cli.options import Cluster, Format
 from scaler.cli.output.report import Output, reporting
+from scaler.errors import InputError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Generator, Iterator, Sequence
+    from collections.abc import Callable, Iterator, Sequence
     from typing import Any
 
     from rich.console import RenderableType
 
     from scaler.cli.output.report import Report
     from scaler.errors import ScalerError
+    from scaler.gateways.clock import Clock
     from scaler.model.base import Value
     from scaler.model.cloud_cluster import CloudCluster
     from scaler.plan.health import Problem
@@ -31,7 +35,7 @@ scaler status --cluster prod
 
 scaler status --cluster prod --watch --every 10
 
-scaler status --cluster prod --output json"""
+scaler status --cluster prod --wait 10m --output json"""
 
 
 class Snapshot(NamedTuple):
@@ -40,62 +44,120 @@ class Snapshot(NamedTuple):
     screen: Callable[[], RenderableType]
     data: dict[str, Any]
     error: ScalerError | None = None
+    problems: Sequence[Problem] = ()
+
+
+class _Source(NamedTuple):
+    """Where snapshots of a cluster come from."""
+
+    read: Callable[[], Snapshot]
+    clock: Clock
 
 
 def status(
     cluster: Cluster,
     watch: Annotated[bool, typer.Option("--watch", "-w", help="Refresh until Ctrl-C.")] = False,
-    every: Annotated[float, typer.Option(min=1, metavar="SECONDS", help="Seconds between two refreshes.")] = 5,
+    wait: Annotated[
+        str | None,
+        typer.Option(metavar="DURATION", help="Wait at most this long until the cluster is healthy: 90s, 10m, 1h."),
+    ] = None,
+    every: Annotated[
+        float, typer.Option(min=1, metavar="SECONDS", help="Seconds between two checks of --watch and --wait.")
+    ] = 5,
     output: Format = Output.text,
 ) -> None:
     """Show the health of a cluster.
 
-    The answer takes at most ten seconds, even if parts of the cluster are down. Nothing is changed.
+    A check takes at most ten seconds, even if parts of the cluster are down. Nothing is changed.
 
     Exit code 0: healthy, perhaps with warnings. 4: unhealthy, or partly unknown. 7: no answer.
     """
     with reporting("status", output) as report:
         from scaler.app.inventories import read_managed
+        from scaler.model.durations import of_option
 
+        if watch and wait is not None:
+            raise InputError("use either --watch or --wait", hint="--wait ends when the cluster is healthy")
+        seconds = 0 if wait is None else of_option("--wait", wait)
         managed = read_managed(cluster)
-        with closing(_pools(managed, every) if managed else _hosts(cluster, every)) as snapshots:
+        with _pools(managed) if managed else _hosts(cluster) as source:
             if watch:
-                _watch(report, snapshots)
+                _watch(report, _snapshots(source, every))
                 return
-            one = next(snapshots)
-            report.result(one.data, lambda: _show(one), one.error)
+            last = _wait(report, source, seconds, every) if seconds else source.read()
+            report.result(last.data, lambda: _show(last), last.error)
 
 
-def _pools(known: CloudCluster, every: float) -> Generator[Snapshot]:
-    """Yield snapshots of a managed cluster, with a pause of ``every`` seconds."""
+@contextmanager
+def _pools(known: CloudCluster) -> Iterator[_Source]:
+    """Connect to a managed cluster."""
     from scaler.cli.output.pool_outcome import view
     from scaler.cloud.health import problems
     from scaler.cloud.session import CloudSession
     from scaler.cloud.status import collect, error
 
     session = CloudSession(known)
-    while True:
+
+    def read() -> Snapshot:
         seen = collect(session)
         found = problems(seen)
-        yield Snapshot(partial(view, seen, found), _data(seen, found), error(seen, found))
-        session.clock.sleep(every)
+        return Snapshot(partial(view, seen, found), _data(seen, found), error(seen, found), found)
+
+    yield _Source(read, session.clock)
 
 
-def _hosts(cluster: str, every: float) -> Generator[Snapshot]:
-    """Yield snapshots of a self-managed cluster; its inventory is read again when it has changed."""
+@contextmanager
+def _hosts(cluster: str) -> Iterator[_Source]:
+    """Connect to a self-managed cluster; its inventory is read again when it has changed."""
     from scaler.app.session import opened, read_cluster
     from scaler.app.status import changed, collect, error
     from scaler.cli.output.status_view import view
     from scaler.plan.health import problems
 
     with opened(read_cluster(cluster)) as session:
-        while True:
-            seen = collect(session)
-            found = problems(seen)
-            yield Snapshot(partial(view, seen, found), _data(seen, found), error(seen, found))
-            session.clock.sleep(every)
+
+        def read() -> Snapshot:
             if changed(session.cluster):
                 session.cluster = read_cluster(cluster)
+            seen = collect(session)
+            found = problems(seen)
+            return Snapshot(partial(view, seen, found), _data(seen, found), error(seen, found), found)
+
+        yield _Source(read, session.clock)
+
+
+def _snapshots(source: _Source, every: float) -> Iterator[Snapshot]:
+    while True:
+        yield source.read()
+        source.clock.sleep(every)
+
+
+def _wait(report: Report, source: _Source, seconds: int, every: float) -> Snapshot:
+    """Return the first healthy snapshot, or the last one after ``seconds``; report each change of what is awaited."""
+    from scaler.gateways.clock import wait_until
+    from scaler.model.durations import as_text
+
+    began = source.clock.monotonic()
+    checks: deque[Snapshot] = deque(maxlen=1)
+    reported = ""
+
+    def is_healthy() -> bool:
+        nonlocal reported
+        checks.append(last := source.read())
+        if last.error and (awaited := _awaited(last.problems) or last.error.message) != reported:
+            report.say(f"waiting ({source.clock.monotonic() - began:.0f} s of {as_text(seconds)}): {awaited}")
+            reported = awaited
+        return last.error is None
+
+    # Equal pauses, so that the last one does not end long after the timeout.
+    if not wait_until(source.clock, is_healthy, timeout=seconds, every=seconds / math.ceil(seconds / every)):
+        report.say(f"not healthy after {as_text(seconds)}")
+    return checks[-1]
+
+
+def _awaited(problems: Sequence[Problem]) -> str:
+    first, *more = [problem.message for problem in problems if not problem.warning] or [""]
+    return first.partition("\n")[0] + (f" (and {len(more)} more)" if more else "")
 
 
 def _data(seen: Value, found: Sequence[Problem]) -> dict[str, Any]:

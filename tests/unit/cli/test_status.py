@@ -77,6 +77,39 @@ def test_a_person_sees_problems_and_what_to_do_next(plane: FakeControlPlane) -> 
     assert "next: systemctl status kube-apiserver" in done.stdout
 
 
+def test_wait_ends_as_soon_as_the_api_is_up(plane: FakeControlPlane, monkeypatch: pytest.MonkeyPatch) -> None:
+    clock, sleep = plane.fakes.clock, plane.fakes.clock.sleep
+    began = clock.monotonic()
+    plane._stop(plane.machines["m1"], APISERVER)
+
+    def sleep_until_it_starts(seconds: float) -> None:
+        sleep(seconds)
+        if clock.monotonic() - began >= 30:
+            plane._start(plane.machines["m1"], APISERVER, changed=False)
+
+    monkeypatch.setattr(clock, "sleep", sleep_until_it_starts)
+    done = invoked("--wait", "10m")
+    assert (done.exit_code, done.stdout.count("cluster prod")) == (0, 1)
+    assert "✗" not in done.stdout
+    assert done.stderr.count("waiting (0 s of 10m): ") == len(done.stderr.splitlines()) == 1
+    assert 30 <= clock.monotonic() - began < 40
+
+
+@pytest.mark.parametrize("every", ["5", "50", "600"])
+def test_wait_ends_at_its_timeout_with_the_last_status(plane: FakeControlPlane, every: str) -> None:
+    plane._stop(plane.machines["m1"], APISERVER)
+    began = plane.fakes.clock.monotonic()
+    done = invoked("--wait", "1m", "--every", every, "--output", "json")
+    assert (done.exit_code, json.loads(done.stdout)["error"]["kind"]) == (4, "preflight")
+    assert plane.fakes.clock.monotonic() - began == 60
+
+
+@pytest.mark.parametrize("argv", [("--wait", "soon"), ("--wait", ""), ("--wait", "1m", "--watch")])
+def test_a_wrong_wait_is_refused(argv: tuple[str, ...]) -> None:
+    done = invoked(*argv)
+    assert (done.exit_code, "--wait" in done.stderr) == (3, True)
+
+
 class Looks:
     """A clock that ends a watch as Ctrl-C does, at the given sleep."""
 
