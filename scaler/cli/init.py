@@ -2,13 +2,21 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
 import typer
 
 from scaler.cli.options import Cluster, Format, PlanOnly, Yes
 from scaler.cli.output.report import Output, reporting
 from scaler.cli.run_change import agree, warn_of_unfinished
 
-_EPILOG = """Example: scaler init --cluster lab"""
+if TYPE_CHECKING:
+    from pathlib import Path
+
+    from scaler.engine.run import Outcome
+    from scaler.model import inventory
+
+_EPILOG = """Example: scaler init --cluster prod"""
 
 
 def init(cluster: Cluster, plan: PlanOnly = False, yes: Yes = False, output: Format = Output.text) -> None:
@@ -37,7 +45,25 @@ def init(cluster: Cluster, plan: PlanOnly = False, yes: Yes = False, output: For
                     # No Lease shows whether someone else built a cluster before the user confirmed the plan.
                     use_case.must_be_new(session, wanted, progress=report.say)
                 run = session.run(wanted, [Progress(report)])
-            report.result(ending.data(wanted, run, {}), lambda: ending.show(run), ending.error(run, {}))
+            error = ending.error(run, {})
+            steps = _next_steps(known) if run and not error else []
+            data = {**ending.data(wanted, run, {}), "kubeconfig": str(known.settings.admin_kubeconfig), "next": steps}
+            report.result(data, lambda: _show(run, known.settings.admin_kubeconfig, steps), error)
+
+
+def _next_steps(known: inventory.Cluster) -> list[str]:
+    workers = " ".join(host.name for host in known.workers) or "HOST"
+    return ["scaler status", f"scaler add-node {workers}"]
+
+
+def _show(run: Outcome | None, kubeconfig: Path, steps: list[str]) -> None:
+    from scaler.cli.output import outcome
+    from scaler.cli.output.console import out, paragraph
+
+    outcome.show(run)
+    if steps:
+        typer.echo(f"kubeconfig: {kubeconfig}")
+        paragraph(out(), "next:  " + "\n       ".join(steps))
 
 
 def register(app: typer.Typer) -> None:
