@@ -7,7 +7,7 @@ from typing import Annotated
 import typer
 
 from scaler.cli.host_argument import host_by_address
-from scaler.cli.options import Cluster, Format, Hosts, Key, Name, PlanOnly, SshPort, User, Yes
+from scaler.cli.options import Cluster, Format, Hosts, Key, Name, NodeIp, PlanOnly, SshPort, User, Yes
 from scaler.cli.output.report import Output, reporting
 from scaler.cli.run_change import attempts, carry_out, on_hosts, read
 
@@ -25,6 +25,7 @@ def add_etcd(
     user: User = "root",
     port: SshPort = 22,
     key: Key = None,
+    node_ip: NodeIp = "",
     allow_even: Annotated[
         bool, typer.Option("--allow-even", help="Allow an even number of voting members at the end.")
     ] = False,
@@ -43,7 +44,7 @@ def add_etcd(
     from scaler.app.add_node import choose
 
     with reporting("add-etcd", output) as report:
-        new = host_by_address(hosts, name=name, user=user, port=port, key=key)
+        new = host_by_address(hosts, name=name, user=user, port=port, key=key, node_ip=node_ip)
         doing = f"add-etcd {new.name if new else ' '.join(hosts)}"
         for attempt in attempts(report):
             with attempt:

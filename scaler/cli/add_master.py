@@ -7,7 +7,7 @@ from typing import Annotated
 import typer
 
 from scaler.cli.host_argument import host_by_address
-from scaler.cli.options import Cluster, Format, Hosts, Key, Name, PlanOnly, SshPort, User, Yes
+from scaler.cli.options import Cluster, Format, Hosts, Key, Name, NodeIp, PlanOnly, SshPort, User, Yes
 from scaler.cli.output.report import Output, reporting
 from scaler.cli.run_change import attempts, carry_out, change_pools, on_hosts, read
 
@@ -27,6 +27,7 @@ def add_master(
     user: User = "root",
     port: SshPort = 22,
     key: Key = None,
+    node_ip: NodeIp = "",
     allow_even: Annotated[
         bool, typer.Option("--allow-even", help="Allow an even number of voting members at the end.")
     ] = False,
@@ -62,7 +63,7 @@ def add_master(
         from scaler.app import add_master as use_case
         from scaler.app.add_node import choose
 
-        new = host_by_address(hosts, name=name, user=user, port=port, key=key)
+        new = host_by_address(hosts, name=name, user=user, port=port, key=key, node_ip=node_ip)
         doing = f"add-master {new.name if new else ' '.join(hosts)}"
         for attempt in attempts(report):
             with attempt:

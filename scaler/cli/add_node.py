@@ -14,6 +14,7 @@ from scaler.cli.options import (
     Hosts,
     Key,
     Name,
+    NodeIp,
     PlanOnly,
     Rollback,
     SshPort,
@@ -38,6 +39,8 @@ scaler add-node n2 n3 --cluster prod --plan
 
 scaler add-node 10.0.0.17 --name n7 --user ops --key ~/.ssh/ops --cluster prod --yes
 
+scaler add-node n7.mgmt.example.com --name n7 --node-ip 10.0.0.17 --cluster prod
+
 scaler add-node --pool web --count 3 --cluster prod-tke"""
 
 
@@ -48,6 +51,7 @@ def add_node(
     user: User = "root",
     port: SshPort = 22,
     key: Key = None,
+    node_ip: NodeIp = "",
     keep_going: Annotated[
         bool, typer.Option("--keep-going", help="Self-managed cluster: continue with the hosts that pass preflight.")
     ] = False,
@@ -90,7 +94,7 @@ def add_node(
         from scaler.app import add_node as use_case
         from scaler.cli.host_argument import host_by_address
 
-        new = host_by_address(hosts, name=name, user=user, port=port, key=key)
+        new = host_by_address(hosts, name=name, user=user, port=port, key=key, node_ip=node_ip)
         for attempt in attempts(report):
             with attempt:
                 known = read(report, cluster)

@@ -26,7 +26,7 @@ def adopt(
     name: Annotated[str, typer.Option(help="Name for the cluster, and for the directory of its inventory.")],
     address: Annotated[
         str,
-        typer.Argument(metavar="[ADDRESS]", help="A master of the cluster.", show_default=False),
+        typer.Argument(metavar="[ADDRESS]", help="The address or DNS name of a master.", show_default=False),
     ] = "",
     directory: Annotated[
         Path | None, typer.Option(help="The new inventory's directory.", show_default="inventories/NAME")
@@ -50,6 +50,14 @@ def adopt(
         list[str] | None,
         typer.Option(metavar="ADDRESS", help="A host outside the cluster with HAProxy or nginx for it; name each one."),
     ] = None,
+    ssh_address: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="NODE=ADDRESS",
+            help="The address or DNS name for SSH of a host, given by its Node's name or its address in the cluster; "
+            "name each one that is not found.",
+        ),
+    ] = None,
     with_keys: Annotated[
         bool, typer.Option("--with-keys", help="Copy the CA keys from the masters; new masters need them.")
     ] = False,
@@ -72,7 +80,7 @@ def adopt(
 
         if bool(address) is refresh:
             raise InputError("use either ADDRESS or --refresh", hint="ADDRESS is a master of a new cluster")
-        choices = service.Choices(reference, tuple(loadbalancer or ()), with_keys)
+        choices = service.Choices(reference, tuple(loadbalancer or ()), with_keys, tuple(ssh_address or ()))
         if refresh:
             cluster, different = service.refresh(name, directory, _accept(report, yes=yes), report.say, choices)
             error = PreflightError(

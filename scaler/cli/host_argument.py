@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import ipaddress
-import re
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -15,12 +13,17 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host
 
 
-def host_by_address(hosts: Sequence[str], *, name: str, user: str, port: int, key: Path | None) -> Host | None:
+def host_by_address(
+    hosts: Sequence[str], *, name: str, user: str, port: int, key: Path | None, node_ip: str = ""
+) -> Host | None:
     """Return the host that an address and its options describe; None if ``hosts`` are names in the inventory."""
-    addresses = [host for host in hosts if _is_address(host)]
-    if not addresses:
-        if name:
-            raise InputError("--name goes with an address", hint="leave it out, or give the host's address as HOST")
+    # main imports every module here, and --help must be fast.
+    from scaler.gateways.inventory.hosts import validated
+    from scaler.model.names import canonical, is_address
+
+    if not name and not any(map(is_address, hosts)):
+        if node_ip:
+            raise InputError("--node-ip goes with --name", hint="for a host of the inventory, set its node_ip there")
         return None
     if len(hosts) > 1:
         raise InputError("one address at a time", hint="put several hosts under 'standby' in the inventory, name them")
@@ -29,23 +32,6 @@ def host_by_address(hosts: Sequence[str], *, name: str, user: str, port: int, ke
     if key is not None and not key.expanduser().is_file():
         raise InputError(f"--key {key}: no such file")
     path = key.expanduser().resolve() if key else None
-    # main imports every module here, and --help must be fast.
-    from pydantic import ValidationError
-
-    from scaler.model.base import input_error
-    from scaler.model.inventory import Host
-
     connection = {"address": hosts[0], "user": user, "port": port, "key": path}
-    try:
-        return Host.model_validate({"name": name, "connection": connection})
-    except ValidationError as e:
-        raise input_error("the command line", e, names={"connection": "", "address": "HOST"}) from e
-
-
-def _is_address(text: str) -> bool:
-    """Return whether ``text`` is an address, even a wrong one like 999.1.1.1, and not a name."""
-    try:
-        ipaddress.ip_address(text)
-    except ValueError:
-        return bool(re.fullmatch(r"[\d.]+", text)) or ":" in text
-    return True
+    fields = {"name": canonical(name), "connection": connection, "node_ip": node_ip or None}
+    return validated("the command line", fields, {"address": "HOST", "node_ip": "--node-ip"})

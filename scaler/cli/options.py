@@ -26,12 +26,19 @@ Cluster = Annotated[
 ]
 Hosts = Annotated[
     list[str],
-    typer.Argument(metavar="HOST...", help="Names in the inventory, or one address.", autocompletion=names.hosts),
+    typer.Argument(
+        metavar="HOST...",
+        help="Names in the inventory; or with --name, one address or DNS name.",
+        autocompletion=names.hosts,
+    ),
 ]
-Name = Annotated[str, typer.Option(help="The node's name, where HOST is an address.")]
-User = Annotated[str, typer.Option(help="SSH user, where HOST is an address.")]
-SshPort = Annotated[int, typer.Option(metavar="PORT", help="SSH port, where HOST is an address.")]
-Key = Annotated[Path | None, typer.Option(help="SSH private key, where HOST is an address.")]
+Name = Annotated[str, typer.Option(help="The name of a new host, which is given by its address or DNS name.")]
+User = Annotated[str, typer.Option(help="With --name: the SSH user.")]
+SshPort = Annotated[int, typer.Option(metavar="PORT", help="With --name: the SSH port.")]
+Key = Annotated[Path | None, typer.Option(help="With --name: the SSH private key.")]
+NodeIp = Annotated[
+    str, typer.Option(metavar="ADDRESS", help="With --name: its address in the cluster, if not the one for SSH.")
+]
 Format = Annotated[Output, typer.Option("--output", "-o", help="text for people, json or jsonl for programs.")]
 Yes = Annotated[bool, typer.Option("--yes", "-y", help="Do not prompt for confirmation; required without a terminal.")]
 PlanOnly = Annotated[bool, typer.Option("--plan", help="Show what would be done, change nothing.")]

@@ -18,6 +18,7 @@ from scaler.cli.options import (
     KeepCordon,
     Key,
     Name,
+    NodeIp,
     PlanOnly,
     SshPort,
     Timeout,
@@ -48,6 +49,7 @@ def replace_master(
     user: User = "root",
     port: SshPort = 22,
     key: Key = None,
+    node_ip: NodeIp = "",
     timeout: Timeout = "300",
     force: Force = False,
     delete_emptydir_data: EmptyDir = False,
@@ -78,7 +80,7 @@ def replace_master(
         )
         for attempt in attempts(report):
             with attempt, on_hosts(report, read(report, cluster), f"replace-master {old} {new}") as session:
-                whole = host_by_address([new], name=name, user=user, port=port, key=key)
+                whole = host_by_address([new], name=name, user=user, port=port, key=key, node_ip=node_ip)
                 chosen = choose(session.cluster, [new], whole, to_be="master")
                 wanted = use_case.prepare(session, old, chosen[0], drain=drain, dead=dead, progress=report.say)
                 carry_out(report, session, wanted, plan=plan, yes=yes)
