@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 import hashlib
+from contextlib import suppress
 from typing import TYPE_CHECKING, Literal
 
 from scaler.app.networks import NetworkSnapshot
 from scaler.checks import preflight, probe
 from scaler.checks.preflight import Finding, Subject
 from scaler.errors import PreflightError, ScalerError
+from scaler.gateways.elf import glibc_needed
 from scaler.gateways.ssh import on_each
+from scaler.model import versions
+from scaler.steps.base import worker_binaries
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -22,6 +26,7 @@ if TYPE_CHECKING:
 # Checks whose findings are ignored on a host that already runs components of the cluster.
 RUNNING = frozenset(
     {"leftovers", "ports", "routes", "network", "proxy", "units", "model", "images", "firewall", "reboot"}
+    | {"balancer", "container", "firewalld", "network_manager"}
 )
 
 
@@ -61,8 +66,25 @@ def inspect(  # noqa: PLR0913 - all but three are named
             facts, clock = probed[host.name]
             digest = hashlib.sha256(ca).hexdigest()
             about = (session.cluster, state, others, digest, becomes, seen.network, seen.proxy, model)
-            findings += preflight.examine(Subject(host, facts, clock, *about))
+            findings += preflight.examine(
+                Subject(host, facts, clock, *about, {} if model else _glibc(session, host, becomes))
+            )
     return findings
+
+
+def _glibc(session: Session, host: Host, becomes: str) -> dict[str, str]:
+    """Return the glibc that containerd and runc from the store need; Kubernetes and etcd run with any."""
+    settings = session.cluster.settings.for_host(host)
+    needed: dict[str, str] = {}
+    if becomes == "etcd" or (becomes == "masters" and settings.masters_from_reference):
+        return needed
+    for binary in worker_binaries(settings):
+        if binary.component in {"containerd", "containerd-static", "runc"}:
+            # A file that is missing is reported when the store is verified.
+            with suppress(ScalerError):
+                found = glibc_needed(session.store.path(binary))
+                needed[binary.component] = max(needed.get(binary.component, ""), found, key=versions.parts)
+    return needed
 
 
 def must_pass(findings: Sequence[Finding]) -> list[str]:

@@ -14,7 +14,7 @@ SAVED_RULES = {"netfilter-persistent": "/etc/iptables/rules.v4", "iptables": "/e
 
 def lines(path):
     try:
-        with open(path, errors="replace") as file:
+        with open(path, encoding="utf-8", errors="replace") as file:
             return [line.strip() for line in file if line.strip() and line.strip()[0] not in "#;"]
     except OSError:
         return []
@@ -100,7 +100,7 @@ def main():
         "sysctls": sysctls(json.loads(sys.argv[1])["sysctls"]),
         "modules": blocked_modules(),
     }
-    firewall = {"rules": rules(), "dropping": dropping_chains(), "firewalld": bool(enabled("firewalld.service"))}
+    firewall = {"rules": rules(), "dropping": dropping_chains()}
     print(json.dumps({"boot": boot, "firewall": firewall}))
 
 

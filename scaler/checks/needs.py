@@ -22,7 +22,7 @@ def missing(subject: Subject, program: str, why: str, *, warning: bool = False) 
 
     Yield nothing if the probe did not check for programs.
     """
-    facts, system = subject.facts, systems.of(subject.facts.os_id)
+    facts, system = subject.facts, systems.of(subject.facts.os_id, subject.facts.os_version)
     if facts.programs is not None and program not in facts.programs:
         known = program in system.packages
         remedy = system.install_command(program) if known else "install the distribution's package"

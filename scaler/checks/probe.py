@@ -10,22 +10,24 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pydantic import TypeAdapter, ValidationError
 
-from scaler.checks.preflight import cni_plugins, disk, kernel, runtime
+from scaler.checks.preflight import balancer, cni_plugins, disk, kernel, runtime
 from scaler.checks.preflight.leftovers import OF_WORKERS
 from scaler.errors import PreflightError
+from scaler.gateways import python
 from scaler.gateways.host_script import script
 from scaler.model.facts import HostFacts
 from scaler.model.network import MODULES, PROGRAMS, UNITS
+from scaler.model.runtime import proxy_environment
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.gateways.ssh import Ssh
-    from scaler.model.inventory import Cluster, Host
+    from scaler.model.inventory import Cluster, Host, Settings
     from scaler.model.worker_model import WorkerModel
 
 # One process runs them in turn, and each prints a line.
-_SCRIPTS = ("probe_script.py", "boot_script.py", "services_script.py")
+_SCRIPTS = ("probe_script.py", "boot_script.py", "services_script.py", "system_script.py")
 # Data of an earlier installation damages a new member; a worker does not read it.
 _OF_MEMBERS = (
     "/var/lib/etcd",
@@ -34,6 +36,8 @@ _OF_MEMBERS = (
     "/etc/systemd/system/etcd.service",
     "/etc/systemd/system/kube-apiserver.service",
 )
+# This part of a request is sent on standard input: arguments are visible to all users, and sudo logs them.
+_SECRET = "environments"  # noqa: S105 - the name of a key
 _NODE = ("containerd", "kubelet", "kube-proxy")
 _CONTROL_PLANE = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
 
@@ -59,7 +63,7 @@ def request(
     server = model.kubelet.server if model else settings.endpoint_for(host, master=becomes != "workers")
     local = re.search(r"\b(127\.0\.0\.1|localhost):", server)
     return {
-        "spaces": disk.paths(settings, model),
+        "spaces": disk.paths(cluster, host, model),
         "leftovers": [
             *leftovers,
             *OF_WORKERS,
@@ -75,11 +79,28 @@ def request(
         "programs": PROGRAMS,
         "units": UNITS,
         "services": services,
+        "balancers": balancer.programs(cluster, host, worker=True) if becomes == "workers" else [],
+        "joins": True,
+        "mirrors": settings.registry_mirrors,
+        _SECRET: {"containerd.service": _proxy(settings, host)},
         "api_clients": [name for name in services if name.startswith(("kube", "etcd")) and not local],
         "images": []
         if model or leftovers or settings.images or becomes == "etcd"
         else [settings.pause_image, settings.verify_image],
     }
+
+
+def _proxy(settings: Settings, host: Host) -> dict[str, str]:
+    """Return the environment that scaler gives containerd."""
+    if not settings.containerd_proxy:
+        return {}
+    return proxy_environment(
+        settings.containerd_proxy,
+        settings.containerd_no_proxy,
+        networks=[host.address, settings.pod_cidr, settings.service_cidr],
+        domain=settings.cluster_domain,
+        endpoint=settings.api_endpoint,
+    )
 
 
 def _services(cluster: Cluster, host: Host, becomes: str, model: WorkerModel | None) -> dict[str, str]:
@@ -104,16 +125,19 @@ def _leftovers(model: WorkerModel) -> list[str]:
 
 def read(ssh: Ssh, host: Host, wanted: dict[str, Any]) -> Probed:
     """Run the probe on ``host``; raises PreflightError if it does not run."""
-    source = "\n".join(script(__package__, name) for name in _SCRIPTS)
+    public = {key: value for key, value in wanted.items() if key != _SECRET}
+    secret = f"import sys; sys.argv.append({json.dumps(wanted.get(_SECRET, {}))!a})"
+    source = "\n".join([secret, *(script(__package__, name) for name in _SCRIPTS)])
     ssh.run(host, ["true"])
     before = time.time()
-    result = ssh.run(host, [host.connection.python, "-", json.dumps(wanted)], stdin=source, timeout=60)
+    result = ssh.run(host, [host.connection.python, "-", json.dumps(public)], stdin=source, timeout=60)
     after = time.time()
     if result.status != 0:
+        python.must_be_usable(ssh, host)
         why = (result.err.strip().splitlines() or ["no output"])[-1]
         raise PreflightError(
             f"{host.name}: the probe did not run with {host.connection.python}: {why}",
-            hint="install Python 3.8 or newer there, or set ansible_python_interpreter",
+            hint="it needs the whole standard library: set ansible_python_interpreter to a complete Python",
         )
     try:
         parts = map(TypeAdapter(dict[str, Any]).validate_json, result.out.splitlines())

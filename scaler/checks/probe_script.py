@@ -27,9 +27,9 @@ PROGRAMS_IN = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 def text(path, default=""):
     try:
-        with open(path) as file:
+        with open(path, encoding="utf-8", errors="replace") as file:
             return file.read().strip()
-    except (OSError, UnicodeDecodeError):
+    except OSError:
         return default
 
 
@@ -95,6 +95,7 @@ def space(path):
         "inodes": disk.f_files,
         "free_inodes": disk.f_favail,
         "noexec": bool(disk.f_flag & os.ST_NOEXEC),
+        "mount_point": output("findmnt", "--first-only", "-no", "TARGET", "--target", where).strip(),
         "volatile": output("stat", "--file-system", "--format=%T", where).strip() in ("tmpfs", "ramfs"),
         "closed": closed(path),
         "free": disk.f_bavail * disk.f_frsize,

@@ -28,7 +28,7 @@ SECONDS = 4
 
 def text(path):
     try:
-        with open(path, errors="replace") as file:
+        with open(path, encoding="utf-8", errors="replace") as file:
             return file.read()
     except OSError:
         return ""
@@ -69,7 +69,7 @@ def default_environment():
     except (OSError, subprocess.SubprocessError):
         now = b""
     files = [(path, text(path)) for path in ("/etc/systemd/system.conf", *drop_ins("system.conf.d"))]
-    # systemd quotes values as $'…'.
+    # systemd quotes values as $'...'.
     return environment(
         files, assignments(now.decode(errors="replace").replace("=$'", "='"), "systemctl set-environment")
     )
@@ -152,16 +152,22 @@ def manifest(url, variables, verify):
         fetch(url, variables, {"Accept": MANIFESTS, "Authorization": "Bearer %s" % token}, verify=verify)
 
 
-def pull(image, variables):
+def pull(image, variables, mirrors=None):
     """Request the manifest of an image from its mirrors and its registry, as containerd does."""
     registry, name, tag, digest = re.match(r"(?:(localhost|[^/]*[.:][^/]*)/)?([^:@]+):?([^@]*)@?(.*)", image).groups()
     registry = registry or "docker.io"
     name = "library/" + name if registry == "docker.io" and "/" not in name else name
-    own = list(filter(os.path.isdir, ("/etc/containerd/certs.d/" + each for each in (registry, "_default"))))
+    # The inventory's mirrors replace the host's file.
+    given = list((mirrors or {}).get(registry, ()))
+    own = (
+        []
+        if given
+        else list(filter(os.path.isdir, ("/etc/containerd/certs.d/" + each for each in (registry, "_default"))))
+    )
     hosts = text(own[0] + "/hosts.toml") if own else ""
     default = ["https://" + ("registry-1.docker.io" if registry == "docker.io" else registry)]
     default += ["http://" + registry] if is_exempt(registry.partition(":")[0], 0, "") else []
-    servers = re.findall(r"(?m)^\s*\[host\.[\"'](https?://[^\"']+)[\"']\]", hosts)
+    servers = given or re.findall(r"(?m)^\s*\[host\.[\"'](https?://[^\"']+)[\"']\]", hosts)
     results = []
     for server in servers + (re.findall(r"(?m)^\s*server\s*=\s*[\"'](https?://[^\"']+)", hosts) or default):
         base = server.rstrip("/") + ("" if "/v2" in server else "/v2")
@@ -174,6 +180,7 @@ def pull(image, variables):
 
 def main():
     request, default = json.loads(sys.argv[1]), default_environment()
+    given = json.loads(sys.argv[2]) if sys.argv[2:] else {}
     # The exceptions of the login are not those of the services.
     for name in ("no_proxy", "NO_PROXY"):
         os.environ.pop(name, None)
@@ -183,12 +190,13 @@ def main():
         masks = [path for path in ("%s/system/%s" % (p, name) for p in PLACES) if os.path.realpath(path) == os.devnull]
         units.append({"name": name, "mask": "".join(masks[-1:]), "drop_ins": [drop_in(path) for path in paths]})
         variables[name] = environment([("the inventory", own), *((path, text(path)) for path in paths)], default)
+        variables[name].update({key: (value, "containerd_proxy") for key, value in given.get(name, {}).items()})
         for endpoint in request["endpoints"][:1] if name in request["api_clients"] else ():
             proxy = proxy_for("https://" + endpoint, variables[name])
             if proxy[0] and proxy not in proxied:
                 proxied[proxy] = through_proxy(endpoint, variables[name])
     missing = [image for image in request["images"] if subprocess.call(["grep", "-qsF", "--", image, IMAGES])]
-    pulls = [pull(image, variables["containerd.service"]) for image in missing]
+    pulls = [pull(image, variables["containerd.service"], request["mirrors"]) for image in missing]
     print(json.dumps({"units": units, "proxied": list(proxied.values()), "pulls": pulls}))
 
 

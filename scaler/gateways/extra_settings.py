@@ -12,6 +12,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
 _PLAIN = re.compile(r"[\w@+=:,./-]+")
+_CONTROL = re.compile(r"[\x00-\x1f\x7f]")
 
 
 def with_fields(text: str, fields: Mapping[str, Any]) -> str:
@@ -36,7 +37,7 @@ def with_flags(text: str, flags: Mapping[str, Any]) -> str:
     """
     if not flags:
         return text
-    before, start, rest = text.partition("ExecStart=")
+    before, start, rest = text.partition("\nExecStart=")
     command, end, after = re.split(r"((?<!\\)\n)", rest, maxsplit=1)
     program, *own = re.split(r"\s*\\\n\s*", command)
     kept = [flag for flag in own if re.split(r"[= ]", flag.removeprefix("--"), maxsplit=1)[0] not in flags]
@@ -49,9 +50,23 @@ def with_flags(text: str, flags: Mapping[str, Any]) -> str:
     return before + start + " \\\n  ".join([program, *kept, *given]) + end + after
 
 
+def as_environment(setting: str) -> str:
+    """Quote NAME=VALUE for Environment of systemd; one that is in quotes as a whole is written for systemd already."""
+    return setting if setting.startswith(("'", '"')) else _quoted(setting)
+
+
+def as_file_value(text: str) -> str:
+    """Quote a value for an EnvironmentFile of systemd, in which % has no special meaning."""
+    return '"' + re.sub(r'([\\"$`])', r"\\\1", text) + '"'
+
+
 def _word(text: str) -> str:
-    """Quote an argument for ExecStart of systemd, where % and $ have a special meaning."""
+    """Quote an argument for ExecStart of systemd, where $ also has a special meaning."""
+    return _quoted(text).replace("$", "$$")
+
+
+def _quoted(text: str) -> str:
     if _PLAIN.fullmatch(text):
         return text
     escaped = text.replace("\\", "\\\\").replace('"', '\\"').replace("\n", "\\n").replace("\t", "\\t")
-    return '"' + escaped.replace("%", "%%").replace("$", "$$") + '"'
+    return '"' + _CONTROL.sub(lambda found: f"\\x{ord(found[0]):02x}", escaped).replace("%", "%%") + '"'

@@ -20,7 +20,7 @@ talk = socket.socket(socket.AF_UNIX)
 talk.settimeout(5)
 talk.connect(sys.argv[1])
 talk.sendall(sys.argv[2].encode() + b"\\n")
-while block := talk.recv(65536):
+for block in iter(lambda: talk.recv(65536), b""):
     sys.stdout.buffer.write(block)
 """
 

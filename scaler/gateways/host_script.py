@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, TypeVar
 from pydantic import ValidationError
 
 from scaler.errors import ScalerError
+from scaler.gateways import python
 from scaler.model.base import Value
 
 if TYPE_CHECKING:
@@ -38,9 +39,11 @@ def output_of(
     """Run the host's Python with ``words`` and return its output.
 
     Raises ScalerError: ``failed`` if it does not run, ``nonsense`` if its output is not what was expected.
+    Raises PreflightError if the host has no usable Python.
     """
     result = ssh.run(host, [host.connection.python, *words], stdin=stdin, timeout=timeout)
     if result.status != 0:
+        python.must_be_usable(ssh, host)
         why = (result.err.strip().splitlines() or ["no output"])[-1]
         raise ScalerError(f"{host.name}: {failed}: {why}")
     try:

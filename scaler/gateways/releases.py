@@ -62,6 +62,11 @@ RELEASES: Mapping[str, Release] = MappingProxyType(
             "containerd/containerd/releases/download/v{version}/containerd-{version}-linux-{arch}.tar.gz",
             ".sha256sum",
         ),
+        "containerd-static": Release(
+            _GITHUB,
+            "containerd/containerd/releases/download/v{version}/containerd-static-{version}-linux-{arch}.tar.gz",
+            ".sha256sum",
+        ),
         "coredns": Release(
             _GITHUB, "coredns/coredns/releases/download/v{version}/coredns_{version}_linux_{arch}.tgz", ".sha256"
         ),

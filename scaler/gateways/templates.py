@@ -9,7 +9,7 @@ import jinja2
 
 from scaler import assets
 from scaler.gateways import extra_settings
-from scaler.model import versions
+from scaler.model import runtime, versions
 
 _NO_TEXT = re.compile(r"y|n|yes|no|on|off|true|false|null|\d+(\.\d*)?(e-?\d+)?|0[box][\da-f]+")
 
@@ -28,6 +28,9 @@ def environment() -> jinja2.Environment:
     env.tests["version_needing_gate"] = versions.needs_gate
     env.filters["with_fields"] = extra_settings.with_fields
     env.filters["with_flags"] = extra_settings.with_flags
+    env.filters["as_environment"] = extra_settings.as_environment
+    env.filters["as_file_value"] = extra_settings.as_file_value
+    env.filters["proxy_environment"] = runtime.proxy_environment
     env.filters["as_name"] = _as_name
     return env
 

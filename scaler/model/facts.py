@@ -7,6 +7,7 @@ from typing import Literal
 from pydantic import Field
 
 from scaler.model.base import Value
+from scaler.model.firewalld import Firewalld
 
 
 class Listener(Value):
@@ -28,6 +29,7 @@ class Space(Value):
     inodes: int = 0
     free_inodes: int = 0
     noexec: bool = False
+    mount_point: str = ""
     volatile: bool = False
     # A directory on the way that the user etcd cannot enter.
     closed: str = ""
@@ -88,10 +90,34 @@ class Firewall(Value):
 
     rules: dict[str, str] = Field(default={})
     dropping: dict[str, bool] = Field(default={})
-    firewalld: bool = False
 
 
-class HostFacts(Value):
+class NetworkManager(Value):
+    """NetworkManager's list of the devices that it leaves alone."""
+
+    running: bool = True
+    unmanaged: tuple[str, ...] = ()
+
+
+class SystemFacts(Value):
+    """The system of a host; ``balancers`` has the version of each requested program, empty if it is missing.
+
+    ``container`` is the kind of container that the host is. The two services are None unless they run or are enabled.
+    """
+
+    os_id: str = ""
+    os_version: str = ""
+    python: str = ""
+    balancers: dict[str, str] = Field(default={})
+    glibc: str = ""
+    systemd_version: str = ""
+    container: str = ""
+    may_lower_oom_score: bool = True
+    firewalld: Firewalld | None = None
+    network_manager: NetworkManager | None = None
+
+
+class HostFacts(SystemFacts):
     """The facts of one host; this model validates the output of the probe."""
 
     hostname: str
@@ -100,10 +126,7 @@ class HostFacts(Value):
     macs: tuple[str, ...]
     addresses: tuple[str, ...]
     arch: str
-    os_id: str
-    os_version: str
     kernel: str
-    python: str
     systemd: bool
     time: float
     cgroup: int

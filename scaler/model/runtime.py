@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, TypeVar
 from urllib.parse import quote
 
 from pydantic import AfterValidator, BeforeValidator
@@ -11,6 +11,7 @@ from pydantic import AfterValidator, BeforeValidator
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
+T = TypeVar("T")
 _HOST_PORT = r"(?:[A-Za-z0-9_][-\w.]*|\[[0-9A-Fa-f:.]+\])(?::[0-9]{1,5})?"
 _PROXY = re.compile(rf"(?:(https?)://|(?!\w+://))(?:([^\x00-\x1f]+)@)?({_HOST_PORT})/?", re.ASCII)
 _MIRROR = re.compile(rf"https?://{_HOST_PORT}(?:/[-\w.~]+)*/?", re.ASCII)
@@ -32,15 +33,27 @@ def proxy_url(text: str) -> str:
     return f"{scheme or 'http'}://{encoded}{server}"
 
 
-def entries(given: object) -> object:
+def _entries(given: T) -> T | list[str]:
     """Return a list for a text with commas, as NO_PROXY is usually written."""
     return [each.strip() for each in given.split(",") if each.strip()] if isinstance(given, str) else given
 
 
-def proxy_environment(proxy: str, exceptions: Iterable[str]) -> dict[str, str]:
-    """Return the environment with which a service uses ``proxy``, except for loopback and ``exceptions``."""
-    direct = dict.fromkeys(["localhost", "127.0.0.1", "::1", *exceptions])
+def proxy_environment(
+    proxy: str, exceptions: str | Iterable[str], *, networks: Iterable[str], domain: str, endpoint: str
+) -> dict[str, str]:
+    """Return the environment with which containerd uses ``proxy``, except for the cluster and ``exceptions``.
+
+    CNI plugins inherit it, and connect to the API through its Service or at ``endpoint``.
+    """
+    api = endpoint.rpartition(":")[0].strip("[]")
+    own = ["localhost", "127.0.0.1", "::1", *networks, api, ".svc", f".{domain}"]
+    direct = dict.fromkeys([*own, *_entries(exceptions)])
     return {"HTTP_PROXY": proxy_url(proxy), "HTTPS_PROXY": proxy_url(proxy), "NO_PROXY": ",".join(direct)}
+
+
+def _each_once(mirrors: tuple[str, ...]) -> tuple[str, ...]:
+    """Leave out repetitions, with which containerd would ignore the whole file."""
+    return tuple(dict.fromkeys(url.rstrip("/") for url in mirrors))
 
 
 def _matches(pattern: re.Pattern[str], what: str) -> AfterValidator:
@@ -54,7 +67,7 @@ def _matches(pattern: re.Pattern[str], what: str) -> AfterValidator:
 
 Proxy = Annotated[str, AfterValidator(lambda text: text and proxy_url(text))]
 NoProxy = Annotated[
-    tuple[Annotated[str, _matches(_EXCEPTION, "a host, a domain or a network")], ...], BeforeValidator(entries)
+    tuple[Annotated[str, _matches(_EXCEPTION, "a host, a domain or a network")], ...], BeforeValidator(_entries)
 ]
 Registry = Annotated[
     str,
@@ -64,4 +77,4 @@ Registry = Annotated[
     ),
 ]
 Mirror = Annotated[str, _matches(_MIRROR, "the URL of a mirror without a login, like https://mirror.example.com")]
-RegistryMirrors = dict[Registry, Annotated[tuple[Mirror, ...], BeforeValidator(entries)]]
+RegistryMirrors = dict[Registry, Annotated[tuple[Mirror, ...], BeforeValidator(_entries), AfterValidator(_each_once)]]

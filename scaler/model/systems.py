@@ -7,10 +7,13 @@ from functools import cache
 import yaml
 
 from scaler import assets
+from scaler.model import versions
 from scaler.model.base import Value
 
 TABLE = assets.PLAYBOOKS / "roles" / "cluster" / "defaults" / "main.yml"
 DEFAULT = "debian"
+# The oldest Python on which scripts and modules run.
+PYTHON = "3.6"
 _LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 
 
@@ -45,6 +48,19 @@ def family(os_id: str) -> str:
     return next((name for name, system in systems().items() if os_id.lower() in system.ids), "")
 
 
-def of(os_id: str) -> System:
+def of(os_id: str, os_version: str = "") -> System:
     """Return the family of ``os_id``; Debian for an unknown one, since messages need some package name."""
-    return systems()[family(os_id) or DEFAULT]
+    system = systems()[family(os_id) or DEFAULT]
+    has_no_dnf = family(os_id) == "rhel" and versions.parts(os_version)[:1] == (7,)
+    return system.model_copy(update={"install": ("yum", *system.install[1:])}) if has_no_dnf else system
+
+
+def is_old_python(version: str) -> bool:
+    """Return whether scaler's scripts and modules do not run on this version of Python."""
+    return versions.parts(version) < versions.parts(PYTHON)
+
+
+def python_remedy(os_id: str, os_version: str) -> str:
+    """Return how a host gets a Python that scaler can use."""
+    install = " ".join([*of(os_id, os_version).install, "python3"])
+    return f"set ansible_python_interpreter to a Python {PYTHON} or newer, or run there: {install}"

@@ -41,8 +41,8 @@ def until(condition, seconds):
     return condition()
 for each in (signal.SIGHUP, signal.SIGTERM, signal.SIGINT):
     signal.signal(each, signal.SIG_IGN)
-show = ["systemctl", "show", "--property=MainPID", "--value", "kube-apiserver.service"]
-pid = int(subprocess.run(show, stdout=subprocess.PIPE, check=True).stdout or 0)
+show = ["systemctl", "show", "--property=MainPID", "kube-apiserver.service"]
+pid = int(subprocess.run(show, stdout=subprocess.PIPE, check=True).stdout.split(b"=")[-1] or 0)
 shutil.rmtree(place, ignore_errors=True)
 os.mkdir(place, 0o700)
 mark("ready")

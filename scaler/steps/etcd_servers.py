@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 # With its defaults an API server closes its port, and then waits a minute for watches, which never end by themselves.
 # Other requests get 5 s from then on.
 _END = r"""
-unit=kube-apiserver.service; pid=$(systemctl show --property=MainPID --value $unit)
+unit=kube-apiserver.service; pid=$(systemctl show --property=MainPID $unit | cut -d= -f2)
 systemctl "$1" $unit & job=$!
 left=50
 while [ "$pid" != 0 ] && [ -d "/proc/$pid" ] && kill -0 $job 2> /dev/null; do

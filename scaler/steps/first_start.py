@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 _DIRECTORY = "/run/systemd/system/etcd.service.d"
 _UNLIMITED = f"""
-mkdir -p {_DIRECTORY} && printf '[Service]\\nTimeoutStartSec=infinity\\n' > {_DIRECTORY}/scaler-learner.conf &&
+mkdir -p {_DIRECTORY} && printf '[Service]\\nTimeoutStartSec=0\\n' > {_DIRECTORY}/scaler-learner.conf &&
 systemctl daemon-reload
 """
 # daemon-reload would restore the timeout of a start in progress, so run this only after the start has ended.

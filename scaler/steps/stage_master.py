@@ -132,8 +132,8 @@ def _must_be_reached_by_members(context: StepContext, host: Host) -> None:
     others = [each for each in context.cluster.etcd if each.name != host.name]
     with Threads(1) as pool:
         # A learner that an earlier run started listens there itself; on its client port only when it has caught up.
-        state = context.ssh.run(host, ["systemctl", "show", "--property=SubState", "--value", ETCD]).out.strip()
-        runs = state in {"running", "start"}
+        state = context.ssh.run(host, ["systemctl", "show", "--property=SubState", ETCD]).out.strip()
+        runs = state in {"SubState=running", "SubState=start"}
         ports = (2380,) if runs else (2379, 2380)
         clients, seconds = len(others), LISTEN_SECONDS
         listen = partial(https.listen, context.ssh, host, ports, files=_tls(context, peer=True), path=_REACH)

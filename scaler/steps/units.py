@@ -21,7 +21,7 @@ done
 # Fails if a unit still runs. Units in /etc cannot be masked.
 STOP = """
 for unit in "$@"; do
-  [ "$(systemctl show --property=LoadState --value "$unit")" = loaded ] || continue
+  [ "$(systemctl show --property=LoadState "$unit")" = LoadState=loaded ] || continue
   systemctl disable --now "$unit" || exit 1
   if systemctl is-active --quiet "$unit"; then echo "$unit still runs" >&2; exit 1; fi
 done
@@ -29,7 +29,7 @@ done
 # A unit that does not exist, such as kube-proxy's if it is not used, was not stopped either: skip it.
 START = """
 for unit in "$@"; do
-  [ "$(systemctl show --property=LoadState --value "$unit")" = not-found ] && continue
+  [ "$(systemctl show --property=LoadState "$unit")" = LoadState=not-found ] && continue
   systemctl enable --now "$unit" || exit 1
 done
 """

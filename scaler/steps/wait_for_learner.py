@@ -31,7 +31,7 @@ EVERY = 0.5
 # acknowledged in time, but not forever.
 TIMES, MORE_BYTES = 20, 1 << 30
 # Prints how many bytes the unit's main process has sent to storage (proc(5)); nothing if it does not run.
-WRITTEN = f"sed -n 's/^write_bytes: //p' /proc/$(systemctl show --property=MainPID --value {ETCD})/io"
+WRITTEN = f"sed -n 's/^write_bytes: //p' /proc/$(systemctl show --property=MainPID {ETCD} | cut -d= -f2)/io"
 
 
 class LearnerCaughtUp(Irreversible):

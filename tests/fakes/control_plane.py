@@ -523,10 +523,10 @@ class FakeControlPlane:
                 why = self._start(machine, unit, changed=False)
                 self._inspect(machine)
                 return SshResult(1 if why else 0, "", why)
-            case ["systemctl", "show", "--property=SubState", "--value", unit]:
-                return SshResult(0, "running\n" if unit in machine.units else "dead\n", "")
+            case ["systemctl", "show", "--property=SubState", unit]:
+                return SshResult(0, "SubState=running\n" if unit in machine.units else "SubState=dead\n", "")
             case ["sh", "-c", script] if "scaler-learner.conf" in script:
-                machine.unlimited = "infinity" in script
+                machine.unlimited = "TimeoutStartSec=0" in script
                 return SshResult(0, "", "")
         return None
 

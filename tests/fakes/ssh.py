@@ -105,6 +105,8 @@ class FakeSsh:
                 return machine.restarted()
             case [_, "-c", script, _] if "proxyMode" in script:
                 return machine.runs()
+            case [_, "--version"]:
+                return SshResult(machine.probe_status, "" if machine.probe_status else "Python 3.11.2\n", "")
             case [_, "-", _] if stdin:
                 return self._probe(machine)
         raise AssertionError(f"nothing of a fake machine's: {argv}")

@@ -47,6 +47,7 @@ FILES = [
     "bird/pod-bird.service",
     "containerd/config.toml",
     "containerd/containerd.service",
+    "containerd/proxy.env",
     "etcd/etcd.yaml",
     "etcd/etcd.service",
     "haproxy/haproxy.cfg",
@@ -62,6 +63,7 @@ FILES = [
 ]
 CASES = [(file, minor) for file in FILES for minor in (AXES[file][1] if file in AXES else MINORS)]
 VALUES: dict[str, Any] = {
+    "api_endpoint": "10.0.0.100:6443",
     "bin_dir": "/usr/local/bin",
     "bird_dir": "/usr/sbin",
     "cgroup_driver": "systemd",
@@ -72,6 +74,8 @@ VALUES: dict[str, Any] = {
     "cni_bin_dir": "/opt/cni/bin",
     "cni_routing": "static",
     "containerd_restrict_oom_score_adj": False,
+    "containerd_no_proxy": ["registry.example.com"],
+    "containerd_proxy": "http://proxy.example.com:3128",
     "etcd_config": {},
     "etcd_initial_cluster": "m1=https://10.0.0.1:2380",
     "etcd_initial_cluster_state": "new",
@@ -103,7 +107,7 @@ VALUES: dict[str, Any] = {
     "kubelet_max_pods": 110,
     "kubelet_status_seconds": 4,
     "kubelet_resolv_conf": "/etc/resolv.conf",
-    "lb_bind": "10.0.0.5:6443",
+    "lb_bind": "*:6443",
     "lb_masters": [{"name": "m1", "address": "10.0.0.1"}],
     "local_api_port": 6443,
     "nginx_modules": "/etc/nginx/modules-enabled/*.conf",
@@ -116,6 +120,7 @@ VALUES: dict[str, Any] = {
     "pod_cidr": "10.244.0.0/16",
     "pod_cidr_node_mask": 24,
     "pod_routes_python": "/usr/bin/python3",
+    "registry_mirrors": {},
     "service_cidr": "10.96.0.0/16",
     "vip": "10.0.0.100",
     "vrrp_router_id": 117,

@@ -5,8 +5,8 @@
 # by host or group:
 # * those below "How hosts are reached";
 # * those below "Hosts and components", except kube_apiserver_files, kube_proxy_mode and kube_proxy_ipvs_scheduler;
-# * bird_dir, cni_bin_dir, cni_reflector, containerd_restrict_oom_score_adj, images_ctr, pod_routes_python and
-#   prefetch_packages.
+# * bird_dir, cni_bin_dir, cni_reflector, containerd_restrict_oom_score_adj, images_ctr, kubernetes_arch,
+#   pod_routes_python and prefetch_packages.
 #
 # Values are data: a Jinja expression ({{ … }}) is not evaluated.
 # A relative path starts at the inventory's directory (the one with hosts.yml).
@@ -21,7 +21,7 @@ cluster_name: example
 # API servers, and at most 2 minors older (3 from 1.28 on). Quote it, so that YAML does not take it for a number.
 kubernetes_version: "1.28.15"
 
-# Architecture of the hosts and their binaries: amd64 or arm64. Change it for a cluster of arm64 hosts.
+# Architecture of the hosts and their binaries: amd64 or arm64. Set it for a host or group where it differs.
 # kubernetes_arch: amd64
 
 # Version of etcd, three numbers. Needed.
@@ -177,6 +177,22 @@ cluster_dns: 10.96.0.10
 containerd_version: "1.6.20"
 runc_version: "1.1.5"
 
+# Whether runtime_source: store installs containerd from its static archive. Set it to true if hosts have an older glibc
+# than the usual archive needs, like RHEL 8, Kylin V10 and Ubuntu 20.04; then run scaler inventory digests.
+# containerd_static: false
+
+# Proxy through which containerd pulls images, like http://proxy.example.com:3128 or http://USER:PASSWORD@HOST:PORT.
+# Encrypt one with a password: ansible-vault encrypt_string. Empty: none, or what the hosts have set up.
+# containerd_proxy: ""
+
+# Hosts, domains and networks that containerd reaches without the proxy, like [registry.example.com, 192.0.2.0/24].
+# scaler adds loopback, the node's address, api_endpoint, pod_cidr, service_cidr, .svc and cluster_domain.
+# containerd_no_proxy: []
+
+# Mirrors of registries. containerd tries them in order, and then the registry itself. For example:
+# {docker.io: [https://mirror.example.com], registry.k8s.io: [https://harbor.example.com/v2/k8s]}
+# registry_mirrors: {}
+
 # Packages that scaler prefetch installs on a host that has no containerd yet, with runtime_source distribution.
 # prefetch_packages: [containerd]
 
@@ -216,8 +232,11 @@ runc_version: "1.1.5"
 
 # ---- How hosts are reached: per cluster here, or per host in hosts.yml ------------------------------------------------
 
-# User that logs in. Any other than root needs sudo without requiretty: without a password, or with
-# ansible_become_password.
+# The host's address in the cluster, if it is not the one for SSH. Per host in hosts.yml; kubespray's ip counts too.
+# node_ip: 192.0.2.21
+
+# User that logs in, also like jane.doe, jane@corp.example or 'CORP\jane'. Any other than root needs sudo without
+# requiretty, and without a password unless ansible_become_password is set.
 # ansible_user: root
 
 # Passwords for SSH and for sudo, if there is no key or sudo needs one. Encrypt them: ansible-vault encrypt_string.
@@ -237,7 +256,8 @@ runc_version: "1.1.5"
 # User on the jump host.
 # ssh_jump_user: root
 
-# Python on the host: 3.8 or newer, standard library only.
+# Python on the host: 3.6 or newer, standard library only. If there is no /usr/bin/python3, scaler finds RHEL's
+# /usr/libexec/platform-python by itself.
 # ansible_python_interpreter: /usr/bin/python3
 
 # Only if you run ansible-playbook by hand; scaler itself derives these from known_hosts, ssh_jump and ansible_user.
@@ -268,8 +288,8 @@ runc_version: "1.1.5"
 # API, so a small number causes no load there. A large one can make a join that much longer.
 # kubelet_status_seconds: 4
 
-# Environment of kubelet.service, NAME=VALUE. The default saves kubelets up to 1.26 ten seconds at every start. Set it
-# to [] on EC2.
+# Environment of kubelet.service: one NAME=VALUE in each entry, which scaler quotes. The default saves kubelets up to
+# 1.26 ten seconds at every start. Set it to [] on EC2.
 # kubelet_environment: [AWS_EC2_METADATA_DISABLED=true]
 
 # Resolver configuration on which that of pods is based. Empty: /etc/resolv.conf, or /run/systemd/resolve/resolv.conf if
@@ -338,9 +358,8 @@ runc_version: "1.1.5"
 # ---- What scaler sets for each host itself ---------------------------------------------------------------------------
 # Only if you run ansible-playbook by hand. Leave them out of an inventory: a value here would apply to every host.
 
-# Name and InternalIP of the Node. By default the host's inventory name and its ansible_host.
+# Name of the Node. By default the host's inventory name.
 # node_name: w1
-# node_ip: 192.0.2.21
 
 # The Node's pod CIDR. Empty leaves the CNI configuration that is on the host.
 # node_pod_cidr: ""
@@ -372,7 +391,8 @@ runc_version: "1.1.5"
 # kube_apiserver_etcd_servers: ["https://192.0.2.11:2379"]
 
 # Address and port of the load balancer, and its backends (also those of the workers' own load balancers). By default
-# the host's address, or '*' with a vip, and the port of api_endpoint. The masters have no default.
+# the host's address and the port of api_endpoint; '*' with a vip, or if node_ip is not ansible_host. The masters have
+# no default.
 # lb_bind: 192.0.2.10:6443
 # lb_masters: [{name: m1, address: 192.0.2.11}]
 

@@ -13,12 +13,12 @@ from scaler.gateways.files import sha256
 from scaler.gateways.releases import RELEASES
 from scaler.gateways.store import Binary, Store, add_digests, read_manifest
 from scaler.gateways.threads import Threads
-from scaler.steps.base import master_binaries, worker_binaries
+from scaler.steps.base import needed_binaries
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
-    from scaler.model.inventory import Settings
+    from scaler.model.inventory import Cluster, Settings
 
 _AT_ONCE = 6
 
@@ -32,9 +32,10 @@ class Missing(NamedTuple):
     others: tuple[Binary, ...]
 
     def components(self) -> Iterator[tuple[str, list[Binary]]]:
-        """Yield each component and version, with its missing binaries."""
-        for (name, version), binaries in groupby(self.published, lambda each: (each.component, each.version)):
-            yield f"{name} {version}", list(binaries)
+        """Yield each component, version and architecture, with its missing binaries."""
+        mixed = len({each.arch for each in self.published}) > 1
+        for (name, version, arch), binaries in groupby(self.published, lambda each: each[:3]):
+            yield f"{name} {version}" + f" ({arch})" * mixed, list(binaries)
 
 
 class Added(NamedTuple):
@@ -52,11 +53,11 @@ class Added(NamedTuple):
         return serious[0] if serious else PartialError("\n".join(f"{k}: {e.message}" for k, e in self.failed.items()))
 
 
-def missing(settings: Settings) -> Missing:
+def missing(cluster: Cluster) -> Missing:
     """Return the binaries without a digest; nothing is downloaded."""
-    path = settings.binaries_manifest
+    path = cluster.settings.binaries_manifest
     known = read_manifest(path) if path.exists() else {}
-    needed = dict.fromkeys((*master_binaries(settings), *worker_binaries(settings)))
+    needed = needed_binaries(cluster)
     lacking = sorted(binary for binary in needed if binary.path not in known)
     return Missing(
         path,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Literal, NamedTuple
 
 from scaler.discovery import found
@@ -26,7 +26,10 @@ class Finding(Value):
 
 
 class Subject(NamedTuple):
-    """The host to check, and what it is compared with; ``existing`` is how the existing nodes forward Services."""
+    """The host to check, and what it is compared with; ``existing`` is how the existing nodes forward Services.
+
+    ``glibc`` has the oldest glibc with which the programs of each component from the store start.
+    """
 
     host: Host
     facts: HostFacts
@@ -39,6 +42,12 @@ class Subject(NamedTuple):
     network: Network = Network()
     existing: ExistingProxy = ExistingProxy()
     model: WorkerModel | None = None
+    glibc: Mapping[str, str] = {}
+
+    @property
+    def gets_own_files(self) -> bool:
+        """Return whether the host gets scaler's files, and not those of an adopted cluster."""
+        return not (self.model or (self.becomes != "workers" and self.cluster.settings.masters_from_reference))
 
     @property
     def kubelet_config(self) -> dict[str, Any]:

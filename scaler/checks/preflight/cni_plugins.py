@@ -18,19 +18,23 @@ DEFAULT = "/opt/cni/bin"
 
 def files(cluster: Cluster) -> list[str]:
     """Return the paths where plugins may be: in the inventory's directory, and where packages install them."""
-    directories = {_directory(cluster, host) for host in cluster.hosts().values()} | {DEFAULT}
+    directories = {directory_of(cluster, host) for host in cluster.hosts().values()} | {DEFAULT}
     directories |= {system.cni_dir for system in systems.systems().values()}
     return [f"{each}/{plugin}" for each in sorted(directories) for plugin in cni.PLUGINS]
 
 
-def _directory(cluster: Cluster, host: Host) -> str:
+def directory_of(cluster: Cluster, host: Host) -> str:
+    """Return the directory of the plugins on ``host``."""
     return str(cluster.variables_of(host).get("cni_bin_dir", DEFAULT))
 
 
 def _check(subject: Subject) -> Iterator[Violation]:
     settings, there = subject.cluster.settings, subject.facts.files
     plugins = cni.of(settings.cni).plugins
-    directory, system = _directory(subject.cluster, subject.host), systems.of(subject.facts.os_id)
+    directory, system = (
+        directory_of(subject.cluster, subject.host),
+        systems.of(subject.facts.os_id, subject.facts.os_version),
+    )
     missing = [plugin for plugin in plugins if f"{directory}/{plugin}" not in there]
     if not missing or settings.cni_plugins_version or subject.model:
         return

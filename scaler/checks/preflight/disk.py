@@ -1,18 +1,20 @@
-"""Check that the file systems for binaries and pods are writable and have enough free space."""
+"""Check that the file systems for binaries and pods are writable, have enough free space, and may run programs."""
 
 from __future__ import annotations
 
 import re
+import shlex
 from itertools import chain, islice
+from pathlib import PurePosixPath
 from typing import TYPE_CHECKING
 
-from scaler.checks.preflight import Check, Subject, Violation
+from scaler.checks.preflight import Check, Subject, Violation, cni_plugins
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from scaler.model.facts import Space
-    from scaler.model.inventory import Settings
+    from scaler.model.inventory import Cluster, Host
     from scaler.model.worker_model import WorkerModel
 
 MIB = 1 << 20
@@ -36,9 +38,20 @@ _EVICTION = {
 _DATA = "/var/lib/etcd"
 
 
-def paths(settings: Settings, model: WorkerModel | None) -> list[str]:
+def paths(cluster: Cluster, host: Host, model: WorkerModel | None) -> list[str]:
     """Return the directories to measure."""
-    return [settings.bin_dir, "/etc", *_of_nodes(model), _DATA]
+    measured = [cluster.settings.bin_dir, "/etc", *_of_nodes(model), _DATA]
+    return list(dict.fromkeys([*measured, *_with_programs(cluster, host, model)]))
+
+
+def _with_programs(cluster: Cluster, host: Host, model: WorkerModel | None) -> list[str]:
+    """Return the other directories from which a node runs programs; only noexec is checked there."""
+    programs = model.programs if model else ()
+    directories = [cni_plugins.directory_of(cluster, host), *(str(PurePosixPath(path).parent) for path in programs)]
+    if model and model.path_of("dockerd"):
+        root = re.search(r'"data-root"\s*:\s*"(/[^"]+)', model.texts.get("/etc/docker/daemon.json", ""))
+        directories.append(root[1] if root else "/var/lib/docker")
+    return [each for each in directories if each != cluster.settings.bin_dir]
 
 
 def _of_nodes(model: WorkerModel | None) -> dict[str, str]:
@@ -54,12 +67,33 @@ def _of_nodes(model: WorkerModel | None) -> dict[str, str]:
 def _check(subject: Subject) -> Iterator[Violation]:
     of_nodes = _of_nodes(subject.model)
     idle = {_DATA} if not subject.has_member else set(of_nodes) if subject.becomes == "etcd" else set()
+    with_programs = _with_programs(subject.cluster, subject.host, subject.model)
+    yield from _noexec(subject, of_nodes, with_programs)
     for space in subject.facts.spaces:
-        if space.path not in idle:
+        if space.path not in {*idle, *with_programs}:
             name = of_nodes.get(space.path, "")
             yield from islice(
                 chain(_room(space, name), _access(subject, space, name), _eviction(subject, space, name)), 1
             )
+
+
+def _noexec(subject: Subject, of_nodes: dict[str, str], with_programs: list[str]) -> Iterator[Violation]:
+    """Yield one violation for each file system from which programs or containers could not start."""
+    effects = {subject.cluster.settings.bin_dir: "no component could start"}
+    volumes = {path for path, name in of_nodes.items() if name == "nodefs"}
+    if subject.is_node:
+        effects |= dict.fromkeys([*(of_nodes.keys() - volumes), *with_programs], "no pod could start")
+        effects |= dict.fromkeys(volumes, "pods could not run programs from their volumes")
+    mounts: dict[str, str] = {}
+    for space in sorted(subject.facts.spaces, key=lambda space: space.path in volumes):
+        if space.noexec and space.path in effects:
+            mounts.setdefault(space.mount_point or space.path, space.path)
+    for mount, path in mounts.items():
+        yield Violation(
+            f"{path} is mounted noexec: {effects[path]}",
+            f"remove noexec from /etc/fstab, and run: mount -o remount,bind,exec {shlex.quote(mount)}",
+            warning=path in volumes,
+        )
 
 
 def _room(space: Space, name: str) -> Iterator[Violation]:
@@ -81,8 +115,6 @@ def _room(space: Space, name: str) -> Iterator[Violation]:
 
 
 def _access(subject: Subject, space: Space, name: str) -> Iterator[Violation]:
-    if space.noexec and space.path == subject.cluster.settings.bin_dir:
-        yield Violation(f"{space.path} is mounted noexec", "remount it with exec, or choose another bin_dir")
     if space.closed and subject.has_member and not name:
         yield Violation(
             f"the user etcd needs {space.path}, and cannot enter {space.closed}", f"chmod o+x {space.closed}"

@@ -22,12 +22,6 @@ def _check(subject: Subject) -> Iterator[Violation]:
             f"accept packets from and to {pods} in that chain",
             warning=has_rules,
         )
-    if firewall.firewalld:
-        yield Violation(
-            "firewalld is enabled: by default it rejects the packets of pods and API servers",
-            f"add {pods} and the nodes to its zone trusted",
-            warning=True,
-        )
 
 
 def _iptables(subject: Subject) -> Iterator[Violation]:
@@ -39,6 +33,9 @@ def _iptables(subject: Subject) -> Iterator[Violation]:
     # Daemons of networks add their own rules that accept the packets of pods.
     bridged = settings.cni == "routed" or (model is not None and model.uses("peer_ip"))
     for source, rules in subject.facts.firewall.rules.items():
+        if ":INPUT_ZONES " in rules:
+            # firewalld wrote these, and its own check has the remedies that last.
+            continue
         who = f"{source}, which is loaded at boot," if source.startswith("/") else source
         if bridged and (rule := dropped_by(rules, "FORWARD", Packet(pods, pods, link.name))):
             yield Violation(

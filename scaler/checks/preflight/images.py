@@ -19,7 +19,8 @@ def _check(subject: Subject) -> Iterator[Violation]:
         variable = "pause_image" if pull.target == subject.cluster.settings.pause_image else "verify_image"
         yield Violation(
             f"containerd cannot pull {pull.target}{way}: {pull.error or f'HTTP status {pull.status}'}",
-            f"set {variable} to one that the host can pull, or add its archive to images",
+            f"set {variable} to one that the host can pull, set containerd_proxy or registry_mirrors, or add its "
+            "archive to images",
             # The kubelet may have credentials, and a busy registry may answer later.
             warning=pull.status not in {0, HTTPStatus.NOT_FOUND},
         )

@@ -39,7 +39,9 @@ def _check(subject: Subject) -> Iterator[Violation]:
     # A Node stays Ready for most of a minute, and the plan would not install a kubelet for it.
     node, listening = subject.state.node(subject.host.name), {each.port for each in subject.facts.listeners}
     if subject.becomes == "masters" and node and node.ready and not subject.ours and listening.isdisjoint(PORTS):
-        yield Violation("its Node is still Ready, but no kubelet listens there", f"kubectl delete node {node.name}")
+        yield Violation(
+            "its Node is still Ready, but no kubelet listens there", f"scaler kubectl -- delete node {node.name}"
+        )
 
 
 CHECK = Check("ports", _check)

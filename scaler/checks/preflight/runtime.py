@@ -17,13 +17,19 @@ RUNC_PROFILE = "/etc/apparmor.d/runc"
 
 def _check(subject: Subject) -> Iterator[Violation]:
     settings, model = subject.cluster.settings, subject.model
+    yield from _glibc(subject)
+    if not subject.gets_own_files and (settings.containerd_proxy or settings.registry_mirrors):
+        yield Violation(
+            "it gets the runtime's files of the existing nodes: containerd_proxy and registry_mirrors have no effect",
+            warning=True,
+        )
     if model and not (subject.facts.containerd and model.path_of("containerd") in model.packages):
         # It gets the runtime of the reference node.
         return
     distribution = settings.runtime_source == "distribution"
     version = subject.facts.containerd if distribution else settings.containerd_version or ""
     if not version:
-        install = systems.of(subject.facts.os_id).install_command("containerd")
+        install = systems.of(subject.facts.os_id, subject.facts.os_version).install_command("containerd")
         yield Violation("containerd is not installed", f"{install}; or set runtime_source: store")
         return
     if not versions.parts(version):
@@ -31,6 +37,18 @@ def _check(subject: Subject) -> Iterator[Violation]:
         return
     refused = list(_out_of_bounds(subject, version, distribution=distribution))
     yield from refused or _within_bounds(subject, version, distribution=distribution)
+
+
+def _glibc(subject: Subject) -> Iterator[Violation]:
+    has = subject.facts.glibc
+    for component, needed in subject.glibc.items():
+        if has and versions.parts(has) < versions.parts(needed):
+            yield Violation(
+                f"has glibc {has}, and {component} from the store needs {needed}",
+                "set containerd_static: true, then run: scaler inventory digests"
+                if component == "containerd"
+                else f"put a statically linked {component} into the store",
+            )
 
 
 def _out_of_bounds(subject: Subject, version: str, *, distribution: bool) -> Iterator[Violation]:

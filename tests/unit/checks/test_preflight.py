@@ -80,6 +80,8 @@ NEWER = cluster(settings=settings(kubernetes_version="1.31.2"))
 SAYS_2 = cluster(settings=settings(kubernetes_version="1.31.2", containerd_version="2.0.1"))
 OLD_RUNC = cluster(settings=settings(**{**STORE, "containerd_version": "1.6.20", "runc_version": "0.1.1"}))
 STORE_TOO_NEW = cluster(settings=settings(**STORE))
+CALICO = cluster(settings=settings(cni="calico"))
+TRUSTED = {"name": "trusted", "accepts": True, "sources": ["10.244.0.0/16"]}
 FAULTS: list[tuple[str, dict[str, Any], str]] = [
     ("disk", space(free=70 << 30, size=500 << 30), "has 14% of its space free"),
     ("disk", space(inodes=10**6, free_inodes=40_000), "has 4% of its inodes free"),
@@ -146,9 +148,14 @@ FAULTS: list[tuple[str, dict[str, Any], str]] = [
     ("runtime", {"containerd": "1.7.30", "cluster": SAYS_2}, "its file would be in the other's form"),
     ("runtime", {"cluster": OLD_RUNC}, "runc 0.1.1 does not fully support"),
     ("swap", {"swaps": ("/dev/zram0",)}, "swap is on: /dev/zram0"),
-    ("system", {"arch": "aarch64"}, "is aarch64, the cluster's binaries are amd64"),
+    ("system", {"arch": "aarch64"}, "is arm64, and its kubernetes_arch is amd64"),
     ("system", {"systemd": False}, "does not run systemd"),
-    ("system", {"python": "3.6.8"}, "has Python 3.6.8"),
+    ("system", {"python": "3.5.3"}, "has Python 3.5.3, 3.6 is needed"),
+    ("system", {"systemd_version": "219", "becomes": "etcd"}, "has systemd 219"),
+    ("balancer", {"balancers": {"haproxy": "1.5.18"}}, "has haproxy 1.5.18, 1.8 or newer is needed"),
+    ("container", {"container": "lxc", "may_lower_oom_score": False}, "is a container (lxc)"),
+    ("firewalld", {"firewalld": {"runtime": [{"name": "public"}, TRUSTED]}}, "does not open 10250/tcp"),
+    ("network_manager", {"network_manager": {}, "cluster": CALICO}, "NetworkManager may take over cali*"),
 ]
 
 

@@ -6,3 +6,16 @@ argument_specs:
       containerd_restrict_oom_score_adj:
         type: bool
         description: True where the host may not lower oom scores (inside a container).
+      containerd_static:
+        type: bool
+        description: Whether the store's containerd is that of the static archive, which needs no glibc.
+      containerd_proxy:
+        type: str
+        description: URL of the proxy through which images are pulled; empty for none.
+      containerd_no_proxy:
+        type: list
+        elements: str
+        description: Hosts, domains and networks that are reached without the proxy, beside the cluster's own.
+      registry_mirrors:
+        type: dict
+        description: URLs of the mirrors of each registry, in the order in which they are tried.

@@ -5,8 +5,8 @@ images_ctr: "{{ _operating_systems[operating_system].ctr if runtime_source == 'd
 _images_files: >-
   {%- set placed = [] -%}
   {%- for image in images -%}
-  {%- set _ = placed.append({'dest': '/var/lib/scaler/images/' ~ image | replace('/', '_'), 'binary': image, 'mode': '0644',
-  'units': ['scaler-images.service']}) -%}
+  {%- set _ = placed.append({'dest': '/var/lib/scaler/images/' ~ image | replace('/', '_'), 'mode': '0644',
+  'binary': image | regex_replace('/linux-[a-z0-9]+/', '/linux-' ~ kubernetes_arch ~ '/'), 'units': ['scaler-images.service']}) -%}
   {%- endfor -%}
   {{ placed }}
 _images_bundle:

@@ -1,6 +1,11 @@
 ---
 keepalived_interface: eth0
-keepalived_peers: "{{ groups['loadbalancers'] | default([]) | map('extract', hostvars, 'ansible_host') | difference([ansible_host]) }}"
+keepalived_peers: >-
+  {%- set peers = [] -%}
+  {%- for name in groups['loadbalancers'] | default([]) | reject('eq', inventory_hostname) -%}
+  {%- set _ = peers.append(hostvars[name].node_ip | default(hostvars[name].ip) | default(hostvars[name].ansible_host)) -%}
+  {%- endfor -%}
+  {{ peers | sort }}
 keepalived_prefix: 32
 keepalived_priority: 100
 keepalived_python: /usr/bin/python3

@@ -1,0 +1,151 @@
+"""Runs on a host by its own Python (3.6 and later, standard library only): its system and system services, as JSON.
+
+It reads the versions of Python, glibc, systemd and load balancers, and the settings of firewalld and NetworkManager.
+"""
+
+import glob
+import json
+import os
+import platform
+import re
+import subprocess
+import sys
+
+PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+FIREWALLD = ("/etc/firewalld", "/usr/lib/firewalld")
+
+
+def text(path):
+    try:
+        with open(path, encoding="utf-8", errors="replace") as file:
+            return file.read()
+    except OSError:
+        return ""
+
+
+def output(*argv):
+    """Return what a program prints, errors included; empty if it fails."""
+    try:
+        done = subprocess.run(
+            argv,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            timeout=15,
+            env={"PATH": PATH},
+        )
+    except (OSError, subprocess.TimeoutExpired):
+        return ""
+    return done.stdout.decode(errors="replace") if done.returncode == 0 else ""
+
+
+def version_in(words):
+    return "".join(re.findall(r"\d+(?:\.\d+)*", words)[:1])
+
+
+def state(unit):
+    """Return whether a unit runs, and whether it starts at boot."""
+    shown = output("systemctl", "show", "-p", "ActiveState", "-p", "UnitFileState", unit).split()
+    return "ActiveState=active" in shown, "UnitFileState=enabled" in shown
+
+
+def glibc():
+    try:
+        return version_in(os.confstr("CS_GNU_LIBC_VERSION") or "")
+    except (OSError, ValueError):
+        return ""
+
+
+def may_lower_oom_score():
+    """Try it in a process of its own, as runc does for each pod."""
+    return bool(output("sh", "-c", "echo 0 > /proc/$$/oom_score_adj && echo -998 > /proc/$$/oom_score_adj && echo yes"))
+
+
+def service_ports(name, seen=()):
+    """Return the ports and protocols of a service of firewalld."""
+    xml = next(filter(None, (text("%s/services/%s.xml" % (top, name)) for top in FIREWALLD)), "")
+    found = []
+    for tag, rest in re.findall(r"<(port|protocol|include)\s([^>]*)>", re.sub(r"(?s)<!--.*?-->", "", xml)):
+        given = dict(re.findall(r"""(\w+)=["']([^"']*)""", rest))
+        if tag != "include":
+            found.append("/".join(filter(None, map(given.get, ("port", "protocol", "value")))))
+        elif given.get("service") not in (*seen, name):
+            found += service_ports(given.get("service"), (*seen, name))
+    return found
+
+
+def zones(listing):
+    """Return the zones that --list-all-zones prints; the program has no other format."""
+    found = []
+    for name, body in re.findall(r"(?m)^(\S+).*\n((?:[ \t].*\n?)+)", listing):
+        fields = {key: value.split() for key, value in re.findall(r"(?m)^  ([a-z -]+):(.*)", body)}
+        services = [port for service in fields.get("services", ()) for port in service_ports(service)]
+        found.append(
+            {
+                "name": name,
+                "accepts": fields.get("target") == ["ACCEPT"],
+                "interfaces": fields.get("interfaces", []),
+                "sources": fields.get("sources", []),
+                "open": fields.get("ports", []) + fields.get("protocols", []) + services,
+                "has_rules": bool(re.search(r"(?m)^\s+rule .*\baccept\b", body)),
+            }
+        )
+    return found
+
+
+def firewalld():
+    running, enabled = state("firewalld.service")
+    if not running and not enabled:
+        return None
+    settings = dict(re.findall(r"(?m)^(\w+)=(\S*)", text(FIREWALLD[0] + "/firewalld.conf")))
+    permanent = ("firewall-cmd", "--permanent") if running else ("firewall-offline-cmd",)
+    return {
+        "running": running,
+        "default_zone": settings.get("DefaultZone", "public"),
+        "nftables": settings.get("FirewallBackend") == "nftables",
+        "has_policies": any(glob.glob(FIREWALLD[0] + each) for each in ("/policies/*.xml", "/direct.xml")),
+        "runtime": zones(output("firewall-cmd", "--list-all-zones")) if running else [],
+        "permanent": zones(output(*permanent, "--list-all-zones")),
+    }
+
+
+def unmanaged(configuration):
+    """Return the devices that NetworkManager leaves alone, from what --print-config prints."""
+    lists = re.findall(r"(?m)^unmanaged-devices=(.*)", configuration)
+    for section in re.findall(r"(?ms)^\[device[^\]]*\]$(.*?)(?=^\[|\Z)", configuration):
+        if re.search(r"(?mi)^managed=(0|false|no|off)$", section):
+            lists += re.findall(r"(?m)^match-device=(.*)", section) or ["*"]
+    return [each.strip() for line in lists for each in re.split("[;,]", line) if each.strip()]
+
+
+def network_manager():
+    running, enabled = state("NetworkManager.service")
+    if not running and not enabled:
+        return None
+    return {"running": running, "unmanaged": unmanaged(output("NetworkManager", "--print-config"))}
+
+
+def main():
+    request = json.loads(sys.argv[1])
+    release = dict(re.findall(r"""(?m)^(\w+)=["']?([^"'\n]*)""", text("/etc/os-release")))
+    facts = {
+        "os_id": release.get("ID", ""),
+        "os_version": release.get("VERSION_ID", ""),
+        "python": platform.python_version(),
+        "balancers": {name: version_in(output("/usr/sbin/" + name, "-v")) for name in request["balancers"]},
+    }
+    if request["joins"]:
+        container = text("/run/systemd/container").strip()
+        facts.update(
+            glibc=glibc(),
+            systemd_version=version_in(output("systemctl", "--version")),
+            container=container,
+            may_lower_oom_score=not container or may_lower_oom_score(),
+            firewalld=firewalld(),
+            network_manager=network_manager(),
+        )
+    print(json.dumps(facts))
+
+
+if __name__ == "__main__":
+    main()
