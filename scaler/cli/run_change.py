@@ -52,6 +52,8 @@ def on_hosts(report: Report, known: Cluster, doing: str) -> Iterator[Session]:
     with changing(known, doing) as session:
         warn_of_unfinished(report, known.name)
         warn_of_other(report, session)
+        for warning in session.warnings:
+            report.warn(warning)
         yield session
 
 

@@ -80,7 +80,7 @@ def status(
             raise InputError("use either --watch or --wait", hint="--wait ends when the cluster is healthy")
         seconds = 0 if wait is None else of_option("--wait", wait)
         managed = read_managed(cluster)
-        with _pools(managed) if managed else _hosts(cluster) as source:
+        with _pools(managed) if managed else _hosts(report, cluster) as source:
             if watch:
                 _watch(report, _snapshots(source, every))
                 return
@@ -107,7 +107,7 @@ def _pools(known: CloudCluster) -> Iterator[_Source]:
 
 
 @contextmanager
-def _hosts(cluster: str) -> Iterator[_Source]:
+def _hosts(report: Report, cluster: str) -> Iterator[_Source]:
     """Connect to a self-managed cluster; its inventory is read again when it has changed."""
     from scaler.app.session import opened, read_cluster
     from scaler.app.status import changed, collect, error
@@ -115,10 +115,12 @@ def _hosts(cluster: str) -> Iterator[_Source]:
     from scaler.plan.health import problems
 
     with opened(read_cluster(cluster)) as session:
+        for warning in session.warnings:
+            report.warn(warning)
 
         def read() -> Snapshot:
             if changed(session.cluster):
-                session.cluster = read_cluster(cluster)
+                session.use(read_cluster(cluster))
             seen = collect(session)
             found = problems(seen)
             return Snapshot(partial(view, seen, found), _data(seen, found), error(seen, found), found)

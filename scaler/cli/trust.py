@@ -30,7 +30,7 @@ def trust(
         list[str],
         typer.Argument(
             metavar="HOST",
-            help="Hosts of the inventory, or addresses; by default all hosts.",
+            help="Hosts of the inventory, addresses or DNS names; by default all hosts.",
             autocompletion=names.hosts,
         ),
     ] = [],  # noqa: B006 - never changed
@@ -44,7 +44,9 @@ def trust(
     known_hosts: Annotated[
         Path | None, typer.Option(metavar="FILE", help="Take the keys from this known_hosts; no host is contacted.")
     ] = None,
-    port: Annotated[int | None, typer.Option(help="SSH port, where HOST is an address. Default: 22.")] = None,
+    port: Annotated[
+        int | None, typer.Option(metavar="PORT", help="SSH port, if HOST is not in the inventory. Default: 22.")
+    ] = None,
     output: Format = Output.text,
 ) -> None:
     """Add the SSH keys of hosts to known_hosts, or show them.
@@ -80,6 +82,7 @@ def trust(
             if not keys.trusted:
                 names = " ".join(keys.fingerprints)
                 options = " ".join(f"--fingerprint {each['fingerprint']}" for each in listed)
+                options += f" --port {port}" if port else ""
                 typer.echo("compare with the hosts' own keys. If all are the same:")
                 typer.echo(f"scaler trust {names} --cluster {shlex.quote(cluster)} {options}")
 

@@ -62,7 +62,7 @@ def test_lint_names_the_request_and_how_to_approve_it(silent: Cluster) -> None:
     done = silent.scaler("lint", "n1", "--cluster", silent.where.name, "--output", "json")
     found = [each for each in json.loads(done.out)["data"]["findings"] if each["check"] == "serving"]
     assert [each["host"] for each in found] == ["n1"], done.out
-    assert found[0]["instead"].removeprefix("kubectl certificate approve ") in requests(silent)
+    assert found[0]["instead"].partition(" -- certificate approve ")[2] in requests(silent)
 
 
 def test_a_node_joins_though_the_only_worker_cannot_be_its_peer(silent: Cluster) -> None:
@@ -71,7 +71,7 @@ def test_a_node_joins_though_the_only_worker_cannot_be_its_peer(silent: Cluster)
     assert (code, told["data"]["added"]) == (0, ["n2"]), told
     (peer,) = told["data"]["warnings"]
     assert "node n1" in peer
-    assert "kubectl certificate approve" in peer
+    assert " -- certificate approve" in peer
     assert "scaler-verify" not in silent.kubectl("get", "namespaces")
 
 

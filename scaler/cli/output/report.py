@@ -70,7 +70,7 @@ class Report:
     def warn(self, message: str) -> None:
         """Report a warning at once, and for programs also in the result, if that has warnings."""
         self.say(f"warning: {message}")
-        self.warnings = [message]
+        self.warnings = list(dict.fromkeys([*self.warnings, message]))
 
     def line(self, value: dict[str, Any]) -> None:
         """Write one JSON line."""

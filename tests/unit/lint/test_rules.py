@@ -298,9 +298,14 @@ def test_a_serving_certificate_that_nobody_approved_is_found(
     ("machine", "error", "message", "instead"),
     [
         ({"serving": False}, True, "has no serving certificate", "systemctl restart kubelet"),
-        ({"serving": False, "serving_request": "csr-1"}, True, "has no serving", "kubectl certificate approve csr-1"),
+        (
+            {"serving": False, "serving_request": "csr-1"},
+            True,
+            "has no serving",
+            "scaler kubectl -- certificate approve csr-1",
+        ),
         ({"serving": True, "serving_ended": "2026-01-01"}, True, "expired on 2026-01-01", "systemctl restart kubelet"),
-        ({"serving": True, "serving_request": "csr-1"}, False, "waits", "kubectl certificate approve csr-1"),
+        ({"serving": True, "serving_request": "csr-1"}, False, "waits", "scaler kubectl -- certificate approve csr-1"),
     ],
 )
 def test_a_serving_certificate_is_told_with_what_is_wrong_and_how_to_approve_the_next(

@@ -78,4 +78,4 @@ def test_an_api_service_without_a_backend_is_named_if_the_namespace_stays(tmp_pa
     fakes.kube.add("APIService", "v1beta1.metrics.k8s.io", status=away)
     assert STEP.apply(fakes.context, fakes.hosts) == {}
     (warning,) = fakes.context.warnings
-    assert "kubectl delete apiservice v1beta1.metrics.k8s.io" in warning
+    assert "scaler kubectl -- delete apiservice v1beta1.metrics.k8s.io" in warning

@@ -35,7 +35,7 @@ def test_a_node_whose_kubelet_does_not_answer_is_no_peer_and_is_named_with_the_n
     assert peers(fakes) == {"old2", "old3"}
     (warning,) = fakes.context.warnings
     assert "exec and logs fail on node old1" in warning
-    assert "kubectl certificate approve csr-old1" in warning
+    assert "scaler kubectl -- certificate approve csr-old1" in warning
 
 
 def test_another_node_is_found_where_the_first_three_do_not_answer(fakes: Fakes) -> None:
