@@ -6,6 +6,7 @@ import hashlib
 from contextlib import suppress
 from typing import TYPE_CHECKING, Literal
 
+from scaler.app import addresses
 from scaler.app.networks import NetworkSnapshot
 from scaler.checks import preflight, probe
 from scaler.checks.preflight import Finding, Subject
@@ -46,12 +47,13 @@ def inspect(  # noqa: PLR0913 - all but three are named
 
     ``existing`` returns the state of the cluster's network and kube-proxy; it is called after the hosts were probed.
     """
-    results = on_each(
-        hosts,
-        lambda host: probe.read(
-            session.ssh, host, probe.request(session.cluster, host, becomes, ca, endpoints, model, leftovers)
-        ),
-    )
+
+    def read(host: Host) -> probe.Probed:
+        addresses.must_be_known([host])
+        wanted = probe.request(session.cluster, host, becomes, ca, endpoints, model, leftovers)
+        return probe.read(session.ssh, host, wanted)
+
+    results = on_each(hosts, read)
     findings, probed = [], {}
     for host in hosts:
         result = results[host.name]

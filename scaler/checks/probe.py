@@ -133,7 +133,7 @@ def read(ssh: Ssh, host: Host, wanted: dict[str, Any]) -> Probed:
     result = ssh.run(host, [host.connection.python, "-", json.dumps(public)], stdin=source, timeout=60)
     after = time.time()
     if result.status != 0:
-        python.must_be_usable(ssh, host)
+        python.must_be_usable(ssh, host, "the probe did not run")
         why = (result.err.strip().splitlines() or ["no output"])[-1]
         raise PreflightError(
             f"{host.name}: the probe did not run with {host.connection.python}: {why}",

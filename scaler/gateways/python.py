@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host
 
 
-def must_be_usable(ssh: Ssh, host: Host) -> None:
+def must_be_usable(ssh: Ssh, host: Host, failed: str = "scripts cannot run") -> None:
     """Raise PreflightError if the interpreter of ``host`` is missing or too old; the hint names the package."""
     result = ssh.run(host, [host.connection.python, "--version"], timeout=20)
     # Python 2 prints its version to standard error.
@@ -22,8 +22,8 @@ def must_be_usable(ssh: Ssh, host: Host) -> None:
         return
     release = ssh.run(host, ["cat", "/etc/os-release"], timeout=20).out
     names = dict(re.findall(r"""(?m)^(ID|VERSION_ID)=["']?([^"'\s]*)""", release))
-    found = f"is Python {version[1]}" if version else "does not run"
+    found = f"it is Python {version[1]}" if version else "it is missing or broken"
     raise PreflightError(
-        f"{host.name}: {host.connection.python} {found}; Python {systems.PYTHON} or newer is needed",
+        f"{host.name}: {failed} with {host.connection.python}: {found}; Python {systems.PYTHON} or newer is needed",
         hint=systems.python_remedy(names.get("ID", ""), names.get("VERSION_ID", "")),
     )

@@ -27,6 +27,8 @@ class FakeMachine:
     running: set[str] = field(default_factory=lambda: {"kubelet.service", "kube-proxy.service"})
     stubborn: str = ""
     log: str = "kubelet: a line of its log"
+    # Units that crash, with their logs.
+    crashing: dict[str, str] = field(default_factory=dict)
     # Bytes that its etcd has sent to storage.
     stored: int = 0
     proxy_mode: str = "iptables"
@@ -97,6 +99,14 @@ class FakeSsh:
             case ["containerd", "--version"] | ["find", *_]:
                 # No runtime, and no cache.
                 return SshResult(1, "", "")
+            case ["systemctl", "show", "--property=Id,ActiveState,SubState,NRestarts", *units]:
+                states = {
+                    True: "NRestarts=7\nActiveState=activating\nSubState=auto-restart",
+                    False: "NRestarts=0\nActiveState=active\nSubState=running",
+                }
+                return SshResult(0, "\n".join(f"Id={unit}\n{states[unit in machine.crashing]}\n" for unit in units), "")
+            case ["journalctl", "-u", unit, *_] if unit in machine.crashing:
+                return SshResult(0, f"{machine.crashing[unit]}\n", "")
             case ["journalctl", *_]:
                 return SshResult(0, f"{machine.log}\n", "")
             case ["sh", "-c", script] if "write_bytes" in script:

@@ -75,7 +75,8 @@ def test_the_example_is_an_inventory() -> None:
 def test_the_example_reads_with_every_variable_set(tmp_path: Path) -> None:
     whole = tmp_path / "whole"
     shutil.copytree(EXAMPLE, whole)
-    everything = re.sub(r"^# ([a-z_]+: .+)$", r"\1", TEXT, flags=re.MULTILINE)
+    # No two hosts can have the same node_ip.
+    everything = re.sub(r"^# (?!node_ip:)([a-z_]+: .+)$", r"\1", TEXT, flags=re.MULTILINE)
     (whole / "group_vars" / "all.yml").write_text(everything, encoding="utf-8")
     cluster = inventory.read(whole)
     assert cluster.settings.master_is_worker is False

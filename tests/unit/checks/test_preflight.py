@@ -81,7 +81,7 @@ SAYS_2 = cluster(settings=settings(kubernetes_version="1.31.2", containerd_versi
 OLD_RUNC = cluster(settings=settings(**{**STORE, "containerd_version": "1.6.20", "runc_version": "0.1.1"}))
 STORE_TOO_NEW = cluster(settings=settings(**STORE))
 CALICO = cluster(settings=settings(cni="calico"))
-TRUSTED = {"name": "trusted", "accepts": True, "sources": ["10.244.0.0/16"]}
+TRUSTED = {"name": "trusted", "accepts": True, "sources": ["192.0.2.0/24"]}
 FAULTS: list[tuple[str, dict[str, Any], str]] = [
     ("disk", space(free=70 << 30, size=500 << 30), "has 14% of its space free"),
     ("disk", space(inodes=10**6, free_inodes=40_000), "has 4% of its inodes free"),
@@ -154,7 +154,7 @@ FAULTS: list[tuple[str, dict[str, Any], str]] = [
     ("system", {"systemd_version": "219", "becomes": "etcd"}, "has systemd 219"),
     ("balancer", {"balancers": {"haproxy": "1.5.18"}}, "has haproxy 1.5.18, 1.8 or newer is needed"),
     ("container", {"container": "lxc", "may_lower_oom_score": False}, "is a container (lxc)"),
-    ("firewalld", {"firewalld": {"runtime": [{"name": "public"}, TRUSTED]}}, "does not open 10250/tcp"),
+    ("firewalld", {"firewalld": {"runtime": [{"name": "public"}, TRUSTED]}}, "rejects the packets of pods"),
     ("network_manager", {"network_manager": {}, "cluster": CALICO}, "NetworkManager may take over cali*"),
 ]
 

@@ -15,6 +15,7 @@ _routed_bundle:
       units: [pod-routes.service]
     - dest: /etc/systemd/system/pod-routes.service
       template: routed/pod-routes.service.j2
+      runs_python: true
       when: "{{ _routed_wanted }}"
       units: [pod-routes.service]
   units:
