@@ -65,7 +65,7 @@ def read(directory: Path) -> WorkerModel:
             if not file.secret or place_of(directory, path).exists()
         }
     except OSError as e:
-        hint = "restore it, or write the model again: scaler adopt --refresh --reference NODE --name CLUSTER"
+        hint = "restore it, or write the model again: scaler adopt --refresh --reference NODE"
         raise InputError(f"{e.filename}: {e.strerror}", hint=hint) from e
     except ValidationError as e:
         raise input_error(str(index), e) from e

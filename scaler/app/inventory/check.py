@@ -88,5 +88,5 @@ def _todo(cluster: Cluster) -> Iterator[Todo]:
     if not settings.admin_kubeconfig.exists():
         yield Todo(
             f"{settings.admin_kubeconfig} is missing",
-            f"scaler init {option} creates it with a new cluster; for an existing one, copy an administrator's",
+            f"for an existing cluster, copy an administrator's; for a new one: scaler init {option}",
         )

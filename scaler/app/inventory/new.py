@@ -138,7 +138,7 @@ def place(name: str) -> Path:
     if existing or (directory.exists() and (not directory.is_dir() or any(directory.iterdir()))):
         raise InputError(
             f"{existing or directory} exists already: it is left as it is",
-            hint=f"see it with: scaler inventory show --cluster {name}; or choose another name",
+            hint=f"see it with: scaler inventory show --cluster {shlex.quote(name)}; or choose another name",
         )
     return directory
 
