@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import reprlib
 from datetime import date
 from typing import TYPE_CHECKING
@@ -15,8 +16,10 @@ if TYPE_CHECKING:
 
     from pydantic_core import ErrorDetails
 
+# USER:PASSWORD@ of a URL, whichever characters the password has.
+_LOGIN = re.compile(r"[^'\"/:@]*:(?!//)(?!\s).*@")
 _SHORT = reprlib.Repr()
-_SHORT.maxstring, _SHORT.maxlevel = 200, 2
+_SHORT.maxstring, _SHORT.maxlevel = 300, 2
 
 
 class Value(BaseModel):
@@ -40,6 +43,10 @@ def message_of(finding: ErrorDetails) -> str:
     return (wants_text and needs_quotes(finding["input"])) or finding["msg"].removeprefix("Value error, ")
 
 
+def _shown(value: object) -> str:
+    return _LOGIN.sub("***@", _SHORT.repr(value))
+
+
 def input_error(
     where: str,
     error: ValidationError,
@@ -60,7 +67,7 @@ def input_error(
         value = finding["input"]
         # The input of a finding about a whole model is all its fields; the message names those that matter.
         result = finding["type"] != "missing" and not (isinstance(value, dict) and finding["type"] == "value_error")
-        given = f" (given: {_SHORT.repr(value)})" if result else ""
+        given = f" (given: {_shown(value)})" if result else ""
         message = message_of(finding)
         if value is None and finding["type"].endswith("_type"):
             message, given = "has no value", ""
