@@ -112,10 +112,13 @@ class Store:
 
     def verify(self, binaries: Iterable[Binary], progress: Callable[[str], None]) -> None:
         """Ensure that all ``binaries`` are on this machine and match their digests."""
-        for binary in binaries:
-            if binary not in self._seen:
-                progress(f"verifying {binary.path}")
-                self.path(binary)
+        new = [binary for binary in dict.fromkeys(binaries) if binary not in self._seen]
+        if new:
+            progress(f"verifying {new[0].path}" if len(new) == 1 else f"verifying the digests of {len(new)} binaries")
+        for binary in new:
+            if self._remote and binary.path in self._manifest and not (self.root / binary.path).is_file():
+                progress(f"downloading {binary.path}")
+            self.path(binary)
 
 
 def read_manifest(path: Path, *, hint: str = "") -> dict[str, str]:
