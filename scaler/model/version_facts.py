@@ -95,6 +95,7 @@ class Facts(Value):
     cgroup_v1: dict[Literal["maintenance", "refused"], str]
     etcd_default: dict[str, str]
     etcd_min: dict[str, str]
+    coredns_image: dict[str, str]
     skew: dict[str, int]
 
     def flag(self, component: str, name: str) -> Row | None:

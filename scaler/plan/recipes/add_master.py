@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import GuardError, PreflightError
 from scaler.plan import quorum
+from scaler.plan.endpoint import single_master_warnings
 from scaler.plan.plan import Plan, StepSpec
 from scaler.plan.recipes import add_node
 
@@ -76,7 +77,7 @@ def plan(
     """Return the plan that makes ``hosts`` masters, one after the other; empty if all of them are already."""
     changing = [host for host in hosts if stands[host.name] is not HostState.PRESENT]
     result = aloud([h.name for h in changing], voters, allow_even=allow_even) if cluster.own_etcd else []
-    result += _without_the_vip(cluster, changing)
+    result += _without_the_vip(cluster, changing) + single_master_warnings(cluster)
     steps = [step for host in changing for step in _steps(host, cluster, state, stands[host.name], existing)]
     return Plan(
         change="add-master",

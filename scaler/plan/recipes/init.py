@@ -16,6 +16,10 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster
 
 CHANGE = "init"
+_NO_DNS = (
+    "coredns_image is not set, so the cluster gets no DNS and pods cannot resolve names: set it in the inventory, "
+    "or deploy a DNS yourself with a Service at cluster_dns"
+)
 BEFORE_NODES = (
     "pki_made",
     "etcd_installed",
@@ -52,6 +56,7 @@ def plan(cluster: Cluster, *, network: bool = False) -> Plan:
         cluster=cluster.name,
         hosts=tuple({h.name: h for h in (*cluster.masters, *cluster.etcd, *cluster.loadbalancers)}.values()),
         steps=tuple(steps),
+        warnings=() if cluster.settings.coredns_image else (_NO_DNS,),
         untouched="no other host is contacted",
         on_failure="stop",
         makes="masters",

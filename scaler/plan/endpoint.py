@@ -1,0 +1,24 @@
+"""Warn about an API endpoint that depends on one master."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler import assets
+
+if TYPE_CHECKING:
+    from scaler.model.inventory import Cluster
+
+
+def single_master_warnings(cluster: Cluster) -> list[str]:
+    """Return a warning if ``api_endpoint`` is one master's own address, for a cluster with several masters."""
+    settings = cluster.settings
+    if settings.vip or settings.balancer_on_each_node:
+        return []
+    return [
+        f"api_endpoint {settings.api_endpoint} is {master.name}'s own address: while {master.name} is down, workers "
+        "and kubectl cannot reach the API, even with several masters. Use a VIP or a load balancer; "
+        f"see {assets.page('reference/load-balancers.md')}"
+        for master in cluster.masters
+        if settings.api_host in {master.name, master.address, master.connection.address}
+    ]
