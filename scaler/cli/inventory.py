@@ -12,7 +12,7 @@ import typer
 from scaler.cli.options import Cluster, Format, PlanOnly, Yes
 from scaler.cli.output.report import Output, reporting
 from scaler.cli.run_change import confirm
-from scaler.errors import InputError
+from scaler.errors import InputError, all_mistakes
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -33,9 +33,9 @@ _OFFLINE = (
 )
 _NEW = """Examples:
 
-scaler inventory new prod --masters 192.0.2.11 --standby 192.0.2.21,192.0.2.22
+scaler inventory new prod --masters 192.0.2.11,192.0.2.12,192.0.2.13 --loadbalancers 192.0.2.10 --workers 192.0.2.21
 
-scaler inventory new prod --masters m1=192.0.2.11,m2=192.0.2.12 --loadbalancers lb1=192.0.2.10 --set ansible_user=ops
+scaler inventory new prod --masters m1.example.com,m2.example.com,m3.example.com --vip 192.0.2.10 --set ansible_user=ops
 
 scaler inventory new prod --from-kubeconfig ~/.kube/config"""
 _HOSTS = "[NAME=]ADDRESS,…"
@@ -51,6 +51,18 @@ def new(
         list[str], typer.Option(metavar=_HOSTS, help="Hosts with HAProxy or nginx in front of the API servers.")
     ] = [],  # noqa: B006 - as above
     etcd: Annotated[list[str], typer.Option(metavar=_HOSTS, help="Members of etcd, if it is not on the masters.")] = [],  # noqa: B006 - as above
+    vip: Annotated[
+        str,
+        typer.Option(
+            metavar="ADDRESS",
+            help="A free address for the API, which Keepalived moves between the load balancers, or else the masters.",
+            show_default=False,
+        ),
+    ] = "",
+    node_ip: Annotated[
+        list[str],
+        typer.Option(metavar="NAME=ADDRESS,…", help="Addresses in the cluster, if they are not those for SSH."),
+    ] = [],  # noqa: B006 - as above
     from_kubeconfig: Annotated[
         Path | None,
         typer.Option(metavar="FILE", help="Read hosts, versions and networks from the API of an existing cluster."),
@@ -62,16 +74,22 @@ def new(
 ) -> None:
     """Write a first inventory, which explains every variable. Nothing that exists is overwritten.
 
+    An ADDRESS of a host can be a DNS name. Several masters need --vip or --loadbalancers.
     Without options, the hosts are prompted for. No host is contacted.
     """
     with reporting("inventory new", output) as report:
         from scaler.app.inventory import existing
         from scaler.app.inventory import new as use_case
+        from scaler.cli.output import inventory_view
 
         directory = use_case.place(name)
+        own = _variables(variables) | ({"vip": vip} if vip else {})
+        node_ips = use_case.node_ips(node_ip)
         asks = sys.stdin.isatty() and output is Output.text
         if not masters and from_kubeconfig is None and asks:
             masters, loadbalancers, workers = map(_prompt, ("masters", "loadbalancers", "workers"))
+            if "," in masters[0] and not any(loadbalancers) and not own.keys() & {"vip", "api_endpoint"}:
+                own |= _prompt_for_endpoint()
         given = use_case.hosts(
             {
                 "masters": masters,
@@ -81,21 +99,26 @@ def new(
                 "standby": standby,
             }
         )
-        own = _variables(variables)
         if from_kubeconfig is None:
-            draft = use_case.of_new_cluster(given, own)
+            draft = use_case.of_new_cluster(given, node_ips, own)
         else:
             report.say(f"querying the cluster of {from_kubeconfig}")
-            draft = use_case.of_existing_cluster(given, existing.read(from_kubeconfig.expanduser()), own)
-        versions = _versions(draft.variables)
+            draft = use_case.of_existing_cluster(given, node_ips, existing.read(from_kubeconfig.expanduser()), own)
+        versions = _versions(draft.variables, dns=from_kubeconfig is None)
         chosen = sorted(versions.keys() - draft.variables.keys())
         draft = draft.with_variables(versions)
         if asks:
             answers = {each: typer.prompt(f"{each} (not reported by the API)") for each in draft.missing}
             draft = draft.with_variables(answers)
-        use_case.write(directory, draft)
+        warnings = use_case.warnings(use_case.write(directory, draft), draft, given)
         steps = [f"scaler {step}" for step in use_case.next_steps(draft, given, name)]
-        data = {"directory": str(directory), "groups": draft.groups, "chosen": chosen, "next": steps}
+        data = {
+            "directory": str(directory),
+            "groups": draft.groups,
+            "chosen": chosen,
+            "next": steps,
+            "warnings": warnings,
+        }
 
         def show() -> None:
             typer.echo(f"{directory}: written")
@@ -103,9 +126,11 @@ def new(
                 typer.echo(
                     f"  {group}: {', '.join(f'{host} ({address})' for host, address in hosts.items()) or 'none'}"
                 )
+            typer.echo(f"  API endpoint: {draft.variables['api_endpoint']}")
             if chosen:
-                values = ", ".join(f"{each} {versions[each]}" for each in chosen)
-                typer.echo(f"chosen to match, check them in group_vars/all.yml: {values}")
+                typer.echo(f"defaults for Kubernetes {versions['kubernetes_version']}, in group_vars/all.yml:")
+                typer.echo("\n".join(f"  {each}: {versions[each]}" for each in chosen))
+            inventory_view.warn(warnings)
             typer.echo("next:\n" + "\n".join(f"  {step}" for step in steps))
 
         report.result(data, show)
@@ -117,24 +142,36 @@ def _prompt(group: str) -> list[str]:
     return [typer.prompt(text, default=None if needed else "", show_default=False)]
 
 
+def _prompt_for_endpoint() -> dict[str, object]:
+    typer.echo("Several masters need one endpoint that does not depend on a single master.")
+    text = "a free address as VIP, or HOST:PORT of your own load balancer (empty: none)"
+    answer = typer.prompt(text, default="", show_default=False).strip()
+    has_port = answer.count(":") == 1 or "]:" in answer
+    return {"api_endpoint" if has_port else "vip": answer} if answer else {}
+
+
 def _variables(words: list[str]) -> dict[str, object]:
     """Return the variables of --set: lists, maps, integers and booleans as in YAML, everything else as text."""
-    import yaml
-
+    from scaler.gateways import safe_yaml
     from scaler.lab.inventory import variables
 
     found = dict[str, object]()
     for name, text in variables(words).items():
         try:
-            value = yaml.safe_load(text)
-        except yaml.YAMLError as e:
-            raise InputError(f"--set {name}={text}: not YAML: {' '.join(str(e).split())}") from e
-        found[name] = value if isinstance(value, bool | int | list | dict) else text
+            value = safe_yaml.load(f"--set {name}", text)
+        except InputError:
+            if text.lstrip().startswith(("[", "{")):
+                raise
+            value = text
+        # YAML also reads 010 and 1:30 as integers.
+        found[name] = (
+            value if isinstance(value, bool | list | dict) or (isinstance(value, int) and str(value) == text) else text
+        )
     return found
 
 
-def _versions(known: Mapping[str, object]) -> dict[str, object]:
-    """Return the versions of all components: the ``known`` ones, and others that match them."""
+def _versions(known: Mapping[str, object], *, dns: bool) -> dict[str, object]:
+    """Return the versions of all components: the ``known`` ones, and others that match them; with ``dns``, CoreDNS."""
     from scaler.lab.components.versions import choose
     from scaler.lab.inventory import VARIABLES
     from scaler.model.version_facts import facts
@@ -144,6 +181,8 @@ def _versions(known: Mapping[str, object]) -> dict[str, object]:
     kubernetes = choose({name: version for name, version in given.items() if name == "kubernetes"})["kubernetes"]
     found = choose({"etcd": newest_row(facts().etcd_default, kubernetes) or "", **given, "kubernetes": kubernetes})
     versions: dict[str, object] = {VARIABLES[name]: version for name, version in found.items() if name in VARIABLES}
+    if dns:
+        versions["coredns_image"] = known.get("coredns_image", newest_row(facts().coredns_image, kubernetes))
     return {"runtime_source": "store", **versions} if "containerd" in found else versions
 
 
@@ -152,16 +191,22 @@ def show(cluster: Cluster, output: Format = Output.text) -> None:
     """Show what scaler understands of an inventory.
 
     These are hosts, groups, connections and variables, without secrets.
+    Inventories of other tools, like kubespray, are shown as they are.
     """
     with reporting("inventory show", output) as report:
+        from scaler.app.inventories import read_managed
         from scaler.app.inventory import show as use_case
-        from scaler.app.session import read_any
+        from scaler.app.inventory.check import inspect
         from scaler.cli.output import inventory_view
-        from scaler.model.cloud_cluster import CloudCluster
 
-        known = read_any(cluster)
-        data = use_case.managed(known) if isinstance(known, CloudCluster) else use_case.data(known)
-        report.result(data, partial(inventory_view.show, data, known.settings))
+        if managed := read_managed(cluster):
+            data = use_case.managed(managed)
+            report.result(data, partial(inventory_view.show, data, managed.settings))
+            return
+        found = inspect(cluster)
+        data, settings = use_case.data(found), found.cluster.settings if found.cluster else None
+        error = all_mistakes(found.mistakes) if found.mistakes else None
+        report.result(data, partial(inventory_view.show, data, settings), error)
 
 
 @commands.command("check", epilog="Example: scaler inventory check --cluster prod")
@@ -173,16 +218,22 @@ def check(cluster: Cluster, output: Format = Output.text) -> None:
     """
     with reporting("inventory check", output) as report:
         from scaler.app.inventory import check as use_case
+        from scaler.cli.output import inventory_view
 
         checked = use_case.check(cluster, _check_jobs)
         data = {
             "mistakes": [{"message": each.message, "hint": each.hint} for each in checked.mistakes],
             "todo": [each._asdict() for each in checked.todo],
+            "warnings": list(checked.warnings),
+            "ignored_hosts": [each._asdict() for each in checked.ignored],
         }
 
         def show() -> None:
             if checked.cluster and not checked.mistakes:
-                typer.echo(f"cluster {checked.cluster.name}, {checked.cluster.directory}: no mistakes")
+                count = len(checked.warnings)
+                state = f"{count} warning{'s' * (count > 1)}" if count else "no mistakes"
+                typer.echo(f"cluster {checked.cluster.name}, {checked.cluster.directory}: {state}")
+            inventory_view.warn(checked.warnings)
             for each in checked.todo:
                 typer.echo(f"{each.what}\n  next: {each.next}")
 

@@ -13,11 +13,13 @@ from scaler.drivers import cni, lb
 from scaler.errors import InputError, ScalerError, all_mistakes
 from scaler.gateways import inventory, kubeconfig, manifests
 from scaler.gateways.parallel import caught
+from scaler.plan.endpoint import single_master_warnings
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator
+    from collections.abc import Callable, Iterable, Iterator, Sequence
     from pathlib import Path
 
+    from scaler.gateways.inventory.ignored import IgnoredHost
     from scaler.model.cloud_cluster import CloudCluster
     from scaler.model.inventory import Cluster
 
@@ -35,6 +37,8 @@ class Checked(NamedTuple):
     cluster: Cluster | CloudCluster | None
     mistakes: tuple[ScalerError, ...]
     todo: tuple[Todo, ...] = ()
+    warnings: tuple[str, ...] = ()
+    ignored: Sequence[IgnoredHost] = ()
 
     @property
     def error(self) -> InputError | None:
@@ -47,11 +51,26 @@ def check(name: str, more: Callable[[Cluster | CloudCluster], object]) -> Checke
     try:
         if managed := read_managed(name):
             return Checked(managed, _errors([partial(more, managed)]))
-        cluster = inventory.read(place_of(name))
+        found = inspect(name)
     except InputError as e:
         return Checked(None, (e,))
-    mistakes = _errors([*_checks(cluster), partial(more, cluster)])
-    return Checked(cluster, mistakes, () if mistakes else tuple(_todo(cluster)))
+    cluster = found.cluster
+    if cluster is None:
+        return Checked(None, tuple(found.errors), (), tuple(found.warnings), found.ignored)
+    mistakes = (*found.mistakes, *_errors([*_checks(cluster), partial(more, cluster)]))
+    # Before init, hosts on standby may be meant as masters, and the endpoint can still change.
+    several = len(cluster.masters) > 1 or (cluster.standby and not cluster.settings.admin_kubeconfig.exists())
+    warnings = (*found.warnings, *(single_master_warnings(cluster) if several else ()))
+    return Checked(cluster, mistakes, () if mistakes else tuple(_todo(cluster)), warnings, found.ignored)
+
+
+def inspect(name: str) -> inventory.Inspected:
+    """Read as much as possible of the self-managed cluster ``name``; an unknown driver is one of its mistakes."""
+    found = inventory.inspect(place_of(name))
+    if found.cluster is None:
+        return found
+    settings = found.cluster.settings
+    return found._replace(mistakes=_errors([partial(cni.of, settings.cni), partial(lb.of, settings.loadbalancer)]))
 
 
 def _errors(checks: Iterable[Callable[[], object]]) -> tuple[ScalerError, ...]:
@@ -61,8 +80,6 @@ def _errors(checks: Iterable[Callable[[], object]]) -> tuple[ScalerError, ...]:
 def _checks(cluster: Cluster) -> Iterator[Callable[[], object]]:
     """Yield the checks of everything that the inventory names."""
     settings = cluster.settings
-    yield partial(cni.of, settings.cni)
-    yield partial(lb.of, settings.loadbalancer)
     yield partial(digests.missing, settings)
     if settings.admin_kubeconfig.exists():
         yield partial(kubeconfig.read, settings.admin_kubeconfig)
@@ -81,6 +98,9 @@ def _must_be_there(path: Path) -> None:
 def _todo(cluster: Cluster) -> Iterator[Todo]:
     """Yield what commands need and a new inventory does not have yet, in the order of the first day."""
     settings, option = cluster.settings, f"--cluster {shlex.quote(argument(cluster))}"
+    for host in cluster.hosts().values():
+        if host.unresolved:
+            yield Todo(f"{host.name}: {host.unresolved}", "correct DNS, or set its node_ip")
     if unknown := trust.unknown(cluster):
         yield Todo(f"{settings.known_hosts} has no SSH key of {', '.join(unknown)}", f"scaler trust {option}")
     if lacking := digests.missing(settings).published:

@@ -7,6 +7,7 @@ import re
 import shlex
 from importlib.resources import files
 from pathlib import Path
+from types import MappingProxyType
 from typing import TYPE_CHECKING, NamedTuple
 
 import jinja2
@@ -14,16 +15,19 @@ import jinja2
 from scaler import assets
 from scaler.app.inventories import directory_of
 from scaler.errors import InputError
-from scaler.gateways import inventory
+from scaler.gateways import inventory, safe_yaml
 from scaler.gateways.files import new_directory, write_atomically
 from scaler.gateways.places import roots
 from scaler.model.endpoints import join_host_port
 from scaler.model.inventory import Settings
+from scaler.model.names import canonical, is_address
+from scaler.plan.endpoint import single_master_warnings
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
 
     from scaler.app.inventory.existing import Existing
+    from scaler.model.inventory import Cluster
 
 # The first letters of hosts that are given without a name.
 LETTERS = {"masters": "m", "etcd": "e", "loadbalancers": "lb", "workers": "w", "standby": "w"}
@@ -33,11 +37,15 @@ _GIT_IGNORE = "# These hold the cluster's keys.\npki/\nadmin.kubeconfig\n"
 
 
 class Draft(NamedTuple):
-    """What is known of the new inventory: the addresses of its hosts by group and name, and its variables."""
+    """What is known of the new inventory: the addresses of its hosts by group and name, and its variables.
+
+    ``node_ips`` has the addresses in the cluster that differ from those for SSH.
+    """
 
     groups: Mapping[str, Mapping[str, str]]
     variables: Mapping[str, object]
     kubeconfig: str = ""
+    node_ips: Mapping[str, str] = MappingProxyType({})
 
     def with_variables(self, more: Mapping[str, object]) -> Draft:
         """Return the draft with ``more`` variables."""
@@ -50,8 +58,13 @@ class Draft(NamedTuple):
         return tuple(sorted(required - {"cluster_name", *_FILES} - self.variables.keys()))
 
 
-def of_new_cluster(given: Mapping[str, Mapping[str, str]], variables: Mapping[str, object]) -> Draft:
-    """Return the inventory of a cluster that scaler init creates: its first master, and all other nodes on standby."""
+def of_new_cluster(
+    given: Mapping[str, Mapping[str, str]], node_ips: Mapping[str, str], variables: Mapping[str, object]
+) -> Draft:
+    """Return the inventory of a cluster that scaler init creates: its first master, and all other nodes on standby.
+
+    With a VIP and without load balancers, the masters are the load balancers.
+    """
     masters, etcd = (list(given.get(group, {}).items()) for group in ("masters", "etcd"))
     if not masters:
         raise InputError("a cluster has one master at least", hint="like --masters m1=192.0.2.11")
@@ -59,14 +72,18 @@ def of_new_cluster(given: Mapping[str, Mapping[str, str]], variables: Mapping[st
     groups = {
         "masters": dict(masters[:1]),
         "etcd": dict(etcd[:1] or masters[:1]),
-        "loadbalancers": dict(given.get("loadbalancers", {})),
+        "loadbalancers": dict(given.get("loadbalancers") or (masters if variables.get("vip") else {})),
         "standby": dict(others),
     }
-    return Draft(groups, {**_NETWORKS, "api_endpoint": _endpoint(groups), **variables})
+    endpoint = _endpoint({**groups, "masters": dict(masters)}, node_ips, variables)
+    return Draft(groups, {**_NETWORKS, "api_endpoint": endpoint, **variables}, node_ips=node_ips)
 
 
 def of_existing_cluster(
-    given: Mapping[str, Mapping[str, str]], known: Existing, variables: Mapping[str, object]
+    given: Mapping[str, Mapping[str, str]],
+    node_ips: Mapping[str, str],
+    known: Existing,
+    variables: Mapping[str, object],
 ) -> Draft:
     """Return the inventory of a running cluster; groups that are ``given`` replace those that the API reports."""
     masters = given.get("masters") or known.masters
@@ -76,7 +93,8 @@ def of_existing_cluster(
         "etcd": given.get("etcd") or masters,
         "workers": given.get("workers") or known.workers,
     }
-    return Draft(groups, {"api_endpoint": _endpoint(groups), **known.variables, **variables}, known.kubeconfig)
+    endpoint = _endpoint(groups, node_ips, variables)
+    return Draft(groups, {"api_endpoint": endpoint, **known.variables, **variables}, known.kubeconfig, node_ips)
 
 
 def next_steps(draft: Draft, given: Mapping[str, Mapping[str, str]], name: str) -> Iterator[str]:
@@ -90,35 +108,74 @@ def next_steps(draft: Draft, given: Mapping[str, Mapping[str, str]], name: str) 
         )
         return
     yield from (f"trust {option}", f"inventory digests {option}", f"init {option}")
+    if members := [name for name in list(given.get("etcd", ()))[1:] if name not in given["masters"]]:
+        yield f"add-etcd {' '.join(members)} {option}"
     if masters := list(given["masters"])[1:]:
         yield f"add-master {' '.join(masters)} {option}"
     if workers := given.get("workers"):
         yield f"add-node {' '.join(workers)} {option}"
 
 
-def _endpoint(groups: Mapping[str, Mapping[str, str]]) -> str:
-    address = next(iter({**groups.get("loadbalancers", {}), **groups["masters"]}.values()))
-    return join_host_port(address, 6443)
+def warnings(cluster: Cluster, draft: Draft, given: Mapping[str, Mapping[str, str]]) -> list[str]:
+    """Return the warnings about the inventory that was written from ``draft``."""
+    found = [f"{host.name}: {host.unresolved}" for host in cluster.hosts().values() if host.unresolved]
+    if len(given.get("masters") or draft.groups["masters"]) > 1 and (single := single_master_warnings(cluster)):
+        again = "api_endpoint cannot change after init: delete this inventory, and add --vip or --loadbalancers"
+        found += [*single, *([] if draft.kubeconfig else [again])]
+    balancers = cluster.loadbalancers
+    if len(balancers) > 1 and cluster.settings.api_host in {balancers[0].address, balancers[0].connection.address}:
+        found.append(f"api_endpoint is {balancers[0].name}'s address: without a vip, no other load balancer is used")
+    return found
+
+
+def _endpoint(
+    groups: Mapping[str, Mapping[str, str]], node_ips: Mapping[str, str], variables: Mapping[str, object]
+) -> str:
+    """Return the endpoint at the VIP, or else at the first load balancer, or else at the first master."""
+    balancers = groups.get("loadbalancers", {})
+    first = next(iter(balancers or groups["masters"]), "")
+    address = variables.get("vip") or node_ips.get(first) or {**groups["masters"], **balancers}.get(first, "")
+    # On a master, port 6443 belongs to its API server.
+    return join_host_port(str(address), 8443 if balancers.keys() & groups["masters"].keys() else 6443)
 
 
 def hosts(given: Mapping[str, Iterable[str]]) -> dict[str, dict[str, str]]:
-    """Return the hosts of each group, which are written as NAME=ADDRESS or ADDRESS, separated by commas."""
-    words = {group: [word.strip() for each in texts for word in each.split(",")] for group, texts in given.items()}
-    taken = {word.partition("=")[0] for each in words.values() for word in each if "=" in word}
+    """Return the hosts of each group, which are written as NAME=ADDRESS or ADDRESS, separated by commas.
+
+    An address can be a DNS name. A host that is in another group too can be given by its name or address alone.
+    """
+    words = {group: _words(texts) for group, texts in given.items()}
+    addresses = dict[str, str]()
+    for group, each in words.items():
+        for name, _, address in (word.partition("=") for word in each if "=" in word):
+            if addresses.setdefault(name, address) != address:
+                raise InputError(f"--{group} {name}={address}: there are two hosts called {name}")
     found = dict[str, dict[str, str]]()
     for group, each in words.items():
-        if not any(each):
-            continue
-        found[group] = {}
-        for word in filter(None, each):
-            name, equals, address = word.partition("=")
-            if not equals:
-                name, address = _free(LETTERS[group], taken), word
-                taken.add(name)
-            if name in found[group]:
-                raise InputError(f"--{group} {word}: there are two hosts called {name}")
-            found[group][name] = address
+        for word in each:
+            name = word.partition("=")[0]
+            if name not in addresses:
+                same = next((other for other, address in addresses.items() if address == word), None)
+                name = same or (_free(LETTERS[group], set(addresses)) if is_address(word) else canonical(word))
+                addresses[name] = word
+            if name in found.setdefault(group, {}):
+                raise InputError(f"--{group} {word}: the host {name} is there twice")
+            found[group][name] = addresses[name]
     return found
+
+
+def node_ips(texts: Iterable[str]) -> dict[str, str]:
+    """Return the address in the cluster of each host, from NAME=ADDRESS, separated by commas."""
+    found = dict[str, str]()
+    for word in _words(texts):
+        name, _, address = word.partition("=")
+        if not address or found.setdefault(name, address) != address:
+            raise InputError(f"--node-ip {word}: give each host once, as NAME=ADDRESS", hint="like m1=10.0.0.11")
+    return found
+
+
+def _words(texts: Iterable[str]) -> list[str]:
+    return [word for text in texts for word in map(str.strip, text.split(",")) if word]
 
 
 def _free(letters: str, taken: set[str]) -> str:
@@ -143,8 +200,11 @@ def place(name: str) -> Path:
     return directory
 
 
-def write(directory: Path, draft: Draft) -> None:
+def write(directory: Path, draft: Draft) -> Cluster:
     """Write the inventory, read it as every command does, and only then give it its name."""
+    names = dict.fromkeys(name for group in draft.groups.values() for name in group)
+    if unknown := sorted(draft.node_ips.keys() - names):
+        raise InputError(f"--node-ip: there is no host {unknown[0]}", hint=f"the hosts are {', '.join(names)}")
     if draft.missing:
         options = " ".join(f"--set {each}=…" for each in draft.missing)
         raise InputError(f"the API does not report {', '.join(draft.missing)}", hint=f"add {options}")
@@ -153,7 +213,7 @@ def write(directory: Path, draft: Draft) -> None:
         for name, text in texts.items():
             write_atomically(fresh / name, text.encode(), mode=0o600 if name == "admin.kubeconfig" else 0o644)
         try:
-            inventory.read(fresh)
+            return inventory.read(fresh)
         except InputError as e:
             raise InputError(e.message.replace(f"{fresh}/", ""), hint=e.hint or "nothing was written") from e
 
@@ -161,12 +221,13 @@ def write(directory: Path, draft: Draft) -> None:
 def _files(directory: Path, draft: Draft) -> dict[str, str]:
     known = dict[str, str]()
 
+    def host(name: str, address: str) -> str:
+        node_ip = f", node_ip: {_text(draft.node_ips[name])}" if name in draft.node_ips else ""
+        return f" {{ansible_host: {_text(address)}{node_ip}}}"
+
     def lines(group: Mapping[str, str]) -> str:
         """Return the hosts of a group; a host's variables are written once, where it comes first."""
-        rows = [
-            f"        {name}:" if name in known else f"        {name}: {{ansible_host: {_text(address)}}}"
-            for name, address in group.items()
-        ]
+        rows = [f"        {_text(name)}:{'' if name in known else host(name, group[name])}" for name in group]
         known.update(group)
         return "\n".join(["      hosts:", *rows]) if rows else "      hosts: {}"
 
@@ -183,8 +244,10 @@ def _files(directory: Path, draft: Draft) -> dict[str, str]:
     return {**found, "admin.kubeconfig": draft.kubeconfig} if draft.kubeconfig else found
 
 
-def _text(address: str) -> str:
-    return address if re.fullmatch(r"[0-9]+(\.[0-9]+){3}", address) else json.dumps(address)
+def _text(word: str) -> str:
+    """Return a name or an address for YAML, in quotes unless it is text without them."""
+    plain = re.fullmatch(r"[a-z0-9][-a-z0-9.]*", word) and safe_yaml.load(word, word) == word
+    return word if plain else json.dumps(word)
 
 
 def _with(text: str, name: str, value: object) -> str:

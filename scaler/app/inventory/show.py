@@ -6,8 +6,9 @@ import re
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
+    from scaler.gateways.inventory import Inspected
     from scaler.model.cloud_cluster import CloudCluster
-    from scaler.model.inventory import Cluster
+    from scaler.model.inventory import Host
 
 GROUPS = ("masters", "etcd", "loadbalancers", "workers", "standby")
 HIDDEN = "***"
@@ -18,23 +19,34 @@ _VALUE = re.compile(rf"([-\w]*{_HIDES}[-\w]*\s*[=:]\s*).+", re.IGNORECASE)
 _USER = re.compile(r"(://)[^/@\s]+@")
 
 
-def data(cluster: Cluster) -> dict[str, Any]:
-    """Return the groups, hosts and variables of a self-managed cluster."""
-    hosts = {
-        name: {
-            **host.connection.model_dump(mode="json"),
-            "pool": host.pool,
-            "failure_domain": host.failure_domain,
-            "variables": without_secrets(host.variables),
-        }
-        for name, host in cluster.hosts().items()
-    }
+def data(found: Inspected) -> dict[str, Any]:
+    """Return the groups, hosts and variables of a self-managed cluster; without a valid cluster it has no variables."""
+    cluster, incomplete = found.cluster, found.incomplete
+    hosts = {host.name: host for group in GROUPS for host in found.groups[group]}
+    unresolved = [f"{host.name}: {host.unresolved}; set its node_ip" for host in hosts.values() if host.unresolved]
     return {
-        "cluster": cluster.name,
-        "directory": str(cluster.directory),
-        "groups": {group: [host.name for host in getattr(cluster, group)] for group in GROUPS},
-        "hosts": hosts,
-        "variables": without_secrets(cluster.settings.model_dump(mode="json")),
+        "cluster": cluster.name if cluster else found.directory.name,
+        "directory": str(found.directory),
+        "groups": {group: [host.name for host in found.groups[group]] for group in GROUPS},
+        "hosts": {name: _host(host) for name, host in hosts.items()},
+        "ignored_hosts": [host._asdict() for host in found.ignored],
+        "variables": without_secrets(cluster.settings.model_dump(mode="json")) if cluster else {},
+        "missing_variables": list(found.missing),
+        "warnings": [*found.warnings, *unresolved, *([incomplete.message] if incomplete else [])],
+        "next": incomplete.hint if incomplete else "",
+    }
+
+
+def _host(host: Host) -> dict[str, Any]:
+    return {
+        **host.connection.model_dump(mode="json"),
+        "address": host.address,
+        "ssh_address": host.connection.address,
+        "unresolved": host.unresolved or None,
+        "arch": host.arch,
+        "pool": host.pool,
+        "failure_domain": host.failure_domain,
+        "variables": without_secrets(host.variables),
     }
 
 

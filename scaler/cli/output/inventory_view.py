@@ -7,36 +7,57 @@ from typing import TYPE_CHECKING, Any
 
 import typer
 
+from scaler.cli.output.console import out, paragraph
 from scaler.cli.output.table import lines
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
+    from collections.abc import Iterable, Iterator, Mapping
 
     from pydantic import BaseModel
 
 
-def show(data: Mapping[str, Any], settings: BaseModel) -> None:
-    """Print what ``inventory show`` returns as ``data``."""
-    typer.echo(f"cluster {data['cluster']}, {data['directory']}\n")
-    if hosts := data.get("hosts"):
-        groups = {name: [group for group, names in data["groups"].items() if name in names] for name in hosts}
-        rows = [
-            [name, ", ".join(groups[name]), host["address"], _login(host), _place(host)] for name, host in hosts.items()
-        ]
-        for line in lines([["HOST", "GROUPS", "ADDRESS", "SSH", "POOL"], *rows]):
-            typer.echo(line)
+def show(data: Mapping[str, Any], settings: BaseModel | None) -> None:
+    """Print what ``inventory show`` returns as ``data``; without ``settings``, only its hosts."""
+    typer.echo(f"cluster {data['cluster']}, {data['directory']}")
+    if rows := list(_hosts(data)):
+        _table([["HOST", "GROUPS", "ADDRESS", "SSH", "POOL"], *rows])
+    if settings is not None:
+        # Only the names: the values of ``data`` have no secrets.
+        own = list(_of_hosts(data.get("hosts") or {}))
+        changed = settings.model_dump(exclude_defaults=True).keys() - {name for name, _ in own}
+        variables = [[name, _text(value)] for name, value in data["variables"].items() if name in changed]
+        _table([["VARIABLE", "VALUE"], *variables, *own])
+        typer.echo("\nother variables have their defaults; --output json has all of them")
+    if data.get("warnings"):
         typer.echo()
-    # Only the names: the values of ``data`` have no secrets.
-    changed = settings.model_dump(exclude_defaults=True)
-    variables = [[name, _text(value)] for name, value in data["variables"].items() if name in changed]
-    for line in lines([["VARIABLE", "VALUE"], *variables, *_of_hosts(data.get("hosts") or {})]):
-        typer.echo(line)
-    typer.echo("\nother variables have their defaults; --output json has all of them")
+        warn(data["warnings"])
+    if data.get("next"):
+        paragraph(out(), f"next:  {data['next']}")
+
+
+def warn(warnings: Iterable[str]) -> None:
+    """Print the warnings about an inventory."""
+    for each in warnings:
+        paragraph(out(), f"warning: {each}", "yellow")
+
+
+def _table(rows: list[list[str]]) -> None:
+    typer.echo("\n" + "\n".join(lines(rows)))
+
+
+def _hosts(data: Mapping[str, Any]) -> Iterator[list[str]]:
+    members = {group: set(names) for group, names in data.get("groups", {}).items()}
+    for name, host in data.get("hosts", {}).items():
+        groups = ", ".join(group for group, names in members.items() if name in names)
+        yield [name, groups, "unknown" if host["unresolved"] else host["address"], _login(host), _place(host)]
+    for host in data.get("ignored_hosts", ()):
+        yield [host["name"], f"{', '.join(host['groups'])} (ignored)", host["address"], "-", "-"]
 
 
 def _login(host: Mapping[str, Any]) -> str:
+    at = f"@{host['ssh_address']}" if host["unresolved"] or host["ssh_address"] != host["address"] else ""
     through = f" through {host['jump_user']}@{host['jump']}" if host["jump"] else ""
-    return f"{host['user']}, port {host['port']}{through}"
+    return f"{host['user']}{at}, port {host['port']}{through}"
 
 
 def _place(host: Mapping[str, Any]) -> str:
@@ -45,12 +66,15 @@ def _place(host: Mapping[str, Any]) -> str:
 
 def _of_hosts(hosts: Mapping[str, Mapping[str, Any]]) -> Iterator[list[str]]:
     """Yield the variables of components; one that is not the same on all hosts has their names."""
-    names = {name: None for host in hosts.values() for name in host["variables"]}
-    for name in names:
+    mixed = len({host["arch"] for host in hosts.values()}) > 1
+    own = {
+        name: host["variables"] | ({"kubernetes_arch": host["arch"]} if mixed else {}) for name, host in hosts.items()
+    }
+    for name in {name: None for variables in own.values() for name in variables}:
         values = dict[str, list[str]]()
-        for host, each in hosts.items():
-            if name in each["variables"]:
-                values.setdefault(_text(each["variables"][name]), []).append(host)
+        for host, variables in own.items():
+            if name in variables:
+                values.setdefault(_text(variables[name]), []).append(host)
         for value, where in values.items():
             yield [name, value if len(where) == len(hosts) else f"{value} ({', '.join(where)})"]
 

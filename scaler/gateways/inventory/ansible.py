@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import codecs
 import json
 import os
 import re
 import sys
 import tempfile
+from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -18,8 +20,9 @@ from scaler.gateways.private import private_directory
 from scaler.gateways.process import ProcessError, run
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
+    from collections.abc import Collection, Iterator, Mapping
 
+    from scaler.gateways.inventory.sources import Sources
     from scaler.gateways.process import Completed
 
 _VAULT, _UNSAFE = "__ansible_vault", "__ansible_unsafe"
@@ -28,7 +31,7 @@ _WHY = re.compile(r"Failed to parse inventory with '\w+' plugin: (.+)|^\[?ERROR\
 _NO_PASSWORD = re.compile(r"no vault secrets|vault password|vault secret", re.IGNORECASE)
 
 
-def inventory(path: Path, kind: Kind, *, encrypted: bool) -> dict[str, Any]:
+def inventory(path: Path, kind: Kind, files: Sources) -> dict[str, Any]:
     """Return the output of ``ansible-inventory --list``."""
     env = {
         "ANSIBLE_INVENTORY_UNPARSED_FAILED": "True",
@@ -37,17 +40,34 @@ def inventory(path: Path, kind: Kind, *, encrypted: bool) -> dict[str, Any]:
     }
     if kind in {Kind.YAML, Kind.INI}:
         env["ANSIBLE_INVENTORY_ENABLED"] = kind.value
-        if not encrypted:
+        if not files.encrypted:
             env["ANSIBLE_CONFIG"] = str(assets.PLAYBOOKS / "ansible.cfg")
     try:
-        output = _ansible("ansible-inventory", "-i", str(path), "--list", env=env)
+        with _without_marks(path, files.marked) as readable:
+            output = _ansible("ansible-inventory", "-i", str(readable), "--list", env=env)
         return json.loads(output.out)  # type: ignore[no-any-return]
     except ProcessError as e:
         error = e.completed.err if e.completed else e.message
-        if encrypted and _NO_PASSWORD.search(error):
+        if files.encrypted and _NO_PASSWORD.search(error):
             raise _locked(f"{path}: a file of its variables") from e
         why = _WHY.search(error)
         raise InputError(f"{path}: Ansible cannot read it: {why[1] or why[2] if why else e.message}") from e
+
+
+@contextmanager
+def _without_marks(path: Path, marked: Collection[Path]) -> Iterator[Path]:
+    """Yield ``path``, or its place in a copy of its directory in which the ``marked`` files have no byte order mark."""
+    if not marked:
+        yield path
+        return
+    directory = path if path.is_dir() else path.parent
+    with private_directory() as private:
+        for each in directory.iterdir():
+            if each in marked:
+                (private / each.name).write_bytes(each.read_bytes().removeprefix(codecs.BOM_UTF8))
+            else:
+                (private / each.name).symlink_to(each.absolute())
+        yield private / path.relative_to(directory)
 
 
 def plain(path: Path, hosts: Mapping[str, Mapping[str, Any]]) -> dict[str, dict[str, Any]]:

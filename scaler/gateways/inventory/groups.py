@@ -1,7 +1,8 @@
-"""The groups of an inventory, by the names of scaler, kubespray and kubeasz."""
+"""The groups of an inventory, by the names of scaler and of other tools."""
 
 from __future__ import annotations
 
+import difflib
 from typing import TYPE_CHECKING, Any
 
 from scaler.errors import InputError
@@ -17,7 +18,10 @@ _NAMES = {
     "loadbalancers": ("ex_lb", "ex-lb", "lb"),
     "standby": (),
 }
+# k3s-ansible's names can mean anything elsewhere, so they count only if no group above has masters.
+_K3S = {"masters": ("server",), "workers": ("agent",)}
 GROUPS = tuple(_NAMES)
+_MEANT = {name: group for group in GROUPS for name in (group, *_NAMES[group], *_K3S.get(group, ()))}
 
 
 def names(path: object, inventory: Mapping[str, Any]) -> dict[str, str]:
@@ -25,31 +29,40 @@ def names(path: object, inventory: Mapping[str, Any]) -> dict[str, str]:
 
     Raises InputError if a group has two names with different hosts.
     """
-    if members(inventory, "masters"):
+    table = next((each for each in (_NAMES, _K3S) if any(members(inventory, name) for name in each["masters"])), None)
+    if table is None or members(inventory, "masters"):
         return {group: group for group in GROUPS}
     # An empty group is only in the list of its parent.
     there = {*inventory, *(child for group in inventory.values() for child in group.get("children", ()))}
     found = {}
-    for group, others in _NAMES.items():
-        known = {name: set(members(inventory, name)) for name in (group, *others) if members(inventory, name)}
+    for group in GROUPS:
+        possible = (group, *table.get(group, ()))
+        known = {name: set(hosts) for name in possible if (hosts := members(inventory, name))}
         if any(hosts != next(iter(known.values())) for hosts in known.values()):
             raise InputError(
                 f"{path}: {' and '.join(known)} have different hosts", hint=f"keep one, or name it {group}"
             )
-        found[group] = next(iter(known), next((name for name in (group, *others) if name in there), group))
-    if not members(inventory, found["masters"]):
-        filled = ", ".join(name for name in inventory if name not in {"_meta", "all", "ungrouped"}) or "none"
-        raise InputError(
-            f"{path}: group 'masters' is empty; groups with hosts: {filled}",
-            hint="a cluster has one master at least; to use the hosts of another group: masters: {children: {GROUP: }}",
-        )
+        found[group] = next(iter(known), next((name for name in possible if name in there), group))
     return found
 
 
 def members(inventory: Mapping[str, Any], group: str) -> list[str]:
     """Return the hosts of ``group`` and of its child groups."""
-    own = inventory.get(group, {})
-    found = list(own.get("hosts", ()))
-    for child in own.get("children", ()):
-        found += [name for name in members(inventory, child) if name not in found]
-    return found
+    found, seen, waiting = list[str](), set[str](), [group]
+    while waiting:
+        name = waiting.pop()
+        if name not in seen:
+            seen.add(name)
+            found += inventory.get(name, {}).get("hosts", ())
+            waiting += reversed(inventory.get(name, {}).get("children", ()))
+    return list(dict.fromkeys(found))
+
+
+def filled(inventory: Mapping[str, Any]) -> dict[str, list[str]]:
+    """Return the groups in which hosts are written, with these hosts."""
+    return {name: group["hosts"] for name, group in inventory.items() if name != "_meta" and group.get("hosts")}
+
+
+def near(name: str) -> str:
+    """Return the group that ``name`` probably means, or ""."""
+    return next((_MEANT[each] for each in difflib.get_close_matches(name.lower(), _MEANT, n=1, cutoff=0.75)), "")

@@ -23,7 +23,7 @@ _COMMENTED_OUT = re.compile(r"\s*[#;]+\s*(?:\S+\s+\w+=|\S*\d\S*\s*$)")
 _PORT = re.compile(r":\d+$")
 
 
-class _Line(NamedTuple):
+class Line(NamedTuple):
     """A line that is neither empty nor a comment: its number, and the group and kind of its section."""
 
     number: int
@@ -74,9 +74,9 @@ class IniFile:
             case (group,):
                 return [kind for other, kind in self._headers if other == group]
             case (group, kind):
-                return [line.name for line in self._content if (line.group, line.kind) == (group, kind)]
+                return [line.name for line in self.content if (line.group, line.kind) == (group, kind)]
             case (group, "hosts", name):
-                return [key for line in self._hosts(group) if line.name == name for key in _variables(line)]
+                return [key for line in self._hosts(group) if line.name == name for key in variables_of(line)]
         return []
 
     def entry(self, name: str, values: Mapping[str, Any]) -> Entry:
@@ -108,7 +108,7 @@ class IniFile:
         taken = next(line for line in self._hosts(source[0]) if line.name == name)
         *comments, _ = self.take(source, name).lines
         line = next(line for line in self._hosts(target[0]) if line.name == name)
-        missing = {key: word for key, word in _variables(taken).items() if key not in _variables(line)}
+        missing = {key: word for key, word in variables_of(taken).items() if key not in variables_of(line)}
         text = self._lines[line.number].rstrip("\r\n")
         words = " ".join([line.words[0], *(f"{key}={shlex.quote(value)}" for key, value in missing.items())])
         self._replace(line.number, line.number + 1, [*comments, text.replace(line.words[0], words, 1)])
@@ -127,7 +127,7 @@ class IniFile:
     def outline(self, names: Collection[str]) -> dict[Place, Any]:
         """Return the content of each section, without the hosts ``names``."""
         found: dict[Place, Any] = {}
-        for line in self._content:
+        for line in self.content:
             inside = found.setdefault((line.group, line.kind), [])
             hosts = hosts_of(line.name) if line.kind == "hosts" else [line.words[0]]
             inside += [(host, *line.words[1:]) for host in hosts if line.kind != "hosts" or host not in names]
@@ -138,7 +138,7 @@ class IniFile:
         found: dict[str, Any] = {}
         for line in self._hosts():
             if name in hosts_of(line.name):
-                found |= _variables(line)
+                found |= variables_of(line)
         return found
 
     def line_of(self, name: str, groups: Collection[str]) -> int:
@@ -149,7 +149,7 @@ class IniFile:
 
     def _read(self) -> None:
         self._headers: dict[tuple[str, str], int] = {}
-        self._content: list[_Line] = []
+        self.content: list[Line] = []
         group, kind = "ungrouped", "hosts"
         for number, text in enumerate(self._lines):
             header = _HEADER.fullmatch(text.rstrip())
@@ -157,13 +157,13 @@ class IniFile:
                 group, kind = header[1], header[2] or "hosts"
                 self._headers.setdefault((group, kind), number)
             elif text.strip() and not _COMMENT.match(text):
-                words = shlex.split(text, comments=True) if kind == "hosts" else [text.strip()]
-                self._content.append(_Line(number, group, kind, words))
+                words = _words(text) if kind == "hosts" else [text.strip()]
+                self.content.append(Line(number, group, kind, words))
 
-    def _hosts(self, group: str | None = None) -> list[_Line]:
-        return [line for line in self._content if line.kind == "hosts" and group in {None, line.group}]
+    def _hosts(self, group: str | None = None) -> list[Line]:
+        return [line for line in self.content if line.kind == "hosts" and group in {None, line.group}]
 
-    def _first(self, line: _Line) -> int:
+    def _first(self, line: Line) -> int:
         """Return the first line of the comments of a host."""
         first = line.number
         while first and _COMMENT.match(self._lines[first - 1]) and not _COMMENTED_OUT.match(self._lines[first - 1]):
@@ -175,7 +175,16 @@ class IniFile:
         self._read()
 
 
-def _variables(line: _Line) -> dict[str, str]:
+def _words(text: str) -> list[str]:
+    try:
+        return shlex.split(text, comments=True) or text.split()
+    except ValueError:
+        # A quote is not closed, which Ansible reports.
+        return text.split()
+
+
+def variables_of(line: Line) -> dict[str, str]:
+    """Return the variables in the line of a host."""
     port = _PORT.search(line.words[0])
     given = dict(word.partition("=")[::2] for word in line.words[1:])
     return {"ansible_port": port[0][1:], **given} if port else given

@@ -2,21 +2,25 @@
 
 from __future__ import annotations
 
+import shlex
 from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pydantic import ValidationError
 
-from scaler.errors import InputError, all_mistakes
-from scaler.gateways.inventory import ansible, hosts, sources, variables
-from scaler.gateways.inventory.groups import GROUPS, members, names
+from scaler.errors import InputError, ScalerError, all_mistakes
+from scaler.gateways import dns
+from scaler.gateways.inventory import ansible, groups, hosts, ignored, limits, sources, variables
+from scaler.gateways.inventory.groups import GROUPS
 from scaler.gateways.places import inventory_of
 from scaler.model.base import input_error
 from scaler.model.inventory import Cluster, Host, Settings
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
+    from collections.abc import Collection, Iterator, Mapping, Sequence
+
+    Variables = Mapping[str, Mapping[str, Any]]
 
 _PATHS = {
     "pki_dir": "pki",
@@ -26,15 +30,56 @@ _PATHS = {
 }
 # A file for scaler's variables beside an inventory whose group_vars belong to another tool.
 OWN_FILE = "scaler.yml"
+_REQUIRED = tuple(name for name, field in Settings.model_fields.items() if field.is_required() and name not in _PATHS)
 
 
-class _Read(NamedTuple):
-    """The variables of each host that scaler knows, and the places of all variables in the files."""
+class Inspected(NamedTuple):
+    """What can be read of an inventory, even if it has mistakes.
+
+    ``cluster`` is None if it has ``mistakes``, or if it belongs to another tool and lacks the variables ``missing``.
+    ``ignored`` are the hosts that are not in ``groups``: they are in no known group, or have a mistake.
+    """
 
     path: Path
     directory: Path
-    hosts: Mapping[str, Mapping[str, Any]]
+    groups: Mapping[str, Sequence[Host]]
+    ignored: Sequence[ignored.IgnoredHost]
+    warnings: Sequence[str]
+    mistakes: Sequence[ScalerError]
+    missing: Sequence[str] = ()
+    cluster: Cluster | None = None
+
+    @property
+    def incomplete(self) -> InputError | None:
+        """Return the error of commands that need the ``missing`` variables."""
+        if not self.missing:
+            return None
+        address = next((shlex.quote(host.connection.address) for host in self.groups["masters"]), "ADDRESS")
+        # scaler then ignores all variables of the cluster in other files.
+        needed = "them" if len(self.missing) == len(_REQUIRED) else ", ".join(_REQUIRED)
+        return InputError(
+            f"{self.path} lacks the cluster's variables: {', '.join(self.missing)}",
+            hint=f"put {needed} into {self.directory / OWN_FILE}; or write an inventory from the running cluster: "
+            f"scaler adopt {address} --name NAME",
+        )
+
+    @property
+    def errors(self) -> list[ScalerError]:
+        """Return all reasons why there is no ``cluster``."""
+        return [*self.mistakes, *filter(None, [self.incomplete])]
+
+
+class _Read(NamedTuple):
+    """An inventory's files, and the variables of each host in a known group."""
+
+    path: Path
+    directory: Path
+    hosts: Variables
     files: sources.Sources
+
+    def place(self, variable: str, host: str) -> str:
+        """Return where ``host`` gets ``variable`` from."""
+        return self.files.place(variable, host) or str(self.path)
 
 
 class _Mistakes(list[InputError]):
@@ -51,87 +96,134 @@ class _Mistakes(list[InputError]):
 
 def read(place: Path) -> Cluster:
     """Read the inventory in the directory or file ``place``; raises InputError with every mistake and its path."""
+    found = inspect(place)
+    if found.cluster is None:
+        raise all_mistakes(found.errors)
+    return found.cluster
+
+
+def inspect(place: Path) -> Inspected:
+    """Read as much as possible of the inventory ``place``; raises InputError if not even its hosts can be read."""
     path = inventory_of(place)
     directory = path if path.is_dir() else path.parent
-    kind = sources.kind_of(path)
-    files = sources.Sources(path, kind, directory)
-    output = ansible.inventory(path, kind, encrypted=files.encrypted)
-    groups = names(path, output)
-    roles = variables.types()
-    inside = {group: members(output, groups[group]) for group in GROUPS}
+    try:
+        return _inspect(path, directory)
+    except OSError as e:
+        raise InputError(f"{e.filename or path}: {e.strerror}") from e
+
+
+def _inspect(path: Path, directory: Path) -> Inspected:
+    files = sources.Sources(path, directory)
+    output = ansible.inventory(path, sources.kind_of(path), files)
+    limits.check_hosts(path, len(groups.members(output, "all")))
+    names = groups.names(path, output)
+    inside = {group: groups.members(output, names[group]) for group in GROUPS}
     # Other hosts, like a registry of kubeasz, do not concern scaler.
     given = {name: output["_meta"]["hostvars"].get(name, {}) for group in inside.values() for name in group}
-    mistakes = _Mistakes()
-    found = _Read(path, directory, _known(path, directory, given, files, roles, mistakes), files)
-    by_name = dict[str, Host]()
+    mistakes = _Mistakes([] if inside["masters"] else [ignored.no_masters(path, output)])
+    written = {name for values in given.values() for name in values}
+    missing = [] if (directory / OWN_FILE).is_file() else [name for name in _REQUIRED if name not in written]
+    # Other tools have a few variables with the same names, like cluster_name.
+    foreign = names["masters"] != "masters" or len(missing) > len(_REQUIRED) / 2
+    missing = missing if foreign else []
+    found = _Read(path, directory, given, files)
+    found = found._replace(hosts=_known(found, mistakes, foreign=foreign, only_hosts=bool(missing)))
+    built, wrong = _hosts(found)
+    members = {group: tuple(built[name] for name in inside[group] if name in built) for group in GROUPS}
+    warnings = [*ignored.warnings(output, names, inside), *files.warnings]
+    result = Inspected(path, directory, members, ignored.hosts(output, built), warnings, mistakes, missing)
+    if missing:
+        # What scaler cannot use is no mistake in the inventory of another tool.
+        return result._replace(warnings=[*warnings, *(each.message for each in wrong)])
+    mistakes += wrong
+    cluster = _cluster(found, members, names, inside["masters"][0], mistakes) if inside["masters"] else None
+    return result._replace(cluster=cluster, groups={g: getattr(cluster, g) for g in GROUPS}) if cluster else result
+
+
+def _known(found: _Read, mistakes: _Mistakes, *, foreign: bool, only_hosts: bool) -> Variables:
+    """Return the variables of each host that scaler uses, decrypted.
+
+    Unknown variables are ``mistakes``; among those of another tool, only typos of scaler's variables are.
+    """
+    cluster_wide, own_file = {*Settings.model_fields, *variables.types()}, found.directory / OWN_FILE
+    known, own = {*cluster_wide, *hosts.NAMES, "kind"}, dict[str, Any]()
+    if own_file.is_file():
+        own, places = sources.own_variables(own_file)
+        if wrong := variables.unknown(own, cluster_wide):
+            mistakes.append(variables.refused({name: places[name] for name in wrong}, cluster_wide, own_file))
+        known, foreign = set(hosts.NAMES), True
+    users = {name: host for host, values in found.hosts.items() for name in values}
+    if wrong := [*variables.typos(users, known), *(() if foreign else variables.unknown(users, known))]:
+        mistakes.append(variables.refused({name: found.place(name, users[name]) for name in wrong}, known, own_file))
+    wanted = set(hosts.NAMES) if only_hosts else known
+    own = {name: value for name, value in own.items() if name in cluster_wide}
+    used = {host: own | {name: each[name] for name in each.keys() & wanted} for host, each in found.hosts.items()}
+    return ansible.plain(found.path, used)
+
+
+def _hosts(found: _Read) -> tuple[dict[str, Host], list[InputError]]:
+    """Return the hosts without a mistake, and the mistakes; one that several hosts share is reported once."""
+    built, wrong, hints = dict[str, Host](), dict[str, list[str]](), dict[str, str]()
     for name, values in found.hosts.items():
-        with mistakes.collected():
-            by_name[name] = hosts.build(path, directory, name, values)
+        try:
+            built[name] = hosts.build(found.path, found.directory, name, values)
+        except InputError as e:
+            for line in e.message.splitlines():
+                problem = line.removeprefix(f"{found.path}: host {name}: ")
+                wrong.setdefault(problem, []).append(name)
+                hints.setdefault(problem, e.hint)
+    return built, [InputError(_with_place(found, each, names), hint=hints[each]) for each, names in wrong.items()]
+
+
+def _with_place(found: _Read, problem: str, names: Sequence[str]) -> str:
+    """Return ``problem`` with the line of a group's variable that causes it, or else with the hosts that have it."""
+    variable = problem.split(maxsplit=1)[0].rstrip(":")
+    if place := found.files.shared_place(variable, names[0]):
+        return f"{place}: {problem}"
+    return f"{found.path}: host{'s' * (len(names) > 1)} {ignored.some(names)}: {problem}"
+
+
+def _cluster(
+    found: _Read, members: Mapping[str, Collection[Host]], names: Mapping[str, str], master: str, mistakes: _Mistakes
+) -> Cluster | None:
+    """Return the cluster with the settings of its first ``master``, unless there are ``mistakes``."""
     with mistakes.collected():
         _must_agree(found)
     with mistakes.collected():
-        settings = _settings(found, found.hosts[inside["masters"][0]])
+        settings = _settings(found, master)
     if mistakes:
-        raise all_mistakes(mistakes)
-    try:
-        return Cluster(
-            directory=directory,
-            hosts_file=path,
-            hosts_digest=sources.digest(path),
-            group_names={group: name for group, name in groups.items() if name != group},
-            settings=settings,
-            **{group: tuple(by_name[name] for name in inside[group]) for group in GROUPS},
-        )
-    except ValidationError as e:
-        raise input_error(str(path), e) from e
-
-
-def _known(
-    path: Path,
-    directory: Path,
-    hostvars: Mapping[str, Mapping[str, Any]],
-    files: sources.Sources,
-    roles: Mapping[str, str],
-    mistakes: _Mistakes,
-) -> dict[str, dict[str, Any]]:
-    """Return the variables of each host that scaler knows, decrypted; unknown ones are ``mistakes``."""
-    cluster_wide, own_file = {*Settings.model_fields, *roles}, directory / OWN_FILE
-    wanted = {*cluster_wide, *hosts.NAMES, "kind"}
-    if own_file.is_file():
-        own, places = sources.variables(own_file)
-        if wrong := variables.unknown(own, cluster_wide):
-            mistakes.append(variables.refused({name: places[name] for name in wrong}, cluster_wide, own_file))
-            own = {name: value for name, value in own.items() if name not in wrong}
-        wanted -= cluster_wide
-    else:
-        own = {}
-        users = {name: host for host, values in hostvars.items() for name in variables.unknown(values, wanted)}
-        if users:
-            places = {name: files.places(host).get(name, f"{path}: host {host}") for name, host in users.items()}
-            mistakes.append(variables.refused(places, wanted, own_file))
-    known = {
-        host: {name: value for name, value in values.items() if name in wanted} | own
-        for host, values in hostvars.items()
+        return None
+    fields = {
+        "directory": found.directory,
+        "hosts_file": found.path,
+        "hosts_digest": sources.digest(found.path),
+        "group_names": {group: name for group, name in names.items() if name != group},
+        "settings": settings,
     }
-    return ansible.plain(path, known)
+    try:
+        return dns.resolve_all(Cluster.model_validate({**fields, **members}))
+    except ValidationError as e:
+        mistakes.append(input_error(str(found.path), e))
+        return None
 
 
 def _must_agree(found: _Read) -> None:
     """Refuse a variable of the whole cluster that differs between hosts: only one of its values would be used."""
     first: dict[str, tuple[str, Any]] = {}
+    cluster_wide = Settings.model_fields.keys() - hosts.NAMES
     for name, values in found.hosts.items():
-        for variable in Settings.model_fields.keys() & values.keys():
+        for variable in cluster_wide & values.keys():
             other, value = first.setdefault(variable, (name, values[variable]))
             if value != values[variable]:
-                place = found.files.places(name).get(variable, found.path)
                 raise InputError(
-                    f"{place}: {variable} is {values[variable]!r} for {name} and {value!r} for {other}",
+                    f"{found.place(variable, name)}: {variable} is {values[variable]!r} for {name} and {value!r} "
+                    f"for {other}",
                     hint="it applies to the whole cluster: set it once, in group_vars/all.yml",
                 )
 
 
-def _settings(found: _Read, values: Mapping[str, Any]) -> Settings:
-    directory = found.directory
+def _settings(found: _Read, master: str) -> Settings:
+    directory, values = found.directory, found.hosts[master]
     known = {name: values[name] for name in Settings.model_fields if name in values}
     for name, default in _PATHS.items():
         known[name] = directory / Path(str(known.get(name, default))).expanduser()
@@ -147,6 +239,7 @@ def _settings(found: _Read, values: Mapping[str, Any]) -> Settings:
     try:
         return Settings.model_validate(known)
     except ValidationError as e:
-        places = sources.variables(own)[1] if own.is_file() else found.files.places()
-        where = own if own.is_file() else directory / "group_vars" / "all.yml"
-        raise input_error(str(where), e, places=places, model=Settings) from e
+        if own.is_file():
+            raise input_error(str(own), e, places=sources.own_variables(own)[1], model=Settings) from e
+        places = {name: found.place(name, master) for name in values}
+        raise input_error(str(directory / "group_vars" / "all.yml"), e, places=places, model=Settings) from e

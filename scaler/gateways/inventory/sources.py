@@ -2,25 +2,32 @@
 
 from __future__ import annotations
 
+import codecs
 import hashlib
 import re
 from enum import Enum
-from typing import TYPE_CHECKING, Any, NamedTuple
-
-import yaml
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
 
 from scaler.errors import InputError
-from scaler.gateways import text
-from scaler.gateways.inventory.yaml_file import LOADER, hosts_of, pairs, value_of
-from scaler.gateways.places import inventory_files
+from scaler.gateways import safe_yaml, text
+from scaler.gateways.inventory import limits, ranges, variables
+from scaler.gateways.inventory.entries import Document, Entries
+from scaler.gateways.places import IGNORED, inventory_files
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping
-    from pathlib import Path
+    from collections.abc import Callable, Iterable, Iterator, Mapping
+
+    from scaler.gateways.inventory.entries import Variable
 
 VAULT = "$ANSIBLE_VAULT;"
 _SECTION = re.compile(r"^\[[^\]\s]+\]\s*(?:[#;].*)?$", re.MULTILINE)
 _PROGRAMS = (b"#!", b"\x7fELF")
+# In the order in which Ansible searches them.
+_SUFFIXES = ("", ".yml", ".yaml", ".json")
+_NO_INVENTORY = re.compile("|".join([*IGNORED, r"^(group_vars|host_vars|vars_plugins)$"]))
+# Variables that say which machine a host is.
+_ADDRESSES = ("ansible_host", "ansible_ssh_host", "node_ip", "ip")
 
 
 class Kind(Enum):
@@ -41,7 +48,7 @@ def kind_of(path: Path) -> Kind:
         if file.read(4).startswith(_PROGRAMS):
             return Kind.PROGRAM
     content = text.read_utf8(path)
-    if path.suffix == ".ini" or _SECTION.search(content):
+    if path.suffix == ".ini" or _SECTION.search(content.replace("\r", "\n")):
         return Kind.INI
     return Kind.PLUGIN if re.search(r"^plugin\s*:", content, re.MULTILINE) else Kind.YAML
 
@@ -52,124 +59,149 @@ def digest(path: Path) -> str:
     return hashlib.sha256(b"".join(file.read_bytes() for file in files)).hexdigest()
 
 
-class Written(NamedTuple):
-    """Where a variable is set, for which host or (with an empty name) for a group."""
-
-    host: str
-    place: str
-
-
 class Sources:
-    """The texts of an inventory, free of mistakes that Ansible would report without their line, or not at all."""
+    """The files of an inventory, within the limits, and free of mistakes that Ansible would report badly or not at all.
 
-    def __init__(self, path: Path, kind: Kind, directory: Path) -> None:
+    ``marked`` are files in INI format with a byte order mark, which Ansible cannot read as they are.
+    """
+
+    def __init__(self, path: Path, directory: Path) -> None:
         self.encrypted = False
-        self._lines: dict[str, list[Written]] = {}
-        if kind is Kind.YAML:
-            if not text.read_utf8(path).strip():
-                raise InputError(f"{path} is empty")
-            self._add_hosts(path)
-        for sort in ("group_vars", "host_vars"):
-            for file in sorted((directory / sort).rglob("*")):
-                if file.is_file() and file.suffix in {".yml", ".yaml", ".json", ""} and not file.name.startswith("."):
-                    owner = file.relative_to(directory / sort).parts[0].removesuffix(file.suffix)
-                    self._add_variables(owner if sort == "host_vars" else "", file)
+        self.marked: list[Path] = []
+        self.warnings: list[str] = []
+        entries = Entries()
+        for file in _inventories(path):
+            self._add_inventory(entries, file)
+        members, values = limits.members(entries), limits.Values()
+        self._members, self._of_groups = members, entries.of_groups
+        self._of_hosts: dict[str, list[Variable]] = {}
+        for group, shared in entries.of_groups.items():
+            values.add(shared, len(members.get(group, ())))
+            _must_be_unambiguous(f"group {group}", shared)
+        self._add_hosts(entries, values)
+        for group, found in self._variables(directory / "group_vars"):
+            values.add(found, len(members.get(group, ())))
+            self._of_groups.setdefault(group, []).extend(found)
+        for host, found in self._variables(directory / "host_vars"):
+            values.add(found, 1)
+            self.warnings += _replaced_addresses(host, self._of_hosts.get(host, []), found)
+            self._of_hosts.setdefault(host, []).extend(found)
 
-    def places(self, host: str = "") -> dict[str, str]:
-        """Return FILE:LINE of each variable, preferably where it is set for ``host`` itself."""
-        found = {}
-        for name, written in self._lines.items():
-            own = [each.place for each in written if each.host == host]
-            others = [each.place for each in written if not each.host]
-            if own or others:
-                # The files of group_vars are sorted, so that of 'all' comes before those of other groups.
-                found[name] = (own or others)[-1]
-        return found
+    def place(self, variable: str, host: str) -> str:
+        """Return FILE:LINE where ``host`` gets ``variable`` from; "" if no file shows it."""
+        return _last(variable, self._of_hosts.get(host, [])) or self.shared_place(variable, host)
 
-    def _add_hosts(self, path: Path) -> None:
-        content, tree = _parsed(path)
-        for group, inside in _groups(_map(path, content, tree, "groups")):
-            sections = _map(path, content, inside, f"'hosts', 'vars' and 'children' of {group}")
-            _map(path, content, value_of(sections, "children"), f"groups in {group}")
-            self._add(path, "", value_of(sections, "vars"))
-            for host, variables in pairs(_map(path, content, value_of(sections, "hosts"), f"hosts of {group}")):
-                for name in hosts_of(host.value):
-                    self._add(path, name, _map(path, content, variables, f"variables of {host.value}"))
+    def shared_place(self, variable: str, host: str) -> str:
+        """Return FILE:LINE where ``host`` gets ``variable`` from a group; "" if it does not."""
+        if _last(variable, self._of_hosts.get(host, [])):
+            return ""
+        groups = [group for group in self._of_groups if group == "all" or host in self._members.get(group, ())]
+        # The variables of a child group have priority, and it is the smaller one.
+        groups.sort(key=lambda group: (group != "all", -len(self._members[group])))
+        return _last(variable, [each for group in groups for each in self._of_groups[group]])
 
-    def _add_variables(self, host: str, path: Path) -> None:
-        content, tree = _parsed(path)
-        if content.startswith(VAULT):
-            self.encrypted = True
-            return
-        self._add(path, host, _map(path, content, tree, "variables"))
+    def _add_inventory(self, entries: Entries, file: Path) -> None:
+        kind = kind_of(file)
+        if kind is Kind.PLUGIN:
+            safe_yaml.check_limits(file, text.read_utf8(file))
+        elif kind is Kind.YAML:
+            entries.add_yaml(file, text.read_utf8(file))
+        elif kind is Kind.INI:
+            entries.add_ini(file, text.read_utf8(file))
+            if text.read_bytes(file).startswith(codecs.BOM_UTF8):
+                self.marked.append(file)
 
-    def _add(self, path: Path, host: str, variables: Any) -> None:  # noqa: ANN401 - any kind of node
-        for name, _ in pairs(variables):
-            place = Written(host, f"{path}:{name.start_mark.line + 1}")
-            self._lines.setdefault(name.value, []).append(place)
+    def _add_hosts(self, entries: Entries, values: limits.Values) -> None:
+        """Add the variables beside the hosts' names. A host's own line may override those of its range."""
+        own: dict[str, list[Variable]] = {}
+        for entry in entries.hosts:
+            hosts = ranges.expand(entry.pattern) if entry.variables else []
+            values.add(entry.variables, len(hosts))
+            for host in hosts:
+                self._of_hosts.setdefault(host, []).extend(entry.variables)
+                own.setdefault(host, []).extend(v for v in entry.variables if len(hosts) == 1 or v.name in _ADDRESSES)
+        for host, written in own.items():
+            _must_be_unambiguous(host, written)
+
+    def _variables(self, directory: Path) -> Iterator[tuple[str, list[Variable]]]:
+        """Yield the group or host and the variables of each file that Ansible reads in group_vars or host_vars."""
+        by_name = dict[str, list[Path]]()
+        for path in sorted(directory.glob("[!.]*"), key=_search_order):
+            by_name.setdefault(path.stem if path.suffix in _SUFFIXES else path.name, []).append(path)
+        for name, (first, *others) in by_name.items():
+            self.warnings += [f"{other} is ignored: Ansible reads only {first.name}" for other in others]
+            # A host's name can have dots, but a file like all.yml.bak belongs to nothing.
+            if not (_is_variables(first) or name in self._members or name in self._members["all"]):
+                continue
+            for file in _files(first, _is_variables):
+                content = text.read_utf8(file)
+                if content.startswith(VAULT):
+                    self.encrypted = True
+                else:
+                    document = Document(file, content)
+                    yield name, document.variables(document.root)
 
 
-def variables(path: Path) -> tuple[dict[str, Any], Mapping[str, str]]:
+def _last(variable: str, written: list[Variable]) -> str:
+    return next((each.place for each in reversed(written) if each.name == variable), "")
+
+
+def _inventories(path: Path) -> list[Path]:
+    return _files(path, lambda each: not _NO_INVENTORY.search(each.name))
+
+
+def _search_order(path: Path) -> tuple[int, str]:
+    return _SUFFIXES.index(path.suffix) if path.suffix in _SUFFIXES else 0, path.name
+
+
+def _is_variables(path: Path) -> bool:
+    return path.suffix in _SUFFIXES and not path.name.startswith(".") and not path.name.endswith("~")
+
+
+def _files(path: Path, wanted: Callable[[Path], bool]) -> list[Path]:
+    """Return the file ``path``, or the ``wanted`` files below the directory ``path``."""
+    if not path.is_dir():
+        return [path] if path.exists() else []
+    return [file for each in sorted(path.iterdir()) if wanted(each) for file in _files(each, wanted)]
+
+
+def _must_be_unambiguous(owner: str, written: Iterable[Variable]) -> None:
+    """Refuse two values for one of scaler's variables; Ansible would silently take the last one."""
+    first: dict[str, Variable] = {}
+    for each in written:
+        other = first.setdefault(each.name, each)
+        if other.text != each.text and each.name in variables.all_names():
+            raise InputError(
+                f"{each.place}: {owner} is there twice, with another {each.name} than at {other.place}",
+                hint="delete the value that is wrong",
+            )
+
+
+def _replaced_addresses(host: str, before: Iterable[Variable], after: Iterable[Variable]) -> list[str]:
+    old = {each.name: each for each in before if each.name in _ADDRESSES}
+    return [
+        f"{new.place}: {new.name} of {host} is {new.text}, which overrides {other.text} at {other.place}"
+        for new in after
+        if (other := old.get(new.name)) and other.text != new.text
+    ]
+
+
+def own_variables(path: Path) -> tuple[dict[str, Any], Mapping[str, str]]:
     """Return the variables in a file as Ansible returns them, and FILE:LINE of each."""
-    content, tree = _parsed(path)
-    found = pairs(_map(path, content, tree, "variables"))
-    loaded = yaml.load(content, Loader=_Variables) or {}  # noqa: S506 - a safe loader
-    return loaded, {name.value: f"{path}:{name.start_mark.line + 1}" for name, _ in found}
+    content = text.read(path)
+    document = Document(path, content)
+    places = {each.name: each.place for each in document.variables(document.root)}
+    loaded = safe_yaml.load(path, content, _Variables) or {}
+    return {name: loaded.get(name) for name in places}, places
 
 
-class _Variables(yaml.SafeLoader):
-    """Reads the tags of Ansible as ansible-inventory prints them, and dates as text."""
+class _Variables(safe_yaml.Loader):
+    """Reads the tags of Ansible as ansible-inventory prints them."""
 
 
 def _tagged(key: str) -> Any:  # noqa: ANN401 - a constructor of PyYAML
     return lambda loader, node: {key: loader.construct_scalar(node)}
 
 
-def _text(loader: Any, node: Any) -> Any:  # noqa: ANN401 - as above
-    return loader.construct_scalar(node)
-
-
 _Variables.add_constructor("!vault", _tagged("__ansible_vault"))
 _Variables.add_constructor("!unsafe", _tagged("__ansible_unsafe"))
-_Variables.add_constructor("tag:yaml.org,2002:timestamp", _text)
-
-
-def _parsed(path: Path) -> tuple[str, Any]:
-    """Return a file's text and its YAML nodes; refuse invalid YAML and duplicate keys (Ansible warns of the latter)."""
-    content = text.read_utf8(path)
-    try:
-        tree = yaml.compose(content, Loader=LOADER)
-    except yaml.YAMLError as e:
-        mark = getattr(e, "problem_mark", None)
-        raise text.not_yaml(path, content, mark.line if mark else None, str(getattr(e, "problem", None) or e)) from e
-    twice = next(_duplicates(tree), None)
-    if twice:
-        raise InputError(f"{path}:{twice.start_mark.line + 1}: {twice.value} is there twice")
-    return content, tree
-
-
-def _duplicates(node: Any) -> Iterator[yaml.ScalarNode]:  # noqa: ANN401 - any kind of node
-    if isinstance(node, yaml.SequenceNode):
-        for each in node.value:
-            yield from _duplicates(each)
-    seen = set()
-    for key, value in pairs(node):
-        if isinstance(key, yaml.ScalarNode) and key.value != "<<":
-            if key.value in seen:
-                yield key
-            seen.add(key.value)
-        yield from _duplicates(value)
-
-
-def _map(path: Path, content: str, node: Any, what: str) -> Any:  # noqa: ANN401 - any kind of node
-    """Return ``node`` if it is a map or empty; refuse anything else, which is mostly a mistyped colon."""
-    if node is None or isinstance(node, yaml.MappingNode) or (node.tag == "tag:yaml.org,2002:null"):
-        return node
-    given = str(node.value).splitlines()[0] if isinstance(node, yaml.ScalarNode) else "a list"
-    raise text.not_yaml(path, content, node.start_mark.line, f"expected the {what} as 'name: value', found {given!r}")
-
-
-def _groups(tree: Any) -> Iterable[tuple[str, Any]]:  # noqa: ANN401 - any kind of node
-    for name, inside in pairs(tree):
-        yield name.value, inside
-        yield from _groups(value_of(inside, "children"))

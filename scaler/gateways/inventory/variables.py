@@ -4,13 +4,18 @@ from __future__ import annotations
 
 import difflib
 from functools import cache
+from itertools import count
 from typing import TYPE_CHECKING, Any
 
 import yaml
 
 from scaler import assets
 from scaler.errors import InputError
-from scaler.gateways.inventory.yaml_file import LOADER
+from scaler.gateways.inventory import connections
+from scaler.gateways.safe_yaml import Loader
+from scaler.model import role_values
+from scaler.model.base import needs_quotes
+from scaler.model.inventory import Settings
 from scaler.plan.standby import natural
 
 if TYPE_CHECKING:
@@ -18,10 +23,14 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 _TYPES: dict[str, type] = {"str": str, "int": int, "bool": bool, "list": list, "dict": dict}
+# In the INI format these are text.
+_BOOLEANS = {"true": True, "yes": True, "false": False, "no": False}
 # Prefixes of Ansible's own variables, and of an operator's variables for other tools.
 _FOREIGN = ("ansible_", "x_")
-# How similar a name must be to a known one to be a typo of it.
-_TYPO = 0.85
+# How similar a name must be to a known one to suggest that one.
+_SIMILAR = 0.85
+# Shorter names that differ in one letter are mostly different words, like cni and cri.
+_SHORT = 8
 # How many unknown variables get a line of their own in a message.
 _SHOWN = 10
 
@@ -31,10 +40,16 @@ def types() -> dict[str, str]:
     """Return each public variable of the roles with the name of its type."""
     found: dict[str, str] = {}
     for path in assets.PLAYBOOKS.glob("roles/*/meta/argument_specs.yml"):
-        specs = yaml.load(path.read_text(encoding="utf-8"), Loader=LOADER)  # noqa: S506 - a safe loader
+        specs = yaml.load(path.read_text(encoding="utf-8"), Loader=Loader)  # noqa: S506 - a safe loader
         options = specs["argument_specs"]["main"]["options"]
         found |= {name: option["type"] for name, option in options.items()}
     return found
+
+
+@cache
+def all_names() -> frozenset[str]:
+    """Return the names of the variables of the cluster, of the roles and of connections."""
+    return frozenset({*Settings.model_fields, *types(), *connections.NAMES, "kind", "pool", "failure_domain", "ip"})
 
 
 def unknown(names: Iterable[str], known: Collection[str]) -> list[str]:
@@ -42,9 +57,27 @@ def unknown(names: Iterable[str], known: Collection[str]) -> list[str]:
     return [name for name in names if name not in known and not name.startswith(_FOREIGN)]
 
 
+def typos(names: Iterable[str], known: Collection[str]) -> list[str]:
+    """Return the ``names`` that are a typo of a ``known`` one: a character is missing, added, wrong, or swapped."""
+    others = (name for name in names if name not in all_names())
+    return [name for name in others if any(_is_typo(name, each) for each in known)]
+
+
+def _is_typo(name: str, right: str) -> bool:
+    if name == right or abs(len(name) - len(right)) > 1 or (len(right) < _SHORT and set(name) != set(right)):
+        return False
+    same = next(n for n in count() if name[n : n + 1] != right[n : n + 1])
+    given, wanted = name[same:], right[same:]
+    return wanted in {given[1:], wanted[:1] + given, wanted[:1] + given[1:], given[1::-1] + given[2:]}
+
+
 def refused(places: Mapping[str, str], known: Collection[str], own_file: Path) -> InputError:
     """Return one error for all unknown variables, of which ``places`` has FILE:LINE: typos, or another tool's."""
-    near = {name: difflib.get_close_matches(name, known, n=1, cutoff=_TYPO) for name in places}
+    near = {
+        name: [each for each in sorted(known) if _is_typo(name, each)]
+        or difflib.get_close_matches(name, known, n=1, cutoff=_SIMILAR)
+        for name in places
+    }
     if len(places) == 1:
         ((name, place),) = places.items()
         hint = f"did you mean {near[name][0]}?" if near[name] else _foreign(own_file)
@@ -67,11 +100,20 @@ def _foreign(own_file: Path) -> str:
 def checked(where: str, values: Mapping[str, Any], roles: Mapping[str, str], settings: set[str]) -> dict[str, Any]:
     """Return the variables of roles in ``values``, without the cluster's ``settings``; refuse one of the wrong type."""
     found = {}
-    for name in sorted(set(roles) - settings):
-        if name not in values:
-            continue
+    for name in sorted(values.keys() & roles.keys() - settings):
         value, wanted = values[name], _TYPES[roles[name]]
-        if not isinstance(value, wanted) or (wanted is int and isinstance(value, bool)):
-            raise InputError(f"{where}: {name}: {value!r} is not of type {roles[name]}")
+        if wanted is bool and isinstance(value, str):
+            value = _BOOLEANS.get(value.lower(), value)
+        why = role_values.problem(name, value) if type(value) is wanted else _wrong_type(value, roles[name])
+        if why:
+            raise InputError(f"{where}: {name}: {why}")
         found[name] = value
     return found
+
+
+def _wrong_type(value: object, wanted: str) -> str:
+    if value is None:
+        return "has no value"
+    # What belongs into a list or a map can have a password.
+    shown = f"{value!r} " if wanted in {"int", "bool"} and not isinstance(value, list | dict) else ""
+    return (wanted == "str" and needs_quotes(value)) or f"{shown}is not of type {wanted}"

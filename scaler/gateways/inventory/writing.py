@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 
     from scaler.gateways.inventory.yaml_file import Place
-    from scaler.model.inventory import Cluster, Connection, Host
+    from scaler.model.inventory import Cluster, Host
 
     File = YamlFile | IniFile
     # The groups of each moved host after the change.
@@ -47,7 +47,7 @@ def move(cluster: Cluster, hosts: Iterable[Host], group: str, *, write: bool = T
             # A group with the child group masters gets the hosts from there.
             places = [place for place in places if masters not in file.keys((*place[:-1], "children"))]
             wanted[name] = file.groups_of(name) - {standby} | {place[-2] for place in places}
-            _join(file, name, _variables(host.connection), places, standby)
+            _join(file, name, _variables(host), places, standby)
         return wanted
 
     if all(host.name in _names(cluster, each) for host in hosts for each in groups) and not _editable(cluster):
@@ -216,6 +216,7 @@ def _place_in(names: Sequence[str], name: str) -> int:
     return sum(other < natural(name) for other in there) if there == sorted(there) else len(there)
 
 
-def _variables(connection: Connection) -> dict[str, Any]:
-    given = connection.model_dump(mode="json", exclude_defaults=True)
-    return {connections.VARIABLES[field][0]: value for field, value in given.items()}
+def _variables(host: Host) -> dict[str, Any]:
+    given = host.connection.model_dump(mode="json", exclude_defaults=True)
+    found = {connections.VARIABLES[field][0]: value for field, value in given.items()}
+    return found | ({"node_ip": host.node_ip} if host.node_ip else {})

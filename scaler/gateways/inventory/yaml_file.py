@@ -13,14 +13,14 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import yaml
 
+from scaler.gateways.safe_yaml import Loader
+
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Mapping, Sequence
 
 # The keys from the top level of the file to a map.
 Place = tuple[str, ...]
 
-# Ansible reads inventories with the same parser.
-LOADER: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 _AS_IS: Any = {"width": float("inf"), "allow_unicode": True}
 _NULL = "tag:yaml.org,2002:null"
 _LINE = re.compile(r"[^\r\n\x85\u2028\u2029]*(?:\r\n|[\r\n\x85\u2028\u2029])")
@@ -189,7 +189,7 @@ class YamlFile:
         self._text = text
         self._lines = _LINE.findall(text)
         self._starts = [0, *accumulate(map(len, self._lines))]
-        self._tree: Any = yaml.compose(text, Loader=LOADER)
+        self._tree: Any = yaml.compose(text, Loader=Loader)
 
     def _edit(self, *edits: tuple[int, int, str]) -> None:
         text = self._text
@@ -359,7 +359,7 @@ def _comments(lines: Sequence[str]) -> list[str]:
     """Return the comments in ``lines``."""
     text = "\n".join(lines) + "\n"
     starts = [0, *accumulate(len(line) + 1 for line in lines)]
-    for token in reversed(list(yaml.scan(text, Loader=LOADER))):
+    for token in reversed(list(yaml.scan(text, Loader=Loader))):
         if isinstance(token, yaml.ScalarToken):
             start, end = (starts[mark.line] + mark.column for mark in (token.start_mark, token.end_mark))
             text = text[:start] + "\n" * text.count("\n", start, end) + text[end:]

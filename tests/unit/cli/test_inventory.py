@@ -146,7 +146,9 @@ def test_a_new_inventory_passes_its_check_and_explains_every_variable(here: Path
     assert [line.strip() for line in done.stdout.splitlines()[-5:]] == [f"scaler {s} --cluster prod" for s in steps]
     checked = invoked("check", "--cluster", "prod", "--output", "json")
     assert (checked.exit_code, json.loads(checked.stdout)["data"]["mistakes"]) == (0, [])
-    assert [todo["next"].split(" --")[0] for todo in json.loads(checked.stdout)["data"]["todo"]] == [
+    assert [
+        todo["next"].rpartition(": ")[2].split(" --")[0] for todo in json.loads(checked.stdout)["data"]["todo"]
+    ] == [
         "scaler trust",
         "scaler inventory digests",
         "scaler init",

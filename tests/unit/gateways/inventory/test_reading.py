@@ -84,7 +84,7 @@ def test_an_inventory_is_read_with_its_groups_and_connections(place: Path) -> No
         ("192.0.2.31", "999.1.1.1", "host n1: ansible_host: is not an IP address (given: '999.1.1.1')"),
         ("192.0.2.31", "010.0.2.31", "host n1: ansible_host: is not an IP address"),
         ("ansible_port: 2222", "ansible_port: 70000", "host n1: ansible_port: "),
-        ("        n2: {", "        N2: {", "is not a host name"),
+        ("        n2: {", "        n_2: {", "is not a host name"),
         ("        n2: {", "        '{{ evil }}': {", "is not a host name"),
         ("        n2: {", "        'n2;reboot': {", "is not a host name"),
         ("192.0.2.32", "192.0.2.21", "address 192.0.2.21 belongs to both"),
@@ -95,7 +95,7 @@ def test_an_inventory_is_read_with_its_groups_and_connections(place: Path) -> No
         ),
         ("ansible_port: 2222", "kubelet_max_pods: many", "kubelet_max_pods: 'many' is not of type int"),
         ("ansible_port: 2222", "pool: wbe", "host n1: pool: 'wbe' is not one of the cluster's pools (none)"),
-        ("ansible_port: 2222", "failure_domain: Rack 2", "host n1: failure_domain: is not a plain word"),
+        ("ansible_port: 2222", "failure_domain: Rack 2", "host n1: failure_domain: is not a label's value"),
         ("        m1: {ansible_host: 192.0.2.11}  # the first", "        {}", "group 'masters' is empty"),
         ("    etcd:", "   etcd:", "hosts.yml:"),
         ("        n2: {ansible_host", "        n1: {ansible_host", "hosts.yml:17"),
@@ -137,9 +137,9 @@ def test_a_mistake_in_the_variables_is_told_with_its_place(place: Path, old: str
 @reads
 def test_a_lookup_in_a_variable_is_data_and_never_runs(place: Path, tmp_path: Path) -> None:
     canary = tmp_path / "canary"
-    change(place, "ansible_port: 2222", f"kubelet_resolv_conf: \"{{{{ lookup('pipe', 'touch {canary}') }}}}\"")
+    change(place, "ansible_port: 2222", f"kubelet_config: {{a: \"{{{{ lookup('pipe', 'touch {canary}') }}}}\"}}")
     cluster = inventory.read(place)
-    assert "lookup" in str(cluster.hosts()["n1"].variables["kubelet_resolv_conf"])
+    assert "lookup" in str(cluster.hosts()["n1"].variables["kubelet_config"])
     assert not canary.exists()
 
 
@@ -402,6 +402,13 @@ def test_variables_of_kubespray_are_ignored_once_scaler_has_its_own_file(place: 
     assert "scaler.yml:1: unknown variable cluster_nmae" in message
     assert "did you mean cluster_name?" in message
     (place / "scaler.yml").unlink()
+    assert "hosts.yml lacks the cluster's variables: kubernetes_version, etcd_version" in refused(place)
+
+
+@reads
+def test_unknown_variables_are_refused_in_an_inventory_of_scaler(place: Path) -> None:
+    foreign = "".join(f"kube_option_{number}: 1\n" for number in range(300))
+    (place / "group_vars" / "all.yml").write_text(f"\n{foreign}{VARIABLES}")
     told = refused(place)
     assert "300 unknown variables:\n" in told
     assert "group_vars/all.yml:2: kube_option_0\n" in told
@@ -471,11 +478,12 @@ def test_a_wrong_variable_is_told_with_its_line_and_what_it_needs(place: Path, o
 
 
 @reads
-def test_a_version_may_begin_with_v_and_a_host_needs_an_address(place: Path) -> None:
+def test_a_version_may_begin_with_v_and_a_host_may_have_a_dns_name(place: Path, dns: dict[str, list[str]]) -> None:
     change(place, '"1.20.2"', "v1.20.2", "group_vars/all.yml")
     assert inventory.read(place).settings.kubernetes_version == "1.20.2"
     change(place, "192.0.2.32", "n2.example.com")
-    assert "ansible_host: is not an IP address; Kubernetes needs the address of the host, not a name" in refused(place)
+    dns["n2.example.com"] = ["192.0.2.32"]
+    assert inventory.read(place).hosts()["n2"].address == "192.0.2.32"
 
 
 def test_a_file_is_an_inventory_too_and_a_directory_beside_is_proposed(
@@ -526,9 +534,8 @@ def test_broken_yaml_is_told_with_its_line(tmp_path: Path) -> None:
     assert "hosts.yml:3" in refused(tmp_path)
 
 
-@reads
 def test_groups_in_a_circle_are_refused_with_their_names(place: Path) -> None:
     circle = "    spare: {children: {more: {}}}\n    more: {children: {spare: {}}}\n"
     change(place, "    standby:\n", f"{circle}    standby:\n")
     told = refused(place)
-    assert f"{place}/hosts.yml: Ansible cannot read it: Adding group 'spare' as child to 'more'" in told
+    assert f"{place}/hosts.yml:14: group spare contains itself: spare → more → spare" in told

@@ -1,0 +1,170 @@
+"""What the files of an inventory say, line by line: hosts, child groups and variables. No range is expanded here."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+import yaml
+
+from scaler.errors import InputError
+from scaler.gateways import safe_yaml, text
+from scaler.gateways.inventory import variables
+from scaler.gateways.inventory.ini_file import IniFile, variables_of
+from scaler.gateways.inventory.yaml_file import pairs
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+    from pathlib import Path
+
+_NULL, _MERGE = "tag:yaml.org,2002:null", "tag:yaml.org,2002:merge"
+# Long text counts as one more value for every 100 characters.
+_CHARACTERS = 100
+
+
+class Variable(NamedTuple):
+    """A variable at ``place`` (FILE:LINE). ``text`` is None unless it is a scalar; ``size`` counts its values."""
+
+    name: str
+    place: str
+    text: str | None
+    size: int
+
+
+class HostEntry(NamedTuple):
+    """A host or a range in a group, with the variables beside it."""
+
+    pattern: str
+    group: str
+    place: str
+    variables: list[Variable]
+
+
+class Child(NamedTuple):
+    """A group in another group."""
+
+    name: str
+    parent: str
+    place: str
+
+
+@dataclass
+class Entries:
+    """The entries of all files that were added, in their order."""
+
+    hosts: list[HostEntry] = field(default_factory=list)
+    children: list[Child] = field(default_factory=list)
+    of_groups: dict[str, list[Variable]] = field(default_factory=dict)
+
+    def add_ini(self, path: Path, content: str) -> None:
+        """Add an inventory in INI format."""
+        for line in IniFile(content).content:
+            place = f"{path}:{line.number + 1}"
+            if line.kind == "hosts":
+                own = [_of_text(name, place, value) for name, value in variables_of(line).items()]
+                self.hosts.append(HostEntry(line.name, line.group, place, own))
+            elif line.kind == "children":
+                self.children.append(Child(line.words[0].split()[0].partition("#")[0], line.group, place))
+            else:
+                name, _, value = line.words[0].partition("=")
+                self.of_groups.setdefault(line.group, []).append(_of_text(name.strip(), place, value.strip()))
+
+    def add_yaml(self, path: Path, content: str) -> None:
+        """Add an inventory in YAML; raises InputError for a mistake that Ansible reports without its line, or not."""
+        if not content.strip():
+            raise InputError(f"{path} is empty")
+        file = Document(path, content)
+        self._add_groups(file, file.root, "")
+
+    def _add_groups(self, file: Document, node: Any, parent: str) -> None:  # noqa: ANN401 - any kind of node
+        for group, (place, inside) in file.items(node, f"groups in {parent}" if parent else "groups").items():
+            if parent:
+                self.children.append(Child(group, parent, place))
+            sections = file.items(inside, f"'hosts', 'vars' and 'children' of {group}")
+            for section, (_, content) in sections.items():
+                if section == "vars":
+                    self.of_groups.setdefault(group, []).extend(file.variables(content, f"variables of {group}"))
+                elif section == "children":
+                    self._add_groups(file, content, group)
+                elif section == "hosts":
+                    for host, (line, own) in file.items(content, f"hosts of {group}").items():
+                        self.hosts.append(HostEntry(host, group, line, file.variables(own, f"variables of {host}")))
+
+
+class Document:
+    """The nodes of a YAML file."""
+
+    def __init__(self, path: Path, content: str) -> None:
+        self._path, self._content = path, content
+        self.root = safe_yaml.compose(path, content)
+
+    def variables(self, node: Any, what: str = "variables") -> list[Variable]:  # noqa: ANN401 - any kind of node
+        """Return the variables in the map ``node``; a key that is there twice is refused only in those of scaler."""
+        self._must_be_a_map(node, what)
+        own = [(key, value) for key, value in pairs(node) if str(key.value) in variables.all_names()]
+        self._must_be_unique(own, deep=True)
+        return [
+            Variable(name, place, value.value if isinstance(value, yaml.ScalarNode) else None, _size(value))
+            for name, (place, value) in self._merged(node)
+        ]
+
+    def items(self, node: Any, what: str) -> dict[str, tuple[str, Any]]:  # noqa: ANN401 - as above
+        """Return FILE:LINE and the value of each key in the map ``node``."""
+        self._must_be_a_map(node, what)
+        self._must_be_unique(pairs(node), deep=False)
+        return dict(self._merged(node))
+
+    def _merged(self, node: Any) -> list[tuple[str, tuple[str, Any]]]:  # noqa: ANN401 - as above
+        """Return the items of a map, with those that its merge keys (<<) add."""
+        found = dict[str, tuple[str, Any]]()
+        for key, value in sorted(pairs(node), key=lambda pair: pair[0].tag != _MERGE):
+            if not isinstance(key, yaml.ScalarNode):
+                raise InputError(f"{self._place(key)}: a name begins with [ or {{", hint="put it in quotes")
+            if key.tag == _MERGE:
+                for each in reversed(value.value) if isinstance(value, yaml.SequenceNode) else [value]:
+                    found.update(self._merged(each))
+            else:
+                found[key.value] = self._place(key), value
+        return list(found.items())
+
+    def _must_be_a_map(self, node: Any, what: str) -> None:  # noqa: ANN401 - as above
+        """Refuse anything but a map or nothing; mostly it is a mistyped colon."""
+        if node is not None and not isinstance(node, yaml.MappingNode) and node.tag != _NULL:
+            given = node.value.partition("\n")[0] if isinstance(node, yaml.ScalarNode) else "a list"
+            problem = f"expected the {what} as 'name: value', found {given!r}"
+            raise text.not_yaml(self._path, self._content, node.start_mark.line, problem)
+
+    def _must_be_unique(self, items: list[tuple[Any, Any]], *, deep: bool) -> None:
+        """Refuse a key that is there twice, of which Ansible only warns."""
+        seen = set()
+        for key, value in items:
+            if isinstance(key, yaml.ScalarNode) and key.tag != _MERGE:
+                if key.value in seen:
+                    raise InputError(f"{self._place(key)}: {key.value} is there twice")
+                seen.add(key.value)
+            for inner in _maps(value) if deep else ():
+                self._must_be_unique(pairs(inner), deep=True)
+
+    def _place(self, node: yaml.Node) -> str:
+        return f"{self._path}:{node.start_mark.line + 1}"
+
+
+def _of_text(name: str, place: str, value: str) -> Variable:
+    # Ansible reads the text as a Python literal, which can be a list.
+    return Variable(name, place, value, 1 + value.count(",") + len(value) // _CHARACTERS)
+
+
+def _maps(node: yaml.Node) -> Iterator[yaml.Node]:
+    """Yield ``node`` if it is a map, or the maps in it if it is a list."""
+    if isinstance(node, yaml.MappingNode):
+        yield node
+    elif isinstance(node, yaml.SequenceNode):
+        for each in node.value:
+            yield from _maps(each)
+
+
+def _size(node: yaml.Node) -> int:
+    if isinstance(node, yaml.ScalarNode):
+        return 1 + len(node.value) // _CHARACTERS
+    inner = node.value if isinstance(node, yaml.SequenceNode) else (each for pair in node.value for each in pair)
+    return 1 + sum(map(_size, inner))

@@ -1,0 +1,67 @@
+"""Name the hosts of an inventory that scaler does not use, so that a mistyped group does not hide them."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from scaler.errors import InputError
+from scaler.gateways.inventory import groups
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterator, Mapping, Sequence
+
+_SHOWN = 10
+
+
+class IgnoredHost(NamedTuple):
+    """A host with its address and its groups as the inventory has them."""
+
+    name: str
+    address: str
+    groups: list[str]
+
+
+def hosts(inventory: Mapping[str, Any], used: Collection[str]) -> list[IgnoredHost]:
+    """Return the hosts in the output of ansible-inventory that are not ``used``."""
+    found = dict[str, IgnoredHost]()
+    for group, names in groups.filled(inventory).items():
+        for name in (name for name in names if name not in used):
+            address = inventory["_meta"]["hostvars"].get(name, {}).get("ansible_host")
+            host = IgnoredHost(name, address if isinstance(address, str) else name, [])
+            found.setdefault(name, host).groups.append(group)
+    return list(found.values())
+
+
+def warnings(
+    inventory: Mapping[str, Any], names: Mapping[str, str], inside: Mapping[str, Sequence[str]]
+) -> Iterator[str]:
+    """Yield a warning for each group with hosts that are in no known group, or that seem meant for an empty one.
+
+    ``names`` and ``inside`` have the name in the inventory and the hosts of each known group.
+    """
+    known = {name for members in inside.values() for name in members}
+    for group, members in groups.filled(inventory).items():
+        meant = groups.near(group)
+        if lost := [name for name in members if name not in known]:
+            where = "in no group" if group in {"all", "ungrouped"} else f"in the unknown group '{group}'"
+            advice = f"did you mean '{names[meant]}'?" if meant else f"scaler uses {', '.join(names.values())}"
+            yield f"{some(lost)}: ignored, {where}; {advice}"
+        elif meant and not inside[meant] and group not in names.values():
+            yield f"{some(members)}: in the unknown group '{group}'; did you mean '{names[meant]}', which is empty?"
+
+
+def no_masters(path: object, inventory: Mapping[str, Any]) -> InputError:
+    """Return the error for an inventory without masters."""
+    filled = [name for name in groups.filled(inventory) if name != "ungrouped"]
+    near = next((name for name in filled if groups.near(name) == "masters"), None)
+    return InputError(
+        f"{path}: group 'masters' is empty; groups with hosts: {some(filled) or 'none'}",
+        hint=f"if '{near}' has the masters, rename it to 'masters'"
+        if near
+        else "a cluster has one master at least; to use the hosts of another group: masters: {children: {GROUP: }}",
+    )
+
+
+def some(names: Sequence[str]) -> str:
+    """Return the first ``names``, and how many others there are."""
+    return ", ".join(names[:_SHOWN]) + (f" and {len(names) - _SHOWN} more" if len(names) > _SHOWN else "")

@@ -1,0 +1,43 @@
+"""Ranges of hosts as Ansible expands them: ``w[01:20]``, ``rack[a:f]``, ``w[1:9:2]``, and several in one name."""
+
+from __future__ import annotations
+
+import math
+import re
+import string
+from itertools import product
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+_BRACKETS = re.compile(r"[\[\]]")
+
+
+def count(pattern: str, most: int) -> int:
+    """Return the number of hosts in ``pattern``, or a number above ``most``, without expanding it."""
+    # Ansible also iterates over the ranges before an empty one.
+    return math.prod(len(_items(inside)[: most + 1]) or 1 for inside in _BRACKETS.split(pattern)[1::2])
+
+
+def expand(pattern: str) -> list[str]:
+    """Return the hosts of ``pattern``; check its ``count`` first."""
+    parts = [_texts(part) if number % 2 else [part] for number, part in enumerate(_BRACKETS.split(pattern))]
+    return ["".join(each) for each in product(*parts)]
+
+
+def _texts(inside: str) -> list[str]:
+    first = inside.partition(":")[0]
+    return [str(item).zfill(len(first) if first.startswith("0") else 0) for item in _items(inside)]
+
+
+def _items(inside: str) -> Sequence[int | str]:
+    """Return the items of a range; other text in brackets, like an IPv6 address, is its only item."""
+    letters = string.ascii_letters
+    try:
+        first, last, step = inside.split(":") if inside.count(":") > 1 else (*inside.split(":"), "1")
+        if first and last and first in letters and last in letters:
+            return letters[letters.index(first) : letters.index(last) + 1 : int(step)]
+        return range(int(first or 0), int(last) + 1, int(step))
+    except ValueError:
+        return [inside]
