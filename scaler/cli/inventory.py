@@ -259,8 +259,8 @@ def digests(cluster: Cluster, plan: PlanOnly = False, yes: Yes = False, output: 
         from scaler.app.session import read_cluster
         from scaler.gateways import releases
 
-        settings = read_cluster(cluster).settings
-        wanted = use_case.missing(settings)
+        known = read_cluster(cluster)
+        wanted = use_case.missing(known)
         if output is Output.text:
             typer.echo(f"{wanted.manifest}: {wanted.present} digests present, {len(wanted.published)} missing")
             for component, binaries in wanted.components():
@@ -270,7 +270,7 @@ def digests(cluster: Cluster, plan: PlanOnly = False, yes: Yes = False, output: 
         if wanted.published and not plan:
             releases.must_be_online(_OFFLINE)
             confirm(report, yes=yes)
-            added = use_case.add(settings, wanted, progress=report.say)
+            added = use_case.add(known.settings, wanted, progress=report.say)
         data = {
             "manifest": str(wanted.manifest),
             "present": wanted.present,

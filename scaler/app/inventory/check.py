@@ -80,7 +80,7 @@ def _errors(checks: Iterable[Callable[[], object]]) -> tuple[ScalerError, ...]:
 def _checks(cluster: Cluster) -> Iterator[Callable[[], object]]:
     """Yield the checks of everything that the inventory names."""
     settings = cluster.settings
-    yield partial(digests.missing, settings)
+    yield partial(digests.missing, cluster)
     if settings.admin_kubeconfig.exists():
         yield partial(kubeconfig.read, settings.admin_kubeconfig)
     for path in settings.network_manifests:
@@ -103,7 +103,7 @@ def _todo(cluster: Cluster) -> Iterator[Todo]:
             yield Todo(f"{host.name}: {host.unresolved}", "correct DNS, or set its node_ip")
     if unknown := trust.unknown(cluster):
         yield Todo(f"{settings.known_hosts} has no SSH key of {', '.join(unknown)}", f"scaler trust {option}")
-    if lacking := digests.missing(settings).published:
+    if lacking := digests.missing(cluster).published:
         yield Todo(f"{settings.binaries_manifest} lacks {len(lacking)} digests", f"scaler inventory digests {option}")
     if not settings.admin_kubeconfig.exists():
         yield Todo(
