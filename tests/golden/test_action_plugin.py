@@ -58,9 +58,9 @@ def test_a_variable_that_is_made_from_others_is_rendered_with_its_value() -> Non
 
 
 def test_what_an_operator_wrote_is_data_and_no_template() -> None:
-    variables = {**EVERYTHING, "kubelet_resolv_conf": "{{ lookup('pipe', 'false') }}"}
+    variables = {**EVERYTHING, "kubelet_config": {"providerID": "{{ lookup('pipe', 'false') }}"}}
     text = plugin(variables)._content("template", "kubelet/config.yaml.j2", variables).decode()
-    assert "resolvConf: {{ lookup('pipe', 'false') }}" in text
+    assert yaml.safe_load(text)["providerID"] == "{{ lookup('pipe', 'false') }}"
 
 
 def test_a_variable_that_is_missing_fails_with_its_name() -> None:

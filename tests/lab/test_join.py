@@ -17,7 +17,7 @@ from scaler import assets
 from scaler.gateways.process import run
 from scaler.lab.tools import wait_until
 from scaler.pki.certificates import Subject, new_key, request
-from tests.lab.conftest import NAME
+from tests.lab.conftest import NAME, OLDEST_PYTHON
 from tests.lab.routes import STATIC, right
 
 if TYPE_CHECKING:
@@ -216,3 +216,9 @@ def _by_hand(cluster: Cluster, host: str, *more: str) -> str:
     playbook = str(assets.PLAYBOOKS / "worker_install.yml")
     argv = [ansible, "-i", str(cluster.inventory), playbook, "--limit", host, *more]
     return run(argv, timeout=120, check=False, env={"ANSIBLE_CONFIG": str(assets.PLAYBOOKS / "ansible.cfg")}).out
+
+
+@pytest.mark.skipif(not OLDEST_PYTHON, reason="no Python from 3.6 to 3.9 is installed: pyenv install 3.6")
+def test_a_worker_has_joined_with_the_oldest_python_at_hand(joined: Joined) -> None:
+    assert f" {OLDEST_PYTHON}." in joined.cluster.hosts["n2"].exec(["python3", "-V"]).out
+    assert "n2" in joined.envelope["data"]["added"]
