@@ -1,4 +1,4 @@
-# scaler in a container: docs/how-to/install-and-upgrade.md. BASE: Debian or Ubuntu with Python 3.11 to 3.13.
+# scaler in a container: docs/how-to/install-and-upgrade.md. BASE: Debian or Ubuntu with Python 3.11 to 3.15.
 ARG BASE=debian:13-slim
 
 FROM ${BASE} AS build

@@ -7,6 +7,8 @@ BIN := $(VENV)/bin
 NEWEST := cache/newest
 LAB := demo
 MINUTES ?= 10
+# Releases of Python, each with one of ansible-core, beside those of .venv.
+CONTROLLERS ?= 3.12/2.20 3.13/2.21 3.14/2.21 3.15/2.22
 # The tests start thousands of Python processes: without bytecode each of them compiles scaler and its libraries again.
 unexport PYTHONDONTWRITEBYTECODE
 
@@ -23,7 +25,7 @@ ifneq ($(filter-out $(PARTS),$(PART)),)
 $(error make long has no part $(filter-out $(PARTS),$(PART)); its parts: $(PARTS))
 endif
 
-.PHONY: demo test check types roles bench long versions soak newest lock format clean packages
+.PHONY: demo test check types roles bench long versions soak newest controllers lock format clean packages
 .DELETE_ON_ERROR:
 
 help:
@@ -87,6 +89,14 @@ newest: $(BIN)/.installed
 	$(NEWEST)/bin/python -m pytest tests/contract/test_*_driver.py tests/contract/test_tke.py -n 2 --dist loadscope
 	$(BIN)/uv pip install --quiet --python $(NEWEST) --upgrade --editable .
 	$(NEWEST)/bin/python -m pytest tests -n 2 -m "not ansible and not lab and not cloud and not long"
+
+## make controllers  tests without lab hosts, with each pair of Python and ansible-core in CONTROLLERS
+controllers: $(BIN)/.installed
+	for pair in $(CONTROLLERS); do \
+	    $(BIN)/uv venv --quiet --clear --python $${pair%/*} $(NEWEST); \
+	    $(BIN)/uv pip install --quiet --python $(NEWEST) --editable '.[dev]' "ansible-core==$${pair#*/}.*"; \
+	    $(NEWEST)/bin/python -m pytest tests -n 2 -m "not lab and not cloud and not long"; \
+	done
 
 ## make lock    write requirements.txt with the newest releases that pyproject.toml allows
 lock: $(BIN)/.installed

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 ROOT = assets.PLAYBOOKS.parent
 PYPROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))
 LOCK = (ROOT / "requirements.txt").read_text(encoding="utf-8")
-PYTHONS = ("3.11.2", "3.12.1", "3.13.0")
+PYTHONS = ("3.11.2", "3.12.1", "3.13.0", "3.14.0", "3.15.0")
 
 
 def required(extra: str) -> Iterator[Requirement]:
