@@ -7,7 +7,9 @@ blanks, or with JSON tools that read numbers as floats, which round them.
 from __future__ import annotations
 
 import copy
+import json
 import shlex
+from contextlib import suppress
 from typing import TYPE_CHECKING, Protocol, TypeVar
 
 from pydantic import TypeAdapter, ValidationError
@@ -47,6 +49,9 @@ _SILENT = ("connection refused", "all SubConns are in TransientFailure")
 _NO_PROGRAM = 127
 # A snapshot ends with the SHA-256 of all bytes before it.
 _DIGESTS = 'head -c -32 "$1" | sha256sum | cut -d " " -f 1; tail -c 32 "$1" | od -A n -v -t x1 | tr -d " \\n"'
+# Run a program without the login's environment: an ETCDCTL_* variable beside its flag is fatal, and gRPC follows
+# HTTPS_PROXY. With env, a missing program also gives the same exit status with and without sudo.
+_CLEAN = ("sh", "-c", 'exec env -i PATH="$PATH" HOME="$HOME" ETCDCTL_API=3 "$@"', "sh")
 # Run the program $1 out of the container of the process that listens at $0.
 _IN_POD = r"""
 pid=$(ss -ltnp "( src $0 or src 0.0.0.0:2379 )" | sed -n 's/.*"etcd",pid=\([0-9]*\).*/\1/p' | head -n 1)
@@ -254,8 +259,7 @@ class Etcdctl:
         ``reached`` before.
         """
         tool = "etcdutl" if parsed(self._version) >= (3, 6, 0) else "etcdctl"
-        # With env, a missing program gives the same exit status with and without sudo.
-        command = ["env", *self._program(host, tool), "snapshot", "status", path, "-w", "json"]
+        command = [*self._program(host, tool), "snapshot", "status", path, "-w", "json"]
         result = self._ssh.run(host, command, timeout=600)
         if result.status == 0:
             return self._parse(SnapshotStatus, result.out)
@@ -342,7 +346,7 @@ class Etcdctl:
         timeouts = [] if argv[0] == "snapshot" else self._timeouts
         urls = ",".join(own.url(host) if url == LOCAL else url for url in endpoints)
         command = [*self._program(host, "etcdctl"), *tls, f"--endpoints={urls}", *timeouts, *argv, "-w", "json"]
-        result = self._ssh.run(host, ["env", "ETCDCTL_API=3", *command], timeout=timeout)
+        result = self._ssh.run(host, command, timeout=timeout)
         if result.status != 0 and not (partial and result.out.strip().startswith("[")):
             if endpoints == [LOCAL] and any(sign in result.err for sign in _SILENT):
                 raise SilentError(f"{host.name}: etcd does not answer there: {_words(result.err)}")
@@ -354,7 +358,7 @@ class Etcdctl:
     def _program(self, host: Host, name: str) -> list[str]:
         path = f"{self._bin}/{name}"
         listener = self._client.url(host).removeprefix("https://")
-        return ["sh", "-c", _IN_POD, listener, path] if self._client.in_pod else [path]
+        return [*_CLEAN, *(["sh", "-c", _IN_POD, listener] if self._client.in_pod else []), path]
 
     def _parse(self, model: type[T], text: str) -> T:
         return self._checked(TypeAdapter(model), text)
@@ -367,6 +371,13 @@ class Etcdctl:
 
 
 def _words(err: str) -> str:
-    """Return the last line of ``err`` that is not a log line: etcdctl logs in JSON before it prints the error."""
-    lines = [line for line in err.splitlines() if line.strip() and not line.startswith("{")]
-    return lines[-1].removeprefix("Error: ").strip() if lines else "no answer"
+    """Return the reason in ``err``: a fatal log line, else the last line that is no log line, which are in JSON."""
+    lines = [line for line in err.splitlines() if line.strip()]
+    for line in lines:
+        with suppress(ValueError, TypeError, KeyError):
+            entry = json.loads(line)
+            if entry["level"] in {"fatal", "panic"}:
+                details = [str(entry[key]) for key in ("error", "environment-variable") if key in entry]
+                return ": ".join([entry["msg"], *details])
+    plain = [line for line in lines if not line.startswith("{")]
+    return plain[-1].removeprefix("Error: ").strip() if plain else "no answer"

@@ -98,10 +98,10 @@ class Shells:
             case ["rm", "-rf", path]:
                 self.files = {name: data for name, data in self.files.items() if not name.startswith(path)}
                 return SshResult(0, "", "")
-            case ["env", "ETCDCTL_API=3", "/opt/bin/etcdctl", *rest]:
-                return self._etcdctl(host, rest)
-            case ["env", tool, "snapshot", "status", path, "-w", "json"]:
+            case ["sh", "-c", _, "sh", tool, "snapshot", "status", path, "-w", "json"]:
                 return self._snapshot_status(tool, path)
+            case ["sh", "-c", _, "sh", "/opt/bin/etcdctl", *rest]:
+                return self._etcdctl(host, rest)
             case ["sh", "-c", script, "sh", path]:
                 with tempfile.NamedTemporaryFile() as file:
                     file.write(self.files[path])
