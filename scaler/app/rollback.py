@@ -9,8 +9,8 @@ import json
 from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler import steps
 from scaler.engine import chains, history
+from scaler.engine.undo import committed
 from scaler.errors import InputError, PreflightError, ScalerError
 from scaler.gateways.kube import nodes
 from scaler.plan.membership import Kind
@@ -63,15 +63,14 @@ def prepare(session: Session, run: Run, all_runs: Sequence[Run], *, progress: Ca
     if not isinstance(intended, Plan):
         raise InputError(
             f"run {run.name} changed pools of a managed cluster",
-            hint="scaler runs show has the size before; return to it with scaler scale --to",
+            hint=f"scale the pool to the size before it, which is in its plan: scaler runs show {run.name}",
         )
     if intended.rolls_back:
+        raise InputError(f"run {run.name} is a rollback", hint=history.History(all_runs).next_step(run))
+    if intended.creates_cluster:
         raise InputError(
-            f"run {run.name} is a rollback", hint="scaler runs resume continues the run that it rolled back"
-        )
-    if intended.change == "init":
-        raise InputError(
-            f"run {run.name} made the cluster's first master, which is the cluster", hint="scaler runs resume goes on"
+            f"run {run.name} created the cluster and cannot be rolled back",
+            hint=history.History(all_runs).next_step(run),
         )
     before = chains.before(intended, (each for each in all_runs if each.order < run.order))
     for each in before.all_runs():
@@ -81,7 +80,7 @@ def prepare(session: Session, run: Run, all_runs: Sequence[Run], *, progress: Ca
         for earlier, own in ((before.begun, run.begun), (before.completed, run.completed))
     )
     hosts = [host for host in intended.hosts if begun[host.name]]
-    keeps = dict(_committed(intended, begun, completed))
+    keeps = {name: why for name in begun if (why := committed(intended, begun[name], completed[name]))}
     keeps |= {
         name: f"run {later} has taken it over: scaler runs show {later}"
         for name, later in history.changed_later(run, all_runs).items()
@@ -125,22 +124,6 @@ def _context_of(session: Session, run: Run, before: chains.Before) -> StepContex
     return context
 
 
-def _committed(
-    plan: Plan, begun: Mapping[str, Sequence[str]], completed: Mapping[str, Sequence[str]]
-) -> Iterable[tuple[str, str]]:
-    """Yield the hosts, with the reason, that have completed a step which cannot be undone.
-
-    If the plan removes hosts, those that have only started such a step are included.
-    """
-    for host, item in begun.items():
-        for step in item:
-            why = steps.find(step).commits
-            if why and step in completed.get(host, ()):
-                yield host, why
-            elif why and plan.leaves:
-                yield host, f"it may be done: {steps.find(step).title}; scaler runs resume finds out and goes on"
-
-
 def _joins(context: StepContext, host: Host) -> bool:
     """Return whether the run adds ``host`` to the cluster, and does not remove it."""
     return not context.plan.leaves or host.name in context.plan.joins
@@ -180,7 +163,7 @@ def _not_ours(context: StepContext, node: Node) -> str:
     mark = node.metadata.annotations.get(RUN_ANNOTATION, "")
     if not context.is_ours(mark, node.name):
         return f"its node is run {mark}'s" if mark else "its node was finished, or is not scaler's"
-    return "" if node.spec.unschedulable else "its node takes pods; scaler remove-node takes it away"
+    return "" if node.spec.unschedulable else f"its node takes pods; to remove it: scaler remove-node {node.name}"
 
 
 def _other_claim(context: StepContext, host: Host) -> str:

@@ -19,27 +19,11 @@ if TYPE_CHECKING:
 
 def warning(cluster: str) -> str:
     """Return the warning to show before a change if earlier runs are unfinished, else an empty string."""
-    result = history.unfinished(history.runs(cluster))
-    if not result:
-        return ""
-    names = ", ".join(f"{run.name} ({run.change} {' '.join(run.hosts)}, {run.status})" for run in result)
-    back = any(run.plan is None or run.plan.can_roll_back for run in result)
-    undo = ", scaler runs rollback undoes it" if back else ""
-    return f"unfinished: {names}; scaler runs resume continues it{undo}"
-
-
-def next_move(run: Run, all_runs: Sequence[Run]) -> str:
-    """Return the next step for the user after ``run``; empty if there is nothing to do."""
-    if run.going:
-        return "it goes on right now; wait for its end"
-    if run.problem:
-        return "run the original command again: it continues from the cluster's state"
-    if run.change == history.ROLLBACK:
-        of = run.plan.rolls_back if run.plan else ""
-        return "" if run.status == "done" else f"scaler runs rollback {of} rolls back what is left"
-    if history.left_half_way(run, all_runs):
-        return run.plan.next_moves(run.name) if run.plan else ""
-    return ""
+    return "\n".join(
+        f"run {run.run} ({' '.join([run.change, *run.hosts])}) is unfinished: {run.next}"
+        for run in history.summaries(cluster)
+        if not run.running
+    )
 
 
 def to_resume(all_runs: Sequence[Run], name: str) -> Run:
@@ -48,8 +32,9 @@ def to_resume(all_runs: Sequence[Run], name: str) -> Run:
         run = history.find(all_runs, name)
     else:
         open_runs = history.unfinished(all_runs)
+        open_runs = [run for run in open_runs if not run.problem] or open_runs
         if not open_runs:
-            raise InputError("no run is unfinished", hint="scaler runs list shows them all")
+            raise InputError("no run is unfinished", hint="list all runs: scaler runs list")
         if len(open_runs) > 1:
             text = "\n".join(f"{run.name}: {run.change} {' '.join(run.hosts)} ({run.status})" for run in open_runs)
             raise InputError(f"several runs are unfinished:\n{text}", hint="name one: scaler runs resume RUN")
@@ -57,7 +42,7 @@ def to_resume(all_runs: Sequence[Run], name: str) -> Run:
     plan = run.must_be_understood()
     if plan.rolls_back:
         raise InputError(
-            f"run {run.name} is a rollback", hint=f"scaler runs rollback {plan.rolls_back} goes on with it"
+            f"run {run.name} is a rollback", hint=f"to continue it: scaler runs rollback {plan.rolls_back}"
         )
     if run.status == "done":
         raise InputError(f"run {run.name} is done, nothing of it is missing")
@@ -76,8 +61,8 @@ def resumed(session: Session, run: Run, all_runs: Sequence[Run], *, progress: Ca
     others = history.changed_later(run, all_runs)
     hosts = [_as_it_is_now(session.cluster, host) for host in intended.hosts if host.name not in others]
     if not hosts and intended.hosts:
-        later = ", ".join(sorted(set(others.values())))
-        raise InputError(f"run {run.name} was taken over by {later}", hint=f"see scaler runs show {later}")
+        later = sorted(set(others.values()))
+        raise InputError(f"run {run.name} was taken over by {', '.join(later)}", hint=f"scaler runs show {later[-1]}")
     module = importlib.import_module(f"scaler.app.{intended.change.replace('-', '_')}")
     again = getattr(module, "again", None)
     if again is None:
@@ -92,6 +77,9 @@ def resumed(session: Session, run: Run, all_runs: Sequence[Run], *, progress: Ca
 def _as_it_is_now(cluster: Cluster, host: Host) -> Host:
     """Return ``host`` from the inventory, which may have a new SSH key or port, or else from the journal."""
     known = cluster.hosts().get(host.name)
+    if known is not None and known.by_dns and host.resolved_ip and known.connection.address == host.connection.address:
+        # A run keeps the address that it began with, whatever DNS answers now.
+        return known.at(host.resolved_ip)
     if known is not None and known.address != host.address:
         raise InputError(
             f"{host.name} had address {host.address} in that run, {cluster.hosts_file} says {known.address}",

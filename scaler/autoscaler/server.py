@@ -90,7 +90,8 @@ def certificates(given: dict[str, Path | None], listen: Endpoint, *, insecure_lo
     if missing:
         raise InputError(
             f"{', '.join(missing)} missing: the autoscaler and scaler show each other certificates",
-            hint="scaler autoscaler certificates creates them; for a trial on one machine use --insecure-loopback",
+            hint="create them: scaler autoscaler certificates --out DIRECTORY --host HOST; "
+            "for a trial on one machine use --insecure-loopback",
         )
     found = Certificates(*paths)
     found.read()

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
+from datetime import UTC, datetime, timedelta
 from functools import partial
 from typing import TYPE_CHECKING, Annotated, TypeVar
 
@@ -10,7 +12,8 @@ import typer
 from scaler.cli import names
 from scaler.cli.options import Cluster, Format, PlanOnly, Yes
 from scaler.cli.output.report import Output, reporting
-from scaler.cli.run_change import agree, attempts, in_cloud, warn_of_other
+from scaler.cli.run_change import agree, attempts, confirm, in_cloud, warn_of_other
+from scaler.errors import InputError
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -29,7 +32,7 @@ Run = Annotated[
 
 commands = typer.Typer(
     name="runs",
-    help="List, resume and roll back runs.",
+    help="List, resume, roll back and prune runs.",
     no_args_is_help=True,
     rich_markup_mode=None,
 )
@@ -41,6 +44,9 @@ def list_runs(
     unfinished: Annotated[
         bool, typer.Option("--unfinished", help="Only incomplete runs that no later run took over.")
     ] = False,
+    count: Annotated[
+        int | None, typer.Option(min=1, metavar="N", help="Only the newest N runs; by default all.")
+    ] = None,
     output: Format = Output.text,
 ) -> None:
     """List the runs on a cluster, the newest first.
@@ -52,11 +58,15 @@ def list_runs(
         from scaler.cli.output import runs_view
         from scaler.engine import history
 
-        known = read_any(cluster).name
-        all_runs = history.runs(known)
-        listed = (history.unfinished(all_runs) if unfinished else all_runs)[::-1]
-        data = {"runs": [runs_view.data(run, all_runs) for run in listed]}
-        report.result(data, lambda: runs_view.show_list(known, listed, all_runs))
+        name = read_any(cluster).name
+        all_runs = history.runs(name)
+        known = history.History(all_runs)
+        matching = (known.unfinished() if unfinished else all_runs)[::-1]
+        listed = matching[:count]
+        data = {"runs": [runs_view.data(run, known) for run in listed]}
+        report.result(data, lambda: runs_view.show_list(name, listed, known))
+        if output is Output.text and any(known.is_unfinished(run) for run in matching[len(listed) :]):
+            report.warn("an older run is unfinished: scaler runs list --unfinished")
 
 
 @commands.command(epilog="Example: scaler runs show 20260301-0200 --cluster prod")
@@ -71,8 +81,9 @@ def show(run: Run, cluster: Cluster, output: Format = Output.text) -> None:
         from scaler.engine import history
 
         all_runs = history.runs(read_any(cluster).name)
-        found = history.find(all_runs, run)
-        report.result(runs_view.details(found, all_runs), lambda: runs_view.show(found, all_runs))
+        found, known = history.find(all_runs, run), history.History(all_runs)
+        data = {} if output is Output.text else runs_view.details(found, known)
+        report.result(data, lambda: runs_view.show(found, known))
 
 
 @commands.command(epilog="Example: scaler runs resume --cluster prod")
@@ -184,6 +195,52 @@ def rollback(
                     data = runs_view.rollback_data(ready, outcome)
                     show = partial(runs_view.show_rolled_back, outcome)
                     report.result(data, show, runs_view.rollback_error(outcome))
+
+
+@commands.command(epilog="Example: scaler runs prune --cluster prod --older-than 90d --keep 100")
+def prune(
+    cluster: Cluster,
+    older_than: Annotated[
+        str | None, typer.Option(metavar="DURATION", help="Only runs that ended longer ago than this, like 90d.")
+    ] = None,
+    keep: Annotated[int | None, typer.Option(min=0, metavar="N", help="Keep the newest N runs.")] = None,
+    plan: PlanOnly = False,
+    yes: Yes = False,
+    output: Format = Output.text,
+) -> None:
+    """Delete the journals of old finished runs.
+
+    With both --older-than and --keep, a run is deleted only if both allow it. The newest run, unfinished runs, and the
+    runs that a remaining run needs for a resume or a rollback are always kept. Nothing is contacted.
+    """
+    with reporting("runs prune", output) as report:
+        from scaler.app.session import read_any
+        from scaler.cli.output import runs_view
+        from scaler.engine import history, lock
+        from scaler.engine import prune as journals
+        from scaler.model import durations
+
+        if older_than is None and keep is None:
+            raise InputError(
+                "--older-than or --keep is required", hint="for example: scaler runs prune --older-than 90d --plan"
+            )
+        before = None
+        if older_than is not None:
+            if older_than.isdigit():
+                raise InputError(f"--older-than {older_than}: has no unit", hint=f"for days, write {older_than}d")
+            now = datetime.now(UTC)
+            before = now - timedelta(seconds=min(durations.of_option("--older-than", older_than), now.timestamp()))
+        name = read_any(cluster).name
+        with nullcontext() if plan else lock.locked(name, "runs prune"):
+            pruning = journals.choose(history.runs(name), ended_before=before, keep=keep or 0)
+            if output is Output.text:
+                runs_view.show_pruning(name, pruning)
+            deleted = bool(pruning.delete) and not plan
+            if deleted:
+                confirm(report, yes=yes)
+                journals.delete(pruning.delete)
+        data = runs_view.pruning_data(pruning, deleted=deleted)
+        report.result(data, partial(runs_view.show_pruned, pruning, deleted=deleted))
 
 
 def register(app: typer.Typer) -> None:

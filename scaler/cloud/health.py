@@ -21,7 +21,7 @@ def problems(status: CloudStatus) -> tuple[Problem, ...]:
     found += [
         Problem(
             message=f"run {run.run} ({run.change} {' '.join(run.hosts)}) is unfinished",
-            next=f"scaler runs resume {run.run}",
+            next=run.next,
             warning=True,
         )
         for run in status.runs

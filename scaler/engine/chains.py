@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from itertools import takewhile
 from typing import TYPE_CHECKING
@@ -16,54 +17,75 @@ if TYPE_CHECKING:
     from scaler.plan.plan import AnyPlan
     from scaler.steps.context import RunContext
 
-Chain = tuple["Run", ...]
+Chain = Sequence["Run"]
 
 
-def chains(all_runs: Iterable[Run], hosts: Collection[str] = ()) -> dict[str, Chain]:
-    """Return, by host, the runs that left it incomplete, oldest first; a host without such runs is left out.
+class Chains:
+    """Follow the runs of a cluster, oldest first; ``by_host`` has the runs that left each host incomplete so far."""
 
-    ``hosts`` limits the result to these hosts; if it is empty, all hosts are included.
-    """
-    found: dict[str, Chain] = {}
-    for run in all_runs:
+    def __init__(self) -> None:
+        self.by_host: dict[str, list[Run]] = {}
+        self._hosts_of: dict[str, Collection[str]] = {}
+
+    def add(self, run: Run) -> set[str]:
+        """Add the next run, and return the earlier runs whose chain it extends, shortens or ends."""
+        changed: set[str] = set()
         if run.plan is None:
-            continue
+            return changed
+        self._hosts_of[run.name] = own = set(run.hosts)
         # The plan of a run that resumes another or rolls it back has only the hosts that still need a change.
         of = run.plan.resumes or run.plan.rolls_back
-        continued = {host for host, chain in found.items() if chain[-1].name == of}
-        for host in continued.union(run.hosts if not hosts else set(run.hosts) & set(hosts)):
-            chain = _after(run, run.plan, host, found.pop(host, ()))
+        for host in dict.fromkeys((*run.hosts, *self._hosts_of.get(of, ()))):
+            chain = self.by_host.pop(host, [])
+            last, length = chain[-1].name if chain else "", len(chain)
+            if host in own or last == of:
+                _update(chain, run, run.plan, host, planned=host in own)
             if chain:
-                found[host] = chain
-    return found
+                self.by_host[host] = chain
+            if last and len(chain) != length:
+                changed.add(last)
+        return changed
 
 
-def _after(run: Run, plan: AnyPlan, host: str, chain: Chain) -> Chain:
-    """Return the ``chain`` of ``host``, updated with ``run``, which has ended or is still running."""
+def chains(all_runs: Iterable[Run]) -> Mapping[str, Chain]:
+    """Return, by host, the runs that left it incomplete, oldest first; a host without such runs is left out."""
+    found = Chains()
+    for run in all_runs:
+        found.add(run)
+    return found.by_host
+
+
+def _update(chain: list[Run], run: Run, plan: AnyPlan, host: str, *, planned: bool) -> None:
+    """Update the ``chain`` of ``host`` with ``run``, which has ended or is still running."""
     if plan.rolls_back:
-        if not chain or chain[-1].name != plan.rolls_back or not (run.status == "done" or host in run.undone):
-            return chain
-        mine = (*_continued(chain[-1], host, chain[:-1]), chain[-1])
-        return chain[: -len(mine)] if _all_undone(mine, host, run) else chain
-    if plan.goes_nowhere(host):
-        return chain
-    if host not in run.hosts or host in run.finished:
-        return ()
-    mine = _continued(run, host, chain)
-    # A run that undid only its own steps, or failed before its first one, leaves the earlier runs incomplete.
-    if not run.going and host not in run.half_way and _all_undone((*mine, run), host, run):
-        return chain[: len(chain) - len(mine)]
-    return (*chain, run)
+        if chain and chain[-1].name == plan.rolls_back and (run.status == "done" or host in run.undone):
+            mine = (*_continued(chain[-1], host, chain[:-1]), chain[-1])
+            if _all_undone(mine, host, run):
+                del chain[-len(mine) :]
+    elif plan.goes_nowhere(host):
+        return
+    elif not planned or host in run.finished:
+        chain.clear()
+    elif run.going or host in run.half_way:
+        chain.append(run)
+    else:
+        # A run that undid only its own steps, or failed before its first one, leaves the earlier runs incomplete.
+        earlier = _continued(run, host, chain)
+        if _all_undone((*earlier, run), host, run):
+            del chain[len(chain) - len(earlier) :]
+        else:
+            chain.append(run)
 
 
 def _continued(run: Run, host: str, chain: Chain) -> Chain:
     """Return the runs of the ``chain`` before ``run`` that it continued on ``host``."""
     if run.continues is None:
-        return _same_aim(run.plan, host, chain)
-    return tuple(earlier for earlier in chain if earlier.name in run.continues.get(host, ()))
+        return same_aim(run.plan, host, chain)
+    names = set(run.continues.get(host, ()))
+    return tuple(earlier for earlier in chain if earlier.name in names) if names else ()
 
 
-def _same_aim(plan: AnyPlan | None, host: str, chain: Chain) -> Chain:
+def same_aim(plan: AnyPlan | None, host: str, chain: Chain) -> Chain:
     """Return the last runs of the ``chain`` with the same goal for ``host`` as ``plan``, like adding it as a worker."""
     wanted = plan and plan.aim(host)
     last = list(takewhile(lambda run: run.plan and run.plan.aim(host) == wanted, reversed(chain)))
@@ -118,7 +140,7 @@ class Before:
                 )
         # If the new plan lacks steps that these runs started, another machine may have resumed and completed them.
         further = set().union(*(run.steps_to_undo(host) for run in self.runs[host])) - set(self.planned[host])
-        return "its state is ahead of this machine's runs; scaler runs rollback checks it first" if further else ""
+        return "its state is ahead of this machine's runs; runs rollback checks it first" if further else ""
 
     def remind(self, context: RunContext) -> None:
         """Add these runs to ``context``, since their changes now belong to its run, and the facts they recorded."""
@@ -131,7 +153,7 @@ class Before:
 def before(plan: AnyPlan, earlier: Iterable[Run]) -> Before:
     """Return the ``earlier`` runs that a run of ``plan`` continues."""
     names = {host.name for host in plan.hosts}
-    found = {host: _same_aim(plan, host, chain) for host, chain in chains(earlier, names).items() if host in names}
+    found = {host: same_aim(plan, host, chain) for host, chain in chains(earlier).items() if host in names}
     planned = {host: [spec.step for spec in plan.steps if host in spec.hosts] for host in found}
     return Before({host: chain for host, chain in found.items() if chain}, planned)
 

@@ -5,13 +5,14 @@ from __future__ import annotations
 import contextlib
 import errno
 import fcntl
-import json
+import io
 import os
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, BinaryIO
 
 import platformdirs
 
+from scaler.engine.events import Event
 from scaler.errors import InputError, ScalerError
 from scaler.gateways.files import fsync_directory
 from scaler.gateways.scaler_process import JOB_VARIABLE
@@ -19,11 +20,11 @@ from scaler.gateways.scaler_process import JOB_VARIABLE
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from scaler.engine.events import Event
-
 STATE_VARIABLE = "SCALER_STATE_DIR"
 # Space for the events of one step: facts, and failures of many hosts with the logs of their units.
 RESERVED_BYTES = 256 * 1024
+# A larger journal is not read completely. Half of it is for the plan.
+MAX_BYTES = 16 << 20
 _NO_RESERVING = {errno.ENODEV, errno.EINVAL, errno.EOPNOTSUPP, errno.ESPIPE}
 
 
@@ -57,30 +58,64 @@ def journalled(cluster: str) -> set[str]:
     return {path.stem for path in runs_dir(cluster).glob("*.jsonl")}
 
 
-def lines(path: Path) -> list[str]:
-    """Return the lines of a journal, without the space that was reserved after them and never written."""
-    text = path.read_bytes().rstrip(b"\0").decode("utf-8", errors="replace")
-    return text.removesuffix("\n").split("\n") if text else []
+class Reader:
+    """Read the events of a journal one by one; afterwards ``problem`` is the reason if some could not be read.
+
+    Of a journal above the limit, only the first and the last event are read: they have its plan and its result.
+    """
+
+    def __init__(self, path: Path) -> None:
+        self._path = path
+        self.problem = ""
+
+    def __iter__(self) -> Iterator[Event]:
+        """Yield the events; a last line that is incomplete after a crash is ignored."""
+        try:
+            with self._path.open("rb") as file:
+                content = self._content(file)
+        except OSError as e:
+            self.problem = f"{self._path} cannot be read: {e.strerror}"
+            return
+        lines = io.BytesIO(content)
+        for number, line in enumerate(lines, 1):
+            if event := _event(line):
+                yield event
+            elif number == 1 or lines.tell() < len(content) or line.rstrip().endswith(b"}"):
+                self.problem = self.problem or f"{self._path}: line {number} is not understood"
+
+    def _content(self, file: BinaryIO) -> bytes:
+        """Return the lines to read, without the space that was reserved after them and never written."""
+        size = os.fstat(file.fileno()).st_size
+        if size <= MAX_BYTES:
+            return file.read(MAX_BYTES).rstrip(b"\0")
+        self.problem = f"{self._path} is larger than {MAX_BYTES >> 20} MB, the limit for a journal"
+        first = file.readline(MAX_BYTES // 2).rstrip(b"\n")
+        file.seek(size - 2 * RESERVED_BYTES)
+        return first + b"\n" + file.read(2 * RESERVED_BYTES).rstrip(b"\0\n").rpartition(b"\n")[2]
+
+
+def _event(line: bytes) -> Event | None:
+    try:
+        event = Event.model_validate_json(line.decode(errors="replace"))
+    except ValueError:
+        return None
+    return event if event.at.tzinfo else None
 
 
 def facts(cluster: str) -> Iterator[dict[str, Any]]:
-    """Yield the facts that the steps of all runs on ``cluster`` recorded, oldest run first; skip an incomplete line."""
+    """Yield the facts that the steps of all runs on ``cluster`` recorded, oldest run first."""
     for path in sorted(runs_dir(cluster).glob("*.jsonl")):
-        for line in lines(path):
-            with contextlib.suppress(ValueError):
-                parsed = json.loads(line)
-                if parsed.get("kind") == "step-fact":
-                    yield parsed.get("data", {})
+        yield from (event.data for event in Reader(path) if event.kind == "step-fact")
 
 
 def is_open(path: Path) -> bool:
     """Return whether the process that writes the journal is still running."""
-    with path.open("rb") as file:
-        try:
+    try:
+        with path.open("rb") as file:
             fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
-        except BlockingIOError:
-            return True
-        return False
+    except OSError as e:
+        return isinstance(e, BlockingIOError)
+    return False
 
 
 class Journal:
@@ -105,11 +140,16 @@ class Journal:
             return
         if event.kind == "run-started" and (job := os.environ.get(JOB_VARIABLE)):
             event = event.model_copy(update={"job": job})
+        line = event.model_dump_json(exclude_defaults=True).encode() + b"\n"
+        if event.kind == "run-started" and len(line) > MAX_BYTES // 2:
+            raise InputError(
+                f"the plan is too large for a journal: {len(line) >> 20} MB, the limit is {MAX_BYTES >> 21} MB",
+                hint="change fewer hosts at a time; nothing was changed",
+            )
         written = self._length
         try:
             if event.kind in {"run-started", "step-intent", "undo-intent"}:
                 self._reserve()
-            line = event.model_dump_json(exclude_defaults=True).encode() + b"\n"
             while line:
                 count = os.write(self._descriptor, line)
                 written += count

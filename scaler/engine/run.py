@@ -12,12 +12,12 @@ from scaler.engine.chains import Before, in_order
 from scaler.engine.events import Event
 from scaler.engine.history import VERSION
 from scaler.engine.interrupts import Interrupts
-from scaler.engine.undo import has_undo, undo
+from scaler.engine.undo import committed, has_undo, undo
 from scaler.errors import AbortedError, ScalerError
 from scaler.plan.plan import StepSpec
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping, Sequence
+    from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
     from scaler.engine.events import Kind, Observer
     from scaler.model.inventory import Subject
@@ -89,7 +89,7 @@ class Engine:
     def run(self) -> Outcome:
         """Run every step; the outcome has the failed hosts. An interruption undoes nothing and raises AbortedError."""
         plan = self._context.plan
-        with self._reporting(plan, plan.next_moves(self._run)):
+        with self._reporting(plan, self._next_moves):
             for spec in plan.steps:
                 if self.interrupts.count:
                     raise AbortedError(f"stopped in order before step {spec.step} of run {self._run}")
@@ -104,7 +104,7 @@ class Engine:
         """
         self._begun = [StepSpec(step=step, hosts=(name,)) for name, item in begun.items() for step in item]
         self._committed = dict(keeps)
-        with self._reporting(plan, f"scaler runs rollback {plan.rolls_back} goes on"):
+        with self._reporting(plan, lambda: f"to continue: scaler runs rollback {plan.rolls_back}"):
             for host in plan.hosts:
                 if self.interrupts.count:
                     raise AbortedError(f"stopped in order before {host.name}, in run {self._run}")
@@ -114,8 +114,8 @@ class Engine:
         return self._ended(tuple(host.name for host in plan.hosts if host.name not in self._left))
 
     @contextmanager
-    def _reporting(self, plan: AnyPlan, hint: str) -> Iterator[None]:
-        """Send the first event, and the last one if an error ends the run; ``hint`` is how to continue then."""
+    def _reporting(self, plan: AnyPlan, hint: Callable[[], str]) -> Iterator[None]:
+        """Send the first event, and the last one if an error ends the run; ``hint`` says how to continue then."""
         names = [host.name for host in plan.hosts]
         continues = {host: tuple(run.name for run in chain) for host, chain in self._before.runs.items()}
         self._send("run-started", hosts=names, data=plan.to_json(), version=VERSION, continues=continues)
@@ -125,11 +125,17 @@ class Engine:
         except ScalerError as e:
             status = "stopped" if isinstance(e, AbortedError) else "failed"
             self._send("run-ended", message=e.message, data={"status": status})
-            e.hint = f"{e.hint}; {hint}" if e.hint else hint
+            e.hint = f"{e.hint}; {hint()}" if e.hint else hint()
             raise
         except KeyboardInterrupt:
             self._send("run-ended", message="aborted by a second interruption", data={"status": "aborted"})
-            raise AbortedError(f"aborted in the middle of run {self._run}", hint=hint) from None
+            raise AbortedError(f"aborted in the middle of run {self._run}", hint=hint()) from None
+
+    def _next_moves(self) -> str:
+        plan = self._context.plan
+        begun = {host.name: [spec.step for spec in self._begun if host.name in spec.hosts] for host in plan.hosts}
+        undoable = any(name not in self._committed and not committed(plan, own, ()) for name, own in begun.items())
+        return plan.next_moves(self._run, undoable=undoable)
 
     def _ended(self, made: tuple[str, ...]) -> Outcome:
         outcome = Outcome(

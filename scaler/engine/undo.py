@@ -12,12 +12,27 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from scaler.model.inventory import Subject
+    from scaler.plan.plan import AnyPlan
     from scaler.steps.context import RunContext
 
 
 def has_undo(begun: Sequence[str]) -> bool:
     """Return whether any of the ``begun`` steps has changes to undo."""
     return not all(isinstance(steps.find(step), Irreversible) for step in begun)
+
+
+def committed(plan: AnyPlan, begun: Sequence[str], completed: Sequence[str]) -> str:
+    """Return why a host is not rolled back if it has completed a step which cannot be undone, else an empty string.
+
+    If the plan removes hosts, it is enough that such a step has started.
+    """
+    for step in reversed(begun):
+        why = steps.find(step).commits
+        if why and step in completed:
+            return why
+        if why and plan.leaves:
+            return f"it may be done: {steps.find(step).title}; runs resume checks that and continues"
+    return ""
 
 
 def undo(context: RunContext, host: Subject, begun: Sequence[str], begins: Callable[[str], None]) -> tuple[str, str]:

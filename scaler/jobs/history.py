@@ -35,7 +35,7 @@ def alone(cluster: str, job: str) -> Iterator[None]:
         own.acquire(timeout=0)
     except Timeout:
         raise BusyError(
-            f"job {job} of cluster {cluster} is running already", hint=f"scaler job history {job} shows since when"
+            f"job {job} of cluster {cluster} is running already", hint=f"see since when: scaler job history {job}"
         ) from None
     try:
         yield

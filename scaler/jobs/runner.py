@@ -251,7 +251,7 @@ def _verdict(run: Working, result: CommandResult) -> ScalerError | None:
     if isinstance(action, Certs) and run.health is not None:
         if not run.health.certificates:
             return PreflightError(
-                "no certificate was seen", hint="scaler status names the hosts that could not be queried, and why"
+                "no certificate was seen", hint="see which hosts could not be queried, and why: scaler status"
             )
         soon = job_guards.ending(run.health, action.warn_days)
         count = f"{len(soon)} certificates end" if len(soon) > 1 else "a certificate ends"

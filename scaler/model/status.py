@@ -169,13 +169,14 @@ class LeaseSeen(Value):
 
 
 class RunSeen(Value):
-    """A run that left hosts incomplete, or is active (``running``)."""
+    """A run that left hosts incomplete, or is active (``running``); ``next`` is what to do about it."""
 
     run: str
     change: str = ""
     hosts: tuple[str, ...] = ()
     began: datetime | None = None
     running: bool = False
+    next: str = ""
 
 
 class Status(Value):

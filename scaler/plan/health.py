@@ -260,7 +260,7 @@ def _runs(status: Status) -> Iterator[Problem]:
         if not run.running:
             yield Problem(
                 message=f"run {run.run} ({run.change} {' '.join(run.hosts)}) is unfinished",
-                next=f"scaler runs show {run.run}, then scaler runs resume {run.run} or scaler runs rollback {run.run}",
+                next=f"scaler runs show {run.run}; then {run.next}",
             )
     if status.lease is not None and status.lease.holder and status.lease.expired(status.at):
         yield Problem(

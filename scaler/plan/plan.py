@@ -94,10 +94,19 @@ class AnyPlan(Value):
     # Whether `scaler runs rollback` can roll back a run of this kind of plan.
     can_roll_back: ClassVar[bool] = True
 
-    def next_moves(self, run: str) -> str:
-        """Return the commands with which an operator can continue or roll back the incomplete ``run`` of this plan."""
+    @property
+    def creates_cluster(self) -> bool:
+        """Return whether the plan creates the cluster; a rollback would delete it, and is refused."""
+        return self.change == "init"
+
+    def next_moves(self, run: str, *, undoable: bool = True) -> str:
+        """Return the commands with which an operator can continue or roll back the incomplete ``run`` of this plan.
+
+        Unless it is ``undoable``, all its incomplete hosts are past a step that cannot be undone.
+        """
         resume = f"scaler runs resume {run}"
-        return f"{resume}, or scaler runs rollback {run}" if self.can_roll_back else resume
+        back = undoable and self.can_roll_back and not self.creates_cluster
+        return f"{resume}, or scaler runs rollback {run}" if back else resume
 
     def aim(self, name: str) -> tuple[str, ...]:
         """Return what the plan does with host ``name``; a later plan that returns the same continues this one."""

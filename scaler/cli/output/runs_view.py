@@ -5,10 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from scaler import steps
-from scaler.app.runs import next_move
 from scaler.cli.output import table
 from scaler.cli.output.console import out, paragraph
-from scaler.engine.history import changed_later, known_steps, left_half_way
+from scaler.engine.history import known_steps
 from scaler.engine.journal import runs_dir
 from scaler.errors import PartialError, ScalerError, StepError
 
@@ -16,11 +15,12 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.app.rollback import Prepared
-    from scaler.engine.history import Run
+    from scaler.engine.history import History, Run
+    from scaler.engine.prune import Pruning
     from scaler.engine.run import Outcome
 
 
-def data(run: Run, all_runs: Sequence[Run]) -> dict[str, Any]:
+def data(run: Run, known: History) -> dict[str, Any]:
     """Return one run of the list."""
     return {
         "run": run.name,
@@ -30,19 +30,19 @@ def data(run: Run, all_runs: Sequence[Run]) -> dict[str, Any]:
         "status": run.status,
         "job": run.job,
         "seconds": round(run.seconds, 3),
-        "half_way": sorted(left_half_way(run, all_runs)),
+        "half_way": sorted(known.left_half_way(run)),
         "resumes": run.plan.resumes if run.plan else "",
         "rolls_back": run.plan.rolls_back if run.plan else "",
-        "taken_over": changed_later(run, all_runs),
+        "taken_over": known.changed_later(run),
         "problem": run.problem,
-        "next": next_move(run, all_runs),
+        "next": known.next_step(run),
     }
 
 
-def details(run: Run, all_runs: Sequence[Run]) -> dict[str, Any]:
+def details(run: Run, known: History) -> dict[str, Any]:
     """Return all details of one run."""
     return {
-        **data(run, all_runs),
+        **data(run, known),
         "plan": run.plan.to_json() if run.plan else None,
         "failed": run.failed,
         "left": run.left,
@@ -51,41 +51,38 @@ def details(run: Run, all_runs: Sequence[Run]) -> dict[str, Any]:
     }
 
 
-def show_list(cluster: str, listed: Sequence[Run], all_runs: Sequence[Run]) -> None:
+def show_list(cluster: str, listed: Sequence[Run], known: History) -> None:
     """Print the runs, a line each."""
     if not listed:
-        out().print(f"no {'unfinished ' if all_runs else ''}runs in {runs_dir(cluster)}")
+        out().print(f"no {'unfinished ' if known.runs else ''}runs in {runs_dir(cluster)}")
         return
     rows = [("run", "began (UTC)", "change", "hosts", "status", "seconds", "then")]
     for run in listed:
         began = f"{run.began:%Y-%m-%d %H:%M:%S}" if run.began else ""
         words = (run.name, began, run.change, " ".join(run.hosts), run.status, f"{run.seconds:.1f}")
-        rows.append((*words, _related_runs(run, all_runs)))
+        rows.append((*words, _related_runs(run, known)))
     # Not a table of rich's, which truncates names if the terminal is narrow: users copy them.
-    console = out()
-    for line in table.lines(rows):
-        console.print(line)
+    out().print("\n".join(table.lines(rows)))
 
 
-def _related_runs(run: Run, all_runs: Sequence[Run]) -> str:
+def _related_runs(run: Run, known: History) -> str:
     """Return which run this one resumes or rolls back, and which later run resumed or rolled back this one."""
-    kinds = {other.name: other for other in all_runs}
     items = []
     if run.plan and run.plan.resumes:
         items.append(f"resumes {run.plan.resumes}")
     if run.plan and run.plan.rolls_back:
         items.append(f"rolls back {run.plan.rolls_back}")
-    for name in sorted(set(changed_later(run, all_runs).values()) if run.status != "done" else ()):
-        plan = kinds[name].plan
+    for name in sorted(set(known.changed_later(run).values()) if run.status != "done" else ()):
+        plan = known.runs[name].plan
         items.append(f"{'rolled back' if plan and plan.rolls_back == run.name else 'resumed'} by {name}")
-    return ", ".join(items) or run.problem
+    return ", ".join(filter(None, [*items, run.problem]))
 
 
-def show(run: Run, all_runs: Sequence[Run]) -> None:
+def show(run: Run, known: History) -> None:
     """Print one run: its plan, what happened when, and what to do next."""
     console = out()
     console.print(f"run {run.name}: {run.change} {' '.join(run.hosts)}: {run.status}", style="bold")
-    then = _related_runs(run, all_runs)
+    then = _related_runs(run, known)
     if then:
         console.print(then)
     for number, spec in enumerate(run.plan.steps if run.plan else (), 1):
@@ -99,13 +96,47 @@ def show(run: Run, all_runs: Sequence[Run]) -> None:
         paragraph(console, f"✗ {name}: {reason}", "red")
     for name, reason in run.left.items():
         paragraph(console, f"✗ {name}: left as it is: {reason}", "red")
-    move = next_move(run, all_runs)
+    move = known.next_step(run)
     if move:
         paragraph(console, f"next:  {move}")
 
 
 def _title(step: str) -> str:
     return steps.find(step).title if step in known_steps() else step
+
+
+def show_pruning(cluster: str, pruning: Pruning) -> None:
+    """Print the runs that will be deleted, and why others stay."""
+    console = out()
+    if pruning.delete:
+        console.print(f"Plan: delete the journals of {_count(pruning)} of cluster {cluster}", style="bold")
+        rows = [(f"  {run.name}", run.change, " ".join(run.hosts), run.status) for run in pruning.delete]
+        console.print("\n".join(table.lines(rows)))
+    for name, why in pruning.kept.items():
+        console.print(f"run {name} is kept: {why}", style="yellow")
+
+
+def pruning_data(pruning: Pruning, *, deleted: bool) -> dict[str, Any]:
+    """Return the outcome of pruning for programs."""
+    names = [run.name for run in pruning.delete]
+    return {
+        "deleted": names if deleted else [],
+        "waiting": [] if deleted else names,
+        "kept": pruning.kept,
+        "changed": deleted,
+    }
+
+
+def show_pruned(pruning: Pruning, *, deleted: bool) -> None:
+    """Print how many runs were deleted."""
+    if deleted:
+        out().print(f"done: deleted {_count(pruning)}")
+    elif not pruning.delete:
+        out().print("no run to delete")
+
+
+def _count(pruning: Pruning) -> str:
+    return "1 run" if len(pruning.delete) == 1 else f"{len(pruning.delete)} runs"
 
 
 def show_rollback(prepared: Prepared) -> None:

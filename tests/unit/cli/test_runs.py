@@ -217,7 +217,7 @@ def test_a_change_that_begins_beside_an_unfinished_one_names_it_and_goes_on(live
     run = killed(live, 3, "n2")
     result = invoked("add-node", "n1", "--yes")
     assert result.exit_code == 0, result.output
-    assert f"unfinished: {run.name} (add-node n2, interrupted)" in result.output
+    assert f"run {run.name} (add-node n2) is unfinished" in result.output
     assert "unfinished" not in invoked("add-node", "n2", "--yes", "--output", "json").output
     assert "unfinished" not in invoked("add-node", "n2", "--yes").output
 

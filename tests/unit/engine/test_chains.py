@@ -154,7 +154,7 @@ def test_a_step_that_is_not_known_is_not_taken_back_without_a_look() -> None:
 def test_a_host_that_is_further_than_its_runs_brought_it_is_not_taken_back_without_a_look() -> None:
     later = plan("n1", **{**MASTER, "steps": (StepSpec(step="control_plane_started", hosts=("n1",)),)})
     committed = chains.before(later, history.runs("prod")).committed()
-    assert committed == {"n1": "its state is ahead of this machine's runs; scaler runs rollback checks it first"}
+    assert committed == {"n1": "its state is ahead of this machine's runs; runs rollback checks it first"}
     assert chains.before(plan("n1", **MASTER), history.runs("prod")).committed() == {}
 
 

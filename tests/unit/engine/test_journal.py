@@ -53,6 +53,9 @@ def lines(path: Path) -> list[dict[str, Any]]:
     return [json.loads(line) for line in text.removesuffix("\n").split("\n")]
 
 
+FACT = b'{"kind": "step-fact", "at": "2026-03-01T00:00:00Z", "run": "1", "data": {"member": "1"}}\n'
+
+
 @pytest.fixture
 def state(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.setenv("SCALER_STATE_DIR", str(tmp_path / "state"))
@@ -152,7 +155,7 @@ def test_a_journal_that_was_closed_takes_no_more(journal: Journal) -> None:
 def test_the_facts_of_all_runs_are_told_oldest_run_first(state: Path) -> None:
     runs = state / "prod" / "runs"
     runs.mkdir(parents=True)
-    fact = '{{"kind": "step-fact", "data": {{"member": "{}"}}}}\n'
+    fact = '{{"kind": "step-fact", "at": "2026-03-01T00:00:00Z", "run": "1", "data": {{"member": "{}"}}}}\n'
     (runs / "20260302-000000-aaaa.jsonl").write_text(fact.format("3"))
     (runs / "20260301-000000-bbbb.jsonl").write_text(fact.format("1") + '{"kind": "step-done"}\n' + fact.format("2"))
     assert [told["member"] for told in facts("prod")] == ["1", "2", "3"]
@@ -161,7 +164,7 @@ def test_the_facts_of_all_runs_are_told_oldest_run_first(state: Path) -> None:
 def test_a_line_that_was_torn_off_by_a_crash_is_passed_over(state: Path) -> None:
     runs = state / "prod" / "runs"
     runs.mkdir(parents=True)
-    (runs / "1.jsonl").write_bytes(b'{"kind": "step-fact", "data": {"member": "1"}}\n{"kind": "step-fact", "da\xff')
+    (runs / "1.jsonl").write_bytes(FACT + b'{"kind": "step-fact", "da\xff')
     assert list(facts("prod")) == [{"member": "1"}]
 
 
@@ -223,7 +226,7 @@ def test_a_filesystem_that_cannot_reserve_is_no_reason_to_stop(
 def test_facts_are_told_though_room_that_was_reserved_follows_them(state: Path) -> None:
     runs = state / "prod" / "runs"
     runs.mkdir(parents=True)
-    (runs / "1.jsonl").write_bytes(b'{"kind": "step-fact", "data": {"member": "1"}}\n' + b"\0" * 4096)
+    (runs / "1.jsonl").write_bytes(FACT + b"\0" * 4096)
     assert list(facts("prod")) == [{"member": "1"}]
 
 

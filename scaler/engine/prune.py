@@ -1,0 +1,94 @@
+"""Choose the journals that can be deleted without changing what any other command does, and delete them."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from datetime import UTC, datetime
+from typing import TYPE_CHECKING, NamedTuple
+
+from scaler.engine.chains import Chains
+from scaler.engine.history import History
+from scaler.errors import ScalerError
+from scaler.gateways.files import fsync_directory
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.engine.history import Run
+
+
+class Pruning(NamedTuple):
+    """The runs to ``delete``, oldest first; ``kept`` are those that are old enough but stay, with the reason."""
+
+    delete: tuple[Run, ...]
+    kept: dict[str, str]
+
+
+def choose(all_runs: Sequence[Run], *, ended_before: datetime | None, keep: int) -> Pruning:
+    """Return the runs that ended before a time and are not among the newest ``keep``, unless they are still needed."""
+    beyond = all_runs[: max(0, len(all_runs) - keep)]
+    old = {run.name: run for run in beyond if ended_before is None or _ended(run) < ended_before}
+    known = History(all_runs)
+    reasons = {run.name: why for run in all_runs if (why := _reason_to_keep(run, known))}
+    if all_runs:
+        # A Lease that was not released is taken over only if its holder has a journal here.
+        reasons.setdefault(all_runs[-1].name, "it is the newest run")
+    related = _related(all_runs)
+    staying = [run for run in all_runs if run.name in reasons or run.name not in old]
+    for run in staying:
+        later = known.changed_later(run) if run.plan else known.finished_later(run)
+        for name in sorted({*related[run.name], *later.values()}):
+            if name in old and name not in reasons:
+                reasons[name] = f"run {run.name} needs it"
+                staying.append(old[name])
+    return Pruning(
+        delete=tuple(run for name, run in old.items() if name not in reasons),
+        kept={name: reasons[name] for name in old if name in reasons},
+    )
+
+
+def _ended(run: Run) -> datetime:
+    return run.last.at if run.last else datetime.fromtimestamp(run.path.lstat().st_mtime, UTC)
+
+
+def _reason_to_keep(run: Run, known: History) -> str:
+    if run.going:
+        return "it is running"
+    if known.is_unfinished(run):
+        return "it is unfinished"
+    # replace-master accepts a new host that is a master already only if a journal shows why it is one.
+    if run.plan and run.plan.joins and run.finished:
+        staying = set(run.hosts) - run.finished - known.finished_later(run).keys()
+        if staying:
+            return f"it has not removed {', '.join(sorted(staying))} yet"
+    return ""
+
+
+def _related(all_runs: Sequence[Run]) -> dict[str, set[str]]:
+    """Return, by run, the runs that it continued, finished or rolled back, and those that did so with it.
+
+    Such runs are deleted together or not at all. Without the later one, the earlier one would be unfinished again;
+    without the earlier one, a rollback of the later one would leave its changes behind.
+    """
+    related: dict[str, set[str]] = defaultdict(set)
+    chains = Chains()
+    for run in all_runs:
+        named = {run.plan.resumes, run.plan.rolls_back} - {""} if run.plan else set()
+        for earlier in chains.add(run) | named:
+            related[run.name].add(earlier)
+            related[earlier].add(run.name)
+    return related
+
+
+def delete(runs: Sequence[Run]) -> None:
+    """Delete the journals of ``runs``, oldest first: if that is interrupted, no finished run is unfinished again."""
+    for count, run in enumerate(runs):
+        try:
+            run.path.unlink(missing_ok=True)
+        except OSError as e:
+            raise ScalerError(
+                f"{run.path} cannot be deleted: {e.strerror}; {count} of {len(runs)} runs were deleted",
+                hint="check who may write to its directory, then run the same command again",
+            ) from e
+    if runs:
+        fsync_directory(runs[0].path.parent)
