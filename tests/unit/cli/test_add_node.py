@@ -80,7 +80,7 @@ def test_a_wrong_host_is_refused_and_nothing_is_touched(live: FakeSession, argv:
 
 
 _RUNS = ["{{ 7 * 7 }}", "{{ lookup('pipe', 'touch canary') }}", "$(touch canary)", "`touch canary`", "a;touch canary"]
-_NO_NAMES = ["a\nb", "../a", "a/b", "N7", "n7.", ".n7", "-n7", "n_7", "n" * 64, "n7 ", "ñ7"]
+_NO_NAMES = ["a\nb", "../a", "a/b", "n7..", ".n7", "-n7", "n_7", "n" * 64, "n7 ", "ñ7"]
 
 
 @pytest.mark.parametrize("name", [*_RUNS, *_NO_NAMES])

@@ -1,0 +1,82 @@
+"""Where adopt finds SSH on a cluster whose Nodes have other addresses, and what it writes about them."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import pytest
+import yaml
+
+from scaler.adopt import files, hosts
+from scaler.adopt.hosts import Login
+from scaler.adopt.model import ApiReading, Binary, ClusterReading, HostFacts, HostReading
+from scaler.components.collect import SetUp
+from scaler.errors import InputError, PreflightError
+from tests.servers.sshd import sshd
+from tests.unit import examples
+
+if TYPE_CHECKING:
+    from tests.fakes.dns import Dns
+
+MASTER, WORKER = "192.0.2.11", "192.0.2.21"
+LOGIN = Login("root", 22, None, Path("/nowhere"))
+NODE = examples.node("w1", WORKER, machine="w1")
+
+
+def reading(name: str, address: str, architecture: str = "x86_64") -> HostReading:
+    binaries = {"kubelet": Binary(path="/opt/kubelet", sha256=f"of-{name}")}
+    facts = HostFacts(hostname=name, machine_id=name, architecture=architecture, binaries=binaries)
+    return HostReading(name=name, address=address, set_up=SetUp.model_construct(), facts=facts)
+
+
+@pytest.mark.parametrize(
+    ("targets", "tried"),
+    [
+        ({MASTER: MASTER}, [WORKER]),
+        ({MASTER: "m1.mgmt.example"}, [WORKER, "w1.mgmt.example", "w1"]),
+        ({MASTER: "m1.mgmt.example", WORKER: "other.example"}, ["other.example"]),
+    ],
+)
+def test_other_addresses_are_tried_only_if_the_first_master_has_two(targets: dict[str, str], tried: list[str]) -> None:
+    assert hosts.candidates(LOGIN.with_targets(targets), "w1", WORKER, NODE, MASTER) == tried
+
+
+def test_the_first_address_that_shows_a_key_is_trusted_under_its_name(tmp_path: Path, dns: Dns) -> None:
+    dns["w1.example"] = ["127.0.0.1"]
+    with sshd(tmp_path) as server:
+        login = Login("ops", server.connection.port, None, tmp_path / "known_hosts")
+        tried = {"w1": ["127.0.0.2", "w1.example"], "w2": ["w2.example"]}
+        answered, errors = hosts.trust(login, tried, tmp_path / "new", lambda _: pytest.fail("the key is known"))
+    assert (answered, list(errors)) == ({"w1": "w1.example"}, ["w2"])
+    assert (tmp_path / "new").read_text().startswith(f"[w1.example]:{login.port} ")
+
+
+def test_a_name_that_leads_to_another_machine_is_refused() -> None:
+    login = LOGIN.with_targets({WORKER: "w1.example"})
+    hosts.must_be_the_node(login, reading("w1", WORKER), NODE)
+    with pytest.raises(PreflightError, match=r"w1\.example is db7, another machine than node w1"):
+        hosts.must_be_the_node(login, reading("db7", WORKER), NODE)
+
+
+@pytest.mark.parametrize("option", ["w1", "=w1.example", "w1=", "w1=-oProxyCommand"])
+def test_a_wrong_ssh_address_is_refused(option: str) -> None:
+    with pytest.raises(InputError, match="--ssh-address"):
+        hosts.targets([option])
+
+
+def test_the_inventory_has_both_addresses_and_each_architecture() -> None:
+    master, worker = reading("m1", MASTER), reading("w1", WORKER, "aarch64")
+    seen = ClusterReading(api=ApiReading(version="", nodes=(NODE,)), masters=(master,), etcd=(), workers=(worker,))
+    groups = {"masters": {"m1": MASTER}, "workers": {"w1": WORKER}}
+    text = files.hosts_file(groups, seen, LOGIN.with_targets({WORKER: "w1.example"}))
+    assert [group["hosts"] for group in yaml.safe_load(text)["all"]["children"].values()] == [
+        {"m1": {"ansible_host": MASTER}},
+        {"w1": {"ansible_host": "w1.example", "node_ip": WORKER, "kubernetes_arch": "arm64"}},
+    ]
+    lines = files.manifest(seen, {"kubernetes": "1.30.4"}, "arm64", "own").splitlines()
+    assert [line.replace("kubernetes/v1.30.4/", "") for line in lines if not line.startswith("#")] == [
+        "own  linux-arm64/kubectl",
+        "of-m1  linux-amd64/kubelet",
+        "of-w1  linux-arm64/kubelet",
+    ]
