@@ -1,7 +1,7 @@
 ---
 # The hosts of a cluster. Copy this directory to inventories/<cluster>, then: scaler … --cluster <cluster>
 #
-# The name of a host is the name of its Node: lower case letters, digits, '-' and '.', at most 63 characters.
+# The name of a host is the name of its Node: letters, digits, '-' and '.', at most 63 characters.
 # No two hosts have the same address. Keep the shape all → children → group → hosts: scaler writes to this file.
 #
 # group_vars/all.yml explains all variables. Those of a host's connection (ansible_* and ssh_jump*) and of its
@@ -14,8 +14,8 @@ all:
     masters:
       hosts:
         m1:
-          # The host's address for Kubernetes, etcd, the load balancers and SSH. An IP address, not a name. Needed for
-          # every host.
+          # The host's IP address or DNS name, for SSH. By default its name above. It is also its address for
+          # Kubernetes, etcd and the load balancers, unless node_ip gives another one.
           ansible_host: 192.0.2.11
     # Members of etcd. For scaler init one host: the one in masters (then each new master gets an etcd member too), or
     # another one (then etcd runs on its own hosts, and scaler add-etcd adds members).
@@ -41,7 +41,8 @@ all:
         w2:
           ansible_host: 192.0.2.22
         w3:
-          ansible_host: 192.0.2.23
+          ansible_host: w3.mgmt.example.com
+          node_ip: 192.0.2.23
           # Connection variables of this host, where they differ from the other hosts.
           ansible_user: ops
           ansible_port: 2222

@@ -16,7 +16,7 @@ from scaler.gateways import dns, host_script
 from scaler.gateways.ssh import SSH_PORT, HostKeyError, each, fingerprint, host_key
 from scaler.model.base import input_error
 from scaler.model.inventory import Host
-from scaler.model.names import SshHost, canonical, is_address
+from scaler.model.names import SshHost, canonical, is_address, node_address
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -81,6 +81,15 @@ def resolved(address: str) -> str:
         return str(ip_address(address))
     except ValueError:
         return dns.lookup(address)[0]
+
+
+def reached_at(address: str) -> str:
+    """Return the IP address of the first master; raises InputError for one at which its API server cannot be."""
+    found = resolved(address)
+    try:
+        return node_address(found)
+    except ValueError as e:
+        raise InputError(f"{address}: {found} {e}" if found != address else f"{address} {e}") from e
 
 
 def trust(

@@ -148,7 +148,7 @@ def _read(
 ) -> Adopted:
     given, address = hosts.targets(choices.ssh_addresses), canonical(address)
     first = login._replace(targets={}).host(name_of(address), address)
-    known_hosts, reached = directory / "known_hosts", hosts.resolved(address)
+    known_hosts, reached = directory / "known_hosts", hosts.reached_at(address)
     for error in hosts.trust(login, {first.name: [first.address]}, known_hosts, accept)[1].values():
         raise UnreachableError(error.message, hint="check address, port and sshd")
     with closing(ParamikoSsh(known_hosts)) as ssh:

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from scaler.app import architectures, worker_model
 from scaler.app.scale_workers import of_pool
 from scaler.errors import InputError, PreflightError, ScalerError
+from scaler.gateways import python
 from scaler.gateways.ssh import on_each
 from scaler.plan.recipes import prefetch as recipe
 from scaler.reference import binaries
@@ -61,7 +62,12 @@ def prepare(session: Session, hosts: Sequence[Host], *, progress: Callable[[str]
     else:
         store.verify(binaries_for(settings, hosts, worker_binaries), progress)
     progress(f"reading {', '.join(host.name for host in hosts)}")
-    results = on_each(hosts, lambda host: has_everything(session.ssh, host, store, settings.for_host(host)))
+
+    def read(host: Host) -> bool:
+        python.must_be_usable(session.ssh, host)
+        return has_everything(session.ssh, host, store, settings.for_host(host))
+
+    results = on_each(hosts, read)
     refused = {
         n: f"{e.message} ({e.hint})" if e.hint else e.message for n, e in results.items() if isinstance(e, ScalerError)
     }

@@ -10,6 +10,7 @@ from cryptography import x509
 from scaler import assets
 from scaler.app import addresses, api_clients, control_plane, networks, node_entries, reference_master, status_etcd
 from scaler.app.remove_node import must_be_lost, must_be_same
+from scaler.engine import unknown_names
 from scaler.engine.pod_evictions import may_move, pods_of
 from scaler.errors import GuardError, InputError, PreflightError, ScalerError, StepError, UnreachableError
 from scaler.gateways import kube
@@ -89,6 +90,9 @@ def inspect(
     _must_be_absent(table, etcd, state, absent, group)
     leaving = {host.name for host in hosts}
     warnings = control_plane.check_membership(table, cluster, [host.name for host in joining], leaving)
+    unlisted = [name for name in absent if name not in cluster.hosts()]
+    members = [host.name for host in getattr(cluster, group)]
+    warnings += unknown_names.warnings(cluster.name, unlisted, "etcd members" if group == "etcd" else group, members)
     new = [host for host in joining if etcd.at(etcd_health.peer_url(host)) is None]
     ordered = _in_order(etcd, hosts, new, session)
     seen = must_be_lost(session, state, hosts) if dead else must_be_same(session, state, hosts, group=group)

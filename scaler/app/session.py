@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from scaler.app import addresses
+from scaler.app import addresses, host_checks
 from scaler.app.inventories import argument, place_of, read_managed
 from scaler.cloud import session as cloud_session
 from scaler.cloud.session import CloudSession
@@ -58,6 +58,8 @@ class Session(Runner):
     changes: bool = False
     # It has keys, so it is no part of the plan.
     reference: Reference | None = None
+    # The hosts that were checked for a plan.
+    checked: set[str] = field(default_factory=set)
     routes: Routes = field(default_factory=Routes)
     # About the inventory's hosts, for every command.
     warnings: tuple[str, ...] = ()
@@ -167,13 +169,15 @@ class Session(Runner):
     def check(self, plan: AnyPlan) -> None:
         """Raise InputError if the inventory could not be written at the end of ``plan``, or an address is unknown.
 
-        Raises StalePlanError if another command changed it since planning.
+        Raises StalePlanError if another command changed it since planning, and PreflightError if a host that the plan
+        touches lacks what its steps need.
         """
         if isinstance(plan, Plan):
             _must_be_current(self.cluster)
             addresses.must_be_known(addresses.needed_by(plan, self.cluster))
             remove_from_inventory.must_be_possible(plan, self.cluster)
             write_inventory.must_be_possible(plan, self.cluster)
+            host_checks.must_pass(self.ssh, self.cluster, plan, self.checked)
 
     def roll_back(
         self,

@@ -343,8 +343,10 @@ def _as_root(connection: Connection, argv: Sequence[str]) -> tuple[str, str]:
 
     sudo reads the password there, unless it needs none: so a shell skips everything up to a mark.
     """
-    if argv[0] == DEFAULT_PYTHON:
-        argv = ["sh", "-c", _FIND_PYTHON, "python3", *argv[1:]]
+    if argv[0] == connection.python:
+        python = ["sh", "-c", _FIND_PYTHON, "python3"] if argv[0] == DEFAULT_PYTHON else [argv[0]]
+        # Python 3.6 takes the encoding of paths and arguments from the locale.
+        argv = ["env", "LC_ALL=C.UTF-8", *python, *argv[1:]]
     if not connection.needs_sudo:
         return f"echo {_BEGIN}; {shlex.join(argv)}", ""
     if connection.sudo_password is None:

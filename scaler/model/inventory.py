@@ -327,6 +327,15 @@ class Cluster(Value):
         return _of_pool(pool, [host for host in self.workers if host.name not in masters])
 
     @model_validator(mode="after")
+    def _names_are_unique(self) -> Cluster:
+        owner: dict[str, str] = {}
+        for host in (host for group in _GROUPS for host in getattr(self, group)):
+            listed = host.listed_as or host.name
+            if (other := owner.setdefault(host.name, listed)) != listed:
+                raise ValueError(f"{other} and {listed} would both be the node {host.name}")
+        return self
+
+    @model_validator(mode="after")
     def _pools_are_known(self) -> Cluster:
         known = ", ".join(self.settings.pools) or "none"
         for host in self.hosts().values():
@@ -340,15 +349,6 @@ class Cluster(Value):
         both = ", ".join(host.name for host in self.standby if host.name in workers)
         if both:
             raise ValueError(f"{both}: in both 'workers' and 'standby'; remove it from the group that is wrong")
-        return self
-
-    @model_validator(mode="after")
-    def _names_are_unique(self) -> Cluster:
-        owner: dict[str, str] = {}
-        for host in (host for group in _GROUPS for host in getattr(self, group)):
-            listed = host.listed_as or host.name
-            if (other := owner.setdefault(host.name, listed)) != listed:
-                raise ValueError(f"{other} and {listed} would both be the node {host.name}")
         return self
 
     @model_validator(mode="after")

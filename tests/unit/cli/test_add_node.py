@@ -97,7 +97,7 @@ def test_a_name_that_is_not_a_host_name_is_refused_and_never_run(
 
 def test_every_mistake_of_a_host_is_told_at_once() -> None:
     with pytest.raises(InputError) as refused:
-        host_by_address(["999.1.1.1"], name="N7", user="R", port=0, key=None)
+        host_by_address(["999.1.1.1"], name="n_7", user="-R", port=0, key=None)
     for field in ("HOST:", "name:", "user:", "port:"):
         assert f"the command line: {field}" in refused.value.message
 
