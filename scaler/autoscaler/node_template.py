@@ -33,24 +33,27 @@ class Template(Value):
 def template(snapshot: Snapshot, group: str) -> Template | None:
     """Return the template for a new Node of ``group``, or None if the size of its machines is unknown.
 
-    The pool's own ``cpu`` and ``memory`` come first. A Ready Node of the pool has the values that are missing there.
+    The pool's own resources come first. A Ready Node of the pool has the values that are missing there.
     """
     cluster = snapshot.cluster
     pool, settings = cluster.settings.pools[group], cluster.settings
     hosts = (*cluster.waiting(group), *cluster.working(group))
-    data = {name: item for name, item in (("cpu", pool.cpu), ("memory", pool.memory)) if item}
+    data = pool.resources | {name: item for name, item in (("cpu", pool.cpu), ("memory", pool.memory)) if item}
     capacity, allocatable = ({"pods": PODS, **item, **data} for item in _measured(snapshot, cluster.working(group)))
     if not {"cpu", "memory"} <= set(allocatable):
         return None
     name = f"{group}-template"
     # Only labels that all hosts have are certain for a new one. A failure domain, for example, may be another one.
     carried = [set(cluster.carried_by(host).labels.items()) for host in hosts] or [set(pool.labels.items())]
+    # The next machine is one on standby; a pool with both architectures promises neither.
+    arches = {settings.for_host(host).kubernetes_arch for host in cluster.waiting(group) or hosts}
+    arch = "" if len(arches) > 1 else next(iter(arches), settings.kubernetes_arch)
     return Template(
         name=name,
         id=f"{SCHEME}{cluster.name}/{name}",
         labels={
             "kubernetes.io/os": "linux",
-            "kubernetes.io/arch": settings.kubernetes_arch,
+            **({"kubernetes.io/arch": arch} if arch else {}),
             "kubernetes.io/hostname": name,
             **dict(sorted(set.intersection(*carried))),
         },
@@ -58,7 +61,7 @@ def template(snapshot: Snapshot, group: str) -> Template | None:
         capacity=capacity,
         allocatable=allocatable,
         kubernetes_version=settings.kubernetes_version,
-        arch=settings.kubernetes_arch,
+        arch=arch,
     )
 
 

@@ -9,6 +9,7 @@ from scaler.autoscaler.externalgrpc.messages import message
 from scaler.autoscaler.externalgrpc.node import marshalled
 from scaler.autoscaler.model import Named
 from scaler.autoscaler.node_template import template
+from scaler.model.machine_pools import GPU_LABEL
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -17,8 +18,6 @@ if TYPE_CHECKING:
     from scaler.autoscaler.model import Instance, Snapshot, State
     from scaler.gateways.clock import Clock
 
-# The label with the type of a Node's accelerator. A pool's labels may have it.
-GPU_LABEL = "accelerator"
 _STATES = {"running": 1, "creating": 2, "deleting": 3}
 _OUT_OF_RESOURCES, _OTHER = 1, 99
 
@@ -56,11 +55,11 @@ class Answers:
         raise NotImplementedError("one's own machines have no price")
 
     def GPULabel(self, _: Message) -> Message:
-        """Return the label of Nodes with an accelerator."""
+        """Return the label of Nodes with a GPU."""
         return message("GPULabelResponse")(label=GPU_LABEL)
 
     def GetAvailableGPUTypes(self, _: Message) -> Message:
-        """Return the types of accelerators in the labels of all pools."""
+        """Return the types of GPUs in the labels of all pools."""
         response = message("GetAvailableGPUTypesResponse")()
         with self._groups.both() as (snapshot, _state):
             kinds = {pool.labels.get(GPU_LABEL, "") for pool in snapshot.cluster.settings.pools.values()}

@@ -16,12 +16,15 @@ if TYPE_CHECKING:
     from scaler.model.state import Node
 
 POOL_LABEL = "scaler.dev/pool"
+# The Cluster Autoscaler counts a Node with this label as unready until it has a GPU resource that the autoscaler knows.
+GPU_LABEL = "scaler.dev/gpu"
 ZONE_LABEL = "topology.kubernetes.io/zone"
 # The syntax of labels in Kubernetes: a key is a name, optionally after a domain; a value is a name or empty.
 _NAME = r"[A-Za-z0-9](?:[-._A-Za-z0-9]{0,61}[A-Za-z0-9])?"
 _KEY = re.compile(rf"(?:[a-z0-9](?:[-.a-z0-9]{{0,251}}[a-z0-9])?/)?{_NAME}")
 _VALUE = re.compile(rf"(?:{_NAME})?")
 _QUANTITY = re.compile(r"[0-9]+(?:\.[0-9]+)?(?:m|[kMGTPE]|[KMGTPE]i)?")
+_BUILT_IN_RESOURCE = re.compile(r"cpu|memory|pods|ephemeral-storage|(?:hugepages|attachable-volumes)-.+")
 _TAINT = re.compile(r"(?P<key>[^=:]+)(?:=(?P<value>[^:]*))?:(?P<effect>[A-Za-z]+)")
 # Labels that scaler sets itself, or that would make a worker a master.
 _RESERVED = {
@@ -41,7 +44,7 @@ def _key(text: str) -> str:
 def _own_key(text: str) -> str:
     if text in _RESERVED:
         raise ValueError(f"cannot be set by a pool: {_RESERVED[text]}")
-    if text.startswith("scaler.dev/"):
+    if text.startswith("scaler.dev/") and text != GPU_LABEL:
         raise ValueError("cannot be set by a pool: scaler.dev is scaler's own")
     return text
 
@@ -55,6 +58,12 @@ def _value(text: str) -> str:
 def _quantity(text: str) -> str:
     if not _QUANTITY.fullmatch(text):
         raise ValueError("is not a quantity, like 4, 500m or 16Gi")
+    return text
+
+
+def _resource(text: str) -> str:
+    if not _KEY.fullmatch(text) or not ("/" in text or _BUILT_IN_RESOURCE.fullmatch(text)):
+        raise ValueError("is not a resource, like ephemeral-storage, pods, hugepages-2Mi or nvidia.com/gpu")
     return text
 
 
@@ -95,8 +104,8 @@ def _taint(value: object) -> object:
 class MachinePool(Value):
     """A pool: its minimum and maximum number of workers, and the labels and taints of its Nodes.
 
-    ``cpu`` and ``memory`` are the resources of a machine of the pool. The cluster autoscaler needs them before the pool
-    has a Node; without them, they are read from a Node of the pool.
+    ``cpu``, ``memory`` and the other ``resources`` are what pods can use of a machine of the pool. The cluster
+    autoscaler needs them before the pool has a Node; without them, they are read from a Node of the pool.
     """
 
     min: int = Field(default=0, ge=0)
@@ -107,11 +116,15 @@ class MachinePool(Value):
     taints: tuple[Annotated[PoolTaint, BeforeValidator(_taint)], ...] = ()
     cpu: Quantity | None = None
     memory: Quantity | None = None
+    resources: dict[Annotated[str, AfterValidator(_resource)], Quantity] = Field(default={})
 
     @model_validator(mode="after")
     def _in_order(self) -> MachinePool:
         if self.max is not None and self.min > self.max:
             raise ValueError(f"min {self.min} is more than max {self.max}")
+        for name, quantity in (("cpu", self.cpu), ("memory", self.memory)):
+            if quantity and name in self.resources:
+                raise ValueError(f"{name} is set twice, also in resources")
         return self
 
 

@@ -153,7 +153,7 @@ def test_what_the_autoscaler_was_told_holds_for_every_group(served: Served, gene
 
 def test_accelerators_are_told_once(autoscaler: Autoscaler) -> None:
     for _ in range(2):
-        assert autoscaler.gpu_label() == "accelerator"
+        assert autoscaler.gpu_label() == "scaler.dev/gpu"
         assert autoscaler.gpu_types() == {"nvidia-t4"}
     assert sorted(autoscaler.calls.made) == ["GPULabel", "GetAvailableGPUTypes"]
 

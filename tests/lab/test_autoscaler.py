@@ -160,7 +160,7 @@ def test_a_pool_that_has_no_node_yet_is_told_whole(driven: Driven) -> None:
     assert call("NodeGroupTargetSize", id="web").targetSize == 0
     assert call("NodeGroupForNode", node=message("ExternalGrpcNode")(name="m1")).nodeGroup.id == ""
     assert not call("NodeGroupGetOptions", id="web").HasField("nodeGroupAutoscalingOptions")
-    assert (call("GPULabel").label, dict(call("GetAvailableGPUTypes").gpuTypes)) == ("accelerator", {})
+    assert (call("GPULabel").label, dict(call("GetAvailableGPUTypes").gpuTypes)) == ("scaler.dev/gpu", {})
     assert call.refused("PricingNodePrice")[0] == call.refused("PricingPodPrice")[0] == "UNIMPLEMENTED"
     call("Refresh")
     call("Cleanup")

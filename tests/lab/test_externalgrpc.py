@@ -140,7 +140,7 @@ def every_other_call_is_answered(driven: Driven, autoscaler: Autoscaler) -> None
     (coming,) = (one for one in autoscaler.instances("web") if one.state == "creating")
     driven.server.until(lambda: machines(autoscaler).get(coming.id) == "running", SECONDS)
     assert (autoscaler.node_price(kept, 0, 3600), autoscaler.pod_price("p", 0, 3600)) == (None, None)
-    assert (autoscaler.gpu_label(), autoscaler.gpu_types()) == ("accelerator", set())
+    assert (autoscaler.gpu_label(), autoscaler.gpu_types()) == ("scaler.dev/gpu", set())
     with pytest.raises(Exception, match="FAILED_PRECONDITION"):
         autoscaler.decrease("web", -1)
     autoscaler.cleanup()

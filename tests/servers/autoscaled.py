@@ -31,7 +31,7 @@ POOLS: dict[str, Any] = {
     "web": {
         "min": 1,
         "max": 4,
-        "labels": {"disk": "ssd", "accelerator": "nvidia-t4"},
+        "labels": {"disk": "ssd", "scaler.dev/gpu": "nvidia-t4"},
         "taints": ["dedicated=web:NoSchedule"],
         "cpu": 8,
         "memory": "32Gi",

@@ -163,15 +163,18 @@ def test_what_is_optional_is_said_to_be(served: Served) -> None:
     with served.called() as call:
         assert call.refused("PricingNodePrice")[0] == "UNIMPLEMENTED"
         assert call.refused("PricingPodPrice")[0] == "UNIMPLEMENTED"
-        assert call("GPULabel").label == "accelerator"
+        assert call("GPULabel").label == "scaler.dev/gpu"
         assert dict(call("GetAvailableGPUTypes").gpuTypes) == {}
         call("Refresh")
         call("Cleanup")
     assert served.woken == 1
 
 
-def test_accelerators_are_those_of_the_pools_labels(served: Served) -> None:
-    served.fleet.pools = {"web": {}, "batch": {"labels": {"accelerator": "a100"}}}
+def test_only_pools_with_scalers_gpu_label_have_gpus(served: Served) -> None:
+    served.fleet.pools = {
+        "web": {"labels": {"accelerator": "huawei-Ascend910"}},
+        "batch": {"labels": {"scaler.dev/gpu": "a100"}},
+    }
     served.groups.saw(served.fleet.inspect())
     with served.called() as call:
         assert list(call("GetAvailableGPUTypes").gpuTypes) == ["a100"]
