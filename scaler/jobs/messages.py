@@ -5,6 +5,8 @@ from __future__ import annotations
 import base64
 import hashlib
 import hmac
+import html
+import re
 from typing import TYPE_CHECKING, Any, NamedTuple
 from urllib.parse import urlencode
 
@@ -17,6 +19,18 @@ if TYPE_CHECKING:
 
 # WeCom accepts 2048 bytes of text. It truncates longer texts, even within a character.
 BYTES = 2000
+# Feishu and WeCom find mentions, links and styles in plain text, and have no escapes. A zero-width space at these
+# places keeps them text. DingTalk mentions only those in the field ``at``, which is not sent.
+_MARKUP = {
+    "feishu": re.compile(r"(?<=<)(?=\s*[A-Za-z/@!])|(?<=\])(?=\()"),
+    "wecom": re.compile(r"(?<=<)(?=\s*[A-Za-z/@!])|(?<=@)(?=all\b)"),
+}
+# The codes in an answer that mean too many requests, or a busy service.
+_THROTTLED = {
+    "dingtalk": {"-1", "130101", "410100", "660026"},
+    "wecom": {"-1", "45009", "45033"},
+    "feishu": {"9499", "11232", "11233", "99991400"},
+}
 
 
 class Post(NamedTuple):
@@ -61,11 +75,12 @@ def text(record: Record) -> str:
 
 def post(target: Webhook, record: Record, secret: str, now: datetime) -> Post:
     """Return the request for ``target``. With a ``secret`` it is signed as this kind of webhook requires."""
-    result = _cut(text(record))
+    markup = _MARKUP.get(target.webhook)
+    result = _cut(markup.sub("\u200b", text(record)) if markup else text(record))
     seconds = str(int(now.timestamp()))
     match target.webhook:
         case "slack":
-            return Post({"text": result})
+            return Post({"text": html.escape(result, quote=False), "mrkdwn": False})
         case "wecom":
             return Post({"msgtype": "text", "text": {"content": result}})
         case "dingtalk":
@@ -87,13 +102,24 @@ def signature(secret: str, body: bytes) -> dict[str, str]:
 
 
 def refusal(target: Webhook, answer: Mapping[str, Any]) -> str:
-    """Return why the receiver rejected the message although it answered 200, or an empty string if it accepted it."""
-    if target.webhook in {"dingtalk", "wecom"} and answer.get("errcode", 0) != 0:
-        return f"errcode {answer['errcode']}: {answer.get('errmsg', '')}"
-    code = answer.get("code", answer.get("StatusCode", 0))
-    if target.webhook == "feishu" and code != 0:
+    """Return why the receiver rejected the message, by the body of its answer; an empty string if that has no error."""
+    code = _code(target, answer)
+    if code == "0":
+        return ""
+    if target.webhook == "feishu":
         return f"code {code}: {answer.get('msg', answer.get('StatusMessage', ''))}"
-    return ""
+    return f"errcode {code}: {answer.get('errmsg', '')}"
+
+
+def is_throttled(target: Webhook, answer: Mapping[str, Any]) -> bool:
+    """Return whether the body of an answer says that the same request may succeed later."""
+    return _code(target, answer) in _THROTTLED.get(target.webhook, ())
+
+
+def _code(target: Webhook, answer: Mapping[str, Any]) -> str:
+    if target.webhook == "feishu":
+        return str(answer.get("code", answer.get("StatusCode", 0)))
+    return str(answer.get("errcode", 0)) if target.webhook in {"dingtalk", "wecom"} else "0"
 
 
 def recipients(targets: tuple[Target, ...], record: Record) -> list[Target]:

@@ -47,7 +47,7 @@ def test_a_change_is_told_with_its_hosts_and_the_nodes_there_are() -> None:
 
 
 def test_slack_gets_text() -> None:
-    assert messages.post(webhook("slack"), FAILED, "", NOW).body == {"text": messages.text(FAILED)}
+    assert messages.post(webhook("slack"), FAILED, "", NOW).body == {"text": messages.text(FAILED), "mrkdwn": False}
 
 
 @pytest.mark.parametrize("kind", ["wecom", "dingtalk"])

@@ -189,3 +189,68 @@ def test_a_sendmail_that_fails_or_is_missing_is_told(tmp_path: Path, sendmail: P
     sendmail.unlink()
     with pytest.raises(ScalerError, match="not found on this machine"):
         notify.notify(target, RECORD, NOW)
+
+
+THROTTLED = [
+    ("feishu", 400, {"code": 9499, "msg": "too many request"}, "HTTP status 400, code 9499: too many request"),
+    ("feishu", 200, {"code": 11232, "msg": "frequency limited"}, "code 11232: frequency limited"),
+    ("dingtalk", 200, {"errcode": 130101, "errmsg": "send too fast"}, "errcode 130101: send too fast"),
+    ("wecom", 200, {"errcode": 45009, "errmsg": "api freq out of limit"}, "errcode 45009: api freq out of limit"),
+]
+
+
+@pytest.mark.parametrize("case", THROTTLED)
+def test_a_throttled_message_is_sent_again(
+    tmp_path: Path, httpserver: HTTPServer, case: tuple[str, int, object, str]
+) -> None:
+    kind, status, body, _ = case
+    httpserver.expect_ordered_request("/hook").respond_with_json(body, status=status)
+    httpserver.expect_ordered_request("/hook").respond_with_data(OK[kind])
+    notify.notify(webhook(tmp_path, kind, httpserver.url_for("/hook")), RECORD, NOW)
+    assert len(httpserver.log) == 2
+
+
+@pytest.mark.parametrize("case", THROTTLED)
+def test_throttling_is_waited_out_for_a_minute_then_reported_with_its_code(
+    tmp_path: Path, httpserver: HTTPServer, monkeypatch: pytest.MonkeyPatch, case: tuple[str, int, object, str]
+) -> None:
+    kind, status, body, reason = case
+    waits: list[float] = []
+    monkeypatch.setattr(notify._sent.retry, "sleep", waits.append)
+    httpserver.expect_request("/hook").respond_with_json(body, status=status)
+    with pytest.raises(ScalerError, match=f"is throttled: {reason}") as error:
+        notify.notify(webhook(tmp_path, kind, httpserver.url_for("/hook")), RECORD, NOW)
+    assert "secret" not in error.value.hint
+    assert 60 < sum(waits) < 70
+
+
+@pytest.mark.parametrize(
+    ("kind", "body", "reason"),
+    [("feishu", '{"code":19021,"msg":"sign match fail"}', "code 19021"), ("slack", "no_text", "400, no_text")],
+)
+def test_a_rejection_has_the_code_of_its_body(
+    tmp_path: Path, httpserver: HTTPServer, kind: str, body: str, reason: str
+) -> None:
+    httpserver.expect_request("/hook").respond_with_data(body, status=400)
+    with pytest.raises(ScalerError, match=reason):
+        notify.notify(webhook(tmp_path, kind, httpserver.url_for("/hook")), RECORD, NOW)
+    assert len(httpserver.log) == 1
+
+
+@pytest.mark.parametrize(
+    ("kind", "message", "sent"),
+    [
+        ("slack", "free<10% & <!channel> <a|b>", "free&lt;10% &amp; &lt;!channel&gt; &lt;a|b&gt;"),
+        ("feishu", "1<2 <at user_id='all'></at> [a](b)", "1<2 <\u200bat user_id='all'><\u200b/at> [a]\u200b(b)"),
+        ("wecom", "<@ops> @all <a href='b'>", "<\u200b@ops> @\u200ball <\u200ba href='b'>"),
+        ("dingtalk", "<b> & @all", "<b> & @all"),
+        ("generic", "<b> & @all", "<b> & @all"),
+    ],
+)
+def test_text_mentions_nobody_and_links_nothing(
+    tmp_path: Path, httpserver: HTTPServer, kind: str, message: str, sent: str
+) -> None:
+    httpserver.expect_request("/hook").respond_with_data(OK[kind])
+    record = RECORD.model_copy(update={"message": message})
+    notify.notify(webhook(tmp_path, kind, httpserver.url_for("/hook")), record, NOW)
+    assert f"\\n{sent}\\n" in httpserver.log[0][0].data.decode()
