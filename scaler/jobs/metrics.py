@@ -39,7 +39,8 @@ def text(cluster: str, last: Mapping[str, Record]) -> str:
     """Return the metrics of the last record of each job, and of the cluster from the newest of them."""
     metrics = Metrics(_ABOUT)
     for name, record in sorted(last.items()):
-        for sample in _of_job(record, {"cluster": cluster, "job": name}):
+        # Prometheus renames ``job`` to ``exported_job``, unless its scrape has honor_labels.
+        for sample in _of_job(record, {"cluster": cluster, "job": name, "name": name}):
             metrics.add(*sample)
     seen = [record for record in last.values() if record.health is not None and record.ended]
     if seen:

@@ -73,7 +73,10 @@ def test_a_job_is_run_by_its_own_command_and_its_end_is_kept_and_told(inventory:
     ((request, _),) = httpserver.log
     posted = json.loads(request.data)
     assert (posted["job"], posted["result"], posted["exit_code"]) == ("add", "failed", 3)
-    assert 'scaler_job_last_exit_code{cluster="example",job="add"} 3' in (metrics / "scaler-example.prom").read_text()
+    assert (
+        'scaler_job_last_exit_code{cluster="example",job="add",name="add"} 3'
+        in (metrics / "scaler-example.prom").read_text()
+    )
     code, told = scaler(inventory, "job", "history")
     (record,) = told["data"]["records"]
     assert (code, record["id"], record["told"]) == (0, posted["id"], {f"webhook generic ({url})": ""})

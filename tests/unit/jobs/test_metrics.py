@@ -1,10 +1,13 @@
 from __future__ import annotations
 
+import re
 from datetime import UTC, datetime, timedelta
+from pathlib import Path
 from typing import Any
 
 from prometheus_client.parser import text_string_to_metric_families
 
+from scaler import assets
 from scaler.jobs.metrics import text
 from scaler.jobs.record import Ends, Health, Record, Totals
 
@@ -57,8 +60,8 @@ def test_every_job_has_its_figures_and_the_cluster_has_them_once() -> None:
         )
     )
     up, down, prod = (
-        (("cluster", "prod"), ("job", "up")),
-        (("cluster", "prod"), ("job", "down")),
+        (("cluster", "prod"), ("job", "up"), ("name", "up")),
+        (("cluster", "prod"), ("job", "down"), ("name", "down")),
         (("cluster", "prod"),),
     )
     assert told["scaler_job_last_success_timestamp_seconds", up] == BEGAN.timestamp()
@@ -93,3 +96,13 @@ def test_what_nobody_told_has_no_sample() -> None:
 
 def test_no_job_has_run_and_the_text_is_one_all_the_same() -> None:
     assert parsed(text("prod", {})) == {}
+
+
+def test_the_documented_alerts_select_labels_that_prometheus_keeps() -> None:
+    health = Health(etcd_well=True, certificates=(Ends(host="m1", what="ca", days=3),))
+    samples = parsed(text("prod", {"night-down": record("night-down", health=health, last_success=BEGAN)}))
+    labels = {name: dict(pairs).keys() - {"job", "instance"} for name, pairs in samples}
+    page = Path(assets.page("how-to/run-jobs-at-night.md")).read_text(encoding="utf-8").partition("## Alerts")[2]
+    assert "absent(scaler_job_last_success_timestamp_seconds" in page
+    for metric, selector in re.findall(r"(scaler_\w+)(\{.*?\})?", page):
+        assert set(re.findall(r"(\w+)[=!]", selector)) <= labels[metric]

@@ -462,7 +462,7 @@ def test_metrics_are_written_for_every_run_and_a_place_that_is_not_there_is_only
 ) -> None:
     bench.run(metrics=tmp_path / "metrics")
     path = tmp_path / "metrics" / "scaler-prod.prom"
-    assert 'scaler_job_last_result{cluster="prod",job="down",result="done"} 1' in path.read_text()
+    assert 'scaler_job_last_result{cluster="prod",job="down",name="down",result="done"} 1' in path.read_text()
     assert path.stat().st_mode & 0o777 == 0o644
     assert [each.name for each in path.parent.iterdir()] == [path.name]
     (tmp_path / "file").write_text("")
