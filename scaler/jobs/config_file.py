@@ -3,17 +3,19 @@
 from __future__ import annotations
 
 import difflib
+import os
 from typing import TYPE_CHECKING, Any
 
 from pydantic import BaseModel, ValidationError
 from ruamel.yaml import YAML
-from ruamel.yaml.error import YAMLError
+from ruamel.yaml.constructor import SafeConstructor
 
 from scaler import assets
 from scaler.errors import InputError
-from scaler.gateways import text
+from scaler.gateways import safe_yaml, text
 from scaler.jobs import actions, model, targets
 from scaler.jobs.model import Jobs
+from scaler.model.base import message_of
 from scaler.model.clouds import BINARY
 
 if TYPE_CHECKING:
@@ -24,6 +26,17 @@ if TYPE_CHECKING:
 
 FILE = "jobs.yaml"
 _EXAMPLE = assets.INVENTORIES / "example" / FILE
+MAX_JOBS = 1000
+
+
+def find(directory: Path) -> Path | None:
+    """Return ``jobs.yaml`` or ``jobs.yml`` of an inventory, or None; raises InputError if it has both."""
+    found = [path for path in (directory / FILE, directory / "jobs.yml") if os.path.lexists(path)]
+    if len(found) > 1:
+        raise InputError(
+            f"{directory} has both jobs.yaml and jobs.yml", hint="move all jobs into one, delete the other"
+        )
+    return found[0] if found else None
 
 
 def read(directory: Path, cluster: str, kind: str = BINARY) -> Jobs:
@@ -32,12 +45,9 @@ def read(directory: Path, cluster: str, kind: str = BINARY) -> Jobs:
     Raises InputError with all errors of the file. A job that is impossible on a cluster of this ``kind`` is one of
     them.
     """
-    path = directory / FILE
-    content = ""
+    path = find(directory) or directory / FILE
     try:
         content = text.read(path)
-        tree = YAML(pure=True).load(content)
-        plain = YAML(typ="safe", pure=True).load(content)
     except FileNotFoundError:
         raise InputError(
             f"cluster {cluster} has no jobs: there is no {path}",
@@ -45,15 +55,16 @@ def read(directory: Path, cluster: str, kind: str = BINARY) -> Jobs:
         ) from None
     except OSError as e:
         raise InputError(f"{path} cannot be read: {e.strerror}") from e
-    except YAMLError as e:
-        mark = getattr(e, "problem_mark", None)
-        raise text.not_yaml(path, content, mark.line if mark else None, getattr(e, "problem", None) or str(e)) from e
+    plain = _load(path, content)
     if not isinstance(plain, dict):
         raise InputError(f"{path}: is not a map with jobs", hint=f"{_EXAMPLE} is an example")
+    if isinstance(plain.get("jobs"), dict) and len(plain["jobs"]) > MAX_JOBS:
+        raise text.over_limit(path, f"has more than {MAX_JOBS} jobs")
     try:
         found = Jobs.model_validate(_given(plain), context={"kind": kind})
     except ValidationError as e:
         findings = e.errors(include_url=False)
+        tree = safe_yaml.load_with(YAML(pure=True), path, content)
         lines = [_message(path, tree, finding) for finding in findings]
         raise InputError("\n".join(dict.fromkeys(lines)), hint=_suggestion(findings)) from e
     if found.cluster not in {None, cluster}:
@@ -62,6 +73,22 @@ def read(directory: Path, cluster: str, kind: str = BINARY) -> Jobs:
             hint="if the file was copied, check its jobs, then change 'cluster' in it",
         )
     return found
+
+
+def _load(path: Path, content: str) -> Any:  # noqa: ANN401 - any YAML value
+    class Constructor(SafeConstructor):
+        def check_mapping_key(self, node: Any, key_node: Any, mapping: Any, key: Any, value: Any) -> bool:  # noqa: ANN401 - ruamel's nodes are untyped
+            # ruamel's own message has both values, which may be long or secret.
+            del node, value
+            if key in mapping:
+                raise InputError(
+                    f"{path}:{key_node.start_mark.line + 1}: {key} is there twice", hint="rename or remove one"
+                )
+            return True
+
+    loader = YAML(typ="safe", pure=True)
+    loader.Constructor = Constructor
+    return safe_yaml.load_with(loader, path, content)
 
 
 def _given(node: Any) -> Any:  # noqa: ANN401 - any YAML value
@@ -74,7 +101,7 @@ def _given(node: Any) -> Any:  # noqa: ANN401 - any YAML value
 def _message(path: Path, tree: Any, finding: ErrorDetails) -> str:  # noqa: ANN401 - ruamel's trees are untyped
     where, line = _place(tree, finding)
     value, kind = finding["input"], finding["type"]
-    message = finding["msg"].removeprefix("Value error, ")
+    message = message_of(finding)
     if kind == "extra_forbidden":
         message = "there is no such key"
     elif kind == "missing":

@@ -6,12 +6,12 @@ import re
 import unicodedata
 from datetime import time
 from typing import Annotated, Any, Literal
-from zoneinfo import available_timezones
 
 from pydantic import AfterValidator, BeforeValidator, Field, ValidationInfo, model_validator
 
 from scaler.jobs.actions import Action
 from scaler.jobs.cluster_kind import misfit
+from scaler.jobs.schedule import zones
 from scaler.jobs.targets import Target
 from scaler.model.base import Value
 from scaler.model.durations import Seconds
@@ -19,6 +19,7 @@ from scaler.model.paths import AbsolutePath
 
 Day = Literal["mon", "tue", "wed", "thu", "fri", "sat", "sun"]
 DAYS: tuple[Day, ...] = ("mon", "tue", "wed", "thu", "fri", "sat", "sun")
+_DAY_NAMES = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
 # The name becomes part of the names of units, files and metrics.
 _NAME = re.compile(r"[a-z0-9](?:[-a-z0-9]{0,46}[a-z0-9])?")
 _CLOCK = re.compile(r"([01]\d|2[0-3]):[0-5]\d")
@@ -28,7 +29,7 @@ _NO_TEXT = {"Cc", "Cs", "Zl", "Zp"}
 
 
 def _zone(text: str) -> str:
-    if text not in available_timezones():
+    if text not in zones():
         raise ValueError("is not a time zone that this machine knows, like Europe/Berlin or UTC")
     return text
 
@@ -39,6 +40,23 @@ def _clock(response: Any) -> Any:  # noqa: ANN401 - whatever YAML holds
     if not _CLOCK.fullmatch(text):
         raise ValueError("is not a time of day, like 22:00")
     return time.fromisoformat(text)
+
+
+def _days(value: Any) -> Any:  # noqa: ANN401 - whatever YAML holds
+    """Return the days of a list or a text, which are written as in a schedule: Mon, monday, Mon..Fri, Sat,Sun."""
+    items = value if isinstance(value, list | tuple) else [value]
+    found: list[Day] = []
+    for part in (part for item in items for part in str(item).split(",")):
+        ends = [_day(name.strip()) for name in re.split(r"\.\.|-", part, maxsplit=1)]
+        found += (DAYS * 2)[ends[0] : ends[0] + (ends[-1] - ends[0]) % len(DAYS) + 1]
+    return tuple(dict.fromkeys(found))
+
+
+def _day(name: str) -> int:
+    for number, full in enumerate(_DAY_NAMES):
+        if name[2:] and full.startswith(name.lower()):
+            return number
+    raise ValueError(f"{name!r} is not a day, like Mon, or a range, like Mon..Fri")
 
 
 def _one_line(text: str) -> str:
@@ -58,7 +76,7 @@ class Window(Value):
 
     not_before: Clock = time(0, 0)
     not_after: Clock | None = None
-    days: tuple[Day, ...] = DAYS
+    days: Annotated[tuple[Day, ...], BeforeValidator(_days)] = DAYS
 
     @model_validator(mode="after")
     def _it_opens(self) -> Window:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from datetime import UTC, datetime, timedelta
-from functools import partial
+from functools import cache, partial
 from typing import TYPE_CHECKING
 from zoneinfo import ZoneInfo, available_timezones
 
@@ -30,6 +30,12 @@ _HOUR = timedelta(hours=1)
 LATE = timedelta(minutes=5)
 
 
+@cache
+def zones() -> frozenset[str]:
+    """Return the names of this machine's time zones; finding them reads hundreds of files."""
+    return frozenset(available_timezones())
+
+
 def is_cron(schedule: str) -> bool:
     """Return whether the schedule is in cron's format: five fields, none of them with ``:`` or ``..``."""
     fields = schedule.split()
@@ -40,7 +46,7 @@ def calendar(schedule: str) -> tuple[str, ...]:
     """Return the schedule as systemd calendar expressions, which apply together. Raise InputError if it is invalid."""
     if not is_cron(schedule):
         last = schedule.rsplit(maxsplit=1)[-1]
-        if last in available_timezones():
+        if last in zones():
             raise InputError(f"schedule {schedule!r} has a time zone of its own", hint=f"set time_zone: {last}")
         return (schedule,)
     if schedule.split(maxsplit=1)[0].startswith("@"):

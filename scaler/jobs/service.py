@@ -38,7 +38,7 @@ class Known(NamedTuple):
     @property
     def path(self) -> Path:
         """Return the path of the file with the jobs."""
-        return self.directory / config_file.FILE
+        return config_file.find(self.directory) or self.directory / config_file.FILE
 
     def find(self, name: str) -> Named:
         """Return the job called ``name``."""

@@ -73,7 +73,7 @@ def test_a_mistyped_colon_is_told_with_its_line(tmp_path: Path) -> None:
         ("    limit: soon\n", 5, "jobs.down.limit: is not a duration: 90, 90s, 10m, 1h30m or 7d (given: 'soon')"),
         ("    time_zone: Berlin\n", 5, "jobs.down.time_zone: is not a time zone"),
         ("    window: {not_before: 25:00}\n", 5, "jobs.down.window.not_before: is not a time of day"),
-        ("    window: {days: [mon, monday]}\n", 5, "jobs.down.window.days[1]: Input should be 'mon'"),
+        ("    window: {days: [mon, moon]}\n", 5, "jobs.down.window.days: 'moon' is not a day"),
         ("    notify:\n      - webhook: slack\n        url: {file: url}\n", 7, "url.file: is not an absolute path"),
         ("    notify:\n      - {when: [failure]}\n", 6, "jobs.down.notify[0]: use webhook: FORMAT, or mail: [ADDRESS]"),
         ("    on_failure: {retry: 1, then: pray}\n", 5, "jobs.down.on_failure.then: Input should be 'leave'"),
@@ -229,3 +229,61 @@ def test_a_description_has_no_control_characters(tmp_path: Path, text: str) -> N
 def test_a_hint_names_a_file_that_every_installation_has(tmp_path: Path) -> None:
     path = refused(tmp_path, f"{JOB}    limit: soon\n").hint.partition(" ")[0]
     assert Path(path).is_file()
+
+
+def test_reads_jobs_yml_and_refuses_both_names(tmp_path: Path) -> None:
+    (tmp_path / "jobs.yml").write_text(JOB)
+    assert list(config_file.read(tmp_path, "prod").jobs) == ["down"]
+    assert "has both jobs.yaml and jobs.yml" in refused(tmp_path, JOB).message
+
+
+@pytest.mark.parametrize(
+    ("written", "days"),
+    [
+        ("[Mon, Tue]", "mon tue"),
+        ("[MONDAY, thurs]", "mon thu"),
+        ("Mon..Wed", "mon tue wed"),
+        ("[Sat-Mon, sun]", "sat sun mon"),
+        ("Sat, Sun", "sat sun"),
+    ],
+)
+def test_days_are_written_as_in_a_schedule(tmp_path: Path, written: str, days: str) -> None:
+    window = read(tmp_path, f"{JOB}    window:\n      days: {written}\n").jobs["down"].window
+    assert window is not None
+    assert window.days == tuple(days.split())
+
+
+@pytest.mark.parametrize("written", ["[T]", "[1]", "[Mon..]", "weekdays", "[mon, null]"])
+def test_refuses_what_is_no_day(tmp_path: Path, written: str) -> None:
+    assert "is not a day, like Mon" in refused(tmp_path, f"{JOB}    window:\n      days: {written}\n").message
+
+
+def test_a_duration_may_have_several_units(tmp_path: Path) -> None:
+    assert read(tmp_path, JOB + "    random_delay: 1h30m\n").jobs["down"].random_delay == 5400
+
+
+def test_a_job_that_is_there_twice_is_named_without_its_settings(tmp_path: Path) -> None:
+    message = refused(tmp_path, JOB + JOB.removeprefix("jobs:\n")).message
+    assert message == f"{tmp_path}/jobs.yaml:5: down is there twice"
+
+
+def test_a_job_may_override_what_it_merges_from_another(tmp_path: Path) -> None:
+    jobs = read(tmp_path, JOB.replace("down:", "down: &down") + "  up: {<<: *down, schedule: daily}\n").jobs
+    assert (jobs["up"].schedule, jobs["up"].action) == ("daily", jobs["down"].action)
+
+
+def test_text_that_yaml_reads_as_a_number_needs_quotes(tmp_path: Path) -> None:
+    assert "put it in quotes" in refused(tmp_path, JOB + "    description: 1.30\n").message
+
+
+ALIASES = "a0: &a0 [x]\n" + "".join(f"a{n}: &a{n} [{', '.join([f'*a{n - 1}'] * 10)}]\n" for n in range(1, 10))
+MANY = JOB.replace("down:", "down: &down") + "".join(f"  job-{number}: *down\n" for number in range(1000))
+
+
+@pytest.mark.parametrize(
+    ("content", "message"),
+    [(ALIASES, "with aliases expanded"), ("jobs: " + "[" * 2000, "levels deep"), (MANY, "more than 1000 jobs")],
+    ids=["aliases", "nesting", "jobs"],
+)
+def test_refuses_a_file_above_a_limit(tmp_path: Path, content: str, message: str) -> None:
+    assert message in refused(tmp_path, content).message
