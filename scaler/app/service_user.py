@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import pwd
+import re
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -16,6 +17,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
 _TMP = ("/tmp", "/var/tmp")  # noqa: S108 - no file is made there
+# Older versions of systemd do not load a unit with another name in User=, like jane.doe.
+_PORTABLE_USER = re.compile(r"[A-Za-z_][-\w]{0,30}", re.ASCII)
 _PASSED_ON = ("SCALER_INVENTORIES", "SCALER_POLL_SECONDS", "SCALER_LAB_DIR")
 
 
@@ -39,7 +42,7 @@ class Who(NamedTuple):
         private = {} if self.own_manager else {"ANSIBLE_HOME": "/tmp/ansible"}  # noqa: S108 - the unit's own /tmp
         variables = {**self.settings, **private}
         return {
-            "user": self.user,
+            "user": self.user if _PORTABLE_USER.fullmatch(self.user) else pwd.getpwnam(self.user).pw_uid,
             "environment": [units.word(f"{name}={value}") for name, value in variables.items()],
             "writes": [units.word(str(path)) for path in writes],
             "hidden": [units.word(str(path)) for path in _in_tmp(reads)],

@@ -74,6 +74,8 @@ def unit(cluster: Cluster, how: How, *, user: str, directory: Path) -> Unit:
 
 def install(made: Unit, *, now: bool) -> None:
     """Write the unit. With ``now``, also enable it, and start or restart it."""
+    if now or made.path.parent == units.SYSTEM:
+        units.require_systemd()
     # The service does not start if one of its paths does not exist.
     units.own(made.doer.user, [made.doer.state, made.doer.cache], mode=0o700)
     try:

@@ -179,6 +179,8 @@ def install(
             report.result({"crontab": lines}, lambda: typer.echo(lines, nl=False))
             return
         place, manager = _where(directory, user=user)
+        if manager:
+            job_install.check_credentials(known, doer)
         todo = job_install.changes(known, doer, place, SystemClock().now())
         if not plan:
             todo = job_install.apply(known, doer, todo, manager)

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import os
 import pwd
+import re
 from contextlib import suppress
+from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -12,7 +14,7 @@ import platformdirs
 
 from scaler.errors import InputError, ScalerError
 from scaler.gateways.files import write_atomically
-from scaler.gateways.process import run
+from scaler.gateways.process import ProcessError, run
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
@@ -21,6 +23,28 @@ if TYPE_CHECKING:
 
 _KINDS = {".service", ".timer"}
 SYSTEM = Path("/etc/systemd/system")
+# The first version with the system call filter of scaler's services, @system-service.
+OLDEST_SYSTEMD = 239
+
+
+@cache
+def systemd_version() -> int | None:
+    """Return the version of this machine's systemd; None if it has none."""
+    try:
+        found = re.match(r"systemd (\d+)", run(["systemd-analyze", "--version"]).out)
+    except ProcessError:
+        return None
+    return int(found[1]) if found else None
+
+
+def require_systemd() -> None:
+    """Raise InputError if this machine's systemd is too old for scaler's units."""
+    version = systemd_version()
+    if version is not None and version < OLDEST_SYSTEMD:
+        raise InputError(
+            f"this machine has systemd {version}; scaler's units need {OLDEST_SYSTEMD} or later",
+            hint="install them on a newer machine, or start scaler without systemd",
+        )
 
 
 def own_directory() -> Path:

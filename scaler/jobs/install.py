@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import difflib
+import os
+import pwd
 import shlex
+import stat
 from typing import TYPE_CHECKING, Literal, NamedTuple
 
 from scaler.errors import InputError
@@ -27,6 +30,8 @@ if TYPE_CHECKING:
 
 # Seconds after a job's limit to stop its command cleanly, read the cluster's status and send notifications.
 AFTERWARDS = GRACE_SECONDS + 300
+# The first version of systemd with LoadCredential=.
+_CREDENTIALS = 247
 _UTC = {"UTC", "Etc/UTC", "Etc/UCT", "Etc/Universal", "Etc/Zulu", "UCT", "Universal", "Zulu"}
 
 
@@ -120,6 +125,33 @@ def _credentials(named: Named) -> list[str]:
     secrets = [secret for target in named.notify for secret in target.secrets if secret.credential]
     lines = [f"{each.credential}:{each.file}" if each.file else str(each.credential) for each in secrets]
     return list(dict.fromkeys(lines))
+
+
+def check_credentials(known: Known, doer: Who) -> None:
+    """Raise InputError if this machine's systemd has no credentials, and a job cannot read a secret without them."""
+    version = units.systemd_version()
+    if version is None or version >= _CREDENTIALS:
+        return
+    for named in known.jobs.named():
+        for secret in (secret for target in named.notify for secret in target.secrets):
+            if named.job.enabled and secret.credential and not (secret.file and _may_read(doer.user, secret.file)):
+                raise InputError(
+                    f"{known.path}: jobs.{named.name}: credential {secret.credential} needs systemd {_CREDENTIALS}, "
+                    f"this machine has {version}",
+                    hint=f"use {{file: {secret.file or 'PATH'}}}, with a file that user {doer.user} can read",
+                )
+
+
+def _may_read(user: str, path: Path) -> bool:
+    """Return whether ``user`` may read a secret, as its owner or by its group: the service has no capabilities."""
+    entry = pwd.getpwnam(user)
+    try:
+        file = path.stat()
+    except OSError:
+        return False
+    if file.st_uid == entry.pw_uid:
+        return bool(file.st_mode & stat.S_IRUSR)
+    return bool(file.st_mode & stat.S_IRGRP) and file.st_gid in os.getgrouplist(user, entry.pw_gid)
 
 
 def apply(known: Known, doer: Who, todo: Iterable[Change], manager: units.Manager | None) -> list[Change]:

@@ -1,0 +1,100 @@
+"""Jobs on a machine whose systemd lacks options and directives of later versions."""
+
+from __future__ import annotations
+
+import os
+import pwd
+import shutil
+from datetime import UTC, datetime
+from typing import TYPE_CHECKING, Any
+
+import pytest
+
+from scaler.app.service_user import Who, who
+from scaler.errors import InputError
+from scaler.gateways import units
+from scaler.jobs import install, service
+from scaler.jobs.model import Jobs
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+    from pathlib import Path
+
+OLD = """#!/bin/sh
+case "$*" in
+--version) echo "systemd {version} ({version}-82.el8)";;
+*--base-time*|*--iterations*) echo "systemd-analyze: unrecognized option" >&2; exit 1;;
+*) exec {real} "$@";;
+esac
+"""
+
+
+@pytest.fixture
+def downgrade(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Callable[[int], None]]:
+    def to(version: int) -> None:
+        program = tmp_path / "systemd-analyze"
+        program.write_text(OLD.format(version=version, real=shutil.which("systemd-analyze")))
+        program.chmod(0o755)
+        monkeypatch.setenv("PATH", str(tmp_path), prepend=os.pathsep)
+        units.systemd_version.cache_clear()
+
+    yield to
+    units.systemd_version.cache_clear()
+
+
+def known(directory: Path, schedule: str = "daily", **more: Any) -> service.Known:
+    job = {"schedule": schedule, "action": {"do": "status"}, "time_zone": "Europe/Berlin", **more}
+    return service.Known("prod", directory, Jobs.model_validate({"jobs": {"status": job}}))
+
+
+@pytest.mark.parametrize(
+    "schedule",
+    [
+        "Mon..Fri 20:00",
+        "30 2 * * *",
+        "0 6 1 * 1",
+        "weekly",
+        "*-*-* 00/6:15",
+        "Sun *-*~7/1 02:30",
+        "2026-03-28 12:00:30",
+    ],
+)
+def test_systemd_239_has_the_same_times(tmp_path: Path, downgrade: Callable[[int], None], schedule: str) -> None:
+    jobs = known(tmp_path, schedule)
+
+    def times() -> list[list[datetime]]:
+        # Before the clock skips an hour, and before it repeats one.
+        starts = (datetime(2026, 3, 27, 12, tzinfo=UTC), datetime(2026, 10, 23, 12, tzinfo=UTC))
+        return [service.following(jobs, jobs.find("status"), now, 6) for now in starts]
+
+    expected = times()
+    downgrade(239)
+    assert times() == expected
+    assert expected[0]
+
+
+def test_an_older_systemd_is_refused_with_its_version(tmp_path: Path, downgrade: Callable[[int], None]) -> None:
+    downgrade(219)
+    with pytest.raises(InputError, match="has systemd 219; scaler's units need 239"):
+        install.changes(known(tmp_path), who(""), tmp_path, datetime.now(UTC))
+
+
+def test_a_credential_needs_a_readable_file_before_247(tmp_path: Path, downgrade: Callable[[int], None]) -> None:
+    def check(user: str = "", **url: str) -> None:
+        install.check_credentials(known(tmp_path, notify=[{"webhook": "slack", "url": url}]), who(user))
+
+    file = tmp_path / "url"
+    file.touch(mode=0o600)
+    check(credential="slack")
+    downgrade(243)
+    check(credential="slack", file=str(file))
+    with pytest.raises(InputError, match="credential slack needs systemd 247, this machine has 243"):
+        check(credential="slack")
+    with pytest.raises(InputError, match="needs systemd 247"):
+        check("nobody", credential="slack", file=str(file))
+
+
+def test_a_user_name_with_a_dot_is_written_as_its_number(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(pwd, "getpwnam", lambda name: pwd.struct_passwd((name, "x", 4711, 4711, "", "/", "/bin/sh")))
+    doer = Who("jane.doe", tmp_path, tmp_path, own_manager=False)
+    assert "\nUser=4711\n" in install.changes(known(tmp_path), doer, tmp_path, datetime.now(UTC))[0].text
