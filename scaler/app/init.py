@@ -55,6 +55,7 @@ def prepare(session: Session, *, progress: Callable[[str], None]) -> Plan:
     addresses.must_be_known(addresses.control_plane(cluster))
     of_master = binaries_for(cluster.settings, cluster.masters, master_binaries, worker_binaries)
     session.store.verify((*of_master, *binaries_for(cluster.settings, cluster.etcd, etcd_binaries)), progress)
+    session.check(plan)
     own = must_be_new(session, plan, progress=progress)
     progress("checking the hosts")
     warnings = [*plan.warnings, *_preflight(session, own)]
