@@ -15,6 +15,8 @@ from scaler.gateways.parallel import at_once
 from scaler.model.state import Csr, Node
 from scaler.model.status import DnsSeen, MasterSeen, NodeSeen, WorkloadSeen
 from scaler.pki.approval import waiting
+from scaler.plan.recipes.add_node import RUN_ANNOTATION
+from scaler.steps.host_identity import MARK
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -127,6 +129,8 @@ def _node(data: dict[str, Any], waits: Mapping[str, str]) -> NodeSeen:
         pod_cidr=node.spec.pod_cidr or "",
         created=node.metadata.created,
         serving_request=waits.get(node.name, ""),
+        joining=node.metadata.annotations.get(RUN_ANNOTATION, ""),
+        leaving=node.metadata.annotations.get(MARK, ""),
     )
 
 

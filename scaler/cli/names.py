@@ -17,7 +17,7 @@ import typer
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
 
-_HOSTS, _VARIABLES, _JOBS = "hosts.yml", "group_vars/all.yml", "jobs.yaml"
+_HOSTS, _VARIABLES, _JOBS = "hosts.yml", "group_vars/all.yml", ("jobs.yaml", "jobs.yml")
 # The hosts that a command is for; other commands are for all hosts.
 _GROUPS = {
     "add-node": "standby",
@@ -49,7 +49,7 @@ def pools(ctx: typer.Context) -> list[str]:
 
 def jobs(ctx: typer.Context) -> list[str]:
     """Return the jobs in jobs.yaml."""
-    return _names(ctx, lambda directory: _read(directory / _JOBS)["jobs"])
+    return _names(ctx, lambda directory: _read(next(filter(Path.exists, map(directory.joinpath, _JOBS))))["jobs"])
 
 
 def runs(ctx: typer.Context) -> list[str]:

@@ -22,7 +22,8 @@ class Unknown(Value):
 class NodeSeen(Value):
     """A Node; ``why`` is the message of its Ready condition if it is not Ready.
 
-    ``serving_request`` is its pending request for a serving certificate.
+    ``serving_request`` is its pending request for a serving certificate. ``joining`` is the run that has not finished
+    adding it, ``leaving`` the one that cordoned it to remove it.
     """
 
     name: str
@@ -36,6 +37,8 @@ class NodeSeen(Value):
     pod_cidr: str = ""
     created: datetime | None = None
     serving_request: str = ""
+    joining: str = ""
+    leaving: str = ""
 
 
 class MasterSeen(Value):

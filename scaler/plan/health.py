@@ -13,13 +13,13 @@ from scaler.plan.quorum import quorum, tolerance
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from scaler.model.status import BalancerSeen, EtcdSeen, MemberSeen, Status
+    from scaler.model.status import BalancerSeen, EtcdSeen, MemberSeen, NodeSeen, Status
 
 WARN, URGENT = timedelta(days=30), timedelta(days=7)
 # Log entries that a member may be behind: one or two writes of every active client.
 LAG = 1000
 FULL = 0.8
-_AGAIN = "fix the cause, then run scaler status again"
+_AGAIN = "fix the cause, then check again: scaler status"
 
 
 class Problem(Value):
@@ -67,7 +67,7 @@ def _etcd(status: Status) -> Iterator[Problem]:
     elif unknown and not any(m.state is MemberState.HAS_LEADER for m in etcd.voting_members):
         yield Problem(
             message=f"etcd: quorum is unknown: {unknown} of {count} voting members could not be queried",
-            next="fix what kept them from being queried, see below, then run scaler status again",
+            next="fix what kept them from being queried, see below, then check again: scaler status",
         )
     elif etcd.members and not etcd.leader:
         yield Problem(
@@ -177,14 +177,14 @@ def _nodes(status: Status) -> Iterator[Problem]:
         if node.cordoned and ("control-plane" in node.roles or node.name not in masters):
             yield Problem(
                 message=f"node {node.name} is cordoned",
-                next=f"if it needs no more maintenance: kubectl uncordon {node.name}",
+                next=_if_cordoned(status, node),
                 warning=True,
             )
         if node.serving_request:
             yield Problem(
                 message=f"node {node.name}: its kubelet's request for a serving certificate waits for approval; "
                 "without a valid one kubectl exec and logs fail there",
-                next=f"kubectl certificate approve {node.serving_request}",
+                next=f"scaler kubectl -- certificate approve {node.serving_request}",
                 warning=True,
             )
         if node.version and status.version and not versions.kubelet_may_join(node.version, status.version):
@@ -199,27 +199,47 @@ def _nodes(status: Status) -> Iterator[Problem]:
         )
     for name in status.foreign_nodes:
         yield Problem(
-            message=f"node {name} is not in the inventory", next=f"scaler add-node {name} takes it in", warning=True
+            message=f"node {name} is not in the inventory",
+            next=f"test it and add it there: scaler add-node {name}",
+            warning=True,
         )
+
+
+def _if_cordoned(status: Status, node: NodeSeen) -> str:
+    """Return what to do about a cordoned node; one that a run has not finished with must not get pods."""
+    for run in reversed(status.runs):
+        if node.name in run.hosts:
+            then = "wait until it ends" if run.running else run.next
+            return f"leave it cordoned, run {run.run} has not finished with it; {then}"
+    if node.joining:
+        masters = [master.name for master in status.masters]
+        again = f"scaler add-master {node.name}" if node.name in masters else f"scaler add-node {node.name}"
+        again = "scaler init" if masters == [node.name] else again
+        return f"leave it cordoned, it has not passed the smoke tests of run {node.joining}; finish the join: {again}"
+    when = f"run {node.leaving} cordoned it to remove it; if that run has ended and the node is to stay"
+    return f"{when if node.leaving else 'if it needs no more maintenance'}: scaler kubectl -- uncordon {node.name}"
 
 
 def _services(status: Status) -> Iterator[Problem]:
     if status.dns is not None and not status.dns.service:
+        # init refuses a larger control plane.
+        by_init = "; if init created this cluster, set coredns_image in the inventory, then run: scaler init"
         yield Problem(
             message="DNS: no Service in kube-system has the address cluster_dns",
-            next="deploy CoreDNS with a Service at that address",
+            next="deploy CoreDNS with a Service at that address"
+            + (by_init if len(status.masters) == 1 and len(status.etcd.members) <= 1 else ""),
             warning=True,
         )
     elif status.dns is not None and not status.dns.endpoints:
         yield Problem(
             message=f"DNS: no endpoints behind Service {status.dns.service}",
-            next="kubectl -n kube-system get pods -o wide, and describe those of DNS",
+            next="see why its pods are not ready: scaler kubectl -- -n kube-system get pods -o wide",
         )
     for each in status.workloads:
         if each.ready < each.wanted:
             yield Problem(
                 message=f"{each.kind} {each.name}: {each.ready} of {each.wanted} pods are ready",
-                next=f"kubectl -n kube-system describe {each.kind.lower()} {each.name}",
+                next=f"scaler kubectl -- -n kube-system describe {each.kind.lower()} {each.name}",
             )
 
 

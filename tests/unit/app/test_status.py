@@ -362,4 +362,4 @@ def test_a_request_for_a_serving_certificate_that_waits_is_a_warning_with_its_co
     plane.fakes.kube.submit("csr-1", **serving_spec(name, "10.0.0.9"))
     (problem,) = problems(looked(plane))
     assert name in problem.message
-    assert (problem.next, problem.warning) == ("kubectl certificate approve csr-1", True)
+    assert (problem.next, problem.warning) == ("scaler kubectl -- certificate approve csr-1", True)

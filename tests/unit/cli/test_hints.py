@@ -39,6 +39,7 @@ LABELS = re.compile(r"# |gauge: |scaler job 7 of cluster |scaler (lab|adopt)( 7)
 NEEDS_ONE_OF = {
     "adopt": ("address", "refresh"),
     "add-node": ("hosts", "pool"),
+    "runs prune": ("older_than", "keep"),
     "scale": ("to", "workers"),
     "pool autoscale": ("least", "most", "off"),
 }

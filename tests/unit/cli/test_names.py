@@ -105,6 +105,11 @@ def test_completion_is_quick_since_it_imports_only_what_it_needs() -> None:
     assert {"ansible", "cryptography", "paramiko", "rich", "ruamel"} & set(modules.split()) == set()
 
 
+def test_jobs_are_also_read_from_jobs_yml(prod: Path) -> None:
+    (prod / "jobs.yaml").rename(prod / "jobs.yml")
+    assert offered("scaler job run ") == ["night"]
+
+
 def test_a_lab_is_a_cluster_too(tmp_path: Path) -> None:
     (tmp_path / "labs" / "lab" / "inventory").mkdir(parents=True)
     (tmp_path / "labs" / "lab" / "inventory" / "hosts.yml").write_text(HOSTS)
