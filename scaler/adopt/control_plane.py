@@ -69,7 +69,7 @@ def inspect(ssh: Ssh, login: Login, seen: ClusterReading, endpoint: str, named: 
         variables.append(Variable(name="local_api_port", value=local[0], source="the kubelets' kubeconfig"))
         if without := ", ".join(sorted(servers.keys() - files.keys())):
             refusal = f"the nodes use local load balancers, but no HAProxy or nginx runs as a service on {without}"
-    elif address not in {*masters, *masters.values(), *fronts.values()}:
+    elif address not in {alias for name in (*masters, *fronts) for alias in hosts[name].aliases}:
         if holder := next((name for name in fronts if address in interfaces(ssh, hosts[name])), ""):
             variables.append(Variable(name="vip", value=address, source=f"a second address of {holder}"))
         elif not named:

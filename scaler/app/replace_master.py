@@ -24,6 +24,7 @@ def prepare(
 ) -> Plan:
     """Inspect the cluster, the master to remove and the new host, and return one plan; nothing is changed."""
     cluster = session.cluster
+    old = host.name if (host := cluster.host_named(old)) else old
     if new.name == old:
         raise InputError(f"{old} cannot replace itself", hint="remove it, then add it again")
     leaving = removal.choose(cluster, [old], "masters")

@@ -107,6 +107,11 @@ class Host(Subject):
         return self.node_ip or self.resolved_ip or self.connection.address
 
     @property
+    def aliases(self) -> set[str]:
+        """The names and addresses under which clients may know the host."""
+        return {self.name, self.address, self.connection.address}
+
+    @property
     def by_dns(self) -> bool:
         """Whether the operator gave only a DNS name for the host, and no IP address."""
         return self.node_ip is None and not is_address(self.connection.address)

@@ -16,7 +16,7 @@ def own_servers(cluster: Cluster, host: str = "") -> dict[str, str]:
 
     Leave out ``host``, whose components may use its own API server, and the name or address of the cluster's endpoint.
     """
-    named = {name: master.name for master in cluster.masters for name in (master.name, master.address)}
+    named = {name: master.name for master in cluster.masters for name in sorted(master.aliases)}
     return {name: master for name, master in named.items() if master != host and name != cluster.settings.api_host}
 
 

@@ -63,7 +63,7 @@ def test_a_worker_and_a_master_join_and_leave(tmp_path: Path) -> None:
     does(cluster, "trust", *names, *(f"--fingerprint={key['fingerprint']}" for key in keys), *option)
     does(cluster, "init", "--yes", *option)
     # From here on, this machine has no route to the API servers on the cluster's network.
-    here = str(hosts["m1"].spec.address - int(own["m1"].rpartition(".")[2]) + 1)
+    here = f"{own['m1'].rpartition('.')[0]}.1"
     for name in ("m1", "m2"):
         hosts[name].exec(["iptables", "-I", "INPUT", "-s", here, "-p", "tcp", "--dport", "6443", "-j", "DROP"])
 

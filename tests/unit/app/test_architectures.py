@@ -7,11 +7,11 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.app import add_node, architectures
+from scaler.app import add_node, architectures, worker_model
 from scaler.gateways.ssh import SshResult
-from scaler.model.worker_model import Program
+from scaler.model.worker_model import Program, WorkerModel
 from scaler.reference import binaries
-from scaler.steps.base import kubectl_binary, needed_binaries
+from scaler.steps.base import kubectl_binary, needed_binaries, played
 from tests.fakes import context
 from tests.fakes.session import session
 from tests.fakes.ssh import FakeMachine, FakeSsh
@@ -49,6 +49,22 @@ def test_hosts_of_both_architectures_pass_preflight_together(tmp_path: Path, mon
     monkeypatch.setattr(live.store, "verify", lambda wanted, _: verified.extend(wanted))
     assert add_node.prepare(live, hosts, keep_going=False, progress=print).plan.hosts == hosts
     assert {binary.arch for binary in verified if binary.name == "kubelet"} == {"amd64", "arm64"}
+
+
+def test_a_playbook_gets_the_architecture_of_each_host(tmp_path: Path) -> None:
+    hosts = (context.host("n1", 11), context.host("n2", 12).model_copy(update=ARM))
+    fakes = context.Fakes(tmp_path, hosts)
+    played(fakes.context, "worker_install.yml", "workers", hosts, {})
+    assert [fakes.playbooks.hosts[host.name].variables["kubernetes_arch"] for host in hosts] == ["amd64", "arm64"]
+
+
+def test_the_worker_model_is_compared_only_with_workers_of_its_architecture() -> None:
+    workers = (examples.W1, examples.N1, examples.N2)
+    nodes = [examples.node(host.name, host.address) for host in workers]
+    for node, arch in zip(nodes, ("arm64", "amd64", "arm64"), strict=True):
+        node.metadata.labels["kubernetes.io/arch"] = arch
+    cluster, model = examples.cluster(workers=workers, standby=()), WorkerModel.model_construct(reference="w1")
+    assert [host.name for host in worker_model.sources(cluster, model, examples.state(*nodes))] == ["w1", "n2"]
 
 
 def test_a_host_that_cannot_run_the_programs_of_the_reference_is_refused(

@@ -176,3 +176,21 @@ def test_what_is_no_path_is_refused(text: str) -> None:
 @pytest.mark.parametrize(("written", "kept"), [("2001:DB8:0::1", "2001:db8::1"), ("192.0.2.1", "192.0.2.1")])
 def test_an_address_is_kept_in_its_one_spelling(written: str, kept: str) -> None:
     assert TypeAdapter(names.Address).validate_python(written) == kept
+
+
+@given(st.text(alphabet="aZ0._-@+\\ $%;'\n", max_size=8))
+def test_a_user_is_no_option_of_ssh_and_has_only_a_backslash_to_quote(text: str) -> None:
+    if accepts(names.User, text):
+        assert not text.startswith("-")
+        assert not text.endswith("\\")
+        assert set(text) & DANGEROUS <= {"\\"}
+
+
+@given(st.text(alphabet="aZx019.:_- %\n\u212a", max_size=10))
+def test_a_host_for_ssh_is_no_option_and_has_one_spelling(text: str) -> None:
+    if accepts(names.SshHost, text):
+        host = TypeAdapter(names.SshHost).validate_python(text)
+        assert host.isascii()
+        assert not host.startswith("-")
+        assert not set(host) & DANGEROUS
+        assert TypeAdapter(names.SshHost).validate_python(host) == host == host.lower()
