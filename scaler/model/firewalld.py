@@ -12,8 +12,8 @@ from scaler.model.base import Value
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-# firewalld takes an IP protocol by its name or its number.
-_PROTOCOLS = {"4": "ipencap", "112": "vrrp"}
+# firewalld takes an IP protocol by its number or its name, and distributions have different names for 4.
+_PROTOCOLS = {"ipencap": "4", "ipv4": "4", "112": "vrrp"}
 
 
 class Zone(Value):

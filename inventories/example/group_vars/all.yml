@@ -79,8 +79,8 @@ api_endpoint: 192.0.2.10:6443
 # Pools of your own machines. The pool of a host in 'standby' or 'workers' is set in hosts.yml (pool: web); the host
 # keeps it when it moves between the two groups. min and max limit the size that scaler scale, a job or an autoscaler
 # can request; without max there is no upper limit. Each Node of the pool is registered with its labels and taints,
-# written as for kubectl. cpu and memory are the size of a machine, for an autoscaler that needs it while the pool has
-# no Node. For example:
+# written as for kubectl. cpu, memory and resources, like {nvidia.com/gpu: 8, ephemeral-storage: 800Gi}, are the size of
+# a machine, for an autoscaler that needs it while the pool has no Node. For example:
 # {web: {min: 2, max: 10, labels: {disk: ssd}, taints: ["dedicated=web:NoSchedule"], cpu: 8, memory: 32Gi}, batch: {}}
 # pools: {}
 

@@ -13,20 +13,22 @@ if TYPE_CHECKING:
     from scaler.model.firewalld import Firewalld
 
 # The default ports of tunnels, by their kernel module.
-_TUNNELS = {"ipip": "ipencap", "vxlan": "8472/udp", "geneve": "6081/udp", "wireguard": "51820/udp"}
+_TUNNELS = {"ipip": "4", "vxlan": "8472/udp", "geneve": "6081/udp", "wireguard": "51820/udp"}
 _OWN_TUNNELS = {"calico": {"vxlan": "4789/udp"}, "cilium": {"wireguard": "51871/udp"}}
 
 
 def closed(firewalld: Firewalld, interface: str, ports: Mapping[str, Sequence[str]]) -> Iterator[Violation]:
     """Yield a violation for each zone that rejects some of ``ports``, which has the clients of each port."""
-    lacking: dict[tuple[str, bool], dict[str, None]] = {}
+    lacking: dict[tuple[str, str, bool], dict[str, None]] = {}
     for port, clients in ports.items():
         for zone in (zone for client in clients for zone in firewalld.zones_of(client, interface)):
             if not zone.allows(port):
-                lacking.setdefault((zone.name, firewalld.may_accept_more(zone)), {})[port] = None
-    for (name, unsure), wanted in lacking.items():
-        options = " ".join(f"--add-{'port' if '/' in each else 'protocol'}={each}" for each in wanted)
-        message = f"firewalld's zone {name} does not open {', '.join(wanted)}"
+                # One command cannot add both ports and protocols.
+                kind = "port" if "/" in port else "protocol"
+                lacking.setdefault((zone.name, kind, firewalld.may_accept_more(zone)), {})[port] = None
+    for (name, kind, unsure), wanted in lacking.items():
+        options = " ".join(f"--add-{kind}={each}" for each in wanted)
+        message = f"firewalld's zone {name} does not open the {kind}{'s' * (len(wanted) > 1)} {', '.join(wanted)}"
         yield _violation(message, firewalld.command(name, options), warning=unsure)
 
 
