@@ -14,9 +14,10 @@ import pytest
 from scaler.errors import InputError
 from scaler.gateways import inventory
 from scaler.gateways.places import inventory_of
+from scaler.model.inventory import Connection, Host
 
 if TYPE_CHECKING:
-    from scaler.model.inventory import Cluster, Host
+    from scaler.model.inventory import Cluster
 
 HOSTS = """\
 # The head.
@@ -539,3 +540,65 @@ def test_groups_in_a_circle_are_refused_with_their_names(place: Path) -> None:
     change(place, "    standby:\n", f"{circle}    standby:\n")
     told = refused(place)
     assert f"{place}/hosts.yml:14: group spare contains itself: spare → more → spare" in told
+
+
+def as_ini(place: Path, more: str, encoding: str = "utf-8") -> Path:
+    (place / "hosts.yml").unlink()
+    (place / "hosts.ini").write_bytes(f"[masters]\r\nm1 ansible_host=192.0.2.11\r\n{more}".encode(encoding))
+    return place
+
+
+@pytest.mark.parametrize(
+    ("lines", "message"),
+    [
+        ("w2 ansible_host=192.0.2.22\nw2 ansible_host=192.0.2.99", "5: w2 is there twice, with another ansible_host"),
+        ("m1 ansible_host=192.0.2.99\n\n", "4: m1 is there twice, with another ansible_host"),
+        ("w2:22\n[etcd]\nw2:2222", "6: w2 is there twice, with another ansible_port"),
+        ("[all:vars]\nansible_user=a\nansible_user = b", "6: group all is there twice, with another ansible_user"),
+    ],
+)
+def test_two_values_in_an_ini_file_are_refused(place: Path, lines: str, message: str) -> None:
+    assert f"hosts.ini:{message} than at {place}/hosts.ini:" in refused(as_ini(place, f"[workers]\n{lines}"))
+
+
+def test_two_addresses_in_different_groups_or_files_are_refused(place: Path) -> None:
+    (place / "hosts.yml").rename(place / "10.yml")
+    (place / "20.ini").write_text("[rack]\nw1 ansible_host=192.0.2.99\n")
+    assert f"20.ini:2: w1 is there twice, with another ansible_host than at {place}/10.yml:12" in refused(place)
+    change(place, "        m1:\n", "        m1: {ansible_host: 192.0.2.12}\n", "10.yml")
+    assert "10.yml:9: m1 is there twice" in refused(place)
+
+
+@reads
+def test_a_host_may_repeat_its_values_and_override_those_of_its_range(place: Path) -> None:
+    lines = "[etcd]\nm1 ansible_host=192.0.2.11\n[workers]\n192.0.2.[21:22] ansible_user=a\n192.0.2.22 ansible_user=b\n"
+    assert [host.connection.user for host in inventory.read(as_ini(place, lines)).workers] == ["a", "b"]
+
+
+@reads
+def test_an_ini_file_with_a_byte_order_mark_is_read_and_keeps_it(place: Path) -> None:
+    cluster = inventory.read(as_ini(place, "[standby]\r\n192.0.2.21 cni_reflector=true\r\n", "utf-8-sig"))
+    assert (cluster.name, cluster.standby[0].variables) == ("prod", {"cni_reflector": True})
+    inventory.move(cluster, cluster.standby, "workers")
+    assert (place / "hosts.ini").read_text().startswith("\ufeff[masters]")
+    assert groups(inventory.read(place))["workers"] == ["192.0.2.21"]
+
+
+@reads
+def test_a_number_for_a_roles_text_needs_quotes(place: Path) -> None:
+    change(place, "ansible_port: 2222", "keepalived_interface: 0")
+    assert "host n1: keepalived_interface: is read as a number: put it in quotes" in refused(place)
+
+
+@reads
+@pytest.mark.parametrize("ini", [False, True])
+def test_users_and_the_node_ip_of_new_hosts_survive_writing(place: Path, *, ini: bool) -> None:
+    cluster = inventory.read(as_ini(place, "") if ini else place)
+    users = ["CORP\\jane", "jane@corp.example", "12345", "1.10", "True"]
+    new = [
+        Host(name=f"x{n}", connection=Connection(address=f"192.0.2.10{n}", user=user), node_ip=f"192.0.2.20{n}")
+        for n, user in enumerate(users)
+    ]
+    inventory.move(cluster, new, "workers")
+    again = inventory.read(place).workers[-len(new) :]
+    assert [(host.connection, host.node_ip) for host in again] == [(host.connection, host.node_ip) for host in new]
