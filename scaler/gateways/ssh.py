@@ -33,6 +33,7 @@ if TYPE_CHECKING:
 
 CONNECT_TIMEOUT = 8.0
 SSH_PORT = 22
+_DNS = "correct the name, or add it to DNS"
 _FORKS = 50
 _BLOCK = 1 << 20
 # The timeout of a copy that receives no data.
@@ -115,6 +116,8 @@ def host_key(address: str, port: int) -> paramiko.PKey:
     try:
         with socket.create_connection((address, port), timeout=CONNECT_TIMEOUT) as raw:
             return _shown_key(raw)
+    except socket.gaierror as e:
+        raise UnreachableError(f"{address} does not resolve on this machine: {e.strerror}", hint=_DNS) from e
     except (OSError, paramiko.SSHException, EOFError) as e:
         raise UnreachableError(f"{address}:{port} shows no SSH host key: {e or type(e).__name__}") from e
 
@@ -431,7 +434,7 @@ def _explained(client: paramiko.SSHClient, where: str, name: str, credential: st
     except socket.gaierror as e:
         client.close()
         why = f"its name does not resolve on this machine: {e.strerror}"
-        raise UnreachableError(f"{where}: {why}", hint="correct the name, or add it to DNS") from e
+        raise UnreachableError(f"{where}: {why}", hint=_DNS) from e
     except (OSError, paramiko.SSHException, EOFError) as e:
         client.close()
         why = "no answer" if isinstance(e, TimeoutError | socket.timeout) else (str(e) or type(e).__name__)

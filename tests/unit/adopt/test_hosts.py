@@ -12,6 +12,7 @@ from scaler.adopt import files, hosts
 from scaler.adopt.hosts import Login
 from scaler.adopt.model import ApiReading, Binary, ClusterReading, HostFacts, HostReading
 from scaler.components.collect import SetUp
+from scaler.components.model import Machine
 from scaler.errors import InputError, PreflightError
 from tests.servers.sshd import sshd
 from tests.unit import examples
@@ -27,7 +28,7 @@ NODE = examples.node("w1", WORKER, machine="w1")
 def reading(name: str, address: str, architecture: str = "x86_64") -> HostReading:
     binaries = {"kubelet": Binary(path="/opt/kubelet", sha256=f"of-{name}")}
     facts = HostFacts(hostname=name, machine_id=name, architecture=architecture, binaries=binaries)
-    return HostReading(name=name, address=address, set_up=SetUp.model_construct(), facts=facts)
+    return HostReading(name=name, address=address, set_up=SetUp(units=(), machine=Machine()), facts=facts)
 
 
 @pytest.mark.parametrize(

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import platform
-from typing import TYPE_CHECKING
+from types import SimpleNamespace
+from typing import TYPE_CHECKING, cast
 
 import pytest
 
 from scaler.app import add_node, architectures, worker_model
 from scaler.gateways.ssh import SshResult
-from scaler.model.worker_model import Program, WorkerModel
+from scaler.model.worker_model import Program
 from scaler.reference import binaries
 from scaler.steps.base import kubectl_binary, needed_binaries, played
 from tests.fakes import context
@@ -21,6 +22,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from scaler.gateways.store import Binary
+    from scaler.model.worker_model import WorkerModel
 
 ARM = {"arch": "arm64"}
 
@@ -63,7 +65,8 @@ def test_the_worker_model_is_compared_only_with_workers_of_its_architecture() ->
     nodes = [examples.node(host.name, host.address) for host in workers]
     for node, arch in zip(nodes, ("arm64", "amd64", "arm64"), strict=True):
         node.metadata.labels["kubernetes.io/arch"] = arch
-    cluster, model = examples.cluster(workers=workers, standby=()), WorkerModel.model_construct(reference="w1")
+    cluster = examples.cluster(workers=workers, standby=())
+    model = cast("WorkerModel", SimpleNamespace(reference="w1", verified=()))
     assert [host.name for host in worker_model.sources(cluster, model, examples.state(*nodes))] == ["w1", "n2"]
 
 

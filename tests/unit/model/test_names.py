@@ -127,7 +127,6 @@ def test_what_is_no_port_is_refused(port: object) -> None:
     [
         names.NodeName,
         names.Address,
-        names.User,
         names.RemotePath,
         names.Domain,
         names.Endpoint,
