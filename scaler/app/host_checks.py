@@ -15,6 +15,7 @@ from scaler.gateways.addresses import interface_of
 from scaler.gateways.host_script import output_of, script
 from scaler.gateways.ssh import on_each
 from scaler.model.facts import SystemFacts
+from scaler.plan.recipes import init
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -32,13 +33,14 @@ class _Facts(SystemFacts):
 
 def touched(cluster: Cluster, plan: Plan) -> list[Host]:
     """Return the hosts on which ``plan`` may run a playbook or a script; none of them is permanently lost."""
-    if plan.empty or plan.without_api:
+    if plan.empty:
         return []
     hosts = list(plan.hosts)
-    if _changes_control_plane(plan):
+    # Without the API, a change does no more than remove a member of etcd, or is init, which lists all its hosts.
+    if _changes_control_plane(plan) and not plan.without_api:
         balancers = lb.of(cluster.settings.loadbalancer).balancers(cluster)
         hosts += [*cluster.masters, *cluster.etcd, *(each.host for each in balancers if each.host)]
-    return plan.reachable({host.name: host for host in reversed(hosts)}.values())[::-1]
+    return plan.reachable(({host.name: host for host in hosts} | {host.name: host for host in plan.hosts}).values())
 
 
 def must_pass(ssh: Ssh, cluster: Cluster, plan: Plan, checked: set[str]) -> None:
@@ -61,7 +63,7 @@ def must_pass(ssh: Ssh, cluster: Cluster, plan: Plan, checked: set[str]) -> None
 
 
 def _changes_control_plane(plan: Plan) -> bool:
-    return plan.change == "init" or bool({plan.makes, plan.leaves} & _CONTROL_PLANE)
+    return bool({plan.makes, plan.leaves} & _CONTROL_PLANE)
 
 
 def _findings(ssh: Ssh, cluster: Cluster, plan: Plan, host: Host) -> Iterator[Finding]:
@@ -69,7 +71,7 @@ def _findings(ssh: Ssh, cluster: Cluster, plan: Plan, host: Host) -> Iterator[Fi
     configured = _changes_control_plane(plan) and host not in plan.leaving(plan.hosts)
     worker = host.name not in {each.name for each in (*cluster.masters, *cluster.etcd, *plan.hosts)}
     programs = balancer.programs(cluster, host, worker=worker) if configured else []
-    new_balancer = bool(programs) and plan.change == "init"
+    new_balancer = bool(programs) and plan.change == init.CHANGE
     facts = output_of(
         ssh,
         host,

@@ -1,0 +1,92 @@
+"""A change is refused before its first step if any host that it touches cannot run that."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import pytest
+
+from scaler.app import host_checks
+from scaler.errors import PreflightError
+from scaler.gateways.ssh import SshResult
+from scaler.plan.plan import Plan, StepSpec
+from scaler.plan.recipes import init
+from tests.fakes.control_plane import FakeControlPlane
+from tests.unit.cli.test_add_master import opened, told
+from tests.unit.cli.test_remove_master import gone
+from tests.unit.cli.test_remove_node import invoked, live  # noqa: F401 - a fixture
+from tests.unit.examples import N1, W1, cluster, settings
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+    from scaler.model.inventory import Host
+    from tests.fakes.session import FakeSession
+    from tests.fakes.ssh import FakeSsh
+
+MISSING = SshResult(127, "", "sh: 1: exec: python3: not found")
+
+
+def without_python(ssh: FakeSsh, name: str, version: SshResult = MISSING) -> None:
+    def program(host: Host, argv: list[str], _: str) -> SshResult | None:
+        if host.name == name and argv[0] == host.connection.python:
+            return version if argv[1] == "--version" else MISSING
+        return None
+
+    ssh.machines[name].files["/etc/os-release"] = 'ID="rocky"\nVERSION_ID="8.10"\n'
+    ssh.programs.insert(0, program)
+
+
+@pytest.fixture
+def there(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeControlPlane:
+    (tmp_path / "masters").mkdir()
+    return opened(FakeControlPlane(tmp_path / "masters", "m4", masters=3), monkeypatch, tmp_path)
+
+
+@pytest.mark.parametrize("version", [MISSING, SshResult(0, "", "Python 2.7.5\n")])
+def test_a_worker_without_python_keeps_its_node(live: FakeSession, version: SshResult) -> None:  # noqa: F811
+    without_python(live.fakes.ssh, "n1", version)
+    done = invoked("n1", "n2", "--yes")
+    assert done.exit_code == 4
+    assert "dnf install --assumeyes python3" in " ".join(done.stderr.split())
+    assert [node["spec"].get("unschedulable", False) for node in live.fakes.kube.of("Node").values()] == [False] * 4
+
+
+@pytest.mark.parametrize("name", ["m2", "lb2"])
+@pytest.mark.parametrize("change", [("remove-master", "m3"), ("add-master", "m4")])
+def test_masters_and_load_balancers_that_stay_are_checked(
+    there: FakeControlPlane, change: tuple[str, str], name: str
+) -> None:
+    there.fakes.ssh.machines[name].facts["python"] = "3.5.3"
+    result = told(*change, "--allow-even", "--yes")
+    assert result["exit_code"] == 4
+    assert f"{name}: refused: system: has Python 3.5.3" in result["error"]["message"]
+    assert there.etcd.voters == ["m1", "m2", "m3"]
+
+
+def test_a_permanently_lost_host_is_not_checked(there: FakeControlPlane) -> None:
+    gone(there, "m3")
+    assert told("remove-master", "m3", "--dead", "--allow-even", "--yes")["exit_code"] == 0
+
+
+def test_an_old_haproxy_refuses_a_change_of_masters(there: FakeControlPlane) -> None:
+    there.fakes.ssh.machines["lb1"].facts["balancers"] = {"haproxy": "1.5.18"}
+    result = told("remove-master", "m3", "--allow-even", "--plan")
+    assert "lb1: refused: balancer: has haproxy 1.5.18, 1.8 or newer is needed" in result["error"]["message"]
+
+
+@pytest.mark.parametrize(("makes", "names"), [("workers", {"n1"}), ("masters", {"n1", "m1", W1.name})])
+def test_workers_with_load_balancers_are_contacted_only_for_a_change_of_masters(makes: str, names: set[str]) -> None:
+    steps = [StepSpec(step="any", hosts=("n1",))]
+    plan = Plan.model_validate({"change": "add", "cluster": "prod", "hosts": [N1], "steps": steps, "makes": makes})
+    own = cluster(settings=settings(loadbalancer="local"), loadbalancers=())
+    assert {host.name for host in host_checks.touched(own, plan)} == names
+
+
+def test_init_needs_the_port_of_the_api_open_on_load_balancers(tmp_path: Path) -> None:
+    (tmp_path / "new").mkdir()
+    made = FakeControlPlane(tmp_path / "new", vip=True)
+    own = made.session().cluster
+    made.fakes.ssh.machines["lb1"].facts["firewalld"] = {"runtime": [{"name": "public"}]}
+    with pytest.raises(PreflightError, match=r"(?s)--add-port=6443/tcp .* --add-protocol=vrrp "):
+        host_checks.must_pass(made.fakes.ssh, own, init.plan(own), set())
