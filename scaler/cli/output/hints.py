@@ -17,7 +17,7 @@ from typer.core import TyperGroup
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    import typer
+    from typer._click import Context
 
 # The keys of results whose text can have a command for the user.
 _KEYS = frozenset({"hint", "next", "instead", "warnings", "later", "left", "failed", "problems", "error", "reason"})
@@ -25,11 +25,11 @@ _OTHER_PROGRAMS = ("etcdctl", "journalctl", "systemctl", "ssh-keygen", "chmod", 
 _WORD = r"""(?:'[^'\n]*'|"[^"\n]*"|[^\s;(),.:'"]|[,.:](?=\S)|(?<= )\.)+"""
 
 # The commands that are running: one, or none. Threads print hints too, so this is no context variable.
-_running: list[typer.Context] = []
+_running: list[Context] = []
 
 
 @contextmanager
-def running(context: typer.Context) -> Iterator[None]:
+def running(context: Context) -> Iterator[None]:
     """Complete hints for the cluster of the command in ``context``."""
     _running.append(context)
     try:

@@ -74,7 +74,7 @@ def _part(part: ast.expr) -> str:
 def parsed(words: list[str]) -> Context:
     """Parse the ``words`` after "scaler" as the program does, and run nothing."""
     command: Command = ROOT
-    context = typer.Context(ROOT, info_name="scaler")
+    context: Context = typer.Context(ROOT, info_name="scaler")
     while isinstance(command, TyperGroup):
         name, child, words = command.resolve_command(context, words or ["(none)"])
         assert child

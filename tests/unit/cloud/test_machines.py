@@ -96,3 +96,8 @@ def test_a_resumed_run_knows_its_machines(session: FakeSession) -> None:
     session.kube.delete("nodes", ["web-1", "web-2"])
     plan = session.removal("web-1", "web-2", known=known)
     assert (plan.present, plan.wants.machines) == (("web-1",), {"web-2": known["web-2"]})
+
+
+def test_a_name_that_nothing_knows_gets_the_near_name(session: FakeSession) -> None:
+    [warning] = session.removal("web-22").warnings
+    assert warning.endswith("Did you mean web-2? The nodes are: web-1, web-2, web-3")
