@@ -244,7 +244,7 @@ def _check_jobs(cluster: SelfManaged | CloudCluster) -> None:
     from scaler.jobs import config_file
     from scaler.model.clouds import BINARY
 
-    if (cluster.directory / config_file.FILE).exists():
+    if config_file.find(cluster.directory):
         config_file.read(cluster.directory, cluster.name, getattr(cluster.settings, "kind", BINARY))
 
 

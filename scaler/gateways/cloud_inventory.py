@@ -34,7 +34,7 @@ def read(directory: Path) -> CloudCluster | None:
 
     Raises InputError with every mistake and its path.
     """
-    file = directory / VARIABLES
+    file = _file(directory)
     result = _variables(file)
     kind = result.get("kind", BINARY)
     if kind == BINARY:
@@ -55,8 +55,12 @@ def read(directory: Path) -> CloudCluster | None:
 
 def is_one(directory: Path) -> bool:
     """Return whether ``directory`` has the inventory of a managed cluster."""
-    file = directory / VARIABLES
-    return file.is_file() and _variables(file).get("kind", BINARY) != BINARY
+    return _variables(_file(directory)).get("kind", BINARY) != BINARY
+
+
+def _file(directory: Path) -> Path:
+    usual = directory / VARIABLES
+    return usual if usual.exists() else usual.with_suffix(".yaml")
 
 
 def _variables(file: Path) -> dict[str, object]:

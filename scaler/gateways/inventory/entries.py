@@ -9,15 +9,23 @@ import yaml
 
 from scaler.errors import InputError
 from scaler.gateways import safe_yaml, text
-from scaler.gateways.inventory import variables
+from scaler.gateways.inventory import connections, variables
 from scaler.gateways.inventory.ini_file import IniFile, variables_of
-from scaler.gateways.inventory.yaml_file import pairs
+from scaler.gateways.inventory.yaml_file import pairs, value_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
 
 _NULL, _MERGE = "tag:yaml.org,2002:null", "tag:yaml.org,2002:merge"
+_NOT_TEXT = {
+    f"tag:yaml.org,2002:{tag}": kind
+    for tag, kind in (("int", "a number"), ("float", "a number"), ("bool", "a boolean"))
+}
+_TEXT_VARIABLES = {
+    *("failure_domain", "k8s_nodename"),
+    *(name for field in ("user", "jump_user", "password", "sudo_password") for name in connections.VARIABLES[field]),
+}
 # Long text counts as one more value for every 100 characters.
 _CHARACTERS = 100
 
@@ -103,6 +111,9 @@ class Document:
         self._must_be_a_map(node, what)
         own = [(key, value) for key, value in pairs(node) if str(key.value) in variables.all_names()]
         self._must_be_unique(own, deep=True)
+        for name, value in (each for key, value in own for each in _texts(key.value, value)):
+            if value.tag in _NOT_TEXT and str(safe_yaml.load(self._path, value.value)) != value.value:
+                raise InputError(f"{self._place(value)}: {name}: is read as {_NOT_TEXT[value.tag]}: put it in quotes")
         return [
             Variable(name, place, value.value if isinstance(value, yaml.ScalarNode) else None, _size(value))
             for name, (place, value) in self._merged(node)
@@ -152,6 +163,13 @@ class Document:
 def _of_text(name: str, place: str, value: str) -> Variable:
     # Ansible reads the text as a Python literal, which can be a list.
     return Variable(name, place, value, 1 + value.count(",") + len(value) // _CHARACTERS)
+
+
+def _texts(name: str, node: yaml.Node) -> Iterator[tuple[str, yaml.ScalarNode]]:
+    """Return the values of variable ``name`` that may be numbers, but are used as text: 1.30 must not become 1.3."""
+    labels = (pair for _, pool in pairs(node) for pair in pairs(value_of(pool, "labels"))) if name == "pools" else ()
+    found = [(name, node)] if name in _TEXT_VARIABLES else [(f"label {key.value}", value) for key, value in labels]
+    return ((what, value) for what, value in found if isinstance(value, yaml.ScalarNode))
 
 
 def _maps(node: yaml.Node) -> Iterator[yaml.Node]:

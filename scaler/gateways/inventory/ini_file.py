@@ -5,6 +5,7 @@ Comments move with a host if they are in its line, or directly above it.
 
 from __future__ import annotations
 
+import json
 import re
 import shlex
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -21,6 +22,7 @@ _COMMENT = re.compile(r"\s*[#;]")
 # A host that is commented out is not a comment of the next host.
 _COMMENTED_OUT = re.compile(r"\s*[#;]+\s*(?:\S+\s+\w+=|\S*\d\S*\s*$)")
 _PORT = re.compile(r":\d+$")
+_LITERAL = re.compile(r"True|False|None|[-+]?\d\w*(?:[-+.]\w*)?")
 
 
 class Line(NamedTuple):
@@ -81,7 +83,7 @@ class IniFile:
 
     def entry(self, name: str, values: Mapping[str, Any]) -> Entry:
         """Return the entry of a host with ``values``."""
-        return Entry([" ".join([name, *(f"{key}={shlex.quote(str(value))}" for key, value in values.items())])], "")
+        return Entry([" ".join([name, *(f"{key}={_literal(value)}" for key, value in values.items())])], "")
 
     def take(self, place: Place, name: str) -> Entry:
         """Remove the first line of the host ``name`` in the group at ``place`` with its comments, and return them."""
@@ -173,6 +175,12 @@ class IniFile:
     def _replace(self, start: int, end: int, lines: Sequence[str]) -> None:
         self._lines[start:end] = [text + self._break for text in lines]
         self._read()
+
+
+def _literal(value: object) -> str:
+    """Return ``value`` as a word that Ansible reads back: it takes ``1.10`` for a number, even in quotes."""
+    ambiguous = isinstance(value, str) and _LITERAL.fullmatch(value)
+    return shlex.quote(json.dumps(value) if ambiguous else str(value))
 
 
 def _words(text: str) -> list[str]:

@@ -13,6 +13,7 @@ from scaler.errors import InputError, ScalerError, all_mistakes
 from scaler.gateways import dns
 from scaler.gateways.inventory import ansible, groups, hosts, ignored, limits, sources, variables
 from scaler.gateways.inventory.groups import GROUPS
+from scaler.gateways.inventory.sources import OWN_FILE
 from scaler.gateways.places import inventory_of
 from scaler.model.base import input_error
 from scaler.model.inventory import Cluster, Host, Settings
@@ -28,8 +29,6 @@ _PATHS = {
     "binaries_manifest": "binaries.sha256",
     "known_hosts": "known_hosts",
 }
-# A file for scaler's variables beside an inventory whose group_vars belong to another tool.
-OWN_FILE = "scaler.yml"
 _REQUIRED = tuple(name for name, field in Settings.model_fields.items() if field.is_required() and name not in _PATHS)
 
 
@@ -122,7 +121,7 @@ def _inspect(path: Path, directory: Path) -> Inspected:
     given = {name: output["_meta"]["hostvars"].get(name, {}) for group in inside.values() for name in group}
     mistakes = _Mistakes([] if inside["masters"] else [ignored.no_masters(path, output)])
     written = {name for values in given.values() for name in values}
-    missing = [] if (directory / OWN_FILE).is_file() else [name for name in _REQUIRED if name not in written]
+    missing = [] if files.own is not None else [name for name in _REQUIRED if name not in written]
     # Other tools have a few variables with the same names, like cluster_name.
     foreign = names["masters"] != "masters" or len(missing) > len(_REQUIRED) / 2
     missing = missing if foreign else []
@@ -146,9 +145,9 @@ def _known(found: _Read, mistakes: _Mistakes, *, foreign: bool, only_hosts: bool
     Unknown variables are ``mistakes``; among those of another tool, only typos of scaler's variables are.
     """
     cluster_wide, own_file = {*Settings.model_fields, *variables.types()}, found.directory / OWN_FILE
-    known, own = {*cluster_wide, *hosts.NAMES, "kind"}, dict[str, Any]()
-    if own_file.is_file():
-        own, places = sources.own_variables(own_file)
+    known, own = {*cluster_wide, *hosts.NAMES, "kind"}, found.files.own or {}
+    if found.files.own is not None:
+        places = found.files.own_places
         if wrong := variables.unknown(own, cluster_wide):
             mistakes.append(variables.refused({name: places[name] for name in wrong}, cluster_wide, own_file))
         known, foreign = set(hosts.NAMES), True
@@ -235,11 +234,10 @@ def _settings(found: _Read, master: str) -> Settings:
     manifests = known.get("network_manifests")
     if isinstance(manifests, list):
         known["network_manifests"] = [directory / Path(str(file)).expanduser() for file in manifests]
-    own = directory / OWN_FILE
     try:
         return Settings.model_validate(known)
     except ValidationError as e:
-        if own.is_file():
-            raise input_error(str(own), e, places=sources.own_variables(own)[1], model=Settings) from e
+        if found.files.own is not None:
+            raise input_error(str(directory / OWN_FILE), e, places=found.files.own_places, model=Settings) from e
         places = {name: found.place(name, master) for name in values}
         raise input_error(str(directory / "group_vars" / "all.yml"), e, places=places, model=Settings) from e

@@ -16,10 +16,12 @@ from scaler.gateways.inventory.entries import Document, Entries
 from scaler.gateways.places import IGNORED, inventory_files
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Mapping
+    from collections.abc import Callable, Iterable, Iterator
 
     from scaler.gateways.inventory.entries import Variable
 
+# A file for scaler's variables beside an inventory whose group_vars belong to another tool.
+OWN_FILE = "scaler.yml"
 VAULT = "$ANSIBLE_VAULT;"
 _SECTION = re.compile(r"^\[[^\]\s]+\]\s*(?:[#;].*)?$", re.MULTILINE)
 _PROGRAMS = (b"#!", b"\x7fELF")
@@ -62,7 +64,8 @@ def digest(path: Path) -> str:
 class Sources:
     """The files of an inventory, within the limits, and free of mistakes that Ansible would report badly or not at all.
 
-    ``marked`` are files in INI format with a byte order mark, which Ansible cannot read as they are.
+    ``marked`` are files in INI format with a byte order mark, which Ansible cannot read as they are. ``own``
+    has the variables of scaler.yml if there is one, as Ansible would return them, and ``own_places`` their lines.
     """
 
     def __init__(self, path: Path, directory: Path) -> None:
@@ -86,6 +89,12 @@ class Sources:
             values.add(found, 1)
             self.warnings += _replaced_addresses(host, self._of_hosts.get(host, []), found)
             self._of_hosts.setdefault(host, []).extend(found)
+        self.own: dict[str, Any] | None = None
+        self.own_places: dict[str, str] = {}
+        if (directory / OWN_FILE).is_file():
+            self._add_own(directory / OWN_FILE, values)
+        if (misnamed := (directory / OWN_FILE).with_suffix(".yaml")).exists():
+            self.warnings.append(f"{misnamed} is ignored: scaler reads only {OWN_FILE}")
 
     def place(self, variable: str, host: str) -> str:
         """Return FILE:LINE where ``host`` gets ``variable`` from; "" if no file shows it."""
@@ -110,6 +119,15 @@ class Sources:
             entries.add_ini(file, text.read_utf8(file))
             if text.read_bytes(file).startswith(codecs.BOM_UTF8):
                 self.marked.append(file)
+
+    def _add_own(self, path: Path, values: limits.Values) -> None:
+        content = text.read(path)
+        document = Document(path, content)
+        found = document.variables(document.root)
+        values.add(found, len(self._members["all"]))
+        loaded = safe_yaml.load(path, content, _Variables) or {}
+        self.own = {each.name: loaded.get(each.name) for each in found}
+        self.own_places = {each.name: each.place for each in found}
 
     def _add_hosts(self, entries: Entries, values: limits.Values) -> None:
         """Add the variables beside the hosts' names. A host's own line may override those of its range."""
@@ -184,15 +202,6 @@ def _replaced_addresses(host: str, before: Iterable[Variable], after: Iterable[V
         for new in after
         if (other := old.get(new.name)) and other.text != new.text
     ]
-
-
-def own_variables(path: Path) -> tuple[dict[str, Any], Mapping[str, str]]:
-    """Return the variables in a file as Ansible returns them, and FILE:LINE of each."""
-    content = text.read(path)
-    document = Document(path, content)
-    places = {each.name: each.place for each in document.variables(document.root)}
-    loaded = safe_yaml.load(path, content, _Variables) or {}
-    return {name: loaded.get(name) for name in places}, places
 
 
 class _Variables(safe_yaml.Loader):

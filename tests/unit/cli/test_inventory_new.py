@@ -84,7 +84,14 @@ def test_the_plan_of_init_warns_if_the_cluster_gets_no_dns() -> None:
 @pytest.mark.ansible
 def test_hosts_can_have_dns_names_and_another_address_in_the_cluster(tmp_path: Path, dns: dict[str, list[str]]) -> None:
     dns["w1.example.com"] = ["192.0.2.21"]
-    hosts = ("--masters", "m1=ssh.example.com", "--workers", "W1.example.com,007=192.0.2.7", "--node-ip", "m1=192.0.2.11")
+    hosts = (
+        "--masters",
+        "m1=ssh.example.com",
+        "--workers",
+        "W1.example.com,007=192.0.2.7",
+        "--node-ip",
+        "m1=192.0.2.11",
+    )
     done = invoked("new", str(tmp_path / "prod"), *hosts, "--set", "ansible_password=0123")
     assert done.exit_code == 0, done.output
     cluster = inventory.read(tmp_path / "prod")

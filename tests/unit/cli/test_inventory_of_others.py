@@ -148,5 +148,5 @@ def test_files_and_addresses_that_ansible_silently_drops_get_a_warning(tmp_path:
 
 
 def test_jobs_yml_is_checked_and_is_no_inventory(tmp_path: Path) -> None:
-    files = {"10-hosts.yml": HOSTS, "group_vars/all.yml": VARIABLES, "jobs.yml": "jobs: [{nmae: a}]\n"}
-    assert f"{tmp_path}/jobs.yml:1: jobs[0].nmae" in result("check", written(tmp_path, files))["error"]["message"]
+    files = {"10-hosts.yml": HOSTS, "group_vars/all.yml": VARIABLES, "jobs.yml": "jobs: {a: {shedule: daily}}\n"}
+    assert f"{tmp_path}/jobs.yml:1: jobs.a" in result("check", written(tmp_path, files))["error"]["message"]

@@ -84,3 +84,12 @@ def test_a_file_that_is_not_yaml_is_an_error_with_its_line(tmp_path: Path) -> No
     (tmp_path / "group_vars" / "all.yml").write_text("kind: eks\nregion: [\n")
     with pytest.raises(InputError, match=r"all\.yml:\d: not YAML"):
         cloud_inventory.read(tmp_path)
+
+
+@pytest.mark.parametrize(("name", "encoding"), [("all.yaml", "utf-8"), ("all.yml", "utf-8-sig"), ("all.yml", "utf-16")])
+def test_the_variables_are_read_as_editors_save_them(tmp_path: Path, name: str, encoding: str) -> None:
+    (tmp_path / "group_vars").mkdir()
+    (tmp_path / "group_vars" / name).write_text(TKE, encoding=encoding)
+    cluster = cloud_inventory.read(tmp_path)
+    assert cluster is not None
+    assert cluster.settings.kind == "tke"

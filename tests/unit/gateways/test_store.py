@@ -165,3 +165,15 @@ def test_two_digests_of_one_file_are_refused(tmp_path: Path) -> None:
     (tmp_path / "sums").write_text(f"{DIGEST}  {KUBELET.path}\n{'0' * 64}  ./{KUBELET.path}\n")
     with pytest.raises(InputError, match=f"sums:2: {KUBELET.path} is there twice, with different digests"):
         read_manifest(tmp_path / "sums")
+
+
+def test_the_progress_has_one_line_for_all_binaries_and_one_for_each_download(
+    tmp_path: Path, httpserver: HTTPServer
+) -> None:
+    proxy = KUBELET._replace(name="kube-proxy")
+    binaries, lines = opened(tmp_path, httpserver.url_for("")), list[str]()
+    store.add_digests(tmp_path / "binaries.sha256", {proxy.path: DIGEST})
+    httpserver.expect_request(f"/{proxy.release_path}").respond_with_data(CONTENT)
+    fill(tmp_path / "cache", CONTENT)
+    binaries.verify([KUBELET, proxy, KUBELET], lines.append)
+    assert lines == ["verifying the digests of 2 binaries", f"downloading {proxy.path}"]

@@ -87,3 +87,16 @@ def test_tabs_are_told_with_their_line(tmp_path: Path) -> None:
 def test_a_list_in_place_of_groups_is_told_with_its_line(tmp_path: Path, text: str) -> None:
     (tmp_path / "hosts.yml").write_text(text)
     assert "as 'name: value', found 'a list'" in refused(tmp_path)
+
+
+@pytest.mark.parametrize(
+    ("line", "message"),
+    [
+        ("pools: {a: {labels: {cuda: 1.30}}}", "label cuda: is read as a number: put it in quotes"),
+        ("failure_domain: 010", "failure_domain: is read as a number: put it in quotes"),
+        ("ansible_password: yes", "ansible_password: is read as a boolean: put it in quotes"),
+    ],
+)
+def test_text_that_yaml_would_change_needs_quotes(tmp_path: Path, line: str, message: str) -> None:
+    (tmp_path / "hosts.yml").write_text(f"{HOSTS}          {line}\n")
+    assert refused(tmp_path) == f"{tmp_path}/hosts.yml:8: {message} "
