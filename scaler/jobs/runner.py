@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shlex
 from dataclasses import dataclass, field
 from datetime import timedelta
 from typing import TYPE_CHECKING
@@ -150,6 +151,11 @@ def _may_begin(run: Working, previous: Sequence[Record]) -> None:
         raise NotNowError(f"the clock of {run.named.time_zone} was set back to a time at which the job ran already")
 
 
+def _cluster(run: Working) -> str:
+    """Return the value of --cluster for a hint, which is also read in notifications."""
+    return shlex.quote(str(run.directory))
+
+
 def _unfinished(run: Working) -> list[history.Run]:
     return history.unfinished(history.runs(run.cluster))
 
@@ -159,7 +165,7 @@ def _guard_before(run: Working) -> None:
     guards = run.named.job.guards
     why = job_guards.foreign(guards, _unfinished(run), run.named.name)
     if why:
-        raise GuardError(why, hint="finish or roll back that run first: scaler runs list --unfinished")
+        raise GuardError(why, hint=f"finish that run first: scaler runs list --unfinished --cluster {_cluster(run)}")
     if not guards.no_alert:
         return
     name = guards.no_alert[0]
@@ -201,7 +207,7 @@ def _guard_change(run: Working) -> None:
         run.seen = False
         why = job_guards.too_few(guards, planned, run.health)
     if why:
-        raise GuardError(why, hint=f"see scaler {' '.join(job_argv.inspect(action, str(run.directory))[:-2])}")
+        raise GuardError(why, hint=f"see scaler {shlex.join(job_argv.inspect(action, str(run.directory))[:-2])}")
 
 
 def _act(run: Working) -> None:
@@ -251,7 +257,8 @@ def _verdict(run: Working, result: CommandResult) -> ScalerError | None:
     if isinstance(action, Certs) and run.health is not None:
         if not run.health.certificates:
             return PreflightError(
-                "no certificate was seen", hint="see which hosts could not be queried, and why: scaler status"
+                "no certificate was seen",
+                hint=f"see which hosts could not be queried, and why: scaler status --cluster {_cluster(run)}",
             )
         soon = job_guards.ending(run.health, action.warn_days)
         count = f"{len(soon)} certificates end" if len(soon) > 1 else "a certificate ends"

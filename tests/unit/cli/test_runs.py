@@ -12,6 +12,7 @@ from scaler.app import add_master, add_node
 from scaler.app import session as sessions
 from scaler.cli.main import app
 from scaler.engine import history
+from scaler.errors import ScalerError
 from tests.fakes import context
 from tests.fakes.session import FakeSession, session
 from tests.unit.engine.test_resume import KilledError, Killer
@@ -22,6 +23,7 @@ if TYPE_CHECKING:
 
     from typer.testing import Result
 
+    from scaler.engine.events import Event
     from scaler.engine.history import Run
     from scaler.model.inventory import Cluster
 
@@ -236,3 +238,17 @@ def test_where_there_are_no_runs_the_place_of_the_journals_is_named(live: FakeSe
     killed(live, 6, "n1")
     assert told("runs", "resume", "--yes")["exit_code"] == 0
     assert invoked("runs", "list", "--unfinished").stdout == f"no unfinished runs in {tmp_path}/state/prod/runs\n"
+
+
+def test_a_stopped_init_offers_no_rollback_and_its_refusal_names_the_resume(live: FakeSession) -> None:
+    class FullDisk:
+        def hear(self, event: Event) -> None:
+            if event.kind == "step-done":
+                raise ScalerError("no space left")
+
+    plan = add_node.prepare(live, NEW[:1], keep_going=False, progress=lambda _: None).plan
+    with pytest.raises(ScalerError) as stopped:
+        live.run(plan.model_copy(update={"change": "init"}), [FullDisk()])
+    name = history.runs("prod")[-1].name
+    assert stopped.value.hint == f"scaler runs resume {name}"
+    assert told("runs", "rollback", name, "--yes")["error"]["hint"] == f"scaler runs resume {name} --cluster prod"
