@@ -158,7 +158,7 @@ def api_endpoint_stays(cluster: Cluster, leaving: Sequence[Host]) -> None:
     """Refuse to remove the master whose own address is the cluster's API endpoint."""
     settings = cluster.settings
     for host in leaving:
-        if settings.api_host in {host.name, host.address} and not settings.vip:
+        if settings.api_host in host.aliases and not settings.vip:
             raise GuardError(
                 f"api_endpoint {settings.api_endpoint} is {host.name}'s own: the API would be unreachable",
                 hint="point api_endpoint, and who uses it, at a load balancer, a VIP or a master that stays; see "
