@@ -74,7 +74,5 @@ def report_leftovers(context: StepContext, name: str, found: Detached, done: Hos
         lines.append(f"delete these credentials: {', '.join(f'{each.path} ({each.gives})' for each in left)}")
         context.measures.setdefault("credentials_left", {})[name] = [each._asdict() for each in left]
     if leftovers:
-        lines.append(
-            f"before scaler add-node {name}, remove: {', '.join(leftovers)}; then restart its container runtime"
-        )
+        lines.append(f"before you add {name} again, remove: {', '.join(leftovers)}; then restart its container runtime")
     context.postpone(name, "; ".join(lines))

@@ -165,7 +165,7 @@ def test_a_running_node_is_only_tested_and_written_to_the_inventory(cluster: For
 
 def test_a_removed_old_worker_has_no_access_and_its_leftovers_are_named(cluster: Foreign) -> None:
     later = cluster.does("remove-node", "n2", "--yes")["later"]["n2"]
-    assert "before scaler add-node n2, remove" in later
+    assert "before you add n2 again, remove" in later
     assert "kubeconfig" not in cluster.shell("n2", "ls /etc/kubernetes")
     assert "ca-key.pem" in later
     assert "leftovers of an earlier installation" in failure(cluster, 4, "add-node", "n2", "--plan")

@@ -89,7 +89,7 @@ def test_wait_ends_as_soon_as_the_api_is_up(plane: FakeControlPlane, monkeypatch
 
     monkeypatch.setattr(clock, "sleep", sleep_until_it_starts)
     done = invoked("--wait", "10m")
-    assert (done.exit_code, done.stdout.count("cluster prod")) == (0, 1)
+    assert (done.exit_code, done.stdout.count("cluster prod  ")) == (0, 1)
     assert "✗" not in done.stdout
     assert done.stderr.count("waiting (0 s of 10m): ") == len(done.stderr.splitlines()) == 1
     assert 30 <= clock.monotonic() - began < 40
@@ -131,7 +131,7 @@ def test_a_watch_looks_again_and_ends_with_ctrl_c(
     done = invoked("--watch", "--output", output)
     assert done.exit_code == 0
     if output == "text":
-        assert done.stdout.count("cluster prod") == 3
+        assert done.stdout.count("cluster prod  ") == 3
     else:
         lines: list[dict[str, Any]] = [json.loads(line) for line in done.stdout.splitlines()]
         assert [line["command"] for line in lines] == ["status"] * 3
@@ -170,5 +170,5 @@ def test_a_managed_cluster_is_watched_and_left_in_the_same_way(
     monkeypatch.setattr(session, "CloudSession", lambda _: plane.fakes)
     monkeypatch.setattr(status, "collect", lambda _: seen)
     done = invoked("--watch")
-    assert (done.exit_code, done.stdout.count("cluster prod")) == (0, 3)
+    assert (done.exit_code, done.stdout.count("cluster prod  ")) == (0, 3)
     assert "healthy" in map(str.strip, invoked().stdout.splitlines())

@@ -16,6 +16,7 @@ from tests.fakes.kube import FakeKube
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
+    from pathlib import Path
 
     from scaler.cloud.session import CloudSession
     from scaler.model.pools import Pool
@@ -98,6 +99,9 @@ def test_a_resumed_run_knows_its_machines(session: FakeSession) -> None:
     assert (plan.present, plan.wants.machines) == (("web-1",), {"web-2": known["web-2"]})
 
 
-def test_a_name_that_nothing_knows_gets_the_near_name(session: FakeSession) -> None:
+def test_a_name_that_nothing_knows_gets_the_near_name(
+    session: FakeSession, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("SCALER_STATE_DIR", str(tmp_path))
     [warning] = session.removal("web-22").warnings
     assert warning.endswith("Did you mean web-2? The nodes are: web-1, web-2, web-3")

@@ -78,7 +78,7 @@ def test_what_is_left_is_reported_with_the_next_step(tmp_path: Path, monkeypatch
     assert fakes.context.measures["credentials_left"] == {"n1": [{"path": LEFT, "gives": "a private key"}]}
     told = fakes.context.later["n1"]
     assert f"delete these credentials: {LEFT} (a private key)" in told
-    assert "before scaler add-node n1, remove: /etc/kubernetes, route 10.244.3.0/24" in told
+    assert "before you add n1 again, remove: /etc/kubernetes, route 10.244.3.0/24" in told
 
 
 def test_a_host_that_nothing_proves_to_be_the_clusters_keeps_its_files(
