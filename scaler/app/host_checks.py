@@ -11,6 +11,7 @@ from scaler.app.preflight import as_text
 from scaler.checks.preflight import Finding, balancer, firewalld, system
 from scaler.drivers import lb
 from scaler.errors import PreflightError, ScalerError, UnreachableError
+from scaler.gateways import python
 from scaler.gateways.addresses import interface_of
 from scaler.gateways.host_script import output_of, script
 from scaler.gateways.ssh import on_each
@@ -72,15 +73,7 @@ def _findings(ssh: Ssh, cluster: Cluster, plan: Plan, host: Host) -> Iterator[Fi
     worker = host.name not in {each.name for each in (*cluster.masters, *cluster.etcd, *plan.hosts)}
     programs = balancer.programs(cluster, host, worker=worker) if configured else []
     new_balancer = bool(programs) and plan.change == init.CHANGE
-    facts = output_of(
-        ssh,
-        host,
-        ["-", json.dumps({"balancers": programs, "joins": new_balancer})],
-        _Facts,
-        failed="its system cannot be read",
-        nonsense="unexpected output about its system",
-        stdin=script("scaler.checks", "system_script.py"),
-    )
+    facts = _read(ssh, host, {"balancers": programs, "joins": new_balancer})
     found = {"system": system.old_python(facts), "balancer": balancer.violations(facts)}
     if new_balancer and facts.firewalld:
         clients = [each.address for each in cluster.hosts().values()]
@@ -89,3 +82,20 @@ def _findings(ssh: Ssh, cluster: Cluster, plan: Plan, host: Host) -> Iterator[Fi
         found["firewalld"] = firewalld.closed(facts.firewalld, interface_of(ssh, host, host.address), ports)
     for check, violations in found.items():
         yield from (Finding(check=check, host=host.name, **each._asdict()) for each in violations)
+
+
+def _read(ssh: Ssh, host: Host, request: dict[str, object]) -> SystemFacts:
+    try:
+        return output_of(
+            ssh,
+            host,
+            ["-", json.dumps(request)],
+            _Facts,
+            failed="its system cannot be read",
+            nonsense="unexpected output about its system",
+            stdin=script("scaler.checks", "system_script.py"),
+        )
+    except ScalerError as e:
+        if not isinstance(e, UnreachableError):
+            python.must_be_usable(ssh, host)
+        raise

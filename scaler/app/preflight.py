@@ -14,6 +14,7 @@ from scaler.errors import PreflightError, ScalerError
 from scaler.gateways.elf import glibc_needed
 from scaler.gateways.ssh import on_each
 from scaler.model import versions
+from scaler.reference import binaries
 from scaler.steps.base import worker_binaries
 
 if TYPE_CHECKING:
@@ -68,14 +69,14 @@ def inspect(  # noqa: PLR0913 - all but three are named
             facts, clock = probed[host.name]
             digest = hashlib.sha256(ca).hexdigest()
             about = (session.cluster, state, others, digest, becomes, seen.network, seen.proxy, model)
-            findings += preflight.examine(
-                Subject(host, facts, clock, *about, {} if model else _glibc(session, host, becomes))
-            )
+            findings += preflight.examine(Subject(host, facts, clock, *about, _glibc(session, host, becomes, model)))
     return findings
 
 
-def _glibc(session: Session, host: Host, becomes: str) -> dict[str, str]:
-    """Return the glibc that containerd and runc from the store need; Kubernetes and etcd run with any."""
+def _glibc(session: Session, host: Host, becomes: str, model: WorkerModel | None) -> dict[str, str]:
+    """Return the glibc that each program of the model needs, or containerd and runc from the store."""
+    if model:
+        return {path: glibc_needed(binaries.directory() / each.sha256) for path, each in model.programs.items()}
     settings = session.cluster.settings.for_host(host)
     needed: dict[str, str] = {}
     if becomes == "etcd" or (becomes == "masters" and settings.masters_from_reference):

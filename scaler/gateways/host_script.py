@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, TypeVar
 from pydantic import ValidationError
 
 from scaler.errors import ScalerError
-from scaler.gateways import python
 from scaler.model.base import Value
 
 if TYPE_CHECKING:
@@ -18,6 +17,8 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host
 
 T = TypeVar("T", bound=Value)
+# The exit status of a shell for a program that does not exist.
+_NOT_FOUND = 127
 
 
 def script(package: str, name: str) -> str:
@@ -39,13 +40,12 @@ def output_of(
     """Run the host's Python with ``words`` and return its output.
 
     Raises ScalerError: ``failed`` if it does not run, ``nonsense`` if its output is not what was expected.
-    Raises PreflightError if the host has no usable Python.
     """
     result = ssh.run(host, [host.connection.python, *words], stdin=stdin, timeout=timeout)
     if result.status != 0:
-        python.must_be_usable(ssh, host)
         why = (result.err.strip().splitlines() or ["no output"])[-1]
-        raise ScalerError(f"{host.name}: {failed}: {why}")
+        hint = "install the package python3 there, or set ansible_python_interpreter"
+        raise ScalerError(f"{host.name}: {failed}: {why}", hint=hint if result.status == _NOT_FOUND else "")
     try:
         return model.model_validate_json(result.out)
     except ValidationError as e:

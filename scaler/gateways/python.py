@@ -22,7 +22,7 @@ def must_be_usable(ssh: Ssh, host: Host, failed: str = "scripts cannot run") -> 
         return
     release = ssh.run(host, ["cat", "/etc/os-release"], timeout=20).out
     names = dict(re.findall(r"""(?m)^(ID|VERSION_ID)=["']?([^"'\s]*)""", release))
-    found = f"it is Python {version[1]}" if version else "it is missing or broken"
+    found = f"it is Python {version[1]}" if version else " ".join(result.err.split())[-200:] or "it prints no version"
     raise PreflightError(
         f"{host.name}: {failed} with {host.connection.python}: {found}; Python {systems.PYTHON} or newer is needed",
         hint=systems.python_remedy(names.get("ID", ""), names.get("VERSION_ID", "")),

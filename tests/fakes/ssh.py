@@ -116,7 +116,7 @@ class FakeSsh:
             case [_, "-c", script, _] if "proxyMode" in script:
                 return machine.runs()
             case [_, "--version"]:
-                return SshResult(machine.probe_status, "" if machine.probe_status else "Python 3.11.2\n", "")
+                return self._probe(machine) if machine.probe_status else SshResult(0, "Python 3.11.2\n", "")
             case [_, "-", _] if stdin:
                 return self._probe(machine)
         raise AssertionError(f"nothing of a fake machine's: {argv}")

@@ -28,7 +28,7 @@ class Finding(Value):
 class Subject(NamedTuple):
     """The host to check, and what it is compared with; ``existing`` is how the existing nodes forward Services.
 
-    ``glibc`` has the oldest glibc with which the programs of each component from the store start.
+    ``glibc`` has the oldest glibc with which each component from the store, or program of the model, starts.
     """
 
     host: Host

@@ -40,15 +40,17 @@ def _check(subject: Subject) -> Iterator[Violation]:
 
 
 def _glibc(subject: Subject) -> Iterator[Violation]:
-    has = subject.facts.glibc
-    for component, needed in subject.glibc.items():
-        if has and versions.parts(has) < versions.parts(needed):
-            yield Violation(
-                f"has glibc {has}, and {component} from the store needs {needed}",
-                "set containerd_static: true, then run: scaler inventory digests"
-                if component == "containerd"
-                else f"put a statically linked {component} into the store",
-            )
+    has, model = subject.facts.glibc, subject.model
+    for name, needed in subject.glibc.items():
+        if not has or versions.parts(has) >= versions.parts(needed):
+            continue
+        if model:
+            remedy = f"use a host with the system of {model.reference}"
+        elif name == "containerd":
+            remedy = "set containerd_static: true, then run: scaler inventory digests"
+        else:
+            remedy = f"put a statically linked {name} into the store"
+        yield Violation(f"has glibc {has}, and the {name} that it would get needs {needed}", remedy)
 
 
 def _out_of_bounds(subject: Subject, version: str, *, distribution: bool) -> Iterator[Violation]:

@@ -157,7 +157,7 @@ def test_a_probe_that_answers_nonsense_refuses_its_host(live: FakeSession) -> No
 
 def test_a_host_without_python_is_refused_with_the_remedy(live: FakeSession) -> None:
     live.fakes.ssh.machines["n1"].probe_status = 127
-    with pytest.raises(PreflightError, match=r"python3: not found → install Python 3\.8"):
+    with pytest.raises(PreflightError, match=r"python3: not found; Python 3\.6 .* apt-get install --yes python3"):
         prepared(live, "n1")
 
 
