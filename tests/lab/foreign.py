@@ -12,6 +12,7 @@ from scaler.gateways.process import Completed, run
 from scaler.lab import lab
 from scaler.lab.layout import Lab
 from tests.lab.conftest import SCALER, kept
+from tests.released.shape import assert_keeps
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -132,6 +133,8 @@ def adopted(layout: LabLayout, home: Path, first: list[str], then: list[str]) ->
         balancers = [f"--loadbalancer={host.address}" for name, host in found.hosts.items() if name.startswith("lb")]
         code, result = found.adopt("prod", *balancers)
         assert code == 0, result
+        if layout.value == "kubeasz":
+            assert_keeps("adopt", result, "6564a39")
         assert found.files() == before
         yield found
     finally:

@@ -10,6 +10,7 @@ import pytest
 
 from scaler.lab.layouts import LabLayout
 from tests.lab.foreign import Foreign, adopted, changed
+from tests.released.shape import assert_keeps
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -107,6 +108,7 @@ def test_new_workers_equal_the_reference_node_and_leave_without_a_trace(cluster:
     assert "n4" not in end["m1"]["/etc/hosts"]
     code, result = cluster.json("adopt", "--refresh", "--name", "prod")
     assert (code, result["data"]["differences"]) == (0, [])
+    assert_keeps("adopt-refresh", result, "6564a39")
 
 
 def general(text: str) -> str:

@@ -36,7 +36,7 @@ def live(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeSession:
 
 def scaler(*argv: str, cluster: str = "prod", ends: int = 0) -> dict[str, Any]:
     """Run a command that ends with ``ends``; return its envelope."""
-    done = CliRunner().invoke(app, [*argv, "--cluster", cluster, "--output", "json"])
+    done = CliRunner().invoke(app, [*argv, *(["--cluster", cluster] if cluster else []), "--output", "json"])
     assert done.exit_code == ends, done.output
     envelope: dict[str, Any] = json.loads(done.stdout)
     return envelope

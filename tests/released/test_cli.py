@@ -1,4 +1,4 @@
-"""Every command and option of the release is still there."""
+"""Every command and option of each release is still there."""
 
 from __future__ import annotations
 
@@ -11,12 +11,16 @@ import typer.main
 from scaler.cli.main import app
 from tests.released.shape import RELEASES
 
-COMMANDS: dict[str, list[str]] = json.loads((RELEASES / "b388adc" / "cli.json").read_text())
+COMMANDS = [
+    pytest.param(name, options, id=f"{path.parent.name} {name}")
+    for path in sorted(RELEASES.glob("*/cli.json"))
+    for name, options in json.loads(path.read_text()).items()
+]
 
 
-@pytest.mark.parametrize("name", COMMANDS)
-def test_a_command_has_all_its_options(name: str) -> None:
+@pytest.mark.parametrize(("name", "options"), COMMANDS)
+def test_a_command_has_all_its_options(name: str, options: list[str]) -> None:
     command: Any = typer.main.get_command(app)
     for word in name.split():
         command = command.commands[word]
-    assert set(COMMANDS[name]) <= {option for each in command.params for option in (*each.opts, *each.secondary_opts)}
+    assert set(options) <= {option for each in command.params for option in (*each.opts, *each.secondary_opts)}
