@@ -89,7 +89,7 @@ def planned(cluster: Cluster) -> Plan:
         f"step 'Wait for the API' is done. {cluster.masters[0].name} is not Ready before, and is waited for "
         f"{JOIN_SECONDS:g} s"
     )
-    return plan.model_copy(update={"warnings": (warning,)})
+    return plan.model_copy(update={"warnings": (*plan.warnings, warning)})
 
 
 def must_be_new(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> set[str]:

@@ -9,9 +9,11 @@ from __future__ import annotations
 
 import contextlib
 import os
-import select
 import signal
 from pathlib import Path
+
+from scaler.gateways import signals
+from scaler.gateways.clock import SystemClock, wait_until
 
 VARIABLE = "SCALER_STARTED_BY"
 END_SECONDS = 5.0
@@ -37,22 +39,15 @@ def end() -> list[int]:
 
 
 def _ended(process: int) -> bool:
-    """Kill ``process`` if it is an orphan; return whether it ended.
-
-    The descriptor ensures that no other process is killed that got the same ID after the check.
-    """
-    descriptor = os.pidfd_open(process)
-    try:
-        mine = Path(f"/proc/{process}").stat().st_uid == os.getuid() and _namespace(process) == _namespace(os.getpid())
-        if not mine or not _is_orphan(process):
-            return False
-        signal.pidfd_send_signal(descriptor, signal.SIGKILL)
-        return bool(select.select([descriptor], [], [], END_SECONDS)[0])
-    finally:
-        os.close(descriptor)
+    """Kill ``process`` if it is an orphan; return whether it ended."""
+    began = _began(process)
+    killed = signals.send_if(process, signal.SIGKILL, lambda: _is_orphan(process))
+    return killed and wait_until(SystemClock(), lambda: _began(process) != began, timeout=END_SECONDS, every=0.01)
 
 
 def _is_orphan(process: int) -> bool:
+    if Path(f"/proc/{process}").stat().st_uid != os.getuid() or _namespace(process) != _namespace(os.getpid()):
+        return False
     environment = Path(f"/proc/{process}/environ").read_bytes().split(b"\0")
     prefix = f"{VARIABLE}=".encode()
     result = next((each.removeprefix(prefix).decode() for each in environment if each.startswith(prefix)), "")

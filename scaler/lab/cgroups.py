@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from scaler.gateways import signals
 from scaler.lab.tools import wait_until
 
 if TYPE_CHECKING:
@@ -119,14 +120,8 @@ def holds(cgroup: str, pid: int) -> bool:
 
 def send(cgroup: str, pid: int, number: int) -> None:
     """Send a signal to ``pid`` if that process is still in ``cgroup``."""
-    # The descriptor always refers to the process it was opened for, so a process that reuses the PID gets no signal.
     with contextlib.suppress(ProcessLookupError):
-        descriptor = os.pidfd_open(pid)
-        try:
-            if holds(cgroup, pid):
-                signal.pidfd_send_signal(descriptor, number)
-        finally:
-            os.close(descriptor)
+        signals.send_if(pid, number, lambda: holds(cgroup, pid))
 
 
 def kill(cgroup: str, *, timeout: float = 30) -> None:

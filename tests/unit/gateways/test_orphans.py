@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+import errno
 import os
 import subprocess
 import sys
@@ -55,6 +56,21 @@ def gone() -> str:
 
 
 def test_what_a_process_that_is_gone_started_is_ended(start: Callable[[str], subprocess.Popen[str]]) -> None:
+    child = start(gone())
+    assert child.pid in orphans.end()
+    assert child.wait() == -9
+
+
+@pytest.mark.parametrize("lacking", ["Python", "kernel"])
+def test_an_orphan_is_killed_on_a_machine_without_process_descriptors(
+    start: Callable[[str], subprocess.Popen[str]], monkeypatch: pytest.MonkeyPatch, lacking: str
+) -> None:
+    def unknown_call(_: int) -> int:
+        raise OSError(errno.ENOSYS, "Function not implemented")
+
+    monkeypatch.setattr(os, "pidfd_open", unknown_call, raising=False)
+    if lacking == "Python":
+        monkeypatch.delattr(os, "pidfd_open")
     child = start(gone())
     assert child.pid in orphans.end()
     assert child.wait() == -9
