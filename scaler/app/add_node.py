@@ -187,11 +187,17 @@ def examine(session: Session, hosts: Sequence[Host], state: ClusterState, progre
     with Threads(2) as pool:
         verified = pool.submit(sources)
         network = pool.submit(networks.inspect, session, state, without=[host.name for host in candidates])
+
+        def existing() -> NetworkSnapshot:
+            # The checks read the programs; an error about them is raised below.
+            verified.exception()
+            return network.result()
+
         progress(f"examining {', '.join(host.name for host in candidates)}")
         endpoints = [cluster.settings.api_endpoint, *(f"{master.address}:6443" for master in cluster.masters)]
         ca = kubeconfig.read(cluster.settings.admin_kubeconfig).ca
         findings = preflight.inspect(
-            session, candidates, state, ca=ca, endpoints=endpoints, existing=network.result, model=model
+            session, candidates, state, ca=ca, endpoints=endpoints, existing=existing, model=model
         )
     if joining and model is None and (master := network.result().proxy.without_tokens):
         raise PreflightError(

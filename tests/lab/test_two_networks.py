@@ -37,7 +37,8 @@ def named_hosts(directory: Path, *up: str) -> Cluster:
     lines = [f"{host.ssh_address} {name}.{DOMAIN}\n" for name, host in cluster.hosts.items()]
     (directory / "hosts").write_text("".join(["127.0.0.1 localhost\n", *lines]))
     (directory / "nsswitch.conf").write_text("passwd: files\ngroup: files\nhosts: files\n")
-    cluster.wrapper = ("unshare", "--mount", "sh", "-c", MOUNTS, str(directory))
+    # A private namespace would keep the disks of other labs mounted.
+    cluster.wrapper = ("unshare", "--mount", "--propagation", "slave", "sh", "-c", MOUNTS, str(directory))
     return cluster
 
 

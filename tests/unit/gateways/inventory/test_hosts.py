@@ -108,6 +108,7 @@ def test_a_playbook_run_by_hand_uses_the_address_in_the_cluster(place: Path) -> 
         return subprocess.run(argv, capture_output=True, text=True, check=False, stdin=subprocess.DEVNULL).stdout
 
     assert '"192.0.2.22 *:6443"' in variable("node_ip ~ ' ' ~ lb_bind", "w2")
+    assert '"w1.corp.example"' in variable("node_name", "W1.Corp.Example.")
     assert "w3 has only a DNS name: set node_ip" in variable("node_ip", "w3")
 
 
