@@ -36,7 +36,7 @@ def deletions(saved: str, containers: Collection[str] = ()) -> str:
     Chains of CNI's plugins go where they are those of ``containers``.
     """
     lines = []
-    for table in re.split(r"^(?=\*)", saved, flags=re.MULTILINE)[1:]:
+    for table in re.findall(r"^\*.*?(?=^\*|\Z)", saved, flags=re.MULTILINE | re.DOTALL):
         rules = re.findall(r"^-A (.+)$", table, re.MULTILINE)
         ended = _of_plugins(rules, containers)
         there = re.findall(r"^:(\S+) -", table, re.MULTILINE)

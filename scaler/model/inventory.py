@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import ipaddress
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Literal
+from typing import TYPE_CHECKING, Annotated, Any, Literal
 
 from pydantic import BeforeValidator, Field, JsonValue, SecretStr, model_validator
 
@@ -40,6 +40,9 @@ if TYPE_CHECKING:
 DEFAULT_PYTHON = "/usr/bin/python3"
 _GROUPS = ("masters", "etcd", "workers", "loadbalancers", "standby")
 FailureDomain = Annotated[LabelValue, Field(min_length=1), BeforeValidator(number_as_text)]
+
+# Left out of a journal unless it is set, so that earlier releases can read the journals of hosts without it.
+_IF_SET: Any = Field(default=None, exclude_if=lambda value: value is None)
 
 
 class Connection(Value):
@@ -96,10 +99,10 @@ class Host(Subject):
     pool: PoolName | None = None
     failure_domain: FailureDomain | None = None
     variables: dict[str, JsonValue] = Field(default={})
-    node_ip: Address | None = None
-    resolved_ip: Address | None = None
+    node_ip: Address | None = _IF_SET
+    resolved_ip: Address | None = _IF_SET
     unresolved: str = Field(default="", exclude=True)
-    arch: Architecture | None = None
+    arch: Architecture | None = _IF_SET
 
     @property
     def address(self) -> str:

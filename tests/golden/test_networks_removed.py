@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import os
 import shutil
-import sys
 
 import pytest
 
 from scaler import assets
 from tests.golden.test_rules_removed import Namespace, namespace
+from tests.pythons import HOST_PYTHON
 
 __all__ = ("namespace",)
 
@@ -50,5 +50,5 @@ def test_only_what_networks_made_goes(namespace: Namespace) -> None:
     module = f"PYTHONPATH={assets.PLAYBOOKS / 'module_utils'}"
     code = "import scaler_networks; scaler_networks.remove_networks(['10.244.0.0/16'])"
     for _ in range(2):
-        namespace.run("env", module, "PYTHONDONTWRITEBYTECODE=1", sys.executable, "-c", code)
+        namespace.run("env", module, "PYTHONDONTWRITEBYTECODE=1", HOST_PYTHON, "-c", code)
         assert namespace.run("sh", "-c", SHOW) == before

@@ -6,12 +6,12 @@ import os
 import re
 import shutil
 import subprocess
-import sys
 from typing import TYPE_CHECKING
 
 import pytest
 
 from scaler import assets
+from tests.pythons import HOST_PYTHON
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -111,7 +111,7 @@ class Namespace:
 
     def remove(self) -> str:
         where = str(assets.PLAYBOOKS / "module_utils")
-        return self.run("env", f"PYTHONPATH={where}", "PYTHONDONTWRITEBYTECODE=1", sys.executable, "-c", REMOVE).strip()
+        return self.run("env", f"PYTHONPATH={where}", "PYTHONDONTWRITEBYTECODE=1", HOST_PYTHON, "-c", REMOVE).strip()
 
 
 @pytest.fixture

@@ -18,8 +18,9 @@ import pytest
 from scaler.app.session import kubectl_of, read_cluster
 from scaler.gateways.kube import WITHOUT_PROXY
 from scaler.gateways.process import Completed, run
-from scaler.lab import lab, pythons
+from scaler.lab import lab
 from scaler.lab.layout import Lab
+from tests.pythons import OLDEST_PYTHON
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -30,8 +31,6 @@ if TYPE_CHECKING:
 NAME = os.environ.get("SCALER_TEST_LAB", "test") + os.environ.get("PYTEST_XDIST_WORKER", "")
 FRONTED = os.environ.get("SCALER_TEST_LAB", "") + "fronted"
 WORKERS = ("n1", "n2", "n3", "n4")
-# The oldest Python that scaler supports on hosts, as far as this machine has one older than the hosts' own.
-OLDEST_PYTHON = next((release for release in ("3.6", "3.7", "3.8", "3.9") if release in pythons.installed()), "")
 SCALER = str(Path(sys.executable).with_name("scaler"))
 
 # What scaler could write on a host: every file's checksum, mode and owner.

@@ -17,8 +17,9 @@ from scaler import assets
 from scaler.gateways.process import run
 from scaler.lab.tools import wait_until
 from scaler.pki.certificates import Subject, new_key, request
-from tests.lab.conftest import NAME, OLDEST_PYTHON
+from tests.lab.conftest import NAME
 from tests.lab.routes import STATIC, right
+from tests.pythons import OLDEST_PYTHON
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -11,6 +11,7 @@ import yaml
 
 from scaler import assets
 from scaler.gateways import inventory
+from scaler.model.inventory import Host
 from scaler.reference import stored
 from tests.released.conftest import scaler
 from tests.released.shape import RELEASES, assert_keeps
@@ -90,3 +91,10 @@ def test_the_plan_of_each_run_is_shown_whole() -> None:
 def test_the_records_of_all_jobs_are_read() -> None:
     records = scaler("job", "history", cluster="demo")["data"]["records"]
     assert sorted(record["job"] for record in records) == ["certificates", "etcd-snapshot", "morning-up"]
+
+
+def test_the_hosts_of_its_journals_are_written_as_it_wrote_them() -> None:
+    for path in JOURNALS:
+        for written in json.loads(path.read_bytes().partition(b"\n")[0])["data"]["hosts"]:
+            host = Host.model_validate(written)
+            assert (host.model_dump(mode="json"), host.address) == (written, written["connection"]["address"])

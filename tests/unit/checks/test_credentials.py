@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import base64
 import subprocess
-import sys
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any
 
@@ -19,6 +18,7 @@ from scaler.gateways.ssh import SshResult
 from scaler.pki import certificates
 from scaler.pki.certificates import Subject
 from tests.fakes.context import host
+from tests.pythons import HOST_PYTHON
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -71,7 +71,7 @@ class Here:
         self.said = ""
 
     def run(self, _host: Host, argv: Sequence[str], *, stdin: str = "", timeout: float = 60) -> SshResult:
-        command = [sys.executable, *argv[1:]]
+        command = [HOST_PYTHON, *argv[1:]]
         done = subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=timeout, check=False)
         self.said = done.stdout
         return SshResult(done.returncode, done.stdout, done.stderr)

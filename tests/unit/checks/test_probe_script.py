@@ -4,7 +4,6 @@ import base64
 import hashlib
 import json
 import ssl
-import sys
 import threading
 import time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -16,6 +15,7 @@ import trustme
 
 from scaler.gateways.process import run
 from scaler.model.facts import HostFacts
+from tests.pythons import HOST_PYTHON
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -37,7 +37,7 @@ def probe(**changes: Any) -> HostFacts:
         "units": [],
         **changes,
     }
-    return HostFacts.model_validate_json(run([sys.executable, "-", json.dumps(asked)], stdin=SCRIPT).out)
+    return HostFacts.model_validate_json(run([HOST_PYTHON, "-", json.dumps(asked)], stdin=SCRIPT).out)
 
 
 def test_a_link_that_leads_nowhere_is_named(tmp_path: Path) -> None:

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import socket
 import subprocess
-import sys
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 import pytest
 
 from scaler.checks import running
+from tests.pythons import HOST_PYTHON
 from tests.unit.checks.test_running_script import M1, Here
 
 if TYPE_CHECKING:
@@ -23,7 +23,7 @@ def process(name: str, *words: str) -> Iterator[None]:
     """Run a process that is called ``name`` and has these arguments."""
     script = "import sys; print(flush=True); sys.stdin.read()"
     argv = [name, "-c", script, *words]
-    with subprocess.Popen(argv, executable=sys.executable, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as started:
+    with subprocess.Popen(argv, executable=HOST_PYTHON, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as started:
         assert started.stdout
         started.stdout.readline()
         try:

@@ -2,7 +2,6 @@ from __future__ import annotations
 
 import base64
 import subprocess
-import sys
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
@@ -13,6 +12,7 @@ from scaler.errors import ScalerError
 from scaler.gateways.ssh import SshResult
 from scaler.pki.certificates import CLIENT, Subject, issue, new_ca
 from tests.fakes.context import host
+from tests.pythons import HOST_PYTHON
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -29,7 +29,7 @@ class Here:
 
     def run(self, _host: Host, argv: Sequence[str], *, stdin: str = "", timeout: float = 60) -> SshResult:
         done = subprocess.run(
-            [sys.executable, *argv[1:]], input=stdin, capture_output=True, text=True, timeout=timeout, check=False
+            [HOST_PYTHON, *argv[1:]], input=stdin, capture_output=True, text=True, timeout=timeout, check=False
         )
         return SshResult(done.returncode, done.stdout, done.stderr)
 
@@ -49,7 +49,7 @@ def scheduler(tmp_path: Path) -> Iterator[Path]:
     script = "import sys; print(flush=True); sys.stdin.read()"
     process = subprocess.Popen(
         ["kube-scheduler", "-c", script, *words],
-        executable=sys.executable,
+        executable=HOST_PYTHON,
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
     )

@@ -5,7 +5,6 @@ from __future__ import annotations
 import base64
 import shutil
 import subprocess
-import sys
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -25,6 +24,7 @@ from scaler.model.state import NO_CLUSTER
 from scaler.steps.base import worker_binaries
 from tests.fakes import context
 from tests.fakes.session import session
+from tests.pythons import HOST_PYTHON
 from tests.unit.checks.test_preflight import CALICO, subject
 from tests.unit.examples import N1, cluster, settings
 from tests.unit.releases import archive, serve, stand_in
@@ -218,7 +218,7 @@ class ThisMachine:
 
     def run(self, host: Host, argv: Sequence[str], *, stdin: str = "", timeout: float = 60) -> SshResult:
         self.arguments += argv
-        words = [sys.executable if word == host.connection.python else word for word in argv]
+        words = [HOST_PYTHON if word == host.connection.python else word for word in argv]
         done = subprocess.run(words, input=stdin, capture_output=True, text=True, timeout=timeout, check=False)
         return SshResult(done.returncode, done.stdout, done.stderr)
 

@@ -3,7 +3,6 @@ from __future__ import annotations
 import json
 import socket
 import subprocess
-import sys
 import threading
 from typing import TYPE_CHECKING
 
@@ -13,6 +12,7 @@ from scaler.errors import ScalerError, StepError
 from scaler.gateways import addresses, haproxy
 from scaler.gateways.ssh import SshResult
 from tests.fakes.context import host
+from tests.pythons import HOST_PYTHON
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -66,7 +66,7 @@ class Here:
     def run(self, host: Host, argv: Sequence[str], *, stdin: str = "", timeout: float = 60) -> SshResult:
         del host
         done = subprocess.run(
-            [sys.executable, *argv[1:]], input=stdin, capture_output=True, text=True, timeout=timeout, check=False
+            [HOST_PYTHON, *argv[1:]], input=stdin, capture_output=True, text=True, timeout=timeout, check=False
         )
         return SshResult(done.returncode, done.stdout, done.stderr)
 

@@ -7,7 +7,6 @@ import hashlib
 import json
 import ssl
 import subprocess
-import sys
 import threading
 from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
@@ -23,6 +22,7 @@ from cryptography.x509.oid import NameOID
 from scaler import assets
 from scaler.gateways.process import run
 from scaler.pki.certificates import CLIENT, SERVER, Pair, Subject, issue, new_key, pem
+from tests.pythons import HOST_PYTHON
 from tests.servers.autoscaler import free_port
 
 if TYPE_CHECKING:
@@ -114,7 +114,7 @@ def test_a_host_reaches_the_api_through_a_certificate_of_such_a_ca(pki: Pki) -> 
 
 def https(told: dict[str, Any]) -> subprocess.Popen[str]:
     script = STRICT + files("scaler.gateways").joinpath("https_script.py").read_text(encoding="utf-8")
-    process = subprocess.Popen([sys.executable, "-c", script], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+    process = subprocess.Popen([HOST_PYTHON, "-c", script], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
     assert process.stdin
     process.stdin.write(json.dumps(told))
     process.stdin.close()
