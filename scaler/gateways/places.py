@@ -68,6 +68,19 @@ def _is_one(directory: Path) -> bool:
     return directory.is_dir() and (bool(inventory_files(directory)) or cloud_inventory.is_one(directory))
 
 
+def playbook_directory() -> Path | None:
+    """Return the working directory, whose group_vars and host_vars Ansible adds to an inventory's own.
+
+    Return None if they belong to an inventory there: they would override the variables of another cluster.
+    """
+    try:
+        here = Path.cwd()
+        return None if any((here / name).is_file() for name in _NAMES) or cloud_inventory.is_one(here) else here
+    except OSError:
+        # After sudo -u, the user may not be allowed to read it.
+        return None
+
+
 def inventory_files(directory: Path) -> list[Path]:
     """Return the inventory files in ``directory``: those with a usual name, otherwise all that Ansible would read.
 

@@ -42,9 +42,10 @@ def inventory(path: Path, kind: Kind, files: Sources) -> dict[str, Any]:
         env["ANSIBLE_INVENTORY_ENABLED"] = kind.value
         if not files.encrypted:
             env["ANSIBLE_CONFIG"] = str(assets.PLAYBOOKS / "ansible.cfg")
+    base = str(files.playbook_directory or assets.PLAYBOOKS)
     try:
         with _without_marks(path, files.marked) as readable:
-            output = _ansible("ansible-inventory", "-i", str(readable), "--list", env=env)
+            output = _ansible("ansible-inventory", "-i", str(readable), "--list", "--playbook-dir", base, env=env)
         return json.loads(output.out)  # type: ignore[no-any-return]
     except ProcessError as e:
         error = e.completed.err if e.completed else e.message

@@ -111,7 +111,7 @@ class Document:
         self._must_be_a_map(node, what)
         own = [(key, value) for key, value in pairs(node) if str(key.value) in variables.all_names()]
         self._must_be_unique(own, deep=True)
-        for name, value in (each for key, value in own for each in _texts(key.value, value)):
+        for name, value in (each for key, inside in own for each in _texts(key.value, inside)):
             if value.tag in _NOT_TEXT and str(safe_yaml.load(self._path, value.value)) != value.value:
                 raise InputError(f"{self._place(value)}: {name}: is read as {_NOT_TEXT[value.tag]}: put it in quotes")
         return [

@@ -13,7 +13,7 @@ from scaler.errors import InputError
 from scaler.gateways import safe_yaml, text
 from scaler.gateways.inventory import limits, ranges, variables
 from scaler.gateways.inventory.entries import Document, Entries
-from scaler.gateways.places import IGNORED, inventory_files
+from scaler.gateways.places import IGNORED, inventory_files, playbook_directory
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
@@ -82,13 +82,9 @@ class Sources:
             values.add(shared, len(members.get(group, ())))
             _must_be_unambiguous(f"group {group}", shared)
         self._add_hosts(entries, values)
-        for group, found in self._variables(directory / "group_vars"):
-            values.add(found, len(members.get(group, ())))
-            self._of_groups.setdefault(group, []).extend(found)
-        for host, found in self._variables(directory / "host_vars"):
-            values.add(found, 1)
-            self.warnings += _replaced_addresses(host, self._of_hosts.get(host, []), found)
-            self._of_hosts.setdefault(host, []).extend(found)
+        self.playbook_directory = playbook_directory()
+        for each in dict.fromkeys([directory, self.playbook_directory or directory]):
+            self._add_variables(each, values)
         self.own: dict[str, Any] | None = None
         self.own_places: dict[str, str] = {}
         if (directory / OWN_FILE).is_file():
@@ -119,6 +115,15 @@ class Sources:
             entries.add_ini(file, text.read_utf8(file))
             if text.read_bytes(file).startswith(codecs.BOM_UTF8):
                 self.marked.append(file)
+
+    def _add_variables(self, directory: Path, values: limits.Values) -> None:
+        for group, found in self._variables(directory / "group_vars"):
+            values.add(found, len(self._members.get(group, ())))
+            self._of_groups.setdefault(group, []).extend(found)
+        for host, found in self._variables(directory / "host_vars"):
+            values.add(found, 1)
+            self.warnings += _replaced_addresses(host, self._of_hosts.get(host, []), found)
+            self._of_hosts.setdefault(host, []).extend(found)
 
     def _add_own(self, path: Path, values: limits.Values) -> None:
         content = text.read(path)

@@ -75,7 +75,7 @@ def refused(places: Mapping[str, str], known: Collection[str], own_file: Path) -
     """Return one error for all unknown variables, of which ``places`` has FILE:LINE: typos, or another tool's."""
     near = {
         name: [each for each in sorted(known) if _is_typo(name, each)]
-        or difflib.get_close_matches(name, known, n=1, cutoff=_SIMILAR)
+        or difflib.get_close_matches(name.lower(), known, n=1, cutoff=_SIMILAR)
         for name in places
     }
     if len(places) == 1:

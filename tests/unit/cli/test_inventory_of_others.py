@@ -140,10 +140,10 @@ def test_without_masters_the_hosts_are_shown_with_the_group_to_rename(tmp_path: 
 
 def test_files_and_addresses_that_ansible_silently_drops_get_a_warning(tmp_path: Path) -> None:
     files = {"group_vars/all.yml": VARIABLES, "group_vars/all.yaml": "", "host_vars/w1.yml": "ansible_host: 192.0.2.9"}
+    before = f"192.0.2.21 at {tmp_path}/hosts.yml:12"
     assert result("check", written(tmp_path, {"hosts.yml": HOSTS, **files}))["data"]["warnings"] == [
         f"{tmp_path}/group_vars/all.yaml is ignored: Ansible reads only all.yml",
-        f"{tmp_path}/host_vars/w1.yml:1: ansible_host of w1 is 192.0.2.9, which overrides 192.0.2.21 at "
-        f"{tmp_path}/hosts.yml:12",
+        f"{tmp_path}/host_vars/w1.yml:1: ansible_host of w1 is 192.0.2.9, which overrides {before}",
     ]
 
 

@@ -126,6 +126,7 @@ def test_pools_are_read_and_a_host_keeps_its_own_when_it_moves(place: Path) -> N
     [
         ('"1.20.2"', '"1.19.0"', "group_vars/all.yml: kubernetes_version 1.19.0 is not one of 1.20 to 1.37"),
         ("10.96.0.10", "10.99.0.10", "cluster_dns 10.99.0.10 is not in service_cidr"),
+        ("etcd_version", "ETCD_VERSION", "did you mean etcd_version?"),
         ("etcd_version", "etcd_versoin", "unknown variable etcd_versoin"),
         ("cluster_name: prod", "cluster_name: \"{{ lookup('pipe', 'id') }}\"", "cluster_name: is not a host name"),
     ],
@@ -602,3 +603,16 @@ def test_users_and_the_node_ip_of_new_hosts_survive_writing(place: Path, *, ini:
     inventory.move(cluster, new, "workers")
     again = inventory.read(place).workers[-len(new) :]
     assert [(host.connection, host.node_ip) for host in again] == [(host.connection, host.node_ip) for host in new]
+
+
+@reads
+def test_variables_in_the_working_directory_count_unless_they_are_another_clusters(
+    place: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    here = place / "staging"
+    (here / "group_vars").mkdir(parents=True)
+    (here / "group_vars" / "all.yml").write_text("cluster_name: staging\n")
+    monkeypatch.chdir(here)
+    assert inventory.read(place).name == "staging"
+    (here / "hosts.yml").write_text(HOSTS)
+    assert inventory.read(place).name == "prod"
