@@ -3,6 +3,7 @@
 It reads, it changes nothing. Its one argument is JSON: ports and the API endpoint to check, and the cluster's CA.
 """
 
+import contextlib
 import glob
 import json
 import os
@@ -112,11 +113,13 @@ def is_api(connection):
     """Tell whether a Kubernetes API server answers: with its version, or with a Status where it lets nobody in."""
     connection.sendall(b"GET /version HTTP/1.0\r\nAccept: application/json\r\n\r\n")
     response = b""
-    while len(response) < 1 << 16:
-        block = connection.recv(4096)
-        if not block:
-            break
-        response += block
+    # A Python before 3.10 with OpenSSL 3 raises an error at the end of a connection that was simply closed.
+    with contextlib.suppress(ssl.SSLError):
+        while len(response) < 1 << 16:
+            block = connection.recv(4096)
+            if not block:
+                break
+            response += block
     try:
         result = json.loads(response.partition(b"\r\n\r\n")[2].decode())
         return "gitVersion" in result or result.get("kind") == "Status"

@@ -4,6 +4,7 @@ It reads, it changes nothing. Its one argument is JSON: paths, ports, networks, 
 """
 
 import base64
+import contextlib
 import glob
 import gzip
 import hashlib
@@ -135,11 +136,13 @@ def served(talk):
         talk.settimeout(2)
         talk.sendall(b"GET /version HTTP/1.0\r\nAccept: application/json\r\n\r\n")
         response = b""
-        while len(response) < 1 << 16:
-            block = talk.recv(4096)
-            if not block:
-                break
-            response += block
+        # A Python before 3.10 with OpenSSL 3 raises an error at the end of a connection that was simply closed.
+        with contextlib.suppress(ssl.SSLError):
+            while len(response) < 1 << 16:
+                block = talk.recv(4096)
+                if not block:
+                    break
+                response += block
         return str(json.loads(response.partition(b"\r\n\r\n")[2].decode())["gitVersion"]).lstrip("v")
     except (OSError, ValueError, KeyError, TypeError):
         return ""

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import ssl
 import subprocess
-import sys
 import threading
 from datetime import UTC, datetime
 from http.server import BaseHTTPRequestHandler, HTTPServer
@@ -18,6 +17,7 @@ from scaler.gateways.files import sha256
 from scaler.gateways.ssh import SshResult
 from scaler.pki.certificates import SERVER, Subject, issue, new_ca
 from tests.fakes import context
+from tests.pythons import HOST_PYTHON
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -40,7 +40,7 @@ class Rooted:
         script = argv[2].replace("/proc/[0-9]*/", f"/proc/{self._pid}/")
         for place in ("/etc/kubernetes", "/var/lib/etcd", "/var/lib/scaler", "/root/.kube"):
             script = script.replace(f'"{place}', f'"{self._root}{place}')
-        argv = [sys.executable, "-c", script, *argv[3:]]
+        argv = [HOST_PYTHON, "-c", script, *argv[3:]]
         done = subprocess.run(argv, input=stdin, capture_output=True, text=True, timeout=timeout, check=False)
         return SshResult(done.returncode, done.stdout, done.stderr)
 

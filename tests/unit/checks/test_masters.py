@@ -3,7 +3,6 @@ from __future__ import annotations
 import hashlib
 import json
 import subprocess
-import sys
 from typing import TYPE_CHECKING
 
 import pytest
@@ -13,6 +12,7 @@ from scaler.checks.masters import MasterFacts, differences
 from scaler.errors import ScalerError
 from scaler.gateways.ssh import SshResult
 from tests.fakes.context import host
+from tests.pythons import HOST_PYTHON
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -47,7 +47,7 @@ class Here:
         assert "/proc/[0-9]*/cmdline" in stdin
         stdin = stdin.replace("/proc/[0-9]*/cmdline", f"/proc/{self._pid}/cmdline")
         done = subprocess.run(
-            [sys.executable, "-"], input=stdin, capture_output=True, text=True, timeout=timeout, check=False
+            [HOST_PYTHON, "-"], input=stdin, capture_output=True, text=True, timeout=timeout, check=False
         )
         return SshResult(done.returncode, done.stdout, done.stderr)
 

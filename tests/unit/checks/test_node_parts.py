@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import subprocess
-import sys
 from typing import TYPE_CHECKING
 
 import pytest
@@ -11,6 +10,7 @@ import pytest
 from scaler.checks import node_parts
 from scaler.gateways.ssh import SshResult
 from tests.fakes.context import host
+from tests.pythons import HOST_PYTHON
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -33,7 +33,7 @@ class Rooted:
             stdin = stdin.replace(f'"{place}",', f'"{self._root}{place}",')
         stdin = stdin.replace("/proc/[0-9]*/cmdline", "/proc/0/cmdline")
         done = subprocess.run(
-            [sys.executable, "-"], input=stdin, capture_output=True, text=True, timeout=timeout, check=False
+            [HOST_PYTHON, "-"], input=stdin, capture_output=True, text=True, timeout=timeout, check=False
         )
         return SshResult(done.returncode, done.stdout, done.stderr)
 

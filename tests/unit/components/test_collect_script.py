@@ -2,7 +2,6 @@ from __future__ import annotations
 
 import os
 import subprocess
-import sys
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -17,6 +16,7 @@ from scaler.components import collect
 from scaler.errors import ScalerError
 from scaler.gateways.ssh import SshResult
 from tests.fakes.context import host
+from tests.pythons import HOST_PYTHON
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -38,7 +38,7 @@ class Rooted:
             stdin = stdin.replace(f'"{place}",', f'"{self._root}{place}",')
         stdin = stdin.replace("/proc/[0-9]*/cmdline", f"/proc/{self._pid}/cmdline")
         done = subprocess.run(
-            [sys.executable, "-"], input=stdin, capture_output=True, text=True, timeout=timeout, check=False
+            [HOST_PYTHON, "-"], input=stdin, capture_output=True, text=True, timeout=timeout, check=False
         )
         return SshResult(done.returncode, done.stdout, done.stderr)
 

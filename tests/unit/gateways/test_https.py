@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import socket
 import ssl
-import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime, timedelta
@@ -19,6 +18,7 @@ from scaler.gateways.process import run
 from scaler.gateways.ssh import SshResult
 from scaler.model.inventory import Connection, Host
 from scaler.pki.certificates import CLIENT, SERVER, Pair, Subject, issue, new_ca
+from tests.pythons import HOST_PYTHON
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 NOW = datetime.now(UTC)
 # Unchecked, since loopback is no address of a cluster's host.
-HERE = Host(name="here", connection=Connection.model_construct(address="127.0.0.1", python=sys.executable))
+HERE = Host(name="here", connection=Connection.model_construct(address="127.0.0.1", python=HOST_PYTHON))
 CA, OTHER = new_ca("etcd-ca", NOW), new_ca("another", NOW)
 
 
