@@ -35,7 +35,7 @@ def installed() -> dict[str, Path]:
 
 def requested(words: Sequence[str], hosts: Sequence[str]) -> dict[str, Path]:
     """Return the interpreter for each of ``hosts`` that ``words`` name: RELEASE for all of them, or HOST=RELEASE."""
-    found = {}
+    found: dict[str, Path] = {}
     for word in sorted(words, key=lambda word: "=" in word):
         host, _, release = word.rpartition("=")
         if not re.fullmatch(r"3\.\d+", release):

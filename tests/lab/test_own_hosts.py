@@ -67,7 +67,8 @@ def test_the_page_ends_with_three_masters_behind_one_endpoint_a_worker_and_dns(h
     page = re.sub("|".join(HOSTS), lambda found: str(hosts.hosts[HOSTS[found[0]]].address), page)
     new, *others = "".join(re.findall(r"^```\n(.*?)^```$", page, re.MULTILINE | re.DOTALL)).splitlines()
     variables = {k: v for k, v in yaml.safe_load(hosts.variables.read_text()).items() if OF_THE_LAB.fullmatch(k)}
-    shell(f"{new} {shlex.join(f'--set={name}={json.dumps(value)}' for name, value in variables.items())}")
+    words = [f"--set={k}={v if isinstance(v, str) else json.dumps(v)}" for k, v in variables.items()]
+    shell(f"{new} {shlex.join(words)}")
     # As the page says for a machine without internet access.
     shutil.copy(hosts.where.inventory / "binaries.sha256", tmp_path / "inventories" / "prod")
     for line in others:
