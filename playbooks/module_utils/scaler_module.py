@@ -33,8 +33,11 @@ class Module:
         self._end({**result, "failed": True, "msg": msg}, 1)
 
     def _end(self, result: Dict[str, object], status: int) -> NoReturn:
+        # Names of files and the output of programs may have bytes that are not UTF-8.
+        text = json.dumps({**result, "warnings": self.warnings}, ensure_ascii=False)
+        valid = json.loads(text.encode("utf-8", "surrogateescape").decode("utf-8", "replace"))
         # On a line of its own, since a login's greeting may lack its line break.
-        sys.stdout.write("\n" + json.dumps({**result, "warnings": self.warnings}) + "\n")
+        sys.stdout.write("\n" + json.dumps(valid) + "\n")
         sys.stdout.flush()
         raise SystemExit(status)
 

@@ -11,8 +11,6 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 import yaml
-from ruamel.yaml import YAML
-from ruamel.yaml.error import YAMLError
 
 from scaler.errors import InputError
 from scaler.gateways import text
@@ -20,6 +18,8 @@ from scaler.gateways import text
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
     from pathlib import Path
+
+    from ruamel.yaml import YAML
 
 MAX_DEPTH = 100
 # Keys, scalars, lists and maps, with each alias counted as what it stands for.
@@ -80,7 +80,9 @@ def load_with(ruamel: YAML, where: Path | str, content: str) -> Any:  # noqa: AN
     """Return the only document in ``content`` as ``ruamel`` loads it: as YAML 1.2, in which ``20:00`` is text."""
     if len(content.encode()) > MAX_RUAMEL_BYTES:
         raise text.over_limit(where, f"is larger than {MAX_RUAMEL_BYTES >> 20} MB")
-    with _input_errors(where, content):
+    from ruamel.yaml import YAML, YAMLError  # noqa: PLC0415 - shell completion uses this module, and must be quick
+
+    with _input_errors(where, content, YAMLError):
         try:
             _check_events(where, yaml.parse(content, Loader=Loader))
         except yaml.YAMLError:
@@ -137,10 +139,10 @@ def _excess(size: _Size) -> str:
 
 
 @contextmanager
-def _input_errors(where: Path | str, content: str) -> Iterator[None]:
+def _input_errors(where: Path | str, content: str, *others: type[Exception]) -> Iterator[None]:
     try:
         yield
-    except (yaml.YAMLError, YAMLError) as e:
+    except (yaml.YAMLError, *others) as e:
         mark = getattr(e, "problem_mark", None)
         problem = getattr(e, "problem", None) or str(e).partition("\n")[0]
         raise text.not_yaml(where, content, mark.line if mark else None, f"not YAML: {problem}") from e

@@ -77,8 +77,8 @@ def _run(python: Path | str, argv: list[str], directory: Path) -> subprocess.Com
 def test_a_module_reports_a_failure_with_each_python_at_hand(python: Path | str, tmp_path: Path) -> None:
     # An administrator's own file in the login's directory is no module of Python's.
     (tmp_path / "json.py").write_text("raise SystemExit(9)")
-    done = _run(python, ["/bin/sh", "-c", r"printf '\350\212\202' >&2; exit 3"], tmp_path)
-    assert r'"msg": "/bin/sh failed with exit status 3: \u8282"' in done.stdout
+    done = _run(python, ["/bin/sh", "-c", r"printf '\350\212\202\377' >&2; exit 3"], tmp_path)
+    assert r'"msg": "/bin/sh failed with exit status 3: \u8282\ufffd"' in done.stdout
 
 
 def test_an_unknown_argument_of_a_module_is_refused_on_the_controller() -> None:

@@ -317,7 +317,7 @@ def test_a_journal_of_another_cluster_makes_no_member_ours(there: FakeControlPla
     session = there.session()
     runs = tmp_path / "state" / "other" / "runs"
     runs.mkdir(parents=True)
-    (runs / "1.jsonl").write_text('{"kind": "step-fact", "data": {"member": "9"}}\n')
+    (runs / "1.jsonl").write_text('{"kind":"step-fact","at":"2026-03-01T02:00:00Z","run":"1","data":{"member":"9"}}\n')
     assert session.own_members() == set()
     shutil.copytree(tmp_path / "state" / "other", tmp_path / "state" / "prod")
     assert session.own_members() == {9}

@@ -6,12 +6,14 @@ import json
 import sys
 import tracemalloc
 from datetime import UTC, datetime, timedelta
+from functools import cache
 from typing import TYPE_CHECKING, Any
 
 import pytest
 from typer.testing import CliRunner
 
 from scaler import assets
+from scaler.app import session as sessions
 from scaler.app.runs import warning
 from scaler.cli.main import app
 from scaler.engine import history, journal, lock
@@ -32,12 +34,14 @@ if TYPE_CHECKING:
 
 CLUSTER = "example"
 MEGABYTE = 1 << 20
+_read_once = cache(sessions.read_cluster)
 
 
 @pytest.fixture(autouse=True)
 def state(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("SCALER_STATE_DIR", str(tmp_path))
     monkeypatch.setenv("SCALER_CLUSTER", str(assets.INVENTORIES / CLUSTER))
+    monkeypatch.setattr(sessions, "read_cluster", _read_once)
     runs_dir(CLUSTER).mkdir(parents=True)
 
 

@@ -57,7 +57,7 @@ def test_what_the_api_goes_on_refusing_is_told(applying: tuple[Fakes, list[str],
 
 def test_the_plan_of_init_applies_the_network_and_waits_for_it(tmp_path: Path) -> None:
     (tmp_path / "a.yaml").write_text(OBJECT % "a")
-    plan = planned(cluster(tmp_path, cni="calico", network_manifests=(tmp_path / "a.yaml",)))
+    plan = planned(cluster(tmp_path, cni="calico", network_manifests=(tmp_path / "a.yaml",), coredns_image="dns:1"))
     names = [spec.step for spec in plan.steps]
     assert names[names.index("cluster_objects") + 1] == "network_applied"
     assert "network_joined" in names
@@ -70,6 +70,6 @@ def test_a_manifest_that_cannot_be_read_is_refused_before_anything_starts(tmp_pa
 
 
 def test_init_says_first_when_the_network_must_be_applied_by_hand(tmp_path: Path) -> None:
-    (warning,) = planned(cluster(tmp_path, cni="flannel")).warnings
+    (warning,) = planned(cluster(tmp_path, cni="flannel", coredns_image="dns:1")).warnings
     assert "once the step 'Wait for the API' is done" in warning
-    assert planned(cluster(tmp_path)).warnings == ()
+    assert planned(cluster(tmp_path, coredns_image="dns:1")).warnings == ()
