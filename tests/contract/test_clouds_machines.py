@@ -85,7 +85,7 @@ def test_a_size_that_would_end_nodes_of_the_fullest_zone_is_refused(rig: Rig) ->
         assert "ask for 12" in told["error"]["hint"]
     assert rig.sizes() == []
     # What the hint names makes room.
-    in_the_way = told["error"]["hint"].split()[-1]
+    in_the_way = told["error"]["hint"].removesuffix(" --cluster prod").split()[-1]
     assert in_the_way in first
     rig.told("remove-node", in_the_way, "--yes")
     rig.told("scale", "--pool", "zonal", "--to", "9", "--yes")
