@@ -29,12 +29,13 @@ def test_each_contender_of_the_benchmark_adds_a_worker(
     cluster: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("SCALER_STATE_DIR", str(cluster.state))
-    bed = Bed(cluster.where.name, 2)
+    # Not on n2, whose Python is too old for Ansible's own modules in the plain playbook.
+    bed = Bed(cluster.where.name, 3)
     try:
         assets = collect(bed, tmp_path)
         assert ready(cluster) == {"m1", "n1"}, "scaler"
-        assert floor(bed, bed.workers[1:], assets.bundle).payload
-        plain(bed, bed.workers[1:], assets.proxy)
-        assert ready(cluster) == {"m1", "n1", "n2"}, "the plain playbook"
+        assert floor(bed, bed.workers[2:], assets.bundle).payload
+        plain(bed, bed.workers[2:], assets.proxy)
+        assert ready(cluster) == {"m1", "n1", "n3"}, "the plain playbook"
     finally:
         bed.standby(bed.workers)
