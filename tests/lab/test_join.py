@@ -200,8 +200,8 @@ def test_adding_them_again_changes_nothing(joined: Joined) -> None:
 
 
 def test_a_playbook_by_hand_finds_nothing_to_change(joined: Joined) -> None:
-    told = _by_hand(joined.cluster, "n1")
-    assert re.search(r"n1 +: ok=\d+ +changed=0 +unreachable=0 +failed=0", told), told
+    told = _by_hand(joined.cluster, "n1,n2")
+    assert re.findall(r"(n\d) +: ok=\d+ +changed=0 +unreachable=0 +failed=0", told) == ["n1", "n2"], told
 
 
 def test_a_playbook_by_hand_shows_what_it_would_do_and_does_not(joined: Joined) -> None:
