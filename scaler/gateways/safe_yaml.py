@@ -80,7 +80,8 @@ def load_with(ruamel: YAML, where: Path | str, content: str) -> Any:  # noqa: AN
     """Return the only document in ``content`` as ``ruamel`` loads it: as YAML 1.2, in which ``20:00`` is text."""
     if len(content.encode()) > MAX_RUAMEL_BYTES:
         raise text.over_limit(where, f"is larger than {MAX_RUAMEL_BYTES >> 20} MB")
-    from ruamel.yaml import YAML, YAMLError  # noqa: PLC0415 - shell completion uses this module, and must be quick
+    from ruamel.yaml import YAML  # noqa: PLC0415 - shell completion uses this module, and must be quick
+    from ruamel.yaml.error import YAMLError  # noqa: PLC0415 - as above
 
     with _input_errors(where, content, YAMLError):
         try:
@@ -139,10 +140,10 @@ def _excess(size: _Size) -> str:
 
 
 @contextmanager
-def _input_errors(where: Path | str, content: str, *others: type[Exception]) -> Iterator[None]:
+def _input_errors(where: Path | str, content: str, error: type[Exception] = yaml.YAMLError) -> Iterator[None]:
     try:
         yield
-    except (yaml.YAMLError, *others) as e:
+    except (yaml.YAMLError, error) as e:
         mark = getattr(e, "problem_mark", None)
         problem = getattr(e, "problem", None) or str(e).partition("\n")[0]
         raise text.not_yaml(where, content, mark.line if mark else None, f"not YAML: {problem}") from e
