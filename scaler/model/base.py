@@ -29,7 +29,7 @@ class Value(BaseModel):
 
 
 def needs_quotes(value: object) -> str:
-    """Return the message for ``value`` where text is wanted, if YAML made it of text without quotes; else "".
+    """Return the message for ``value`` where text is wanted, if YAML converted unquoted text to it; else "".
 
     The text cannot be restored: ``yes`` is True, ``010`` is 8 and ``1.30`` is 1.3.
     """

@@ -97,7 +97,9 @@ def _network(text: str) -> str:
         raise ValueError(f"is not a network: {e}") from None
 
 
-def _matches(pattern: re.Pattern[str], what: str) -> AfterValidator:
+def matches(pattern: re.Pattern[str], what: str) -> AfterValidator:
+    """Return a validator that refuses text that does not match ``pattern``, as not being ``what``."""
+
     def check(text: str) -> str:
         if not pattern.fullmatch(text):
             raise ValueError(f"is not {what}")
@@ -133,20 +135,20 @@ SshHost = Annotated[str, AfterValidator(_ssh_host)]
 SshEndpoint = Annotated[str, AfterValidator(_ssh_endpoint)]
 Architecture = Literal["amd64", "arm64"]
 Network = Annotated[str, AfterValidator(_network)]
-User = Annotated[str, BeforeValidator(number_as_text), _matches(_USER, "a user's name")]
+User = Annotated[str, BeforeValidator(number_as_text), matches(_USER, "a user's name")]
 Port = Annotated[int, Field(ge=1, le=65535)]
-Version = Annotated[str, BeforeValidator(_version), _matches(_VERSION, "a version like 1.20.2")]
-RemotePath = Annotated[str, _matches(_PATH, "an absolute path of letters, digits, '.', '_', '-' and '/'")]
-Word = Annotated[str, _matches(re.compile(r"[a-z][a-z0-9-]*"), "a plain word")]
-Domain = Annotated[str, _matches(_DOMAIN, "a domain name")]
+Version = Annotated[str, BeforeValidator(_version), matches(_VERSION, "a version like 1.20.2")]
+RemotePath = Annotated[str, matches(_PATH, "an absolute path of letters, digits, '.', '_', '-' and '/'")]
+Word = Annotated[str, matches(re.compile(r"[a-z][a-z0-9-]*"), "a plain word")]
+Domain = Annotated[str, matches(_DOMAIN, "a domain name")]
 Endpoint = Annotated[str, AfterValidator(_endpoint)]
 # <component>/v<version>/linux-<arch>/<name>.tar in the store.
 ArchivePath = Annotated[
     str,
-    _matches(
+    matches(
         re.compile(r"[-a-z0-9]+/v[-._A-Za-z0-9]+/linux-[a-z0-9]+/[-._A-Za-z0-9]+\.tar"),
         "an archive's path in the store",
     ),
 ]
 _IMAGE = re.compile(r"[-a-z0-9./_:]+(:[-A-Za-z0-9_.]+)?(@sha256:[0-9a-f]+)?")
-ImageName = Annotated[str, _matches(_IMAGE, "an image's name")]
+ImageName = Annotated[str, matches(_IMAGE, "an image's name")]

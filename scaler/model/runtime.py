@@ -8,6 +8,8 @@ from urllib.parse import quote
 
 from pydantic import AfterValidator, BeforeValidator
 
+from scaler.model.names import matches
+
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
@@ -56,25 +58,16 @@ def _each_once(mirrors: tuple[str, ...]) -> tuple[str, ...]:
     return tuple(dict.fromkeys(url.rstrip("/") for url in mirrors))
 
 
-def _matches(pattern: re.Pattern[str], what: str) -> AfterValidator:
-    def check(text: str) -> str:
-        if not pattern.fullmatch(text):
-            raise ValueError(f"is not {what}")
-        return text
-
-    return AfterValidator(check)
-
-
 Proxy = Annotated[str, AfterValidator(lambda text: text and proxy_url(text))]
 NoProxy = Annotated[
-    tuple[Annotated[str, _matches(_EXCEPTION, "a host, a domain or a network")], ...], BeforeValidator(_entries)
+    tuple[Annotated[str, matches(_EXCEPTION, "a host, a domain or a network")], ...], BeforeValidator(_entries)
 ]
 Registry = Annotated[
     str,
-    _matches(
+    matches(
         re.compile(r"(?:localhost|[a-z0-9][-a-z0-9]*(?=[.:])[-a-z0-9.]*)(?::[0-9]{1,5})?"),
         "the name of a registry, like docker.io",
     ),
 ]
-Mirror = Annotated[str, _matches(_MIRROR, "the URL of a mirror without a login, like https://mirror.example.com")]
+Mirror = Annotated[str, matches(_MIRROR, "the URL of a mirror without a login, like https://mirror.example.com")]
 RegistryMirrors = dict[Registry, Annotated[tuple[Mirror, ...], BeforeValidator(_entries), AfterValidator(_each_once)]]
