@@ -24,6 +24,7 @@ class Meta(ApiObject):
     labels: dict[str, str] = {}
     created: datetime | None = Field(default=None, alias="creationTimestamp")
     deleted: datetime | None = Field(default=None, alias="deletionTimestamp")
+    finalizers: tuple[str, ...] = ()
 
 
 class Condition(ApiObject):

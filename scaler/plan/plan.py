@@ -28,7 +28,8 @@ class StepSpec(Value):
 class Drain(Value):
     """Options for draining a node, named like those of ``kubectl drain``; ``timeout`` is in seconds.
 
-    With ``keep_cordon`` a node that could not be drained stays cordoned.
+    With ``keep_cordon`` a node that could not be drained stays cordoned. With ``allow_pending`` pods are evicted
+    although they fit on no other node.
     """
 
     timeout: int = Field(default=300, ge=1)
@@ -36,6 +37,7 @@ class Drain(Value):
     delete_emptydir_data: bool = False
     ignore_daemonsets: bool = True
     keep_cordon: bool = False
+    allow_pending: bool = False
 
 
 class ExistingNodes(Value):

@@ -47,6 +47,7 @@ _KINDS = {
     "events": "Event",
     "ReplicaSet": "ReplicaSet",
     "Job": "Job",
+    "jobs.batch": "Job",
 }
 _NAMESPACED = {"Secret", "Service", "Pod", "ConfigMap", "PodDisruptionBudget", "StatefulSet", "Deployment"}
 _NAMESPACED |= {"NetworkPolicy", "PersistentVolumeClaim"}
@@ -197,6 +198,10 @@ class FakeKube:
         with self._guard:
             for name in names:
                 self._answer(["delete", kind, name])
+                meta = self.objects.get((_KINDS[kind], namespace, name), {}).get("metadata", {})
+                if _KINDS[kind] == "Node" and meta.get("finalizers"):
+                    meta.setdefault("deletionTimestamp", self.clock.now().isoformat())
+                    continue
                 self.objects.pop((_KINDS[kind], namespace, name), None)
                 if _KINDS[kind] == "Namespace":
                     for key in [k for k in self.objects if k[1] == name]:
@@ -384,6 +389,8 @@ class FakeKube:
         if owner is None or owner["kind"] not in {"StatefulSet", "ReplicaSet"}:
             return
         opened = [n["metadata"]["name"] for n in self._all("Node") if not n["spec"].get("unschedulable")]
+        if {"operator": "Exists"} in pod["spec"].get("tolerations", ()) and pod["spec"]["nodeName"] in self.of("Node"):
+            opened = [pod["spec"]["nodeName"]]  # it tolerates the cordon, and the scheduler prefers the empty node
         name = meta["name"] if owner["kind"] == "StatefulSet" else f"{meta['name']}x"
         kept = {k: v for k, v in meta.items() if k in {"namespace", "labels", "annotations", "ownerReferences"}}
         spec = {**pod["spec"], "nodeName": next(iter(opened), "")}
