@@ -52,6 +52,17 @@ SECRET = re.compile(
     r"(?!true\b|false\b)[^\s\"'{\[\]]|\bstats auth\s|\b(?:insecure-)?password[ \t]+[^\s=:]+[ \t]*$",
     re.MULTILINE,
 )
+# What installers and manuals write in place of a credential: one such word, or two with a colon, also in base64.
+STAND_IN = (
+    r"(?:<[a-z _-]+>|\$\{\w+\}|x{3,}|\*{3,}|(?:change|replace)[-_]?me"
+    r"|(?:(?:my|your|example)[-_]?)?(?:user(?:[-_]?name)?|pass(?:word|wd)?|token|secret)(?:[-_]here)?)"
+)
+SAMPLE = re.compile("(?i)%s(?::%s)?" % (STAND_IN, STAND_IN))
+# A whole value: in quotes, the rest of a line, or the login in a URL.
+VALUE = re.compile(
+    r"(?m)([:=][ \t\[]*\")([^\"\n]*)(?=\"(?:[\s,\]}]|$))|([:=][ \t\[]*')([^'\n]*)(?='(?:[\s,\]}]|$))"
+    r"|(://)([^/\s@]+)(?=@[^@\s]*(?:\s|$))|(\w[ \t]*[:=][ \t]*)([^\s\"'=:]+={0,2})(?=[ \t\r]*$)"
+)
 PEM = re.compile("-----BEGIN CERTIFICATE-----.+?-----END CERTIFICATE-----", re.DOTALL)
 ROUTE = re.compile(r"\bip route (?:add|replace) (\d+\.\d+\.\d+\.\d+)/\d+ via ")
 LARGEST = 1 << 20
@@ -74,6 +85,23 @@ def output(*argv):
 
 def uncommented(text):
     return re.sub(r"(?m)^[ \t]*[#;].*$", "", text)
+
+
+def is_sample(value):
+    value = re.sub(r"(?i)^(basic|bearer) ", "", value)
+    try:
+        decoded = base64.b64decode(value, validate=True).decode().rstrip("\n")
+    except ValueError:
+        decoded = value
+    return not value or bool(SAMPLE.fullmatch(value) or SAMPLE.fullmatch(decoded))
+
+
+def has_secret(text):
+    """Return whether ``text`` has a key, a token or a password that is neither empty nor a sample."""
+    samples = [found.span(found.lastindex) for found in VALUE.finditer(text) if is_sample(found.group(found.lastindex))]
+    for start, end in reversed(samples):
+        text = text[:start] + "false" + text[end:]
+    return bool(SECRET.search(text))
 
 
 def service(pid):
@@ -185,7 +213,7 @@ class Found:
 
     def add_text(self, path, text, *, follow):
         is_kubeconfig = bool(re.search(r"\bclusters\"?:", text) and field("server", text))
-        secret = is_kubeconfig or "\0" in text or len(text) == LARGEST or SECRET.search(text)
+        secret = is_kubeconfig or "\0" in text or len(text) == LARGEST or has_secret(text)
         secret = secret or re.search("token|secret|passw|credential[^/]*$(?<!yaml)", os.path.basename(path))
         self.files[path] = {
             "mode": "%04o" % (os.stat(path).st_mode & 0o777),

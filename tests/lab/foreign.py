@@ -95,6 +95,12 @@ class Foreign(NamedTuple):
         path.write_text(path.read_text().replace("standby:\n      hosts: {}", f"standby:\n      hosts:{hosts}"))
         path.with_name("known_hosts").write_bytes(Lab(NAME).known_hosts.read_bytes())
 
+    def copy_kubeasz_inventory(self) -> Path:
+        """Copy kubeasz's own inventory from m1 to the machine that runs scaler; return the copy."""
+        path = self.home / "kubeasz-hosts"
+        path.write_text(self.shell("m1", "cat /etc/kubeasz/clusters/lab/hosts"))
+        return path
+
     def use_master(self, name: str) -> None:
         """Let scaler use ``name`` instead of m1, where there is no central load balancer."""
         old, new = (f"{self.hosts[each].address}:6443" for each in ("m1", name))

@@ -199,7 +199,7 @@ def _place(build: Build, programs: Mapping[str, Path], issued: dict[tuple[str, S
     for each in layout.programs:
         for name in each.names if host in build.of(each.hosts) else ():
             program = _local(host, f"{each.to}/{name}")
-            shutil.copyfile(programs[name], program)
+            shutil.copyfile(programs[each.stand_in or name], program)
             program.chmod(0o755)
     for key, ca in layout.cas.items():
         _write(host, ca.certificate, build.cas[key].certificate)
@@ -216,6 +216,9 @@ def _place(build: Build, programs: Mapping[str, Path], issued: dict[tuple[str, S
     for path, file in layout.files.items():
         if host in build.of(file.hosts):
             _write(host, path, filled(file.text).encode(), mode=0o600 if file.secret else 0o644)
+    for path, hosts in layout.private_directories.items():
+        if host in build.of(hosts):
+            host.exec(["install", "-d", "-m", "0700", path])
 
 
 def _split(sans: Iterable[str]) -> tuple[tuple[str, ...], tuple[str, ...]]:

@@ -13,14 +13,15 @@ from scaler.model.base import Value
 if TYPE_CHECKING:
     from scaler.lab.layouts import LabLayout
 
-Group = Literal["masters", "workers", "etcd", "balancers", "nodes", "all"]
+Group = Literal["first_master", "masters", "workers", "etcd", "balancers", "nodes", "all"]
 
 
 class Programs(Value):
-    """Binaries, and the directory in which they are."""
+    """Binaries, and the directory in which they are. One that the lab does not build is a copy of a ``stand_in``."""
 
     to: str
     names: tuple[str, ...]
+    stand_in: str = ""
     hosts: Group = "nodes"
 
 
@@ -82,6 +83,8 @@ class Layout(Value):
     cas: dict[str, Ca] = Field(default={})
     certificates: tuple[Certificate, ...] = ()
     files: dict[str, File]
+    # Directories that only root may enter, with the hosts that have them.
+    private_directories: dict[str, Group] = Field(default={})
     nodes: dict[Group, NodeKind]
     # The options of lab up that give it hosts for etcd or for load balancers, and the units of the latter.
     options: tuple[str, ...] = ()

@@ -64,6 +64,7 @@ class Build(NamedTuple):
                 {each.name: each for each in (*self.masters, *self.workers, *self.etcd, *self.balancers)}.values()
             )
         return {
+            "first_master": self.masters[:1],
             "masters": self.masters,
             "workers": self.workers,
             "etcd": self.etcd or self.masters,
@@ -114,6 +115,7 @@ def _values(build: Build, host: Host) -> dict[str, Any]:
         "initial_cluster": ",".join(f"{each.name}=https://{each.address}:2380" for each in masters),
         "etcd_servers": ",".join(f"https://{each.address}:2379" for each in masters),
         "masters": masters,
+        "workers": [build.places[each.name] for each in build.workers],
         "members": [build.places[each.name] for each in build.of("etcd")],
         "endpoint": endpoint,
         "api_port": port,
