@@ -210,6 +210,8 @@ class Settings(Value):
     masters_from_reference: bool = False
     masters_are_nodes: bool = True
     refused_commands: dict[Word, str] = Field(default={})
+    installer: Literal["", "none", "kubeasz", "kubespray", "kubeadm"] = ""
+    installer_inventory: Path | None = None
 
     @model_validator(mode="after")
     def _the_version_is_known(self) -> Settings:
@@ -238,6 +240,12 @@ class Settings(Value):
             raise ValueError(f"api_endpoint {self.api_endpoint} is not at vip {self.vip}, which Keepalived would hold")
         if self.loadbalancer == "external" and not self.loadbalancer_command:
             raise ValueError("loadbalancer 'external' needs loadbalancer_command")
+        return self
+
+    @model_validator(mode="after")
+    def _the_installer_has_an_inventory(self) -> Settings:
+        if self.installer_inventory and self.installer not in {"kubeasz", "kubespray"}:
+            raise ValueError("installer_inventory needs installer: kubeasz or kubespray")
         return self
 
     def for_host(self, host: Host) -> Settings:

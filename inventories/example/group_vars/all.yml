@@ -96,6 +96,14 @@ api_endpoint: 192.0.2.10:6443
 # Commands that scaler refuses on this cluster, each with the reason. scaler adopt writes them.
 # refused_commands: {}
 
+# The tool that built the cluster: kubeasz, kubespray or kubeadm. scaler adopt sets it. Each change then ends with what
+# to change in that tool's inventory. With none, scaler does not mention it.
+# installer: ""
+
+# The inventory file of kubeasz or kubespray. scaler edits it after each change, and scaler status compares it with the
+# cluster.
+# installer_inventory: /etc/kubeasz/clusters/prod/hosts
+
 # ---- The cluster's networks ------------------------------------------------------------------------------------------
 
 # Network of all pods. Needed. Overlaps neither the hosts' network nor any route they have. Never changes in a cluster.
