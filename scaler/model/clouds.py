@@ -11,6 +11,7 @@ from pydantic import AfterValidator, Field, TypeAdapter
 
 from scaler.model.base import Value
 from scaler.model.names import ImageName, NodeName, Word
+from scaler.model.verify_pods import VerifyPods
 
 # The kind of a self-managed cluster. It is the default for an inventory without a kind.
 BINARY = "binary"
@@ -55,6 +56,7 @@ class Managed(Value):
     poll_seconds: float = Field(default=10.0, gt=0)
     lease_seconds: int = Field(default=60, ge=12)
     verify_image: ImageName = "docker.io/library/busybox:1.36"
+    verify_pods: VerifyPods = VerifyPods()
 
 
 class Ack(Managed):

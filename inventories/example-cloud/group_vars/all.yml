@@ -35,6 +35,10 @@ admin_kubeconfig: admin.kubeconfig
 # nodes cannot reach Docker Hub.
 # verify_image: docker.io/library/busybox:1.36
 
+# What the cluster's admission policies require of the test pods; see docs/reference/test-pods.md. For example
+# {namespace: platform, labels: {team: platform}}.
+# verify_pods: {}
+
 # Other addresses of the cloud's services, by name: a private endpoint or a proxy.
 # endpoints:
 #   tke: https://tke.internal.tencentcloudapi.com
