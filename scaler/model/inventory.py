@@ -33,6 +33,7 @@ from scaler.model.names import (
     number_as_text,
 )
 from scaler.model.runtime import NoProxy, Proxy, RegistryMirrors
+from scaler.model.verify_pods import VerifyPods
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -184,6 +185,7 @@ class Settings(Value):
     cgroup_driver: Literal["cgroupfs", "systemd"] = "systemd"
     pause_image: ImageName = "registry.k8s.io/pause:3.9"
     verify_image: ImageName = "docker.io/library/busybox:1.36"
+    verify_pods: VerifyPods = VerifyPods()
     coredns_image: ImageName | Literal[""] = ""
     coredns_forward: str = Field(default="/etc/resolv.conf", pattern=r"^[\w./:\[\] -]*$")
     images: tuple[ArchivePath, ...] = ()

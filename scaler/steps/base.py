@@ -28,6 +28,7 @@ if TYPE_CHECKING:
     from scaler.gateways.ssh import Ssh
     from scaler.gateways.store import Store
     from scaler.model.inventory import Cluster, Host, Settings
+    from scaler.model.verify_pods import VerifyPods
     from scaler.plan.plan import Plan
     from scaler.reference.master_bundle import Reference
 
@@ -94,6 +95,11 @@ class StepContext(RunContext):
         """Return the image of the verification pods."""
         return self.cluster.settings.verify_image
 
+    @property
+    def verify_pods(self) -> VerifyPods:
+        """Return the settings of the verification pods."""
+        return self.cluster.settings.verify_pods
+
     def recall(self, fact: dict[str, Any]) -> None:
         """Restore what a step of an earlier run recorded: its learners and bootstrap tokens."""
         if fact.get("peer_url"):
@@ -151,7 +157,8 @@ def played(
         for host in hosts
     }
     variables: dict[str, Any] = {
-        **settings.model_dump(mode="json", exclude_none=True),
+        # Ansible would evaluate Jinja in the annotations of verify_pods.
+        **settings.model_dump(mode="json", exclude_none=True, exclude={"verify_pods"}),
         "scaler_store": str(context.store.root),
         "scaler_operation": f"{context.run}-{secrets.token_hex(4)}",
     }

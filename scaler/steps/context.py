@@ -14,6 +14,7 @@ if TYPE_CHECKING:
     from scaler.gateways.clock import Clock
     from scaler.gateways.kube import Kube
     from scaler.model.inventory import Subject
+    from scaler.model.verify_pods import VerifyPods
     from scaler.plan.plan import AnyPlan
 
 Failures = dict[str, str]
@@ -78,6 +79,11 @@ class RunContext:
     @property
     def verify_image(self) -> str:
         """Return the image of the verification pods."""
+        raise NotImplementedError
+
+    @property
+    def verify_pods(self) -> VerifyPods:
+        """Return the settings of the verification pods."""
         raise NotImplementedError
 
 

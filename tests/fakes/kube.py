@@ -45,6 +45,11 @@ _KINDS = {
     "serviceaccounts": "ServiceAccount",
     "apiservices.apiregistration.k8s.io": "APIService",
     "events": "Event",
+    "limitranges": "LimitRange",
+    "resourcequotas": "ResourceQuota",
+    "networkpolicies": "NetworkPolicy",
+    "deployments": "Deployment",
+    "persistentvolumeclaims": "PersistentVolumeClaim",
     "ReplicaSet": "ReplicaSet",
     "Job": "Job",
     "jobs.batch": "Job",
@@ -64,6 +69,7 @@ class FakeKube:
     ``on_lease`` of each written Lease; ``pod_answers`` decides what a command in a pod prints. What is evicted ends at
     once, unless ``pod_ends`` says no; its controller then starts it anew on the first node that is open. ``evicted``
     are those that went, in order. ``kubelet_fails`` tells why the API servers get no answer from a node's kubelet.
+    ``policy`` returns why admission denies an object.
     """
 
     def __init__(self, clock: FakeClock, *, version: str = "1.20.2", cidrs: Sequence[str] = ()) -> None:
@@ -85,6 +91,7 @@ class FakeKube:
         self.pod_starts: Callable[[str], bool] = lambda _: True
         self.pod_ends: Callable[[str], bool] = lambda _: True
         self.kubelet_fails: Callable[[str], str] = lambda _: ""
+        self.policy: Callable[[JsonObject], str] = lambda _: ""
         self.evicted: list[str] = []
         self._key = new_key()
         self._guard = threading.RLock()
@@ -160,6 +167,10 @@ class FakeKube:
                 return self._lease(words[0], next(word for word in words if LEASES in word), stdin)
             if words[:2] == ["create", "--raw"] and words[2].endswith("/eviction"):
                 self._evict(json.loads(stdin))
+                return ""
+            if words[:2] == ["create", "--dry-run=server"]:
+                for each in json.loads(stdin)["items"]:
+                    self._admit(each, apply=True)
                 return ""
             return self._call(words)
 
@@ -250,6 +261,8 @@ class FakeKube:
             match = _TOKEN.fullmatch(name)
             if not match or match[1] != data["token-id"] or not re.fullmatch("[a-z0-9]{16}", data["token-secret"]):
                 raise KubeError(f'Secret "{name}" is invalid')
+        if why := self.policy(told):
+            raise KubeError(f'kubectl create: Error from server (Forbidden): {kind} "{name}" is forbidden: {why}')
 
     def _call(self, argv: list[str]) -> str:  # noqa: C901, PLR0911, PLR0912 - one case a verb
         match argv:
@@ -298,7 +311,7 @@ class FakeKube:
                 self._existing("Pod", name, space)
                 if self.pod_ends(name):
                     del self.objects["Pod", space, name]
-            case ["delete", "-n", space, _, "-l", selector, "--wait=false"]:
+            case ["delete", "-n", space, _, "-l", selector, *_]:
                 labels = dict(word.split("=") for word in selector.split(","))
                 for key in [k for k, told in self.objects.items() if k[1] == space and _has(told, labels)]:
                     del self.objects[key]

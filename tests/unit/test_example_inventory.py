@@ -7,6 +7,7 @@ import shutil
 from typing import TYPE_CHECKING, Any
 
 import pytest
+from pydantic import BaseModel
 from ruamel.yaml import YAML
 
 from scaler import assets
@@ -15,8 +16,6 @@ from scaler.model.inventory import Connection, Settings
 
 if TYPE_CHECKING:
     from pathlib import Path
-
-    from pydantic import BaseModel
 
 EXAMPLE = assets.INVENTORIES / "example"
 TEXT = (EXAMPLE / "group_vars" / "all.yml").read_text(encoding="utf-8")
@@ -119,4 +118,6 @@ def _defaults() -> dict[str, Any]:
 def test_a_commented_variable_stands_at_its_default(name: str) -> None:
     value = _load(f"value: {COMMENTED[name]}")["value"]
     expected = _defaults()[name]
+    if isinstance(expected, BaseModel):
+        value = type(expected).model_validate(value)
     assert value == (list(expected) if isinstance(expected, tuple) else expected)

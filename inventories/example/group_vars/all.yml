@@ -214,6 +214,10 @@ runc_version: "1.1.5"
 # Image of the pods for smoke tests. Any small one with sh, head, nc, wc and httpd. Change it like pause_image.
 # verify_image: docker.io/library/busybox:1.36
 
+# What the cluster's admission policies require of the test pods; see docs/reference/test-pods.md. For example:
+# {namespace: platform, labels: {team: platform}}
+# verify_pods: {}
+
 # Image of CoreDNS, like registry.k8s.io/coredns/coredns:v1.12.1: scaler init deploys it as the cluster's DNS at
 # cluster_dns. Empty: deploy a DNS yourself. Until then, pods cannot resolve names.
 # coredns_image: ""
