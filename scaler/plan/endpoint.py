@@ -1,13 +1,25 @@
-"""Warn about an API endpoint that depends on one master."""
+"""Describe an API endpoint that depends on one master: the warning about it, and its move to another master."""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Literal
 
 from scaler import assets
+from scaler.model.base import Value
 
 if TYPE_CHECKING:
     from scaler.model.inventory import Cluster
+
+Setting = Literal["admin_kubeconfig", "api_endpoint"]
+
+
+class EndpointMove(Value):
+    """A change of HOST:PORT in one of scaler's own settings, since ``old`` belongs to the leaving ``master``."""
+
+    setting: Setting
+    master: str
+    old: str
+    new: str
 
 
 def single_master_warnings(cluster: Cluster) -> list[str]:
