@@ -63,6 +63,8 @@ class Session(Runner):
     routes: Routes = field(default_factory=Routes)
     # About the inventory's hosts, for every command.
     warnings: tuple[str, ...] = ()
+    # HOST:PORT of the API, while the kubeconfig names a leaving master that does not answer.
+    server: str = ""
 
     def use(self, cluster: Cluster) -> None:
         """Work on ``cluster`` from now on; its members that have only a DNS name get the addresses of their Nodes."""
@@ -82,7 +84,7 @@ class Session(Runner):
             kubeconfig.must_exist(self.cluster.settings.admin_kubeconfig)
         binary = kubectl_of(self.cluster, self.store, changes=self.changes)
         cache = cache_dir() / "kubectl" / self.cluster.name
-        return Kubectl(binary, self.cluster.settings.admin_kubeconfig, cache, routes=self.routes)
+        return Kubectl(binary, self.cluster.settings.admin_kubeconfig, cache, self.server, self.routes)
 
     @property
     def etcd(self) -> Etcdctl:
