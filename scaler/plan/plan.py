@@ -10,6 +10,7 @@ from scaler.model.base import Value
 from scaler.model.inventory import Host, Subject
 from scaler.model.names import NodeName
 from scaler.model.node_marks import Marks
+from scaler.plan.endpoint import EndpointMove
 from scaler.plan.from_model import Entries, FromMaster, FromModel
 from scaler.plan.pods import Leaving
 from scaler.plan.standby import Sizing
@@ -143,6 +144,7 @@ class Plan(AnyPlan):
     take over from the existing ones. With ``to_standby`` the removed hosts return to standby, and keep what they need
     for the next join. ``sizing`` is the requested number of workers, if no hosts were named. ``marks`` are put on
     the Nodes that join, or kept of those that leave. The three fields after it are for adopted clusters.
+    ``endpoint_moves`` are the changes of scaler's own settings that name a leaving master.
     """
 
     hosts: tuple[Host, ...]
@@ -160,6 +162,7 @@ class Plan(AnyPlan):
     from_master: FromMaster | None = None
     entries: Entries | None = None
     seen: dict[NodeName, Seen] = Field(default={})
+    endpoint_moves: tuple[EndpointMove, ...] = Field(default=(), exclude_if=lambda moves: not moves)
 
     def host(self, name: str) -> Host:
         """Return the host called ``name``."""

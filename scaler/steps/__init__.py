@@ -21,6 +21,7 @@ MODULES = {
     "control_plane_started": "steps.start_control_plane",
     "control_plane_stopped": "steps.stop_control_plane",
     "credentials_issued": "steps.issue_credentials",
+    "endpoint_moved": "steps.move_endpoint",
     "entries_added": "steps.add_entries",
     "entries_removed": "steps.remove_entries",
     "etcd_installed": "steps.install_etcd",

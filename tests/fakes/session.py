@@ -94,7 +94,7 @@ class FakeSession(Session):
 
     @property
     def kube(self) -> Kubectl:
-        return cast("Kubectl", self.fakes.kube)
+        return cast("Kubectl", self.fakes.kube.at(self.server) if self.server else self.fakes.kube)
 
     @property
     def etcd(self) -> Etcdctl:
