@@ -14,6 +14,7 @@ from scaler.gateways import manifests, vrrp
 from scaler.gateways.ssh import on_each
 from scaler.model.state import NO_CLUSTER
 from scaler.plan.recipes import init
+from scaler.steps import cluster_ca
 from scaler.steps.base import binaries_for, etcd_binaries, master_binaries, worker_binaries
 from scaler.steps.join_kubelets import JOIN_SECONDS
 
@@ -58,7 +59,7 @@ def prepare(session: Session, *, progress: Callable[[str], None]) -> Plan:
     session.check(plan)
     own = must_be_new(session, plan, progress=progress)
     progress("checking the hosts")
-    warnings = [*plan.warnings, *_preflight(session, own)]
+    warnings = [*plan.warnings, *cluster_ca.warnings(cluster.settings), *_preflight(session, own)]
     return plan.model_copy(update={"warnings": tuple(warnings)})
 
 

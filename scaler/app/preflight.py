@@ -15,6 +15,7 @@ from scaler.gateways.elf import glibc_needed
 from scaler.gateways.ssh import on_each
 from scaler.model import versions
 from scaler.reference import binaries
+from scaler.steps import cluster_ca
 from scaler.steps.base import worker_binaries
 
 if TYPE_CHECKING:
@@ -63,11 +64,14 @@ def inspect(  # noqa: PLR0913 - all but three are named
         else:
             probed[host.name] = result
     seen = existing()
+    settings = session.cluster.settings
+    copies = model or (becomes != "workers" and settings.masters_from_reference)
+    installed = cluster_ca.for_node(settings, master=becomes != "workers") if ca and not copies else ca
+    digest = hashlib.sha256(installed).hexdigest()
     for host in hosts:
         if host.name in probed:
             others = tuple((o, probed[o.name].facts) for o in hosts if o.name in probed and o.name != host.name)
             facts, clock = probed[host.name]
-            digest = hashlib.sha256(ca).hexdigest()
             about = (session.cluster, state, others, digest, becomes, seen.network, seen.proxy, model)
             findings += preflight.examine(Subject(host, facts, clock, *about, _glibc(session, host, becomes, model)))
     return findings

@@ -16,6 +16,7 @@ from scaler.gateways import inventory, kubeconfig, lease
 from scaler.gateways.parallel import at_once, caught, late
 from scaler.model.state import MASTER_ROLES
 from scaler.model.status import BackendSeen, BalancerSeen, CertificateSeen, Status, Unknown
+from scaler.pki import bundles
 from scaler.plan import membership
 from scaler.steps.etcd_health import client_url
 
@@ -225,7 +226,8 @@ def _own_certificates(cluster: Cluster) -> tuple[list[tuple[str, str, bytes]], l
         if isinstance(read, ScalerError):
             unknown.append(_unknown(f"certificate {path}", read))
         else:
-            found.append(("this machine", str(path), read))
+            each = [bundles.as_pem(certificate) for certificate in bundles.certificates(read)]
+            found += [("this machine", str(path), pem) for pem in each or [read]]
     admin = caught(partial(kubeconfig.client_certificate, settings.admin_kubeconfig))
     if isinstance(admin, ScalerError):
         unknown.append(_unknown(f"certificate in {settings.admin_kubeconfig}", admin))

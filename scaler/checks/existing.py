@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import hashlib
 import json
 from typing import TYPE_CHECKING
 
 from scaler.gateways import host_script
-from scaler.gateways.files import sha256
 from scaler.model.base import Value
+from scaler.pki import bundles
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -65,7 +66,8 @@ def inspect(ssh: Ssh, host: Host, cluster: Cluster) -> Existing:
     settings = cluster.settings
     # The operator's own load balancer may exist before the cluster does.
     own = () if settings.loadbalancer == "external" else (settings.api_port,)
-    wanted = {"ports": sorted({*PORTS, *own}), "endpoint": settings.api_endpoint, "ca": _ca(cluster)}
+    ca = _ca(cluster).decode("ascii", "ignore")
+    wanted = {"ports": sorted({*PORTS, *own}), "endpoint": settings.api_endpoint, "ca": ca}
     return host_script.output_of(
         ssh,
         host,
@@ -80,7 +82,7 @@ def conflicts(found: Existing, host: Host, cluster: Cluster) -> Iterator[str]:
     """Yield each sign that ``host`` is in use by a cluster other than the one that scaler built from this inventory."""
     endpoint = cluster.settings.api_endpoint
     master = host in cluster.masters
-    if found.ca and found.ca.strip() != _ca(cluster).strip():
+    if found.ca and not bundles.same_cluster(found.ca, _ca(cluster)):
         yield f"{CA_FILE} is the CA of another cluster"
     if is_own(found, host, cluster):
         if master and found.endpoint.answers and not found.endpoint.trusted:
@@ -104,12 +106,15 @@ def is_own(found: Existing, host: Host, cluster: Cluster) -> bool:
 
     A master needs the record of a master: scaler also adds workers to clusters that it did not build.
     """
-    bundles = {"master"} if host in cluster.masters else {"etcd"} if host in cluster.etcd else set(found.claims)
-    ca = cluster.settings.pki_dir / "ca.crt"
-    own = Claim(cluster=cluster.name, ca=sha256(ca) if ca.exists() else "")
-    return bool(own.ca) and any(found.claims.get(bundle) == own for bundle in bundles)
+    names = {"master"} if host in cluster.masters else {"etcd"} if host in cluster.etcd else set(found.claims)
+    ca = _ca(cluster)
+    claims = [claim for name, claim in found.claims.items() if name in names and claim.cluster == cluster.name]
+    # A rotation changes the file, but not the digest in the record.
+    return bool(ca) and any(
+        claim.ca == hashlib.sha256(ca).hexdigest() or bundles.same_cluster(found.ca, ca) for claim in claims
+    )
 
 
-def _ca(cluster: Cluster) -> str:
+def _ca(cluster: Cluster) -> bytes:
     path = cluster.settings.pki_dir / "ca.crt"
-    return path.read_text(encoding="utf-8") if path.exists() else ""
+    return bundles.read(path) if path.exists() else b""

@@ -96,6 +96,8 @@ def answer(server, ca):
         checked.check_hostname = False
         # Whose the certificate is counts here, not how it is written.
         checked.verify_flags &= ~getattr(ssl, "VERIFY_X509_STRICT", 0)
+        # As Kubernetes does, trust a CA that is no root (VERIFY_X509_PARTIAL_CHAIN, unnamed before Python 3.10).
+        checked.verify_flags |= 0x80000
         contexts.insert(0, checked)
     for context in contexts:
         try:

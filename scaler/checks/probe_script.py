@@ -123,6 +123,8 @@ def reach(endpoint, ca):
         context = ssl.create_default_context(cadata=ca)
         # From Python 3.13 on a CA without key usage would be refused, as openssl makes them; Kubernetes takes it.
         context.verify_flags &= ~getattr(ssl, "VERIFY_X509_STRICT", 0)
+        # As Kubernetes does, trust a CA that is no root (VERIFY_X509_PARTIAL_CHAIN, unnamed before Python 3.10).
+        context.verify_flags |= 0x80000
         with socket.create_connection((host.strip("[]"), int(port)), timeout=5) as raw:
             with context.wrap_socket(raw, server_hostname=host.strip("[]")) as talk:
                 return {"endpoint": endpoint, "error": "", "version": served(talk)}

@@ -13,10 +13,12 @@ import time
 
 
 def trusting(purpose, cadata, cafile):
-    """Return a context that trusts one CA."""
+    """Return a context that trusts only the given CAs."""
     made = ssl.create_default_context(purpose, cadata=cadata, cafile=cafile)
     # From Python 3.13 on a CA without key usage would be refused, as openssl makes them; Kubernetes takes it.
     made.verify_flags &= ~getattr(ssl, "VERIFY_X509_STRICT", 0)
+    # As Kubernetes does, trust a CA that is no root (VERIFY_X509_PARTIAL_CHAIN, unnamed before Python 3.10).
+    made.verify_flags |= 0x80000
     return made
 
 

@@ -26,7 +26,7 @@ class Kubeconfig(NamedTuple):
 
     @property
     def ca(self) -> bytes:
-        """The CA's certificate, PEM."""
+        """The certificates of the CAs, PEM."""
         return base64.b64decode(self.ca_data)
 
 
@@ -35,9 +35,9 @@ def read(path: Path) -> Kubeconfig:
     with _current_context(path) as (config, context):
         cluster = next(c["cluster"] for c in config["clusters"] if c["name"] == context["cluster"])
         data = cluster.get("certificate-authority-data")
-        if not data:
-            ca_file = path.parent / cluster["certificate-authority"]
-            data = base64.b64encode(ca_file.read_bytes()).decode()
+        ca = base64.b64decode(data) if data else (path.parent / cluster["certificate-authority"]).read_bytes()
+        # Python's ssl takes only ASCII; anything else is in comments.
+        data = base64.b64encode(ca.decode("ascii", "ignore").encode()).decode()
         return Kubeconfig(cluster["server"], data, cluster.get("tls-server-name", ""))
 
 

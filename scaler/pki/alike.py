@@ -2,33 +2,27 @@
 
 from __future__ import annotations
 
-import re
 from contextlib import suppress
 from ipaddress import ip_address
 from typing import TYPE_CHECKING
 
 from cryptography import x509
-from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 
 from scaler.errors import InputError
+from scaler.pki import bundles
 from scaler.pki.certificates import BACKDATE, LEAF_LIFE, Pair, new_key, pem
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
     from datetime import datetime
 
-_CERTIFICATE = re.compile("-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----")
-
 
 def issued_by(certificate: str, bundle: str) -> str:
-    """Return the certificate in ``bundle`` that has signed ``certificate``; empty if there is none."""
-    for ca in _CERTIFICATE.findall(bundle):
-        with suppress(ValueError, TypeError, InvalidSignature):
-            _load(certificate).verify_directly_issued_by(_load(ca))
-            return f"{ca}\n"
-    return ""
+    """Return the CA that has signed ``certificate``, from ``bundle`` or its own chain; empty if it is not trusted."""
+    ca = bundles.issuer(certificate, bundle)
+    return bundles.as_pem(ca).decode() if ca else ""
 
 
 def key_of(certificate: str, texts: Iterable[str]) -> str:
@@ -79,8 +73,8 @@ def issue(like: str, ca: Pair, renamed: Callable[[str], str], now: datetime, key
             builder = builder.add_extension(value, extension.critical)
     certificate = builder.sign(_key(ca.key), hashes.SHA256()).public_bytes(serialization.Encoding.PEM)
     # What follows the first certificate is its chain.
-    chain = "".join(f"{each}\n" for each in _CERTIFICATE.findall(like)[1:])
-    return Pair(certificate + chain.encode(), key.encode("latin-1") or pem(private))
+    chain = bundles.as_pem(*bundles.certificates(like)[1:])
+    return Pair(certificate + chain, key.encode("latin-1") or pem(private))
 
 
 def _load(certificate: str) -> x509.Certificate:

@@ -12,6 +12,7 @@ from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from scaler.errors import InputError
+from scaler.pki import bundles
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -26,7 +27,7 @@ CLIENT = ExtendedKeyUsageOID.CLIENT_AUTH
 
 
 class Pair(NamedTuple):
-    """A certificate and its private key, both PEM."""
+    """A certificate and its private key, both PEM; the file of a CA may have other certificates too."""
 
     certificate: bytes
     key: bytes
@@ -66,7 +67,7 @@ def new_ca(name: str, now: datetime) -> Pair:
 
 def issue(ca: Pair, subject: Subject, usages: Iterable[x509.ObjectIdentifier], now: datetime) -> Pair:
     """Create a key and a certificate for ``subject``, signed by ``ca``; it expires with the CA at the latest."""
-    issuer = x509.load_pem_x509_certificate(ca.certificate)
+    issuer = signing_certificate(ca)
     signer = serialization.load_pem_private_key(ca.key, password=None)
     if not isinstance(signer, ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey):
         raise InputError("the CA's key is neither ECDSA nor RSA")
@@ -80,6 +81,24 @@ def issue(ca: Pair, subject: Subject, usages: Iterable[x509.ObjectIdentifier], n
     if subject.dns or subject.addresses:
         builder = builder.add_extension(x509.SubjectAlternativeName(_alternatives(subject)), critical=False)
     return Pair(builder.sign(signer, hashes.SHA256()).public_bytes(serialization.Encoding.PEM), pem(key))
+
+
+def signing_certificate(ca: Pair, where: str = "the CA") -> x509.Certificate:
+    """Return the certificate in the file of ``ca`` that belongs to its key; raises InputError if there is none."""
+    try:
+        found = bundles.signer(ca.certificate, ca.key)
+    except TypeError as e:
+        raise InputError(f"{where}: the CA's key is encrypted", hint="scaler takes a plain key, mode 0600") from e
+    except ValueError as e:
+        raise InputError(f"{where}: not a PEM certificate and key: {e}") from e
+    if not bundles.certificates(ca.certificate):
+        raise InputError(f"{where}: not a PEM certificate and key: the file has no certificate that can be read")
+    if found is None:
+        raise InputError(
+            f"{where}: the CA's key does not belong to its certificate",
+            hint="the file may have a chain or several CAs, but one of them must be the certificate of this key",
+        )
+    return found
 
 
 def _identifier_of(
@@ -125,19 +144,14 @@ def public_key(private: bytes) -> bytes:
 
 def check_ca(where: str, ca: Pair, now: datetime) -> None:
     """Refuse a certificate that is not a CA's, does not match its key, or expires within 30 days."""
+    certificate = signing_certificate(ca, where)
     try:
-        certificate = x509.load_pem_x509_certificate(ca.certificate)
-        key = serialization.load_pem_private_key(ca.key, password=None)
         is_ca = _is_ca(certificate)
-    except TypeError as e:
-        raise InputError(f"{where}: the CA's key is encrypted", hint="scaler takes a plain key, mode 0600") from e
     except ValueError as e:
         raise InputError(f"{where}: not a PEM certificate and key: {e}") from e
-    if key.public_key() != certificate.public_key():
-        raise InputError(f"{where}: the CA's key does not belong to its certificate")
     if not is_ca:
         raise InputError(f"{where}: the certificate is not a CA's", hint="give the CA's own certificate and key")
-    if not isinstance(key, ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey):
+    if not isinstance(certificate.public_key(), ec.EllipticCurvePublicKey | rsa.RSAPublicKey):
         raise InputError(f"{where}: the CA's key is neither ECDSA nor RSA")
     left = certificate.not_valid_after_utc - now
     if left < timedelta(days=30):

@@ -6,11 +6,11 @@ import ipaddress
 from typing import TYPE_CHECKING
 
 from cryptography import x509
-from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives import serialization
 from cryptography.x509.oid import NameOID
 
 from scaler.errors import InputError
+from scaler.pki import bundles
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -40,11 +40,18 @@ def check_leaf(where: str, pair: Pair, authority: bytes, wanted: Iterable[str], 
     try:
         certificate = x509.load_pem_x509_certificate(pair.certificate)
         key = serialization.load_pem_private_key(pair.key, password=None)
-        certificate.verify_directly_issued_by(x509.load_pem_x509_certificate(authority))
-    except (InvalidSignature, ValueError, TypeError) as e:
+    except (ValueError, TypeError) as e:
         raise InputError(f"{where}: not a certificate of this cluster's CA with its unencrypted key: {e}") from e
+    if not bundles.issuer(pair.certificate, authority):
+        raise InputError(
+            f"{where}: not a certificate of this cluster's CA, but of {certificate.issuer.rfc4514_string()}",
+            hint="if that is a CA below the cluster's, append its certificate to the file",
+        )
     if key.public_key() != certificate.public_key():
-        raise InputError(f"{where}: the key does not belong to the certificate")
+        raise InputError(
+            f"{where}: the key does not belong to the certificate",
+            hint="in a file with a chain, the host's own certificate comes first",
+        )
     if not certificate.not_valid_before_utc <= now < certificate.not_valid_after_utc:
         begin, end = certificate.not_valid_before_utc, certificate.not_valid_after_utc
         raise InputError(f"{where}: not valid now, but from {begin} to {end}")

@@ -14,11 +14,10 @@ from typing import TYPE_CHECKING, Any
 
 from scaler.errors import ScalerError
 from scaler.gateways.files import write_atomically
-from scaler.gateways.kubeconfig import read
 from scaler.gateways.templates import render
 from scaler.gateways.threads import Threads
 from scaler.pki.certificates import Subject, new_key, pem, request
-from scaler.steps import signing
+from scaler.steps import cluster_ca, signing
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -66,14 +65,15 @@ class CredentialsIssued:
             context.kube.create(objects)
             signed = signing.signed(context, requests.values(), "kube-proxy's certificate")
             bound.result()
-        about = read(context.cluster.settings.admin_kubeconfig)
-        common = {"cluster_name": context.cluster.name, "ca": about.ca_data}
+        cas = {master: cluster_ca.for_node(context.cluster.settings, master=master) for master in (False, True)}
         for host in hosts:
+            ca = cas[context.is_master(host)]
+            common = {"cluster_name": context.cluster.name, "ca": base64.b64encode(ca).decode()}
             name, private = host.name, keys[host.name]
             endpoint = context.cluster.settings.endpoint_for(host, master=context.is_master(host))
             api = f"https://{endpoint}"
             directory = context.secrets(name)
-            write_atomically(directory / "ca.crt", base64.b64decode(about.ca_data), mode=0o600)
+            write_atomically(directory / "ca.crt", ca, mode=0o600)
             bootstrap = render(
                 "kubeconfig.j2", server=api, user="kubelet-bootstrap", token=".".join(tokens[name]), **common
             )

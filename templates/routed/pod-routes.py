@@ -37,9 +37,12 @@ def value(text, key):
 def connect(kubeconfig):
     """Return a connection to the API server the kubeconfig names."""
     text = open(kubeconfig).read()
-    context = ssl.create_default_context(cadata=base64.b64decode(value(text, "certificate-authority-data")).decode())
+    ca = base64.b64decode(value(text, "certificate-authority-data"))
+    context = ssl.create_default_context(cadata=ca.decode("ascii", "ignore"))
     # From Python 3.13 on a CA without key usage would be refused, as openssl makes them; Kubernetes takes it.
     context.verify_flags &= ~getattr(ssl, "VERIFY_X509_STRICT", 0)
+    # As Kubernetes does, trust a CA that is no root (VERIFY_X509_PARTIAL_CHAIN, unnamed before Python 3.10).
+    context.verify_flags |= 0x80000
     with tempfile.NamedTemporaryFile() as pair:
         for key in ("client-certificate-data", "client-key-data"):
             pair.write(base64.b64decode(value(text, key)))

@@ -2,6 +2,10 @@
 kube_controller_manager_pki: ""
 kube_controller_manager_extra_args: {}
 
+# The signer takes a file with exactly one certificate. If ca.crt has more, ca-signer.crt has the one of ca.key.
+_kube_controller_manager_has_chain: >-
+  {{ (lookup('ansible.builtin.file', _kube_controller_manager_ca, errors='ignore') or '').count('BEGIN CERT') > 1 }}
+_kube_controller_manager_ca: "{{ kube_controller_manager_pki or pki_dir | default(inventory_dir ~ '/pki') }}/ca.crt"
 _kube_controller_manager_bundle:
   files:
     - dest: "{{ bin_dir }}/kube-controller-manager"
@@ -19,6 +23,11 @@ _kube_controller_manager_bundle:
       when: "{{ kube_controller_manager_pki | length > 0 }}"
       mode: "0600"
       secret: true
+      keep: true
+      units: [kube-controller-manager.service]
+    - dest: /etc/kubernetes/pki/ca-signer.crt
+      src: "{{ kube_controller_manager_pki }}/ca-signer.crt"
+      when: "{{ kube_controller_manager_pki | length > 0 and _kube_controller_manager_has_chain }}"
       keep: true
       units: [kube-controller-manager.service]
     - dest: /etc/systemd/system/kube-controller-manager.service
