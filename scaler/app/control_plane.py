@@ -20,7 +20,7 @@ from scaler.plan.membership import Kind
 from scaler.plan.plan import ExistingNodes, Plan
 from scaler.plan.recipes.add_master import from_reference
 from scaler.plan.refused import must_be_possible
-from scaler.steps import etcd_health, membership
+from scaler.steps import cluster_ca, etcd_health, membership
 from scaler.steps.base import binaries_for, etcd_binaries, master_binaries, worker_binaries
 from scaler.steps.create_pki import must_be_private
 from scaler.steps.master_credentials import AUTHORITIES, leaves, read_pair
@@ -76,6 +76,8 @@ def inspect(
     addresses.must_be_known([*hosts, *lost, *addresses.control_plane(cluster)])
     if not cluster.settings.masters_from_reference:
         check_credentials(cluster, hosts, session)
+        if becomes == "masters":
+            cluster_ca.must_be_trusted(cluster.settings, hosts)
     _check_etcd_version(cluster)
     progress(f"reading cluster {cluster.name}: masters, load balancers, etcd for {etcd_health.HOLD_SECONDS:g} s")
     with Threads(3) as pool:

@@ -85,6 +85,14 @@ def _ssh_host(text: str) -> str:
     return str(ipaddress.ip_address(text)) if is_loopback(text) and "%" not in text else node_address(text)
 
 
+def _certificate_name(text: str) -> str:
+    if is_address(text) and "%" not in text:
+        return str(ipaddress.ip_address(text))
+    if not _DNS_NAME.fullmatch(canonical(text).removeprefix("*.")):
+        raise ValueError("is not an IP address or a DNS name")
+    return canonical(text)
+
+
 def _ssh_endpoint(text: str) -> str:
     host, port = _host_and_port(text)
     return join_host_port(_ssh_host(host), port)
@@ -132,6 +140,7 @@ def _endpoint(text: str) -> str:
 NodeName = Annotated[str, AfterValidator(_node_name)]
 Address = Annotated[str, AfterValidator(node_address)]
 SshHost = Annotated[str, AfterValidator(_ssh_host)]
+CertificateName = Annotated[str, AfterValidator(_certificate_name)]
 SshEndpoint = Annotated[str, AfterValidator(_ssh_endpoint)]
 Architecture = Literal["amd64", "arm64"]
 Network = Annotated[str, AfterValidator(_network)]

@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING
 
 from scaler.gateways.files import write_atomically
 from scaler.gateways.templates import render
-from scaler.pki.certificates import CLIENT, SERVER, Pair, Subject, issue
+from scaler.pki import bundles
+from scaler.pki.certificates import CLIENT, SERVER, Pair, Subject, issue, signing_certificate
 
 if TYPE_CHECKING:
     from datetime import datetime
@@ -23,7 +24,7 @@ AUTHORITIES = ("ca", "etcd-ca", "front-proxy-ca")
 
 def read_pair(directory: Path, name: str) -> Pair:
     """Read ``<name>.crt`` and ``<name>.key`` into memory."""
-    return Pair((directory / f"{name}.crt").read_bytes(), (directory / f"{name}.key").read_bytes())
+    return Pair(bundles.read(directory / f"{name}.crt"), bundles.read(directory / f"{name}.key"))
 
 
 def apiserver_subject(cluster: Cluster, host: Host) -> Subject:
@@ -89,10 +90,12 @@ def write(cluster: Cluster, host: Host, target: Path, now: datetime, *, etcd_onl
         _put(target, name, read_pair(ready, name) if given else issue(issuer, subject, usages, now))
     if etcd_only:
         for name in ("ca", "etcd-ca"):
-            write_atomically(target / f"{name}.crt", (pki / f"{name}.crt").read_bytes(), mode=0o600)
+            write_atomically(target / f"{name}.crt", bundles.read(pki / f"{name}.crt"), mode=0o600)
         return
     for name in (*(f"{a}.crt" for a in AUTHORITIES), "ca.key", "sa.pub", "sa.key", "encryption.yaml"):
-        write_atomically(target / name, (pki / name).read_bytes(), mode=0o600)
+        write_atomically(target / name, bundles.read(pki / name), mode=0o600)
+    # The controller manager signs only with a file of one certificate; it gets this one if ca.crt has more.
+    write_atomically(target / "ca-signer.crt", bundles.as_pem(signing_certificate(ca)), mode=0o600)
     local = f"https://{host.address}:6443"
     for name in ("controller-manager", "scheduler"):
         pair = issue(ca, Subject(f"system:kube-{name}"), [CLIENT], now)
@@ -101,7 +104,7 @@ def write(cluster: Cluster, host: Host, target: Path, now: datetime, *, etcd_onl
 
 def kubeconfig(cluster: Cluster, user: str, pair: Pair, server: str) -> bytes:
     """Return a kubeconfig for ``user`` against ``server``."""
-    ca = (cluster.settings.pki_dir / "ca.crt").read_bytes()
+    ca = bundles.read(cluster.settings.pki_dir / "ca.crt")
     text = render(
         "kubeconfig.j2",
         cluster_name=cluster.name,
