@@ -57,12 +57,13 @@ class Seen(Value):
 
     ``uid`` is that of the Node, empty if the Node was not found. ``machine_id`` is that of the host; for a
     permanently lost host, it is the one that its Node has. A host without scaler's ``receipt`` was set up by another
-    installer.
+    installer; ``credentials`` are the files that are deleted on such a host.
     """
 
     uid: str = ""
     machine_id: str = ""
     receipt: bool = True
+    credentials: tuple[str, ...] = ()
 
 
 class AnyPlan(Value):
