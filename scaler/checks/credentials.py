@@ -13,6 +13,7 @@ import yaml
 
 from scaler.gateways import host_script
 from scaler.model.base import Value
+from scaler.pki import bundles
 from scaler.pki.names import rights
 
 if TYPE_CHECKING:
@@ -34,7 +35,6 @@ OF_NODES = (
 # Home directories may be shared with other machines, and an installer may have the only copy of the files that a
 # cluster was created with.
 OF_OTHERS = ("/home/*/.kube", "/etc/kubeasz", "/opt/k8s", "/etc/etcd", "/opt/etcd", "/etc/ssl/etcd", "/etc/calico")
-_CERTIFICATE = re.compile(r"-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----")
 _SECRETS = ("client-key-data", "client-key", "token", "tokenFile", "password", "exec", "auth-provider")
 _PRIVATE = "PRIVATE KEY-----"
 _LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
@@ -72,8 +72,7 @@ class ClusterIdentity(NamedTuple):
 
     def signs(self, clusters: Iterable[tuple[str, str]]) -> list[bool]:
         """Return for each of ``clusters`` whether it is this one."""
-        cas = _certificates(self.ca)
-        return [bool(_certificates(ca) & cas) if ca else server == self.server for ca, server in clusters]
+        return [bundles.same_cluster(ca, self.ca) if ca else server == self.server for ca, server in clusters]
 
 
 class _Kubeconfig(NamedTuple):
@@ -174,10 +173,6 @@ def _pem(fields: Mapping[str, Any], name: str, where: PurePosixPath, files: Mapp
     return files.get(str(where / fields[name]), "") if fields.get(name) else ""
 
 
-def _certificates(text: str) -> set[str]:
-    return {"".join(found.split()) for found in _CERTIFICATE.findall(text)}
-
-
 def _is_kubelets(path: str, parts: Parts) -> bool:
     """Return whether ``path`` is a key that the kubelet manages, or its serving key in a directory of Kubernetes."""
     file = PurePosixPath(path)
@@ -191,10 +186,10 @@ def _below(path: str, places: Iterable[str]) -> bool:
 
 def _beside(path: str, files: Mapping[str, str]) -> str:
     """Return the certificate of the key at ``path``: from the same file, or from one with a matching name."""
-    if _certificates(files[path]):
+    if bundles.certificates(files[path]):
         return files[path]
     stem = re.sub(r"([-_.]key)?\.(pem|key)$", "", path)
-    return next((text for name in _names(stem) if _certificates(text := files.get(name, ""))), "")
+    return next((text for name in _names(stem) if bundles.certificates(text := files.get(name, ""))), "")
 
 
 def _names(stem: str) -> Iterator[str]:
