@@ -33,9 +33,11 @@ Hosts = Annotated[
     ),
 ]
 Name = Annotated[str, typer.Option(help="The name of a new host, which is given by its address or DNS name.")]
-User = Annotated[str, typer.Option(help="With --name: the SSH user.")]
-SshPort = Annotated[int, typer.Option(metavar="PORT", help="With --name: the SSH port.")]
-Key = Annotated[Path | None, typer.Option(help="With --name: the SSH private key.")]
+User = Annotated[str, typer.Option(help="With --name: the SSH user. Default: the inventory's, or root.")]
+SshPort = Annotated[
+    int | None, typer.Option(metavar="PORT", help="With --name: the SSH port. Default: the inventory's, or 22.")
+]
+Key = Annotated[Path | None, typer.Option(help="With --name: the SSH private key. Default: the inventory's.")]
 NodeIp = Annotated[
     str, typer.Option(metavar="ADDRESS", help="With --name: its address in the cluster, if not the one for SSH.")
 ]
@@ -44,9 +46,17 @@ Yes = Annotated[bool, typer.Option("--yes", "-y", help="Do not prompt for confir
 PlanOnly = Annotated[bool, typer.Option("--plan", help="Show what would be done, change nothing.")]
 Nodes = Annotated[list[str], typer.Argument(metavar="NODE...", help="Names of the nodes.", autocompletion=names.hosts)]
 Timeout = Annotated[str, typer.Option(metavar="DURATION", help="Timeout for draining one node: 300, 5m, 1h30m.")]
-Force = Annotated[bool, typer.Option("--force", help="Also delete pods not managed by a controller.")]
+Force = Annotated[
+    bool,
+    typer.Option(
+        "--force", help="Also delete pods without a controller, and those that run once, like a Job's last try."
+    ),
+]
 EmptyDir = Annotated[
-    bool, typer.Option("--delete-emptydir-data", help="Also evict pods with emptyDir volumes; their data is deleted.")
+    bool, typer.Option("--delete-emptydir-data", help="Accept the loss of emptyDir and local volumes.")
+]
+AllowPending = Annotated[
+    bool, typer.Option("--allow-pending", help="Also evict pods that fit on no other node; they stay Pending.")
 ]
 KeepCordon = Annotated[bool, typer.Option("--keep-cordon", help="Leave a node cordoned that could not be drained.")]
 Dead = Annotated[bool, typer.Option("--dead", help="The hosts are permanently lost: verified, and never contacted.")]
@@ -73,7 +83,13 @@ Verify = Annotated[
 
 
 def drain_of(
-    timeout: str, *, force: bool, delete_emptydir_data: bool, ignore_daemonsets: bool, keep_cordon: bool
+    timeout: str,
+    *,
+    force: bool,
+    delete_emptydir_data: bool,
+    ignore_daemonsets: bool,
+    keep_cordon: bool,
+    allow_pending: bool = False,
 ) -> Drain:
     """Return the options for draining nodes; raises InputError if ``timeout`` is no duration."""
     from scaler.model.durations import of_option
@@ -85,4 +101,5 @@ def drain_of(
         delete_emptydir_data=delete_emptydir_data,
         ignore_daemonsets=ignore_daemonsets,
         keep_cordon=keep_cordon,
+        allow_pending=allow_pending,
     )

@@ -7,6 +7,7 @@ from typing import Annotated
 import typer
 
 from scaler.cli.options import (
+    AllowPending,
     Autoscaler,
     Cluster,
     DaemonSets,
@@ -41,6 +42,7 @@ def remove_node(
     timeout: Timeout = "300",
     force: Force = False,
     delete_emptydir_data: EmptyDir = False,
+    allow_pending: AllowPending = False,
     ignore_daemonsets: DaemonSets = True,
     keep_cordon: KeepCordon = False,
     max_unavailable: Annotated[int, typer.Option(min=1, help="Maximum number of nodes to drain in parallel.")] = 1,
@@ -75,6 +77,7 @@ def remove_node(
             delete_emptydir_data=delete_emptydir_data,
             ignore_daemonsets=ignore_daemonsets,
             keep_cordon=keep_cordon,
+            allow_pending=allow_pending,
         )
         known = read_managed(cluster)
         if known is not None:

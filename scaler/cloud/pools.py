@@ -5,7 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.cloud import recipes
-from scaler.cloud.remove_nodes import inspect, seen_and_pods
+from scaler.cloud.remove_nodes import inspect, seen_nodes
+from scaler.engine.pod_evictions import check_drain
 from scaler.errors import GuardError, InputError
 from scaler.model.pools import Autoscaling, PoolSpec
 
@@ -38,8 +39,9 @@ def delete(session: CloudSession, ref: str, drain: Drain) -> PoolPlan:
         raise GuardError(f"{pool.name} is the last pool: nothing of the cluster would run anywhere")
     state = inspect(session)
     names = [node.name for node in state.nodes if node.metadata.labels.get(pool.label) == pool.value]
-    seen, pods = seen_and_pods(session, state, names, drain)
-    return recipes.delete(session.name, pool, seen=seen, pods=pods, drain=drain)
+    drained = check_drain(session, state, names, drain)
+    plan = recipes.delete(session.name, pool, seen=seen_nodes(state, names), pods=drained.pods, drain=drain)
+    return plan.model_copy(update={"warnings": (*plan.warnings, *drained.warnings)})
 
 
 def autoscale(session: CloudSession, ref: str, *, low: int | None, high: int | None, off: bool) -> PoolPlan:

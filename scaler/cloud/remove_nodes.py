@@ -9,21 +9,19 @@ from scaler.cloud.machines import Machines
 from scaler.cloud.recipes import Removal
 from scaler.cloud.session import api_version
 from scaler.engine import unknown_names
-from scaler.engine.pod_evictions import may_move, pods_of
+from scaler.engine.pod_evictions import check_drain
 from scaler.errors import InputError
 from scaler.gateways import kube
-from scaler.model.inventory import Subject
 from scaler.model.state import ClusterState
 from scaler.plan.plan import Seen
 from scaler.plan.pool_plan import Machine
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
+    from collections.abc import Callable, Iterable, Mapping, Sequence
 
     from scaler.cloud.session import CloudSession
     from scaler.model.pools import Instance, Pool
     from scaler.plan.plan import Drain
-    from scaler.plan.pods import Leaving
     from scaler.plan.pool_plan import Autoscaler, PoolPlan
 
 
@@ -81,15 +79,10 @@ def inspect(session: CloudSession) -> ClusterState:
     return ClusterState(server_version=api_version(session.kube), nodes=tuple(kube.nodes(session.kube)))
 
 
-def seen_and_pods(
-    session: CloudSession, state: ClusterState, names: Sequence[str], drain: Drain
-) -> tuple[dict[str, Seen], tuple[Leaving, ...]]:
-    """Return the UIDs of the Nodes called ``names``, and their pods; refuse losses that ``drain`` does not allow."""
-    there = [node for name in names if (node := state.node(name))]
-    pods = pods_of(session, state, [Subject(name=node.name) for node in there])
-    may_move(pods, drain)
+def seen_nodes(state: ClusterState, names: Iterable[str]) -> dict[str, Seen]:
+    """Return the UIDs of the Nodes called ``names``."""
     # Identify a Node only by its UID, not by its machine ID: a Node of the same name may be on another machine.
-    return {node.name: Seen(uid=node.metadata.uid) for node in there}, pods
+    return {name: Seen(uid=node.metadata.uid) for name in names if (node := state.node(name))}
 
 
 def _plan(
@@ -103,12 +96,12 @@ def _plan(
     absent: tuple[str, ...],
 ) -> PoolPlan:
     theirs = {machine.pool: machines.pools[machine.pool] for machine in found.values()}
-    seen, pods = seen_and_pods(session, state, list(found), drain)
+    drained = check_drain(session, state, found, drain)
     warnings = unknown_names.warnings(session.name, absent, "nodes", [node.name for node in state.nodes])
-    warnings += machines.warnings(found)
+    warnings += [*machines.warnings(found), *drained.warnings]
     if found and not any(node.takes_pods and node.name not in found for node in state.nodes):
         warnings.append("no node is left that takes pods: what moves off waits for one")
-    going = Removal(machines.in_order(found), theirs, seen, pods, absent, tuple(warnings))
+    going = Removal(machines.in_order(found), theirs, seen_nodes(state, found), drained.pods, absent, tuple(warnings))
     for pool_id, size in going.sizes().items():
         cluster_autoscaler.must_be_there(session, theirs[pool_id], autoscaler)
         recipes.may_lose(theirs[pool_id], size, autoscaler)

@@ -1,41 +1,65 @@
-"""Find out what happens to the pods of nodes that are removed, and check that the drain options allow it."""
+"""Read what a drain depends on, predict it, and refuse it if its options do not allow the result."""
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from scaler.errors import PreflightError
 from scaler.gateways import pods
-from scaler.gateways.threads import Threads
-from scaler.plan import pods as fates
+from scaler.plan.drain import obstacles
+from scaler.plan.drain.forecast import Forecast, forecast
+from scaler.plan.plan import Drain
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Iterable
 
     from scaler.engine.runner import Runner
-    from scaler.model.inventory import Subject
     from scaler.model.state import ClusterState
-    from scaler.plan.plan import Drain
-    from scaler.plan.pods import Leaving
+    from scaler.model.workload import Workload
+
+# In a cluster with more nodes, the pods of all are read only if the newest ones have too little room.
+_MANY, _NEWEST = 100, 16
 
 
-def pods_of(
-    session: Runner, state: ClusterState, hosts: Sequence[Subject], *, joining: bool = False
-) -> tuple[Leaving, ...]:
-    """Return what happens to each pod on the hosts' Nodes; with ``joining``, another node is added before."""
-    names = [host.name for host in hosts if state.node(host.name)]
-    if not names:
-        return ()
-    tied = fates.tied_claims(pods.persistent_volumes(session.kube))
-    staying = None if joining else [node for node in state.nodes if node.name not in names]
-    with Threads(8) as pool:
-        here = pool.map(lambda name: pods.on_node(session.kube, name), names)
-        return fates.leaving([pod for several in here for pod in several], tied, staying)
+def read_workload(session: Runner, state: ClusterState, names: Iterable[str] | None = None) -> Workload:
+    """Return the workload with the pods of the nodes called ``names``, or of all nodes."""
+    masters = frozenset(host.name for host in getattr(session.cluster, "masters", ()))
+    return replace(pods.workload(session.kube, state.nodes, names), masters=masters)
 
 
-def may_move(moving: Sequence[Leaving], drain: Drain) -> None:
-    """Raise PreflightError if a pod would lose something that the options in ``drain`` do not allow."""
-    missing = fates.missing(moving, drain)
-    if missing:
-        lines = [f"{fates.WHY[option]}: {', '.join(names)}" for option, names in missing.items()]
-        raise PreflightError("\n".join(lines), hint=f"say {' '.join(missing)} if that may be; nothing was changed")
+def check_drain(
+    session: Runner,
+    state: ClusterState,
+    names: Iterable[str],
+    drain: Drain,
+    *,
+    dead: bool = False,
+    joining: bool = False,
+) -> Forecast:
+    """Return the forecast for those of ``names`` that have a Node; raises PreflightError if it has obstacles.
+
+    The pods of ``dead`` nodes are lost already, so nothing is refused. With ``joining`` a node is added before.
+    """
+    leaving = {name for name in names if state.node(name)}
+    if not leaving:
+        return Forecast()
+    workload = read_workload(session, state, leaving)
+    result = forecast(workload, leaving, drain, joining=joining)
+    if not result.fits and len(state.nodes) > _MANY:
+        usable = [node for node in state.nodes if node.takes_pods and node.name not in leaving]
+        newest = sorted(usable, key=lambda node: str(node.metadata.created))[-_NEWEST:]
+        sample = pods.by_node(session.kube, state.nodes, [node.name for node in newest])
+        result = forecast(replace(workload, pods={**workload.pods, **sample}), leaving, drain)
+    if not result.fits:
+        result = forecast(replace(workload, pods=pods.by_node(session.kube, state.nodes)), leaving, drain)
+    if not dead:
+        obstacles.refuse(result.obstacles)
+    return result
+
+
+def pods_of(session, state, hosts, *, joining=False):  # noqa
+    return check_drain(session, state, [h.name for h in hosts], Drain(), dead=True, joining=joining).pods
+
+
+def may_move(moving, drain):  # noqa
+    obstacles.refuse([*obstacles.of_pods(moving, drain)])

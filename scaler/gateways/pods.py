@@ -1,4 +1,4 @@
-"""List and evict pods through kubectl, and read the PodDisruptionBudgets and volumes that a drain waits for."""
+"""List and evict pods through kubectl, and read the budgets, volumes and Jobs that a drain depends on."""
 
 from __future__ import annotations
 
@@ -6,22 +6,60 @@ import json
 from typing import TYPE_CHECKING
 
 from scaler.gateways.kube import KubeError
+from scaler.gateways.threads import Threads
 from scaler.model import versions
-from scaler.model.pods import Attachment, Budget, PersistentVolume, Pod
+from scaler.model.batch_jobs import BatchJob
+from scaler.model.budgets import Budget
+from scaler.model.pods import Pod
+from scaler.model.volumes import Attachment, PersistentVolume
+from scaler.model.workload import Workload
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Sequence
 
     from scaler.gateways.kube import JsonObject, Kube
     from scaler.model.pods import Owner
+    from scaler.model.state import Node
 
 _NOT_FOUND = "(NotFound)"
+_AT_ONCE = 8
+_ALL_PODS_SECONDS = 600
 
 
 def on_node(kube: Kube, node: str) -> list[Pod]:
     """Return every pod of ``node``."""
     output = kube.call(["get", "pods", "--all-namespaces", f"--field-selector=spec.nodeName={node}", "-o", "json"])
     return [Pod.model_validate(each) for each in json.loads(output)["items"]]
+
+
+def by_node(kube: Kube, nodes: Sequence[Node], names: Iterable[str] | None = None) -> dict[str, list[Pod]]:
+    """Return the pods of the nodes called ``names``, or of all ``nodes``."""
+    if names is not None:
+        chosen = list(names)
+        with Threads(_AT_ONCE) as pool:
+            return dict(zip(chosen, pool.map(lambda name: on_node(kube, name), chosen), strict=True))
+    found: dict[str, list[Pod]] = {node.name: [] for node in nodes}
+    for item in json.loads(kube.call(["get", "pods", "-A", "-o", "json"], timeout=_ALL_PODS_SECONDS))["items"]:
+        if item["spec"].get("nodeName") in found:
+            found[item["spec"]["nodeName"]].append(Pod.model_validate(item))
+    return found
+
+
+def workload(kube: Kube, nodes: Sequence[Node], names: Iterable[str] | None = None) -> Workload:
+    """Return the pods of the nodes called ``names``, or of all ``nodes``, with all volumes and budgets."""
+    with Threads(2) as pool:
+        volumes, guards = pool.submit(persistent_volumes, kube), pool.submit(budgets, kube)
+        found = by_node(kube, nodes, names)
+        owners = jobs(kube, (pod for several in found.values() for pod in several))
+        return Workload(nodes, found, volumes.result(), guards.result(), owners)
+
+
+def jobs(kube: Kube, pods: Iterable[Pod]) -> list[BatchJob]:
+    """Return every Job, if one of ``pods`` runs for a Job."""
+    if not any(pod.owner and pod.owner.kind == "Job" and not pod.finished for pod in pods):
+        return []
+    output = kube.call(["get", "jobs.batch", "-A", "-o", "json"])
+    return [BatchJob.model_validate(each) for each in json.loads(output)["items"]]
 
 
 def named(kube: Kube, namespace: str, name: str) -> Pod | None:

@@ -1,19 +1,21 @@
-"""Pods, volumes and PodDisruptionBudgets as read from the API; only the fields that scaler uses."""
+"""Pods as read from the API; only the fields that scaler uses."""
 
 from __future__ import annotations
 
-import math
 from datetime import datetime  # noqa: TC003 - pydantic reads it
 from typing import Any
 
-from pydantic import Field
+from pydantic import AliasPath, Field
 
+from scaler.model.resources import HOST_PORT, ONE, Resources
+from scaler.model.selectors import NodeSelector, Selector  # noqa: TC001 - pydantic reads it
 from scaler.model.state import ApiObject, Condition, Meta
 
 HOSTNAME = "kubernetes.io/hostname"
 MIRROR = "kubernetes.io/config.mirror"
 # The label of the namespace for smoke tests, and of all objects that they create.
 VERIFICATION = {"app": "scaler-verify"}
+_REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 
 
 class Owner(ApiObject):
@@ -47,6 +49,7 @@ class Volume(ApiObject):
     empty_dir: dict[str, Any] | None = Field(default=None, alias="emptyDir")
     host_path: dict[str, Any] | None = Field(default=None, alias="hostPath")
     claim: Claimed | None = Field(default=None, alias="persistentVolumeClaim")
+    ephemeral: dict[str, Any] | None = None
 
 
 class Toleration(ApiObject):
@@ -58,6 +61,45 @@ class Toleration(ApiObject):
     effect: str = ""
 
 
+class ContainerPort(ApiObject):
+    """One port of a container."""
+
+    on_host: int = Field(default=0, alias="hostPort")
+    host_address: str = Field(default="", alias="hostIP")
+    protocol: str = "TCP"
+
+
+class Container(ApiObject):
+    """A container; an init container with the restart policy Always is a sidecar."""
+
+    requests: dict[str, str] = Field(default={}, validation_alias=AliasPath("resources", "requests"))
+    ports: tuple[ContainerPort, ...] = ()
+    restart_policy: str = Field(default="", alias="restartPolicy")
+
+
+class PodTerm(ApiObject):
+    """One term of an affinity or anti-affinity to other pods."""
+
+    selector: Selector | None = Field(default=None, alias="labelSelector")
+    topology: str = Field(alias="topologyKey")
+    namespaces: tuple[str, ...] = ()
+    namespace_selector: Selector | None = Field(default=None, alias="namespaceSelector")
+
+
+class Affinity(ApiObject):
+    """The rules of a Pod's affinity that the scheduler must follow."""
+
+    nodes: NodeSelector | None = Field(default=None, validation_alias=AliasPath("nodeAffinity", _REQUIRED))
+    near: tuple[PodTerm, ...] = Field(default=(), validation_alias=AliasPath("podAffinity", _REQUIRED))
+    apart: tuple[PodTerm, ...] = Field(default=(), validation_alias=AliasPath("podAntiAffinity", _REQUIRED))
+
+
+class Spread(ApiObject):
+    """One of a Pod's topologySpreadConstraints."""
+
+    otherwise: str = Field(default="", alias="whenUnsatisfiable")
+
+
 class PodSpec(ApiObject):
     """spec of a Pod."""
 
@@ -66,8 +108,15 @@ class PodSpec(ApiObject):
     restart_policy: str = Field(default="Always", alias="restartPolicy")
     grace_seconds: int = Field(default=30, alias="terminationGracePeriodSeconds")
     node_selector: dict[str, str] = Field(default={}, alias="nodeSelector")
-    affinity: dict[str, Any] = Field(default={})
+    affinity: Affinity = Affinity()
     tolerations: tuple[Toleration, ...] = ()
+    spread: tuple[Spread, ...] = Field(default=(), alias="topologySpreadConstraints")
+    priority: int = 0
+    containers: tuple[Container, ...] = ()
+    init_containers: tuple[Container, ...] = Field(default=(), alias="initContainers")
+    requests: dict[str, str] = Field(default={}, validation_alias=AliasPath("resources", "requests"))
+    overhead: dict[str, str] = Field(default={})
+    devices: tuple[dict[str, Any], ...] = Field(default=(), alias="resourceClaims")
 
 
 class PodStatus(ApiObject):
@@ -114,125 +163,37 @@ class Pod(ApiObject):
         """Return whether it is Ready and not being deleted, or has succeeded."""
         return self.status.phase == "Succeeded" or (self.ready and self.metadata.deleted is None)
 
-
-class Expression(ApiObject):
-    """One of the matchExpressions of a label selector."""
-
-    key: str
-    operator: str
-    values: tuple[str, ...] = ()
-
-    def holds(self, labels: dict[str, str]) -> bool:
-        """Return whether ``labels`` match it."""
-        value = labels.get(self.key)
-        return {
-            "In": value in self.values,
-            "NotIn": value not in self.values,
-            "Exists": value is not None,
-            "DoesNotExist": value is None,
-            # Only in node affinity.
-            "Gt": _number(value) > _number(*self.values[:1]),
-            "Lt": _number(value) < _number(*self.values[:1]),
-        }.get(self.operator, False)
-
-
-def _number(text: str | None = None) -> float:
-    """Return a label's value as a number; NaN if it is none, which is neither greater nor less than any number."""
-    return int(text) if text and text.removeprefix("-").isdecimal() else math.nan
-
-
-class Selector(ApiObject):
-    """A label selector."""
-
-    labels: dict[str, str] = Field(default={}, alias="matchLabels")
-    expressions: tuple[Expression, ...] = Field(default=(), alias="matchExpressions")
-
-    def selects(self, labels: dict[str, str]) -> bool:
-        """Return whether an object with ``labels`` is selected."""
-        named = all(labels.get(key) == value for key, value in self.labels.items())
-        return named and all(each.holds(labels) for each in self.expressions)
-
-
-class BudgetSpec(ApiObject):
-    """spec of a PodDisruptionBudget."""
-
-    selector: Selector | None = None
-
-
-class BudgetStatus(ApiObject):
-    """status of a PodDisruptionBudget."""
-
-    allowed: int = Field(default=0, alias="disruptionsAllowed")
-    healthy: int = Field(default=0, alias="currentHealthy")
-    desired: int = Field(default=0, alias="desiredHealthy")
-
-
-class Budget(ApiObject):
-    """A PodDisruptionBudget."""
-
-    metadata: PodMeta
-    spec: BudgetSpec = BudgetSpec()
-    status: BudgetStatus = BudgetStatus()
+    @property
+    def unschedulable(self) -> bool:
+        """Return whether the scheduler has found no node for it."""
+        return any(c.type == "PodScheduled" and c.reason == "Unschedulable" for c in self.status.conditions)
 
     @property
-    def display_name(self) -> str:
-        """Return its name, with the current and the required number of healthy pods."""
-        return (
-            f"PodDisruptionBudget {self.metadata.namespace}/{self.metadata.name} "
-            f"({self.status.healthy} healthy, {self.status.desired} wanted)"
-        )
-
-    def guards(self, pod: Pod) -> bool:
-        """Return whether the budget applies to ``pod``."""
-        if self.metadata.namespace != pod.metadata.namespace or self.spec.selector is None:
-            return False
-        return self.spec.selector.selects(pod.metadata.labels)
-
-
-class Claim(ApiObject):
-    """The claim to which a PersistentVolume is bound."""
-
-    name: str = ""
-    namespace: str = ""
-
-
-class PersistentVolumeSpec(ApiObject):
-    """spec of a PersistentVolume."""
-
-    claim: Claim | None = Field(default=None, alias="claimRef")
-    local: dict[str, Any] | None = None
-    affinity: dict[str, Any] = Field(default={}, alias="nodeAffinity")
-
-
-class PersistentVolume(ApiObject):
-    """A PersistentVolume."""
-
-    metadata: Meta
-    spec: PersistentVolumeSpec = PersistentVolumeSpec()
+    def placeholder(self) -> bool:
+        """Return whether it has a negative priority, so that any ordinary pod takes its place."""
+        return self.spec.priority < 0
 
     @property
-    def tied(self) -> bool:
-        """Return whether only one node can use the volume."""
-        terms = self.spec.affinity.get("required", {}).get("nodeSelectorTerms", [])
-        keys = {each.get("key") for term in terms for each in term.get("matchExpressions", [])}
-        return self.spec.local is not None or HOSTNAME in keys
+    def claims(self) -> tuple[str, ...]:
+        """Return NAMESPACE/NAME of the PersistentVolumeClaims that outlast it."""
+        return tuple(f"{self.metadata.namespace}/{each.claim.name}" for each in self.spec.volumes if each.claim)
 
-
-class AttachmentSource(ApiObject):
-    """The attached volume."""
-
-    volume: str = Field(default="", alias="persistentVolumeName")
-
-
-class AttachmentSpec(ApiObject):
-    """spec of a VolumeAttachment."""
-
-    node: str = Field(default="", alias="nodeName")
-    source: AttachmentSource = AttachmentSource()
-
-
-class Attachment(ApiObject):
-    """A VolumeAttachment."""
-
-    metadata: Meta
-    spec: AttachmentSpec = AttachmentSpec()
+    @property
+    def requests(self) -> Resources:
+        """Return what the scheduler reserves for it on a node, with its place among the pods and its host ports."""
+        running, starting = Resources(), []
+        for container in self.spec.init_containers:
+            step = Resources(running)
+            step.add(Resources.of(container.requests))
+            starting.append(step)
+            if container.restart_policy == "Always":
+                running = Resources(step)
+        for container in self.spec.containers:
+            running.add(Resources.of(container.requests))
+        phases = (running, *starting)
+        total = Resources({name: max(each[name] for each in phases) for phase in phases for name in phase})
+        total.update(Resources.of(self.spec.requests), pods=ONE)
+        total.add(Resources.of(self.spec.overhead))
+        for port in (port for container in self.spec.containers for port in container.ports if port.on_host):
+            total[f"{HOST_PORT}{port.host_address}:{port.on_host}/{port.protocol}".replace(" :", " ")] = ONE
+        return Resources({name: value for name, value in total.items() if value})

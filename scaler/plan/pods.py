@@ -1,4 +1,4 @@
-"""Sort the pods of a node that is removed by what happens to them, and find the data that they lose."""
+"""What happens to the pods of a node that is removed, as a plan records and prints it."""
 
 from __future__ import annotations
 
@@ -7,16 +7,9 @@ from typing import TYPE_CHECKING, Any
 
 from scaler.model.base import Value
 from scaler.model.names import NodeName
-from scaler.plan import scheduling
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Sequence
-
-    from scaler.model.pods import PersistentVolume, Pod
-    from scaler.model.state import Node
-    from scaler.plan.plan import Drain
-
-FORCE, EMPTYDIR, DAEMONSETS = "--force", "--delete-emptydir-data", "--ignore-daemonsets"
+    from collections.abc import Iterable, Sequence
 
 
 class Fate(StrEnum):
@@ -25,6 +18,7 @@ class Fate(StrEnum):
     moves = "started again on another node"
     ordered = "moved in reverse order, each waited for on its new node"
     bare = "deleted: no controller starts it again"
+    once = "deleted: it runs once, and its work is lost"
     daemon = "a DaemonSet's: left until the node ends"
     mirror = "a static pod: ends with its kubelet"
     finished = "has ended already"
@@ -33,7 +27,9 @@ class Fate(StrEnum):
 class Leaving(Value):
     """One pod of a node that is removed; ``loses`` names its volumes whose data is lost with the node.
 
-    With ``pending`` its controller creates it again, but no remaining node accepts it.
+    With ``pending`` its controller creates it again, but it fits on no node that stays. Otherwise ``room_on`` is a node
+    with room for it, which other pods may take first if it is ``tight``. ``reason`` is why it does not run again, or
+    may not.
     """
 
     node: NodeName
@@ -45,6 +41,10 @@ class Leaving(Value):
     loses: tuple[str, ...] = ()
     on_host: tuple[str, ...] = ()
     pending: bool = False
+    room_on: str = ""
+    tight: bool = False
+    reason: str = ""
+    tolerates_cordon: bool = False
 
     @property
     def key(self) -> str:
@@ -68,78 +68,6 @@ class Leaving(Value):
         return int(number) if number.isdecimal() else -1
 
 
-def leaving(
-    pods: Iterable[Pod], tied: Collection[tuple[str, str]], staying: Collection[Node] | None = None
-) -> tuple[Leaving, ...]:
-    """Return what happens to each of ``pods`` when its node is removed.
-
-    ``tied`` are the claims, by namespace and name, whose volume is on the node. ``staying`` are the nodes on which the
-    pods may start again; None if these are not known yet.
-    """
-    return tuple(sorted((_leaving(pod, tied, staying) for pod in pods), key=lambda each: (each.node, each.key)))
-
-
-def _leaving(pod: Pod, tied: Collection[tuple[str, str]], staying: Collection[Node] | None) -> Leaving:
-    loses = [f"emptyDir {volume.name}" for volume in pod.spec.volumes if volume.empty_dir is not None]
-    claims = [volume.claim.name for volume in pod.spec.volumes if volume.claim]
-    bound = [name for name in claims if (pod.metadata.namespace, name) in tied]
-    loses += [f"local volume of claim {name}" for name in bound]
-    owner, fate = pod.owner, _fate(pod)
-    accepted = staying is None or (not bound and any(scheduling.accepts(node, pod) for node in staying))
-    return Leaving(
-        node=pod.spec.node,
-        namespace=pod.metadata.namespace,
-        name=pod.metadata.name,
-        uid=pod.metadata.uid,
-        fate=fate,
-        owner=f"{owner.kind}/{owner.name}" if owner else "",
-        loses=tuple(loses),
-        on_host=tuple(str(v.host_path.get("path", "")) for v in pod.spec.volumes if v.host_path is not None),
-        pending=fate in {Fate.moves, Fate.ordered} and not accepted,
-    )
-
-
-def _fate(pod: Pod) -> Fate:
-    if pod.mirror:
-        return Fate.mirror
-    if pod.finished:
-        return Fate.finished
-    if pod.owner is None:
-        return Fate.bare
-    return {"DaemonSet": Fate.daemon, "StatefulSet": Fate.ordered}.get(pod.owner.kind, Fate.moves)
-
-
-def tied_claims(volumes: Iterable[PersistentVolume]) -> set[tuple[str, str]]:
-    """Return the claims, by namespace and name, whose volume is not available on any other node."""
-    return {(v.spec.claim.namespace, v.spec.claim.name) for v in volumes if v.tied and v.spec.claim}
-
-
-def missing(pods: Iterable[Leaving], drain: Drain) -> dict[str, tuple[str, ...]]:
-    """Return the options that ``pods`` need and that are not set in ``drain``, each with the pods that need it."""
-    needed: dict[str, list[str]] = {}
-    for pod in pods:
-        if pod.fate is Fate.bare and not drain.force:
-            needed.setdefault(FORCE, []).append(pod.key)
-        if pod.fate is Fate.daemon and not drain.ignore_daemonsets:
-            needed.setdefault(DAEMONSETS, []).append(pod.key)
-        if pod.loses and not pod.stays and not drain.delete_emptydir_data:
-            needed.setdefault(EMPTYDIR, []).append(f"{pod.key} ({', '.join(pod.loses)})")
-    return {option: tuple(names) for option, names in needed.items()}
-
-
-WHY = {
-    FORCE: "no controller starts these again",
-    DAEMONSETS: "these are a DaemonSet's and end with the node",
-    EMPTYDIR: "these lose data that is on the node",
-}
-
-
-def refusal(pods: Iterable[Leaving], drain: Drain) -> str:
-    """Return which pods ``drain`` may not remove, and the options that allow it; empty if it may remove all."""
-    lines = missing(pods, drain)
-    return "; ".join(f"{WHY[option]}: {', '.join(names)} ({option})" for option, names in lines.items())
-
-
 def as_lines(pods: Sequence[Leaving]) -> list[str]:
     """Return lines for the output: for each node, what happens to its pods, with one line for each kind."""
     lines = []
@@ -152,13 +80,26 @@ def as_lines(pods: Sequence[Leaving]) -> list[str]:
         pending = [_named(pod) for pod in here if pod.pending]
         if pending:
             lines.append(f"{node}: stay Pending, since no other node accepts them: {', '.join(pending)}")
+        if returning := [pod.key for pod in here if pod.tolerates_cordon]:
+            once = "so each is evicted once, and ends with the node if it comes back"
+            lines.append(f"{node}: tolerate the taint node.kubernetes.io/unschedulable, {once}: {', '.join(returning)}")
     return lines
 
 
 def _named(pod: Leaving) -> str:
     own = [f"loses {each}" for each in pod.loses] + [f"what it wrote to {path} stays behind" for path in pod.on_host]
+    place = f"{'little room' if pod.tight else 'room'} on {pod.room_on}" if pod.room_on else ""
+    again = "runs from its beginning" if pod.starts_elsewhere and pod.owner.startswith("Job/") else ""
+    own = [*filter(None, (place, again, pod.reason)), *own]
     # Pods that a drain does not move keep only logs and sockets on the host.
     return f"{pod.key} ({', '.join(own)})" if own and not pod.stays else pod.key
+
+
+def failure(controller: dict[str, Any] | None) -> str:
+    """Return the reason for which a Job has failed; empty for any other controller."""
+    conditions = controller.get("status", {}).get("conditions", ()) if controller else ()
+    failed = (c for c in conditions if c["type"] in {"Failed", "FailureTarget"} and c["status"] == "True")
+    return next((c.get("reason", "Failed") for c in failed), "")
 
 
 def wanted(controller: dict[str, Any] | None, before: int) -> int:

@@ -6,8 +6,10 @@ from typing import TYPE_CHECKING
 
 from scaler.drivers import cni
 from scaler.errors import StepError, UnreachableError
+from scaler.gateways import pods
 from scaler.gateways.clock import wait_until
 from scaler.gateways.kube import csrs, nodes
+from scaler.plan.drain.finalizers import describe_finalizers
 from scaler.steps import kept_marks
 from scaler.steps.host_identity import another, is_same
 
@@ -38,11 +40,13 @@ class NodesDeleted:
         """Delete exactly the Nodes in the plan; a Node that does not exist any more is not an error."""
         names = [host.name for host in hosts]
         failures: Failures = {}
+        held: dict[str, str] = {}
 
         def deleted() -> bool:
             try:
                 found = nodes(context.kube, names)
                 items.clear()
+                held.update({node.name: describe_finalizers(node) for node in found})
                 failures.update({node.name: another(node) for node in found if not is_same(context.plan, node)})
                 ours = [node.name for node in found if node.name not in failures]
                 if ours:
@@ -58,8 +62,8 @@ class NodesDeleted:
         items: list[UnreachableError] = []
         if not wait_until(context.clock, deleted, timeout=API_SECONDS, every=0.2):
             why = f"its node could not be deleted in {API_SECONDS:g} s: "
-            why += items[0].message if items else "something holds it (see its finalizers)"
-            return dict.fromkeys(names, why) | failures
+            others = "; ".join(filter(None, held.values())) or "the API still has it"
+            return {name: why + (items[0].message if items else held.get(name) or others) for name in names} | failures
         return failures
 
     def undo(self, context: StepContext, host: Host) -> None:
@@ -74,6 +78,10 @@ class NodesDeleted:
         context.kube.delete("certificatesigningrequests.v1.certificates.k8s.io", theirs)
         for kind in cni.of(context.cluster.settings.cni).node_kinds:
             context.kube.delete(kind, names)
+        # A ReplicaSet's pod that came back after its eviction is replaced now, not when Kubernetes collects it.
+        for name in {pod.node for pod in context.plan.pods if pod.tolerates_cordon} & set(names):
+            left = pods.on_node(context.kube, name)
+            pods.end_at_once(context.kube, [pod for pod in left if pod.owner and pod.owner.kind == "ReplicaSet"])
 
 
 STEP = NodesDeleted()

@@ -2,7 +2,8 @@
 
 The API enforces PodDisruptionBudgets: an eviction that it refuses is requested again until the timeout. The pods of a
 StatefulSet are evicted one at a time, the highest ordinal first; each must run on its new node before the next one is
-evicted. The pods of a permanently lost node are deleted at once, since it has no kubelet to terminate them.
+evicted. A pod that comes back to the cordoned node is not evicted again, and ends with the node. The pods of a
+permanently lost node are deleted at once, since it has no kubelet to terminate them.
 """
 
 from __future__ import annotations
@@ -13,7 +14,10 @@ from scaler.errors import ScalerError, StepError, UnreachableError
 from scaler.gateways import pods
 from scaler.gateways.kube import nodes
 from scaler.gateways.threads import Threads
+from scaler.model.workload import Workload
 from scaler.plan import pods as fates
+from scaler.plan.drain import obstacles
+from scaler.plan.drain.fates import leaving, local_claims, stranded
 from scaler.plan.plan import Drain, Plan
 from scaler.steps import replacements
 from scaler.steps.context import Irreversible
@@ -23,8 +27,10 @@ from scaler.steps.host_identity import another, is_same
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from scaler.model.batch_jobs import BatchJob
     from scaler.model.inventory import Subject
-    from scaler.model.pods import PersistentVolume, Pod
+    from scaler.model.pods import Pod
+    from scaler.model.volumes import PersistentVolume
     from scaler.plan.plan import AnyPlan
     from scaler.plan.pods import Leaving
     from scaler.steps.base import StepContext
@@ -123,6 +129,14 @@ class _Drain:
         self._controllers: list[Controller] | None = None if replaced else []
         self._short: list[Controller] = []
         self._not_ready: set[str] = set()
+        self._jobs: list[BatchJob] = []
+        self._volumes: list[PersistentVolume] = []
+        self._local: set[str] = set()
+        # The UIDs of all pods that were seen here, and of those that replace an evicted one.
+        self._seen: set[str] = set()
+        self._returned: set[str] = set()
+        # The controllers of the evicted pods, by namespace and KIND/NAME.
+        self._evicted: set[tuple[str, str]] = set()
 
     def run(self) -> str:
         """Repeat until the node is drained; return the reason if it is not drained before the timeout."""
@@ -163,18 +177,13 @@ class _Drain:
 
     def _round(self) -> bool:
         here = pods.on_node(self._kube, self._name)
-        volumes = pods.persistent_volumes(self._kube)
-        all_of_them = fates.leaving(here, fates.tied_claims(volumes))
-        # There may be pods that are newer than the plan, and the operator chose the options for those in the plan.
-        refused = fates.refusal(all_of_them, self._drain)
-        if refused:
-            raise StepError(refused)
+        all_of_them = self._classify(here)
         self._pods = {pod.metadata.uid: pod for pod in here}
         self._not_ready |= {uid for uid, pod in self._pods.items() if not pod.ready and pod.metadata.deleted is None}
-        self._rest = [pod for pod in all_of_them if not pod.stays]
+        self._rest = [pod for pod in all_of_them if not pod.stays and pod.uid not in self._returned]
         if self._controllers is None:
             self._controllers = replacements.controllers(self._kube, self._replaced())
-        self._attached = self._still_attached(here, volumes)
+        self._attached = self._still_attached(here)
         ending = [pod for pod in self._rest if self._pods[pod.uid].metadata.deleted is not None]
         if self._broken:
             self._broken.terminate([self._pods[pod.uid] for pod in ending])
@@ -187,57 +196,76 @@ class _Drain:
             self._context.say(f"{self._name}: {len(self._rest)} pods to go")
         if self._rest or awaited or self._attached:
             return False
-        self._short = self._controllers = replacements.short(self._kube, self._controllers)
+        self._short = self._controllers = replacements.short(
+            self._kube, self._controllers, self._context.warn, allow_pending=self._drain.allow_pending
+        )
         if self._short:
             owners = ", ".join(f"{each.namespace}/{each.owner.name}" for each in self._short)
             self._context.say(f"{self._name}: waiting until the pods of {owners} are Ready on other nodes")
         return not self._short
 
+    def _classify(self, here: list[Pod]) -> tuple[Leaving, ...]:
+        """Return what happens to the pods; raises StepError if the options do not allow that for a new one."""
+        new = {pod.metadata.uid for pod in here} - self._seen
+        if new:
+            self._jobs = pods.jobs(self._kube, here)
+            self._volumes = pods.persistent_volumes(self._kube)
+            self._local = self._local_claims(here)
+        found = leaving(here, self._local, self._jobs)
+        self._seen |= new
+        self._returned |= {pod.uid for pod in found if pod.uid in new and (pod.namespace, pod.owner) in self._evicted}
+        # There may be pods that are newer than the plan, and the operator chose the options for those in the plan.
+        if refused := [*obstacles.of_pods((pod for pod in found if pod.uid in new - self._returned), self._drain)]:
+            lines = "; ".join(each.display_name for each in refused)
+            raise StepError(f"{lines}; to accept this, use {obstacles.options(refused)}")
+        return found
+
+    def _local_claims(self, here: list[Pod]) -> set[str]:
+        """Return the claims of the pods ``here`` whose data is lost with the nodes that the plan removes."""
+        claims, plan = {claim for pod in here for claim in pod.claims}, self._context.plan
+        volumes = [volume for volume in self._volumes if volume.claim in claims and volume.spec.nodes]
+        if not volumes:
+            return set()
+        workload = Workload(nodes(self._kube), {}, volumes)
+        names = {self._name, *(host.name for host in plan.hosts if host.name not in plan.joins)}
+        return local_claims(workload, stranded(workload, names & workload.by_name.keys()))
+
     def _replaced(self) -> list[Pod]:
         """Return the pods that their controllers create again on other nodes, except StatefulSet pods (see Turns)."""
         going = [pod for pod in self._rest if pod.fate is fates.Fate.moves]
-        return [self._pods[pod.uid] for pod in going if (pod.namespace, pod.owner) not in self._pending]
+        expected = [self._pods[pod.uid] for pod in going if (pod.namespace, pod.owner) not in self._pending]
+        return [pod for pod in expected if not pod.placeholder]
 
     def _evict(self, turn: list[Leaving]) -> None:
         def evict(pod: Leaving) -> str:
             version = self._context.api_version
             return pods.evict(self._kube, pod.namespace, pod.name, pod.uid, version)
 
+        # Before the requests, since one may take effect although its response is lost.
+        self._evicted |= {(pod.namespace, pod.owner) for pod in turn if pod.owner}
         with Threads(_AT_ONCE) as pool:
             result = dict(zip((pod.key for pod in turn), pool.map(evict, turn), strict=True))
         self._blocked = {key: why for key, why in result.items() if why}
         self._turns.went(pod for pod in turn if pod.key not in self._blocked)
 
     def _is_back(self, old: Leaving) -> bool:
-        """Return whether a StatefulSet's pod runs on another node, or is no longer needed."""
+        """Return whether a StatefulSet's pod runs again, or is no longer needed."""
         new = pods.named(self._kube, old.namespace, old.name)
         if (old.namespace, old.owner) in self._pending:
             return new is None or new.metadata.uid != old.uid
         if new is None:
             return not pods.wanted(self._kube, old.namespace, old.owner.partition("/")[2], old.ordinal)
+        if new.metadata.uid == old.uid or not new.spec.node:
+            return new.unschedulable and self._drain.allow_pending
         # A pod that was not Ready before the drain does not have to be Ready now.
-        elsewhere = new.metadata.uid != old.uid and new.spec.node not in {"", old.node}
-        return elsewhere and (new.ready or old.uid in self._not_ready)
+        return new.ready or old.uid in self._not_ready
 
-    def _still_attached(self, here: list[Pod], volumes: list[PersistentVolume]) -> list[str]:
+    def _still_attached(self, here: list[Pod]) -> list[str]:
         """Return the volumes that are attached to the node for pods that leave it."""
         attached = {each.spec.source.volume for each in pods.attachments(self._kube, self._name)}
-        stay = {pod.metadata.uid for pod in self._leaving_last(here)}
-        kept = {
-            (pod.metadata.namespace, volume.claim.name)
-            for pod in here
-            if pod.metadata.uid in stay
-            for volume in pod.spec.volumes
-            if volume.claim
-        }
-        theirs = {
-            v.metadata.name for v in volumes if v.spec.claim and (v.spec.claim.namespace, v.spec.claim.name) in kept
-        }
-        return sorted(attached - theirs)
-
-    def _leaving_last(self, here: list[Pod]) -> list[Pod]:
         going = {pod.uid for pod in self._rest}
-        return [pod for pod in here if pod.metadata.uid not in going and not pod.finished]
+        kept = {claim for pod in here if pod.metadata.uid not in going and not pod.finished for claim in pod.claims}
+        return sorted(attached - {volume.metadata.name for volume in self._volumes if volume.claim in kept})
 
     def _why(self) -> list[str]:
         """Return the reasons why the node is not drained yet, pod by pod."""

@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING, NamedTuple
 from scaler.errors import ScalerError
 from scaler.gateways import pods
 from scaler.gateways.threads import Threads
-from scaler.plan.pods import wanted
+from scaler.plan.pods import failure, wanted
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
+    from collections.abc import Callable, Iterable, Sequence
 
     from scaler.gateways.kube import Kube
     from scaler.model.pods import Owner, Pod
@@ -32,29 +32,44 @@ class Controller(NamedTuple):
 def controllers(kube: Kube, leaving: Iterable[Pod]) -> list[Controller]:
     """Return the controllers that replace the ``leaving`` pods; call this before the pods are evicted.
 
-    The drain does not wait for replacements of pods that are not Ready, or that run only once and are not a Job's.
+    The drain does not wait for replacements of pods that are not Ready.
     """
     evicted: dict[tuple[str, str], list[Pod]] = {}
     for pod in leaving:
-        if pod.owner and pod.working and (pod.owner.kind == "Job" or pod.spec.restart_policy == "Always"):
+        if pod.owner and pod.working:
             evicted.setdefault((pod.metadata.namespace, pod.owner.uid), []).append(pod)
     there = _pods(kube, {namespace for namespace, _ in evicted})
     return [
-        Controller(namespace, owner, len(_working(there[namespace], uid)), tuple(pod.metadata.name for pod in theirs))
+        Controller(
+            namespace,
+            owner,
+            sum(pod.working for pod in _owned(there[namespace], uid)),
+            tuple(pod.metadata.name for pod in theirs),
+        )
         for (namespace, uid), theirs in evicted.items()
         if (owner := theirs[0].owner)
     ]
 
 
-def short(kube: Kube, expected: Sequence[Controller]) -> list[Controller]:
-    """Return the controllers that have fewer working pods than before, and fewer than they want now."""
-    there = _pods(kube, {each.namespace for each in expected})
-    fewer = [(each, len(_working(there[each.namespace], each.owner.uid))) for each in expected]
-    return [
-        each
-        for each, now in fewer
-        if now < each.working and now < wanted(pods.controller(kube, each.namespace, each.owner), each.working)
-    ]
+def short(
+    kube: Kube, expected: Sequence[Controller], warn: Callable[[str], None], *, allow_pending: bool
+) -> list[Controller]:
+    """Return the controllers that have fewer working pods than before, and fewer than they want now.
+
+    With ``allow_pending``, a pod for which the scheduler finds no node counts as working.
+    """
+    there, result = _pods(kube, {each.namespace for each in expected}), []
+    for each in expected:
+        theirs = _owned(there[each.namespace], each.owner.uid)
+        now = sum(pod.working or (allow_pending and pod.unschedulable) for pod in theirs)
+        if now >= each.working:
+            continue
+        controller = pods.controller(kube, each.namespace, each.owner)
+        if now < wanted(controller, each.working):
+            result.append(each)
+        elif reason := failure(controller):
+            warn(f"{each.owner.kind} {each.namespace}/{each.owner.name} has failed after the eviction: {reason}")
+    return result
 
 
 def why(kube: Kube, controller: Controller) -> str:
@@ -62,8 +77,7 @@ def why(kube: Kube, controller: Controller) -> str:
     namespace, owner = controller.namespace, controller.owner
     waiting: list[str] = []
     with suppress(ScalerError):
-        there = pods.in_namespace(kube, namespace)
-        theirs = [pod for pod in there if pod.owner and pod.owner.uid == owner.uid]
+        theirs = _owned(pods.in_namespace(kube, namespace), owner.uid)
         waiting = [pod.metadata.name for pod in theirs if not pod.working and not pod.finished]
     names = ", ".join(f"{namespace}/{name}" for name in waiting or controller.evicted)
     if waiting:
@@ -92,5 +106,5 @@ def _pods(kube: Kube, namespaces: Iterable[str]) -> dict[str, list[Pod]]:
         return dict(zip(names, pool.map(lambda name: pods.in_namespace(kube, name), names), strict=True))
 
 
-def _working(among: Iterable[Pod], uid: str) -> list[Pod]:
-    return [pod for pod in among if pod.owner and pod.owner.uid == uid and pod.working]
+def _owned(among: Iterable[Pod], uid: str) -> list[Pod]:
+    return [pod for pod in among if pod.owner and pod.owner.uid == uid]

@@ -1,0 +1,59 @@
+"""Find the PodDisruptionBudgets that will not allow an eviction, however long a drain waits."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, NamedTuple
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterator, Sequence
+
+    from scaler.model.budgets import Budget
+    from scaler.model.pods import Pod
+
+
+class Blocked(NamedTuple):
+    """Why ``budget`` keeps ``pod`` on its node; unless that is ``final``, waiting can help."""
+
+    pod: Pod
+    budget: Budget
+    reason: str
+    final: bool
+
+
+def blocked(budgets: Sequence[Budget], evicted: Sequence[Pod], lost: Collection[str]) -> Iterator[Blocked]:
+    """Yield the ``evicted`` pods that a budget holds; those whose keys are in ``lost`` get no healthy replacement."""
+    # The API evicts pods that have not started whatever their budgets allow.
+    running = [pod for pod in evicted if pod.status.phase != "Pending"]
+    guards = {pod.key: [budget for budget in budgets if budget.guards(pod)] for pod in running}
+    for pod in running:
+        if len(guards[pod.key]) > 1:
+            names = " and ".join(budget.key for budget in guards[pod.key])
+            reason = f"PodDisruptionBudgets {names} select it, and the API evicts no pod that has more than one"
+            yield Blocked(pod, guards[pod.key][0], reason, final=True)
+    for budget in {each[0].key: each[0] for each in guards.values() if len(each) == 1}.values():
+        held = [pod for pod in running if guards[pod.key] == [budget] and not _is_exempt(budget, pod)]
+        never = _never(budget, sum(pod.key in lost and pod.ready for pod in held))
+        # The operator that owns a budget may move the pod, or change the budget, once the node is cordoned.
+        final = bool(never) and not budget.metadata.owners
+        if never or (budget.current and not budget.status.allowed):
+            reason = never or f"{budget.display_name} allows no eviction at the moment"
+            yield from (Blocked(pod, budget, reason, final) for pod in held)
+
+
+def _is_exempt(budget: Budget, pod: Pod) -> bool:
+    """Return whether the API evicts ``pod`` although its budget allows no disruption."""
+    status = budget.status
+    return not pod.ready and (budget.spec.unhealthy_policy == "AlwaysAllow" or status.healthy >= status.desired > 0)
+
+
+def _never(budget: Budget, lost: int) -> str:
+    """Return why the budget does not allow the evictions even if all its pods are healthy; else ""."""
+    name, status = f"PodDisruptionBudget {budget.key}", budget.status
+    if budget.error:
+        return f"{name} cannot count its pods: {budget.error}"
+    if not budget.current or status.expected - status.desired >= max(lost, 1):
+        return ""
+    if not status.expected:
+        return f"{name} counts only pods with a controller"
+    without = f", and {lost} will not run again" if status.expected > status.desired else ""
+    return f"{name} requires {status.desired} healthy pods of {status.expected}{without}"

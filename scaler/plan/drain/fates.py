@@ -1,0 +1,91 @@
+"""Sort the pods of nodes that are removed by what happens to them, and find the data that is lost with the nodes."""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import TYPE_CHECKING
+
+from scaler.plan.drain import scheduling
+from scaler.plan.pods import Fate, Leaving
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterable, Mapping, Sequence
+
+    from scaler.model.batch_jobs import BatchJob
+    from scaler.model.pods import Pod
+    from scaler.model.workload import Workload
+
+
+def stranded(workload: Workload, names: Collection[str]) -> dict[str, str]:
+    """Return the claims whose volume only the nodes called ``names`` can use, each with one of these nodes.
+
+    The claims of ephemeral volumes are left out, since they are deleted with their pods in any case.
+    """
+    leaving = [workload.by_name[name] for name in sorted(names)]
+    pods = [pod for name in names for pod in workload.pods.get(name, ())]
+    ephemeral = {f"{pod.key}-{each.name}" for pod in pods for each in pod.spec.volumes if each.ephemeral is not None}
+    found = {}
+    for claim, volume in workload.by_claim.items():
+        selector = volume.spec.nodes
+        if selector and claim not in ephemeral:
+            here = next((node.name for node in leaving if selector.selects(node)), "")
+            if here and not any(selector.selects(node) for node in workload.nodes if node.name not in names):
+                found[claim] = here
+    return found
+
+
+def local_claims(workload: Workload, claims: Iterable[str]) -> set[str]:
+    """Return those of the stranded ``claims`` whose data is on a node."""
+    return {claim for claim in claims if not workload.by_claim[claim].zonal}
+
+
+def leaving(pods: Sequence[Pod], local: Collection[str], jobs: Sequence[BatchJob] = ()) -> tuple[Leaving, ...]:
+    """Return what happens to each of ``pods``; ``local`` are the claims whose data is on their nodes."""
+    evicted = Counter(pod.owner.uid for pod in pods if pod.owner and not (pod.finished or pod.metadata.deleted))
+    by_uid = {job.metadata.uid: job for job in jobs}
+    found = (_leaving(pod, local, _why_once(pod, by_uid, evicted)) for pod in pods)
+    return tuple(sorted(found, key=lambda each: (each.node, each.key)))
+
+
+def _leaving(pod: Pod, local: Collection[str], once: str) -> Leaving:
+    loses = [f"emptyDir {volume.name}" for volume in pod.spec.volumes if volume.empty_dir is not None]
+    loses += [f"local volume of claim {claim.partition('/')[2]}" for claim in pod.claims if claim in local]
+    owner, fate = pod.owner, _fate(pod, once=bool(once))
+    return Leaving(
+        node=pod.spec.node,
+        namespace=pod.metadata.namespace,
+        name=pod.metadata.name,
+        uid=pod.metadata.uid,
+        fate=fate,
+        owner=f"{owner.kind}/{owner.name}" if owner else "",
+        loses=tuple(loses),
+        on_host=tuple(str(v.host_path.get("path", "")) for v in pod.spec.volumes if v.host_path is not None),
+        reason=once if fate is Fate.once else "",
+        tolerates_cordon=fate in {Fate.moves, Fate.ordered} and scheduling.tolerates_cordon(pod),
+    )
+
+
+def _fate(pod: Pod, *, once: bool) -> Fate:
+    owner = pod.owner
+    if pod.mirror:
+        return Fate.mirror
+    if pod.finished:
+        return Fate.finished
+    # Of the core kinds, only a ReplicationController creates pods.
+    if owner is None or (owner.api_version == "v1" and owner.kind != "ReplicationController" and not once):
+        return Fate.bare
+    if once:
+        return Fate.once
+    return {"DaemonSet": Fate.daemon, "StatefulSet": Fate.ordered}.get(owner.kind, Fate.moves)
+
+
+def _why_once(pod: Pod, jobs: Mapping[str, BatchJob], evicted: Mapping[str, int]) -> str:
+    """Return why the pod's controller does not run it again after an eviction; empty if it does."""
+    if pod.owner is None or pod.metadata.deleted:
+        return ""
+    owner = f"{pod.owner.kind} {pod.owner.name}"
+    if job := jobs.get(pod.owner.uid):
+        setting = job.fails_by(pod, evicted[pod.owner.uid])
+        return f"{owner} fails by {setting}" if setting else ""
+    policy = pod.spec.restart_policy
+    return "" if policy == "Always" else f"restartPolicy {policy}, of {owner}"

@@ -1,0 +1,111 @@
+"""Predict the drain of nodes that are removed together."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, NamedTuple
+
+from scaler.plan.drain import budgets, fates, obstacles, placement, scheduling
+from scaler.plan.drain.finalizers import describe_finalizers
+from scaler.plan.drain.obstacles import Cause, Obstacle
+from scaler.plan.pods import Fate
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterator, Mapping, Sequence
+
+    from scaler.model.pods import Pod
+    from scaler.model.workload import Workload
+    from scaler.plan.drain.budgets import Blocked
+    from scaler.plan.plan import Drain
+    from scaler.plan.pods import Leaving
+
+
+class Forecast(NamedTuple):
+    """What happens to each pod, and the ``obstacles`` that the drain's options do not allow."""
+
+    pods: tuple[Leaving, ...] = ()
+    obstacles: tuple[Obstacle, ...] = ()
+    warnings: tuple[str, ...] = ()
+
+    @property
+    def fits(self) -> bool:
+        """Return whether there is room for every pod, whichever nodes the scheduler picks."""
+        return not any(pod.pending or pod.tight for pod in self.pods)
+
+
+def forecast(workload: Workload, names: Collection[str], drain: Drain, *, joining: bool = False) -> Forecast:
+    """Return the forecast for the nodes called ``names``; their pods are packed into the other nodes that were read.
+
+    With ``joining`` a node is added before the drain. Its size is not known, so no pod is packed.
+    """
+    pods = {pod.key: pod for name in names for pod in workload.pods[name]}
+    stranded = fates.stranded(workload, names)
+    local = fates.local_claims(workload, stranded)
+    leaving = fates.leaving([*pods.values()], local, workload.jobs)
+    if not joining:
+        leaving = _placed(workload, names, leaving, pods)
+    evicted = [pods[pod.key] for pod in leaving if not pod.stays and not pods[pod.key].metadata.deleted]
+    used = {claim for pod in evicted for claim in pod.claims}
+    idle = {claim: node for claim, node in stranded.items() if claim not in used}
+    found = [*obstacles.of_pods(leaving, drain)]
+    warnings = [text for name in sorted(names) if (text := describe_finalizers(workload.by_name[name]))]
+    for claim, node in idle.items():
+        volume = f"volume {workload.by_claim[claim].metadata.name} of claim {claim}"
+        if claim in local and not drain.delete_emptydir_data:
+            found.append(Obstacle(node, Cause.data, volume))
+        warnings.append(f"{node}: no node that stays can use {volume}")
+    if not drain.allow_pending and not _is_last(workload, names):
+        # The option for the loss of a local volume covers its pod.
+        missing = [pod for pod in leaving if pod.pending and local.isdisjoint(pods[pod.key].claims)]
+        found += [Obstacle(p.node, Cause.room, f"{p.key} ({p.reason})", "add a node, or make room") for p in missing]
+    lost = {pod.key for pod in leaving if not pod.starts_elsewhere}
+    held = [*budgets.blocked(workload.budgets, evicted, lost)]
+    found += [_obstacle(each) for each in held if each.final]
+    warnings += [f"{e.pod.spec.node}: the drain waits for {e.pod.key}: {e.reason}" for e in held if not e.final]
+    return Forecast(leaving, tuple(found), (*warnings, *_tight(leaving)))
+
+
+def _placed(
+    workload: Workload, names: Collection[str], leaving: Sequence[Leaving], pods: Mapping[str, Pod]
+) -> tuple[Leaving, ...]:
+    # Only a StatefulSet waits with the replacement until a terminating pod has ended.
+    moving = [
+        pods[pod.key]
+        for pod in leaving
+        if pod.fate is Fate.ordered or (pod.fate is Fate.moves and not pods[pod.key].metadata.deleted)
+    ]
+    staying = [node for node in workload.nodes if node.name not in names and node.name in workload.pods]
+    places = placement.places(workload, [pod for pod in moving if not pod.placeholder], staying)
+
+    def with_place(pod: Leaving) -> Leaving:
+        if pod.key not in places:
+            return pod
+        place, rule = places[pod.key], scheduling.not_evaluated(pods[pod.key])
+        reason = place.pending or (f"its {rule} is not evaluated" if rule else "")
+        changes = {"room_on": place.node, "pending": bool(place.pending), "tight": place.tight, "reason": reason}
+        return pod.model_copy(update=changes)
+
+    return tuple(map(with_place, leaving))
+
+
+def _is_last(workload: Workload, names: Collection[str]) -> bool:
+    """Return whether only masters stay, and none of them takes ordinary pods."""
+    staying = (node for node in workload.nodes if node.name not in names)
+    return all((node.is_master or node.name in workload.masters) and not node.takes_pods for node in staying)
+
+
+def _obstacle(held: Blocked) -> Obstacle:
+    meta = held.budget.metadata
+    remedy = (
+        "start more replicas, or cordon the node if an operator then moves the pod, or change the budget: "
+        f"scaler kubectl -- edit poddisruptionbudget {meta.name} --namespace {meta.namespace}"
+    )
+    return Obstacle(held.pod.spec.node, Cause.budget, f"{held.pod.key} ({held.reason})", remedy)
+
+
+def _tight(leaving: Sequence[Leaving]) -> Iterator[str]:
+    tight = [pod for pod in leaving if pod.tight]
+    if tight and not any(pod.pending for pod in leaving):
+        yield (
+            f"the nodes that stay have little room: {len(tight)} of the pods fit only if the scheduler distributes "
+            "them well; if one stays Pending, the drain fails after its timeout"
+        )

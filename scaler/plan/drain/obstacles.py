@@ -1,0 +1,89 @@
+"""What prevents a drain, and the options that allow it."""
+
+from __future__ import annotations
+
+from enum import Enum
+from typing import TYPE_CHECKING, NamedTuple
+
+from scaler.errors import PreflightError
+from scaler.plan.pods import Fate
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator, Sequence
+
+    from scaler.plan.plan import Drain
+    from scaler.plan.pods import Leaving
+
+# Of each cause, a message names no more pods than this.
+_NAMED = 20
+
+
+class Cause(Enum):
+    """Why a drain is refused: a heading for the message, and the option that allows it, if there is one."""
+
+    bare = ("no controller starts these again", "--force")
+    once = ("these run once, and their work is lost", "--force")
+    daemon = ("these are a DaemonSet's and end with the node", "--ignore-daemonsets")
+    data = ("these lose data that is on the node", "--delete-emptydir-data")
+    room = ("these fit on no node that stays", "--allow-pending")
+    budget = ("these can never be evicted", "")
+
+    def __init__(self, heading: str, option: str) -> None:
+        self.heading, self.option = heading, option
+
+
+class Obstacle(NamedTuple):
+    """One pod or volume, with its details, that keeps ``node`` from being drained; ``remedy`` is a next step."""
+
+    node: str
+    cause: Cause
+    subject: str
+    remedy: str = ""
+
+    @property
+    def display_name(self) -> str:
+        """Return the obstacle as one line."""
+        return _line(self.cause, [self.subject])
+
+
+def of_pods(pods: Iterable[Leaving], drain: Drain) -> Iterator[Obstacle]:
+    """Yield the losses of ``pods`` that the options in ``drain`` do not allow."""
+    for pod in pods:
+        if pod.fate is Fate.bare and not drain.force:
+            yield Obstacle(pod.node, Cause.bare, pod.key)
+        if pod.fate is Fate.once and not drain.force:
+            yield Obstacle(pod.node, Cause.once, f"{pod.key} ({pod.reason})", "wait until they have finished")
+        if pod.fate is Fate.daemon and not drain.ignore_daemonsets:
+            yield Obstacle(pod.node, Cause.daemon, pod.key)
+        if pod.loses and not pod.stays and not drain.delete_emptydir_data:
+            yield Obstacle(pod.node, Cause.data, f"{pod.key} ({', '.join(pod.loses)})")
+
+
+def as_lines(obstacles: Sequence[Obstacle]) -> list[str]:
+    """Return a line for each node and cause."""
+    subjects: dict[tuple[str, Cause], list[str]] = {}
+    for each in obstacles:
+        subjects.setdefault((each.node, each.cause), []).append(each.subject)
+    return [f"{node}: {_line(cause, names)}" for (node, cause), names in subjects.items()]
+
+
+def options(obstacles: Sequence[Obstacle]) -> str:
+    """Return the options that allow ``obstacles``, as far as any do."""
+    return " ".join(dict.fromkeys(each.cause.option for each in obstacles if each.cause.option))
+
+
+def refuse(obstacles: Sequence[Obstacle]) -> None:
+    """Raise PreflightError if there are ``obstacles``."""
+    if not obstacles:
+        return
+    steps = [*dict.fromkeys(each.remedy for each in obstacles if each.remedy)]
+    if allowing := options(obstacles):
+        steps.append(
+            f"to accept {'the rest' if any(not o.cause.option for o in obstacles) else 'this'}, use {allowing}"
+        )
+    raise PreflightError("\n".join(as_lines(obstacles)), hint="; ".join([*steps, "nothing was changed"]))
+
+
+def _line(cause: Cause, subjects: Sequence[str]) -> str:
+    more = f" and {len(subjects) - _NAMED} more" if len(subjects) > _NAMED else ""
+    return f"{cause.heading}: {', '.join(subjects[:_NAMED])}{more}"

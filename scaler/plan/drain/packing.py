@@ -1,0 +1,139 @@
+"""Pack pods into the free resources of nodes.
+
+The scheduler places one pod after the other, and never moves one. So there are three verdicts: no distribution of the
+pods exists (``Packing.impossible``), they fit whichever nodes the scheduler picks (``is_certain``), or neither.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from itertools import accumulate
+from typing import TYPE_CHECKING, NamedTuple
+
+from scaler.model.resources import Resources, Room
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+# The search ends without a verdict beyond these limits, after a second or so.
+_MOST_PODS, _MOST_STEPS = 300, 100_000
+
+
+class Group(NamedTuple):
+    """Pods with the same ``requests``, and the ``nodes`` that accept them and have room for at least one.
+
+    If there are more such nodes than pods in all groups, that number of them is enough: one is always left untouched.
+    """
+
+    pods: tuple[str, ...]
+    requests: Resources
+    nodes: tuple[str, ...]
+
+
+class Packing(NamedTuple):
+    """The node of each pod that was placed; ``impossible`` means that no distribution has a node for all of them."""
+
+    nodes: dict[str, str]
+    impossible: bool = False
+
+
+class _UndecidedError(Exception):
+    """The search has reached its limit."""
+
+
+def pack(groups: Sequence[Group], free: Mapping[str, Room]) -> Packing:
+    """Find a node for each pod of ``groups``, or for as many as a first fit places."""
+    total = sum(len(group.pods) for group in groups)
+    order = sorted(groups, key=lambda group: (len(group.nodes), _places(group, free)))
+    placed = _first_fit(order, free)
+    if len(placed) == total:
+        return Packing(placed)
+    if any(_overfull(group, groups, free) for group in groups):
+        return Packing(placed, impossible=True)
+    try:
+        found = _Search(order, free).run() if total <= _MOST_PODS else placed
+    except _UndecidedError:
+        return Packing(placed)
+    return Packing(placed, impossible=True) if found is None else Packing(found)
+
+
+def is_certain(group: Group, groups: Sequence[Group], free: Mapping[str, Room]) -> bool:
+    """Return whether each pod of ``group`` finds room, wherever the other pods of ``groups`` were placed before it."""
+    total = sum(len(each.pods) for each in groups)
+    if len(group.nodes) >= total:
+        return True
+    own, others = set(group.nodes), Resources()
+    rivals = [each for each in groups if len(each.nodes) >= total or not own.isdisjoint(each.nodes)]
+    for rival in rivals:
+        others.add(rival.requests, len(rival.pods))
+    others.add(group.requests, -1)
+    # To fill a node, the other pods must take more of one resource than this pod leaves of it.
+    filled = 0
+    for name, value in group.requests.items():
+        costs = sorted(free[node][name] - value + 1 for node in group.nodes)
+        filled += bisect_right(list(accumulate(costs)), others[name])
+    return min(filled, sum(len(each.pods) for each in rivals) - 1) < len(group.nodes)
+
+
+def _places(group: Group, free: Mapping[str, Room]) -> int:
+    return sum(free[node].holds(group.requests) for node in group.nodes)
+
+
+def _first_fit(groups: Sequence[Group], free: Mapping[str, Room]) -> dict[str, str]:
+    rooms, placed = {node: Room(room) for node, room in free.items()}, {}
+    for group in groups:
+        waiting = list(group.pods)
+        for node in group.nodes:
+            if not waiting:
+                break
+            if count := min(len(waiting), rooms[node].holds(group.requests)):
+                rooms[node].add(group.requests, -count)
+                placed |= dict.fromkeys(waiting[:count], node)
+                del waiting[:count]
+    return placed
+
+
+def _overfull(group: Group, groups: Sequence[Group], free: Mapping[str, Room]) -> bool:
+    """Return whether the nodes of ``group`` are too small for the pods that have no other nodes."""
+    own, requested, larger = set(group.nodes), Resources(), 0
+    for each in groups:
+        if own.issuperset(each.nodes):
+            requested.add(each.requests, len(each.pods))
+            larger += len(each.pods) * all(each.requests[name] >= value for name, value in group.requests.items())
+    short = any(value > sum(max(0, free[node][name]) for node in own) for name, value in requested.items())
+    return short or larger > _places(group, free)
+
+
+class _Search:
+    """Try all distributions, except those that differ only by equal pods or equal nodes."""
+
+    def __init__(self, groups: Sequence[Group], free: Mapping[str, Room]) -> None:
+        self._pods = [(pod, group) for group in groups for pod in group.pods]
+        self._rooms = {node: Room(room) for node, room in free.items()}
+        self._names = sorted({name for group in groups for name in group.requests})
+        self._users = {node: tuple(node in group.nodes for group in groups) for node in free}
+        self._steps = 0
+
+    def run(self, at: int = 0, first: int = 0) -> dict[str, str] | None:
+        """Return the nodes of the pods from number ``at`` on, which skips the ``first`` nodes of its group."""
+        if at == len(self._pods):
+            return {}
+        pod, group = self._pods[at]
+        tried = set()
+        for number, node in enumerate(group.nodes[first:], first):
+            self._steps += 1
+            if self._steps > _MOST_STEPS:
+                raise _UndecidedError
+            room = self._rooms[node]
+            if not room.holds(group.requests):
+                continue
+            state = (self._users[node], *(room[name] for name in self._names))
+            if state in tried:
+                continue
+            tried.add(state)
+            room.add(group.requests, -1)
+            rest = self.run(at + 1, 0 if pod == group.pods[-1] else number)
+            room.add(group.requests)
+            if rest is not None:
+                return {pod: node, **rest}
+        return None

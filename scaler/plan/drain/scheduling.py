@@ -1,0 +1,103 @@
+"""Find out which nodes accept a pod, by the scheduler's rules that do not depend on the free resources of a node."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.model.pods import HOSTNAME
+from scaler.model.resources import ANTI_AFFINITY, HOST_PORT, ONE, Resources
+from scaler.model.state import Taint
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.model.pods import Pod, PodTerm, Toleration
+    from scaler.model.state import Node
+    from scaler.model.workload import Workload
+
+_CORDONED = Taint(key="node.kubernetes.io/unschedulable", effect="NoSchedule")
+
+
+class Rules:
+    """The rules of one pod, in a cluster in which only the nodes ``staying`` are left."""
+
+    def __init__(self, workload: Workload, pod: Pod, staying: Sequence[Node]) -> None:
+        self._pod = pod
+        self._volumes = [workload.by_claim[claim] for claim in pod.claims if claim in workload.by_claim]
+        # The topology domains, as label and value, that have a pod from which this one must keep away.
+        self._taken = {
+            (term.topology, node.metadata.labels[term.topology])
+            for term in pod.spec.affinity.apart
+            for node in staying
+            if term.topology in node.metadata.labels
+            and any(_repels(term, pod, other) for other in workload.pods[node.name])
+        }
+
+    def rejection(self, node: Node) -> str:
+        """Return why the scheduler does not place the pod on ``node``; empty if it may."""
+        spec, labels = self._pod.spec, node.metadata.labels
+        taint = next((each for each in node.spec.taints if not _passes(self._pod, each)), None)
+        volume = next((each for each in self._volumes if each.spec.nodes and not each.spec.nodes.selects(node)), None)
+        selected = spec.node_selector.items() <= labels.items()
+        reasons = (
+            (not node.ready, "not Ready"),
+            (node.spec.unschedulable and not tolerates_cordon(self._pod), "cordoned"),
+            (taint, f"taint {taint and taint.key}"),
+            (not selected, "its node selector"),
+            (spec.affinity.nodes and not spec.affinity.nodes.selects(node), "its node affinity"),
+            (volume, f"the node affinity of volume {volume and volume.metadata.name}"),
+            (self._taken and not self._taken.isdisjoint(labels.items()), "its pod anti-affinity"),
+        )
+        return next((reason for applies, reason in reasons if applies), "")
+
+
+def requests(workload: Workload, pod: Pod) -> Resources:
+    """Return what ``pod`` needs of another node.
+
+    A resource that its own node does not report is handed out by something other than the scheduler. Pods that must not
+    share a node request a resource that each node has once.
+    """
+    reported = {"pods", *workload.by_name[pod.spec.node].status.allocatable}
+    needs = {name: value for name, value in pod.requests.items() if name in reported or name.startswith(HOST_PORT)}
+    for term in pod.spec.affinity.apart:
+        if term.topology == HOSTNAME and _repels(term, pod, pod):
+            needs[f"{ANTI_AFFINITY}{pod.metadata.namespace} {term!r}"] = ONE
+    return Resources(needs)
+
+
+def not_evaluated(pod: Pod) -> str:
+    """Return a rule of ``pod`` that may keep it Pending, and that scaler does not evaluate fully; else ""."""
+    spec = pod.spec
+    rules = (
+        (spec.affinity.near, "pod affinity"),
+        (any(t.topology != HOSTNAME or t.namespace_selector for t in spec.affinity.apart), "pod anti-affinity"),
+        (any(each.otherwise == "DoNotSchedule" for each in spec.spread), "topology spread constraint"),
+        (spec.devices, "resource claim"),
+    )
+    return next((rule for applies, rule in rules if applies), "")
+
+
+def tolerates_cordon(pod: Pod) -> bool:
+    """Return whether the scheduler places ``pod`` on cordoned nodes too."""
+    return _passes(pod, _CORDONED)
+
+
+def _passes(pod: Pod, taint: Taint) -> bool:
+    return taint.effect == "PreferNoSchedule" or any(_tolerates(each, taint) for each in pod.spec.tolerations)
+
+
+def _tolerates(toleration: Toleration, taint: Taint) -> bool:
+    same = toleration.operator == "Exists" or toleration.value == taint.value
+    return toleration.key in {"", taint.key} and toleration.effect in {"", taint.effect} and same
+
+
+def _repels(term: PodTerm, pod: Pod, other: Pod) -> bool:
+    """Return whether the anti-affinity ``term`` of ``pod`` is known to select ``other``."""
+    if other.finished or other.metadata.deleted or term.selector is None:
+        return False
+    namespace, chosen = other.metadata.namespace, term.namespace_selector
+    if chosen is None:
+        within = namespace in (term.namespaces or (pod.metadata.namespace,))
+    else:
+        within = namespace in term.namespaces or not (chosen.labels or chosen.expressions)
+    return within and term.selector.selects(other.metadata.labels)
