@@ -16,6 +16,7 @@ from scaler.model.names import (
     Address,
     Architecture,
     ArchivePath,
+    CertificateName,
     Domain,
     Endpoint,
     ImageName,
@@ -134,7 +135,7 @@ class EtcdClient(Value):
     """How scaler queries a member of etcd on its own host: files of that host, and whether 127.0.0.1 speaks TLS.
 
     ``bin_dir`` is where etcdctl is, if not in the cluster's ``bin_dir``; with ``in_pod``, in the member's container.
-    ``quota_bytes`` is the members' ``quota-backend-bytes``, if they do not have the default.
+    ``quota_bytes`` is the members' ``quota-backend-bytes``, used if they do not report it.
     """
 
     ca: RemotePath = "/etc/etcd/pki/ca.crt"
@@ -198,6 +199,10 @@ class Settings(Value):
     master_is_worker: bool = False
     loadbalancer: Word = "haproxy"
     kube_apiserver_files: dict[RemotePath, Path] = Field(default={})
+    etcd_files: dict[RemotePath, Path] = Field(default={})
+    kube_apiserver_cert_sans: tuple[CertificateName, ...] = ()
+    etcd_cert_sans: tuple[CertificateName, ...] = ()
+    control_plane_may_differ: tuple[str, ...] = ()
     loadbalancer_command: tuple[str, ...] = ()
     vip: Address | None = None
     vrrp_router_id: int = Field(default=117, ge=1, le=255)

@@ -4,7 +4,8 @@
 # Variables of the whole cluster, like versions and networks, are refused if they differ between hosts. These may differ
 # by host or group:
 # * those below "How hosts are reached";
-# * those below "Hosts and components", except kube_apiserver_files, kube_proxy_mode and kube_proxy_ipvs_scheduler;
+# * those below "Hosts and components", except kube_apiserver_files, etcd_files, kube_apiserver_cert_sans,
+#   etcd_cert_sans, control_plane_may_differ, kube_proxy_mode and kube_proxy_ipvs_scheduler;
 # * bird_dir, cni_bin_dir, cni_reflector, containerd_restrict_oom_score_adj, images_ctr, kubernetes_arch,
 #   pod_routes_python and prefetch_packages.
 #
@@ -53,7 +54,7 @@ api_endpoint: 192.0.2.10:6443
 
 # How scaler queries etcd on the hosts of its members, if another installer set it up: files of these hosts, the
 # directory of etcdctl, and whether etcd speaks TLS at 127.0.0.1. in_pod: true takes etcdctl from the member's
-# container; quota_bytes is the members' quota-backend-bytes. scaler adopt writes it.
+# container; quota_bytes is the members' quota-backend-bytes, used if they do not report it. scaler adopt writes it.
 # etcd_client: {ca: /etc/etcd/pki/ca.crt, certificate: /etc/etcd/pki/server.crt, key: /etc/etcd/pki/server.key, loopback: true}
 
 # Snapshots of etcd that are kept on this machine, in scaler's state directory. One is taken before each change of members.
@@ -318,9 +319,25 @@ runc_version: "1.1.5"
 # kube_scheduler_extra_args: {}
 # etcd_config: {}
 
-# Files that flags of the API server need: each path on the masters with the file on this machine, relative to this
-# inventory's directory.
+# Files that flags or settings name: each path on the host with the file on this machine, relative to this inventory's
+# directory. The first is for the API server, the controller manager and the scheduler.
 # kube_apiserver_files: {}
+# etcd_files: {}
+
+# More DNS names and IP addresses for the certificates of new API servers and etcd members. They also get the names that
+# the running ones have.
+# kube_apiserver_cert_sans: []
+# etcd_cert_sans: []
+
+# Flags, settings, environment variables and names in certificates in which masters or etcd members may differ, like
+# [audit-log-maxage, GOMAXPROCS]. Any other difference is refused.
+# control_plane_may_differ: []
+
+# Environment of the control plane's components, like [HTTPS_PROXY=http://proxy.example.com:3128].
+# kube_apiserver_environment: []
+# kube_controller_manager_environment: []
+# kube_scheduler_environment: []
+# etcd_environment: []
 
 # Mode of kube-proxy: iptables, ipvs, nftables (from 1.29 on), or none if something replaces kube-proxy. Empty: a new
 # node gets the mode of the existing nodes, the first node of a cluster gets iptables. A mode that differs from the
