@@ -8,7 +8,7 @@ from pydantic import TypeAdapter, ValidationError
 
 from scaler.app import networks, node_entries
 from scaler.engine import unknown_names
-from scaler.engine.pod_evictions import may_move, pods_of
+from scaler.engine.pod_evictions import check_drain
 from scaler.errors import InputError, PreflightError, ScalerError, UnreachableError
 from scaler.gateways import kube
 from scaler.gateways.ssh import HostKeyError, LoginError, SudoError, on_each
@@ -60,9 +60,7 @@ def prepare(
     progress(f"reading {', '.join(names)} and their pods")
     seen = must_be_lost(session, state, hosts) if dead else must_be_same(session, state, hosts, group="workers")
     network = networks.may_leave(session, [host.name for host in hosts], state)
-    moving = pods_of(session, state, hosts)
-    if not dead:
-        may_move(moving, drain)
+    drained = check_drain(session, state, [host.name for host in hosts], drain, dead=dead)
     entries = node_entries.to_remove(cluster, state, hosts)
     unlisted = [name for name in absent if name not in cluster.hosts()]
     unknown = unknown_names.warnings(cluster.name, unlisted, "workers", [host.name for host in cluster.workers])
@@ -70,11 +68,12 @@ def prepare(
         cluster,
         Named(hosts, tuple(host.name for host in hosts) if dead else (), absent),
         seen=seen,
-        pods=moving,
+        pods=drained.pods,
         drain=drain,
         max_unavailable=max_unavailable,
         warnings=[
             *unknown,
+            *drained.warnings,
             *_warnings(cluster, state, hosts, dead=dead),
             *node_entries.warnings(entries, state, hosts),
         ],

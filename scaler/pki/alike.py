@@ -11,6 +11,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 
 from scaler.errors import InputError
+from scaler.model.names import is_address
 from scaler.pki import bundles
 from scaler.pki.certificates import BACKDATE, LEAF_LIFE, Pair, new_key, pem
 
@@ -45,8 +46,10 @@ def identity(certificate: str) -> tuple[str, list[str]]:
     return "".join(users[:1]), groups
 
 
-def issue(like: str, ca: Pair, renamed: Callable[[str], str], now: datetime, key: str = "") -> Pair:
-    """Return a certificate that has the names of ``like``, and each of them ``renamed``; with a new key or ``key``.
+def issue(
+    like: str, ca: Pair, renamed: Callable[[str], str], now: datetime, key: str = "", *, more: Iterable[str] = ()
+) -> Pair:
+    """Issue a certificate with the names of ``like``, each also ``renamed``, and ``more``; for ``key`` or a new one.
 
     It expires with ``like``, but after a year at the earliest, and with the CA at the latest.
     """
@@ -68,7 +71,8 @@ def issue(like: str, ca: Pair, renamed: Callable[[str], str], now: datetime, key
         if isinstance(value, x509.SubjectAlternativeName):
             names = [x509.DNSName(renamed(each)) for each in value.get_values_for_type(x509.DNSName)]
             addresses = [x509.IPAddress(ip_address(renamed(str(e)))) for e in value.get_values_for_type(x509.IPAddress)]
-            value = x509.SubjectAlternativeName(dict.fromkeys([*value, *names, *addresses]))
+            extra = [x509.IPAddress(ip_address(each)) if is_address(each) else x509.DNSName(each) for each in more]
+            value = x509.SubjectAlternativeName(dict.fromkeys([*value, *names, *addresses, *extra]))
         if not isinstance(value, x509.SubjectKeyIdentifier):
             builder = builder.add_extension(value, extension.critical)
     certificate = builder.sign(_key(ca.key), hashes.SHA256()).public_bytes(serialization.Encoding.PEM)

@@ -31,8 +31,8 @@ def carried(pem: bytes) -> set[str]:
 
 def missing(pem: bytes, wanted: Iterable[str]) -> list[str]:
     """Return the names and addresses of ``wanted`` that are not in the certificate."""
-    have = carried(pem)
-    return [name for name in wanted if _plain(name) not in have]
+    have = {name.lower() for name in carried(pem)}
+    return [name for name in wanted if have.isdisjoint(_covering(name.lower()))]
 
 
 def check_leaf(where: str, pair: Pair, authority: bytes, wanted: Iterable[str], now: datetime) -> None:
@@ -62,11 +62,12 @@ def check_leaf(where: str, pair: Pair, authority: bytes, wanted: Iterable[str], 
         )
 
 
-def _plain(name: str) -> str:
+def _covering(name: str) -> tuple[str, ...]:
+    """Return the entries of a certificate that are valid for ``name``."""
     try:
-        return str(ipaddress.ip_address(name))
+        return (str(ipaddress.ip_address(name)),)
     except ValueError:
-        return name
+        return name, f"*.{name.partition('.')[2]}"
 
 
 def rights(pem: str) -> str:

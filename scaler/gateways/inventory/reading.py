@@ -228,9 +228,9 @@ def _settings(found: _Read, master: str) -> Settings:
         known[name] = directory / Path(str(known.get(name, default))).expanduser()
     if model := known.pop("worker_model", None):
         known["worker_model"] = directory / Path(str(model)).expanduser()
-    files = known.get("kube_apiserver_files")
-    if isinstance(files, dict):
-        known["kube_apiserver_files"] = {path: directory / Path(str(file)).expanduser() for path, file in files.items()}
+    for name in ("kube_apiserver_files", "etcd_files"):
+        if isinstance(files := known.get(name), dict):
+            known[name] = {path: directory / Path(str(file)).expanduser() for path, file in files.items()}
     manifests = known.get("network_manifests")
     if isinstance(manifests, list):
         known["network_manifests"] = [directory / Path(str(file)).expanduser() for file in manifests]

@@ -143,7 +143,7 @@ def test_a_pod_that_loses_something_is_named_with_the_option_it_needs(
     live.fakes.kube.add_pod("x", "n1", owner, **more)
     with pytest.raises(PreflightError, match="default/x") as refused:
         prepared(live, "n1")
-    assert refused.value.hint == f"say {option} if that may be; nothing was changed"
+    assert refused.value.hint == f"to accept this, use {option}; nothing was changed"
 
 
 def test_a_daemonsets_pod_needs_no_option_unless_it_is_to_be_asked_for(live: FakeSession) -> None:

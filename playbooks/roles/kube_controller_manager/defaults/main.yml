@@ -1,6 +1,7 @@
 ---
 kube_controller_manager_pki: ""
 kube_controller_manager_extra_args: {}
+kube_controller_manager_environment: []
 
 # The signer takes a file with exactly one certificate. If ca.crt has more, ca-signer.crt has the one of ca.key.
 _kube_controller_manager_has_chain: >-

@@ -9,3 +9,7 @@ argument_specs:
       kube_controller_manager_extra_args:
         type: dict
         description: Flags of kube-controller-manager, in place of scaler's or beside them.
+      kube_controller_manager_environment:
+        type: list
+        elements: str
+        description: Environment of kube-controller-manager, as NAME=VALUE.
