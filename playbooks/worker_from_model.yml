@@ -20,6 +20,12 @@
         directories: "{{ ['/usr/libexec/kubernetes/kubelet-plugins/volume/exec'] + scaler_model.directories | default([]) }}"
         files: "{{ scaler_model.files }}"
         units: "{{ scaler_model.units | default([]) }}"
+      register: _worker_bundle
+    # The journal is no unit of the bundle, since those are stopped when the worker is removed.
+    - name: Restart the journal with its new settings
+      scaler_command:
+        argv: [systemctl, try-restart, systemd-journald.service]
+      when: scaler_model.restart_journal | default(false) and _worker_bundle is changed
     - name: The container runtime has the reference node's images
       scaler_command:
         argv: ["{{ scaler_model.ctr }}", --namespace, k8s.io, images, import, "{{ item }}"]

@@ -46,11 +46,12 @@ def inspect(ssh: Ssh, login: Login, seen: ClusterReading, pod_network: str, refe
     if others := ", ".join(name for name, other in archs.items() if other != arch):
         errors += (f"the worker model is for {arch}; not compared, since their architecture differs: {others}",)
     try:
-        return Workers(read, build(alike, control_plane(seen), reference) if read or reference else None, errors)
+        model = build(alike, control_plane(seen), reference) if read or reference else None
     except PreflightError as e:
         if reference:
             raise
         return Workers(read, None, (*errors, e.message))
+    return Workers(read, model and model.with_nodes(item.name for item in (*seen.api.nodes, *seen.hosts)), errors)
 
 
 def control_plane(seen: ClusterReading) -> ControlPlane:

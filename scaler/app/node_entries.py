@@ -7,12 +7,14 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import PreflightError, ScalerError
 from scaler.gateways.ssh import on_each
+from scaler.model import entry_lines
+from scaler.model.names import is_address
 from scaler.model.worker_model import is_for_peers
 from scaler.plan.from_model import Entries
 from scaler.reference import stored
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Iterable, Iterator, Sequence
 
     from scaler.app.session import Session
     from scaler.model.inventory import Cluster, Host
@@ -29,7 +31,18 @@ def to_add(session: Session, model: WorkerModel, state: ClusterState, hosts: Seq
         if isinstance(error, ScalerError):
             raise error
     entries = _entries(session.cluster, model, state, hosts, [name for name, lacks in lacking.items() if lacks])
-    return entries.model_copy(update={"hosts": model.hosts})
+    lines = of_new_hosts(session.cluster, state, hosts, model.hosts, [*model.nodes, *model.verified, model.reference])
+    return entries.model_copy(update={"hosts": lines})
+
+
+def of_new_hosts(
+    cluster: Cluster, state: ClusterState, hosts: Sequence[Host], lines: Sequence[str], former: Iterable[str]
+) -> tuple[str, ...]:
+    """Return the ``lines`` of a reference's /etc/hosts for new ``hosts``, with today's nodes for ``former`` ones."""
+    nodes = {node.name: node.internal_ip for node in state.nodes if node.internal_ip}
+    nodes |= {host.name: host.address for host in (*cluster.masters, *cluster.etcd, *cluster.workers, *hosts)}
+    known = {name: address for name, address in sorted(nodes.items()) if name != address and is_address(address)}
+    return entry_lines.with_nodes(lines, known, set(former))
 
 
 def to_remove(cluster: Cluster, state: ClusterState, hosts: Sequence[Host]) -> Entries | None:

@@ -14,7 +14,7 @@ from scaler.gateways.ssh import on_each
 from scaler.model.worker_model import Program
 from scaler.pki.alike import identity
 from scaler.plan.from_model import Entries, FromMaster
-from scaler.reference import binaries, control_plane, master, master_credentials, stored, worker
+from scaler.reference import binaries, control_plane, master, master_credentials, stored, system, worker
 from scaler.reference.build import build
 from scaler.reference.master_bundle import Reference
 from scaler.steps import etcd_servers
@@ -119,7 +119,10 @@ def prepare(
     issued = reference.credentials[hosts[0].name]
     copied = sorted({*programs, *(path for part in parts for path in part.found.files)} - issued.keys())
     found = Prepared(reference, FromMaster(reference=source.name, copied=tuple(copied), issued=tuple(issued)))
-    return _with_node(session, state, hosts, found, progress) if becomes == "masters" else found
+    found = _with_node(session, state, hosts, found, progress) if becomes == "masters" else found
+    known = [*copied, *issued, *(unit for part in parts for unit in part.found.units)]
+    known += system.covered(found.node.model, source) if found.node else ()
+    return found._replace(warnings=(*found.warnings, *system.warnings(session.ssh, source, hosts, known)))
 
 
 def _with_node(
@@ -128,9 +131,11 @@ def _with_node(
     cluster, settings, part = session.cluster, session.cluster.settings, found.reference.part(etcd=False)
     of_workers = stored.read(settings.worker_model) if settings.worker_model else None
     node = state.node(part.host.name)
+    former = [*part.found.node_names, *((*of_workers.nodes, *of_workers.verified) if of_workers else ())]
     if node is None:
         _check_kubelet_user(session, part, of_workers)
-        return found._replace(entries=Entries(hosts=part.found.host_entries))
+        lines = node_entries.of_new_hosts(cluster, state, hosts, part.found.host_entries, former)
+        return found._replace(entries=Entries(hosts=lines))
     daemonset = of_workers.control_plane.network_daemonset if of_workers else settings.cni != "none"
     flags = {k: v for each in masters.inspect(session.ssh, part.host).components.values() for k, v in each.items()}
     running = worker.read(session.ssh, part.host, node, settings.pod_cidr, daemonset=daemonset, secrets=True)
@@ -143,7 +148,7 @@ def _with_node(
         node=worker_model.with_pod_cidrs(supplied, cluster, state, hosts).model_copy(
             update={"cordoned": node.spec.unschedulable}
         ),
-        entries=node_entries.to_add(session, model, state, hosts),
+        entries=node_entries.to_add(session, model.with_nodes(former), state, hosts),
         warnings=() if renews else ("kubelets may not renew their client certificates yet: this run allows it",),
     )
 

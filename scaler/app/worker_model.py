@@ -9,7 +9,7 @@ from scaler.drivers import cni
 from scaler.errors import PreflightError, ScalerError
 from scaler.plan import pod_cidrs
 from scaler.plan.from_model import FromModel
-from scaler.reference import binaries, stored, worker
+from scaler.reference import binaries, stored, system, worker
 from scaler.reference.compare import differences
 
 if TYPE_CHECKING:
@@ -39,8 +39,10 @@ def usable(cluster: Cluster) -> WorkerModel | None:
         )
     if secret := [path for path in model.files if path not in model.texts]:
         raise PreflightError(
-            f"scaler does not copy files with a key, token or password: {', '.join(secret)} on {model.reference}",
-            hint=f"provide {', '.join(str(stored.place_of(directory, path)) for path in secret)}; nothing was changed",
+            f"the worker model lacks files with a key, token or password: {', '.join(secret)} on {model.reference}",
+            hint="if new workers need them: scaler adopt --refresh --with-secrets; or provide "
+            f"{', '.join(str(stored.place_of(directory, path)) for path in secret)}; if they do not, list them under "
+            f"'ignored' in {directory / stored.INDEX}; nothing was changed",
         )
     return model
 
@@ -85,7 +87,7 @@ def supplied(
     images = {image: binaries.fetch_image(session.ssh, host, ctr, image) for image in wanted for host in hosts}
     binaries.fetch_programs(session.ssh, hosts, model.programs, progress)
     return FromModel(
-        model=model,
+        model=model.with_nodes(running.found.node_names if running else ()),
         expires=(session.clock.now() + timedelta(days=model.control_plane.certificate_days)).date(),
         compared=running.node.name if running else "",
         routes={node.internal_ip: routes[node.internal_ip] for node in state.nodes if node.internal_ip in routes},
@@ -144,3 +146,11 @@ def warnings(found: FromModel, cluster: Cluster) -> Iterator[str]:
         yield f"the sandbox image {sandbox} cannot be copied from a running node: new nodes have to pull it"
     if model.uses("pod_cidr") and not model.uses("peer_ip") and not model.control_plane.network_daemonset:
         yield "no unit on the nodes sets routes to pods: your network has to route the pod CIDRs of new nodes"
+
+
+def not_copied(session: Session, found: FromModel, hosts: Sequence[Host]) -> Iterator[str]:
+    """Yield how ``hosts`` will differ from the running node that equals the model."""
+    if node := session.cluster.hosts().get(found.compared):
+        yield from system.warnings(
+            session.ssh, node, hosts, system.covered(found.model, node), update=_again(node.name)
+        )

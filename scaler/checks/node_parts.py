@@ -16,6 +16,17 @@ if TYPE_CHECKING:
 
 NODE = ("kubelet", "kube-proxy")
 CONTROL_PLANE = frozenset({"etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler"})
+# The flags of the control plane and etcd that name what a new master must not have yet.
+_OWN_FILES = (
+    "cert-file",
+    "peer-cert-file",
+    "wal-dir",
+    "tls-cert-file",
+    "etcd-certfile",
+    "kubelet-client-certificate",
+    "proxy-client-cert-file",
+    "kubeconfig",
+)
 DIRECTORY = "/var/lib/kubelet"
 
 
@@ -23,7 +34,7 @@ class Parts(NamedTuple):
     """The node's units and directories, and the files that its kubelet and kube-proxy authenticate with.
 
     ``programs`` are the directories of its binaries; ``control_plane`` are components of the control plane that also
-    run there.
+    run there, ``stopped`` the units, certificates and data of those that do not. ``server`` is the kubelet's.
     """
 
     units: tuple[str, ...]
@@ -34,6 +45,8 @@ class Parts(NamedTuple):
     kubeconfigs: tuple[str, ...]
     key: str
     control_plane: tuple[str, ...]
+    stopped: tuple[str, ...] = ()
+    server: str = ""
 
 
 def inspect(ssh: Ssh, host: Host) -> Parts:
@@ -57,7 +70,25 @@ def inspect(ssh: Ssh, host: Host) -> Parts:
         kubeconfigs=tuple(path for path in kubeconfigs if path),
         key=_value(kubelet, "tls-private-key-file", "tlsPrivateKeyFile"),
         control_plane=tuple(unit.component for unit in found.values() if unit.component in CONTROL_PLANE and unit.argv),
+        stopped=tuple(
+            path
+            for unit in found.values()
+            if unit.component in CONTROL_PLANE and not unit.argv
+            for path in _files_of(unit)
+        ),
+        server=next((unit.api.server for unit in found.values() if unit.component == "kubelet" and unit.api), ""),
     )
+
+
+def _files_of(unit: Unit) -> list[str]:
+    """Return the unit file, the certificates and the data of a component of the control plane."""
+    component = _component(unit, unit.component)
+    fields = {"cert-file": "client-transport-security.cert-file", "peer-cert-file": "peer-transport-security.cert-file"}
+    paths = [_value(component, flag, fields.get(flag, flag)) for flag in _OWN_FILES]
+    data = _value(component, "data-dir", "data-dir").rstrip("/")
+    # Others may use a directory that is not named after etcd.
+    paths.append(data if not data or "etcd" in PurePosixPath(data).name else f"{data}/member")
+    return [path for path in (*(file.path for file in unit.files[:1]), *paths) if path.startswith("/")]
 
 
 def _component(unit: Unit | None, name: str) -> Component:

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 # One process runs them in turn, and each prints a line.
 _SCRIPTS = ("probe_script.py", "boot_script.py", "services_script.py", "system_script.py")
 # Data of an earlier installation damages a new member; a worker does not read it.
-_OF_MEMBERS = (
+OF_MEMBERS = (
     "/var/lib/etcd",
     "/var/lib/etcd/data",
     "/etc/etcd",
@@ -67,8 +67,8 @@ def request(
         "leftovers": [
             *leftovers,
             *OF_WORKERS,
-            *(_OF_MEMBERS if becomes != "workers" else ()),
-            *(_leftovers(model) if model else ()),
+            *(OF_MEMBERS if becomes != "workers" else ()),
+            *(leftovers_of(model) if model else ()),
         ],
         "sysctls": kernel.SYSCTLS,
         "endpoints": endpoints,
@@ -117,7 +117,7 @@ def _services(cluster: Cluster, host: Host, becomes: str, model: WorkerModel | N
     return {unit: f"Environment={' '.join(exceptions.findall(text))}" for unit, text in texts.items()}
 
 
-def _leftovers(model: WorkerModel) -> list[str]:
+def leftovers_of(model: WorkerModel) -> list[str]:
     """Return files that the model's units would read, although the reference node does not have them."""
     optional = {path for text in model.texts.values() for path in re.findall(r"(?m)^EnvironmentFile=-(/\S+)", text)}
     return [model.kubelet.kubeconfig, *sorted(optional - {*model.files, *model.ignored})]

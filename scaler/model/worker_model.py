@@ -16,7 +16,7 @@ from scaler.model.base import Value
 from scaler.model.state import Taint
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Iterable, Mapping
 
 PLACEHOLDER = re.compile(r"\{\{ *scaler\.(\w+) *\}\}")
 # A line with these is written once for every other node.
@@ -113,6 +113,8 @@ class WorkerModel(Value):
     taints: tuple[Taint, ...] = ()
     annotations: dict[str, str] = Field(default={})
     hosts: tuple[str, ...] = ()
+    # The names in ``hosts`` that are, or were, those of nodes.
+    nodes: tuple[str, ...] = ()
     directories: tuple[HostPath, ...] = ()
     packages: dict[HostPath, str] = Field(default={})
     programs: dict[HostPath, Program] = Field(default={})
@@ -140,6 +142,11 @@ class WorkerModel(Value):
         flags = {"failSwapOn": "--fail-swap-on=false", "failCgroupV1": "--fail-cgroupv1=false"}
         off = {field: False for field, flag in flags.items() if any(flag in text for text in self.texts.values())}
         return (found if isinstance(found, dict) else {}) | off
+
+    def with_nodes(self, names: Iterable[str]) -> WorkerModel:
+        """Return the model that also knows ``names`` as those of nodes, as far as ``hosts`` has them."""
+        listed = {name for line in self.hosts for name in line.lower().split()}
+        return self.model_copy(update={"nodes": tuple(sorted(listed & {*self.nodes, *names}))})
 
     def with_masters(self, masters: Mapping[str, str]) -> WorkerModel:
         """Return the model whose local load balancer has ``masters``, which are addresses by name."""

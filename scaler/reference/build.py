@@ -91,7 +91,7 @@ class _Builder:
                 for path, file in files.items()
             },
             texts={path: "\n".join(self._lines(file.text)) for path, file in files.items() if file.text is not None},
-        )
+        ).with_nodes(name for each in (worker, *self._others) for name in (each.node.name, *each.found.node_names))
 
     def _lines(self, text: str) -> Iterator[str]:
         routed = False

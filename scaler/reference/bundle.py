@@ -49,6 +49,7 @@ def present(
             "wipe": [values.fill(path) for path in _filled(model)],
             "ctr": model.path_of("ctr"),
             "images": list(archives),
+            "restart_journal": any(path.startswith("/etc/systemd/journald.conf") for path in model.files),
         }
     }
 

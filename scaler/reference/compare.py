@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from itertools import zip_longest
 from typing import TYPE_CHECKING
 
@@ -14,6 +15,9 @@ if TYPE_CHECKING:
 
     from scaler.model.worker_model import WorkerModel
     from scaler.reference.worker import Worker
+
+# A node works without these, and a model that lacks them is still used. The plan names them.
+OPTIONAL = re.compile(r"/etc/modprobe\.d/|/etc/systemd/journald\.conf\.d/|.*/crictl$")
 
 
 def differences(model: WorkerModel, worker: Worker) -> Iterator[str]:
@@ -62,4 +66,5 @@ def _servers(model: WorkerModel, worker: Worker) -> Iterator[tuple[str, str]]:
 
 def _others(model: WorkerModel, worker: Worker) -> Iterator[tuple[str, str]]:
     known = {worker.values.fill(path) for path in (*model.files, *model.programs, *model.packages, *model.ignored)}
-    return ((path, "is not in the model") for path in (*worker.files, *worker.found.programs) if path not in known)
+    unknown = (path for path in (*worker.files, *worker.found.programs) if path not in known)
+    return ((path, "is not in the model") for path in unknown if not OPTIONAL.match(path))

@@ -22,7 +22,7 @@ HELPERS = {
     "containerd": ("containerd-shim", "containerd-shim-runc-v1", "containerd-shim-runc-v2", "ctr", "runc", "crictl"),
     "dockerd": ("docker", "docker-init", "docker-proxy"),
     "crio": ("conmon", "crun", "pinns", "runc", "crictl"),
-    "kubelet": ("kubeadm", "kubectl"),
+    "kubelet": ("kubeadm", "kubectl", "crictl"),
     "kube-apiserver": ("kubectl",),
     "etcd": ("etcdctl", "etcdutl"),
 }
@@ -33,7 +33,14 @@ DEFAULTS = {
     "kubelet": ("/etc/crictl.yaml", "/opt/cni/bin"),
     "nginx": ("/etc/nginx/nginx.conf",),
 }
-TUNING = ("/etc/sysctl.d", "/etc/modules-load.d", "/etc/security/limits.d", "/etc/systemd/system.conf.d")
+TUNING = (
+    "/etc/sysctl.d",
+    "/etc/modules-load.d",
+    "/etc/modprobe.d",
+    "/etc/security/limits.d",
+    "/etc/systemd/system.conf.d",
+    "/etc/systemd/journald.conf.d",
+)
 PATH = re.compile(r"(?:^|[\s=\"',\[])[-+!@]?((?:/[\w.@+*-]+)+)", re.MULTILINE)
 # Settings that name directories of which all files count.
 WHOLE = re.compile(

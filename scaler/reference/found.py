@@ -11,6 +11,7 @@ from pydantic import Field
 
 from scaler.components.read import of_unit
 from scaler.gateways import host_script
+from scaler.model import entry_lines
 from scaler.model.base import Value
 from scaler.model.worker_model import readable
 
@@ -65,6 +66,11 @@ class Found(Value):
     def text(self, path: str) -> str:
         """Return the text of a file; empty if there is none."""
         return self.files[path].text or "" if path in self.files else ""
+
+    @property
+    def node_names(self) -> set[str]:
+        """The names that /etc/hosts marks as those of nodes; they may have left since."""
+        return entry_lines.marked_nodes(self.hosts)
 
     @property
     def host_entries(self) -> tuple[str, ...]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import codecs
+from contextlib import suppress
 from itertools import count
 from typing import TYPE_CHECKING
 
@@ -40,6 +41,9 @@ def replace(directory: Path, model: WorkerModel) -> str:
     """Write ``model`` in place of the one in ``directory``, which is kept beside it; return a message about it."""
     names = (directory.with_name(f"{directory.name}.{number}") for number in count(1))
     old = next(each for each in names if not each.exists())
+    # The reference node may still name nodes that have left. A model that cannot be read is replaced all the same.
+    with suppress(InputError):
+        model = model.with_nodes(read(directory).nodes)
     with new_directory(directory) as partial:
         write(partial, model)
         for path, file in model.files.items():
@@ -70,7 +74,8 @@ def read(directory: Path) -> WorkerModel:
     except ValidationError as e:
         raise input_error(str(index), e) from e
     _must_know_placeholders(index, model.model_dump_json())
-    return model.model_copy(update={"texts": texts})
+    files = {path: file for path, file in model.files.items() if path in texts or path not in model.ignored}
+    return model.model_copy(update={"texts": texts, "files": files})
 
 
 def _text(path: Path, file: File) -> str:

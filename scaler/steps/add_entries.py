@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.errors import StepError
+from scaler.model.entry_lines import node_line
 from scaler.plan.from_model import Entries
 from scaler.steps.entries import removed, written
 
@@ -26,7 +27,7 @@ class EntriesAdded:
         """Describe what the step will do."""
         del settings
         entries = plan.entries or Entries()
-        lines = ["add its own name, and the entries of the reference node, to its /etc/hosts"]
+        lines = ["add its own name and the entries of the reference node to its /etc/hosts, with the present nodes"]
         if entries.names_on:
             lines.append(f"on {', '.join(entries.names_on)}: add its name to /etc/hosts")
         if entries.routes_on:
@@ -38,11 +39,11 @@ class EntriesAdded:
         entries, known = context.plan.entries or Entries(), context.cluster.hosts()
         # Masters join one after the other, so the earlier ones of this run are existing hosts by now.
         earlier = [each.name for each in context.masters if each in context.plan.hosts and each not in hosts]
-        shared = dict.fromkeys([*entries.hosts, *(f"{known[name].address} {name}" for name in earlier)])
+        shared = dict.fromkeys([*entries.hosts, *(node_line(name, known[name].address) for name in earlier)])
         names_on, routes_on = (on and (*on, *earlier) for on in (entries.names_on, entries.routes_on))
         names = {name: {h.name: f"{h.address} {h.name}" for h in hosts} for name in names_on}
         for host in hosts:
-            others = [line for line in shared if host.name not in line.split()]
+            others = [line for line in shared if line.split()[1:2] != [host.name]]
             names[host.name] = {host.name: "\n".join([f"{host.address} {host.name}", *others])}
         routes = {host.address: context.pod_cidrs.get(host.name, "") for host in hosts}
         failures, new = written(context, names, routes_on, routes), [host.name for host in hosts]

@@ -58,7 +58,7 @@ class HostsReset(Irreversible):
             kept = "its binaries and images are kept in" if plan.to_standby else "what was prefetched stays in"
             lines.append(f"{kept} {CACHE}, so that it joins again in seconds; no key is there")
         if foreign:
-            lines += [f"{', '.join(foreign)}: set up by another installer", *detach_host.PROMISES]
+            lines += detach_host.describe(plan, foreign)
         return lines + [f"{name} is permanently lost: {_kept(plan)}" for name in plan.dead]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
@@ -68,7 +68,7 @@ class HostsReset(Irreversible):
         refusals = on_each(existing, lambda host: self._refusal(context, host))
         failures = {n: p.message if isinstance(p, ScalerError) else p for n, p in refusals.items() if p}
         foreign = [host for host in existing if host.name not in failures and is_foreign(context.plan, host.name)]
-        inspected = on_each(foreign, lambda host: detach_host.inspect(context, host))
+        inspected = on_each(foreign, lambda host: detach_host.prepare(context, host))
         failures |= {name: found.message for name, found in inspected.items() if isinstance(found, ScalerError)}
         detached = {name: found for name, found in inspected.items() if isinstance(found, detach_host.Detached)}
         if context.plan.to_standby:

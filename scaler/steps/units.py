@@ -35,12 +35,17 @@ done
 """
 
 
+def active(context: StepContext, host: Host, *units: str) -> list[str]:
+    """Return those of ``units`` that run or are enabled."""
+    found = context.ssh.run(host, ["sh", "-c", ACTIVE, "active", *units], timeout=SECONDS).out.split()
+    return [unit for unit in units if unit in found]
+
+
 def stop(context: StepContext, host: Host, *units: str) -> None:
     """Stop and disable ``units`` in this order; record in ``context.stopped`` which of them ran or were enabled."""
-    active = context.ssh.run(host, ["sh", "-c", ACTIVE, "active", *units], timeout=SECONDS).out.split()
     # A unit that is stopped a second time was recorded the first time.
     known = context.stopped.get(host.name, ())
-    context.stopped[host.name] = (*known, *(unit for unit in active if unit in units and unit not in known))
+    context.stopped[host.name] = (*known, *(unit for unit in active(context, host, *units) if unit not in known))
     result = context.ssh.run(host, ["sh", "-c", STOP, "stop", *units], timeout=SECONDS)
     if result.status != 0:
         raise StepError(f"{host.name}: {', '.join(units)} cannot be stopped: {result.err.strip()}")

@@ -1,4 +1,4 @@
-"""scaler adopt, and workers that come and go, on clusters that are set up as other installers do it."""
+"""scaler adopt, and nodes that come and go, on clusters that are set up as other installers do it."""
 
 from __future__ import annotations
 
@@ -8,8 +8,10 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from scaler.lab.layout import Lab
 from scaler.lab.layouts import LabLayout
-from tests.lab.foreign import Foreign, adopted, changed
+from tests.lab.foreign import NAME, Foreign, adopted, changed
+from tests.lab.writing import SELDOM, writing
 from tests.released.shape import assert_keeps
 
 if TYPE_CHECKING:
@@ -19,14 +21,17 @@ pytestmark = pytest.mark.lab
 
 ROUTES = "/etc/systemd/system/node-routes.service"
 # Credentials, what kubeadm itself reads, and what the installers' habits leave on workers without a use.
-NOT_ALIKE = re.compile(r"\.(pem|crt|key)$|kubeconfig$|/etc/kubernetes/kubelet\.conf$|instance-config|^/etc/hosts$")
+NOT_ALIKE = re.compile(
+    r"\.(pem|crt|key)$|kubeconfig$|/etc/kubernetes/kubelet\.conf$|instance-config|^/etc/hosts$|kubeasz"
+)
 LAYOUTS = [pytest.param(each, marks=() if each is LabLayout.kubeasz else pytest.mark.long) for each in LabLayout]
 
 
 @pytest.fixture(scope="module", params=LAYOUTS)
 def cluster(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Foreign]:
-    with adopted(request.param, tmp_path_factory.mktemp("home"), [], ["--workers", "4"]) as found:
-        found.put_on_standby("n3", "n4")
+    masters = ["--masters", "2"] if request.param is LabLayout.kubeasz else []
+    with adopted(request.param, tmp_path_factory.mktemp("home"), [], ["--workers", "4", *masters]) as found:
+        found.put_on_standby(*sorted(found.hosts.keys() & {"m2", "n3", "n4"}))
         yield found
 
 
@@ -102,6 +107,7 @@ def test_new_workers_equal_the_reference_node_and_leave_without_a_trace(cluster:
     end = cluster.files()
     assert changed(before["n4"], end["n4"]) == {}
     assert cluster.hosts["n2"].exec(["pgrep", "kubelet|pause"], check=False).out == ""
+    assert not re.search(r":[68]443\b", cluster.shell("n2", "ss -ltn"))
     for name in ("n1", "n3"):
         routes = end[name][ROUTES] + cluster.shell(name, "ip route")
         assert not any(f"via {cluster.hosts[left].address}" in routes for left in ("n2", "n4"))
@@ -109,6 +115,52 @@ def test_new_workers_equal_the_reference_node_and_leave_without_a_trace(cluster:
     code, result = cluster.json("adopt", "--refresh", "--name", "prod")
     assert (code, result["data"]["differences"]) == (0, [])
     assert_keeps("adopt-refresh", result, "6564a39")
+
+
+def test_a_master_is_added_and_the_installers_master_is_removed(cluster: Foreign) -> None:
+    if cluster.layout is not LabLayout.kubeasz:
+        pytest.skip("test_adopt_masters.py changes the masters of other layouts")
+    cluster.shell("m2", "hostname spare")
+    on, inventory = cluster.hosts["n1"], cluster.home / "prod"
+    with writing(Lab(NAME), "masters", on=on, endpoint="127.0.0.1:6443", pace=SELDOM, inventory=inventory) as writer:
+        add_the_second_master(cluster)
+        remove_the_first_master(cluster)
+    assert (writer.told["failures"], writer.told["lost"]) == ([], []), writer.told
+    assert writer.told["written"] > writer.told["seconds"], writer.told
+    status = cluster.does("status")
+    assert ([member["name"] for member in status["etcd"]["members"]], status["problems"]) == (["m2"], [])
+    entries = cluster.does("add-node", "n4", "--plan")["plan"]["entries"]
+    assert names("\n".join(entries["hosts"])) == {"scaler.local", "m2", "n1", "n3", "n4"}
+
+
+def add_the_second_master(cluster: Foreign) -> None:
+    added = cluster.does("add-master", "m2", "--allow-even", "--yes")
+    warnings = "\n".join(added["plan"]["warnings"])
+    assert added["added"] == ["m2"]
+    assert "m2 keeps its host name spare" in warnings
+    assert re.search(r"missing or differ on m2: .*/root/\.kube/config", warnings), warnings
+    assert names(cluster.shell("m2", "cat /etc/hosts")) >= {"scaler.local", "m1", "m2", "n1", "n3"}
+    assert "n2" not in names(cluster.shell("m2", "cat /etc/hosts"))
+    alike = "sha256sum /opt/kube/bin/crictl /etc/modprobe.d/sctp.conf /etc/systemd/journald.conf.d/*k8s*"
+    assert cluster.shell("m2", alike) == cluster.shell("m1", alike)
+
+
+def remove_the_first_master(cluster: Foreign) -> None:
+    cluster.use_master("m2")
+    credentials = "find /etc/kubernetes /root/.kube /var/lib/kubelet/pki -type f 2>/dev/null || true"
+    before = set(cluster.shell("m1", credentials).split())
+    removed = cluster.does("remove-master", "m1", "--yes")
+    deleted = before - set(cluster.shell("m1", credentials).split())
+    assert deleted == set(removed["plan"]["seen"]["m1"]["credentials"])
+    assert {"/root/.kube/config", "/etc/kubernetes/kube-scheduler.kubeconfig"} <= deleted
+    assert ":6443" not in cluster.shell("m1", "ss -ltn")
+    for left in ("node-routes.service", "/var/lib/etcd", "/etc/systemd/system/kube-scheduler.service"):
+        assert left in removed["later"]["m1"]
+
+
+def names(hosts: str) -> set[str]:
+    """Return the names in the text of an /etc/hosts."""
+    return {name for line in hosts.splitlines() for name in line.partition("#")[0].split()[1:]}
 
 
 def general(text: str) -> str:

@@ -113,6 +113,26 @@ def test_the_operator_decides_between_workers_that_differ(cluster: Foreign) -> N
     assert "maxPods: 110" in (cluster.home / f"mixed/layout/worker.1/files{CONFIG}").read_text()
 
 
+def test_a_real_password_is_copied_only_on_request(cluster: Foreign, inventory: Path) -> None:
+    path = "/etc/containerd/certs.d/harbor.scaler.local:8443/hosts.toml"
+    with planted(
+        cluster, "n1", f"sed -i.old s/dXNlcm5h/YWRtaW46/ {path}; mv {path}.old /root", f"mv /root/*.old {path}"
+    ):
+        cluster.json("adopt", "--refresh", "--reference", "n1", "--name", "prod")
+        assert not (inventory / f"layout/worker/files{path}").exists()
+        assert "scaler adopt --refresh --with-secrets" in failure(cluster, 4, "add-node", "n3", "--plan")
+        done = cluster.scaler("adopt", "--refresh", "--with-secrets", "--name", "prod")
+        assert (done.status, "YWRtaW46" in done.out + done.err) == (0, False), done.err
+        assert (inventory / f"layout/worker/files{path}").read_text() == cluster.shell("n1", f"cat {path}")
+        cluster.does("add-node", "n3", "--plan")
+
+
+def test_a_model_without_the_block_of_sctp_is_used_with_a_warning(cluster: Foreign, inventory: Path) -> None:
+    edit(inventory / "layout/worker/index.yml", "  /etc/modprobe.d/sctp.conf: {}\n", "")
+    (warning,) = [each for each in cluster.does("add-node", "n3", "--plan")["plan"]["warnings"] if "sctp.conf" in each]
+    assert "scaler adopt --refresh --reference n1" in warning
+
+
 def test_a_failed_join_shows_one_line_of_the_log_and_is_rolled_back_everywhere(
     cluster: Foreign, inventory: Path
 ) -> None:
@@ -163,9 +183,13 @@ def test_a_running_node_is_only_tested_and_written_to_the_inventory(cluster: For
     assert [each["step"] for each in steps] == ["join_verified", "inventory_written"]
 
 
-def test_a_removed_old_worker_has_no_access_and_its_leftovers_are_named(cluster: Foreign) -> None:
+def test_a_removed_old_worker_has_no_access_and_joins_again_after_the_advised_steps(cluster: Foreign) -> None:
     later = cluster.does("remove-node", "n2", "--yes")["later"]["n2"]
     assert "before you add n2 again, remove" in later
     assert "kubeconfig" not in cluster.shell("n2", "ls /etc/kubernetes")
     assert "ca-key.pem" in later
     assert "leftovers of an earlier installation" in failure(cluster, 4, "add-node", "n2", "--plan")
+    items = later.partition("again, remove: ")[2].partition(";")[0].split(", ")
+    steps = [f"ip route del {item.split()[1]}" if item.startswith("route ") else f"rm -r {item}" for item in items]
+    cluster.shell("n2", "; ".join([*steps, "systemctl restart containerd"]))
+    assert cluster.does("add-node", str(cluster.hosts["n2"].address), "--name", "n2", "--yes")["added"] == ["n2"]

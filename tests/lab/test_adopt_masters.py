@@ -28,7 +28,7 @@ FRONTS = {
 }
 LOCAL = {LabLayout.kubeasz: "127.0.0.1:6443", LabLayout.cby: "127.0.0.1:8443"}
 # --etcd-servers, a backend, the route to a node's pods, or its name in /etc/hosts.
-NAMES_MEMBERS = re.compile(r"--etcd-servers=|^\s*server .*:6443|ip route replace|scaler: node m\d$|^[\d.]+ m\d$")
+NAMES_MEMBERS = re.compile(r"--etcd-servers=|^\s*server .*:6443|ip route replace|scaler: node( m\d)?$|^[\d.]+ m\d$")
 
 
 @pytest.fixture(scope="module", params=FRONTS)
