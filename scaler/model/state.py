@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from datetime import datetime
+from functools import cached_property
 
 from pydantic import BaseModel, ConfigDict, Field
 
@@ -177,7 +178,15 @@ class ClusterState(ApiObject):
 
     def node(self, name: str) -> Node | None:
         """Return the Node called ``name``, if there is one."""
-        return next((n for n in self.nodes if n.name == name), None)
+        indexed, by_name = self._index
+        if indexed is not self.nodes:  # model_copy also copies the cache
+            self.__dict__.pop("_index", None)
+            _, by_name = self._index
+        return by_name.get(name)
+
+    @cached_property
+    def _index(self) -> tuple[tuple[Node, ...], dict[str, Node]]:
+        return self.nodes, {node.name: node for node in self.nodes}
 
 
 # Where no API server was queried.

@@ -30,7 +30,8 @@ class Drain(Value):
     """Options for draining a node, named like those of ``kubectl drain``; ``timeout`` is in seconds.
 
     With ``keep_cordon`` a node that could not be drained stays cordoned. With ``allow_pending`` pods are evicted
-    although they fit on no other node.
+    although they fit on no other node. With ``respect_annotations`` the annotations of autoscalers protect pods and
+    nodes, or accept a pod's loss.
     """
 
     timeout: int = Field(default=300, ge=1)
@@ -39,6 +40,7 @@ class Drain(Value):
     ignore_daemonsets: bool = True
     keep_cordon: bool = False
     allow_pending: bool = False
+    respect_annotations: bool = False
 
 
 class ExistingNodes(Value):

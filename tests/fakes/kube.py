@@ -315,6 +315,10 @@ class FakeKube:
                 labels = dict(word.split("=") for word in selector.split(","))
                 for key in [k for k, told in self.objects.items() if k[1] == space and _has(told, labels)]:
                     del self.objects[key]
+            case ["get", kinds, "-n", space, "-l", selector, "-o", "json"]:
+                wanted, labels = {_KINDS[kind] for kind in kinds.split(",")}, dict([selector.split("=")])
+                found = [each for (k, s, _), each in self.objects.items() if k in wanted and s == space]
+                return json.dumps({"items": [each for each in found if _has(each, labels)]})
             case ["get", kinds, *rest, "-o", "json"]:
                 wanted = {_KINDS[kind] for kind in kinds.split(",")}
                 space = rest[1] if rest[:1] == ["-n"] else ""
