@@ -154,6 +154,10 @@ def groups(cluster: Cluster) -> dict[str, set[str]]:
 
 def test_a_budget_that_allows_nothing_stops_the_removal_and_the_node_is_opened_again(inhabited: Inhabited) -> None:
     cluster = inhabited.whole()
+    # The plan does not refuse a budget with an owner, which might change it.
+    uid = cluster.kubectl("get", "statefulset", "db", "-o", "jsonpath={.metadata.uid}")
+    owners = [{"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "db", "uid": uid}]
+    cluster.kubectl("patch", "pdb", "db", "-p", json.dumps({"metadata": {"ownerReferences": owners}}))
     cluster.kubectl("patch", "pdb", "db", "-p", '{"spec": {"minAvailable": 2}}')
     wait_until(
         lambda: json.loads(cluster.kubectl("get", "pdb", "db", "-o", "json"))["status"]["disruptionsAllowed"] == 0,

@@ -80,6 +80,18 @@ def running(directory: Path) -> Iterator[ApiServer]:
 
 
 @contextlib.contextmanager
+def scheduler(server: ApiServer, directory: Path) -> Iterator[None]:
+    """Run the scheduler of the same release for ``server``."""
+    argv = [
+        str(server.kubectl.with_name("kube-scheduler")),
+        *(f"--kubeconfig={server.kubeconfig}", "--leader-elect=false", "--secure-port=0"),
+        *("--kube-api-qps=1000", "--kube-api-burst=1000"),
+    ]
+    with _process(argv, directory / "scheduler.log"):
+        yield
+
+
+@contextlib.contextmanager
 def _process(argv: list[str], log: Path) -> Iterator[subprocess.Popen[bytes]]:
     with log.open("wb") as out, subprocess.Popen(argv, stdout=out, stderr=out) as process:
         try:

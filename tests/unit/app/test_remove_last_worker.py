@@ -43,4 +43,4 @@ def test_the_last_worker_leaves_and_the_plan_names_the_pods_that_stay_pending(li
     plan = prepared(live, "n1", "n2", "w1")
     assert plan.steps[0].step == "nodes_cordoned"
     lines = STEP.describe(plan, live.cluster.settings)
-    assert "n1: stay Pending, since no other node accepts them: default/web-1" in lines
+    assert "n1: stay Pending, since no other node accepts them: default/web-1 (m1: taint master)" in lines

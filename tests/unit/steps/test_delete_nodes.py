@@ -76,6 +76,14 @@ def test_what_the_network_keeps_for_the_node_goes_too(tmp_path: Path, monkeypatc
     assert fakes.kube.of("ConfigMap").keys() == {"n2"}
 
 
+def test_a_finalizer_that_holds_the_node_is_named_with_the_command_that_removes_it(tmp_path: Path) -> None:
+    fakes = leaving(tmp_path, "n1")
+    fakes.kube.of("Node")["n1"]["metadata"]["finalizers"] = ["example.test/node"]
+    why = STEP.apply(fakes.context, fakes.hosts)["n1"]
+    assert "finalizers are removed: example.test/node;" in why
+    assert "scaler kubectl -- patch node n1 " in why
+
+
 def test_from_here_on_nothing_is_taken_back() -> None:
     assert STEP.commits
 

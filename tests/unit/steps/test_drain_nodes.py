@@ -148,6 +148,14 @@ def test_the_other_node_is_drained_though_one_is_not(tmp_path: Path) -> None:
     assert on(fakes, "n2") == set()
 
 
+@pytest.mark.parametrize(("name", "owner"), [("operator-1", "ReplicaSet/operator"), ("db-0", "StatefulSet/db")])
+def test_a_pod_that_returns_to_the_cordoned_node_is_evicted_once(tmp_path: Path, name: str, owner: str) -> None:
+    fakes = leaving(tmp_path, "n1")
+    fakes.kube.add_pod(name, "n1", owner, tolerations=[{"operator": "Exists"}])
+    assert drained(fakes) == {}
+    assert (fakes.kube.evicted, len(on(fakes, "n1"))) == ([name], 1)
+
+
 def test_a_pod_that_does_not_end_is_named(tmp_path: Path) -> None:
     fakes = leaving(tmp_path, "n1")
     fakes.kube.add_pod("web-1", "n1", "ReplicaSet/web")

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from scaler.plan.plan import Drain
 from scaler.plan.pods import wanted
 from scaler.steps.drain_nodes import STEP
 from tests.fakes.leaving import leaving
@@ -105,8 +106,17 @@ def test_pods_that_stay_pending_by_the_plan_are_not_waited_for(tmp_path: Path) -
     assert drained(fakes) == {}
 
 
-def test_a_custom_resources_pod_that_runs_once_is_not_waited_for(tmp_path: Path) -> None:
+def test_a_job_that_fails_after_the_eviction_is_reported(tmp_path: Path) -> None:
     fakes = leaving(tmp_path, "n1")
+    fakes.kube.add_pod("sum-1", "n1", "Job/sum", restartPolicy="Never")
+    failed = {"type": "Failed", "status": "True", "reason": "DeadlineExceeded"}
+    controller(fakes, "Job", "sum", spec={}, status={"conditions": [failed]})
+    assert drained(fakes) == {}
+    assert fakes.context.warnings == ["Job default/sum has failed after the eviction: DeadlineExceeded"]
+
+
+def test_a_custom_resources_pod_that_runs_once_is_not_waited_for(tmp_path: Path) -> None:
+    fakes = leaving(tmp_path, "n1", drain=Drain(timeout=30, force=True))
     fakes.kube.add_pod("build-1", "n1", "TaskRun/build", restartPolicy="Never")
     assert drained(fakes) == {}
 

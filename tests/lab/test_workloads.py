@@ -1,0 +1,155 @@
+"""A worker is removed while workloads of the kinds that real clusters have run on it."""
+
+from __future__ import annotations
+
+import json
+import shlex
+from typing import TYPE_CHECKING, Any
+
+import pytest
+
+from scaler.lab.images import BUSYBOX_TAG
+from scaler.lab.tools import wait_until
+from tests.unit.workloads import HOSTNAME, claimed, terms
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from tests.lab.conftest import Cluster
+
+pytestmark = [pytest.mark.lab, pytest.mark.long]
+
+LVM = "topology.lvm.example.test/node"
+MARK = {"test": "workloads"}
+Json = dict[str, Any]
+
+
+@pytest.fixture
+def two(cluster: Cluster) -> Iterator[Cluster]:
+    """The cluster with the workers n1 and n2; what a test creates is deleted afterwards."""
+    cluster.have_workers("n1", "n2")
+    yield cluster
+    cluster.kubectl("delete", "deployments,jobs,pdb,pods,pvc,pv", "-l", "test=workloads")
+
+
+def manifest(version: str, kind: str, name: str, **spec: Any) -> Json:
+    return {"apiVersion": version, "kind": kind, "metadata": {"name": name, "labels": MARK}, "spec": spec}
+
+
+def template(name: str, cpu: str = "0", **spec: Any) -> Json:
+    container = {
+        "name": "main",
+        "image": BUSYBOX_TAG,
+        "command": ["sleep", "9999"],
+        "resources": {"requests": {"cpu": cpu}},
+    }
+    spec = {"terminationGracePeriodSeconds": 0, "containers": [container], **spec}
+    return {"metadata": {"labels": {"app": name, **MARK}}, "spec": spec}
+
+
+def deployment(name: str, **spec: Any) -> Json:
+    return manifest(
+        "apps/v1", "Deployment", name, selector={"matchLabels": {"app": name}}, template=template(name, **spec)
+    )
+
+
+def budget(name: str, app: str, **spec: Any) -> Json:
+    return manifest("policy/v1", "PodDisruptionBudget", name, selector={"matchLabels": {"app": app}}, **spec)
+
+
+def create(cluster: Cluster, *objects: Json) -> None:
+    cluster.kubectl("create", "-f", "-", stdin=json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
+
+
+def places(cluster: Cluster, app: str) -> list[str]:
+    """Return the nodes on which pods of ``app`` are Ready."""
+    items = json.loads(cluster.kubectl("get", "pods", "-l", f"app={app}", "-o", "json"))["items"]
+    ready = [pod for pod in items if any(each["ready"] for each in pod["status"].get("containerStatuses", ()))]
+    return [pod["spec"]["nodeName"] for pod in ready]
+
+
+def start(cluster: Cluster, node: str, workload: Json) -> None:
+    """Start the pod of ``workload`` on ``node``, while the other worker is cordoned."""
+    other, app = {"n1": "n2", "n2": "n1"}[node], workload["metadata"]["name"]
+    cluster.kubectl("cordon", other)
+    create(cluster, workload)
+    wait_until(lambda: places(cluster, app) == [node], f"{app} runs on {node}", timeout=90)
+    cluster.kubectl("uncordon", other)
+
+
+def refusal(cluster: Cluster, *options: str) -> str:
+    code, result = cluster.change("remove-node", "n2", "--plan", *options)
+    assert code == 4, result
+    return f"{result['error']['message']}\n{result['error']['hint']}"
+
+
+def create_volume(cluster: Cluster, name: str, key: str, *nodes: str) -> None:
+    size, common = {"storage": "1Mi"}, {"accessModes": ["ReadWriteOnce"], "storageClassName": ""}
+    where = {"hostPath": {"path": f"/srv/{name}"}, "nodeAffinity": {"required": terms(key, *nodes)}}
+    create(
+        cluster,
+        manifest("v1", "PersistentVolume", name, capacity=size, **where, **common),
+        manifest("v1", "PersistentVolumeClaim", name, volumeName=name, resources={"requests": size}, **common),
+    )
+    cluster.kubectl("wait", f"pvc/{name}", "--for=jsonpath={.status.phase}=Bound")
+
+
+def test_a_job_that_is_not_retried_is_refused(two: Cluster) -> None:
+    start(
+        two, "n2", manifest("batch/v1", "Job", "once", backoffLimit=0, template=template("once", restartPolicy="Never"))
+    )
+    message = refusal(two)
+    assert "Job once fails by backoffLimit 0" in message
+    assert "--force" in message
+
+
+def test_local_volumes_are_refused_by_their_affinity_with_or_without_a_pod(two: Cluster) -> None:
+    two.kubectl("label", "node", "n2", f"{LVM}=n2", "--overwrite")
+    create_volume(two, "lvm", LVM, "n2")
+    create_volume(two, "idle", HOSTNAME, "n2")
+    create_volume(two, "both", HOSTNAME, "n1", "n2")
+    start(two, "n2", deployment("db", volumes=claimed("lvm")))
+    start(two, "n2", deployment("free", volumes=claimed("both")))
+    message = refusal(two)
+    assert "local volume of claim lvm" in message
+    assert "volume idle of claim default/idle" in message
+    assert "both" not in message
+    assert two.change("remove-node", "n2", "--plan", "--delete-emptydir-data")[0] == 0
+
+
+def test_budgets_that_never_allow_the_eviction_are_refused(two: Cluster) -> None:
+    start(two, "n2", deployment("two"))
+    start(two, "n2", deployment("one"))
+    create(two, budget("a", "two", maxUnavailable=1), budget("b", "two", maxUnavailable=2))
+    create(two, budget("none", "one", maxUnavailable=0))
+    two.kubectl("wait", "pdb/none", "--for=jsonpath={.status.expectedPods}=1")
+    message = refusal(two, "--force")
+    assert "default/a and default/b" in message
+    assert "default/none requires 1 healthy pods of 1" in message
+
+
+def test_a_pod_without_room_is_refused_unless_it_may_stay_pending(two: Cluster) -> None:
+    most = f"{int(two.nodes()['n1']['status']['allocatable']['cpu']) * 600}m"
+    start(two, "n1", deployment("first", cpu=most))
+    start(two, "n2", deployment("second", cpu=most))
+    assert f"n1: less than {most} cpu is left" in refusal(two)
+    code, result = two.change("remove-node", "n2", "--allow-pending", "--timeout", "60s")
+    assert (code, result["data"]["removed"]) == (0, ["n2"]), result
+
+
+def test_a_pod_that_returns_and_a_finalizer_do_not_keep_the_node(two: Cluster) -> None:
+    # It prefers n2, as the scheduler does once n2 is empty.
+    preferred = [{"weight": 100, "preference": terms(HOSTNAME, "n2")["nodeSelectorTerms"][0]}]
+    affinity = {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": preferred}}
+    start(two, "n2", deployment("operator", tolerations=[{"operator": "Exists"}], affinity=affinity))
+    two.kubectl("patch", "node", "n2", "--type=merge", "-p", '{"metadata":{"finalizers":["example.test/node"]}}')
+    code, result = two.change("remove-node", "n2", "--timeout", "60s")
+    message = result["data"]["failed"]["n2"]
+    assert code == 9, result
+    assert "example.test/node" in message
+    command = shlex.split(message[message.index("scaler kubectl") :].splitlines()[0].partition(";")[0])
+    done = two.scaler(*command[1:])
+    assert done.status == 0, done.err
+    code, result = two.change("remove-node", "n2")
+    assert (code, result["data"]["removed"]) == (0, ["n2"]), result
+    wait_until(lambda: places(two, "operator") in (["n1"], ["m1"]), "the pod runs on another node", timeout=120)
