@@ -43,6 +43,13 @@ def remove_node(
     force: Force = False,
     delete_emptydir_data: EmptyDir = False,
     allow_pending: AllowPending = False,
+    respect_annotations: Annotated[
+        bool,
+        typer.Option(
+            "--respect-annotations",
+            help="Follow the annotations of the Cluster Autoscaler and Karpenter on pods and Nodes, as scale does.",
+        ),
+    ] = False,
     ignore_daemonsets: DaemonSets = True,
     keep_cordon: KeepCordon = False,
     max_unavailable: Annotated[int, typer.Option(min=1, help="Maximum number of nodes to drain in parallel.")] = 1,
@@ -78,7 +85,7 @@ def remove_node(
             ignore_daemonsets=ignore_daemonsets,
             keep_cordon=keep_cordon,
             allow_pending=allow_pending,
-        )
+        ).model_copy(update={"respect_annotations": respect_annotations})
         known = read_managed(cluster)
         if known is not None:
             hosts_only = [option for option, item in (("--to-standby", to_standby), ("--dead", dead)) if item]

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 import re
 from fractions import Fraction
+from functools import cache
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
@@ -44,6 +45,7 @@ class Room(Resources):
         return max(0, min(self[name] // value for name, value in requests.items()))
 
 
+@cache
 def amount(quantity: str) -> int:
     """Return a quantity of Kubernetes in thousandths, rounded up; 0 if the text is none."""
     found = _QUANTITY.fullmatch(quantity)

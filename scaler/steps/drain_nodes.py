@@ -17,6 +17,7 @@ from scaler.gateways.threads import Threads
 from scaler.model.workload import Workload
 from scaler.plan import pods as fates
 from scaler.plan.drain import obstacles
+from scaler.plan.drain.annotations import pod_obstacles
 from scaler.plan.drain.fates import leaving, local_claims, stranded
 from scaler.plan.plan import Drain, Plan
 from scaler.steps import replacements
@@ -215,9 +216,11 @@ class _Drain:
         self._seen |= new
         self._returned |= {pod.uid for pod in found if pod.uid in new and (pod.namespace, pod.owner) in self._evicted}
         # There may be pods that are newer than the plan, and the operator chose the options for those in the plan.
-        if refused := [*obstacles.of_pods((pod for pod in found if pod.uid in new - self._returned), self._drain)]:
-            lines = "; ".join(each.display_name for each in refused)
-            raise StepError(f"{lines}; to accept this, use {obstacles.options(refused)}")
+        unchecked = [pod for pod in found if pod.uid in new - self._returned]
+        if refused := [*pod_obstacles(unchecked, {pod.key: pod for pod in here}, self._drain)]:
+            options = obstacles.options(refused)
+            lines = [*(each.display_name for each in refused), options and f"to accept this, use {options}"]
+            raise StepError("; ".join(filter(None, lines)))
         return found
 
     def _local_claims(self, here: list[Pod]) -> set[str]:

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.plan.drain import budgets, fates, obstacles, placement, scheduling
+from scaler.plan.drain import annotations as protection
+from scaler.plan.drain import budgets, fates, placement, scheduling
 from scaler.plan.drain.finalizers import describe_finalizers
 from scaler.plan.drain.obstacles import Cause, Obstacle
 from scaler.plan.pods import Fate
@@ -46,7 +47,9 @@ def forecast(workload: Workload, names: Collection[str], drain: Drain, *, joinin
     evicted = [pods[pod.key] for pod in leaving if not pod.stays and not pods[pod.key].metadata.deleted]
     used = {claim for pod in evicted for claim in pod.claims}
     idle = {claim: node for claim, node in stranded.items() if claim not in used}
-    found = [*obstacles.of_pods(leaving, drain)]
+    found = [*protection.pod_obstacles(leaving, pods, drain)]
+    if drain.respect_annotations:
+        found += [each for name in sorted(names) for each in protection.of_node(workload.by_name[name])]
     warnings = [text for name in sorted(names) if (text := describe_finalizers(workload.by_name[name]))]
     for claim, node in idle.items():
         volume = f"volume {workload.by_claim[claim].metadata.name} of claim {claim}"

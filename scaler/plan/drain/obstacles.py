@@ -27,6 +27,7 @@ class Cause(Enum):
     data = ("these lose data that is on the node", "--delete-emptydir-data")
     room = ("these fit on no node that stays", "--allow-pending")
     budget = ("these can never be evicted", "")
+    protected = ("an annotation protects these", "")
 
     def __init__(self, heading: str, option: str) -> None:
         self.heading, self.option = heading, option

@@ -1,0 +1,72 @@
+"""The annotations with which people tell the Cluster Autoscaler and Karpenter what they may disrupt."""
+
+from __future__ import annotations
+
+from itertools import zip_longest
+from typing import TYPE_CHECKING
+
+from scaler.plan.drain.obstacles import Cause, Obstacle, of_pods
+from scaler.plan.pods import Fate
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator, Mapping
+
+    from scaler.model.pods import Pod
+    from scaler.model.state import Node
+    from scaler.plan.plan import Drain
+    from scaler.plan.pods import Leaving
+
+SAFE_TO_EVICT = "cluster-autoscaler.kubernetes.io/safe-to-evict"
+SAFE_VOLUMES = "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes"
+SCALE_DOWN_DISABLED = "cluster-autoscaler.kubernetes.io/scale-down-disabled"
+DO_NOT_DISRUPT = "karpenter.sh/do-not-disrupt"
+
+
+def of_node(node: Node) -> Iterator[Obstacle]:
+    """Yield the annotations that protect ``node``."""
+    for key in (SCALE_DOWN_DISABLED, DO_NOT_DISRUPT):
+        if found := _unless(node.metadata.annotations, key, "false"):
+            yield Obstacle(node.name, Cause.protected, f"the Node ({found})")
+
+
+def of_pod(pod: Pod) -> Iterator[Obstacle]:
+    """Yield the annotation with which ``pod`` protects its node.
+
+    As in the two autoscalers, a DaemonSet's pod or a static pod can do that only with Karpenter's annotation.
+    """
+    annotations = pod.metadata.annotations
+    if not annotations or pod.finished or pod.metadata.deleted:
+        return
+    found = _unless(annotations, DO_NOT_DISRUPT, "false")
+    if not (found or pod.mirror or (pod.owner and pod.owner.kind == "DaemonSet")):
+        found = _unless(annotations, SAFE_TO_EVICT, "true")
+    if found:
+        yield Obstacle(pod.spec.node, Cause.protected, f"{pod.key} ({found})")
+
+
+def pod_obstacles(leaving: Iterable[Leaving], pods: Mapping[str, Pod], drain: Drain) -> Iterator[Obstacle]:
+    """Yield what the options in ``drain`` do not allow for ``leaving``; ``pods`` has the same pods by their keys."""
+    for each in leaving:
+        if drain.respect_annotations:
+            yield from of_pod(pods[each.key])
+        yield from of_pods([_without_accepted(each, pods[each.key]) if drain.respect_annotations else each], drain)
+
+
+def _without_accepted(leaving: Leaving, pod: Pod) -> Leaving:
+    """Return ``leaving`` without the losses that the pod's annotations accept; a persistent volume is never one."""
+    annotations = pod.metadata.annotations
+    if SAFE_TO_EVICT not in annotations and SAFE_VOLUMES not in annotations:
+        return leaving
+    safe = annotations.get(SAFE_TO_EVICT, "").strip().lower() == "true"
+    scratch = [volume.name for volume in pod.spec.volumes if volume.empty_dir is not None]
+    accepted = scratch if safe else [name.strip() for name in annotations.get(SAFE_VOLUMES, "").split(",")]
+    # ``loses`` begins with the emptyDirs, in their order.
+    loses = tuple(text for text, name in zip_longest(leaving.loses, scratch) if name not in accepted)
+    fate = Fate.moves if safe and leaving.fate in {Fate.bare, Fate.once} else leaving.fate
+    return leaving.model_copy(update={"loses": loses, "fate": fate})
+
+
+def _unless(annotations: Mapping[str, str], key: str, harmless: str) -> str:
+    """Return KEY=VALUE unless the annotation is missing or ``harmless``: an unknown value protects, too."""
+    value = annotations.get(key, harmless)
+    return "" if value.strip().lower() == harmless else f"{key}={value}"
