@@ -147,7 +147,8 @@ class Plan(AnyPlan):
     take over from the existing ones. With ``to_standby`` the removed hosts return to standby, and keep what they need
     for the next join. ``sizing`` is the requested number of workers, if no hosts were named. ``marks`` are put on
     the Nodes that join, or kept of those that leave. The three fields after it are for adopted clusters.
-    ``endpoint_moves`` are the changes of scaler's own settings that name a leaving master.
+    ``endpoint_moves`` are the changes of scaler's own settings that name a leaving master. ``balancer_files`` are the
+    files of existing load balancers that are edited.
     """
 
     hosts: tuple[Host, ...]
@@ -165,6 +166,7 @@ class Plan(AnyPlan):
     from_master: FromMaster | None = None
     entries: Entries | None = None
     seen: dict[NodeName, Seen] = Field(default={})
+    balancer_files: tuple[str, ...] = ()
     endpoint_moves: tuple[EndpointMove, ...] = Field(default=(), exclude_if=lambda moves: not moves)
 
     def host(self, name: str) -> Host:

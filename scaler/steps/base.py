@@ -168,6 +168,8 @@ def played(
             playbook, hosts, variables, group=group, host_variables=merged, progress=context.say, check=check
         )
         _measure(context, done)
+        if not check:
+            _report_notices(context, done)
         if results is not None:
             results |= done
         failures = {name: why for name, why in failures.items() if name not in done}
@@ -190,6 +192,13 @@ def _measure(context: StepContext, done: dict[str, HostRun]) -> None:
     for result in done.values():
         for item in result.results.values():
             context.measures["payload_bytes"] = context.measures.get("payload_bytes", 0) + item.get("payload_bytes", 0)
+
+
+def _report_notices(context: StepContext, done: dict[str, HostRun]) -> None:
+    for name, result in done.items():
+        for task in result.results.values():
+            for notice in task.get("notices", ()):
+                context.warn(f"{name}: {notice}")
 
 
 def binaries_for(

@@ -105,6 +105,8 @@ class FakeSsh:
                     False: "NRestarts=0\nActiveState=active\nSubState=running",
                 }
                 return SshResult(0, "\n".join(f"Id={unit}\n{states[unit in machine.crashing]}\n" for unit in units), "")
+            case ["systemctl", "cat", unit]:
+                return SshResult(0, machine.files.get(f"/etc/systemd/system/{unit}", ""), "")
             case ["journalctl", "-u", unit, *_] if unit in machine.crashing:
                 return SshResult(0, f"{machine.crashing[unit]}\n", "")
             case ["journalctl", *_]:
