@@ -20,14 +20,14 @@ from scaler.drivers import cni
 from scaler.engine.interrupts import Interrupts
 from scaler.engine.runner import new_run_id
 from scaler.errors import InputError, PreflightError, ScalerError
-from scaler.gateways.kube import nodes
+from scaler.gateways.kube import KubeError, nodes
 from scaler.gateways.process import alive
 from scaler.model.base import Value
 from scaler.model.verification import NodeResult, Result
+from scaler.model.verify_pods import NAMESPACE_PREFIX, RUN_LABEL, VerifyPods
 from scaler.verify import checks as join
 from scaler.verify import facts as verification_facts
-from scaler.verify.namespace import ScratchNamespace
-from scaler.verify.objects import HOLDER_ANNOTATION, VERIFIED, verification_namespace
+from scaler.verify.namespace import HOLDER_ANNOTATION, ScratchNamespace
 from scaler.verify.peers import peers_of
 from scaler.verify.verification import Verification, reasons
 
@@ -44,6 +44,7 @@ BATCH = 8
 SLACK = timedelta(minutes=10)
 # The namespace of a join's smoke test has no end time: it is no longer in use at this age.
 ORPHANED = timedelta(hours=2)
+_VERIFIED = "app=scaler-verify"
 
 
 _NAME = re.compile(r"\w([-.\w]*\w)?\.?", re.ASCII)
@@ -99,7 +100,7 @@ def verify(session: Session | CloudSession, wanted: Wanted, say: Callable[[str],
     _must_be_there(wanted.peers, there, ready=True)
     began, run = clock.monotonic(), new_run_id(clock.now())
     done = Verified(run, settings.verify_image)
-    where = ScratchNamespace(kube, clock, verification_namespace(run))
+    where = ScratchNamespace(kube, clock, run, settings.verify_pods)
     facts = _facts(session, where.namespace, there, wanted.outside)
     ready = [name for name in names if there[name].ready]
     done.results = [_not_ready(there[name], chosen) for name in names if name not in ready]
@@ -120,6 +121,8 @@ def verify(session: Session | CloudSession, wanted: Wanted, say: Callable[[str],
             if batch is not batches[-1]:
                 verification.end(batch)
     done.results.sort(key=lambda result: names.index(result.node))
+    if skipped := sorted({each.check for node in done.results for each in node.checks if each.outcome == "not run"}):
+        _warn(done, say, f"not run, since the cluster refuses what they need: {', '.join(skipped)}")
     done.seconds = round(clock.monotonic() - began, 2)
     return done
 
@@ -244,21 +247,41 @@ def _cleaned(where: ScratchNamespace, done: Verified, say: Callable[[str], None]
             working = False
             say("deleting the test objects")
             try:
-                _warn(done, say, where.clean_up())
+                _warn(done, say, where.clean_up(full=True))
             except ScalerError as e:
                 done.left = e.message
-                say(f"warning: namespace {where.namespace} is left: {e.message}")
+                say(f"warning: the test objects in namespace {where.namespace} are left: {e.message}")
 
 
 def _remove_leftovers(session: Session | CloudSession, say: Callable[[str], None]) -> None:
-    """Delete the namespaces of verifications that were killed; a namespace that is in use stays."""
-    parsed = json.loads(session.kube.call(["get", "namespaces", "-l", VERIFIED, "-o", "json"]))
-    for each in parsed["items"]:
-        if each["metadata"].get("deletionTimestamp") is None and _is_left(each["metadata"], session.clock.now()):
-            name = each["metadata"]["name"]
-            say(f"deleting {name}, left by a verification that was killed")
-            with suppress(ScalerError):
-                ScratchNamespace(session.kube, session.clock, name).clean_up()
+    """Delete the objects of verifications that were killed; those that are in use stay."""
+    site, now = session.cluster.settings.verify_pods, session.clock.now()
+    left: list[tuple[str, VerifyPods]] = [
+        (meta["name"].removeprefix(NAMESPACE_PREFIX), VerifyPods())
+        for meta in _labelled(session, "namespaces")
+        if meta["name"].startswith(NAMESPACE_PREFIX) and _is_left(meta, now)
+    ]
+    if site.namespace:
+        found = _labelled(session, "pods,services", "-n", site.namespace)
+        # One Service of a verification names its holder, and decides for all of its objects.
+        found.sort(key=lambda meta: HOLDER_ANNOTATION in meta.get("annotations", {}))
+        runs = {meta["labels"].get(RUN_LABEL): meta for meta in found}
+        left += [(run, site) for run, meta in runs.items() if run and _is_left(meta, now)]
+    for run, settings in left:
+        where = ScratchNamespace(session.kube, session.clock, run, settings)
+        what = where.namespace if where.temporary else f"{where.namespace}/{where.prefix}*"
+        say(f"deleting {what}, left by a verification that was killed")
+        with suppress(ScalerError):
+            where.clean_up(full=True)
+
+
+def _labelled(session: Session | CloudSession, kinds: str, *scope: str) -> list[dict[str, Any]]:
+    """Return the metadata of test objects that are not being deleted; none if the kubeconfig may not list them."""
+    try:
+        items = json.loads(session.kube.call(["get", kinds, *scope, "-l", _VERIFIED, "-o", "json"]))["items"]
+    except KubeError:
+        return []
+    return [each["metadata"] for each in items if each["metadata"].get("deletionTimestamp") is None]
 
 
 def _is_left(metadata: dict[str, Any], now: datetime) -> bool:

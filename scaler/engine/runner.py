@@ -8,7 +8,7 @@ from contextlib import closing, contextmanager, suppress
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, Protocol
 
-from scaler.engine import chains, history, lock
+from scaler.engine import chains, history, lock, pod_admission
 from scaler.engine.events import Event
 from scaler.engine.interrupts import Interrupts
 from scaler.engine.journal import Journal, journalled
@@ -80,6 +80,7 @@ class Runner(Protocol):
         self.check(plan)
         run = new_run_id(self.clock.now())
         context = self.context(plan, run)
+        context.warn(pod_admission.must_admit(self, plan, run))
         before = chains.before(plan, history.runs(self.name) if plan.can_roll_back else ())
         before.remind(context)
         return self.journalled(plan, run, context, observers, Engine.run, before)

@@ -8,11 +8,11 @@ from pydantic import Field
 
 from scaler.model.base import Value
 
-Outcome = Literal["passed", "failed", "not there"]
+Outcome = Literal["passed", "failed", "not there", "not run"]
 
 
 class Result(Value):
-    """One check on one node; ``reason`` says why it failed, or what it needs that the cluster does not have."""
+    """One check on one node; ``reason`` says why it failed, or what the cluster lacks or refuses for it."""
 
     check: str
     group: str

@@ -2,26 +2,29 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 from scaler.errors import StepError
 from scaler.gateways.clock import wait_until
-from scaler.gateways.kube import KubeError, nodes
+from scaler.gateways.kube import nodes
 from scaler.steps.context import Irreversible
-from scaler.verify.manifests import Place
-from scaler.verify.namespace import ScratchNamespace
-from scaler.verify.objects import free_pod, space, verification_namespace
+from scaler.steps.smoke_test import where_to
+from scaler.verify.admission import Admission
+from scaler.verify.namespace import NotAllowedError, ScratchNamespace
+from scaler.verify.objects import free_pods
+from scaler.verify.refusals import RefusedError
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from scaler.model.inventory import Subject
+    from scaler.model.clouds import ManagedCluster
+    from scaler.model.inventory import Settings, Subject
     from scaler.plan.plan import AnyPlan
     from scaler.steps.context import Failures, RunContext
 
 START_SECONDS = 60.0
 PODS = 3
-_FORBIDDEN = "(Forbidden)"
 
 
 class PodsStart(Irreversible):
@@ -29,11 +32,11 @@ class PodsStart(Irreversible):
 
     title = "Check that pods start"
 
-    def describe(self, plan: AnyPlan, settings: object) -> Sequence[str]:
+    def describe(self, plan: AnyPlan, settings: Settings | ManagedCluster) -> Sequence[str]:
         """Describe what the step will do."""
-        del plan, settings
+        del plan
         return [
-            "start a pod on a node that stays, in a namespace of the run's own, and delete it; nothing is evicted yet"
+            f"start a pod on a node that stays, {where_to(settings.verify_pods)}, and delete it; nothing is evicted yet"
         ]
 
     def apply(self, context: RunContext, hosts: Sequence[Subject]) -> Failures:
@@ -48,18 +51,22 @@ class PodsStart(Irreversible):
                 hint="uncordon one of these: scaler kubectl -- get nodes; nothing was evicted",
             )
         # Tolerate the taints of masters and dedicated nodes only if there are no other nodes.
-        taints = () if any(node.takes_pods for node in usable) else {t for node in usable for t in node.spec.taints}
+        taints = (
+            () if any(node.takes_pods for node in usable) else dict.fromkeys(t for n in usable for t in n.spec.taints)
+        )
         where = _space(context, context.run)
         try:
-            context.kube.create([space(where.namespace)])
-        except KubeError as e:
-            if _FORBIDDEN not in e.message:
-                raise
+            where.open()
+        except NotAllowedError as e:
             context.warn(f"whether the cluster starts pods was not checked before the drain: {e.message}")
             return {}
         try:
-            places = [Place(where.namespace, "", number, context.verify_image) for number in range(PODS)]
-            pods = [free_pod(place, leaving, taints) for place in places]
+            admission, build = Admission(where, context.verify_image), free_pods(leaving)
+            pods = admission.admit(build, admission.place(taints=taints))
+            # A quota may allow only one.
+            with suppress(RefusedError):
+                for number in range(1, PODS):
+                    pods += admission.admit(build, admission.place(number=number, taints=taints))
             where.create(pods)
             _must_start(where)
         finally:
@@ -70,7 +77,7 @@ class PodsStart(Irreversible):
 
 
 def _space(context: RunContext, run: str) -> ScratchNamespace:
-    return ScratchNamespace(context.kube, context.clock, f"{verification_namespace(run)}-drain")
+    return ScratchNamespace(context.kube, context.clock, f"{run}-drain", context.verify_pods)
 
 
 def _must_start(where: ScratchNamespace) -> None:
@@ -78,7 +85,9 @@ def _must_start(where: ScratchNamespace) -> None:
     seen: list[dict[str, Any]] = []
 
     def started() -> bool:
-        seen[:] = where.kube.get("pods,events", namespace=where.namespace)
+        found = where.kube.get("pods,events", namespace=where.namespace)
+        # The name of an event begins with that of its pod.
+        seen[:] = [each for each in found if each["metadata"]["name"].startswith(where.prefix)]
         return any(map(_has_started, seen))
 
     if not wait_until(where.clock, started, timeout=START_SECONDS, every=0.3):

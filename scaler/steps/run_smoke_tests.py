@@ -25,7 +25,7 @@ class JoinVerified:
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
         del plan
-        return [smoke_test.described(settings.verify_image)]
+        return [smoke_test.described(settings.verify_image, settings.verify_pods)]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Start one pod on each node and some on existing nodes, workers before masters, and run all checks."""

@@ -8,7 +8,6 @@ from scaler.errors import ScalerError
 from scaler.verify import checks
 from scaler.verify.checks import Facts
 from scaler.verify.namespace import ScratchNamespace
-from scaler.verify.objects import verification_namespace
 from scaler.verify.peers import peers_of
 from scaler.verify.verification import Verification, reasons
 
@@ -16,18 +15,24 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
     from scaler.model.state import Node
+    from scaler.model.verify_pods import VerifyPods
     from scaler.steps.context import Failures, RunContext
 
 
-def described(image: str) -> str:
+def where_to(site: VerifyPods) -> str:
+    """Describe the namespace of the test pods."""
+    return f"in namespace {site.namespace}" if site.namespace else "in a namespace of the run's own"
+
+
+def described(image: str, site: VerifyPods) -> str:
     """Describe what the smoke tests will do on each node."""
     names = ", ".join(check.name for check in checks.checks() if isinstance(check, checks.JoinCheck))
-    return f"start a pod of {image} on it in a namespace of the run's own; check logs, {names}"
+    return f"start a pod of {image} on it {where_to(site)}; check logs, {names}"
 
 
 def failures(context: RunContext, names: Sequence[str], peers: Sequence[str], image: str) -> Failures:
     """Start one pod on each of ``names`` and ``peers``, run all checks, and always clean up."""
-    where = ScratchNamespace(context.kube, context.clock, verification_namespace(context.run))
+    where = ScratchNamespace(context.kube, context.clock, context.run, context.verify_pods)
     verification = Verification(where, Facts(), checks.checks(), image=image, quick=True)
     try:
         verification.begin()
@@ -38,9 +43,9 @@ def failures(context: RunContext, names: Sequence[str], peers: Sequence[str], im
 
 
 def clean_up(context: RunContext) -> None:
-    """Delete the namespaces of this run and of the runs that it resumes, if they exist."""
+    """Delete the test objects of this run and of the runs that it resumes, if they exist."""
     for run in context.runs:
-        context.warn(ScratchNamespace(context.kube, context.clock, verification_namespace(run)).clean_up())
+        context.warn(ScratchNamespace(context.kube, context.clock, run, context.verify_pods).clean_up())
 
 
 def peers_for(context: RunContext, names: Sequence[str], there: Iterable[Node], last: Iterable[str]) -> list[str]:

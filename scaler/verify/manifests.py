@@ -5,10 +5,15 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from scaler.model.pods import VERIFICATION
+from scaler.model.state import Taint
+from scaler.model.verify_pods import RUN_LABEL, VerifyPods
 from scaler.verify.checks import BODY_BYTES, PORT
+from scaler.verify.resources import Size, within
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Mapping, Sequence
+
+    from scaler.model.state import Node
 
 JsonObject = dict[str, Any]
 
@@ -16,58 +21,125 @@ APP = VERIFICATION
 LOG_LINE = "scaler-verify-runs"
 # The content of a pod's volumes, which a check reads.
 CONFIG, SECRET = "told-by-a-configmap", "told-by-a-secret"
+CORDON = Taint(key="node.kubernetes.io/unschedulable", effect="NoSchedule")
+_NOBODY = 65534
+_SMALL: Size = {"requests": {"cpu": "1m", "memory": "8Mi"}, "limits": {"cpu": "250m", "memory": "64Mi"}}
+_TMP = "/tmp"  # noqa: S108 - inside a container
 
 
 class Place(NamedTuple):
-    """Where a part is created: its node, the node's number in this verification, its namespace, and its image."""
+    """Where a part is created: its namespace, its node, the node's number in this verification, and its image.
+
+    ``ranges`` are the items of the namespace's LimitRanges, ``taints`` those of the node. A ``bound`` pod names its
+    node, and so bypasses the scheduler.
+    """
 
     namespace: str
     node: str
     number: int
     image: str
+    run: str = ""
+    site: VerifyPods = VerifyPods()
+    ranges: tuple[JsonObject, ...] = ()
+    taints: tuple[Taint, ...] = ()
+    bound: bool = False
+    seccomp: bool = True
+
+    @property
+    def prefix(self) -> str:
+        """Return what the names of all objects begin with."""
+        return prefix_of(self.run, self.site)
+
+    @property
+    def labels(self) -> dict[str, str]:
+        """Return the labels that select all objects of the verification, and no others."""
+        return {**APP, RUN_LABEL: self.run}
+
+    def name(self, part: str) -> str:
+        """Return the name of a part's object; it has the node's number, since a node's name may be too long."""
+        return f"{self.prefix}{part}-{self.number}"
 
 
-def meta(place: Place, part: str, *, name: str = "", **labels: str) -> JsonObject:
-    """Return an object's metadata; the name has the node's number, since a node's name may be as long as a label."""
-    return {
-        "name": name or f"{part}-{place.number}",
-        "namespace": place.namespace,
-        "labels": {**labelled(place, part), **labels},
-    }
+def prefix_of(run: str, site: VerifyPods) -> str:
+    """Return what the names of a run's objects begin with: a namespace of the site has other objects, too."""
+    return f"scaler-{run}-" if site.namespace else ""
+
+
+def taints_of(node: Node) -> tuple[Taint, ...]:
+    """Return the taints of a Node, with that of a cordon even if the controller manager has not added it yet."""
+    return tuple(dict.fromkeys([*node.spec.taints, *([CORDON] if node.spec.unschedulable else [])]))
+
+
+def metadata(place: Place, labels: Mapping[str, str]) -> JsonObject:
+    """Return ``labels`` with the site's own labels and annotations."""
+    return {"labels": {**place.site.labels, **labels}, "annotations": dict(place.site.annotations)}
+
+
+def meta(place: Place, part: str, *, name: str = "") -> JsonObject:
+    """Return the metadata of a part's object; ``name`` replaces the part in its name."""
+    return {"name": place.name(name or part), "namespace": place.namespace, **metadata(place, labelled(place, part))}
 
 
 def labelled(place: Place, part: str) -> dict[str, str]:
     """Return the labels of a part of a node."""
-    return {**APP, "part": part, "number": str(place.number)}
+    return {**place.labels, "part": part, "number": str(place.number)}
 
 
-def container(place: Place, name: str, script: str, **more: Any) -> JsonObject:  # noqa: ANN401 - any field
-    """Return a container that runs a shell script, with minimal privileges and resources."""
-    limits = {"requests": {"cpu": "1m", "memory": "8Mi"}, "limits": {"memory": "64Mi"}}
-    return {
+def container(place: Place, name: str, script: str, *, size: Size = _SMALL, **more: Any) -> JsonObject:  # noqa: ANN401 - any field
+    """Return a container that runs a shell script, within the restricted Pod Security profile.
+
+    The site's settings change it; ``more`` is what the check needs, and changes it last.
+    """
+    security = {
+        # Some policies read this only in the pod, others only in the container.
+        "runAsNonRoot": True,
+        "privileged": False,
+        "allowPrivilegeEscalation": False,
+        "readOnlyRootFilesystem": True,
+        "capabilities": {"drop": ["ALL"]},
+    }
+    own = {
         "name": name,
         "image": place.image,
         "imagePullPolicy": "IfNotPresent",
         "command": ["sh", "-c", script],
-        "securityContext": {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}},
-        "resources": limits,
-        **more,
+        "securityContext": security,
+        "resources": within(size, place.ranges),
     }
+    result = _patched(_patched(own, place.site.container), more)
+    if _TMP in script:
+        result["volumeMounts"] = [*result.get("volumeMounts", ()), {"name": f"tmp-{name}", "mountPath": _TMP}]
+    return result
+
+
+def server_probes(port: int = PORT) -> JsonObject:
+    """Return the probes of a container that serves at ``port``; some policies require both kinds."""
+    connect = {"tcpSocket": {"port": port}}
+    return {"readinessProbe": {**connect, "periodSeconds": 1}, "livenessProbe": {**connect, "failureThreshold": 30}}
 
 
 def spec(place: Place, containers: Sequence[JsonObject], **more: Any) -> JsonObject:  # noqa: ANN401 - any field
-    """Return a pod's spec that the scheduler can only place on this node, whatever taints the node has."""
+    """Return the spec of a pod that can only run on this node, and tolerates no more taints than that needs."""
     here = {"key": "metadata.name", "operator": "In", "values": [place.node]}
     wanted = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [{"matchFields": [here]}]}}
-    return {
-        "affinity": {"nodeAffinity": wanted},
+    effects = {"NoExecute"} if place.bound else {"NoExecute", "NoSchedule"}
+    security: JsonObject = {"runAsNonRoot": True, "runAsUser": _NOBODY, "runAsGroup": _NOBODY, "fsGroup": _NOBODY}
+    own = {
+        **({"nodeName": place.node} if place.bound else {"affinity": {"nodeAffinity": wanted}}),
         "terminationGracePeriodSeconds": 5,
         "automountServiceAccountToken": False,
         "enableServiceLinks": False,
-        "tolerations": [{"operator": "Exists"}],
+        "securityContext": security | ({"seccompProfile": {"type": "RuntimeDefault"}} if place.seccomp else {}),
+        "tolerations": [
+            *(_toleration(taint) for taint in place.taints if taint.effect in effects),
+            *(each.model_dump(exclude_none=True) for each in place.site.tolerations),
+        ],
         "containers": list(containers),
-        **more,
     }
+    result = _patched(_patched(own, place.site.spec), more)
+    mounts = [mount["name"] for each in containers for mount in each.get("volumeMounts", ())]
+    scratch = [{"name": name, "emptyDir": {"sizeLimit": "1Mi"}} for name in mounts if name.startswith("tmp-")]
+    return {**result, "volumes": [*result.get("volumes", ()), *scratch]}
 
 
 def pod(place: Place, part: str, containers: Sequence[JsonObject], **more: Any) -> JsonObject:  # noqa: ANN401 - any field
@@ -79,6 +151,24 @@ def service(place: Place, part: str, name: str, **more: Any) -> JsonObject:  # n
     """Return a Service that selects only this node's pod of a part."""
     what = {"selector": labelled(place, part), "ports": [{"port": PORT, "targetPort": PORT}], **more}
     return {"apiVersion": "v1", "kind": "Service", "metadata": meta(place, part, name=name), "spec": what}
+
+
+def _toleration(taint: Taint) -> dict[str, str]:
+    match = {"operator": "Equal", "value": taint.value} if taint.value else {"operator": "Exists"}
+    return {"key": taint.key, **match, "effect": taint.effect}
+
+
+def _patched(original: Mapping[str, Any], patch: Mapping[str, Any]) -> JsonObject:
+    """Apply a JSON merge patch (RFC 7386)."""
+    result = dict(original)
+    for key, value in patch.items():
+        if value is None:
+            result.pop(key, None)
+        elif isinstance(value, dict):
+            result[key] = _patched(result[key] if isinstance(result.get(key), dict) else {}, value)
+        else:
+            result[key] = value
+    return result
 
 
 def until_terminated(script: str, *, status: int = 0) -> str:

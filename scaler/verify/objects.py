@@ -1,104 +1,83 @@
-"""Build the objects of a verification: its namespace, the shared objects, and a pod for each node."""
+"""Build the objects that all nodes of a verification share, and the pods of a join and of a drain."""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
 from scaler.model.pods import HOSTNAME
+from scaler.model.verify_pods import NAMESPACE_PREFIX
 from scaler.verify.checks import PORT
-from scaler.verify.manifests import APP, CONFIG, SECRET, Place, container, meta, serving
+from scaler.verify.manifests import CONFIG, SECRET, JsonObject, Place, container, metadata, pod, server_probes, serving
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
-    from scaler.model.state import Taint
-
-VERIFIED = "app=scaler-verify"
-HOLDER_ANNOTATION = "scaler/verified-by"
+    from collections.abc import Callable, Iterable
 
 
 def verification_namespace(run: str) -> str:
-    """Return the namespace that ``run`` verifies in."""
-    return f"scaler-verify-{run}"
+    """Return the namespace that ``run`` creates for itself."""
+    return f"{NAMESPACE_PREFIX}{run}"
 
 
-def space(namespace: str, holder: str = "") -> dict[str, Any]:
-    """Return the namespace, with an annotation that names the ``holder``."""
-    # If the cluster enforces Pod Security Standards, only this level allows pods on the host's network.
-    labels = {**APP, "pod-security.kubernetes.io/enforce": "privileged"}
-    metadata = {"name": namespace, "labels": labels}
-    if holder:
-        metadata["annotations"] = {HOLDER_ANNOTATION: holder}
-    return {"apiVersion": "v1", "kind": "Namespace", "metadata": metadata}
-
-
-def shared(namespace: str) -> list[dict[str, Any]]:
-    """Return what every verification needs: a Service, and a NetworkPolicy that allows all traffic of its pods.
-
-    The site's policies may deny it by default.
-    """
+def open_policy(place: Place) -> list[JsonObject]:
+    """Return a NetworkPolicy that allows all traffic of the test pods, which the site's policies may deny."""
     guarded = {"key": "part", "operator": "NotIn", "values": ["guarded"]}
-    spec = {"podSelector": {"matchExpressions": [guarded]}, "ingress": [{}], "egress": [{}]}
-    policy = _named("NetworkPolicy", namespace, "verify", spec={**spec, "policyTypes": ["Ingress", "Egress"]})
-    return [policy, service(namespace)]
+    selector = {"matchLabels": place.labels, "matchExpressions": [guarded]}
+    spec = {"podSelector": selector, "ingress": [{}], "egress": [{}], "policyTypes": ["Ingress", "Egress"]}
+    return [_named("NetworkPolicy", place, "verify", spec=spec)]
 
 
-def service(namespace: str, name: str = "verify", **more: Any) -> dict[str, Any]:  # noqa: ANN401 - any field
+def main_service(place: Place, name: str = "verify", **more: Any) -> list[JsonObject]:  # noqa: ANN401 - any field
     """Return a Service that selects the main pods of all nodes."""
-    spec = {"selector": {**APP, "part": "main"}, "ports": [{"port": PORT, "targetPort": PORT}], **more}
-    return _named("Service", namespace, name, spec=spec)
+    spec = {"selector": {**place.labels, "part": "main"}, "ports": [{"port": PORT, "targetPort": PORT}], **more}
+    return [_named("Service", place, name, spec=spec)]
 
 
-def once(namespace: str, domain: str, *, balanced: bool) -> list[dict[str, Any]]:
-    """Return the shared objects of a full verification: its Services, and the content of its volumes."""
-    elsewhere = {"type": "ExternalName", "externalName": f"verify.{namespace}.svc.{domain}"}
+def volume_content(place: Place) -> list[JsonObject]:
+    """Return the ConfigMap and the Secret that the main pods of a full verification mount."""
     return [
-        *shared(namespace),
-        service(namespace, "affine", sessionAffinity="ClientIP"),
-        service(namespace, "headless", clusterIP="None"),
-        _named("Service", namespace, "elsewhere", spec=elsewhere),
-        *([service(namespace, "balanced", type="LoadBalancer")] if balanced else []),
-        _named("ConfigMap", namespace, "verify", data={"told": f"{CONFIG}\n"}),
-        _named("Secret", namespace, "verify", stringData={"told": f"{SECRET}\n"}),
+        _named("ConfigMap", place, "verify", data={"told": f"{CONFIG}\n"}),
+        _named("Secret", place, "verify", stringData={"told": f"{SECRET}\n"}),
     ]
 
 
-def quick_pod(place: Place) -> dict[str, Any]:
-    """Return the pod for the smoke tests of a join.
-
-    It names its node and so bypasses the scheduler, since the node is cordoned.
-    """
-    probe = {"tcpSocket": {"port": PORT}, "periodSeconds": 1}
-    spec = {
-        "nodeName": place.node,
-        "restartPolicy": "Never",
-        "terminationGracePeriodSeconds": 0,
-        "automountServiceAccountToken": False,
-        "tolerations": [{"operator": "Exists"}],
-        "containers": [container(place, "main", serving(), readinessProbe=probe)],
+def optional_services(place: Place, domain: str) -> dict[str, list[JsonObject]]:
+    """Return the Services that only some checks need, by the name under which they need them."""
+    elsewhere = {"type": "ExternalName", "externalName": f"{place.prefix}verify.{place.namespace}.svc.{domain}"}
+    return {
+        "affine": main_service(place, "affine", sessionAffinity="ClientIP"),
+        "headless": main_service(place, "headless", clusterIP="None"),
+        "elsewhere": [_named("Service", place, "elsewhere", spec=elsewhere)],
+        "balanced": main_service(place, "balanced", type="LoadBalancer"),
     }
-    return {"apiVersion": "v1", "kind": "Pod", "metadata": meta(place, "main"), "spec": spec}
 
 
-def free_pod(place: Place, leaving: Iterable[str], taints: Iterable[Taint]) -> dict[str, Any]:
-    """Return a pod that the scheduler may place on any node except those ``leaving``.
+def quick_pods(place: Place, **more: Any) -> list[JsonObject]:  # noqa: ANN401 - any field
+    """Return the pod for the smoke tests of a join."""
+    main = container(place, "main", serving(), **server_probes())
+    return [pod(place, "main", [main], restartPolicy="Never", terminationGracePeriodSeconds=0, **more)]
+
+
+def free_pods(leaving: Iterable[str]) -> Callable[[Place], list[JsonObject]]:
+    """Return a function that builds a pod that the scheduler may place on any node except those ``leaving``.
 
     Several such pods are placed on different nodes if possible.
     """
-    pod = quick_pod(place)
-    del pod["spec"]["nodeName"]
-    pod["spec"]["tolerations"] = [{"key": t.key, "operator": "Exists", "effect": t.effect} for t in taints]
     fields = [{"key": "metadata.name", "operator": "NotIn", "values": [node]} for node in sorted(leaving)]
     required = {"nodeSelectorTerms": [{"matchFields": fields}]}
-    apart = {"weight": 100, "podAffinityTerm": {"labelSelector": {"matchLabels": APP}, "topologyKey": HOSTNAME}}
-    pod["spec"]["affinity"] = {
-        "nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": required},
-        "podAntiAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [apart]},
-    }
-    return pod
+
+    def build(place: Place) -> list[JsonObject]:
+        term = {"labelSelector": {"matchLabels": place.labels}, "topologyKey": HOSTNAME}
+        apart = {"weight": 100, "podAffinityTerm": term}
+        affinity = {
+            "nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": required},
+            "podAntiAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [apart]},
+        }
+        return quick_pods(place._replace(bound=False), affinity=affinity)
+
+    return build
 
 
-def _named(kind: str, namespace: str, name: str, **more: Any) -> dict[str, Any]:  # noqa: ANN401 - any field
-    metadata = {"name": name, "namespace": namespace, "labels": APP}
+def _named(kind: str, place: Place, name: str, **more: Any) -> JsonObject:  # noqa: ANN401 - any field
+    meta = {"name": place.prefix + name, "namespace": place.namespace, **metadata(place, place.labels)}
     version = "networking.k8s.io/v1" if kind == "NetworkPolicy" else "v1"
-    return {"apiVersion": version, "kind": kind, "metadata": metadata, **more}
+    return {"apiVersion": version, "kind": kind, "metadata": meta, **more}

@@ -4,14 +4,16 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from scaler.verify.checks import HOST_PORT, PORT, Facts
+from scaler.verify.checks import HOST_PORT, MAIN_SIZE, PORT, Facts
 from scaler.verify.manifests import (
     JsonObject,
     Place,
     container,
     labelled,
     meta,
+    metadata,
     pod,
+    server_probes,
     service,
     serving,
     spec,
@@ -33,56 +35,46 @@ class Part(NamedTuple):
     there: Callable[[Facts, str], bool] = lambda _facts, _node: True
 
 
-CPU_LIMIT_MILLIS, MEMORY_LIMIT_MEBIBYTES = 500, 64
-
-
-_VOLUMES: list[dict[str, Any]] = [
-    {"name": "scratch", "emptyDir": {}},
-    {"name": "config", "configMap": {"name": "verify"}},
-    {"name": "secret", "secret": {"secretName": "verify", "defaultMode": 0o400}},
-    {
-        "name": "projected",
-        "projected": {
-            "sources": [
-                {"serviceAccountToken": {"path": "token", "expirationSeconds": 3600}},
-                {"downwardAPI": {"items": [{"path": "name", "fieldRef": {"fieldPath": "metadata.name"}}]}},
-            ]
-        },
-    },
-]
+def _volumes(place: Place) -> list[JsonObject]:
+    sources = [
+        {"serviceAccountToken": {"path": "token", "expirationSeconds": 3600}},
+        {"downwardAPI": {"items": [{"path": "name", "fieldRef": {"fieldPath": "metadata.name"}}]}},
+    ]
+    return [
+        {"name": "scratch", "emptyDir": {"sizeLimit": "1Mi"}},
+        {"name": "config", "configMap": {"name": f"{place.prefix}verify"}},
+        {"name": "secret", "secret": {"secretName": f"{place.prefix}verify", "defaultMode": 0o440}},
+        {"name": "projected", "projected": {"sources": sources}},
+    ]
 
 
 def _main(place: Place) -> list[dict[str, Any]]:
+    volumes = _volumes(place)
     main = container(
         place,
         "main",
         serving(),
+        size=MAIN_SIZE,
         ports=[{"containerPort": PORT}],
-        readinessProbe={"tcpSocket": {"port": PORT}, "periodSeconds": 1},
-        # For ping, which sends packets of a certain size.
-        securityContext={
-            "allowPrivilegeEscalation": False,
-            "capabilities": {"drop": ["ALL"], "add": ["NET_RAW"]},
-        },
-        resources={
-            "requests": {"cpu": "50m", "memory": "16Mi"},
-            "limits": {"cpu": f"{CPU_LIMIT_MILLIS}m", "memory": f"{MEMORY_LIMIT_MEBIBYTES}Mi"},
-        },
-        volumeMounts=[
-            {"name": "scratch", "mountPath": "/verify/scratch"},
-            {"name": "config", "mountPath": "/verify/config"},
-            {"name": "secret", "mountPath": "/verify/secret"},
-            {"name": "projected", "mountPath": "/verify/projected"},
-        ],
+        volumeMounts=[{"name": each["name"], "mountPath": f"/verify/{each['name']}"} for each in volumes],
+        **server_probes(),
     )
-    own = service(place, "main", f"on-{place.number}", type="NodePort")
-    return [own, pod(place, "main", [main], volumes=_VOLUMES, subdomain="headless")]
+    headless = f"{place.prefix}headless"
+    return [service(place, "main", "on"), pod(place, "main", [main], volumes=volumes, subdomain=headless)]
+
+
+def _port(place: Place) -> list[dict[str, Any]]:
+    return [service(place, "main", "port", type="NodePort")]
+
+
+def _ping(place: Place) -> list[dict[str, Any]]:
+    # The ping of busybox needs a raw socket, and only root keeps an added capability.
+    root = {"runAsNonRoot": False, "runAsUser": 0, "capabilities": {"add": ["NET_RAW"]}}
+    return [pod(place, "ping", [container(place, "ping", until_terminated("true"), securityContext=root)])]
 
 
 def _host(place: Place) -> list[dict[str, Any]]:
-    host = container(
-        place, "host", serving(HOST_PORT), readinessProbe={"tcpSocket": {"port": HOST_PORT}, "periodSeconds": 1}
-    )
+    host = container(place, "host", serving(HOST_PORT), **server_probes(HOST_PORT))
     return [pod(place, "host", [host], hostNetwork=True, hostPID=True)]
 
 
@@ -102,7 +94,7 @@ def _switched(place: Place, kind: str) -> dict[str, Any]:
 
 def _ready(place: Place) -> list[dict[str, Any]]:
     return [
-        service(place, "ready", f"ready-{place.number}"),
+        service(place, "ready", "ready"),
         pod(place, "ready", [_switched(place, kind) for kind in KINDS]),
     ]
 
@@ -190,25 +182,16 @@ def _probed(place: Place) -> list[dict[str, Any]]:
 
 
 def _limits(place: Place) -> list[dict[str, Any]]:
-    eater = container(
-        place,
-        "eater",
-        "exec dd if=/dev/zero of=/dev/null bs=512M count=1",
-        resources={"requests": {"cpu": "1m", "memory": "8Mi"}, "limits": {"memory": "32Mi"}},
-    )
-    burner = container(
-        place,
-        "burner",
-        "trap 'exit 0' TERM; while :; do :; done",
-        resources={"requests": {"cpu": "1m", "memory": "8Mi"}, "limits": {"cpu": "50m", "memory": "64Mi"}},
-    )
+    eat, burn = "exec dd if=/dev/zero of=/dev/null bs=512M count=1", "trap 'exit 0' TERM; while :; do :; done"
+    eater = container(place, "eater", eat, resources={"limits": {"memory": "32Mi"}})
+    burner = container(place, "burner", burn, resources={"limits": {"cpu": "50m"}})
     return [pod(place, "limits", [eater, burner], restartPolicy="Never")]
 
 
 def _claimed(place: Place) -> list[dict[str, Any]]:
     claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "16Mi"}}}
     one = container(place, "claimed", until_terminated("true"), volumeMounts=[{"name": "claim", "mountPath": "/claim"}])
-    volumes = [{"name": "claim", "persistentVolumeClaim": {"claimName": f"claimed-{place.number}"}}]
+    volumes = [{"name": "claim", "persistentVolumeClaim": {"claimName": place.name("claimed")}}]
     return [
         {
             "apiVersion": "v1",
@@ -216,7 +199,8 @@ def _claimed(place: Place) -> list[dict[str, Any]]:
             "metadata": meta(place, "claimed"),
             "spec": claim,
         },
-        pod(place, "claimed", [one], volumes=volumes),
+        # Only the scheduler binds a claim that waits for its first consumer.
+        pod(place._replace(bound=False), "claimed", [one], volumes=volumes),
     ]
 
 
@@ -248,10 +232,10 @@ def _guarded(place: Place) -> list[dict[str, Any]]:
 
 
 def _ordered(place: Place) -> list[dict[str, Any]]:
-    name = f"ordered-{place.number}"
+    name = place.name("ordered")
     probe = {"tcpSocket": {"port": PORT}, "initialDelaySeconds": 2, "periodSeconds": 1}
     template = {
-        "metadata": {"labels": labelled(place, "ordered")},
+        "metadata": metadata(place, labelled(place, "ordered")),
         "spec": spec(place, [container(place, "ordered", serving(), readinessProbe=probe)]),
     }
     data = {
@@ -262,7 +246,7 @@ def _ordered(place: Place) -> list[dict[str, Any]]:
         "template": template,
     }
     return [
-        service(place, "ordered", name, clusterIP="None"),
+        service(place, "ordered", "ordered", clusterIP="None"),
         {"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": meta(place, "ordered"), "spec": data},
     ]
 
@@ -276,7 +260,7 @@ def _rolled(place: Place) -> list[dict[str, Any]]:
         "replicas": 1,
         "strategy": {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}},
         "selector": {"matchLabels": labelled(place, "rolled")},
-        "template": {"metadata": {"labels": labelled(place, "rolled")}, "spec": spec(place, [one])},
+        "template": {"metadata": metadata(place, labelled(place, "rolled")), "spec": spec(place, [one])},
     }
     return [{"apiVersion": "apps/v1", "kind": "Deployment", "metadata": meta(place, "rolled"), "spec": data}]
 
@@ -286,6 +270,10 @@ PARTS = {
     for part in (
         # The pod that most checks talk to: it has limits, volumes of every simple kind, and a server.
         Part("main", _main),
+        # A Service of type NodePort for that pod.
+        Part("port", _port),
+        # A pod that may send ICMP packets.
+        Part("ping", _ping),
         # A pod in the network and PID namespaces of the host, to read the node's state from outside of its pods.
         Part("host", _host),
         # A pod with a Service, whose containers are made unready from outside, each with another kind of probe.

@@ -66,7 +66,7 @@ class NodeTestContext:
         left = self._left()
         if not left:
             raise ScalerError("the verification timed out")
-        return self._space.run(self._name(part), script, container, timeout=max(1.0, min(_RUN_SECONDS, left)))
+        return self._space.execute(self._name(part), script, container, timeout=max(1.0, min(_RUN_SECONDS, left)))
 
     def call(self, *argv: str, stdin: str = "") -> str:
         """Run kubectl in the test namespace."""
@@ -90,4 +90,4 @@ class NodeTestContext:
 
     def _name(self, part: str) -> str:
         """Return the name of the pod of a part; a name that ends in a number is complete already."""
-        return part if part[-1].isdigit() else f"{part}-{self.target.number}"
+        return part if part[-1].isdigit() else self.target.name(part)

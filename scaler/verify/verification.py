@@ -5,13 +5,18 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from scaler.errors import ScalerError
+from scaler.gateways.kube import nodes
 from scaler.gateways.threads import Threads
 from scaler.model.verification import NodeResult, Result
+from scaler.model.verify_pods import RUN_LABEL
 from scaler.verify import checks
+from scaler.verify.admission import Admission
 from scaler.verify.checks import SIDES, Absent, ApiCheck, JoinCheck, Peer, Target
-from scaler.verify.manifests import Place
-from scaler.verify.objects import once, quick_pod, shared, space
+from scaler.verify.manifests import taints_of
+from scaler.verify.namespace import HOLDER_ANNOTATION
+from scaler.verify.objects import main_service, open_policy, optional_services, quick_pods, volume_content
 from scaler.verify.parts import PARTS
+from scaler.verify.refusals import RefusedError
 from scaler.verify.scene import NodeTestContext
 from scaler.verify.watch import Watch
 
@@ -19,6 +24,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
     from scaler.verify.checks import Check, Facts, Side
+    from scaler.verify.manifests import Place
     from scaler.verify.namespace import ScratchNamespace
 
 START_SECONDS = 60.0
@@ -27,13 +33,18 @@ UNTRIED = "not tried: no pod runs"
 _AT_ONCE = 64
 # Each check of a node may run a kubectl process, which needs memory.
 _NODES_AT_ONCE = 12
+# The parts that checks also use on the other nodes.
+_ON_PEERS = {"port", "ping", "host"}
 
 
 class Verification:
     """One run of the chosen checks, in one namespace, on one batch of nodes after the other.
 
-    With ``quick``, for the smoke tests of a join, each node gets one small pod that bypasses the scheduler.
+    With ``quick``, for the smoke tests of a join, each node gets one small pod that bypasses the scheduler. A check
+    whose objects the cluster refuses is not run.
     """
+
+    _admission: Admission
 
     def __init__(
         self,
@@ -48,7 +59,11 @@ class Verification:
     ) -> None:
         self._space = where
         self._facts = facts
+        self._wanted = chosen
+        # The checks that run on this batch, and why the cluster refuses what the others need.
         self._chosen = chosen
+        self._refused: dict[str, str] = {}
+        self._refused_services: dict[str, str] = {}
         self._image = image
         self._seconds = seconds
         self._all_peers = all_peers
@@ -63,13 +78,22 @@ class Verification:
 
     def begin(self, holder: str = "") -> None:
         """Create the namespace and the shared objects."""
-        namespace = self._space.namespace
-        if self._quick:
-            self._space.kube.create([space(namespace, holder), *shared(namespace)])
-            return
-        self._space.kube.create([space(namespace, holder)])
-        balanced = bool(self._facts.balancer) and any("balanced" in each.needs for each in self._chosen)
-        self._space.create(once(namespace, self._facts.domain, balanced=balanced))
+        hosts = any("host" in _parts_of(check) or "ping" in _parts_of(check) for check in self._wanted)
+        self._space.open(holder if self._space.temporary else "", privileged=hosts)
+        self._admission = Admission(self._space, self._image)
+        place = self._admission.place()
+        (service,) = main_service(place)
+        if holder:
+            service["metadata"]["annotations"][HOLDER_ANNOTATION] = holder
+        self._space.create([service, *([] if self._quick else volume_content(place))])
+        self._space.offer(open_policy(place))
+        needed = {name for check in self._wanted for name in check.needs if name != "balanced" or self._facts.balancer}
+        for name, objects in optional_services(place, self._facts.domain).items():
+            if name in needed and (why := self._space.offer(objects)):
+                self._refused_services[name] = why
+        if self._admission.quotas and not self._quick:
+            # Read what the shared objects have left.
+            self._admission = Admission(self._space, self._image)
 
     def verify(
         self, names: Sequence[str], peers: Sequence[str], heard: Callable[[NodeResult], None]
@@ -80,11 +104,10 @@ class Verification:
         """
         self._deadline = self._space.clock.monotonic() + self._seconds
         self._watch = Watch(self._space)
-        needed = {part for check in self._chosen for part in _parts_of(check)} | {"main"}
-        pods = [item for name in (*names, *peers) for item in self._objects(name, {"main"})]
-        others = [item for name in names for item in self._objects(name, needed - {"main"})]
-        # A peer only gets the pods that checks connect to.
-        others += [item for name in peers for item in self._objects(name, needed & {"host"})]
+        self._admission.quotas.release()
+        self._locate([*names, *peers])
+        pods, peers = self._main_pods(names, peers)
+        others = self._other_parts(names, peers)
         self._created_at = self._space.clock.monotonic()
         self._space.create(pods)
         with Threads(1) as pool:
@@ -92,7 +115,11 @@ class Verification:
             self._wait(names, peers)
             made.result()
         services = self._space.kube.get("services", namespace=self._space.namespace)
-        self._services = {each["metadata"]["name"]: each["spec"] for each in services}
+        self._services = {
+            each["metadata"]["name"].removeprefix(self._space.prefix): each["spec"]
+            for each in services
+            if each["metadata"]["name"].startswith(self._space.prefix)
+        }
         seen = {name: self._peer(name) for name in (*names, *peers) if self._runs(name)}
         self._running = [name for name in peers if name in seen]
         if peers and not self._running:
@@ -111,17 +138,57 @@ class Verification:
 
     def end(self, names: Sequence[str]) -> None:
         """Delete the objects of a batch, so that the next one has enough resources."""
+        # A quota counts a pod until it has terminated.
+        wait = f"--wait={str(bool(self._admission.quotas)).lower()}"
         for name in names:
-            wanted = f"app=scaler-verify,number={self._places[name].number}"
-            self._space.call("delete", "pods,services,deployments,statefulsets", "-l", wanted, "--wait=false")
+            wanted = f"{RUN_LABEL}={self._space.run},number={self._places[name].number}"
+            kinds = "deployments,statefulsets,pods,services"
+            self._space.call("delete", kinds, "-l", wanted, wait, timeout=checks.DELETION_SECONDS)
 
-    def _objects(self, name: str, needed: set[str]) -> list[dict[str, Any]]:
-        namespace = self._space.namespace
-        place = self._places.setdefault(name, Place(namespace, name, len(self._places), self._image))
-        if self._quick:
-            return [quick_pod(place)] if "main" in needed else []
-        items = [part for part in PARTS.values() if part.name in needed and part.there(self._facts, name)]
-        return [each for part in items for each in part.objects(place)]
+    def _locate(self, names: Sequence[str]) -> None:
+        """Give each new node its number, and read its taints."""
+        new = [name for name in names if name not in self._places]
+        taints = {node.name: taints_of(node) for node in nodes(self._space.kube, new)} if new else {}
+        for name in new:
+            self._places[name] = self._admission.place(name, len(self._places), taints.get(name, ()), bound=self._quick)
+
+    def _main_pods(self, names: Sequence[str], peers: Sequence[str]) -> tuple[list[dict[str, Any]], list[str]]:
+        """Return the main pods, and the peers that get one; raises RefusedError if no check can run."""
+        build = quick_pods if self._quick else PARTS["main"].objects
+        pods = [item for name in names for item in self._admission.admit(build, self._places[name])]
+        admitted: list[str] = []
+        for name in peers:
+            try:
+                pods += self._admission.admit(build, self._places[name])
+                admitted.append(name)
+            except RefusedError:
+                if self._all_peers or (name == peers[-1] and not admitted):
+                    raise
+        return pods, admitted
+
+    def _other_parts(self, names: Sequence[str], peers: Sequence[str]) -> list[dict[str, Any]]:
+        """Choose the checks whose parts the cluster admits on all nodes, and return these parts."""
+        self._refused = dict(self._refused_services)
+        needed = {part for check in self._wanted for part in _parts_of(check)} - {"main"}
+        objects = {}
+        for part in (part for part in PARTS.values() if part.name in needed):
+            on = [
+                name for name in (*names, *(peers if part.name in _ON_PEERS else ())) if part.there(self._facts, name)
+            ]
+            try:
+                objects[part.name] = [i for name in on for i in self._admission.admit(part.objects, self._places[name])]
+            except RefusedError as e:
+                self._refused[part.name] = e.why
+        self._chosen = [check for check in self._wanted if not _parts_of(check) & self._refused.keys()]
+        used = {part for check in self._chosen for part in _parts_of(check)}
+        return [item for part, items in objects.items() if part in used for item in items]
+
+    def _not_run(self) -> list[Result]:
+        return [
+            Result(check=check.name, group=check.group, outcome="not run", reason=self._refused[min(refused)])
+            for check in self._wanted
+            if (refused := _parts_of(check) & self._refused.keys())
+        ]
 
     def _wait(self, names: Sequence[str], peers: Sequence[str]) -> None:
         """Wait for the pods that checks connect to: on all of ``names``, and on one or all of the peers."""
@@ -136,30 +203,25 @@ class Verification:
         self._watch.until(all_run, min(START_SECONDS, self._seconds))
 
     def _runs(self, name: str, part: str = "main") -> bool:
-        pod = self._watch.pod(f"{part}-{self._places[name].number}")
+        pod = self._watch.pod(self._places[name].name(part))
         return pod is not None and checks.is_ready(pod)
 
     def _why(self, name: str) -> str:
-        pod = self._watch.pod(f"main-{self._places[name].number}")
+        pod = self._watch.pod(self._places[name].name("main"))
         return self._space.why(pod) if pod else "the pod was deleted"
 
     def _peer(self, name: str) -> Peer:
         """Return the addresses of a node's pod, and of the Service for this pod."""
         number = self._places[name].number
-        status = (self._watch.pod(f"main-{number}") or {})["status"]
-        service = self._services.get(f"on-{number}", {"clusterIP": "", "ports": [{}]})
-        return Peer(
-            name,
-            status["podIP"],
-            status.get("hostIP", ""),
-            service["clusterIP"],
-            service["ports"][0].get("nodePort", 0),
-        )
+        status = (self._watch.pod(self._places[name].name("main")) or {})["status"]
+        service_ip = self._services.get(f"on-{number}", {}).get("clusterIP", "")
+        ports = self._services.get(f"port-{number}", {"ports": [{}]})["ports"]
+        return Peer(name, status["podIP"], status.get("hostIP", ""), service_ip, ports[0].get("nodePort", 0))
 
     def _verify_node(self, name: str, peers: Sequence[Peer], seen: dict[str, Peer]) -> NodeResult:
         began = self._space.clock.monotonic()
-        number = self._places[name].number
-        stages = {stage: round(at - self._created_at, 2) for stage, at in self._watch.stages(f"main-{number}").items()}
+        main = self._places[name].name("main")
+        stages = {stage: round(at - self._created_at, 2) for stage, at in self._watch.stages(main).items()}
         results = (
             self._all(name, peers, seen[name], stages)
             if name in seen
@@ -171,10 +233,11 @@ class Verification:
             peers=tuple(peer.name for peer in peers),
             seconds=round(seconds, 2),
             stages=stages,
-            checks=tuple(sorted(results, key=lambda each: (each.group, each.check))),
+            checks=tuple(sorted([*results, *self._not_run()], key=lambda each: (each.group, each.check))),
         )
 
     def _all(self, name: str, peers: Sequence[Peer], own: Peer, stages: dict[str, float]) -> list[Result]:
+        main = self._watch.pod(self._places[name].name("main")) or {"spec": {"containers": []}}
         target = Target(
             own=own,
             service_ip=self._services["verify"]["clusterIP"],
@@ -182,6 +245,8 @@ class Verification:
             affine_ip=self._services.get("affine", {}).get("clusterIP", ""),
             facts=self._facts,
             number=self._places[name].number,
+            prefix=self._space.prefix,
+            resources=next((c.get("resources", {}) for c in main["spec"]["containers"] if c["name"] == "main"), {}),
         )
         scene = NodeTestContext(self._space, self._watch, target, stages, self._deadline)
         results: list[Result] = []
@@ -203,11 +268,11 @@ class Verification:
             return []
         part, on_peers = SIDES[side]
         if not on_peers:
-            return self._run_lines(scene, of, f"{part}-{scene.target.number}")
+            return self._run_lines(scene, of, scene.target.name(part))
         peers = [peer.name for peer in scene.target.peers]
         if self._running and not self._all_peers:
             return self._run_on_any(scene, of, part, dict.fromkeys([*peers, *self._running]))
-        result = [self._run_lines(scene, of, f"{part}-{self._places[name].number}", name) for name in peers]
+        result = [self._run_lines(scene, of, self._places[name].name(part), name) for name in peers]
         # If there is no pod to run them in, the lines themselves have the reason.
         return _worst(result) if result else checks.results(of, "", scene.target)
 
@@ -218,7 +283,7 @@ class Verification:
         failures = []
         for name in peers:
             try:
-                return self._results(scene, of, f"{part}-{self._places[name].number}")
+                return self._results(scene, of, self._places[name].name(part))
             except ScalerError as e:
                 failures.append(f"{name}: {e.message}")
         raise ScalerError(f"kubectl exec works on no other node to test the network with: {'; '.join(failures)}")
@@ -239,7 +304,9 @@ class Verification:
             return checks.results(of, "", scene.target)
         if why := scene.ready(pod):
             raise ScalerError(why)
-        return checks.results(of, scene.run(pod, script, "exec" if pod.startswith("ready-") else ""), scene.target)
+        return checks.results(
+            of, scene.run(pod, script, "exec" if pod == scene.target.name("ready") else ""), scene.target
+        )
 
 
 def reasons(result: NodeResult) -> str:
@@ -251,9 +318,9 @@ def reasons(result: NodeResult) -> str:
 
 
 def _parts_of(check: Check) -> set[str]:
-    """Return the parts that a check needs on its node."""
+    """Return the parts that a check needs on its node, and the shared Services."""
     part = {SIDES[check.side][0]} if isinstance(check, JoinCheck) else set()
-    return {*check.needs, *part} - {"balanced"}
+    return {*check.needs, *part}
 
 
 def _others(name: str, names: Sequence[str]) -> list[str]:
@@ -281,7 +348,7 @@ def _inspect(check: ApiCheck, scene: NodeTestContext) -> Result:
 
 def _unstarted(chosen: Sequence[Check], why: str, seconds: float) -> list[Result]:
     """Return the results if a node's main pod does not run: all checks have failed, and one of them has the reason."""
-    explained = next((check for check in chosen if check.name == "pod-life"), chosen[0])
+    explained = next((check for check in chosen if check.name == "pod-life"), chosen[0] if chosen else None)
     text = f"the pod does not run after {min(START_SECONDS, seconds):g} s: {why}"
     return [
         Result(check=each.name, group=each.group, outcome="failed", reason=text if each is explained else UNTRIED)

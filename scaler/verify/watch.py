@@ -40,7 +40,8 @@ class Watch:
             kinds = self._kinds
             result = self._space.kube.get(kinds, namespace=self._space.namespace)
             self._at = self._space.clock.monotonic()
-            self._seen = {(each["kind"], each["metadata"]["name"]): each for each in result}
+            ours = [each for each in result if each["metadata"]["name"].startswith(self._space.prefix)]
+            self._seen = {(each["kind"], each["metadata"]["name"]): each for each in ours}
             for pod in self.objects("Pod"):
                 stages = self._stages.setdefault(pod["metadata"]["name"], {})
                 for stage in _stages(pod):

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from scaler.app.verify import Verified
     from scaler.model.verification import NodeResult, Result
 
-_SIGNS = {"passed": ("✓", "green"), "failed": ("✗", "red"), "not there": ("-", "yellow")}
+_SIGNS = {"passed": ("✓", "green"), "failed": ("✗", "red"), "not there": ("-", "yellow"), "not run": ("-", "yellow")}
 
 
 def data(done: Verified) -> dict[str, Any]:
@@ -41,7 +41,7 @@ def show(done: Verified) -> None:
 
 def _head(node: NodeResult) -> Text:
     counts = {outcome: sum(each.outcome == outcome for each in node.checks) for outcome in _SIGNS}
-    text = ", ".join(f"{count} {outcome}" for outcome, count in counts.items())
+    text = ", ".join(f"{count} {outcome}" for outcome, count in counts.items() if count or outcome != "not run")
     peers = f", with {', '.join(node.peers)}" if node.peers else ""
     life = ", ".join(f"{stage} {seconds:.1f} s" for stage, seconds in node.stages.items())
     return Text.assemble((node.node, "bold"), f": {text} ({node.seconds:.0f} s{peers})\n  its pod: {life or 'never'}")
@@ -49,7 +49,7 @@ def _head(node: NodeResult) -> Text:
 
 def _line(result: Result) -> Text:
     sign, colour = _SIGNS[result.outcome]
-    why = f"not there: {result.reason}" if result.outcome == "not there" else result.reason
+    why = f"{result.outcome}: {result.reason}" if result.outcome in {"not there", "not run"} else result.reason
     return Text.assemble(
         (f"  {sign} ", colour), f"{result.check:<22} {result.seconds:6.1f} s  ", (for_cluster(why), colour)
     )

@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from scaler.model.cloud_cluster import CloudCluster
     from scaler.model.pools import Instance, Pool, PoolError
     from scaler.model.state import Node
+    from scaler.model.verify_pods import VerifyPods
     from scaler.plan.pool_plan import PoolPlan
 
 RESUME = "continue to wait: scaler runs resume"
@@ -59,6 +60,11 @@ class CloudContext(RunContext):
     def verify_image(self) -> str:
         """Return the image of verification pods."""
         return self.cluster.settings.verify_image
+
+    @property
+    def verify_pods(self) -> VerifyPods:
+        """Return the settings of the verification pods."""
+        return self.cluster.settings.verify_pods
 
 
 def must_find(context: CloudContext, pool_id: str) -> Pool:

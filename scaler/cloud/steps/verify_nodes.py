@@ -30,7 +30,7 @@ class PoolNodesVerified:
     def describe(self, plan: PoolPlan, settings: ManagedCluster) -> Sequence[str]:
         """Describe what the step will do."""
         which = "each node of it" if _all(plan) else "each of its new nodes"
-        return [f"on {which}: {smoke_test.described(settings.verify_image)}"]
+        return [f"on {which}: {smoke_test.described(settings.verify_image, settings.verify_pods)}"]
 
     def apply(self, context: CloudContext, hosts: Sequence[Unit]) -> Failures:
         """Start one pod on each node, and some on other nodes of the cluster, and run all checks."""

@@ -30,8 +30,10 @@ DELETION_SECONDS = 75.0
 DNS_SECONDS = 35
 NOT_THERE = 3
 JOIN = "join"
+# The requests and limits of the pod that most checks use, unless the site needs others.
+MAIN_SIZE = {"requests": {"cpu": "50m", "memory": "16Mi"}, "limits": {"cpu": "500m", "memory": "64Mi"}}
 
-Side = Literal["node", "peer", "host", "peer-host", "ready"]
+Side = Literal["node", "peer", "host", "peer-host", "ping", "peer-ping", "ready"]
 Group = Literal["pod", "access", "cgroup", "namespaces", "probes", "services", "network", "dns", "policy", "workloads"]
 # The part whose pod runs the lines of each side, and whether that is the pod on the peers instead of the one on the
 # node.
@@ -40,6 +42,8 @@ SIDES: Mapping[Side, tuple[str, bool]] = {
     "peer": ("main", True),
     "host": ("host", False),
     "peer-host": ("host", True),
+    "ping": ("ping", False),
+    "peer-ping": ("ping", True),
     "ready": ("ready", False),
 }
 
@@ -80,7 +84,10 @@ class Peer(NamedTuple):
 
 
 class Target(NamedTuple):
-    """What a check in one node's pod may connect to; ``own`` is the node itself, as its peers reach it."""
+    """What a check in one node's pod may connect to; ``own`` is the node itself, as its peers reach it.
+
+    ``prefix`` begins the names of all test objects. ``resources`` are the requests and limits of the main pod.
+    """
 
     own: Peer
     service_ip: str
@@ -88,6 +95,16 @@ class Target(NamedTuple):
     affine_ip: str = ""
     facts: Facts = Facts()
     number: int = 0
+    prefix: str = ""
+    resources: Mapping[str, Mapping[str, str]] = MAIN_SIZE
+
+    def name(self, part: str) -> str:
+        """Return the name of the node's object of a part."""
+        return f"{self.prefix}{part}-{self.number}"
+
+    def domain_name(self, service: str) -> str:
+        """Return the name in DNS of a Service of the verification."""
+        return f"{self.prefix}{service}.{self.facts.namespace}.svc.{self.facts.domain}"
 
 
 class JoinCheck(NamedTuple):

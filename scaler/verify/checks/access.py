@@ -7,13 +7,13 @@ from scaler.verify.manifests import LOG_LINE
 
 
 def _logs_answer(scene: TestContext) -> str:
-    output = scene.call("logs", f"main-{scene.target.number}")
+    output = scene.call("logs", scene.target.name("main"))
     return "" if LOG_LINE in output else "the pod's log is empty"
 
 
 def _port_forward(scene: TestContext) -> str:
     result = scene.fetch_forwarded("main", PORT, "/name").decode(errors="replace").strip()
-    wanted = f"main-{scene.target.number}"
+    wanted = scene.target.name("main")
     return "" if result == wanted else f"{result or 'nothing'} came through the forwarded port, not {wanted}"
 
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from typing import Any
 
-from scaler.verify.checks import ApiCheck, JoinCheck, TestContext
-from scaler.verify.parts import CPU_LIMIT_MILLIS, MEMORY_LIMIT_MEBIBYTES
+from scaler.model.resources import ONE, amount
+from scaler.verify.checks import MAIN_SIZE, Absent, ApiCheck, JoinCheck, Target, TestContext
 
 
 def misplaced(path: str, pod_uid: str) -> str:
@@ -39,22 +39,35 @@ def _cgroup_driver(scene: TestContext) -> str:
     return f"{why}: /{path}" if why else ""
 
 
-_BYTES = MEMORY_LIMIT_MEBIBYTES << 20
-_QUOTA = CPU_LIMIT_MILLIS * 100
-
 # A request of 50 thousandths of a CPU is 51 shares. With cgroup v2, runtimes convert that to a weight of 2, or of 11
 # since 2025.
-_CGROUP_LIMITS = f"""cd /sys/fs/cgroup || exit 1
+_READ_LIMITS = """cd /sys/fs/cgroup || exit 1
 if [ -e memory.max ]; then
   m=$(cat memory.max); c=$(cat cpu.max); w=$(cat cpu.weight)
   [ "$w" -lt 39 ] && w=51
 else
   cd cpu 2>/dev/null || cd cpu,cpuacct
   m=$(cat ../memory/memory.limit_in_bytes); c="$(cat cpu.cfs_quota_us) $(cat cpu.cfs_period_us)"; w=$(cat cpu.shares)
-fi
-[ "$m" = {_BYTES} ] || {{ echo "the memory limit is $m bytes, not {_BYTES}"; exit 1; }}
-[ "$c" = "{_QUOTA} 100000" ] || {{ echo "the CPU limit is '$c', not '{_QUOTA} 100000'"; exit 1; }}
-[ "$w" = 51 ] || {{ echo "the CPU request is $w shares, not 51"; exit 1; }}"""
+fi"""
+_SHARES = '[ "$w" = 51 ] || { echo "the CPU request is $w shares, not 51"; exit 1; }'
+# The kernel rounds a memory limit down to whole pages.
+_LARGEST_PAGE = 65536
+
+
+def _cgroup_limits(target: Target) -> str | Absent:
+    limits = target.resources.get("limits", {})
+    if not {"cpu", "memory"} <= limits.keys():
+        return Absent("the test pod has no limits of CPU and memory")
+    size, quota = amount(limits["memory"]) // ONE, f"{amount(limits['cpu']) * 100} 100000"
+    same_pages = f'[ "$m" != max ] && [ $((m / {_LARGEST_PAGE})) = {size // _LARGEST_PAGE} ]'
+    lines = [
+        _READ_LIMITS,
+        f'{same_pages} || {{ echo "the memory limit is $m bytes, not {size}"; exit 1; }}',
+        f"""[ "$c" = "{quota}" ] || {{ echo "the CPU limit is '$c', not '{quota}'"; exit 1; }}""",
+    ]
+    known = target.resources.get("requests", {}).get("cpu") == MAIN_SIZE["requests"]["cpu"]
+    return "\n".join([*lines, _SHARES] if known else lines)
+
 
 _SECONDS = 40.0
 
@@ -111,7 +124,7 @@ CHECKS = (
     # The kubelet and the runtime use the same cgroup driver, so that a container is inside of its pod's control group.
     ApiCheck("cgroup-driver", "cgroup", _cgroup_driver, needs=("main", "host")),
     # The files of a container's control group, of version 1 or 2, have its requests and limits.
-    JoinCheck("cgroup-limits", "node", lambda _: _CGROUP_LIMITS, group="cgroup"),
+    JoinCheck("cgroup-limits", "node", _cgroup_limits, group="cgroup"),
     # A container that needs more CPU than its limit is throttled.
     ApiCheck("cpu-throttled", "cgroup", _cpu_throttled, needs=("main", "limits")),
     # A container that exceeds its memory limit is killed, and the other container in the pod is not.

@@ -8,12 +8,11 @@ from scaler.verify.checks import NO_DNS, Absent, ApiCheck, JoinCheck, TestContex
 def _dns_statefulset(scene: TestContext) -> str | Absent:
     if not scene.target.facts.dns:
         return NO_DNS
-    number, facts = scene.target.number, scene.target.facts
-    name = f"ordered-{number}-1"
+    name = f"{scene.target.name('ordered')}-1"
     if why := scene.ready(name):
         return why
     address = (scene.pod(name) or {})["status"]["podIP"]
-    full = f"{name}.ordered-{number}.{facts.namespace}.svc.{facts.domain}"
+    full = name + "." + scene.target.domain_name(f"ordered-{scene.target.number}")
     return scene.run("main", f"({resolves(full, address)}) || true").strip()
 
 
@@ -22,10 +21,9 @@ CHECKS = (
     JoinCheck(
         "dns-headless",
         "node",
-        lambda t: (
-            resolves(f"headless.{t.facts.namespace}.svc.{t.facts.domain}", t.own.pod_ip) if t.facts.dns else NO_DNS
-        ),
+        lambda t: resolves(t.domain_name("headless"), t.own.pod_ip) if t.facts.dns else NO_DNS,
         group="dns",
+        needs=("headless",),
     ),
     # Names outside of the cluster resolve, if the operator gave any.
     JoinCheck(
@@ -43,7 +41,7 @@ CHECKS = (
     JoinCheck(
         "dns-service",
         "node",
-        lambda t: resolves(f"verify.{t.facts.namespace}.svc.{t.facts.domain}", t.service_ip) if t.facts.dns else NO_DNS,
+        lambda t: resolves(t.domain_name("verify"), t.service_ip) if t.facts.dns else NO_DNS,
         group="dns",
     ),
     # The name of a StatefulSet's pod resolves to its address.

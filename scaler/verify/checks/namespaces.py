@@ -17,7 +17,7 @@ def _pod_namespaces(scene: TestContext) -> str:
         _pairs(scene.run("main", _READ + _FIRST)),
         _pairs(scene.run("host", _READ)),
     )
-    wanted = f"main-{scene.target.number}"
+    wanted = scene.target.name("main")
     if pod.get("first", "") != "sh -c":
         return f"process 1 of the pod is not its own: {pod.get('first')}"
     if pod.get("name") != wanted:

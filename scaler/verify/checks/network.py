@@ -10,14 +10,14 @@ CHECKS = (
     # before.
     JoinCheck(
         "full-mtu",
-        "node",
+        "ping",
         lambda t: each_peer(t, lambda peer: full_sized(peer.pod_ip, f"the pod on {peer.name} at {peer.pod_ip}")),
         first=True,
     ),
     # A packet as large as the MTU of a pod on another node reaches the pod on this node.
     JoinCheck(
         "full-mtu-back",
-        "peer",
+        "peer-ping",
         lambda t: full_sized(t.own.pod_ip, f"the pod on {t.own.name} at {t.own.pod_ip}") if t.peers else OTHER_NODE,
         first=True,
     ),

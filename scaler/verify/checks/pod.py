@@ -31,10 +31,10 @@ def _volumes(target: Target) -> str:
         "the emptyDir": "echo here > /verify/scratch/it && grep -q here /verify/scratch/it",
         "the ConfigMap's volume": f"grep -qx {shlex.quote(CONFIG)} /verify/config/told",
         "the Secret's volume": f"grep -qx {shlex.quote(SECRET)} /verify/secret/told",
-        "the mode of the Secret's file": "[ $(stat -L -c %a /verify/secret/told) = 400 ]",
+        "the mode of the Secret's file": "[ $(stat -L -c %a /verify/secret/told) = 440 ]",
         # A token has three parts in base64, separated by dots; one that is not bound does not expire.
         "the projected service account token": "grep -qE '^[^.]+[.][^.]+[.][^.]+$' /verify/projected/token",
-        "the downward API's volume": f"grep -qx main-{target.number} /verify/projected/name",
+        "the downward API's volume": f"grep -qx {target.name('main')} /verify/projected/name",
     }
     return "; ".join(
         f"{{ {line}; }} || {{ echo {shlex.quote(f'{what} is wrong')}; exit 1; }}" for what, line in holds.items()

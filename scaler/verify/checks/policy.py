@@ -11,7 +11,7 @@ _SECONDS = 15.0
 def _network_policy(scene: TestContext) -> str | Absent:
     if why := scene.ready("guarded") or scene.ready("ready"):
         return why
-    name = f"guarded-{scene.target.number}"
+    name = scene.target.name("guarded")
     address = (scene.pod("guarded") or {})["status"]["podIP"]
     command = name_of(address, PORT)
 

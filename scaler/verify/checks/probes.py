@@ -39,7 +39,7 @@ _READINESS_SECONDS = 20.0
 def _probe_readiness(scene: TestContext) -> str:
     if why := scene.ready("ready"):
         return why
-    name = f"ready-{scene.target.number}"
+    name = scene.target.name("ready")
 
     def listed() -> bool:
         slices = [each for each in scene.objects("EndpointSlice") if service_of(each) == name]

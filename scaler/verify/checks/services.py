@@ -22,10 +22,10 @@ from scaler.verify.manifests import service_of
 
 
 def _headless(scene: TestContext) -> str:
-    address = scene.target.own.pod_ip
+    address, name = scene.target.own.pod_ip, f"{scene.target.prefix}headless"
 
     def listed() -> bool:
-        slices = [each for each in scene.objects("EndpointSlice") if service_of(each) == "headless"]
+        slices = [each for each in scene.objects("EndpointSlice") if service_of(each) == name]
         return any(address in point["addresses"] for each in slices for point in each["endpoints"] or ())
 
     if scene.until(listed, TIMEOUT_SECONDS):
@@ -47,7 +47,7 @@ def _load_balancer(scene: TestContext) -> str | Absent:
 
 
 def _address(scene: TestContext) -> str:
-    parsed = json.loads(scene.call("get", "service", "balanced", "--output=json"))
+    parsed = json.loads(scene.call("get", "service", f"{scene.target.prefix}balanced", "--output=json"))
     points = parsed.get("status", {}).get("loadBalancer", {}).get("ingress")
     return str(points[0].get("ip") or points[0].get("hostname") or "") if points else ""
 
@@ -74,13 +74,12 @@ CHECKS = (
     JoinCheck(
         "external-name",
         "node",
-        lambda t: (
-            resolves(f"elsewhere.{t.facts.namespace}.svc.{t.facts.domain}", t.service_ip) if t.facts.dns else NO_DNS
-        ),
+        lambda t: resolves(t.domain_name("elsewhere"), t.service_ip) if t.facts.dns else NO_DNS,
         group="services",
+        needs=("elsewhere",),
     ),
     # A headless Service lists this node's pod by its own address.
-    ApiCheck("headless", "services", _headless),
+    ApiCheck("headless", "services", _headless, needs=("main", "headless")),
     # A Service of type LoadBalancer gets an address, which answers from this node.
     ApiCheck("load-balancer", "services", _load_balancer, needs=("main", "balanced")),
     # A NodePort on other nodes leads to the pod on this one.
@@ -96,6 +95,7 @@ CHECKS = (
             ),
         ),
         group="services",
+        needs=("port",),
     ),
     # A NodePort on this node leads to pods on other nodes.
     JoinCheck(
@@ -110,6 +110,7 @@ CHECKS = (
             ),
         ),
         group="services",
+        needs=("port",),
     ),
     # A Service's ClusterIP answers from the new node.
     JoinCheck(
@@ -146,5 +147,5 @@ CHECKS = (
         group="services",
     ),
     # A Service with session affinity leads one client to one pod, each time.
-    JoinCheck("session-affinity", "node", _session_affinity, group="services"),
+    JoinCheck("session-affinity", "node", _session_affinity, group="services", needs=("affine",)),
 )

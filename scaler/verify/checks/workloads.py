@@ -10,7 +10,7 @@ _SECONDS = 45.0
 
 
 def _deployment_rolls(scene: TestContext) -> str:
-    name = f"rolled-{scene.target.number}"
+    name = scene.target.name("rolled")
 
     def status() -> dict[str, Any]:
         found = [each for each in scene.objects("Deployment") if each["metadata"]["name"] == name]
@@ -45,7 +45,7 @@ def _pods(scene: TestContext, name: str) -> set[str]:
 
 
 def _statefulset_orders(scene: TestContext) -> str:
-    first, second = (f"ordered-{scene.target.number}-{ordinal}" for ordinal in (0, 1))
+    first, second = (f"{scene.target.name('ordered')}-{ordinal}" for ordinal in (0, 1))
     early = False
 
     def first_ready() -> bool:

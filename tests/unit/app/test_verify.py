@@ -23,7 +23,7 @@ from scaler.errors import InputError, ScalerError, UnreachableError
 from scaler.gateways.kube import KubeError, nodes
 from scaler.model.network import Network
 from scaler.model.verification import NodeResult, Result
-from scaler.verify.objects import HOLDER_ANNOTATION
+from scaler.verify.namespace import HOLDER_ANNOTATION
 from tests.fakes.context import host
 from tests.fakes.kube import all_well
 from tests.fakes.session import FakeSession, Opened, session

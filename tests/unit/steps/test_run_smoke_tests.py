@@ -55,7 +55,7 @@ def test_hosts_on_which_all_checks_hold_are_proven_and_nothing_stays(fakes: Fake
 def test_a_pod_runs_on_every_new_node_although_it_is_cordoned_and_on_three_old_ones(fakes: Fakes) -> None:
     STEP.apply(fakes.context, fakes.hosts)
     assert {pod["spec"]["nodeName"] for pod in pods(fakes)} == {"n1", "n2", "old1", "old2", "old3"}
-    assert all(pod["spec"]["tolerations"] == [{"operator": "Exists"}] for pod in pods(fakes))
+    assert all(pod["spec"]["tolerations"] == [] for pod in pods(fakes))
     assert {pod["metadata"]["namespace"] for pod in pods(fakes)} == {SPACE}
 
 

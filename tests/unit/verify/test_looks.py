@@ -12,6 +12,7 @@ from scaler.verify import checks
 from scaler.verify.checks import Absent, ApiCheck, Facts, JoinCheck
 from scaler.verify.checks.cgroup import misplaced
 from scaler.verify.manifests import LOG_LINE, Place
+from scaler.verify.objects import optional_services
 from scaler.verify.parts import PARTS, TERMINATED
 from tests.fakes.scene import TARGET, FakeScene
 
@@ -349,9 +350,15 @@ def test_parts_that_depend_on_something_are_made_only_where_it_is() -> None:
 
 @pytest.mark.parametrize("name", sorted(PARTS))
 def test_the_objects_of_a_part_are_labelled_and_on_their_node_alone(name: str) -> None:
-    for told in PARTS[name].objects(Place("scaler-verify-r", "n1", 3, "busybox")):
+    for told in PARTS[name].objects(Place("scaler-verify-r", "n1", 3, "busybox", "r")):
         assert told["metadata"]["namespace"] == "scaler-verify-r"
-        assert told["metadata"]["labels"] == {"app": "scaler-verify", "part": name, "number": "3"}
+        part = "main" if name == "port" else name
+        assert told["metadata"]["labels"] == {
+            "app": "scaler-verify",
+            "scaler.dev/run": "r",
+            "part": part,
+            "number": "3",
+        }
         spec = told["spec"] if told["kind"] == "Pod" else told["spec"].get("template", {}).get("spec")
         if spec:
             terms = spec["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"]
@@ -361,7 +368,7 @@ def test_the_objects_of_a_part_are_labelled_and_on_their_node_alone(name: str) -
 
 def test_every_part_that_a_check_needs_is_there() -> None:
     needed = {part for check in checks.checks(full=True) for part in check.needs}
-    assert needed - {"balanced"} <= set(PARTS)
+    assert needed <= {*PARTS, *optional_services(Place("ns", "n1", 0, "busybox"), "cluster.local")}
 
 
 @pytest.mark.parametrize("side", checks.SIDES)
@@ -403,7 +410,7 @@ def test_what_a_volume_does_not_hold_is_told(tmp_path: Path, wrong: str, said: s
         (tmp_path / name).parent.mkdir(exist_ok=True)
         (tmp_path / name).write_text("" if name == wrong else text)
     (tmp_path / "scratch").mkdir()
-    (tmp_path / "secret" / "told").chmod(0o400)
+    (tmp_path / "secret" / "told").chmod(0o440)
     (check,) = checks.chosen(["volumes"])
     assert isinstance(check, JoinCheck)
     line = str(check.line(TARGET)).replace("/verify/", f"{tmp_path}/")

@@ -8,6 +8,7 @@ import pytest
 
 from scaler.errors import ScalerError
 from scaler.gateways.kube import KubeError
+from scaler.model.verify_pods import VerifyPods
 from scaler.verify import checks as join
 from scaler.verify.checks import Facts
 from scaler.verify.namespace import ScratchNamespace
@@ -41,7 +42,7 @@ class Rig:
     ) -> dict[str, NodeResult]:
         facts = facts or Facts(version="1.20.2", namespace=SPACE)
         chosen = join.chosen(checks or QUICK)
-        where = ScratchNamespace(self.kube, self.clock, SPACE)
+        where = ScratchNamespace(self.kube, self.clock, "r", VerifyPods())
         verification = Verification(where, facts, chosen, image="busybox", seconds=180, all_peers=all_peers)
         verification.begin("")
         return {proof.node: proof for proof in verification.verify(names, peers, lambda _: None)}
@@ -161,7 +162,7 @@ def test_a_pod_that_does_not_end_fails_the_life_of_its_node() -> None:
 
 def test_what_was_made_for_a_batch_goes_before_the_next_and_numbers_are_never_used_twice() -> None:
     rig = Rig("n1", "n2", "m1")
-    where = ScratchNamespace(rig.kube, rig.clock, SPACE)
+    where = ScratchNamespace(rig.kube, rig.clock, "r", VerifyPods())
     verification = Verification(where, Facts(namespace=SPACE), join.chosen(QUICK), image="busybox", seconds=180)
     verification.begin("")
     verification.verify(["n1"], ["m1"], lambda _: None)

@@ -1,0 +1,77 @@
+"""Refuse a plan whose test pods the cluster does not admit, before its first step."""
+
+from __future__ import annotations
+
+from contextlib import contextmanager
+from typing import TYPE_CHECKING
+
+from scaler.errors import PreflightError
+from scaler.model.machine_pools import carried
+from scaler.model.state import Taint
+from scaler.plan.plan import Plan
+from scaler.plan.pool_plan import PoolPlan
+from scaler.plan.recipes.remove_node import CHECK
+from scaler.verify import trial
+from scaler.verify.manifests import CORDON
+from scaler.verify.namespace import NotAllowedError, ScratchNamespace
+from scaler.verify.refusals import RefusedError
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from scaler.engine.runner import Runner
+    from scaler.plan.plan import AnyPlan
+
+
+def predict(session: Runner, plan: AnyPlan) -> str:
+    """Try the test pods of a plan that is only shown, and create nothing; return a warning, or raise PreflightError."""
+    if needed := _needed(session, plan):
+        with _refusing(needed):
+            return trial.predict(_namespace(session, "plan"), needed)
+    return ""
+
+
+def must_admit(session: Runner, plan: AnyPlan, run: str) -> str:
+    """Try the test pods in a namespace like that of the ``run``; return a warning, or raise PreflightError."""
+    needed = _needed(session, plan)
+    if needed is None:
+        return ""
+    where, warning = _namespace(session, f"{run}-plan"), ""
+    with _refusing(needed):
+        where.open()
+        try:
+            trial.try_pods(where, needed)
+        finally:
+            warning = where.clean_up() if where.temporary else ""
+    return warning
+
+
+def _namespace(session: Runner, run: str) -> ScratchNamespace:
+    return ScratchNamespace(session.kube, session.clock, run, session.cluster.settings.verify_pods)
+
+
+@contextmanager
+def _refusing(needed: trial.Needed) -> Iterator[None]:
+    try:
+        yield
+    except RefusedError as e:
+        # A drain goes on without its check, and warns, if the kubeconfig may not create namespaces.
+        if needed.joining or not isinstance(e, NotAllowedError):
+            raise PreflightError(e.message, hint=f"{e.hint}; nothing was changed") from e
+
+
+def _needed(session: Runner, plan: AnyPlan) -> trial.Needed | None:
+    """Return the test pods that the plan starts; None if there are none, or if there is no cluster to try them on."""
+    if plan.creates_cluster or plan.without_api:
+        return None
+    settings, steps = session.cluster.settings, {spec.step for spec in plan.steps}
+    joining: list[tuple[Taint, ...]] = []
+    if isinstance(plan, Plan):
+        # Masters join one at a time, workers together.
+        together = max((spec.hosts for spec in plan.steps if spec.step == "join_verified"), key=len, default=())
+        for name in together:
+            taints = carried(settings.pools, plan.host(name).pool, None).taints
+            joining.append((CORDON, *(Taint.model_validate(taint.model_dump()) for taint in taints)))
+    elif isinstance(plan, PoolPlan) and plan.wants.verify:
+        joining = [()] * max((plan.wants.size or 0) - len(plan.wants.verify.before), 1)
+    return trial.Needed(settings.verify_image, joining, CHECK in steps) if joining or CHECK in steps else None
