@@ -154,6 +154,7 @@ def planned(session: Session, state: ClusterState, hosts: Sequence[Host], examin
     if found and joining:
         entries = node_entries.to_add(session, found.model, state, joining)
         warnings += [*worker_model.warnings(found, cluster), *node_entries.warnings(entries, state, hosts)]
+        warnings += worker_model.not_copied(session, found, joining)
         plan = add_node.from_model(plan, worker_model.with_pod_cidrs(found, cluster, state, joining), entries)
     marks = kept_marks.read(session.kube, joining)
     return plan.model_copy(update={"warnings": (*warnings, *plan.warnings), "marks": marks})
