@@ -184,6 +184,8 @@ class Worker:
         took = self._clients.clock.monotonic() - began
         ended = read(result)
         self._say(f"{_text(batch)} ended with exit code {result.exit_code} after {took:.0f} s {ended.message}".rstrip())
+        for each in result.later:
+            self._say(f"later: {each}")
         self._ran(batch.verb, result.exit_code, took)
         self._finish(ended)
 

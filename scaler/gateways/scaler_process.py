@@ -59,6 +59,11 @@ class CommandResult(NamedTuple):
         return self.envelope.data if self.envelope else {}
 
     @property
+    def later(self) -> list[str]:
+        """Return what the command left for the operator to do."""
+        return [f"{name}: {why}" for name, why in (self.data.get("later") or {}).items()]
+
+    @property
     def error(self) -> ErrorDetail:
         """Return the envelope's error, an empty one if there is none."""
         return (self.envelope.error if self.envelope else None) or ErrorDetail(kind="")

@@ -111,7 +111,7 @@ def _words(known: Known, named: Named) -> list[str]:
 
 
 def _writes(known: Known, named: Named, doer: Who) -> list[Path]:
-    places = (doer.state, doer.cache, known.directory, known.jobs.metrics, _snapshots(named))
+    places = (doer.state, doer.cache, known.directory, known.installer_directory, known.jobs.metrics, _snapshots(named))
     return [path for path in places if path]
 
 

@@ -63,6 +63,7 @@ def subject(record: Record) -> str:
 def text(record: Record) -> str:
     """Return the result of a job in full sentences."""
     lines = [subject(record), record.message, f"next: {record.hint}" if record.hint else ""]
+    lines += [f"later: {each}" for each in record.later]
     lines.append(f"action: scaler {record.action}")
     if record.ended:
         lines.append(f"began {record.began:%Y-%m-%d %H:%M:%S} UTC, took {record.seconds:.0f} s")

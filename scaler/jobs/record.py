@@ -56,7 +56,8 @@ class Record(Value):
     """One run of a job; ``result`` is interrupted if its process ended before the run did.
 
     ``ran`` has the commands in order. ``resumed`` and ``rolled_back`` are the runs of scaler that the job last resumed
-    and rolled back. ``told`` has each notified target, with the error if the notification failed.
+    and rolled back. ``told`` has each notified target, with the error if the notification failed. ``later`` is what
+    the commands left for the operator to do.
     """
 
     record: Literal["scaler/job/v1"] = "scaler/job/v1"
@@ -75,6 +76,8 @@ class Record(Value):
     removed: tuple[str, ...] = ()
     resumed: str = ""
     rolled_back: str = ""
+    # Left out if it is empty, so that earlier releases can read the record.
+    later: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
     scheduled: bool = False
     pid: int = 0
     ran: tuple[Ran, ...] = ()

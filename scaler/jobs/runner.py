@@ -312,7 +312,7 @@ def _call(run: Working, argv: Sequence[str]) -> CommandResult:
         if result.exit_code != LockedError.exit_code:
             run.lock_deadline = None
             run.ran.append(words)
-            run.note()
+            run.note(later=tuple(dict.fromkeys((*run.record.later, *result.later))))
             return result
         _wait_for_lock(run, words)
 

@@ -34,6 +34,7 @@ class Known(NamedTuple):
     directory: Path
     jobs: Jobs
     given: str = ""
+    installer_directory: Path | None = None
 
     @property
     def path(self) -> Path:
@@ -54,7 +55,9 @@ def read(cluster: str) -> Known:
     directory = directory_of(cluster)
     found = read_any(cluster)
     kind = found.settings.kind if isinstance(found, CloudCluster) else BINARY
-    return Known(found.name, directory, config_file.read(directory, found.name, kind), cluster)
+    edited = None if isinstance(found, CloudCluster) else found.settings.installer_inventory
+    jobs = config_file.read(directory, found.name, kind)
+    return Known(found.name, directory, jobs, cluster, edited.resolve().parent if edited else None)
 
 
 def expressions(known: Known, named: Named) -> tuple[str, ...]:

@@ -133,6 +133,8 @@ def show_record(record: Record) -> None:
     if record.result == "done":
         text = "; ".join(changed) or "nothing had to change"
         out().print(f"job {record.job}: done in {record.seconds:.1f} s: {text}")
+    for each in record.later:
+        out().print(f"later: {each}", style="yellow")
 
 
 def show_next(chosen: Iterable[Named], due: Mapping[str, Sequence[datetime]]) -> None:
