@@ -51,7 +51,8 @@ def inspect(ssh: Ssh, login: Login, seen: ClusterReading, pod_network: str, refe
         if reference:
             raise
         return Workers(read, None, (*errors, e.message))
-    return Workers(read, model and model.with_nodes(item.name for item in (*seen.api.nodes, *seen.hosts)), errors)
+    names = [node.name for node in seen.api.nodes] + [host.name for host in seen.hosts]
+    return Workers(read, model and model.with_nodes(names), errors)
 
 
 def control_plane(seen: ClusterReading) -> ControlPlane:

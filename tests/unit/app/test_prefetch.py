@@ -118,7 +118,7 @@ def test_a_host_is_brought_ahead_of_time_all_that_a_worker_gets() -> None:
 
 
 def test_the_cache_is_no_leftover() -> None:
-    found = [path for path in (*OF_WORKERS, *probe._OF_MEMBERS) if Path(CACHE).is_relative_to(path)]
+    found = [path for path in (*OF_WORKERS, *probe.OF_MEMBERS) if Path(CACHE).is_relative_to(path)]
     assert found == []
 
 
