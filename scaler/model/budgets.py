@@ -5,7 +5,7 @@ from __future__ import annotations
 from pydantic import Field
 
 from scaler.model.pods import Pod, PodMeta
-from scaler.model.selectors import Selector  # noqa: TC001 - pydantic reads it
+from scaler.model.selectors import Selector
 from scaler.model.state import ApiObject, Condition
 
 
@@ -36,6 +36,7 @@ class BudgetStatus(ApiObject):
 class Budget(ApiObject):
     """A PodDisruptionBudget."""
 
+    version: str = Field(default="policy/v1", alias="apiVersion")
     metadata: BudgetMeta
     spec: BudgetSpec = BudgetSpec()
     status: BudgetStatus = BudgetStatus()
@@ -62,6 +63,9 @@ class Budget(ApiObject):
 
     def guards(self, pod: Pod) -> bool:
         """Return whether the budget applies to ``pod``."""
-        if self.metadata.namespace != pod.metadata.namespace or self.spec.selector is None:
+        selector = self.spec.selector
+        if self.metadata.namespace != pod.metadata.namespace or selector is None:
             return False
-        return self.spec.selector.selects(pod.metadata.labels)
+        # An empty selector selects all pods only since policy/v1.
+        selects_any = self.version == "policy/v1" or selector != Selector()
+        return selects_any and selector.selects(pod.metadata.labels)

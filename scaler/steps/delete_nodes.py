@@ -78,8 +78,8 @@ class NodesDeleted:
         context.kube.delete("certificatesigningrequests.v1.certificates.k8s.io", theirs)
         for kind in cni.of(context.cluster.settings.cni).node_kinds:
             context.kube.delete(kind, names)
-        # A ReplicaSet's pod that came back after its eviction is replaced now, not when Kubernetes collects it.
-        for name in {pod.node for pod in context.plan.pods if pod.tolerates_cordon} & set(names):
+        # A ReplicaSet's pod that came to the cordoned node is replaced now, not when Kubernetes collects it.
+        for name in names if any(pod.tolerates_cordon for pod in context.plan.pods) else ():
             left = pods.on_node(context.kube, name)
             pods.end_at_once(context.kube, [pod for pod in left if pod.owner and pod.owner.kind == "ReplicaSet"])
 

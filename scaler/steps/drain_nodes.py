@@ -292,9 +292,9 @@ class _Drain:
 
     def _why_not(self, pod: Leaving) -> str:
         why = self._blocked[pod.key]
-        if _TOO_MANY not in why:
-            return f"{pod.key}: {why}"
         guards = [b.display_name for b in pods.budgets(self._kube) if b.guards(self._pods[pod.uid])]
+        if _TOO_MANY not in why and len(guards) <= 1:
+            return f"{pod.key}: {why}"
         return f"{' and '.join(guards) or 'the API'} does not let {pod.key} go"
 
 
