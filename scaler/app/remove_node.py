@@ -7,18 +7,18 @@ from typing import TYPE_CHECKING
 from pydantic import TypeAdapter, ValidationError
 
 from scaler.app import networks, node_entries
+from scaler.app.leaving_hosts import must_be_lost, must_be_same
 from scaler.engine import unknown_names
 from scaler.engine.pod_evictions import check_drain
-from scaler.errors import InputError, PreflightError, ScalerError, UnreachableError
+from scaler.errors import InputError
 from scaler.gateways import kube
-from scaler.gateways.ssh import HostKeyError, LoginError, SudoError, on_each
 from scaler.model.inventory import Connection, Host
 from scaler.model.names import NodeName
-from scaler.plan.plan import Drain, Seen
+from scaler.model.state import MASTER_ROLES
+from scaler.plan.plan import Drain
 from scaler.plan.recipes import remove_node
 from scaler.plan.recipes.remove_node import Named
 from scaler.steps import kept_marks
-from scaler.steps.host_identity import not_ours, read_identity
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -27,7 +27,6 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster
     from scaler.model.state import ClusterState, Node
     from scaler.plan.plan import Plan
-    from scaler.steps.host_identity import Found
 
 _NAME: TypeAdapter[str] = TypeAdapter(NodeName)
 
@@ -127,9 +126,11 @@ def choose(cluster: Cluster, state: ClusterState, names: Sequence[str], *, dead:
         elif dead and node is not None and node.internal_ip:
             chosen.append(Host(name=name, connection=Connection(address=node.internal_ip)))
         else:
+            by_hand = f"its Node has no address that --dead could check, so run: scaler kubectl -- delete node {name}"
+            lost = "use --dead" if node and node.internal_ip else by_hand
             raise InputError(
                 f"{name} is a node of the cluster, but not in {cluster.hosts_file}: it cannot be reached to be cleaned",
-                hint="put it under 'workers' there, or use --dead where it is permanently lost",
+                hint=f"put it under 'workers' there; if it is permanently lost, {lost}",
             )
     return tuple(chosen)
 
@@ -142,62 +143,18 @@ def _must_be_a_name(name: str) -> None:
 
 
 def _must_be_a_worker(cluster: Cluster, name: str, node: Node | None) -> None:
-    labelled = node is not None and node.is_master
-    if labelled or any(host.name == name for host in cluster.masters):
+    if any(host.name == name for host in cluster.masters):
         raise InputError(f"{name} is a master", hint=f"scaler remove-master {name}")
+    if node is not None and node.is_master:
+        roles = {f"node-role.kubernetes.io/{role}" for role in MASTER_ROLES} & node.metadata.labels.keys()
+        labels = " ".join(f"{label}-" for label in sorted(roles) or ["kubernetes.io/role"])
+        raise InputError(
+            f"{name} is a master by the labels of its Node, but not one of the masters in {cluster.hosts_file}",
+            hint=f"move it to 'masters' there, then run: scaler remove-master {name}; "
+            f"if it runs no control plane: scaler kubectl -- label node {name} {labels}",
+        )
     if any(host.name == name for host in cluster.etcd):
         raise InputError(f"{name} is a member of etcd", hint=f"scaler remove-etcd {name}")
-
-
-def must_be_same(session: Session, state: ClusterState, hosts: Sequence[Host], *, group: str) -> dict[str, Seen]:
-    """Return the IDs of each host and its Node; refuse a host that does not answer or is not the expected machine."""
-    seen, wrong = {}, []
-    for name, found in on_each(hosts, lambda host: read_identity(session.ssh, host, group)).items():
-        node = state.node(name)
-        if isinstance(found, ScalerError):
-            if isinstance(found, (HostKeyError, LoginError, SudoError)) or not isinstance(found, UnreachableError):
-                raise PreflightError(found.message, hint=found.hint)
-            raise PreflightError(
-                f"{name} cannot be reached to be cleaned: {found.message}",
-                hint="repair it, or use --dead where it is permanently lost; nothing was changed",
-            )
-        wrong += _differences(session.cluster, name, found, node)
-        uid = node.metadata.uid if node else ""
-        seen[name] = Seen(uid=uid, machine_id=found.machine_id, receipt=found.claim is not None)
-    if wrong:
-        raise PreflightError("\n".join(wrong), hint="correct the inventory; nothing was changed")
-    return seen
-
-
-def _differences(cluster: Cluster, name: str, found: Found, node: Node | None) -> list[str]:
-    host = cluster.hosts()[name]
-    lines = [f"{name}: {why}" for why in [not_ours(found, host, cluster.name)] if why]
-    if node and node.status.info.machine_id not in {"", found.machine_id}:
-        lines.append(f"{name}: the host has machine-id {found.machine_id}, its node {node.status.info.machine_id}")
-    if node and node.internal_ip not in {"", host.address}:
-        lines.append(f"{name}: the inventory has {host.address}, its Node has {node.internal_ip}")
-    return lines
-
-
-def must_be_lost(session: Session, state: ClusterState, hosts: Sequence[Host]) -> dict[str, Seen]:
-    """Return the IDs of each host's Node; refuse a host that is Ready or answers SSH, even if it refuses the login."""
-    seen = {}
-    for name, item in on_each(hosts, lambda host: session.ssh.run(host, ["true"], timeout=10)).items():
-        node = state.node(name)
-        if not isinstance(item, UnreachableError) or isinstance(item, (HostKeyError, LoginError, SudoError)):
-            why = f" ({item.message})" if isinstance(item, ScalerError) else ""
-            raise PreflightError(
-                f"{name} is not dead: SSH answers there{why}",
-                hint="leave --dead out: scaler does over SSH what the kubelet cannot; nothing was changed",
-            )
-        if node is not None and node.ready:
-            raise PreflightError(
-                f"{name} is not dead: its node is Ready",
-                hint="wait until the cluster has noticed (under a minute), or leave --dead out; nothing was changed",
-            )
-        machine = node.status.info.machine_id if node else ""
-        seen[name] = Seen(uid=node.metadata.uid if node else "", machine_id=machine)
-    return seen
 
 
 def _warnings(cluster: Cluster, state: ClusterState, hosts: Sequence[Host], *, dead: bool) -> list[str]:
@@ -206,6 +163,11 @@ def _warnings(cluster: Cluster, state: ClusterState, hosts: Sequence[Host], *, d
         f"{node.name} is not Ready ({node.why_not_ready}): scaler stops its kubelet and its evicted pods over SSH"
         for node in state.nodes
         if node.name in going and not node.ready and not dead
+    ]
+    items += [
+        f"{host.name} has {host.address} in the inventory, its Node has {node.internal_ip}; it is the same machine"
+        for host in hosts
+        if not dead and (node := state.node(host.name)) and node.internal_ip not in {"", host.address}
     ]
     if going and not any(node.takes_pods for node in state.nodes if node.name not in going):
         items.append("no node is left that takes pods: what moves off waits until there is one")

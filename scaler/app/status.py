@@ -18,6 +18,7 @@ from scaler.model.state import MASTER_ROLES
 from scaler.model.status import BackendSeen, BalancerSeen, CertificateSeen, Status, Unknown
 from scaler.pki import bundles
 from scaler.plan import membership
+from scaler.plan.membership import Kind
 from scaler.steps.etcd_health import client_url
 
 if TYPE_CHECKING:
@@ -128,6 +129,7 @@ def _combine(
         unknown.append(_unknown(f"how the network ({settings.cni}) is set up", api.network))
     listed = {host.name for host in (*(cluster.masters if settings.masters_are_nodes else ()), *cluster.workers)}
     there = {node.name for node in nodes or ()}
+    table = _membership(cluster, snapshots, balancers, nodes)
     return Status(
         cluster=cluster.name,
         at=session.clock.now(),
@@ -149,7 +151,8 @@ def _combine(
         dns=None if system is None else status_api.dns(system, settings.cluster_dns),
         workloads=() if system is None else status_api.workloads(system),
         certificates=certificates,
-        differences=tuple(_differences(cluster, snapshots, balancers, nodes)),
+        differences=tuple(table.differences()),
+        repairs=_repairs(cluster, table),
         missing_nodes=tuple(sorted(listed - there)) if nodes is not None else (),
         foreign_nodes=tuple(sorted(there - listed - {host.name for host in cluster.masters}))
         if nodes is not None
@@ -236,13 +239,25 @@ def _own_certificates(cluster: Cluster) -> tuple[list[tuple[str, str, bytes]], l
     return found, unknown
 
 
-def _differences(
+def _repairs(cluster: Cluster, table: membership.Table) -> dict[str, tuple[str, ...]]:
+    """Return the masters with which add-master restores missing backends or --etcd-servers, by the difference."""
+    found: dict[str, tuple[str, ...]] = {}
+    for row in (row for row in table.rows if row.kind in {Kind.BACKENDS, Kind.ETCD_LIST}):
+        first = next(other for other in table.rows if other.of_etcd is row.of_etcd)
+        listed = {host.name for host in (cluster.etcd if row.of_etcd else cluster.masters)}
+        if set(row.hosts) < listed == set(first.hosts):
+            masters = (row.owner,) if row.of_etcd else tuple(sorted(listed - set(row.hosts)))
+            found |= dict.fromkeys(membership.Table(rows=(first, row)).differences(), masters)
+    return found
+
+
+def _membership(
     cluster: Cluster,
     snapshots: Mapping[str, HostSnapshot],
     balancers: Iterable[BalancerSeen],
     nodes: tuple[Any, ...] | None,
-) -> list[str]:
-    """Compare control-plane membership by the same table as a change does; leave out what could not be read."""
+) -> membership.Table:
+    """Return control-plane membership in the same table as a change has; leave out what could not be read."""
     members = (
         snapshot.members
         for snapshot in snapshots.values()
@@ -264,4 +279,4 @@ def _differences(
         ],
         # Not every installer gives the masters' Nodes a role, or has Nodes for them.
         nodes=[node.name for node in nodes or () if any(role in node.roles for role in MASTER_ROLES)] or None,
-    ).differences()
+    )

@@ -14,12 +14,12 @@ from scaler.gateways.kube import KubeError, SilentServerError, UnauthorizedError
 from scaler.gateways.parallel import at_once
 from scaler.model.state import Csr, Node
 from scaler.model.status import DnsSeen, MasterSeen, NodeSeen, WorkloadSeen
-from scaler.pki.approval import waiting
+from scaler.pki.approval import Waiting, waiting
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
 from scaler.steps.host_identity import MARK
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Sequence
 
     from scaler.app.session import Session
     from scaler.gateways.kube import Kube
@@ -71,8 +71,12 @@ def inspect(session: Session, seen: ApiSnapshot) -> None:
     read = at_once(session.clock, reads, seconds=_READ_SECONDS + 0.5)
     seen.system, seen.network = read["system"], read["network"]
     nodes, requests = read["nodes"], read["requests"]
-    waits = {} if isinstance(requests, ScalerError) else waiting(Csr.model_validate(each) for each in requests)
-    seen.nodes = nodes if isinstance(nodes, ScalerError) else tuple(_node(each, waits) for each in nodes)
+    if isinstance(nodes, ScalerError):
+        seen.nodes = nodes
+        return
+    found, hosts = [Node.model_validate(each) for each in nodes], cluster.hosts()
+    waits = {} if isinstance(requests, ScalerError) else waiting(map(Csr.model_validate, requests), found, hosts)
+    seen.nodes = tuple(_node(node, hosts.get(node.name), waits.get(node.name, Waiting())) for node in found)
 
 
 def _system() -> list[str]:
@@ -115,8 +119,11 @@ def master_seen(host: Host, value: str | ScalerError) -> MasterSeen:
     return MasterSeen(name=host.name, address=host.address, ready=True, version=value)
 
 
-def _node(data: dict[str, Any], waits: Mapping[str, str]) -> NodeSeen:
-    node = Node.model_validate(data)
+def _node(node: Node, host: Host | None, waits: Waiting) -> NodeSeen:
+    listed = host.address if host else ""
+    internal = {each.address for each in node.status.addresses if each.type == "InternalIP"}
+    # A host with only a DNS name has the address of its Node.
+    agrees = host and internal and (host.by_dns or listed in internal)
     return NodeSeen(
         name=node.name,
         address=node.internal_ip,
@@ -128,7 +135,12 @@ def _node(data: dict[str, Any], waits: Mapping[str, str]) -> NodeSeen:
         runtime=node.status.info.runtime_version,
         pod_cidr=node.spec.pod_cidr or "",
         created=node.metadata.created,
-        serving_request=waits.get(node.name, ""),
+        inventory_address=node.internal_ip if agrees else listed,
+        serving_request="" if waits.refusal else waits.request,
+        refused_request=waits.request if waits.refusal else "",
+        refused_why=waits.refusal,
+        deleting=node.metadata.deleted is not None,
+        finalizers=node.metadata.finalizers,
         joining=node.metadata.annotations.get(RUN_ANNOTATION, ""),
         leaving=node.metadata.annotations.get(MARK, ""),
     )

@@ -11,14 +11,16 @@ from paramiko.hostkeys import HostKeyEntry, InvalidHostKey
 from scaler.errors import InputError, IntegrityError, PartialError, ScalerError, UnreachableError
 from scaler.gateways.files import write_atomically
 from scaler.gateways.ssh import SSH_PORT, ParamikoSsh, each, fingerprint, host_key
+from scaler.model import logins
 from scaler.model.endpoints import split_host_port
+from scaler.model.inventory import Connection, Host
 from scaler.model.names import canonical
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
     from pathlib import Path
 
-    from scaler.model.inventory import Cluster, Host
+    from scaler.model.inventory import Cluster
 
 
 class Target(NamedTuple):
@@ -157,11 +159,18 @@ def _read(source: Path) -> paramiko.HostKeys:
 def _presented(cluster: Cluster, hosts: Sequence[Target]) -> tuple[dict[str, paramiko.PKey], dict[str, str]]:
     """Return the key of each host, and why others have none; raises an error if all have none."""
     by_name = {host.name: host for host in hosts}
+    usual = logins.usual(list(cluster.hosts().values()))
     with closing(ParamikoSsh(cluster.settings.known_hosts)) as ssh:
 
         def key(name: str) -> paramiko.PKey:
             target = by_name[name]
-            return ssh.host_key(target.host) if target.host else host_key(target.address, target.port)
+            if target.host:
+                return ssh.host_key(target.host)
+            if not usual.get("jump") or target.address in _jump_hosts(cluster):
+                return host_key(target.address, target.port)
+            # add-node also reaches a new host through the jump host of the others.
+            connection = Connection.model_construct(**usual | {"address": target.address, "port": target.port})
+            return ssh.host_key(Host.model_construct(name=name, connection=connection))
 
         results = each(by_name, key)
     errors = {name: result for name, result in results.items() if isinstance(result, ScalerError)}

@@ -22,8 +22,8 @@ def add_etcd(
     hosts: Hosts,
     cluster: Cluster,
     name: Name = "",
-    user: User = "root",
-    port: SshPort = 22,
+    user: User = "",
+    port: SshPort = None,
     key: Key = None,
     node_ip: NodeIp = "",
     allow_even: Annotated[

@@ -24,8 +24,8 @@ def add_master(
     hosts: Hosts,
     cluster: Cluster,
     name: Name = "",
-    user: User = "root",
-    port: SshPort = 22,
+    user: User = "",
+    port: SshPort = None,
     key: Key = None,
     node_ip: NodeIp = "",
     allow_even: Annotated[

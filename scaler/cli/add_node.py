@@ -48,8 +48,8 @@ def add_node(
     cluster: Cluster,
     hosts: Hosts = [],  # noqa: B006 - never changed
     name: Name = "",
-    user: User = "root",
-    port: SshPort = 22,
+    user: User = "",
+    port: SshPort = None,
     key: Key = None,
     node_ip: NodeIp = "",
     keep_going: Annotated[

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 
 def host_by_address(
-    hosts: Sequence[str], *, name: str, user: str, port: int, key: Path | None, node_ip: str = ""
+    hosts: Sequence[str], *, name: str, user: str, port: int | None, key: Path | None, node_ip: str = ""
 ) -> Host | None:
     """Return the host that an address and its options describe; None if ``hosts`` are names in the inventory."""
     # main imports every module here, and --help must be fast.
@@ -32,6 +32,8 @@ def host_by_address(
     if key is not None and not key.expanduser().is_file():
         raise InputError(f"--key {key}: no such file")
     path = key.expanduser().resolve() if key else None
-    connection = {"address": hosts[0], "user": user, "port": port, "key": path}
+    given = {"address": hosts[0], "user": user or None, "port": port, "key": path}
+    # The inventory supplies the fields that are not set.
+    connection = {field: value for field, value in given.items() if value is not None}
     fields = {"name": canonical(name), "connection": connection, "node_ip": node_ip or None}
     return validated("the command line", fields, {"address": "HOST", "node_ip": "--node-ip"})

@@ -25,7 +25,7 @@ from scaler.model.endpoints import split_host_port
 from scaler.model.inventory import DEFAULT_PYTHON
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Sequence
+    from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
     from pathlib import Path
 
     from scaler.gateways.clock import Clock
@@ -34,6 +34,7 @@ if TYPE_CHECKING:
 CONNECT_TIMEOUT = 8.0
 SSH_PORT = 22
 _DNS = "correct the name, or add it to DNS"
+_KEY = "give a private key with --key or ansible_ssh_private_key_file; one with a passphrase through ssh-agent"
 _FORKS = 50
 _BLOCK = 1 << 20
 # The timeout of a copy that receives no data.
@@ -153,17 +154,17 @@ class _Client(paramiko.SSHClient):
 
 
 class _Refuse(paramiko.MissingHostKeyPolicy):
-    """Refuse the unknown key of the host called ``name``, with its fingerprint in the error."""
+    """Refuse the unknown key of the host called ``name``, which ``scaler trust`` finds as ``target``."""
 
-    def __init__(self, name: str) -> None:
-        self._name = name
+    def __init__(self, name: str, target: str) -> None:
+        self._name, self._target = name, target
 
     def missing_host_key(self, client: paramiko.SSHClient, hostname: str, key: paramiko.PKey) -> None:  # noqa: ARG002
         where = hostname if hostname == self._name else f"{self._name} ({hostname})"
         raise HostKeyError(
             f"{where}: unknown host key {key.get_name()} {fingerprint(key)}",
             hint="compare it with the host's own (ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub), then: "
-            f"scaler trust {self._name} --fingerprint {fingerprint(key)}",
+            f"scaler trust {self._target} --fingerprint {fingerprint(key)}",
         )
 
 
@@ -179,10 +180,14 @@ def _send(writer: paramiko.channel.ChannelStdinFile, text: str) -> None:
 
 
 class ParamikoSsh:
-    """SSH by paramiko; connections stay open until ``close``. ``answered`` are the names of hosts with a login."""
+    """SSH by paramiko; connections stay open until ``close``. ``answered`` are the names of hosts with a login.
 
-    def __init__(self, known_hosts: Path) -> None:
+    ``listed`` are the names in the inventory; hints name any other host by its address.
+    """
+
+    def __init__(self, known_hosts: Path, listed: Collection[str] | None = None) -> None:
         self.answered: set[str] = set()
+        self._listed = listed
         self._known_hosts = known_hosts
         self._clients: dict[str, paramiko.SSHClient] = {}
         self._guard = threading.Lock()
@@ -297,10 +302,12 @@ class ParamikoSsh:
 
     def _connect(self, host: Host) -> paramiko.SSHClient:
         connection = host.connection
-        client = _new_client(self._known_hosts, host.name)
+        by_address = connection.address + (f" --port {connection.port}" if connection.port != SSH_PORT else "")
+        target = host.name if self._listed is None or host.name in self._listed else by_address
+        client = _new_client(self._known_hosts, host.name, target)
         where = f"{host.name} ({connection.user}@{connection.address}:{connection.port})"
         password = connection.password.get_secret_value() if connection.password else None
-        with _explained(client, where, host.name, "password" if password else "key"):
+        with _explained(client, where, target, "password" if password else "key"):
             client.connect(
                 connection.address,
                 port=connection.port,
@@ -411,10 +418,10 @@ def _login(connection: Connection) -> dict[str, Any]:
 
 
 @contextmanager
-def _explained(client: paramiko.SSHClient, where: str, name: str, credential: str = "key") -> Iterator[None]:
+def _explained(client: paramiko.SSHClient, where: str, target: str, credential: str = "key") -> Iterator[None]:
     """Raise an error that names ``where`` if ``client`` fails to connect, and close the client.
 
-    ``credential`` is what the user logs in with: a key or a password.
+    ``target`` is the host for ``scaler trust``; ``credential`` is what the user logs in with: a key or a password.
     """
     try:
         yield
@@ -425,27 +432,32 @@ def _explained(client: paramiko.SSHClient, where: str, name: str, credential: st
         client.close()
         raise HostKeyError(
             f"{where}: the host's key changed: it shows {fingerprint(e.key)}, known is {fingerprint(e.expected_key)}",
-            hint=f"find out why; if the machine was reinstalled: scaler trust {name} --fingerprint FINGERPRINT",
+            hint=f"find out why; if the machine was reinstalled: scaler trust {target} --fingerprint FINGERPRINT",
         ) from e
     except paramiko.AuthenticationException as e:
         client.close()
-        hint = "put the public key into authorized_keys there" if credential == "key" else "correct ansible_password"
+        hint = f"put the public key into authorized_keys there, or {_KEY}"
+        hint = hint if credential == "key" else "correct ansible_password"
         raise LoginError(f"{where}: the {credential} is not accepted: {e}", hint=hint) from e
     except socket.gaierror as e:
         client.close()
         why = f"its name does not resolve on this machine: {e.strerror}"
         raise UnreachableError(f"{where}: {why}", hint=_DNS) from e
     except (OSError, paramiko.SSHException, EOFError) as e:
+        transport = client.get_transport()
+        answered = bool(transport and transport.is_active() and transport.initial_kex_done)
         client.close()
+        if answered:
+            raise LoginError(f"{where}: SSH answers, but there is no key to log in with: {e}", hint=_KEY) from e
         why = "no answer" if isinstance(e, TimeoutError | socket.timeout) else (str(e) or type(e).__name__)
         raise UnreachableError(f"{where}: SSH does not answer: {why}", hint="check address, port and sshd") from e
 
 
-def _new_client(known_hosts: Path, name: str) -> paramiko.SSHClient:
+def _new_client(known_hosts: Path, name: str, target: str = "") -> paramiko.SSHClient:
     client = _Client()
     if known_hosts.exists():
         client.load_host_keys(str(known_hosts))
-    client.set_missing_host_key_policy(_Refuse(name))
+    client.set_missing_host_key_policy(_Refuse(name, target or name))
     return client
 
 

@@ -22,8 +22,10 @@ class Unknown(Value):
 class NodeSeen(Value):
     """A Node; ``why`` is the message of its Ready condition if it is not Ready.
 
-    ``serving_request`` is its pending request for a serving certificate. ``joining`` is the run that has not finished
-    adding it, ``leaving`` the one that cordoned it to remove it.
+    ``serving_request`` is its pending request for a serving certificate; one that scaler would not approve is
+    ``refused_request``, with the reason. ``joining`` is the run that has not finished adding it, ``leaving`` the one
+    that cordoned it to remove it. ``inventory_address`` is empty if the inventory does not have the host, and the
+    Node's own ``address`` if that agrees with the inventory.
     """
 
     name: str
@@ -39,6 +41,11 @@ class NodeSeen(Value):
     serving_request: str = ""
     joining: str = ""
     leaving: str = ""
+    inventory_address: str = ""
+    refused_request: str = ""
+    refused_why: str = ""
+    deleting: bool = False
+    finalizers: tuple[str, ...] = ()
 
 
 class MasterSeen(Value):
@@ -185,7 +192,8 @@ class RunSeen(Value):
 class Status(Value):
     """The whole snapshot; ``hosts`` has the SSH error of each queried host, empty if it answered.
 
-    ``unauthorized`` is the kubeconfig whose credentials the API servers reject.
+    ``unauthorized`` is the kubeconfig whose credentials the API servers reject. ``repairs`` has, for those of the
+    ``differences`` that add-master repairs, the masters to give it.
     """
 
     cluster: str
@@ -209,6 +217,7 @@ class Status(Value):
     workloads: tuple[WorkloadSeen, ...] = ()
     certificates: tuple[CertificateSeen, ...] = ()
     differences: tuple[str, ...] = ()
+    repairs: dict[str, tuple[str, ...]] = Field(default={}, exclude=True)
     api_clients: tuple[ApiClient, ...] = ()
     missing_nodes: tuple[str, ...] = ()
     foreign_nodes: tuple[str, ...] = ()

@@ -7,7 +7,9 @@ from typing import TYPE_CHECKING
 
 from scaler.model import versions
 from scaler.model.base import Value
+from scaler.model.state import MASTER_ROLES, Meta, Node
 from scaler.model.status import MemberState
+from scaler.plan.drain.finalizers import describe_finalizers
 from scaler.plan.quorum import quorum, tolerance
 
 if TYPE_CHECKING:
@@ -37,6 +39,7 @@ def problems(status: Status) -> tuple[Problem, ...]:
         *_masters(status),
         *_balancers(status),
         *_nodes(status),
+        *_inventory(status),
         *_services(status),
         *_membership(status),
         *_clients(status),
@@ -168,6 +171,11 @@ def _balancer(balancer: BalancerSeen) -> Iterator[Problem]:
 def _nodes(status: Status) -> Iterator[Problem]:
     masters = {master.name for master in status.masters}
     for node in status.nodes or ():
+        if node.deleting:
+            held = describe_finalizers(Node(metadata=Meta(name=node.name, finalizers=node.finalizers)))
+            yield Problem(message=f"node {node.name} is being deleted", next=held or _AGAIN)
+            continue
+        yield from _addresses(node, master=node.name in masters)
         if not node.ready:
             yield Problem(
                 message=f"node {node.name} is not Ready: {node.why}",
@@ -180,29 +188,67 @@ def _nodes(status: Status) -> Iterator[Problem]:
                 next=_if_cordoned(status, node),
                 warning=True,
             )
-        if node.serving_request:
-            yield Problem(
-                message=f"node {node.name}: its kubelet's request for a serving certificate waits for approval; "
-                "without a valid one kubectl exec and logs fail there",
-                next=f"scaler kubectl -- certificate approve {node.serving_request}",
-                warning=True,
-            )
+        yield from _requests(node)
         if node.version and status.version and not versions.kubelet_may_join(node.version, status.version):
             yield Problem(
                 message=f"node {node.name}: kubelet {node.version} is not supported with API server {status.version}",
                 next="a kubelet is never newer than the API server, and at most 2 minors older (3 from 1.28 on)",
             )
-    for name in status.missing_nodes:
+
+
+def _addresses(node: NodeSeen, *, master: bool) -> Iterator[Problem]:
+    if node.address and node.inventory_address not in {"", node.address}:
+        again = f"scaler remove-master {node.name}" if master else f"scaler remove-node {node.name}"
         yield Problem(
-            message=f"{name} is in the inventory, and there is no such Node",
-            next=f"scaler add-node {name}, or take it out of the inventory",
+            message=f"node {node.name} has the address {node.address}, the inventory has {node.inventory_address}",
+            next=f"if the host has {node.address}, correct node_ip or ansible_host in the inventory; otherwise add it "
+            f"again after: {again}",
         )
-    for name in status.foreign_nodes:
+
+
+def _requests(node: NodeSeen) -> Iterator[Problem]:
+    if node.serving_request:
         yield Problem(
-            message=f"node {name} is not in the inventory",
-            next=f"test it and add it there: scaler add-node {name}",
+            message=f"node {node.name}: its kubelet's request for a serving certificate waits for approval; "
+            "without a valid one kubectl exec and logs fail there",
+            next=f"scaler kubectl -- certificate approve {node.serving_request}",
             warning=True,
         )
+    if node.refused_request:
+        yield Problem(
+            message=f"node {node.name}: its request {node.refused_request} for a serving certificate is not the "
+            f"expected one: {node.refused_why}",
+            next="correct the kubelet's --node-ip and --hostname-override, or the inventory; delete a request that is "
+            f"wrong or outdated: scaler kubectl -- delete csr {node.refused_request}",
+            warning=True,
+        )
+
+
+def _inventory(status: Status) -> Iterator[Problem]:
+    masters, foreign = {master.name for master in status.masters}, set(status.foreign_nodes)
+    for name in status.missing_nodes:
+        of_master = f"restart the kubelet there, which registers it; or replace it: scaler replace-master {name} HOST"
+        yield Problem(
+            message=f"{name} is in the inventory, and there is no such Node",
+            next=of_master if name in masters else f"scaler add-node {name}, or remove it: scaler remove-node {name}",
+        )
+    for node in status.nodes or ():
+        if node.name in foreign and not node.deleting:
+            yield Problem(message=f"node {node.name} is not in the inventory", next=_if_foreign(node), warning=True)
+
+
+def _if_foreign(node: NodeSeen) -> str:
+    if not set(node.roles).isdisjoint(MASTER_ROLES):
+        return "it has the role of a master: put it under 'masters' there"
+    if not node.inventory_address and not node.address:
+        return f"it has never reported; if it has no host: scaler kubectl -- delete node {node.name}"
+    return f"test it and add it there: {_add_node(node)}"
+
+
+def _add_node(node: NodeSeen) -> str:
+    if node.inventory_address:
+        return f"scaler add-node {node.name}"
+    return f"scaler add-node {node.address or 'ADDRESS'} --name {node.name}"
 
 
 def _if_cordoned(status: Status, node: NodeSeen) -> str:
@@ -213,7 +259,7 @@ def _if_cordoned(status: Status, node: NodeSeen) -> str:
             return f"leave it cordoned, run {run.run} has not finished with it; {then}"
     if node.joining:
         masters = [master.name for master in status.masters]
-        again = f"scaler add-master {node.name}" if node.name in masters else f"scaler add-node {node.name}"
+        again = f"scaler add-master {node.name}" if node.name in masters else _add_node(node)
         again = "scaler init" if masters == [node.name] else again
         return f"leave it cordoned, it has not passed the smoke tests of run {node.joining}; finish the join: {again}"
     when = f"run {node.leaving} cordoned it to remove it; if that run has ended and the node is to stay"
@@ -245,9 +291,11 @@ def _services(status: Status) -> Iterator[Problem]:
 
 def _membership(status: Status) -> Iterator[Problem]:
     for difference in status.differences:
+        masters = " ".join(status.repairs.get(difference, ()))
+        otherwise = "finish the run that began it (scaler runs list), or correct the inventory or the cluster"
         yield Problem(
             message=f"sets differ: {difference}",
-            next="finish what was begun: repeat the same add command, or see unfinished runs",
+            next=f"repair it: scaler add-master {masters}" if masters else otherwise,
         )
 
 

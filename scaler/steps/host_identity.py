@@ -33,7 +33,8 @@ def read_identity(ssh: Ssh, host: Host, group: str) -> Found:
     machine = ssh.run(host, ["cat", "/etc/machine-id"], timeout=20)
     if machine.status != 0 or not machine.out.strip():
         raise ScalerError(
-            f"{host.name} does not return its machine ID: {machine.err.strip() or '/etc/machine-id is empty'}"
+            f"{host.name} does not return its machine ID: {machine.err.strip() or '/etc/machine-id is empty'}",
+            hint="run systemd-machine-id-setup there",
         )
     receipt = ssh.run(host, ["cat", f"/var/lib/scaler/{RECEIPTS[group]}.json"], timeout=20)
     files = ssh.run(host, ["ls", "-A", FILES[group]], timeout=20)

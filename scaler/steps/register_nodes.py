@@ -6,10 +6,11 @@ from typing import TYPE_CHECKING, Any
 
 from scaler.drivers import cni
 from scaler.gateways.clock import wait_until
-from scaler.gateways.kube import nodes
+from scaler.gateways.kube import csrs, nodes
 from scaler.model import versions
 from scaler.model.machine_pools import carried
 from scaler.model.node_marks import Marks
+from scaler.pki.approval import is_from
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
 from scaler.verify.objects import verification_namespace
 
@@ -74,10 +75,14 @@ class NodesRegistered:
         return {name: why for name in names if name not in context.pod_cidrs}
 
     def undo(self, context: StepContext, host: Host) -> None:
-        """Delete the Node, if it has this run's annotation."""
+        """Delete the Node, if it has this run's annotation, and its kubelet's pending certificate requests."""
         found = nodes(context.kube, [host.name])
         ours = [n.name for n in found if context.is_ours(n.metadata.annotations.get(RUN_ANNOTATION, ""), host.name)]
         context.kube.delete("nodes", ours)
+        if ours or not found:
+            token = context.tokens.get(host.name, "")
+            left = [csr.metadata.name for csr in csrs(context.kube) if csr.pending and is_from(csr, host.name, token)]
+            context.kube.delete("certificatesigningrequests.v1.certificates.k8s.io", left)
 
 
 def _needs_cidr(plan: Plan, settings: Settings) -> bool:

@@ -46,7 +46,7 @@ def _among_nodes(subject: Subject) -> Iterator[Violation]:
             if info.machine_id and info.machine_id != facts.machine_id:
                 yield Violation(
                     f"node {node.name} exists and is another machine (machine-id {info.machine_id})",
-                    "choose another name, or remove that node first",
+                    f"choose another name, or remove that node first: scaler remove-node {node.name}",
                 )
             continue
         if node.internal_ip == host.address:

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import PreflightError
 from scaler.plan import pod_cidrs
+from scaler.plan.drain.finalizers import describe_finalizers
 from scaler.plan.plan import ExistingNodes, Plan, StepSpec
 
 if TYPE_CHECKING:
@@ -56,6 +57,9 @@ def standing(host: Host, cluster: Cluster, state: ClusterState) -> HostState:
     listed = any(host.name == worker.name for worker in cluster.workers)
     if node is None:
         return HostState.NEW
+    if node.metadata.deleted:
+        hint = describe_finalizers(node) or "wait until it is deleted"
+        raise PreflightError(f"{host.name}: its Node is being deleted", hint=hint)
     if RUN_ANNOTATION in node.metadata.annotations:
         return HostState.UNFINISHED
     if listed:
@@ -64,7 +68,7 @@ def standing(host: Host, cluster: Cluster, state: ClusterState) -> HostState:
     if not node.ready:
         raise PreflightError(
             f"{host.name} is a node already, not Ready, and was not created by scaler: {node.why_not_ready}",
-            hint="repair it, or delete the Node, then try again",
+            hint=f"repair it; or stop its kubelet, and delete the Node: scaler kubectl -- delete node {host.name}",
         )
     return HostState.ADOPTED
 
@@ -73,12 +77,12 @@ def _same_and_ready(host: Host, node: Node) -> None:
     if node.internal_ip and node.internal_ip != host.address:
         raise PreflightError(
             f"{host.name}: the inventory has {host.address}, its Node has {node.internal_ip}",
-            hint="correct the inventory; nothing was changed",
+            hint=f"correct the inventory; if the host has a new address, first run: scaler remove-node {host.name}",
         )
     if not node.ready:
         raise PreflightError(
             f"{host.name} is a worker of this cluster already and not Ready: {node.why_not_ready}",
-            hint="repair it, or remove it and add it again",
+            hint=f"repair it; or add it again after: scaler remove-node {host.name}",
         )
 
 

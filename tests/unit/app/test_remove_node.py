@@ -124,8 +124,18 @@ def test_another_clusters_host_is_refused(live: FakeSession) -> None:
         prepared(live, "n1")
 
 
-def test_an_address_that_is_not_the_nodes_is_refused(live: FakeSession) -> None:
+def test_the_same_machine_at_another_address_is_removed(live: FakeSession) -> None:
     live.fakes.kube.of("Node")["n1"]["status"]["addresses"][0]["address"] = "10.0.0.99"
+    assert "n1 has 10.0.0.11 in the inventory, its Node has 10.0.0.99; it is the same machine" in (
+        prepared(live, "n1").warnings
+    )
+
+
+def test_a_clone_at_another_address_than_the_nodes_is_refused(live: FakeSession) -> None:
+    nodes = live.fakes.kube.of("Node")
+    nodes["n1"]["status"]["addresses"][0]["address"] = "10.0.0.99"
+    nodes["n2"]["status"]["nodeInfo"]["machineID"] = "machine-n1"
+    del live.fakes.ssh.machines["n1"].files["/var/lib/scaler/worker.json"]
     with pytest.raises(PreflightError, match=r"the inventory has 10.0.0.11, its Node has 10.0.0.99"):
         prepared(live, "n1")
 

@@ -359,7 +359,7 @@ def test_an_answer_of_etcd_that_was_lost_is_no_sign_of_illness(plane: FakeContro
 
 def test_a_request_for_a_serving_certificate_that_waits_is_a_warning_with_its_command(plane: FakeControlPlane) -> None:
     name = plane.fakes.context.cluster.workers[0].name
-    plane.fakes.kube.submit("csr-1", **serving_spec(name, "10.0.0.9"))
+    plane.fakes.kube.submit("csr-1", **serving_spec(name, "10.0.0.41"))
     (problem,) = problems(looked(plane))
     assert name in problem.message
     assert (problem.next, problem.warning) == ("scaler kubectl -- certificate approve csr-1", True)

@@ -49,8 +49,8 @@ def test_an_address_that_stands_as_a_name_is_not_carried() -> None:
     assert missing(pair.certificate, ["10.0.0.2"]) == ["10.0.0.2"]
 
 
-def test_a_wildcard_is_a_name_of_its_own_and_no_other() -> None:
-    assert missing(leaf("*.example.org").certificate, ["api.example.org"]) == ["api.example.org"]
+def test_a_wildcard_covers_one_label() -> None:
+    assert missing(leaf("*.example.org").certificate, ["API.example.org", "a.b.example.org"]) == ["a.b.example.org"]
 
 
 def test_a_whole_certificate_is_taken() -> None:

@@ -1,0 +1,164 @@
+"""Check that the hosts to remove are the machines of their Nodes, or with --dead that they are permanently lost.
+
+The machine ID identifies a host; its address may change. Both checks take their hints from one place, so that neither
+suggests what the other refuses.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+from urllib.parse import urlsplit
+
+from scaler.errors import PreflightError, ScalerError, UnreachableError
+from scaler.gateways.ssh import HostKeyError, LoginError, SudoError, on_each
+from scaler.model.names import is_address
+from scaler.plan.plan import Seen
+from scaler.steps.host_identity import not_ours, read_identity
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from scaler.app.session import Session
+    from scaler.model.etcd import EtcdState
+    from scaler.model.inventory import Cluster, Host
+    from scaler.model.state import ClusterState, Node
+    from scaler.plan.membership import Table
+    from scaler.steps.host_identity import Found
+
+_UNCHANGED = "nothing was changed"
+
+
+def must_be_same(session: Session, state: ClusterState, hosts: Sequence[Host], *, group: str) -> dict[str, Seen]:
+    """Return the IDs of each host and its Node; refuse a host that does not answer or is not the expected machine."""
+    seen, wrong = {}, []
+    results = on_each(hosts, lambda host: read_identity(session.ssh, host, group))
+    for host in hosts:
+        found, node = results[host.name], state.node(host.name)
+        if isinstance(found, ScalerError):
+            if not _is_silent(found):
+                raise PreflightError(found.message, hint=_if_login_fails(host, found))
+            hint = _if_absent(host, node, group)
+            raise PreflightError(f"{host.name} cannot be reached to be cleaned: {found.message}", hint=hint)
+        wrong += _differences(session.cluster, state, host, found, group)
+        uid = node.metadata.uid if node else ""
+        seen[host.name] = Seen(uid=uid, machine_id=found.machine_id, receipt=found.claim is not None)
+    if wrong:
+        raise PreflightError("\n".join(message for message, _ in wrong), hint=wrong[0][1])
+    return seen
+
+
+def must_be_lost(
+    session: Session, state: ClusterState, hosts: Sequence[Host], *, group: str = "workers"
+) -> dict[str, Seen]:
+    """Return the IDs of each host's Node; refuse a host that is Ready, or that may be the one that answers SSH."""
+    seen, cluster = {}, session.cluster
+    results = on_each(hosts, lambda host: read_identity(session.ssh, host, group))
+    for host in hosts:
+        found, node = results[host.name], state.node(host.name)
+        answers = f"{host.name} is not dead: SSH answers there"
+        if isinstance(found, ScalerError):
+            if not _is_silent(found):
+                raise PreflightError(f"{answers} ({found.message})", hint=_if_login_fails(host, found))
+        elif not _is_another_machine(cluster, state, host, found):
+            hints = (hint for _, hint in _differences(cluster, state, host, found, group))
+            listed = "" if host.name in cluster.hosts() else f"put it under '{group}' in the inventory, and "
+            clean = f"{listed}leave --dead out: scaler does over SSH what the kubelet cannot; {_UNCHANGED}"
+            raise PreflightError(answers, hint=next(hints, clean))
+        if node is not None and node.ready:
+            raise PreflightError(f"{host.name} is not dead: its node is Ready", hint=_if_absent(host, node, group))
+        machine = node.status.info.machine_id if node else ""
+        seen[host.name] = Seen(uid=node.metadata.uid if node else "", machine_id=machine)
+    return seen
+
+
+def must_have_old_addresses(etcd: EtcdState, table: Table, state: ClusterState, hosts: Sequence[Host]) -> None:
+    """Refuse a host that etcd or a load balancer has at another address than the inventory: it is not found there."""
+    members = {urlsplit(url).hostname or "": member.name for member in etcd.members for url in member.peer_urls}
+    for host in hosts:
+        node = state.node(host.name)
+        known = [address for address, name in members.items() if name == host.name and is_address(address)]
+        known += [node.internal_ip] if node and node.internal_ip in {*members, *table.hosts} else []
+        if known and host.address not in known:
+            raise PreflightError(
+                f"{host.name}: the inventory has {host.address}, but the control plane has it at {known[0]}",
+                hint=f"set node_ip to {known[0]} for it in the inventory, and keep its present address as "
+                f"ansible_host; {_UNCHANGED}",
+            )
+
+
+def while_running(host: Host, group: str) -> str:
+    """Return what to do about a host that runs, but not at the address for SSH that the inventory has."""
+    return (
+        f"it still runs: repair SSH there, or {_new_address(host, group)}; if it has just failed, or once you have "
+        f"powered it off, wait a minute until the cluster has noticed, then use --dead; {_UNCHANGED}"
+    )
+
+
+def _is_silent(error: ScalerError) -> bool:
+    return isinstance(error, UnreachableError) and not isinstance(error, HostKeyError | LoginError | SudoError)
+
+
+def _is_another_machine(cluster: Cluster, state: ClusterState, host: Host, found: Found) -> bool:
+    """Return whether the host that answers is certainly not the node's; one with its files may have a new ID."""
+    node = state.node(host.name)
+    known = node.status.info.machine_id if node else ""
+    if known == found.machine_id:
+        return False
+    if not_ours(found, host, cluster.name):
+        return True
+    of_other = any(other.status.info.machine_id == found.machine_id for other in state.nodes)
+    return bool(known) and found.claim is None and (of_other or not found.files)
+
+
+def _differences(
+    cluster: Cluster, state: ClusterState, host: Host, found: Found, group: str
+) -> Iterator[tuple[str, str]]:
+    """Yield each sign that the host is not the machine of its Node, with a hint."""
+    node = state.node(host.name)
+    absent = _if_absent(host, node, group) if _is_another_machine(cluster, state, host, found) else ""
+    if why := not_ours(found, host, cluster.name):
+        yield f"{host.name}: {why}", absent or f"correct its name or cluster_name in the inventory; {_UNCHANGED}"
+    if node is None:
+        return
+    if node.status.info.machine_id not in {"", found.machine_id}:
+        restart = (
+            f"if it is the same machine, have its kubelet report the new ID: systemctl restart kubelet; {_taken(host)}"
+        )
+        ids = f"{host.name}: the host has machine-id {found.machine_id}, its node {node.status.info.machine_id}"
+        yield ids, absent or restart
+    elif node.internal_ip not in {"", host.address} and found.claim is None:
+        # Clones share a machine ID. Without scaler's receipt, only the address shows which of them this is.
+        clones = [n.name for n in state.nodes if n is not node and n.status.info.machine_id == found.machine_id]
+        if clones or not node.status.info.machine_id:
+            yield (
+                f"{host.name}: the inventory has {host.address}, its Node has {node.internal_ip}, and its machine-id "
+                + (f"is also {clones[0]}'s" if clones else "is unknown"),
+                f"check its ansible_host, then set node_ip to {node.internal_ip} for it in the inventory; {_UNCHANGED}",
+            )
+
+
+def _if_absent(host: Host, node: Node | None, group: str) -> str:
+    """Return what to do if the node's machine does not answer at its address."""
+    if node is not None and node.ready:
+        return while_running(host, group)
+    return (
+        f"repair it, or {_new_address(host, group)}; if it is permanently lost or was reinstalled, use --dead, which "
+        f"changes nothing on the host; {_UNCHANGED}"
+    )
+
+
+def _if_login_fails(host: Host, error: ScalerError) -> str:
+    return f"{error.hint or 'repair it'}; {_taken(host)}"
+
+
+def _taken(host: Host) -> str:
+    return (
+        f"if another machine has its address now, set ansible_host to the node's new address, or to an unused one if "
+        f"it is lost, and node_ip to {host.address}; {_UNCHANGED}"
+    )
+
+
+def _new_address(host: Host, group: str) -> str:
+    # etcd and the load balancers have the old address.
+    keep = "" if group == "workers" else f", and node_ip to {host.address}"
+    return f"if it has another address now, set ansible_host to that in the inventory{keep}"
