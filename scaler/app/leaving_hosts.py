@@ -13,6 +13,7 @@ from scaler.errors import PreflightError, ScalerError, UnreachableError
 from scaler.gateways.ssh import HostKeyError, LoginError, SudoError, on_each
 from scaler.model.names import is_address
 from scaler.plan.plan import Seen
+from scaler.steps import detach_host
 from scaler.steps.host_identity import not_ours, read_identity
 
 if TYPE_CHECKING:
@@ -44,7 +45,7 @@ def must_be_same(session: Session, state: ClusterState, hosts: Sequence[Host], *
         seen[host.name] = Seen(uid=uid, machine_id=found.machine_id, receipt=found.claim is not None)
     if wrong:
         raise PreflightError("\n".join(message for message, _ in wrong), hint=wrong[0][1])
-    return seen
+    return detach_host.with_credentials(session.ssh, session.cluster, hosts, seen, group)
 
 
 def must_be_lost(

@@ -240,13 +240,13 @@ def _own_certificates(cluster: Cluster) -> tuple[list[tuple[str, str, bytes]], l
 
 
 def _repairs(cluster: Cluster, table: membership.Table) -> dict[str, tuple[str, ...]]:
-    """Return the masters with which add-master restores missing backends or --etcd-servers, by the difference."""
+    """Return the masters with which add-master repairs backends or --etcd-servers, by the difference."""
     found: dict[str, tuple[str, ...]] = {}
     for row in (row for row in table.rows if row.kind in {Kind.BACKENDS, Kind.ETCD_LIST}):
         first = next(other for other in table.rows if other.of_etcd is row.of_etcd)
         listed = {host.name for host in (cluster.etcd if row.of_etcd else cluster.masters)}
-        if set(row.hosts) < listed == set(first.hosts):
-            masters = (row.owner,) if row.of_etcd else tuple(sorted(listed - set(row.hosts)))
+        if listed == set(first.hosts):
+            masters = (row.owner,) if row.of_etcd else tuple(sorted(listed - set(row.hosts))) or first.hosts[:1]
             found |= dict.fromkeys(membership.Table(rows=(first, row)).differences(), masters)
     return found
 

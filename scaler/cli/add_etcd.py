@@ -36,7 +36,8 @@ def add_etcd(
     """Add members to an etcd cluster, one at a time.
 
     Until the host becomes a voting member, a failure is rolled back; afterwards, run the same command again to
-    continue. Where etcd runs on the masters, use scaler add-master.
+    continue. Where etcd runs on the masters, use scaler add-master. For a host that is a member already, repair the
+    API servers' --etcd-servers.
 
     Exit code 0: all hosts are members. 4: a host failed preflight. 5: the change is unsafe. 9: a step failed.
     """

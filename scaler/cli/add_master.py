@@ -39,7 +39,8 @@ def add_master(
 
     No write fails meanwhile. Everything that can fail is tried before the host becomes a voting member of etcd;
     until then a failure is rolled back. Afterwards, run the same command again to continue. To go from one master
-    to three, give both hosts.
+    to three, give both hosts. For a host that is a master already, repair the load balancers' backends and the API
+    servers' --etcd-servers.
 
     Exit code 0: all hosts are masters. 4: a host failed preflight. 5: the change is unsafe. 9: a step failed.
     """

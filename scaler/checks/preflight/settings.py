@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 _KUBELET = "/var/lib/kubelet"
 _ALL_ADDRESSES = ("0.0.0.0", "::")  # noqa: S104 - nothing listens here
 _BY_HAND = "delete it; only playbooks that are run by hand use it"
-_IN_POOLS = "give the host a pool with these labels and taints: see pools in the inventory"
+_IN_POOLS = "move it to pools in the inventory, and give the host that pool"
 # scaler creates the Node, and a kubelet applies these only to a Node that it creates itself.
 _AT_REGISTRATION = {
     "kubelet_extra_args": {
@@ -81,8 +81,10 @@ def _contradictions(variable: str, given: dict[str, Any], own: dict[str, _Own]) 
                 f"delete it, and set {instead}" if instead else "delete it",
             )
         elif value and (remedy := _AT_REGISTRATION.get(variable, {}).get(name)):
-            message = f"{variable}: {written} has no effect, since scaler creates the Node; {remedy}"
-            yield Violation(message, warning=name not in {"register-with-taints", "registerWithTaints"})
+            # Without its taints, a node would get pods that must not run there.
+            taints = name in {"register-with-taints", "registerWithTaints"}
+            message = f"{variable}: {written} has no effect, since scaler creates the Node"
+            yield Violation(message, remedy) if taints else Violation(f"{message}: {remedy}", warning=True)
 
 
 def _shown(value: object) -> str:

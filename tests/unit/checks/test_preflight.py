@@ -147,6 +147,7 @@ FAULTS: list[tuple[str, dict[str, Any], str]] = [
     ("runtime", {"cluster": STORE_TOO_NEW}, "containerd 2.0.0 is too new"),
     ("runtime", {"containerd": "1.7.30", "cluster": SAYS_2}, "its file would be in the other's form"),
     ("runtime", {"cluster": OLD_RUNC}, "runc 0.1.1 does not fully support"),
+    ("settings", {"host": N1.model_copy(update={"variables": {"node_name": "other"}})}, "node_name is other"),
     ("swap", {"swaps": ("/dev/zram0",)}, "swap is on: /dev/zram0"),
     ("system", {"arch": "aarch64"}, "is arm64, and its kubernetes_arch is amd64"),
     ("system", {"systemd": False}, "does not run systemd"),
