@@ -11,7 +11,7 @@ from scaler import assets
 from scaler.app import addresses, api_clients, control_plane, networks, node_entries, reference_master, status_etcd
 from scaler.app.remove_node import must_be_lost, must_be_same
 from scaler.engine import unknown_names
-from scaler.engine.pod_evictions import may_move, pods_of
+from scaler.engine.pod_evictions import check_drain
 from scaler.errors import GuardError, InputError, PreflightError, ScalerError, StepError, UnreachableError
 from scaler.gateways import kube
 from scaler.gateways.clock import wait_until
@@ -100,10 +100,9 @@ def inspect(
         _members_are_lost(etcd, hosts)
     if group == "masters":
         warnings += api_clients.may_leave(session, state, hosts, dead=dead)
-    network = networks.may_leave(among, [host.name for host in hosts if group == "masters"], state)
-    pods = pods_of(session, state, hosts, joining=bool(joining)) if group == "masters" else ()
-    if not dead:
-        may_move(pods, drain)
+    nodes = [host.name for host in hosts if group == "masters"]
+    network = networks.may_leave(among, nodes, state)
+    drained = check_drain(session, state, nodes, drain, dead=dead, joining=bool(joining))
     return Removal(
         hosts=tuple(ordered),
         voting=voting,
@@ -111,8 +110,8 @@ def inspect(
         dead=dead,
         absent=absent,
         seen=seen,
-        pods=tuple(pods),
-        warnings=(*warnings, *(_kept(cluster, host, group) for host in hosts if dead)),
+        pods=drained.pods,
+        warnings=(*warnings, *drained.warnings, *(_kept(cluster, host, group) for host in hosts if dead)),
         network=network.leaves_work,
         entries=node_entries.to_remove(cluster, state, hosts) if group == "masters" else None,
     )

@@ -6,6 +6,7 @@ import typer
 
 from scaler.cli.options import (
     AllowEven,
+    AllowPending,
     Cluster,
     DaemonSets,
     Dead,
@@ -37,6 +38,7 @@ def remove_master(
     timeout: Timeout = "300",
     force: Force = False,
     delete_emptydir_data: EmptyDir = False,
+    allow_pending: AllowPending = False,
     ignore_daemonsets: DaemonSets = True,
     keep_cordon: KeepCordon = False,
     allow_even: AllowEven = False,
@@ -59,6 +61,7 @@ def remove_master(
             timeout,
             force=force,
             delete_emptydir_data=delete_emptydir_data,
+            allow_pending=allow_pending,
             ignore_daemonsets=ignore_daemonsets,
             keep_cordon=keep_cordon,
         )

@@ -9,6 +9,7 @@ import typer
 from scaler.cli import names
 from scaler.cli.host_argument import host_by_address
 from scaler.cli.options import (
+    AllowPending,
     Cluster,
     DaemonSets,
     Dead,
@@ -53,6 +54,7 @@ def replace_master(
     timeout: Timeout = "300",
     force: Force = False,
     delete_emptydir_data: EmptyDir = False,
+    allow_pending: AllowPending = False,
     ignore_daemonsets: DaemonSets = True,
     keep_cordon: KeepCordon = False,
     dead: Dead = False,
@@ -75,6 +77,7 @@ def replace_master(
             timeout,
             force=force,
             delete_emptydir_data=delete_emptydir_data,
+            allow_pending=allow_pending,
             ignore_daemonsets=ignore_daemonsets,
             keep_cordon=keep_cordon,
         )
