@@ -9,7 +9,7 @@ from cryptography import x509
 
 from scaler import assets
 from scaler.app import addresses, api_clients, control_plane, networks, node_entries, reference_master, status_etcd
-from scaler.app.remove_node import must_be_lost, must_be_same
+from scaler.app.leaving_hosts import must_be_lost, must_be_same, must_have_old_addresses, while_running
 from scaler.engine import unknown_names
 from scaler.engine.pod_evictions import check_drain
 from scaler.errors import GuardError, InputError, PreflightError, ScalerError, StepError, UnreachableError
@@ -17,6 +17,7 @@ from scaler.gateways import kube
 from scaler.gateways.clock import wait_until
 from scaler.model.state import NO_CLUSTER
 from scaler.model.status import MemberState
+from scaler.pki import bundles
 from scaler.pki.certificates import LEAF_LIFE
 from scaler.plan import health, quorum
 from scaler.plan.plan import Plan
@@ -87,6 +88,7 @@ def inspect(
         return _without_api(session, etcd, hosts, group)
     reference_master.must_be_changeable(session, [master for master in cluster.masters if master not in hosts])
     table = _table(among, hosts, group, dead=dead)
+    must_have_old_addresses(etcd, table, state, hosts)
     _must_be_absent(table, etcd, state, absent, group)
     leaving = {host.name for host in hosts}
     warnings = control_plane.check_membership(table, cluster, [host.name for host in joining], leaving)
@@ -95,7 +97,7 @@ def inspect(
     warnings += unknown_names.warnings(cluster.name, unlisted, "etcd members" if group == "etcd" else group, members)
     new = [host for host in joining if etcd.at(etcd_health.peer_url(host)) is None]
     ordered = _in_order(etcd, hosts, new, session)
-    seen = must_be_lost(session, state, hosts) if dead else must_be_same(session, state, hosts, group=group)
+    seen = (must_be_lost if dead else must_be_same)(session, state, hosts, group=group)
     if dead:
         _members_are_lost(etcd, hosts)
     if group == "masters":
@@ -137,7 +139,7 @@ def _without_api(session: Session, etcd: EtcdState, hosts: Sequence[Host], group
 
     SSH and the other members must show that the hosts are dead, since the state of their Nodes cannot be read.
     """
-    seen = must_be_lost(session, NO_CLUSTER, hosts)
+    seen = must_be_lost(session, NO_CLUSTER, hosts, group=group)
     _members_are_lost(etcd, hosts)
     text = "the API does not answer: no Lease is held, and only etcd's list of members is changed"
     return Removal(
@@ -209,7 +211,8 @@ def _members_are_lost(etcd: EtcdState, hosts: Sequence[Host]) -> None:
     for host in hosts:
         member = etcd.at(etcd_health.peer_url(host))
         if member and member.id in etcd.healthy:
-            raise PreflightError(f"{host.name} is not dead: its member of etcd is healthy", hint="leave --dead out")
+            hint = while_running(host, "etcd")
+            raise PreflightError(f"{host.name} is not dead: its member of etcd is healthy", hint=hint)
 
 
 def _table(session: Session, hosts: Sequence[Host], group: Group, *, dead: bool) -> Table:
@@ -250,7 +253,7 @@ def _kept(cluster: Cluster, host: Host, group: Group) -> str:
     for path in sorted((pki / "hosts" / host.name).glob("*.crt")):
         until = x509.load_pem_x509_certificate(path.read_bytes()).not_valid_after_utc
         ends.append(f"{path.stem} until {until:%Y-%m-%d}")
-    ca = x509.load_pem_x509_certificate((pki / f"{which}.crt").read_bytes()).not_valid_after_utc
+    ca = max(each.not_valid_after_utc for each in bundles.own_cas((pki / f"{which}.crt").read_bytes()))
     issued = f"those that scaler issued at most {LEAF_LIFE.days} days from when it did, which is not known here"
     keys = "" if group == "etcd" else "; and the cluster CA's and the service accounts' keys, which do not end by time"
     return (

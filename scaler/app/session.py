@@ -250,7 +250,7 @@ def store_of(cluster: Cluster) -> Store:
 @contextmanager
 def opened(cluster: Cluster) -> Iterator[Session]:
     """Connect the clients of ``cluster``; the directory with private files is deleted afterwards."""
-    ssh = ParamikoSsh(cluster.settings.known_hosts)
+    ssh = ParamikoSsh(cluster.settings.known_hosts, cluster.hosts())
     with closing(ssh), private_directory() as private:
         playbooks = RunnerPlaybooks(cluster.settings.known_hosts, private)
         scratch = private / "credentials"
