@@ -5,9 +5,12 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app import add_node, remove_node
-from scaler.errors import GuardError, InputError, PreflightError
+from scaler.engine.pod_evictions import read_workload
+from scaler.errors import InputError, PreflightError
 from scaler.gateways import kube
 from scaler.plan import standby
+from scaler.plan.node_choice import choose
+from scaler.plan.node_choice.result import sized
 from scaler.plan.plan import Drain, Plan
 from scaler.plan.recipes import add_node as recipe
 from scaler.plan.standby import Candidate, Sizing
@@ -24,12 +27,14 @@ if TYPE_CHECKING:
 class How(NamedTuple):
     """Hold the options of a scale command.
 
-    ``partial`` accepts fewer new workers than requested; ``drain`` and ``max_unavailable`` are for workers to remove.
+    ``partial`` accepts fewer new workers than requested, ``partial_shrink`` that fewer are removed. ``drain`` and
+    ``max_unavailable`` are for workers to remove.
     """
 
     partial: bool = False
     drain: Drain = Drain()
     max_unavailable: int = 1
+    partial_shrink: bool = False
 
 
 def prepare(session: Session, pool: str | None, wanted: str, how: How, *, progress: Callable[[str], None]) -> Plan:
@@ -146,20 +151,28 @@ def _refuse(sizing: Sizing, names: list[str], count: int, *, partial: bool) -> N
     )
 
 
+def leavers(cluster: Cluster, state: ClusterState, pool: str | None) -> list[choose.Candidate]:
+    """Return the workers of ``pool``, or all, as candidates to leave."""
+    # A host that is also an etcd member or a load balancer cannot go on standby.
+    busy = {host.name: "it has another duty in the inventory too" for host in (*cluster.etcd, *cluster.loadbalancers)}
+    return [
+        choose.Candidate(host.name, host.failure_domain, host.pool, stays=busy.get(host.name, ""))
+        for host in standby.present(cluster, state, pool)
+    ]
+
+
 def _fewer(session: Session, state: ClusterState, sizing: Sizing, how: How, progress: Callable[[str], None]) -> Plan:
-    cluster, count = session.cluster, sizing.before - sizing.wanted
-    chosen, stay = standby.leave(cluster, state, cluster.settings.pools, sizing.pool, count)
-    names = [host.name for host in chosen]
-    if len(chosen) < count:
-        text = "\n".join(f"{name} stays: {why}" for name, why in stay.items())
-        raise GuardError(
-            f"{sizing.display_name}: {count} workers are to be removed, and only {len(names)} can be\n{text}",
-            hint=f"ask for {sizing.before - len(names)}; nothing was changed",
-        )
+    cluster, drain = session.cluster, how.drain.model_copy(update={"respect_annotations": True})
+    progress("reading the pods, to choose the workers that leave")
+    minimums = {name: pool.min for name, pool in cluster.settings.pools.items()}
+    rules = choose.Rules(drain, minimums, cautious=how.partial_shrink)
+    there = leavers(cluster, state, sizing.pool)
+    choice = choose.choose(read_workload(session, state), there, sizing.before - sizing.wanted, rules)
+    sizing = sized(sizing, choice, partial=how.partial_shrink)
     plan = remove_node.prepare(
         session,
-        names,
-        drain=how.drain,
+        list(choice.chosen),
+        drain=drain,
         max_unavailable=how.max_unavailable,
         dead=False,
         to_standby=True,

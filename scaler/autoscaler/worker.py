@@ -33,7 +33,7 @@ class Drain(NamedTuple):
 
     def argv(self, hosts: int) -> list[str]:
         """Return the options of remove-node."""
-        return ["--to-standby", "--max-unavailable", str(hosts), *self.options()]
+        return ["--to-standby", "--respect-annotations", "--max-unavailable", str(hosts), *self.options()]
 
     def options(self) -> list[str]:
         """Return the options for draining that the server itself was started with."""

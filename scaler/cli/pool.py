@@ -8,6 +8,7 @@ import typer
 
 from scaler.cli import names
 from scaler.cli.options import (
+    AllowPending,
     Cluster,
     DaemonSets,
     EmptyDir,
@@ -137,6 +138,7 @@ def delete(
     timeout: Timeout = "300",
     force: Force = False,
     delete_emptydir_data: EmptyDir = False,
+    allow_pending: AllowPending = False,
     ignore_daemonsets: DaemonSets = True,
     keep_cordon: KeepCordon = False,
     plan: PlanOnly = False,
@@ -157,6 +159,7 @@ def delete(
             delete_emptydir_data=delete_emptydir_data,
             ignore_daemonsets=ignore_daemonsets,
             keep_cordon=keep_cordon,
+            allow_pending=allow_pending,
         )
         change_pools(
             report,

@@ -9,6 +9,7 @@ import typer
 
 from scaler.cli import names
 from scaler.cli.options import (
+    AllowPending,
     Autoscaler,
     Cluster,
     DaemonSets,
@@ -58,7 +59,10 @@ def scale(
     ] = "",
     partial: Annotated[
         bool,
-        typer.Option("--partial", help="Self-managed cluster: continue with fewer hosts if not enough are on standby."),
+        typer.Option("--partial", help="Self-managed cluster: continue if too few hosts can be added or removed."),
+    ] = False,
+    partial_shrink: Annotated[
+        bool, typer.Option("--partial-shrink", help="Remove as many nodes as is safe if not all can be removed.")
     ] = False,
     autoscaler: Autoscaler = None,
     rollback: Rollback = False,
@@ -70,6 +74,7 @@ def scale(
     timeout: Timeout = "300",
     force: Force = False,
     delete_emptydir_data: EmptyDir = False,
+    allow_pending: AllowPending = False,
     ignore_daemonsets: DaemonSets = True,
     keep_cordon: KeepCordon = False,
     max_unavailable: Annotated[int, typer.Option(min=1, help="Maximum number of nodes to drain in parallel.")] = 1,
@@ -79,11 +84,12 @@ def scale(
 ) -> None:
     """Set the number of workers, or of nodes in a pool.
 
-    When it shrinks, unhealthy nodes are removed first, then the newest, and zones stay balanced; each node is drained
-    first. A self-managed cluster takes hosts from standby, and returns them there after a reset.
+    When it shrinks, unhealthy nodes are removed first, then those that are cheapest to drain, and zones stay balanced;
+    the annotations of autoscalers are respected. A self-managed cluster takes hosts from standby, and returns them
+    there after a reset.
 
-    Exit code 0: done. 2: some nodes arrived, or some failed their tests. 4: too few hosts pass preflight, or a node
-    cannot be removed. 5: outside the limits, or autoscaled. 15 to 21: errors of the cloud.
+    Exit code 0: done. 2: some nodes arrived or left, or some failed their tests. 4: too few hosts pass preflight, or
+    too few nodes can be drained. 5: outside the limits, or autoscaled. 15 to 21: errors of the cloud.
     """
     with reporting("scale", output) as report:
         from scaler.app import scale_workers as of_hosts
@@ -96,19 +102,22 @@ def scale(
             delete_emptydir_data=delete_emptydir_data,
             ignore_daemonsets=ignore_daemonsets,
             keep_cordon=keep_cordon,
+            allow_pending=allow_pending,
         )
         known = read_managed(cluster)
         if known is None:
             clouds = {"--autoscaler": autoscaler, "--rollback": rollback, "--verify": verify}
             _refuse({**clouds, "--provider-picks": provider_picks}, f"{cluster} is a binary cluster")
             _has_one_size(pool, to, workers)
-            how = of_hosts.How(partial, drain, max_unavailable)
+            how = of_hosts.How(partial, drain, max_unavailable, partial_shrink or partial)
             _hosts(report, cluster, pool or None, to or workers, how, plan=plan, yes=yes)
             return
         _refuse({"--workers": workers, "--partial": partial}, f"cluster {known.name} is of kind {known.settings.kind}")
         if not pool or not to:
             raise InputError("no pool or no size given", hint="use --pool POOL --to SIZE")
-        of_pool = of_clouds.How(autoscaler or "", rollback, provider_picks, drain, max_unavailable, verify)
+        of_pool = of_clouds.How(
+            autoscaler or "", rollback, provider_picks, drain, max_unavailable, verify, partial_shrink=partial_shrink
+        )
         change_pools(
             report,
             known,

@@ -57,8 +57,9 @@ class Machines:
             return known if pool and any(each.id == known.instance for each in self.of(pool)) else None
         others = []
         for pool in self.pools.values():
+            pairs = nodes_of(self.of(pool), self._nodes)
             for each in self.of(pool):
-                node = _node_of(each, self._nodes)
+                node = pairs.get(each.id)
                 if node and each.id == name:
                     raise InputError(f"{name} is the machine of node {node.name}", hint="name the node")
                 if not node and each.state != "leaving" and name in {each.id, each.node}:
@@ -81,9 +82,10 @@ class Machines:
 
     def warnings(self, leaving: Mapping[str, Machine]) -> list[str]:
         """Return a warning for each pool whose zones are uneven without the machines that are ``leaving``."""
+        going = {machine.instance for machine in leaving.values()}
         items = [
-            zones.unevenness(pool, there, [each for each in there if each not in going])
-            for pool, there, going in self._pools_of(leaving)
+            zones.unevenness(pool, there, [each for each in there if each.id not in going])
+            for pool, there, _ in self._pools_of(leaving)
         ]
         return [warning for warning in items if warning]
 
@@ -106,10 +108,13 @@ def must_match(pool: Pool, instances: Sequence[Instance], named: Iterable[Node],
 
     That machine may be the Node's: it would keep running if only the Node is deleted, or be terminated without a drain.
     """
-    lost = next((n for n in named if not any(each.is_node(n.name, n.spec.provider_id) for each in instances)), None)
+    pairs = nodes_of(instances, nodes)
+    matched = {node.name for node in pairs.values()}
+    unmatched = (node for node in named if node.name not in matched)
+    lost = next((n for n in unmatched if not any(each.is_node(n.name, n.spec.provider_id) for each in instances)), None)
     if lost is None:
         return
-    others = [each.id for each in instances if each.state == "running" and not _node_of(each, nodes)]
+    others = [each.id for each in instances if each.state == "running" and each.id not in pairs]
     if others:
         raise GuardError(
             f"which machine node {lost.name} runs on is not clear: no machine of pool {pool.name} has its providerID "
@@ -119,5 +124,20 @@ def must_match(pool: Pool, instances: Sequence[Instance], named: Iterable[Node],
         )
 
 
-def _node_of(instance: Instance, nodes: Iterable[Node]) -> Node | None:
-    return next((node for node in nodes if instance.is_node(node.name, node.spec.provider_id)), None)
+def nodes_of(instances: Iterable[Instance], nodes: Iterable[Node]) -> dict[str, Node]:
+    """Return the Node of each machine that has one, by the machine's ID."""
+    # A Node has the machine's name, or a providerID that ends like the machine's ID or providerID.
+    index: dict[str, list[Node]] = {}
+    for node in nodes:
+        for key in filter(None, {node.name, _last_part(node.spec.provider_id)}):
+            index.setdefault(key, []).append(node)
+    found = {}
+    for each in instances:
+        near = (n for key in (_last_part(each.id), _last_part(each.provider_id), each.node) for n in index.get(key, ()))
+        if own := next((node for node in near if each.is_node(node.name, node.spec.provider_id)), None):
+            found[each.id] = own
+    return found
+
+
+def _last_part(identifier: str) -> str:
+    return identifier.lower().replace(".", "/").rpartition("/")[2]

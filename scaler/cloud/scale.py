@@ -5,16 +5,20 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.cloud import cluster_autoscaler, recipes, remove_nodes
-from scaler.cloud.machines import must_match
+from scaler.cloud.machines import must_match, nodes_of
 from scaler.cloud.steps import count_nodes
+from scaler.engine.pod_evictions import read_workload
 from scaler.errors import GuardError, InputError
 from scaler.gateways.kube import labelled
 from scaler.plan import zones
+from scaler.plan.node_choice.choose import Candidate, Rules, choose
+from scaler.plan.node_choice.result import sized
 from scaler.plan.plan import Drain
 from scaler.plan.pool_plan import Verify
+from scaler.plan.standby import Sizing
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Mapping, Sequence
 
     from scaler.cloud.session import CloudSession
     from scaler.model.pools import Instance, Operation, Pool
@@ -25,7 +29,8 @@ if TYPE_CHECKING:
 class How(NamedTuple):
     """The operator's options beside the size.
 
-    ``known`` are the nodes that an earlier run was to verify, ``there`` the Nodes from before the change.
+    ``known`` are the nodes that an earlier run was to verify, ``there`` the Nodes from before the change. With
+    ``partial_shrink`` fewer nodes than requested may leave.
     """
 
     autoscaler: Autoscaler = ""
@@ -36,6 +41,7 @@ class How(NamedTuple):
     verify: bool = False
     known: Verify | None = None
     there: dict[str, str] | None = None
+    partial_shrink: bool = False
 
 
 def prepare(
@@ -60,12 +66,14 @@ def prepare(
     provider_picks = how.provider_picks and size < pool.target
     if size < pool.target and not provider_picks and "remove-instances" in session.cloud.offers:
         must_match(pool, instances, nodes, nodes)
-        leaving = picked(pool, instances, nodes, size)
-        if leaving:
-            return remove_nodes.plan_for(session, pool, leaving, how.drain, how.max_unavailable, how.autoscaler)
+        present = [each for each in instances if each.state != "leaving"]
+        # Otherwise only the target is too high.
+        if len(present) > size:
+            progress("reading the pods, to choose the nodes that leave")
+            return _shrink(session, pool, _by_name(present, nodes), size, how)
     if size != pool.target and not provider_picks:
         alive = [each for each in instances if each.state in {"running", "starting"}]
-        zones.must_keep(pool, size, [each for _, each in _ranked(alive, nodes)])
+        zones.must_keep(pool, size, _ranked(alive, nodes))
     now = count_nodes.there(instances, nodes)
     there = now if how.there is None else how.there
     # If Nodes joined since an earlier run was killed, the pool is not settled: they are still to be reported.
@@ -85,36 +93,41 @@ def prepare(
     return plan.model_copy(update={"drain": how.drain}) if how.verify and how.rollback else plan
 
 
-def picked(pool: Pool, instances: Sequence[Instance], nodes: Sequence[Node], size: int) -> dict[str, Instance]:
-    """Return the machines to remove, by the names of their Nodes.
-
-    The zone with the most machines loses one first, so that the zones stay even. The result is empty if the pool has no
-    more machines than ``size``: then only its target is too high.
-    """
-    there = [each for each in instances if each.state != "leaving"]
-    if len(there) <= size:
-        return {}
+def _shrink(session: CloudSession, pool: Pool, there: Mapping[str, Instance], size: int, how: How) -> PoolPlan:
+    """Return the plan that removes the machines that are cheapest to drain; the zones stay even if they can."""
     if len(there) != pool.target:
         raise GuardError(
             f"pool {pool.name} has a target of {pool.target} instances and has {len(there)}: which to "
             "remove is not clear",
             hint=f"name the nodes: scaler remove-node NODE; or use --provider-picks; or --to {len(there)} first",
         )
-    ranked = _ranked(there, nodes)
-    names = {each.id: name for name, each in ranked}
-    chosen = zones.fullest_first([each for _, each in ranked], there, len(there) - size)
-    return {names[each.id]: each for each in chosen}
+    drain = how.drain.model_copy(update={"respect_annotations": True})
+    workload = read_workload(session, remove_nodes.inspect(session))
+    candidates = [Candidate(name, each.zone, running=each.state == "running") for name, each in there.items()]
+    rules = Rules(drain, domains_first=True, cautious=how.partial_shrink)
+    choice = choose(workload, candidates, len(there) - size, rules)
+    sizing = sized(Sizing(pool=pool.name, before=len(there), wanted=size), choice, partial=how.partial_shrink)
+    leaving = {name: there[name] for name in choice.chosen}
+    plan = remove_nodes.plan_for(session, pool, leaving, drain, how.max_unavailable, how.autoscaler)
+    return plan.model_copy(update={"sizing": sizing})
 
 
-def _ranked(instances: Sequence[Instance], nodes: Sequence[Node]) -> list[tuple[str, Instance]]:
-    """Return machines with the names of their Nodes, in the order in which to remove them.
+def _by_name(instances: Sequence[Instance], nodes: Sequence[Node]) -> dict[str, Instance]:
+    """Return machines by the names of their Nodes; a machine without a Node has its own ID as its name."""
+    pairs = nodes_of(instances, nodes)
+    return {pairs[each.id].name if each.id in pairs else each.id: each for each in instances}
+
+
+def _ranked(instances: Sequence[Instance], nodes: Sequence[Node]) -> list[Instance]:
+    """Return machines in the order in which a hint suggests them for removal.
 
     Machines that do not run come first, then those whose Node is not Ready, then those whose Node is cordoned, then the
-    newest. A machine without a Node has its own ID as its name.
+    newest.
     """
+    pairs = nodes_of(instances, nodes)
 
-    def rank(found: tuple[Node | None, Instance]) -> tuple[bool, bool, bool, float]:
-        node, instance = found
+    def rank(instance: Instance) -> tuple[bool, bool, bool, float]:
+        node = pairs.get(instance.id)
         made = node.metadata.created.timestamp() if node and node.metadata.created else 0.0
         return (
             instance.state == "running",
@@ -123,8 +136,7 @@ def _ranked(instances: Sequence[Instance], nodes: Sequence[Node]) -> list[tuple[
             -made,
         )
 
-    pairs = [(next((n for n in nodes if each.is_node(n.name, n.spec.provider_id)), None), each) for each in instances]
-    return [(node.name if node else each.id, each) for node, each in sorted(pairs, key=rank)]
+    return sorted(instances, key=rank)
 
 
 def _verify(nodes: Sequence[Node], size: int) -> Verify:
@@ -134,9 +146,5 @@ def _verify(nodes: Sequence[Node], size: int) -> Verify:
 
 
 def _all_ready(instances: Sequence[Instance], nodes: Sequence[Node], size: int) -> bool:
-    ready = [
-        each
-        for each in instances
-        if each.state == "running" and any(n.ready and each.is_node(n.name, n.spec.provider_id) for n in nodes)
-    ]
+    ready = nodes_of((each for each in instances if each.state == "running"), (node for node in nodes if node.ready))
     return len(ready) == len(instances) == size

@@ -27,6 +27,7 @@ class _Drains(Doing):
     timeout: Seconds | None = None
     force: bool = False
     delete_emptydir_data: bool = False
+    allow_pending: bool = False
 
 
 class Scale(_Drains):

@@ -59,7 +59,7 @@ def _verb(action: Action) -> tuple[str, ...]:
 
 
 def _how(action: Scale) -> tuple[str, ...]:
-    words: tuple[str, ...] = ("--partial",) if action.partial else ()
+    words: tuple[str, ...] = ("--partial",) if action.partial else ("--partial-shrink",)
     words += ("--autoscaler", action.autoscaler) if action.autoscaler else ()
     return (*words, *(("--rollback",) if action.rollback else ()))
 
@@ -67,4 +67,5 @@ def _how(action: Scale) -> tuple[str, ...]:
 def _drain(action: Scale | RemoveNode) -> tuple[str, ...]:
     words: tuple[str, ...] = ("--timeout", f"{action.timeout}s") if action.timeout is not None else ()
     words += ("--force",) if action.force else ()
+    words += ("--allow-pending",) if action.allow_pending else ()
     return (*words, *(("--delete-emptydir-data",) if action.delete_emptydir_data else ()))

@@ -10,6 +10,7 @@ from scaler.model.base import Value
 from scaler.model.inventory import Subject
 from scaler.model.pools import Autoscaling, Operation, PoolSpec
 from scaler.plan.plan import AnyPlan
+from scaler.plan.standby import Sizing  # noqa: TC001 - pydantic reads it
 
 Autoscaler = Literal["", "keep", "pin", "disable"]
 
@@ -71,10 +72,11 @@ class Wants(Value):
 
 
 class PoolPlan(AnyPlan):
-    """What one run will request from a cloud."""
+    """What one run will request from a cloud; it has a ``sizing`` if scaler chose the nodes that leave."""
 
     hosts: tuple[Unit, ...]
     wants: Wants
+    sizing: Sizing | None = Field(default=None, exclude_if=lambda value: value is None)
     # Terminated instances cannot be restored, and new ones may already run workloads.
     can_roll_back: ClassVar[bool] = False
 

@@ -1,4 +1,4 @@
-"""Choose the hosts that join from standby or return to it; the same state always leads to the same choice."""
+"""Choose the hosts that join from standby; the same state always leads to the same choice."""
 
 from __future__ import annotations
 
@@ -16,15 +16,17 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
 
     from scaler.model.inventory import Cluster, Host
-    from scaler.model.state import ClusterState, Node
+    from scaler.model.state import ClusterState
+
+_NAMED = 20
 
 
 class Sizing(Value):
     """A requested number of workers, for a plan in which no hosts were named.
 
     ``pool`` is None for all workers. ``before`` is the number of workers before the change, ``wanted`` the requested
-    number, and ``short`` how many of these the plan cannot provide. ``passed_over`` are hosts on standby that could not
-    be used, and why.
+    number, and ``short`` how many of these the plan cannot add or remove. ``passed_over`` are hosts on standby that
+    could not be used, or nodes that must stay, and why. ``chosen`` has the reason for each node that leaves.
     """
 
     pool: str | None = None
@@ -32,6 +34,13 @@ class Sizing(Value):
     wanted: int
     short: int = 0
     passed_over: dict[str, str] = Field(default={})
+    chosen: dict[str, str] = Field(default={}, exclude_if=lambda value: not value)
+
+    @property
+    def staying(self) -> list[str]:
+        """Return a line for each of the first nodes that were passed over when nodes are removed."""
+        lines = [f"{name} stays: {why}" for name, why in self.passed_over.items()]
+        return lines if len(lines) <= _NAMED else [*lines[:_NAMED], f"and {len(lines) - _NAMED} more stay"]
 
     @property
     def display_name(self) -> str:
@@ -132,42 +141,6 @@ def pick(
     return Picked(tuple(chosen), passed_over)
 
 
-def leave(
-    cluster: Cluster, state: ClusterState, pools: Mapping[str, MachinePool], pool: str | None, count: int
-) -> Picked:
-    """Choose ``count`` workers of ``pool``, or of all, to remove; fewer if not enough may be removed.
-
-    Nodes that are not Ready come first, then those that are cordoned. Within each kind, the next one is the newest of
-    the failure domain that has the most workers at that point. No pool goes below its min. Workers that had to be
-    passed over are in the result, with the reason.
-    """
-    there = present(cluster, state, pool)
-    # A host that is also an etcd member or a load balancer cannot go on standby.
-    busy = {host.name for group in (cluster.etcd, cluster.loadbalancers) for host in group}
-    passed_over = {host.name: "it has another duty in the inventory too" for host in there if host.name in busy}
-    nodes = {host.name: state.node(host.name) for host in there}
-    domains, sizes = Counter(h.failure_domain for h in there), Counter(h.pool for h in there)
-    left = sorted((h for h in there if h.name not in busy), key=lambda h: (-_created(nodes[h.name]), natural(h.name)))
-    chosen: list[Host] = []
-
-    def rank(host: Host) -> tuple[bool, bool, int]:
-        node = nodes[host.name]
-        ready, open_ = bool(node and node.ready), bool(node and not node.spec.unschedulable)
-        return ready, open_, -domains[host.failure_domain]
-
-    while len(chosen) < count and left:
-        worst = min(left, key=rank)
-        left.remove(worst)
-        least = pools.get(worst.pool or "", MachinePool()).min
-        if sizes[worst.pool] <= least and least > 0:
-            passed_over[worst.name] = f"pool {worst.pool} has min {least}"
-            continue
-        chosen.append(worst)
-        domains[worst.failure_domain] -= 1
-        sizes[worst.pool] -= 1
-    return Picked(tuple(chosen), passed_over)
-
-
 def natural(name: str) -> list[tuple[bool, int, str]]:
     """Return a sort key that puts n2 before n10."""
     return [(part.isdigit(), int(part) if part.isdigit() else 0, part) for part in re.findall(r"\d+|\D+", name)]
@@ -176,7 +149,3 @@ def natural(name: str) -> list[tuple[bool, int, str]]:
 def short(names: Sequence[str], of: int) -> str:
     """Return how many of the ``of`` requested ones are there, with their ``names``, for the output."""
     return f"{len(names)} of {of}" + (f" ({', '.join(names)})" if names else "")
-
-
-def _created(node: Node | None) -> float:
-    return node.metadata.created.timestamp() if node and node.metadata.created else 0.0

@@ -8,7 +8,7 @@ from rich.console import Group
 from rich.text import Text
 
 from scaler.cli.output import outcome as ending
-from scaler.cli.output import table
+from scaler.cli.output import sizing, table
 from scaler.cli.output.console import out
 from scaler.cli.output.hints import for_cluster
 from scaler.errors import CloudError, PartialError, ScalerError
@@ -35,6 +35,7 @@ def data(plan: PoolPlan, outcome: Outcome | None) -> dict[str, Any]:
         "pool": plan.wants.pool,
         "size": plan.wants.size,
         "before": plan.wants.before,
+        **sizing.choice(plan.sizing),
         "added": added,
         "removed": removed,
         "present": list(plan.present),
@@ -55,6 +56,11 @@ def _moved(plan: PoolPlan, outcome: Outcome | None) -> tuple[list[str], list[str
     if plan.leaves:
         return [], named
     return named + list(outcome.measures.get("added", ())), list(outcome.measures.get("removed", ()))
+
+
+def error_of(plan: PoolPlan, outcome: Outcome | None) -> ScalerError | None:
+    """Return the error that a run of ``plan`` ends with; PartialError if fewer nodes could leave than requested."""
+    return sizing.with_shortfall(error(outcome), plan.sizing, outcome)
 
 
 def error(outcome: Outcome | None) -> ScalerError | None:

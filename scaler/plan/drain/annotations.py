@@ -49,10 +49,10 @@ def pod_obstacles(leaving: Iterable[Leaving], pods: Mapping[str, Pod], drain: Dr
     for each in leaving:
         if drain.respect_annotations:
             yield from of_pod(pods[each.key])
-        yield from of_pods([_without_accepted(each, pods[each.key]) if drain.respect_annotations else each], drain)
+        yield from of_pods([without_accepted(each, pods[each.key]) if drain.respect_annotations else each], drain)
 
 
-def _without_accepted(leaving: Leaving, pod: Pod) -> Leaving:
+def without_accepted(leaving: Leaving, pod: Pod) -> Leaving:
     """Return ``leaving`` without the losses that the pod's annotations accept; a persistent volume is never one."""
     annotations = pod.metadata.annotations
     if SAFE_TO_EVICT not in annotations and SAFE_VOLUMES not in annotations:

@@ -151,7 +151,7 @@ def test_a_bound_is_a_guard(live: FakeSession) -> None:
 def test_all_workers_keep_each_pools_min(live: FakeSession) -> None:
     with pytest.raises(GuardError, match="pool web has min 1") as refused:
         planned(live, None, "0")
-    assert refused.value.hint == "ask for 1; nothing was changed"
+    assert refused.value.hint == "ask for 1, or use --partial-shrink; nothing was changed"
 
 
 def test_the_size_that_is_there_needs_nothing(live: FakeSession) -> None:

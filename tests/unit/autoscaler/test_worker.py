@@ -102,7 +102,15 @@ def test_what_is_wished_is_done_by_scaler_itself(start: Callable[[Fleet], Server
     server.groups.delete("web", [Named(name="web-2"), Named(name="web-3")])
     server.worker.wake()
     server.run_begins()
-    how = ["--to-standby", "--max-unavailable", "2", "--timeout", "60", "--delete-emptydir-data"]
+    how = [
+        "--to-standby",
+        "--respect-annotations",
+        "--max-unavailable",
+        "2",
+        "--timeout",
+        "60",
+        "--delete-emptydir-data",
+    ]
     assert server.processes.started[1] == ["remove-node", "web-2", "web-3", *how, *common]
     server.run_ends()
     server.becomes(server.is_idle)

@@ -6,9 +6,8 @@ from typing import TYPE_CHECKING, cast
 
 import pytest
 
-from scaler.cloud.scale import How, picked, prepare
+from scaler.cloud.scale import How, prepare
 from scaler.errors import InputError, NotOfferedError
-from scaler.model.pools import Instance
 from scaler.plan.plan import Drain
 from scaler.plan.pool_plan import Verify
 from tests.fakes.clock import FakeClock
@@ -81,14 +80,6 @@ def test_nodes_that_came_while_nobody_looked_are_still_to_be_counted(session: Fa
     plan = planned(session, "3", How(there=first))
     assert (steps(plan), plan.wants.there) == (["pool_sized", "pool_nodes_ready"], first)
     assert planned(session, "3", How(there=there)).empty
-
-
-def test_of_zones_with_as_many_nodes_each_the_fullest_gives_first() -> None:
-    zonal = WEB.model_copy(update={"target": 6, "zones": ("a", "b", "c"), "per_zone": True})
-    there = [Instance(id=f"i-{at}", node=f"n{at}", state="running", zone=zone) for at, zone in enumerate("aabbcc")]
-    assert sorted(each.zone for each in picked(zonal, there, [], 3).values()) == ["a", "b", "c"]
-    uneven = [each.model_copy(update={"zone": zone}) for each, zone in zip(there, "abbbcc", strict=True)]
-    assert sorted(each.zone for each in picked(zonal, uneven, [], 3).values()) == ["b", "b", "c"]
 
 
 @pytest.mark.parametrize("picks", [False, True])

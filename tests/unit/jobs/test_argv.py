@@ -11,14 +11,14 @@ from scaler.jobs import argv as job_argv
 from scaler.jobs.actions import Action
 
 ACTIONS: dict[str, tuple[dict[str, Any], str]] = {
-    "workers": ({"do": "scale", "workers": 4}, "scale --workers 4 --cluster prod --yes --output json"),
+    "workers": ({"do": "scale", "workers": 4}, "scale --workers 4 --partial-shrink --cluster prod --yes --output json"),
     "none": (
         {"do": "scale", "workers": 0, "timeout": "0s"},
-        "scale --workers 0 --timeout 0s --cluster prod --yes --output json",
+        "scale --workers 0 --partial-shrink --timeout 0s --cluster prod --yes --output json",
     ),
     "pool": (
         {"do": "scale", "pool": "web", "to": 6, "partial": True, "timeout": "5m", "force": True},
-        "scale --pool web --to 6 --partial --timeout 300s --force --cluster prod --yes --output json",
+        "scale --pool web --to 6 --partial-shrink --partial --timeout 300s --force --cluster prod --yes --output json",
     ),
     "cloud": (
         {"do": "scale", "pool": "web", "to": 6, "autoscaler": "pin", "rollback": True},

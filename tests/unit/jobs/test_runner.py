@@ -149,7 +149,7 @@ def finished(name: str) -> Callable[[], CommandResult]:
 def test_the_action_is_the_command_that_a_person_would_type_and_its_outcome_is_kept(bench: Bench) -> None:
     bench.scaler.answers["scale"] = [well(run="r1", removed=["n3", "n4"], changed=True)]
     record = bench.run()
-    assert record.action == f"scale --workers 2 --cluster {bench.directory} --yes --output json"
+    assert record.action == f"scale --workers 2 --partial-shrink --cluster {bench.directory} --yes --output json"
     assert (record.result, record.exit_code, record.removed, record.changed) == ("done", 0, ("n3", "n4"), True)
     assert record.ran[0].run == "r1"
     assert record.last_success == record.ended

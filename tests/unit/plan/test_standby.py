@@ -7,11 +7,15 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from scaler.app.scale_workers import leavers
 from scaler.errors import GuardError, InputError
 from scaler.model.machine_pools import MachinePool
 from scaler.model.state import ClusterState
+from scaler.model.workload import Workload
 from scaler.plan import standby
-from scaler.plan.standby import Candidate, leave, pick
+from scaler.plan.node_choice.choose import Rules, choose
+from scaler.plan.plan import Drain
+from scaler.plan.standby import Candidate, pick
 from tests.unit.examples import M1, cluster, host, settings
 
 if TYPE_CHECKING:
@@ -31,6 +35,16 @@ def names(picked: standby.Picked) -> list[str]:
 def of(workers: list[Host], **groups: Any) -> Cluster:
     groups = {"settings": settings(**groups.pop("settings", {})), "standby": (), **groups}
     return cluster(masters=(M1,), workers=tuple(workers), **groups)
+
+
+def leave(
+    known: Cluster, now: ClusterState, pools: dict[str, MachinePool], pool: str | None, count: int
+) -> standby.Picked:
+    """Choose among workers without pods."""
+    workload = Workload(now.nodes, {node.name: [] for node in now.nodes})
+    rules = Rules(Drain(), {name: each.min for name, each in pools.items()})
+    choice = choose(workload, leavers(known, now, pool), count, rules)
+    return standby.Picked(tuple(known.hosts()[name] for name in choice.chosen), choice.passed_over)
 
 
 def state(*nodes: tuple[str, bool, bool, int]) -> ClusterState:

@@ -1,0 +1,84 @@
+"""What it costs to drain a node, as far as the node's own pods and volumes show it."""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import TYPE_CHECKING, NamedTuple
+
+from scaler.model.resources import Resources, quantity
+from scaler.plan.drain import annotations, fates
+from scaler.plan.pods import Fate
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from scaler.model.budgets import Budget
+    from scaler.model.state import Node
+    from scaler.model.workload import Workload
+
+
+class Cost(NamedTuple):
+    """The cost of a drain; an earlier field weighs more than all later ones.
+
+    ``losses`` are pods that do not run again or begin again, and volumes whose data is lost. ``held`` are pods whose
+    budget allows no eviction at the moment. ``stateful`` are pods of StatefulSets, which move one at a time.
+    """
+
+    losses: int = 0
+    held: int = 0
+    pods: int = 0
+    stateful: int = 0
+    cpu: int = 0
+    memory: int = 0
+
+    @property
+    def display_name(self) -> str:
+        """Return the cost for the output."""
+        details = {
+            f"{quantity('cpu', self.cpu)} CPU": self.cpu,
+            f"{quantity('memory', self.memory)} memory": self.memory,
+            f"{self.stateful} of StatefulSets": self.stateful,
+            f"{self.held} held by a PodDisruptionBudget": self.held,
+            f"{self.losses} with a loss of work or data": self.losses,
+        }
+        text = ", ".join(words for words, value in details.items() if value)
+        return f"{self.pods or 'no'} pod{'s' * (self.pods != 1)} to evict" + (f" ({text})" if text else "")
+
+
+def costs(workload: Workload, names: Iterable[str]) -> dict[str, Cost]:
+    """Return the cost of each node called ``names``."""
+    exhausted: dict[str, list[Budget]] = {}
+    for budget in workload.budgets:
+        if budget.current and not budget.status.allowed:
+            exhausted.setdefault(budget.metadata.namespace, []).append(budget)
+    volumes = _local_volumes(workload)
+    result = {}
+    for name in names:
+        pods = {pod.key: pod for pod in workload.pods[name] if not (pod.metadata.deleted or pod.placeholder)}
+        evicted = [each for each in fates.leaving([*pods.values()], ()) if not each.stays]
+        requests, losses, held = Resources(), volumes[name], 0
+        for each in evicted:
+            pod = pods[each.key]
+            requests.add(pod.requests)
+            left = annotations.without_accepted(each, pod)
+            losses += bool(left.loses or not left.starts_elsewhere)
+            held += any(budget.guards(pod) for budget in exhausted.get(each.namespace, ()))
+        stateful = sum(each.fate is Fate.ordered for each in evicted)
+        result[name] = Cost(losses, held, len(evicted), stateful, requests["cpu"], requests["memory"])
+    return result
+
+
+def _local_volumes(workload: Workload) -> Counter[str]:
+    """Return the number of bound volumes that only one node can use, by that node."""
+    carriers: dict[tuple[str, str], list[Node]] = {}
+    for node in workload.nodes if workload.by_claim else ():
+        for label in (*node.metadata.labels.items(), ("metadata.name", node.name)):
+            carriers.setdefault(label, []).append(node)
+    found = Counter[str]()
+    for volume in workload.by_claim.values():
+        if volume.spec.nodes and not volume.zonal:
+            rules = (rule for term in volume.spec.nodes.terms for rule in (*term.expressions, *term.fields))
+            having = (carriers.get((rule.key, value), ()) for rule in rules for value in rule.values)
+            users = {nodes[0].name for nodes in having if len(nodes) == 1 and volume.spec.nodes.selects(nodes[0])}
+            found.update(users if len(users) == 1 else ())
+    return found
