@@ -10,7 +10,7 @@ from scaler.errors import InputError, IntegrityError, PreflightError
 from scaler.gateways import dns, kube, kubeconfig
 from scaler.gateways.process import run
 from scaler.gateways.threads import Threads
-from scaler.model import versions
+from scaler.model import logins, versions
 from scaler.plan.recipes import add_node
 from scaler.plan.recipes.add_node import HostState
 from scaler.plan.refused import must_be_possible
@@ -58,7 +58,7 @@ def choose(
     cluster: Cluster, names: Sequence[str], new: Host | None = None, *, to_be: str = "worker"
 ) -> tuple[Host, ...]:
     """Return the hosts in ``names``, or the ``new`` host of the command line; refuse hosts with another role."""
-    chosen = [_checked(cluster, new)] if new else []
+    chosen = [_checked(cluster, logins.completed(cluster, new, OWN_GROUP[to_be]))] if new else []
     for name in names if new is None else ():
         if (host := cluster.host_named(name)) is None:
             candidates = ", ".join(host.name for host in cluster.standby) or "none"
@@ -100,7 +100,10 @@ def _checked(cluster: Cluster, new: Host) -> Host:
     for other in cluster.hosts().values():
         if other.name == host.name:
             if other.address != host.address:
-                raise InputError(f"{host.name} is in {path} with address {other.address}")
+                raise InputError(
+                    f"{host.name} is in {path} with address {other.address}",
+                    hint="choose another name; if the host has a new address, write that into the inventory",
+                )
             host = host.model_copy(update={"arch": other.arch, "listed_as": other.listed_as})
         elif other.address == host.address:
             raise InputError(f"address {host.address} is {other.name}'s in {path}")
