@@ -29,7 +29,7 @@ HARDENED = {
 }
 TEAM = {"the label team is required": "'team' in object.metadata.?labels.orValue({})"}
 NOT_PRIVILEGED = {
-    "no privileged namespace": "object.metadata.labels[?'pod-security.kubernetes.io/enforce'] != optional.of('privileged')"
+    "not privileged": "object.metadata.labels[?'pod-security.kubernetes.io/enforce'] != optional.of('privileged')"
 }
 WEB = {
     "apiVersion": "apps/v1",

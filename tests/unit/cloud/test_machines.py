@@ -27,6 +27,7 @@ class FakeSession:
     """A managed cluster with one pool, whose three machines are i-1 to i-3 and have the Nodes web-1 to web-3."""
 
     name = "prod"
+    cluster = None
 
     def __init__(self) -> None:
         self.kube = FakeKube(FakeClock())

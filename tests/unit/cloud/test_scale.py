@@ -24,6 +24,7 @@ class FakeSession:
     """A managed cluster with one pool of three."""
 
     name = "prod"
+    cluster = None
 
     def __init__(self) -> None:
         self.kube = FakeKube(FakeClock())
