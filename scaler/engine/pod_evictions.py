@@ -55,11 +55,3 @@ def check_drain(
     if not dead:
         obstacles.refuse(result.obstacles)
     return result
-
-
-def pods_of(session, state, hosts, *, joining=False):  # noqa
-    return check_drain(session, state, [h.name for h in hosts], Drain(), dead=True, joining=joining).pods
-
-
-def may_move(moving, drain):  # noqa
-    obstacles.refuse([*obstacles.of_pods(moving, drain)])
