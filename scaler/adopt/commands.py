@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from cryptography import x509
 
+from scaler.adopt.installer import recognised
 from scaler.adopt.kubeconfigs import server_name
 from scaler.model.base import Value
 
@@ -14,11 +15,6 @@ if TYPE_CHECKING:
     from scaler.model.worker_model import WorkerModel
 
 _CONTROL_PLANE = ("add-master", "add-etcd", "remove-master", "remove-etcd", "replace-master")
-_KUBEADM = (
-    "kubeadm set up the control plane: use kubeadm join --control-plane and kubeadm reset; a master prints the join "
-    "command with: kubeadm token create --print-join-command "
-    "--certificate-key $(kubeadm init phase upload-certs --upload-certs | tail -n 1)"
-)
 
 
 class Command(Value):
@@ -53,8 +49,9 @@ def judge(
 
 
 def _no_masters(seen: ClusterReading) -> str:
-    if seen.api.kubeadm:
-        return _KUBEADM
+    installer = recognised(seen)
+    if installer and installer.control_plane:
+        return installer.control_plane
     if any("kube-apiserver" in master.facts.contained for master in seen.masters):
         return "the control plane runs in containers, not as systemd services"
     return _no_join(seen, own_files=False)
@@ -64,7 +61,8 @@ def _new_nodes(model: WorkerModel | None) -> str:
     if model is None:
         return "new nodes get scaler's own units and settings, not those of the existing nodes"
     secret = ", ".join(path for path, file in model.files.items() if file.secret)
-    first = ["decided about the differences"] * bool(model.undecided) + [f"provided {secret}"] * bool(secret)
+    first = ["decided about the differences"] * bool(model.undecided)
+    first += [f"provided {secret} (--with-secrets copies them)"] * bool(secret)
     return f"new nodes are like {model.reference}" + (f", once you have {' and '.join(first)}" if first else "")
 
 

@@ -43,8 +43,8 @@ def differences(
         has = settings.get(each.name, roles.get(each.name))
         if isinstance(has, dict) and isinstance(each.value, dict):
             has = {key: value for key, value in has.items() if value or key in each.value}
-        # A worker model may be anywhere.
-        if each.name not in _OWN and not (has and each.name == "worker_model") and has != each.value:
+        # A worker model may be anywhere, and the operator may know the installer better.
+        if each.name not in _OWN and not (has and each.name in {"worker_model", "installer"}) and has != each.value:
             yield Difference(what=each.name, inventory=has, cluster=each.value, source=each.source)
     for group, hosts in groups.items():
         if group == "standby":

@@ -2,14 +2,21 @@
 
 from __future__ import annotations
 
+import json
 from typing import TYPE_CHECKING, Any
 
 import yaml
 
+from scaler.errors import InputError
+from scaler.gateways.files import replace
+from scaler.gateways.inventory.sources import OWN_FILE
+from scaler.gateways.inventory.yaml_file import Entry, YamlFile
+from scaler.gateways.text import read_utf8
 from scaler.model.names import ARCHITECTURES
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
+    from pathlib import Path
 
     from scaler.adopt.commands import Command
     from scaler.adopt.hosts import Login
@@ -39,6 +46,28 @@ def variables_file(variables: Iterable[Variable], commands: Sequence[Command], l
     if login.key:
         parts.append(_entry("ansible_ssh_private_key_file", str(login.key), "--key"))
     return "\n".join(parts)
+
+
+def set_variables(directory: Path, variables: Iterable[Variable]) -> Path:
+    """Set ``variables`` in an existing inventory, and keep all other lines; return the file, or raise InputError."""
+    places = (directory / OWN_FILE, *(directory / "group_vars" / name for name in ("all.yml", "all.yaml", "all")))
+    path = next((each for each in places if each.is_file()), places[1])
+    try:
+        read_utf8(path)
+        file = YamlFile(path.read_bytes().decode())
+        if not file.keys(()):
+            raise InputError(f"{path} has no variables that scaler can edit")
+        for each in variables:
+            lines, number = ["", *_entry(each.name, each.value, each.source).splitlines()], None
+            if each.name in file.keys(()):
+                number = file.keys(()).index(each.name)
+                comments = [line for line in file.take((), each.name).lines if line.startswith("#")]
+                lines = [*comments, lines[-1]]
+            file.put((), Entry(lines, f"{each.name}: {json.dumps(each.value)}"), number)
+        replace(path, str(file).encode())
+    except OSError as e:
+        raise InputError(f"{path} cannot be changed: {e.strerror}") from e
+    return path
 
 
 def _entry(name: str, value: object, comment: str) -> str:

@@ -18,6 +18,8 @@ import urllib.request
 
 # Replaced by what is wanted besides the rest: "administrators", "binaries".
 WANTED = "{WANTED}".split()
+# Replaced by what installers leave on a host: each a path, or PATH:TEXT for a file with that text.
+MARKERS = "{MARKERS}"
 KUBERNETES = ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubelet", "kube-proxy")
 PROGRAMS = (*KUBERNETES, "etcd", "containerd")
 # Programs that stand beside a component, by the component.
@@ -191,6 +193,16 @@ def proxy_mode(listening):
         return ""
 
 
+def markers():
+    """Return the markers of installers that this host has."""
+    found = []
+    for marker in MARKERS.split("|"):
+        path, _, text = marker.partition(":")
+        if os.path.exists(path) and text.encode() in content(path):
+            found.append(marker)
+    return found
+
+
 def main():
     running, listening = list(every_process()), listeners()
     etcd = [pid for pid, name, _, contained in running if name == "etcd" and not contained]
@@ -209,6 +221,7 @@ def main():
                 "listeners": listening,
                 "networks": sorted(os.path.basename(path) for path in glob.glob("/etc/cni/net.d/*.conf*")),
                 "proxy_mode": proxy_mode(listening),
+                "markers": markers(),
                 "administrators": administrators(),
             }
         )

@@ -60,6 +60,8 @@ class HostFacts(Value):
     listeners: tuple[Listener, ...] = ()
     networks: tuple[str, ...] = ()
     proxy_mode: str = ""
+    # What installers left there.
+    markers: tuple[str, ...] = ()
     administrators: tuple[Administrator, ...] = ()
 
 

@@ -11,12 +11,13 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from pydantic import TypeAdapter, ValidationError
 
-from scaler.adopt import commands, control_plane, files, hosts, kubeconfigs, variables, workers
+from scaler.adopt import commands, control_plane, files, hosts, installer, kubeconfigs, variables, workers
 from scaler.adopt.compare import differences, of_workers
 from scaler.adopt.hosts import Login
 from scaler.adopt.model import ClusterReading, Variable, api_reading
 from scaler.adopt.workers import Workers
 from scaler.app.inventories import directory_of
+from scaler.drivers.installer.inventory import read as read_inventory
 from scaler.errors import InputError, PreflightError, ScalerError, UnreachableError
 from scaler.gateways import inventory
 from scaler.gateways.addresses import interfaces
@@ -30,7 +31,7 @@ from scaler.model import versions
 from scaler.model.base import input_error
 from scaler.model.endpoints import is_loopback, join_host_port
 from scaler.model.names import ARCHITECTURES, NodeName, canonical, is_address
-from scaler.reference import stored
+from scaler.reference import secret_files, stored
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping
@@ -49,12 +50,18 @@ SAMPLE = 20
 
 
 class Choices(NamedTuple):
-    """The operator's options: the reference worker, load balancers, whether CA keys are fetched, addresses for SSH."""
+    """The operator's options; with ``with_keys`` the keys of the CAs are fetched.
+
+    ``administrator`` is a kubeconfig of this machine.
+    """
 
     reference: str = ""
     loadbalancers: tuple[str, ...] = ()
     with_keys: bool = False
     ssh_addresses: tuple[str, ...] = ()
+    with_secrets: bool = False
+    administrator: Administrator | None = None
+    installer_inventory: Path | None = None
 
 
 class Adopted(NamedTuple):
@@ -102,7 +109,9 @@ def adopt(
         with new_directory(target) as partial:
             found = _read(address, name, partial, login, accept, progress, choices)
             progress("checking the new inventory")
-            _fetch_keys(inventory.read(partial), choices, progress)
+            cluster = inventory.read(partial)
+            found = found._replace(warnings=(*found.warnings, *installer.warnings(cluster)))
+            _fetch_keys(cluster, choices, progress)
     finally:
         for parent in missing:
             # After an error the directories above are empty.
@@ -116,7 +125,8 @@ def refresh(
 ) -> tuple[Cluster, tuple[Difference, ...]]:
     """Read the cluster of an existing inventory again; return it, and its differences.
 
-    Nothing is changed, except for what the ``choices`` ask: a new worker model, or the keys of the CAs.
+    Nothing is changed, except for an installer that the inventory lacks, and what the ``choices`` ask: a new worker
+    model, the keys of the CAs, or the path of the installer's inventory.
     """
     cluster = inventory.read(directory or directory_of(name))
     master = cluster.masters[0]
@@ -130,9 +140,10 @@ def refresh(
         with suppress(OSError):
             shutil.copy(cluster.settings.admin_kubeconfig, private / "admin.kubeconfig")
         found = _read(own.address, cluster.name, private, login, accept, progress, choices)
-    _fetch_keys(cluster, choices, progress)
+    cluster = installer.record(cluster, found.variables, progress)
     if choices.reference and found.workers.model:
         progress(stored.replace(cluster.settings.worker_model or cluster.directory / stored.PLACE, found.workers.model))
+    _fetch_keys(cluster, choices, progress)
     different = differences(cluster, found.variables, found.groups, found.commands)
     return cluster, (*different, *of_workers(cluster, found.workers.read))
 
@@ -146,6 +157,9 @@ def _read(
     progress: Callable[[str], None],
     choices: Choices,
 ) -> Adopted:
+    if choices.installer_inventory:
+        # A wrong path is refused before any host is contacted.
+        read_inventory(choices.installer_inventory)
     given, address = hosts.targets(choices.ssh_addresses), canonical(address)
     first = login._replace(targets={}).host(name_of(address), address)
     known_hosts, reached = directory / "known_hosts", hosts.reached_at(address)
@@ -157,13 +171,13 @@ def _read(
         _must_be_a_master(master)
         version = _version(master)
         kubectl = _kubectl(ssh, first, master, version, progress)
-        kube = _connect(master, directory / "admin.kubeconfig", kubectl)
+        kube = _connect(master, directory / "admin.kubeconfig", kubectl, choices.administrator)
         progress("reading Nodes, Services and DaemonSets from the API")
         api = _api(kube)
         master = master.model_copy(update={"address": _cluster_address(ssh, first, master, api)})
         login = _with_given(login, given, api, master).with_targets({master.address: first.address})
         seen, groups, login = _hosts(ssh, login, api, master, known_hosts, accept, progress, choices.reference)
-        found = variables.every(name, seen)
+        found = (*variables.every(name, seen), *installer.variables(seen, choices.installer_inventory))
         _use_endpoint(directory / "admin.kubeconfig", found, kube)
         values = {each.name: each.value for each in found}
         progress("building the worker model")
@@ -207,6 +221,8 @@ def _with_given(login: Login, given: Mapping[str, str], api: ApiReading, master:
 def _fetch_keys(cluster: Cluster, choices: Choices, progress: Callable[[str], None]) -> None:
     with closing(ParamikoSsh(cluster.settings.known_hosts)) as ssh:
         for line in control_plane.fetch_keys(ssh, cluster) if choices.with_keys else ():
+            progress(line)
+        for line in secret_files.provide(ssh, cluster) if choices.with_secrets else ():
             progress(line)
 
 
@@ -283,11 +299,11 @@ def _kubectl(ssh: ParamikoSsh, host: Host, master: HostReading, version: str, pr
     return path
 
 
-def _connect(master: HostReading, target: Path, kubectl: Path) -> Kube:
+def _connect(master: HostReading, target: Path, kubectl: Path, given: Administrator | None) -> Kube:
     """Write an administrator's kubeconfig to ``target``, and return a client that uses it with this master."""
     wrong = []
     chosen: tuple[str, Administrator] | None = None
-    for each in master.facts.administrators:
+    for each in [given] if given else master.facts.administrators:
         try:
             text = kubeconfigs.portable(each, _server(master), kubeconfigs.server_name(master))
         except InputError as e:
@@ -301,7 +317,8 @@ def _connect(master: HostReading, target: Path, kubectl: Path) -> Kube:
         raise PreflightError(
             f"{master.facts.hostname} has no administrator's kubeconfig: "
             + ("; ".join(wrong) or "/root/.kube/config and /etc/kubernetes/admin.conf do not exist"),
-            hint="copy one to /root/.kube/config there, and run the same command again; nothing was written",
+            hint="run the same command with --kubeconfig FILE, an administrator's kubeconfig on this machine, like the "
+            "admin.kubeconfig of an earlier inventory; nothing was written",
         )
     if chosen:
         write_atomically(target, chosen[0].encode(), mode=0o600)

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 import typer
 
+from scaler.cli.output import hints
 from scaler.cli.output.report import Output
 from scaler.errors import AbortedError, InputError
 
@@ -19,9 +20,12 @@ if TYPE_CHECKING:
 
     from tenacity import Retrying
 
+    from scaler.app.installer import Tracker
     from scaler.app.session import Session
     from scaler.cli.output.report import Report
     from scaler.cloud.session import CloudSession
+    from scaler.drivers.installer.update import Update
+    from scaler.engine.events import Observer
     from scaler.engine.run import Outcome
     from scaler.engine.runner import Runner
     from scaler.model.cloud_cluster import CloudCluster
@@ -200,15 +204,59 @@ def carry_out(
 
 def perform(report: Report, session: Runner, wanted: AnyPlan, *, plan: bool, yes: bool) -> Outcome | None:
     """Show the ``wanted`` plan, confirm and run it; None where it is empty, or only the ``plan`` was requested."""
-    from scaler.cli.output import plan_view
-    from scaler.cli.output.progress import Progress
+    from scaler.engine import pod_admission
 
-    runs = not plan and not wanted.empty
+    runs, tracker, update = not plan and not wanted.empty, track_installer(session, wanted), None
     try:
         session.check(wanted)
+        update = tracker.planned() if tracker and not wanted.empty else None
     except InputError as e:
         if runs:
             raise
         report.warn(e.message)
-    agree(report, wanted, lambda: plan_view.show(wanted, session.cluster.settings), ask=runs, yes=yes)
-    return session.run(wanted, [Progress(report)]) if runs else None
+    if plan and (warning := pod_admission.predict(session, wanted)):
+        report.warn(warning)
+    agree(report, wanted, partial(show_plan, wanted, session, update), ask=runs, yes=yes)
+    if plan:
+        announce(report, update)
+        return None
+    with observing(report, tracker) as observers:
+        return session.run(wanted, observers) if runs else None
+
+
+def show_plan(wanted: AnyPlan, session: Runner, update: Update | None) -> None:
+    """Print a plan, and what it means for the installer that built the cluster."""
+    from scaler.cli.output import plan_view
+
+    plan_view.show(wanted, session.cluster.settings)
+    if update:
+        typer.secho(f"warning: {update.name}: {hints.for_cluster(update.text)}", fg="yellow")
+
+
+def announce(report: Report, update: Update | None) -> None:
+    """Add what a plan means for the installer to the result for programs."""
+    report.installer = update
+    report.warnings += [f"{update.name}: {update.text}"] if update else []
+
+
+def track_installer(session: Runner, wanted: AnyPlan) -> Tracker | None:
+    """Return the observer for the installer that built the cluster; None if there is none."""
+    from scaler.app.installer import Tracker
+    from scaler.app.session import Session
+    from scaler.drivers import installer
+    from scaler.plan.plan import Plan
+
+    if isinstance(session, Session) and isinstance(wanted, Plan) and (found := installer.of(session.cluster)):
+        return Tracker(session, wanted, found)
+    return None
+
+
+@contextmanager
+def observing(report: Report, tracker: Tracker | None) -> Iterator[list[Observer]]:
+    """Yield the observers of a run; however it ends, the installer's inventory is then edited or reported."""
+    from scaler.cli.output.progress import Progress
+
+    try:
+        yield [*([tracker] if tracker else []), Progress(report)]
+    finally:
+        report.installer = tracker.finish() if tracker else None

@@ -12,7 +12,17 @@ import typer
 from scaler.cli import names
 from scaler.cli.options import Cluster, Format, PlanOnly, Yes
 from scaler.cli.output.report import Output, reporting
-from scaler.cli.run_change import agree, attempts, confirm, in_cloud, warn_of_other
+from scaler.cli.run_change import (
+    agree,
+    announce,
+    attempts,
+    confirm,
+    in_cloud,
+    observing,
+    show_plan,
+    track_installer,
+    warn_of_other,
+)
 from scaler.errors import InputError
 
 if TYPE_CHECKING:
@@ -116,7 +126,7 @@ def resume(
                 with changing(known, f"runs resume {run}".rstrip()) as session:
                     warn_of_other(report, session)
                     inspect = partial(use_case.resumed, session, progress=report.say)
-                    wanted, outcome = _resume_run(report, session, run, inspect, known.settings, plan=plan, yes=yes)
+                    wanted, outcome = _resume_run(report, session, run, inspect, plan=plan, yes=yes)
                     error = ending.error(outcome, {})
                     report.result(ending.data(wanted, outcome, {}), partial(ending.show, outcome), error)
 
@@ -127,7 +137,7 @@ def _resume_pools(report: Report, known: CloudCluster, name: str, *, plan: bool,
 
     with in_cloud(report, known, f"runs resume {name}".rstrip()) as session:
         inspect = partial(cloud_runs.resumed, session, progress=report.say)
-        wanted, outcome = _resume_run(report, session, name, inspect, known.settings, plan=plan, yes=yes)
+        wanted, outcome = _resume_run(report, session, name, inspect, plan=plan, yes=yes)
         error = pool_outcome.error(outcome)
         report.result(pool_outcome.data(wanted, outcome), lambda: pool_outcome.show(outcome), error)
 
@@ -137,24 +147,31 @@ def _resume_run(
     session: Runner,
     name: str,
     inspect: Callable[[history.Run, Sequence[history.Run]], P],
-    settings: object,
     *,
     plan: bool,
     yes: bool,
 ) -> tuple[P, Outcome | None]:
     """Plan what is missing of a run with ``inspect``, confirm it, and do it as a new run; return both."""
     from scaler.app import runs as use_case
-    from scaler.cli.output import plan_view
-    from scaler.cli.output.progress import Progress
     from scaler.engine import history
 
     all_runs = history.runs(session.name)
     old = use_case.to_resume(all_runs, name)
     report.say(f"run {old.name}: {old.change} {' '.join(old.hosts)}, {old.status}")
     wanted = inspect(old, all_runs)
+    tracker, update, outcome = track_installer(session, wanted), None, None
+    try:
+        update = tracker.planned() if tracker else None
+    except InputError as e:
+        # No reason to leave a change incomplete: the lines are printed at the end.
+        report.warn(e.message)
     # If nothing is missing, the new run only records in its journal that the old one is complete.
-    agree(report, wanted, lambda: plan_view.show(wanted, settings), ask=not plan and not wanted.empty, yes=yes)
-    outcome = None if plan else session.run(wanted, [Progress(report)])
+    agree(report, wanted, partial(show_plan, wanted, session, update), ask=not plan and not wanted.empty, yes=yes)
+    if plan:
+        announce(report, update)
+    else:
+        with observing(report, tracker) as observers:
+            outcome = session.run(wanted, observers)
     if wanted.empty:
         report.say(f"nothing of run {old.name} is missing")
     return wanted, outcome
@@ -178,7 +195,6 @@ def rollback(
         from scaler.app import rollback as use_case
         from scaler.app.session import changing, read_cluster
         from scaler.cli.output import runs_view
-        from scaler.cli.output.progress import Progress
         from scaler.engine import history
 
         for attempt in attempts(report):
@@ -191,7 +207,10 @@ def rollback(
                     ready = use_case.prepare(session, found, all_runs, progress=report.say)
                     asks = not plan and bool(ready.rolled_back)
                     agree(report, ready, partial(runs_view.show_rollback, ready), ask=asks, yes=yes)
-                    outcome = None if plan else use_case.roll_back(session, ready, [Progress(report)])
+                    outcome = None
+                    if not plan:
+                        with observing(report, track_installer(session, ready.plan)) as observers:
+                            outcome = use_case.roll_back(session, ready, observers)
                     data = runs_view.rollback_data(ready, outcome)
                     show = partial(runs_view.show_rolled_back, outcome)
                     report.result(data, show, runs_view.rollback_error(outcome))

@@ -1,1 +1,1 @@
-"""Drivers for networks and load balancers, one module each; no driver depends on another."""
+"""Drivers for networks, load balancers and installers, one module each; no driver depends on another."""

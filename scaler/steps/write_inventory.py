@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.drivers import installer
+from scaler.drivers.installer.base import Change
 from scaler.gateways import inventory
 from scaler.steps.base import Irreversible
 
@@ -28,7 +30,7 @@ class InventoryWritten(Irreversible):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Write the file."""
         cluster, group = context.cluster, context.plan.makes
-        digest = inventory.move(cluster, hosts, group)
+        digest = _move(cluster, hosts, group, write=True)
         groups = {group, "etcd"} if group == "masters" and cluster.own_etcd else {group}
         if "etcd" in groups:
             # A later step of this run may remove the only member that there was.
@@ -49,7 +51,17 @@ def must_be_possible(plan: Plan, cluster: Cluster) -> None:
     names = {name for spec in plan.steps if spec.step == "inventory_written" for name in spec.hosts}
     hosts = [host for host in plan.hosts if host.name in names]
     if hosts:
-        inventory.move(cluster, hosts, plan.makes, write=False)
+        _move(cluster, hosts, plan.makes, write=False)
+
+
+def _move(cluster: Cluster, hosts: Sequence[Host], group: str, *, write: bool) -> str:
+    """Move ``hosts`` to ``group``; in the inventory of an installer, a new host is written as that one needs it."""
+    tool = installer.of(cluster)
+    if tool is None or not installer.is_shared(cluster, tool):
+        return inventory.move(cluster, hosts, group, write=write)
+    return inventory.move(
+        cluster, hosts, group, write=write, entry=lambda host: tool.entry(Change(host, joins=True, roles=(group,)))
+    )
 
 
 STEP = InventoryWritten()

@@ -25,6 +25,8 @@ if TYPE_CHECKING:
 
     from rich.console import Console
 
+    from scaler.drivers.installer.update import Update
+
 SCHEMA = "scaler/v1"
 _NOT_WRITABLE = {errno.EACCES, errno.EPERM, errno.EROFS, errno.ENOSPC, errno.EDQUOT}
 
@@ -48,6 +50,8 @@ class Report:
         # The last plan that the user confirmed.
         self.agreed: object = None
         self.warnings: list[str] = []
+        # What the change means for the installer that built the cluster; any result ends with it, even an error.
+        self.installer: Update | None = None
         self._console: Console | None = None
 
     @property
@@ -95,6 +99,9 @@ class Report:
         if self.output is Output.text:
             try:
                 show()
+                for name, why in self._later().items():
+                    # Not wrapped, so that its lines can be copied.
+                    typer.secho(f"later: {name}: {hints.for_cluster(why)}", fg="yellow")
                 sys.stdout.flush()
             except (BrokenPipeError, SystemExit):
                 # rich ends the program when the pipe is closed.
@@ -114,6 +121,9 @@ class Report:
         """Return the envelope for programs."""
         if "warnings" in data:
             data = {**data, "warnings": [*self.warnings, *data["warnings"]]}
+        if self.installer:
+            later = {**data.get("later", {}), **self._later()}
+            data = {**data, "later": later, "installer": self.installer.model_dump(mode="json")}
         envelope: dict[str, Any] = {
             "schema": SCHEMA,
             "command": self.command,
@@ -124,6 +134,10 @@ class Report:
         if error is not None:
             envelope["error"] = {"kind": error.kind, "message": error.message, "hint": error.hint}
         return {key: hints.in_data(value, key=key) for key, value in envelope.items()}
+
+    def _later(self) -> dict[str, str]:
+        update = self.installer
+        return {update.name: update.text} if update and update.state != "planned" else {}
 
     def _print_error(self, error: ScalerError) -> None:
         self.err.print(f"error: {hints.for_cluster(error.message)}", style="red")

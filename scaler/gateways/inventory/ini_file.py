@@ -85,10 +85,10 @@ class IniFile:
         """Return the entry of a host with ``values``."""
         return Entry([" ".join([name, *(f"{key}={_literal(value)}" for key, value in values.items())])], "")
 
-    def take(self, place: Place, name: str) -> Entry:
-        """Remove the first line of the host ``name`` in the group at ``place`` with its comments, and return them."""
+    def take(self, place: Place, name: str, *, comments: bool = True) -> Entry:
+        """Remove and return the first line of the host ``name`` at ``place``, with the ``comments`` above it."""
         line = next(line for line in self._hosts(place[0]) if line.name == name)
-        first = self._first(line)
+        first = self._first(line) if comments else line.number
         lines = [text.rstrip("\r\n") for text in self._lines[first : line.number + 1]]
         self._replace(first, line.number + 1, [])
         return Entry(lines, "")

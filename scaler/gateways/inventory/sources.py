@@ -49,7 +49,13 @@ def kind_of(path: Path) -> Kind:
     with path.open("rb") as file:
         if file.read(4).startswith(_PROGRAMS):
             return Kind.PROGRAM
-    content = text.read_utf8(path)
+    return kind_of_text(path, text.read_utf8(path))
+
+
+def kind_of_text(path: Path, content: str) -> Kind:
+    """Return the kind of the file ``path``, which has ``content``."""
+    if content.startswith("#!"):
+        return Kind.PROGRAM
     if path.suffix == ".ini" or _SECTION.search(content.replace("\r", "\n")):
         return Kind.INI
     return Kind.PLUGIN if re.search(r"^plugin\s*:", content, re.MULTILINE) else Kind.YAML

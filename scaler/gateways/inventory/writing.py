@@ -26,28 +26,36 @@ if TYPE_CHECKING:
     File = YamlFile | IniFile
     # The groups of each moved host after the change.
     Wanted = Mapping[str, set[str]]
+    # Returns the name and more variables for a host that is not in the file yet.
+    NewEntry = Callable[[Host], tuple[str, Mapping[str, Any]]]
 
 
-def move(cluster: Cluster, hosts: Iterable[Host], group: str, *, write: bool = True) -> str:
+def move(
+    cluster: Cluster, hosts: Iterable[Host], group: str, *, write: bool = True, entry: NewEntry | None = None
+) -> str:
     """Move ``hosts`` from standby to ``group``; return the new digest. Without ``write``, only check the change.
 
     If etcd is stacked (runs on the masters), a new master is also added to the group etcd. Raises InputError if the
     file was changed since it was read, or if a host is on standby there without being written by its own name.
+    ``entry`` is for the inventory of another tool.
     """
-    hosts = list(hosts)
+    hosts, known = list(hosts), cluster.hosts()
     groups = [group, "etcd"] if group == "masters" and cluster.own_etcd else [group]
     masters, standby = cluster.group_name("masters"), cluster.group_name("standby")
 
     def change(file: File) -> Wanted:
         wanted = {}
         for host in hosts:
-            name = host.listed_as or host.name
+            name, variables = host.listed_as or host.name, _variables(cluster, host)
+            if entry and host.name not in known:
+                name, more = entry(host)
+                variables |= more
             _is_written(cluster, file, host, ["standby"])
             places = [_place(cluster, file, each) for each in groups]
             # A group with the child group masters gets the hosts from there.
             places = [place for place in places if masters not in file.keys((*place[:-1], "children"))]
             wanted[name] = file.groups_of(name) - {standby} | {place[-2] for place in places}
-            _join(file, name, _variables(host), places, standby)
+            _join(file, name, variables, places, standby)
         return wanted
 
     if all(host.name in _names(cluster, each) for host in hosts for each in groups) and not _editable(cluster):
@@ -122,8 +130,7 @@ def _edit(cluster: Cluster, change: Callable[[File], Wanted], by_hand: str, firs
         wanted = change(new)
     except YAMLError as e:
         raise _unsafe(path, by_hand) from e
-    before, after = old.outline(wanted), new.outline(wanted)
-    if {place: inside for place, inside in after.items() if inside or place in before} != before:
+    if not others_are_equal(old, new, wanted):
         raise _unsafe(path, by_hand)
     for name, groups in wanted.items():
         known = old.variables(name)
@@ -133,6 +140,12 @@ def _edit(cluster: Cluster, change: Callable[[File], Wanted], by_hand: str, firs
     if write:
         replace(path, result)
     return hashlib.sha256(result).hexdigest()
+
+
+def others_are_equal(old: File, new: File, names: Collection[str]) -> bool:
+    """Return whether two files mean the same, apart from the hosts ``names``."""
+    before, after = old.outline(names), new.outline(names)
+    return {place: inside for place, inside in after.items() if inside or place in before} == before
 
 
 def _unsafe(path: object, by_hand: str) -> InputError:
@@ -197,13 +210,16 @@ def _names(cluster: Cluster, group: str) -> set[str]:
 
 
 def _place(cluster: Cluster, file: File, group: str) -> Place:
-    """Return the place for the hosts of ``group``: the existing one, or a new one next to the other groups."""
-    name = cluster.group_name(group)
+    return place_of(file, cluster.group_name(group), map(cluster.group_name, GROUPS))
+
+
+def place_of(file: File, name: str, others: Iterable[str]) -> Place:
+    """Return the place for the hosts of the group ``name``: the existing one, or a new one next to the ``others``."""
     known = [place for place, _ in file.groups() if place[-1] == name]
     if known:
         return (*max(known, key=lambda place: ("hosts" in file.keys(place), len(file.keys(place)))), "hosts")
     # Groups are below 'all', or at the top level of the file.
-    top = any(cluster.group_name(each) in file.keys(()) for each in GROUPS) or not file.keys(("all",))
+    top = any(each in file.keys(()) for each in others) or not file.keys(("all",))
     return (name, "hosts") if top else ("all", "children", name, "hosts")
 
 
@@ -216,7 +232,13 @@ def _place_in(names: Sequence[str], name: str) -> int:
     return sum(other < natural(name) for other in there) if there == sorted(there) else len(there)
 
 
-def _variables(host: Host) -> dict[str, Any]:
-    given = host.connection.model_dump(mode="json", exclude_defaults=True)
+def _variables(cluster: Cluster, host: Host) -> dict[str, Any]:
+    connection = host.connection
+    given = connection.model_dump(mode="json", exclude_defaults=True)
+    # A default has to be written too if the host would get another value from a group.
+    others = [each.connection for each in cluster.hosts().values()]
+    for field in ("user", "port"):
+        if any(getattr(other, field) != getattr(connection, field) for other in others):
+            given[field] = getattr(connection, field)
     found = {connections.VARIABLES[field][0]: value for field, value in given.items()}
     return found | ({"node_ip": host.node_ip} if host.node_ip else {})

@@ -92,13 +92,14 @@ class YamlFile:
         """Return the entry of a host with ``values``."""
         return Entry.of(name, values)
 
-    def take(self, place: Place, name: str) -> Entry:
-        """Remove ``name`` from the map at ``place`` and return its entry."""
+    def take(self, place: Place, name: str, *, comments: bool = True) -> Entry:
+        """Remove ``name`` from the map at ``place``, with the ``comments`` above it, and return its entry."""
         node = self._node(place)
         number = self.keys(place).index(name)
         key, value = node.value[number]
         start, end = self._at(key.start_mark), self._end(key, value)
         first, after = self._span(key, value)
+        first = first if comments else key.start_mark.line
         inline = self._text[start:end]
         if _is_missing(value):
             inline = self._text[start : self._at(key.end_mark)] + ": "

@@ -1,0 +1,90 @@
+"""Recognise the installer that built a cluster, and record it in the inventory."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from scaler.adopt import files
+from scaler.adopt.model import Variable
+from scaler.app.installer import opened
+from scaler.drivers import installer as installers
+from scaler.drivers.installer import inventory
+from scaler.drivers.installer.compare import differences, summary
+from scaler.errors import InputError
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator, Sequence
+
+    from scaler.adopt.model import ClusterReading
+    from scaler.drivers.installer.base import Installer
+    from scaler.model.inventory import Cluster
+
+
+def recognised(seen: ClusterReading) -> Installer | None:
+    """Return the installer by what it left on the hosts and in the API."""
+    markers = {marker for host in seen.hosts for marker in host.facts.markers}
+    return installers.by_markers(markers, kubeadm=seen.api.kubeadm)
+
+
+def variables(seen: ClusterReading, path: Path | None) -> Iterator[Variable]:
+    """Yield the installer, and its inventory ``path``, which also shows an installer that left nothing on hosts."""
+    found = recognised(seen)
+    if path and not (found and found.groups):
+        found = installers.by_groups(inventory.read(path).groups)
+        if found is None or found.uses_kubeadm is not seen.api.kubeadm:
+            raise InputError(
+                f"--installer-inventory {path}: neither the hosts nor its groups show that kubeasz or kubespray built "
+                "this cluster",
+                hint="leave the option out; you can set installer and installer_inventory in the inventory afterwards",
+            )
+        yield Variable(name="installer", value=found.name, source=f"the groups in {path}")
+    elif found:
+        left = ((marker, host) for host in seen.hosts for marker in host.facts.markers if marker in found.markers)
+        places = (f"{marker.partition(':')[0]} on {host.name}" for marker, host in left)
+        yield Variable(name="installer", value=found.name, source=next(places, "ConfigMap kube-system/kubeadm-config"))
+    if path:
+        yield Variable(name="installer_inventory", value=str(path), source="--installer-inventory")
+
+
+def warnings(cluster: Cluster) -> Iterator[str]:
+    """Yield what to know about the installer's inventory; raises InputError if it is not that of ``cluster``."""
+    found = installers.of(cluster)
+    if found is None or not found.groups or installers.is_shared(cluster, found):
+        return
+    path = cluster.settings.installer_inventory
+    if path is None:
+        yield (
+            f"each change by scaler makes {found.name}'s inventory out of date, and prints the lines to change. To let "
+            "scaler edit the file, set installer_inventory to its path"
+        )
+        return
+    members = {role: getattr(cluster, role) for role in inventory.ROLES}
+    if lines := tuple(differences(opened(cluster, found, path), members, {})):
+        yield f"{path} does not match the cluster: {summary(lines)}"
+
+
+def record(cluster: Cluster, found: Sequence[Variable], progress: Callable[[str], None]) -> Cluster:
+    """Write an installer that the inventory lacks, or the path that the operator gave; return the changed cluster."""
+    new = {each.name: each for each in found if each.name in {"installer", "installer_inventory"}}
+    path = Path(str(new["installer_inventory"].value)) if "installer_inventory" in new else None
+    if not new or (cluster.settings.installer and path in {None, cluster.settings.installer_inventory}):
+        return cluster
+    name = str(new["installer"].value)
+    if path:
+        opened(cluster, installers.INSTALLERS[name], path)
+    if name == cluster.settings.installer:
+        del new["installer"]
+    values = " and ".join(f"{each.name}: {each.value}" for each in new.values())
+    try:
+        progress(f"wrote {values} to {files.set_variables(cluster.directory, new.values())}")
+    except InputError as e:
+        if path:
+            raise InputError(e.message, hint=f"set {values} by hand") from e
+        # A comparison must also work with an inventory that is read-only.
+        progress(f"warning: {e.message}; set {values} by hand")
+    settings = cluster.settings.model_copy(update={"installer": name, "installer_inventory": path})
+    changed = cluster.model_copy(update={"settings": settings})
+    for warning in warnings(changed):
+        progress(f"warning: {warning}")
+    return changed

@@ -1,0 +1,206 @@
+"""Keep the inventory of the installer that built a cluster up to date, or report the lines to change in it."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.drivers import installer as installers
+from scaler.drivers.installer import inventory
+from scaler.drivers.installer.base import Change
+from scaler.drivers.installer.update import Update, by_hand, usual_lines
+from scaler.engine import history
+from scaler.errors import InputError, ScalerError
+from scaler.plan.plan import Plan
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterator, Mapping, Sequence
+    from pathlib import Path
+
+    from scaler.app.session import Session
+    from scaler.drivers.installer.base import Installer
+    from scaler.drivers.installer.update import Line, State
+    from scaler.engine.events import Event
+    from scaler.model.inventory import Cluster, Host
+
+# After one of these steps a host has left or joined for good, even if a later one fails.
+_LEFT = {"member_removed", "nodes_deleted", "inventory_pruned"}
+_JOINED = {
+    "workers": {"nodes_opened", "inventory_written"},
+    "masters": {"balancers_updated", "inventory_written"},
+    "etcd": {"member_promoted", "inventory_written"},
+}
+_OWN_INVENTORY = {"inventory_written", "inventory_pruned"}
+
+
+def opened(cluster: Cluster, installer: Installer, path: Path) -> inventory.Inventory:
+    """Read the inventory ``path`` of ``installer``; raises InputError if it is not that of ``cluster``."""
+    found = inventory.Inventory(installer, inventory.read(path))
+    found.must_be_of(cluster.hosts().values())
+    return found
+
+
+class Tracker:
+    """An observer that learns which hosts a run changes, to update the installer's inventory when it ends."""
+
+    def __init__(self, session: Session, plan: Plan, installer: Installer) -> None:
+        self._session, self._plan, self._installer = session, plan, installer
+        self._cluster = session.cluster
+        self._shared = installers.is_shared(self._cluster, installer)
+        self._path = installers.path_of(self._cluster, installer)
+        self._completed: dict[str, set[str]] = {}
+        self._earlier = self._of_earlier_runs()
+
+    def hear(self, event: Event) -> None:
+        """Record the steps that succeed."""
+        for name in event.hosts if event.kind == "step-done" else ():
+            self._completed.setdefault(name, set()).add(event.step)
+
+    def planned(self) -> Update | None:
+        """Return what the plan will need; raises InputError if scaler is to edit the file, and could not."""
+        steps = dict[str, set[str]]()
+        for spec in self._plan.steps:
+            for name in spec.hosts:
+                steps.setdefault(name, set()).add(spec.step)
+        changes, path = self._changes(steps), self._path
+        if not changes:
+            return None
+        if path is None:
+            return self._without_file("planned", "this change makes its inventory out of date", changes)
+        wait = f"Do not run {self._installer.commands} until the change is complete"
+        if self._shared:
+            return self._update("planned", f"{path} is scaler's inventory too. {wait}.", changes)
+        try:
+            file = opened(self._cluster, self._installer, path)
+            lines, _ = file.changed(changes)
+            if lines:
+                file.must_be_writable()
+        except InputError as e:
+            raise InputError(
+                f"installer_inventory: {e.message}",
+                hint=f"{e.hint or 'correct the file or the variable'}; without the variable, scaler only prints the "
+                "lines to change; nothing was changed",
+            ) from e
+        message = f"scaler edits {path} at the end. {wait}:" if lines else f"{path} needs no change"
+        return self._update("planned", message, changes, lines)
+
+    def finish(self) -> Update | None:
+        """Edit the file for the hosts that changed, and return what was done or is left to do."""
+        changes, path = self._changes(self._completed), self._path
+        if not changes:
+            return None
+        if path is None:
+            return self._without_file("pending", "its inventory no longer matches the cluster", changes)
+        if self._shared:
+            return self._of_shared(path, changes)
+        lines = tuple(usual_lines(self._installer, changes))
+        try:
+            file = opened(self._cluster, self._installer, path)
+            lines, content = file.changed(changes)
+            if not lines:
+                return None if self._plan.empty else self._update("done", f"{path} needed no change", changes)
+            backup = file.write(content)
+        except (ScalerError, OSError) as e:
+            why = e.message if isinstance(e, ScalerError) else f"{e.filename or path}: {e.strerror}"
+            message = f"its inventory was not edited: {why}. {by_hand(self._installer, path)}"
+            return self._update("pending", message, changes, lines)
+        done = self._update("done", f"scaler edited {path}, and kept the old file as {backup.name}:", changes, lines)
+        return done.model_copy(update={"backup": str(backup)})
+
+    def _without_file(self, state: State, what: str, changes: Sequence[Change]) -> Update:
+        if not self._installer.groups:
+            return self._update(state, "it has no inventory to change", changes)
+        lines = tuple(usual_lines(self._installer, changes))
+        return self._update(state, f"{what}. {by_hand(self._installer, None)}", changes, lines)
+
+    def _of_shared(self, path: Path, changes: Sequence[Change]) -> Update:
+        """Return what is left to do in an inventory that the steps of the run have written."""
+        written = {name for name, steps in self._completed.items() if steps & _OWN_INVENTORY}
+        listed = {role: {host.name for host in getattr(self._cluster, role)} for role in inventory.ROLES}
+        stale = [
+            each.host.name
+            for each in changes
+            if each.host.name not in written and (each.host.name in listed[each.roles[0]]) is not each.joins
+        ]
+        if stale:
+            message = (
+                f"{path} is out of date for {', '.join(stale)}. Do not run {self._installer.commands} until the run is "
+                "complete: scaler runs resume"
+            )
+            return self._update("pending", message, changes)
+        try:
+            lines = tuple(opened(self._cluster, self._installer, path).corrections(changes))
+        except InputError:
+            # An inventory that is a directory or a program; the run has checked its groups.
+            lines = ()
+        if lines:
+            return self._update("pending", by_hand(self._installer, path), changes, lines)
+        return self._update("done", f"{path} is scaler's inventory too, and has the change", changes)
+
+    def _update(self, state: State, message: str, changes: Sequence[Change], lines: Sequence[Line] = ()) -> Update:
+        return Update(
+            name=self._installer.name,
+            state=state,
+            inventory=str(self._path or ""),
+            message=message,
+            lines=tuple(lines),
+            notes=tuple(self._installer.notes(changes, self._path)),
+        )
+
+    def _changes(self, steps: Mapping[str, Collection[str]]) -> list[Change]:
+        """Return the changes of the earlier runs, and those of this one once its hosts have completed ``steps``."""
+        # A host that is repaired does not join.
+        members = {host.name for host in getattr(self._cluster, self._plan.makes, ())}
+        own = (each for each in self._of_plan(self._plan, steps) if not (each.joins and each.host.name in members))
+        return list((self._earlier | {each.host.name: each for each in own}).values())
+
+    def _of_earlier_runs(self) -> dict[str, Change]:
+        """Return what the runs before changed for the hosts of this command, if the inventory may lack it.
+
+        A run that was killed neither edited the file nor printed the lines.
+        """
+        plan, named = self._plan, {self._plan.resumes, self._plan.rolls_back} - {""}
+        last = {
+            change.host.name: (run, change)
+            for run in (history.runs(self._cluster.name) if named or plan.present else ())
+            if isinstance(run.plan, Plan)
+            for change in self._of_plan(run.plan, run.completed)
+        }
+        return {
+            name: change
+            for name, (run, change) in last.items()
+            if run.name in named
+            or (name in plan.present and change.joins is not bool(plan.leaves) and (self._path or run.end is None))
+        }
+
+    def _of_plan(self, plan: Plan, steps: Mapping[str, Collection[str]]) -> Iterator[Change]:
+        """Yield the hosts of ``plan`` that have joined or left once they have completed ``steps``."""
+        cluster = self._cluster
+        for host in plan.hosts:
+            done = set(steps.get(host.name, ()))
+            if plan.leaving([host]):
+                roles = roles_of(cluster, plan.leaves) if done & _LEFT else ()
+                if "masters" in roles and (self._path or any(each.name == host.name for each in cluster.workers)):
+                    roles = (*roles, "workers")
+                if "masters" in roles and any(each.name == host.name for each in cluster.loadbalancers):
+                    roles = (*roles, "loadbalancers")
+            elif done & _JOINED.get(plan.makes, set()):
+                roles = roles_of(cluster, plan.makes)
+            else:
+                roles = ("etcd",) if "member_promoted" in done else ()
+            if roles:
+                yield self._change(plan, host, tuple(dict.fromkeys(roles)))
+
+    def _change(self, plan: Plan, host: Host, roles: tuple[str, ...]) -> Change:
+        joins, reference, user = not plan.leaving([host]), self._session.reference, host.connection.user
+        member = ""
+        if joins and "etcd" in roles:
+            member = reference.part(etcd=True).member_name(host) if reference else host.name
+        other_user = any(each.connection.user != user for each in self._cluster.masters[:1])
+        return Change(host, joins, roles, dead=host.name in plan.dead, member=member, user=user if other_user else "")
+
+
+def roles_of(cluster: Cluster, group: str) -> tuple[str, ...]:
+    """Return the roles of a host in ``group``."""
+    if group != "masters":
+        return (group,)
+    return (group, *("etcd",) * cluster.own_etcd, *("workers",) * cluster.settings.master_is_worker)

@@ -1,0 +1,82 @@
+"""What scaler has to know about an installer."""
+
+from __future__ import annotations
+
+from types import MappingProxyType
+from typing import TYPE_CHECKING, NamedTuple
+
+from scaler.gateways.inventory.ini_file import IniFile
+from scaler.gateways.ssh import SSH_PORT
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator, Mapping, Sequence
+    from pathlib import Path
+
+    from scaler.model.inventory import Host
+
+    Variables = Mapping[str, str | int]
+
+
+class Change(NamedTuple):
+    """A host that joins or leaves ``roles``, which are groups of scaler's inventory.
+
+    ``member`` is the name of its etcd member. ``user`` is its user for SSH, if the other hosts have another one.
+    """
+
+    host: Host
+    joins: bool
+    roles: tuple[str, ...]
+    dead: bool = False
+    member: str = ""
+    user: str = ""
+
+
+class Installer:
+    """A tool that builds clusters. One without ``groups`` has no inventory."""
+
+    name: str
+    uses_kubeadm = False
+    # What it leaves on hosts: a path, or PATH:TEXT for a file with that text.
+    markers: tuple[str, ...] = ()
+    # The names of the group for each role, today's first.
+    groups: Mapping[str, tuple[str, ...]] = MappingProxyType({})
+    # Groups that only its inventories have.
+    own_groups: frozenset[str] = frozenset()
+    # Groups that a host leaves with its last role.
+    cluster_groups: tuple[str, ...] = ()
+    # The variables with the name of a host's Node, and with its address in the cluster.
+    name_variable = ""
+    address_variables: tuple[str, ...] = ()
+    # Where its inventory usually is, and what does harm while that is out of date.
+    usual_path = ""
+    commands = ""
+    # How to add and remove masters, if scaler cannot.
+    control_plane = ""
+
+    def entry(self, change: Change) -> tuple[str, Variables]:
+        """Return the name and the variables of a host in the inventory."""
+        port = change.host.connection.port
+        login: dict[str, str | int] = {} if port == SSH_PORT else {"ansible_port": port}
+        return change.host.name, login | ({"ansible_user": change.user} if change.user else {})
+
+    def ini_line(self, name: str, variables: Variables) -> str:
+        """Return the line of a host in INI format."""
+        return IniFile("").entry(name, variables).lines[0]
+
+    def node_name(self, written: str) -> str:
+        """Return the name of the Node for the value of ``name_variable``."""
+        return written.lower()
+
+    def notes(self, changes: Sequence[Change], path: Path | None) -> Iterator[str]:
+        """Yield what else the operator has to know after ``changes``; ``path`` is the inventory, if it is known."""
+        raise NotImplementedError
+
+
+def hosts(changes: Iterable[Change], *roles: str, joins: bool) -> list[Host]:
+    """Return the hosts that join, or else leave, one of ``roles``."""
+    return [each.host for each in changes if each.joins is joins and set(roles) & set(each.roles)]
+
+
+def names(some: Iterable[Host]) -> str:
+    """Return the names of hosts for a message."""
+    return ", ".join(host.name for host in some)

@@ -1,0 +1,40 @@
+"""Compare the inventory of an installer with the hosts of the cluster."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.drivers.installer.base import Change
+from scaler.drivers.installer.inventory import ROLES
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping, Sequence
+
+    from scaler.drivers.installer.inventory import Inventory
+    from scaler.drivers.installer.update import Line
+    from scaler.model.inventory import Host
+
+# More lines are only counted.
+_SHOWN = 12
+
+
+def differences(
+    file: Inventory, members: Mapping[str, Sequence[Host]], possible: Mapping[str, Sequence[Host]]
+) -> Iterator[Line]:
+    """Yield the lines to change so that ``file`` has the ``members`` of each role; ``possible`` ones may stay."""
+    listed = {role: set(file.hosts(role)) for role in ROLES}
+    # A master is a node whether or not it is among the workers, and scaler may not know that a node is a master.
+    listed["workers"] |= listed["masters"]
+    for role in ROLES:
+        allowed = [*members[role], *possible.get(role, ()), *(members["masters"] if role == "workers" else ())]
+        names = {file.find(host) for host in allowed}
+        yield from (file.line(role, name) for name in file.hosts(role) if name not in names)
+        for host in members[role]:
+            if file.find(host) not in listed[role]:
+                yield file.missing(role, Change(host, joins=True, roles=(role,)))
+
+
+def summary(lines: Sequence[Line]) -> str:
+    """Return ``lines`` as one line of text."""
+    more = [f"and {len(lines) - _SHOWN} more"] if len(lines) > _SHOWN else []
+    return "; ".join([*(each.text() for each in lines[:_SHOWN]), *more])

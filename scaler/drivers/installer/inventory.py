@@ -1,0 +1,286 @@
+"""Read the inventory of an installer, and add or delete the lines of hosts; all other bytes stay."""
+
+from __future__ import annotations
+
+import os
+import stat
+from typing import TYPE_CHECKING, NamedTuple
+
+from yaml import YAMLError
+
+from scaler.drivers.installer.update import Line
+from scaler.errors import InputError
+from scaler.gateways import text
+from scaler.gateways.files import replace, write_atomically
+from scaler.gateways.inventory import limits, ranges, sources, writing
+from scaler.gateways.inventory.entries import Entries
+from scaler.gateways.inventory.ini_file import IniFile
+from scaler.gateways.inventory.yaml_file import Entry, YamlFile, hosts_of
+from scaler.model.names import canonical, is_address
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator, Sequence
+    from pathlib import Path
+
+    from scaler.drivers.installer.base import Change, Installer, Variables
+    from scaler.gateways.inventory.writing import File
+    from scaler.model.inventory import Host
+
+ROLES = ("masters", "etcd", "workers")
+# Where a host is only defined.
+_DEFINITIONS = ("all", "ungrouped")
+# Ansible skips files with this ending if it reads the whole directory.
+_BACKUP = ".scaler.bak"
+# Other variables of a host are never printed: they can be passwords.
+_SHOWN = ("k8s_nodename", "ansible_host", "ip", "ip6", "etcd_member_name", "ansible_port", "ansible_user")
+
+
+class Document(NamedTuple):
+    """An inventory as it was read. Bytes of ``content`` that are not UTF-8, as in old comments, are surrogates."""
+
+    path: Path
+    content: str
+    ini: bool
+    entries: Entries
+
+    @property
+    def groups(self) -> set[str]:
+        """The names of all groups."""
+        return {place[-1] for place, _ in self.file().groups()}
+
+    def file(self) -> File:
+        """Return the text for editing."""
+        return IniFile(self.content) if self.ini else YamlFile(self.content)
+
+
+def read(path: Path) -> Document:
+    """Read the inventory ``path``; raises InputError if it is not one file in INI format or YAML."""
+    try:
+        if not stat.S_ISREG(path.stat().st_mode):
+            raise InputError(f"{path} is not a file", hint="name the file that has the hosts")
+        data = text.read_bytes(path)
+        content = data.decode(errors="surrogateescape")
+        kind = sources.kind_of_text(path, content.removeprefix("\ufeff"))
+        ini = kind is sources.Kind.INI
+        plain = content if ini and text.encoding_of(data).startswith("utf-8") else text.read_utf8(path)
+    except OSError as e:
+        raise InputError(f"{path}: {e.strerror}") from e
+    if kind not in {sources.Kind.INI, sources.Kind.YAML}:
+        raise InputError(f"{path} is {kind.value}, which scaler cannot edit")
+    entries = Entries()
+    (entries.add_ini if ini else entries.add_yaml)(path, plain)
+    return Document(path, content, ini, entries)
+
+
+class Inventory:
+    """The hosts in the inventory of ``installer``, and their roles."""
+
+    def __init__(self, installer: Installer, document: Document) -> None:
+        self.installer, self.path, self._document = installer, document.path, document
+        self._members = limits.members(document.entries)
+        self._variables: dict[str, dict[str, str]] = {}
+        # The groups that hosts have by a range which cannot be split, like rack[a:f].
+        self._in_ranges: dict[str, set[str]] = {}
+        for entry in document.entries.hosts:
+            # Expressions are not evaluated.
+            literal = {each.name: each.text for each in entry.variables if each.text and "{{" not in each.text}
+            plain = set(hosts_of(entry.pattern))
+            for name in ranges.expand(entry.pattern):
+                self._variables.setdefault(name, {}).update(literal)
+                if name not in plain:
+                    self._in_ranges.setdefault(name, set()).add(entry.group)
+        self._by_address = {address: name for name in self._variables if (address := self.address(name))}
+        self._by_node = {self.node_name(name): name for name in self._variables}
+        self._by_target = {self._target(name): name for name in self._variables}
+
+    def hosts(self, role: str) -> list[str]:
+        """Return the hosts with ``role``, by their names in the file."""
+        found = set[str]().union(*(self._members.get(group, ()) for group in self.installer.groups.get(role, ())))
+        return [name for name in self._variables if name in found]
+
+    def address(self, name: str) -> str:
+        """Return the address in the cluster of the host ``name``; empty if the file does not have it."""
+        given = (self._variables[name].get(variable, "") for variable in self.installer.address_variables)
+        return next((canonical(each) for each in (*given, name) if is_address(each)), "")
+
+    def node_name(self, name: str) -> str:
+        """Return the name of the Node of the host ``name``."""
+        return self.installer.node_name(self._variables[name].get(self.installer.name_variable, name).strip("\"'"))
+
+    def find(self, host: Host) -> str:
+        """Return the name of ``host`` in the file; empty if it is not there. The address counts before the name."""
+        others = (self._by_node.get(host.name), *map(self._by_target.get, (host.connection.address, host.address)))
+        return self._by_address.get(host.address) or next((n for n in others if n and not self.address(n)), "")
+
+    def must_be_of(self, hosts: Iterable[Host]) -> None:
+        """Raise InputError unless the file has masters, and one of ``hosts`` by more than its name."""
+        if not self.hosts("masters"):
+            group = self.installer.groups["masters"][0]
+            raise InputError(f"{self.path} is not an inventory of {self.installer.name}: it has no hosts in [{group}]")
+        for host in hosts:
+            name = self.find(host)
+            if name and (
+                self.address(name) or not is_address(self._target(name)) or self._target(name) in host.aliases
+            ):
+                return
+        raise InputError(f"{self.path} is the inventory of another cluster: none of its addresses is in this one")
+
+    def line(self, role: str, name: str) -> Line:
+        """Return the line to delete for the host ``name`` with ``role``."""
+        return self._line(self._group(role), name, self._variables[name], joins=False)
+
+    def missing(self, role: str, change: Change) -> Line:
+        """Return the line to add for a host that lacks ``role``."""
+        name, variables = self._entry(change)
+        return self._line(self._group(role), name, variables, joins=True)
+
+    def changed(self, changes: Sequence[Change]) -> tuple[tuple[Line, ...], str]:
+        """Return the lines that ``changes`` need, and the text with them; raises InputError if that is not safe."""
+        old, new = self._document.file(), self._document.file()
+        try:
+            lines = tuple(line for each in changes for line in (self._add if each.joins else self._delete)(new, each))
+            safe = writing.others_are_equal(old, new, {line.host for line in lines})
+        except YAMLError:
+            safe = False
+        if not safe:
+            raise InputError(f"{self.path} cannot be changed without changing other hosts")
+        return lines, str(new)
+
+    def corrections(self, changes: Sequence[Change]) -> Iterator[Line]:
+        """Yield the lines that ``changes`` still need, also for a host with a name that the installer cannot use."""
+        for change in changes:
+            name, (usual, variables) = self.find(change.host), self.installer.entry(change)
+            if change.joins and name and is_address(usual) and name != usual:
+                for role in change.roles:
+                    yield self.line(role, name)
+                    yield self._line(self._group(role), usual, variables, joins=True)
+            elif change.joins:
+                yield from (self.missing(role, change) for role in change.roles if name not in self.hosts(role))
+
+    def must_be_writable(self) -> None:
+        """Raise InputError if this process cannot replace the file."""
+        path = self.path.resolve()
+        if not os.access(path.parent, os.W_OK):
+            raise InputError(
+                f"{path.parent} is not writable, so {path.name} cannot be changed",
+                hint="allow this user to write there, and install scaler's jobs and services again",
+            )
+
+    def write(self, content: str) -> Path:
+        """Replace the file with ``content``; return the copy of what it had."""
+        path, old = self.path.resolve(), self._document.content.encode(errors="surrogateescape")
+        backup, known = path.with_name(path.name + _BACKUP), path.stat()
+        write_atomically(backup, old, mode=stat.S_IMODE(known.st_mode), owner=(known.st_uid, known.st_gid))
+        if path.read_bytes() != old:
+            raise InputError(f"{self.path} was changed after it was read")
+        replace(path, content.encode(errors="surrogateescape"))
+        return backup
+
+    def _add(self, file: File, change: Change) -> Iterator[Line]:
+        """Add a host at the end of its groups; its first line has the variables."""
+        self._must_not_conflict(change)
+        name, variables = self._entry(change)
+        had = self._roles(file, name)
+        defined = [] if self._groups_of(file, name) else self._definitions()
+        for role in (*defined, *change.roles):
+            # With [etcd:children], a host can get one role with another.
+            if role not in self._roles(file, name):
+                group = role if role in defined else self._group(role)
+                entry = Entry([self.installer.ini_line(name, variables)], "")
+                place = writing.place_of(file, group, self.installer.groups["masters"])
+                file.put(place, entry if self._document.ini else file.entry(name, variables))
+                yield self._line(group, name, variables, joins=True)
+                variables = {}
+        if extra := self._roles(file, name) - had - {*change.roles, "workers"}:
+            raise InputError(f"{self.path}: {name} would also be in [{self._group(min(extra))}], through a child group")
+
+    def _delete(self, file: File, change: Change) -> Iterator[Line]:
+        """Delete a host from its groups, and its definition if it is in no other group."""
+        if not (name := self.find(change.host)):
+            return
+        stays = set() if change.dead else self._roles(file, name) - set(change.roles)
+        groups = self._with_children(group for role in change.roles for group in self.installer.groups.get(role, ()))
+        if not stays:
+            groups |= self._with_children(self.installer.cluster_groups)
+        if change.dead or self._groups_of(file, name) <= {*groups, *_DEFINITIONS}:
+            groups = self._groups_of(file, name)
+        file.split(name, groups)
+        while place := next((each for each in file.places(name) if each[-2] in groups), None):
+            own = file.keys((*place, name))
+            yield self._line(place[-2], name, {k: v for k, v in self._variables[name].items() if k in own}, joins=False)
+            kept = next((each for each in file.places(name) if each[-2] not in groups), None)
+            if kept and set(own) - {self.installer.name_variable, *file.keys((*kept, name))}:
+                file.merge(name, place, kept)
+            else:
+                file.take(place, name, comments=False)
+        if self._roles(file, name) != stays:
+            raise InputError(
+                f"{self.path}: {name} is in a range or a child group that it cannot leave alone",
+                hint="write the hosts of that range or group one by one",
+            )
+
+    def _must_not_conflict(self, change: Change) -> None:
+        host, name = change.host, self.find(change.host)
+        other = self._by_node.get(host.name, name)
+        named = name and change.roles != ("etcd",) and self.installer.name_variable in self._variables[name]
+        if other != name or (not name and host.name in self._variables):
+            other = other or host.name
+        elif not (named or (name and not is_address(name))) or self.node_name(name) == host.name:
+            return
+        raise InputError(
+            f"{self.path} has {self.node_name(other)} at {self.address(other) or self._target(other)}, "
+            f"but {host.name} joins with {host.address}",
+            hint="correct or delete that line",
+        )
+
+    def _entry(self, change: Change) -> tuple[str, Variables]:
+        """Return the name of a host that joins, and the variables that the file lacks for it."""
+        name, variables = self.installer.entry(change)
+        if known := self.find(change.host):
+            needed = {self.installer.name_variable, "etcd_member_name"} - self._variables[known].keys()
+            return known, {key: value for key, value in variables.items() if key in needed}
+        return name, variables
+
+    def _line(self, group: str, name: str, variables: Variables, *, joins: bool) -> Line:
+        shown = {key: value for key, value in variables.items() if key in _SHOWN}
+        if self._document.ini:
+            # A port is read as text, and is written without quotes.
+            port = str(shown.get("ansible_port", ""))
+            line = self.installer.ini_line(name, shown | ({"ansible_port": int(port)} if port.isdigit() else {}))
+        else:
+            line = Entry.of(name, shown).lines[0]
+        return Line(action="add" if joins else "delete", group=group, host=name, line=line)
+
+    def _target(self, name: str) -> str:
+        variables = self._variables[name]
+        return canonical(variables.get("ansible_host") or variables.get("ansible_ssh_host") or name)
+
+    def _groups_of(self, file: File, name: str) -> set[str]:
+        return file.groups_of(name) | self._in_ranges.get(name, set())
+
+    def _roles(self, file: File, name: str) -> set[str]:
+        groups = self._groups_of(file, name)
+        return {role for role in ROLES if groups & self._with_children(self.installer.groups[role])}
+
+    def _with_children(self, groups: Iterable[str]) -> set[str]:
+        found = set(groups)
+        while more := {child.name for child in self._document.entries.children if child.parent in found} - found:
+            found |= more
+        return found
+
+    def _definitions(self) -> list[str]:
+        """Return the group in which the hosts of the cluster have their variables, if that is none of their roles."""
+        members = {name for role in ROLES for name in self.hosts(role)}
+        found = (each for each in self._document.entries.hosts if each.group in _DEFINITIONS)
+        return [each.group for each in found if members.intersection(ranges.expand(each.pattern))][:1]
+
+    def _group(self, role: str) -> str:
+        """Return the group in which a new host with ``role`` is written."""
+        names = self.installer.groups[role]
+        written = [entry.group for entry in self._document.entries.hosts]
+        # The hosts of a group come before those of its children, and a new master must not be the first.
+        inner = self._with_children(names) if role == "masters" else names
+        if found := next((group for group in reversed(written) if group in inner), None):
+            return found
+        old = self.installer.groups["masters"][0] not in self._document.groups
+        return next((name for name in names if name in self._document.groups), names[-1 if old else 0])

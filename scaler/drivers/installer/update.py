@@ -1,0 +1,63 @@
+"""What has to change in the inventory of an installer, as data and as text."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Literal
+
+from scaler.model.base import Value
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
+    from pathlib import Path
+
+    from scaler.drivers.installer.base import Change, Installer
+
+# planned: the cluster has not changed yet. pending: the operator has to make the changes. done: the file has them.
+State = Literal["planned", "pending", "done"]
+
+
+class Line(Value):
+    """The ``line`` of a ``host`` in a ``group`` of the inventory, without variables that could be secret."""
+
+    action: Literal["add", "delete"]
+    group: str
+    host: str
+    line: str
+
+    def text(self, *, done: bool = False) -> str:
+        """Return the line with what is to be done with it, or what was ``done``."""
+        words = {"add": ("add to", "added to"), "delete": ("delete from", "deleted from")}[self.action]
+        return f"{words[done]} [{self.group}]: {self.line}"
+
+
+class Update(Value):
+    """What a change means for the installer ``name``; ``inventory`` is empty if scaler does not know the file."""
+
+    name: str
+    state: State
+    inventory: str = ""
+    backup: str = ""
+    message: str
+    lines: tuple[Line, ...] = ()
+    notes: tuple[str, ...] = ()
+
+    @property
+    def text(self) -> str:
+        """The message, with the lines and the notes below it."""
+        return "\n  ".join([self.message, *(each.text(done=self.state == "done") for each in self.lines), *self.notes])
+
+
+def usual_lines(installer: Installer, changes: Iterable[Change]) -> Iterator[Line]:
+    """Yield the lines for an inventory that scaler cannot read, as they are in the installer's examples."""
+    for change in changes:
+        name, variables = installer.entry(change)
+        for number, role in enumerate(role for role in change.roles if role in installer.groups):
+            line = installer.ini_line(name, {} if number else variables)
+            yield Line(
+                action="add" if change.joins else "delete", group=installer.groups[role][0], host=name, line=line
+            )
+
+
+def by_hand(installer: Installer, path: Path | None) -> str:
+    """Return the sentence before lines that the operator has to change."""
+    return f"Do not run {installer.commands} until you have made these changes in {path or installer.usual_path}:"

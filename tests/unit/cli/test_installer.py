@@ -1,0 +1,380 @@
+"""Each change reports, or makes, the changes that the inventory of the cluster's installer needs."""
+
+from __future__ import annotations
+
+import json
+import os
+import signal
+from contextlib import contextmanager, nullcontext
+from typing import TYPE_CHECKING, Any
+
+import pytest
+from typer.testing import CliRunner
+
+from scaler.app import add_node
+from scaler.app import session as sessions
+from scaler.cli.main import app
+from scaler.engine import history
+from scaler.errors import ScalerError
+from scaler.gateways import inventory
+from scaler.steps import restart_api_servers, write_inventory
+from tests.fakes import context
+from tests.fakes.control_plane import FakeControlPlane
+from tests.fakes.leaving import inhabit
+from tests.fakes.playbooks import Placed
+from tests.fakes.session import session
+from tests.unit.engine.test_resume import KilledError
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+    from pathlib import Path
+
+    from typer.testing import Result
+
+    from scaler.engine.events import Event
+    from scaler.model.inventory import Cluster
+    from tests.fakes.session import FakeSession
+
+NEW = context.hosts("n1", "n2")
+N1, N2 = (f"{host.address} k8s_nodename='{host.name}'" for host in NEW)
+KUBEASZ = """\
+[etcd]
+10.0.0.1
+
+# masters
+[kube_master]
+10.0.0.1 k8s_nodename='m1'
+
+[kube_node]
+# rack 1
+10.0.0.2 k8s_nodename='w1' ansible_ssh_pass=hunter2
+
+[harbor]
+#10.0.0.8 NEW_INSTALL=false
+
+[all:vars]
+k8s_nodename=''
+"""
+WITH_N1 = KUBEASZ.replace("hunter2\n", f"hunter2\n{N1}\n")
+
+
+def with_settings(cluster: Cluster, **settings: Any) -> Cluster:
+    return cluster.model_copy(update={"settings": cluster.settings.model_copy(update=settings)})
+
+
+def use(live: FakeSession, installer: str, path: Path | None = None) -> None:
+    live.cluster = with_settings(live.cluster, installer=installer, installer_inventory=path)
+
+
+@pytest.fixture
+def live(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeSession:
+    made = session(tmp_path, NEW, standby=NEW, workers=(context.host("w1", 2),))
+    hosts = made.cluster.hosts()
+
+    @contextmanager
+    def opened(_: Cluster) -> Iterator[FakeSession]:
+        made.clock.sleep(1)
+        path = made.cluster.hosts_file
+        before, _, after = path.read_text().partition("standby")
+        workers = tuple(host for name, host in hosts.items() if name != "m1" and name in before)
+        standby = tuple(host for name, host in hosts.items() if name in after)
+        update = {"hosts_digest": inventory.digest(path), "workers": workers, "standby": standby}
+        made.cluster = made.cluster.model_copy(update=update)
+        yield made
+
+    monkeypatch.setenv("SCALER_STATE_DIR", str(tmp_path / "state"))
+    monkeypatch.setattr(sessions, "read_cluster", lambda _: made.cluster)
+    monkeypatch.setattr(sessions, "opened", opened)
+    use(made, "kubeasz")
+    return made
+
+
+@pytest.fixture
+def file(tmp_path: Path) -> Path:
+    path = tmp_path / "kubeasz" / "clusters" / "prod" / "hosts"
+    path.parent.mkdir(parents=True)
+    path.write_text(KUBEASZ)
+    return path
+
+
+def invoked(*argv: str) -> Result:
+    return CliRunner().invoke(app, [*argv, "--cluster", "prod"])
+
+
+def data(*argv: str, exit_code: int = 0) -> dict[str, Any]:
+    result = invoked(*argv, "--output", "json")
+    assert result.exit_code == exit_code, result.output[-2000:]
+    found: dict[str, Any] = json.loads(result.stdout)["data"]
+    return found
+
+
+def lines(found: dict[str, Any]) -> list[tuple[str, str, str]]:
+    return [(each["action"], each["group"], each["line"]) for each in found.get("installer", {}).get("lines", ())]
+
+
+def before_step(monkeypatch: pytest.MonkeyPatch, step: Any, act: Callable[[], object]) -> None:
+    apply = step.apply
+    monkeypatch.setattr(step, "apply", lambda *arguments: (act(), apply(*arguments))[1])
+
+
+class KillAfter:
+    """Ends the process when ``step`` is done, as kill -9 does."""
+
+    def __init__(self, step: str) -> None:
+        self._step = step
+
+    def hear(self, event: Event) -> None:
+        if (event.kind, event.step) == ("step-done", self._step):
+            raise KilledError
+
+
+def killed(live: FakeSession, step: str) -> str:
+    plan = add_node.prepare(live, NEW[:1], keep_going=False, progress=lambda _: None).plan
+    with pytest.raises(KilledError):
+        live.run(plan, [KillAfter(step)])
+    return history.runs("prod")[-1].name
+
+
+@pytest.mark.usefixtures("live")
+def test_the_plan_and_the_result_have_the_lines_and_what_not_to_run() -> None:
+    for option, label in (("--plan", "warning: kubeasz: "), ("--yes", "later: kubeasz: ")):
+        text = invoked("add-node", "n1", option).stdout.rpartition(label)[2]
+        assert "Do not run ezctl" in text
+        assert f"\n  add to [kube_node]: {N1}\n" in text
+        assert "removes rotateCertificates on n1" in text
+
+
+@pytest.mark.usefixtures("live")
+def test_programs_get_the_lines_as_data_and_as_text() -> None:
+    planned, done = data("scale", "--workers", "+1", "--plan"), data("scale", "--workers", "+1", "--yes")
+    assert lines(planned) == lines(done) == [("add", "kube_node", N1)]
+    assert (planned["installer"]["state"], done["installer"]["state"]) == ("planned", "pending")
+    assert N1 in planned["warnings"][-1]
+    assert (planned["later"], N1 in done["later"]["kubeasz"]) == ({}, True)
+
+
+@pytest.mark.parametrize("installer", ["", "none"])
+def test_a_cluster_without_an_installer_gets_no_lines(live: FakeSession, installer: str) -> None:
+    use(live, installer)
+    found = data("add-node", "n1", "--yes")
+    assert ("installer" in found, found["later"]) == (False, {})
+
+
+def test_a_partial_success_names_only_the_host_that_joined(live: FakeSession) -> None:
+    live.kubelets.ready = lambda name, _: name != "n2"
+    assert lines(data("add-node", "n1", "n2", "--yes", exit_code=2)) == [("add", "kube_node", N1)]
+
+
+def test_a_failure_that_was_rolled_back_leaves_the_file(live: FakeSession, file: Path) -> None:
+    use(live, "kubeasz", file)
+    live.kubelets.ready = lambda name, _: name != "n1"
+    assert "installer" not in data("add-node", "n1", "--yes", exit_code=9)
+    assert [(each.name, each.read_text()) for each in file.parent.iterdir()] == [("hosts", KUBEASZ)]
+
+
+def test_the_file_is_edited_after_the_change_and_a_copy_is_kept(live: FakeSession, file: Path) -> None:
+    use(live, "kubeasz", file)
+    file.chmod(0o640)
+    assert lines(data("add-node", "n1", "--plan")) == [("add", "kube_node", N1)]
+    assert file.read_text() == KUBEASZ
+    assert data("add-node", "n1", "--yes")["installer"]["state"] == "done"
+    assert "installer" not in data("add-node", "n1", "--yes")
+    backup = file.with_name("hosts.scaler.bak")
+    assert (file.read_text(), backup.read_text()) == (WITH_N1, KUBEASZ)
+    assert {each.stat().st_mode & 0o777 for each in (file, backup)} == {0o640}
+
+
+def test_a_removal_keeps_the_comment_and_prints_no_password(live: FakeSession, file: Path, tmp_path: Path) -> None:
+    live.fakes.kube.delete("nodes", ["w1"])
+    inhabit(live.fakes, tmp_path, "w1")
+    live.fakes.playbooks.hosts["w1"] = Placed()
+    use(live, "kubeasz", file)
+    result = invoked("remove-node", "w1", "--yes")
+    assert "deleted from [kube_node]: 10.0.0.2 k8s_nodename='w1'\n" in result.stdout, result.output
+    assert "hunter2" not in result.output
+    assert "[kube_node]\n# rack 1\n\n[harbor]" in file.read_text()
+
+
+@pytest.mark.parametrize(
+    ("text", "why"),
+    [
+        (None, "No such file"),
+        (KUBEASZ.replace("10.0.0.", "10.9.9."), "another cluster"),
+        ("[web]\n10.0.0.1\n", "no hosts in [kube_master]"),
+        (KUBEASZ.replace("# rack 1", "10.0.0.77 k8s_nodename='n1'"), "has n1 at 10.0.0.77"),
+        (KUBEASZ.replace("# rack 1", N1.replace("n1", "old")), "has old at"),
+    ],
+)
+def test_a_wrong_file_is_refused_before_any_change(live: FakeSession, file: Path, text: str | None, why: str) -> None:
+    use(live, "kubeasz", file)
+    file.write_text(text) if text else file.unlink()
+    assert why in invoked("add-node", "n1", "--plan").stderr
+    result = invoked("add-node", "n1", "--yes")
+    assert (result.exit_code, why in result.stderr) == (3, True), result.output
+    assert "n1" not in live.fakes.kube.of("Node")
+
+
+def test_a_failed_edit_prints_the_lines_and_the_same_command_makes_it(
+    live: FakeSession, file: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    use(live, "kubeasz", file)
+    before_step(monkeypatch, write_inventory.STEP, file.unlink)
+    found = data("add-node", "n1", "--yes")
+    assert lines(found) == [("add", "kube_node", N1)]
+    assert "was not edited" in found["later"]["kubeasz"]
+    file.write_text(KUBEASZ)
+    data("add-node", "n1", "--yes")
+    assert file.read_text() == WITH_N1
+
+
+def test_an_edit_during_the_run_is_kept(live: FakeSession, file: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    use(live, "kubeasz", file)
+    before_step(monkeypatch, write_inventory.STEP, lambda: file.write_text(f"# new\n{KUBEASZ}"))
+    data("add-node", "n1", "--yes")
+    assert file.read_text() == f"# new\n{WITH_N1}"
+
+
+@pytest.mark.parametrize("step", ["nodes_opened", "inventory_written"])
+@pytest.mark.parametrize(("command", "exit_code"), [("resume", 0), ("rollback", 9), ("again", 0)])
+def test_the_command_after_a_killed_run_reports_its_hosts(
+    live: FakeSession, step: str, command: str, exit_code: int
+) -> None:
+    run = killed(live, step)
+    argv = ["add-node", "n1"] if command == "again" else ["runs", command, run]
+    assert lines(data(*argv, "--yes", exit_code=exit_code)) == [("add", "kube_node", N1)]
+
+
+def test_a_host_that_is_rolled_back_needs_no_line(live: FakeSession) -> None:
+    assert "installer" not in data("runs", "rollback", killed(live, "kubelet_joined"), "--yes")
+
+
+def test_kubespray_gets_its_own_lines(live: FakeSession) -> None:
+    use(live, "kubespray")
+    found, address = data("add-node", "n1", "--yes"), NEW[0].address
+    assert lines(found) == [("add", "kube_node", f"n1 ansible_host={address} ip={address}")]
+    assert "Do not run cluster.yml" in found["later"]["kubespray"]
+    assert f"n1: {{ansible_host: {address}, ip: {address}}}" in found["later"]["kubespray"]
+
+
+def test_kubeadm_has_no_lines_but_its_upgrade(live: FakeSession) -> None:
+    use(live, "kubeadm")
+    found = data("add-node", "n1", "--yes")
+    assert "kubeadm upgrade node" in found["later"].get("kubeadm", "")
+    assert lines(found) == []
+
+
+def run_directly_on(live: FakeSession, monkeypatch: pytest.MonkeyPatch, file: Path, **hosts: Any) -> None:
+    names = {"masters": "kube_master", "workers": "kube_node"}
+    update = {"hosts_file": file, "hosts_digest": inventory.digest(file), "group_names": names, **hosts}
+    live.cluster = with_settings(live.cluster, installer="").model_copy(update=update)
+    monkeypatch.setattr(sessions, "opened", lambda _: nullcontext(live))
+
+
+def test_in_the_installers_own_file_a_new_host_is_written_by_its_address(
+    live: FakeSession, file: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    run_directly_on(live, monkeypatch, file, standby=())
+    found = data("add-node", NEW[0].address, "--name", "n1", "--yes")
+    added = set(file.read_text().splitlines()) - set(KUBEASZ.splitlines())
+    assert added == {f"{NEW[0].address} ansible_host={NEW[0].address} k8s_nodename=n1"}
+    assert (found["installer"]["state"], lines(found)) == ("done", [])
+    assert [each.name for each in file.parent.iterdir()] == ["hosts"]
+
+
+def test_in_the_installers_own_file_a_name_that_it_cannot_use_is_reported(
+    live: FakeSession, file: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    line = f"n1 ansible_host={NEW[0].address}"
+    file.write_text(f"{KUBEASZ}[standby]\n{line}\n")
+    run_directly_on(live, monkeypatch, file, standby=NEW[:1])
+    assert lines(data("add-node", "n1", "--yes")) == [("delete", "kube_node", line), ("add", "kube_node", N1)]
+
+
+class Masters:
+    """A control plane whose installer has an inventory."""
+
+    def __init__(self, directory: Path, monkeypatch: pytest.MonkeyPatch, *new: str, **more: Any) -> None:
+        self.plane = FakeControlPlane(directory, *new, **more)
+        self.settings: dict[str, Any] = {"installer": "kubeasz", "installer_inventory": None}
+        monkeypatch.setenv("SCALER_STATE_DIR", str(directory / "state"))
+        monkeypatch.setattr(sessions, "read_cluster", lambda _: self._session().cluster)
+        monkeypatch.setattr(sessions, "opened", lambda _: nullcontext(self._session()))
+
+    def _session(self) -> FakeSession:
+        made = self.plane.session()
+        made.cluster = with_settings(made.cluster, **self.settings)
+        return made
+
+
+def master(action: str, number: int) -> list[tuple[str, str, str]]:
+    address = f"10.0.0.{number}"
+    return [(action, "kube_master", f"{address} k8s_nodename='m{number}'"), (action, "etcd", address)]
+
+
+def test_masters_join_and_leave_two_groups_and_the_kubeconfig_is_named(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    Masters(tmp_path, monkeypatch, "m2", "m3")
+    assert lines(data("add-master", "m2", "m3", "--yes")) == master("add", 2) + master("add", 3)
+    found = data("remove-master", "m1", "--allow-even", "--yes")
+    assert lines(found) == master("delete", 1)
+    assert "roles/deploy/deploy.yml -t create_kctl_cfg" in found["later"]["kubeasz"]
+
+
+def test_a_replacement_edits_both_hosts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, file: Path) -> None:
+    file.write_text("[etcd]\n10.0.0.[1:3]\n[kube_master]\n10.0.0.[1:3]\n[kube_node]\n10.0.0.1\n10.0.0.41\n")
+    Masters(tmp_path, monkeypatch, "m4", masters=3).settings["installer_inventory"] = file
+    found = data("replace-master", "m1", "m4", "--yes")
+    assert file.read_text() == (
+        "[etcd]\n10.0.0.[2:3]\n10.0.0.4\n[kube_master]\n10.0.0.[2:3]\n10.0.0.4 k8s_nodename='m4'\n"
+        "[kube_node]\n10.0.0.41\n"
+    )
+    assert f"-i {file} {tmp_path}/kubeasz/roles/deploy/deploy.yml" in found["later"]["kubeasz"]
+
+
+def test_etcd_members_have_only_a_line_in_etcd(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    there = Masters(tmp_path, monkeypatch, "e2", "e3", etcd=1)
+    assert lines(data("add-etcd", "e2", "e3", "--yes")) == [("add", "etcd", "10.0.0.32"), ("add", "etcd", "10.0.0.33")]
+    there.settings["installer"] = "kubespray"
+    found = data("remove-etcd", "e1", "--allow-even", "--yes")
+    assert lines(found) == [("delete", "etcd", "e1 ansible_host=10.0.0.31 ip=10.0.0.31")]
+    assert "etcd_member_name" in found["later"]["kubespray"]
+
+
+def fail() -> None:
+    raise ScalerError("m1 does not answer")
+
+
+@pytest.mark.parametrize("interrupted", [False, True])
+def test_a_master_that_stays_after_an_error_is_reported(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, *, interrupted: bool
+) -> None:
+    Masters(tmp_path, monkeypatch, "m2", "m3")
+    before_step(
+        monkeypatch, restart_api_servers.STEP, (lambda: os.kill(os.getpid(), signal.SIGINT)) if interrupted else fail
+    )
+    result = invoked("add-master", "m2", "m3", "--yes", "--output", "json")
+    assert result.exit_code != 0
+    assert lines(json.loads(result.stdout)["data"]) == master("add", 2)
+
+
+def test_status_warns_of_a_file_that_does_not_match(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, file: Path
+) -> None:
+    there = Masters(tmp_path, monkeypatch)
+    there.settings["installer_inventory"] = file
+
+    def advice() -> list[str]:
+        return [each["next"] for each in data("status")["problems"] if str(file) in each["message"]]
+
+    assert [each.partition(": ")[2] for each in advice()] == [
+        "delete from [kube_node]: 10.0.0.2 k8s_nodename='w1'; add to [kube_node]: 10.0.0.41 k8s_nodename='w1'"
+    ]
+    file.write_text(KUBEASZ.replace("10.0.0.2 ", "10.0.0.41 "))
+    assert advice() == []
+    # The installer adds a master, of which scaler's inventory knows nothing.
+    there.plane.fakes.kube.add_node("m9", address="10.0.0.9")
+    file.write_text(file.read_text().replace("[kube_master]\n", "[kube_master]\n10.0.0.9 k8s_nodename=m9\n"))
+    assert advice() == []
+    file.unlink()
+    assert advice() == ["correct the file or the variable"]
