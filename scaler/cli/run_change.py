@@ -77,7 +77,7 @@ def change_pools(
         with attempt, in_cloud(report, known, doing) as session:
             wanted = prepare(session)
             run = perform(report, session, wanted, plan=plan, yes=yes)
-            error = None if plan else pool_outcome.error(run)
+            error = None if plan else pool_outcome.error_of(wanted, run)
             report.result(pool_outcome.data(wanted, run), partial(pool_outcome.show, run), error)
 
 
