@@ -11,9 +11,11 @@ _SPECIAL = re.compile(r"""[\s"'\\%$#;{}]""")
 _SEVERAL_WORDS = frozenset({"keepalived_python", "lb_bind", "nginx_user", "pod_routes_python"})
 # Paths on this machine, which are written to no file.
 _LOCAL = ("_pki", "_kubeconfig", "ca_certificate")
+_WITH_ENVIRONMENT = ("kubelet", "etcd", "kube_apiserver", "kube_controller_manager", "kube_scheduler")
+_VARIABLE = (re.compile(r"""[A-Za-z_]\w*=.*|(["'])[A-Za-z_]\w*=.*\1""", re.ASCII), "NAME=VALUE")
 # The form of each entry of a list, and its description.
 _ENTRIES = {
-    "kubelet_environment": (re.compile(r"""[A-Za-z_]\w*=.*|(["'])[A-Za-z_]\w*=.*\1""", re.ASCII), "NAME=VALUE"),
+    **{f"{role}_environment": _VARIABLE for role in _WITH_ENVIRONMENT},
     "host_sysctls": (re.compile(r"\s*(?:[#;].*|-\S+|[^\s=][^=]*=.*|)"), "NAME = VALUE"),
 }
 

@@ -11,7 +11,7 @@ from scaler.model.setting_lines import with_word
 from scaler.reference.found import find
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Iterator, Mapping, Sequence
 
     from scaler.gateways.ssh import Ssh
     from scaler.model.inventory import Host
@@ -42,6 +42,8 @@ class Part:
 
     host: Host
     found: Found
+    # Files that must have the same content on all hosts.
+    shared: frozenset[str] = frozenset()
 
     @property
     def is_etcd(self) -> bool:
@@ -69,7 +71,8 @@ class Part:
     @property
     def certificates(self) -> dict[str, str]:
         """The PEM of these and of those in kubeconfigs, by path."""
-        embedded = {path: each.certificate for path, each in self.found.kubeconfigs.items() if each.certificate}
+        own = {path: each for path, each in self.found.kubeconfigs.items() if path not in self.shared}
+        embedded = {path: each.certificate for path, each in own.items() if each.certificate}
         return {leaf.certificate: self.found.text(leaf.certificate) for leaf in sorted(self.leaves)} | embedded
 
     @property
@@ -85,6 +88,13 @@ class Part:
         own = [top if "etcd" in top.rpartition("/")[2] else f"{top}/member", self.setting("wal-dir")]
         return [path for path in own if self.is_etcd and path.startswith("/")]
 
+    @property
+    def data_directories(self) -> list[str]:
+        """The directories in which etcd keeps its data; it expects mode 0700."""
+        return [
+            path for flag in ("data-dir", "wal-dir") if self.is_etcd and (path := self.setting(flag)).startswith("/")
+        ]
+
     def renamed(self, text: str, host: Host) -> str:
         """Return ``text`` with the address and the name of ``host`` for those of the reference."""
         return with_word(with_word(text, self.host.address, host.address), self.host.name, host.name)
@@ -95,9 +105,13 @@ class Part:
         return host.name if name == self.setting("name") else name
 
 
-def read(ssh: Ssh, host: Host, components: Sequence[str]) -> Part:
-    """Read ``components`` on ``host``, with their secrets; raises PreflightError if scaler cannot reproduce them."""
-    part = Part(host, find(ssh, host, components, secrets=True))
+def read(ssh: Ssh, host: Host, components: Sequence[str], files: Mapping[str, frozenset[str]] | None = None) -> Part:
+    """Read ``components`` on ``host``, with their secrets; raises PreflightError if scaler cannot reproduce them.
+
+    ``files`` are those that each component is known to use.
+    """
+    shared = frozenset(path for name in components for path in (files or {}).get(name, ()))
+    part = Part(host, find(ssh, host, components, paths=sorted(shared), secrets=True), shared)
     for why in _obstacles(part, components):
         raise PreflightError(f"{host.name}: {why}", hint="scaler cannot build a host like it; nothing was changed")
     return part

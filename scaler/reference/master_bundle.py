@@ -10,7 +10,7 @@ from scaler.model import setting_lines
 from scaler.reference import binaries
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Mapping, Sequence
     from pathlib import Path
 
     from scaler.model.inventory import Host
@@ -20,12 +20,26 @@ PLAYBOOK = "master_from_reference.yml"
 _DROP_IN = "/etc/systemd/system/etcd.service.d/scaler-member.conf"
 
 
+@dataclass(frozen=True)
+class Inherited:
+    """What new hosts need from all running ones.
+
+    ``names`` are for serving certificates, by their flag. ``files`` are those that each component names. ``quota`` is
+    that of etcd in bytes, or 0 for its default.
+    """
+
+    names: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    files: Mapping[str, frozenset[str]] = field(default_factory=dict)
+    quota: int = 0
+
+
 @dataclass
 class Reference:
     """The parts that new hosts get, and the ``credentials`` of each new host by path."""
 
     parts: Sequence[Part]
     credentials: dict[str, dict[str, bytes]] = field(repr=False)
+    quota: int = 0
 
     def part(self, *, etcd: bool) -> Part:
         """Return etcd, or the control plane."""
@@ -37,7 +51,11 @@ class Reference:
         """Return the playbook's variables for ``host``; its texts are written to the directory ``private``."""
         own, files = self.credentials[host.name], dict[str, dict[str, Any]]()
         for part in self.parts:
-            texts = of_member(part, host, initial_cluster) if part.is_etcd else of_master(part, host, etcd_servers)
+            texts = (
+                of_member(part, host, initial_cluster, self.quota)
+                if part.is_etcd
+                else of_master(part, host, etcd_servers)
+            )
             for path, text in texts.items():
                 source = private / hashlib.sha256(path.encode()).hexdigest()
                 source.write_bytes(own.get(path) or text.encode("latin-1"))
@@ -57,35 +75,39 @@ class Reference:
                 for name in part.found.units
             ],
             "directories": [path for part in self.parts for path in part.found.directories],
+            "private_directories": [path for part in self.parts for path in part.data_directories],
             "wipe": [path for part in self.parts for path in part.data],
         }
 
 
 def of_master(part: Part, host: Host, etcd_servers: Sequence[str]) -> dict[str, str]:
     """Return the files of the control plane on ``host``."""
-    texts = _at(part, host)
+    texts = at(part, host)
     return texts | setting_lines.changed(texts, "etcd-servers", ",".join(etcd_servers))
 
 
-def of_member(part: Part, host: Host, initial_cluster: str) -> dict[str, str]:
+def of_member(part: Part, host: Host, initial_cluster: str, quota: int = 0) -> dict[str, str]:
     """Return the files of the member on ``host``. It can only join: started too early, it founds no cluster."""
-    texts, name, config = _at(part, host), part.member_name(host), part.setting("config-file")
+    texts, name, config = at(part, host), part.member_name(host), part.setting("config-file")
     wanted = {
         "name": name,
         "initial-cluster": initial_cluster or f"{name}=https://{host.address}:2380",
         "initial-cluster-state": "existing",
     }
+    if quota and part.setting("quota-backend-bytes") != str(quota):
+        wanted["quota-backend-bytes"] = str(quota)
     for flag, value in wanted.items():
         variable = f"ETCD_{flag.upper().replace('-', '_')}"
         if changed := setting_lines.changed({config: texts[config]} if config else texts, flag, value, variable):
             texts |= changed
         elif config:
-            texts[config] += f"\n{flag}: '{value}'\n"
+            texts[config] += f"\n{flag}: {value}\n" if flag == "quota-backend-bytes" else f"\n{flag}: '{value}'\n"
         else:
             texts[_DROP_IN] = texts.get(_DROP_IN, "[Service]\n") + f"Environment={variable}={value}\n"
     return texts
 
 
-def _at(part: Part, host: Host) -> dict[str, str]:
+def at(part: Part, host: Host) -> dict[str, str]:
+    """Return the files of ``part`` with the address of ``host``."""
     old = part.host.address
     return {path: setting_lines.with_address(part.found.text(path), old, host.address) for path in part.found.files}

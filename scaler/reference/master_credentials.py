@@ -74,8 +74,17 @@ def with_keys(parts: Sequence[Part], pki_dir: Path, keys: Iterable[str], now: da
     return pairs
 
 
-def issue(parts: Sequence[Part], cas: Mapping[str, Pair], host: Host, ca_data: str, now: datetime) -> dict[str, bytes]:
-    """Return the certificates, keys and kubeconfigs of ``host``, by path."""
+def issue(
+    parts: Sequence[Part],
+    cas: Mapping[str, Pair],
+    host: Host,
+    ca_data: str,
+    now: datetime,
+    *,
+    names: Mapping[str, Sequence[str]] | None = None,
+) -> dict[str, bytes]:
+    """Return the certificates, keys and kubeconfigs of ``host``, by path; ``names`` are more, by the certificate's flag."""
+    more = [(part.setting(flag[2:]), name) for part in parts for flag, each in (names or {}).items() for name in each]
     # A key that also signs the tokens of service accounts must be the same on all masters.
     shared = {part.setting(flag) for part in parts for flag in _SERVICE_ACCOUNTS}
     files: dict[str, bytes] = {}
@@ -83,7 +92,8 @@ def issue(parts: Sequence[Part], cas: Mapping[str, Pair], host: Host, ca_data: s
         renamed, text = partial(part.renamed, host=host), part.found.text
         for leaf in (each for each in sorted(part.leaves) if each.certificate in cas):
             key = files.get(leaf.key, b"").decode() if shared.isdisjoint(leaf) else text(leaf.key)
-            pair = alike.issue(text(leaf.certificate), cas[leaf.certificate], renamed, now, key)
+            added = [name for path, name in more if path == leaf.certificate]
+            pair = alike.issue(text(leaf.certificate), cas[leaf.certificate], renamed, now, key, more=added)
             both = leaf.certificate == leaf.key
             files |= {leaf.key: b"".join(pair)} if both else dict(zip(leaf, pair, strict=True))
         for path, config in part.found.kubeconfigs.items():

@@ -21,7 +21,7 @@ from scaler.plan.quorum import quorum
 from scaler.steps import api_servers_held
 from scaler.steps.create_pki import STEP as PKI_MADE
 from scaler.steps.vip_handover import HOLD, LET_GO, SEND_NOTHING_ON, SEND_ON
-from tests.fakes import context
+from tests.fakes import api_clients, context
 from tests.fakes.etcd import FakeEtcd, FakeMember
 from tests.fakes.kubelets import FakeKubelets
 from tests.fakes.session import FakeSession, VerifiedStore, facts
@@ -475,6 +475,8 @@ class FakeControlPlane:
         if self.fakes.ssh.machines[host.name].unreachable:
             return None
         match argv:
+            case [_, "-", request] if '"servers"' in request and '"places"' in request:
+                return SshResult(0, json.dumps(api_clients.report(self, machine, json.loads(request))), "")
             case [_, "-"]:
                 return SshResult(0, json.dumps(self._components(machine)), "")
             case [_, "-c", script, _] if "proxy_mode" in script:

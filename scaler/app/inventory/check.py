@@ -86,7 +86,7 @@ def _checks(cluster: Cluster) -> Iterator[Callable[[], object]]:
     for path in settings.network_manifests:
         yield partial(manifests.read, path)
     keys = {host.connection.key for host in cluster.hosts().values() if host.connection.key}
-    for path in (*settings.kube_apiserver_files.values(), *sorted(keys)):
+    for path in (*settings.kube_apiserver_files.values(), *settings.etcd_files.values(), *sorted(keys)):
         yield partial(_must_be_there, path)
 
 

@@ -18,3 +18,10 @@ argument_specs:
       etcd_config:
         type: dict
         description: Fields of etcd's file for members that are added, in place of scaler's or beside them.
+      etcd_environment:
+        type: list
+        elements: str
+        description: Environment of etcd, as NAME=VALUE.
+      etcd_files:
+        type: dict
+        description: Files that those fields name, each path on the member's host with the file on this machine.

@@ -5,6 +5,7 @@ kube_apiserver_issuer: "https://kubernetes.default.svc.{{ cluster_domain }}"
 kube_apiserver_pki: ""
 kube_apiserver_extra_args: {}
 kube_apiserver_files: {}
+kube_apiserver_environment: []
 
 _kube_apiserver_secrets: "{{ kube_apiserver_pki | length > 0 }}"
 _kube_apiserver_pki_files:
@@ -22,13 +23,16 @@ _kube_apiserver_pki_files:
   - {name: sa.pub, mode: "0644"}
   - {name: sa.key, mode: "0600"}
 _kube_apiserver_bundle:
-  files: "{{ _kube_apiserver_own + [_kube_apiserver_lists] + _kube_apiserver_placed }}"
+  files: >-
+    {{ _kube_apiserver_own | rejectattr('dest', 'in', kube_apiserver_files) | list
+    + [_kube_apiserver_lists] + _kube_apiserver_placed }}
   units:
     - name: kube-apiserver.service
 # A separate file, so that a change of the etcd members changes nothing else on an existing master.
 _kube_apiserver_lists:
   dest: /etc/kubernetes/kube-apiserver.env
   template: kube-apiserver/kube-apiserver.env.j2
+  members: etcd_servers
   units: [kube-apiserver.service]
 _kube_apiserver_own:
   - dest: "{{ bin_dir }}/kube-apiserver"
@@ -51,7 +55,8 @@ _kube_apiserver_own:
     units: [kube-apiserver.service]
 _kube_apiserver_placed: >-
   {%- set placed = [] -%}
-  {%- for file in _kube_apiserver_pki_files if _kube_apiserver_secrets -%}
+  {%- for file in _kube_apiserver_pki_files
+  if _kube_apiserver_secrets and '/etc/kubernetes/pki/' ~ file.name not in kube_apiserver_files -%}
   {%- set _ = placed.append({'dest': '/etc/kubernetes/pki/' ~ file.name, 'src': kube_apiserver_pki ~ '/' ~ file.name,
   'mode': file.mode, 'keep': true, 'secret': file.name.endswith('.key'), 'units': ['kube-apiserver.service']}) -%}
   {%- endfor -%}

@@ -22,3 +22,7 @@ argument_specs:
       kube_apiserver_files:
         type: dict
         description: Files that those flags name, each path on the master with the file on this machine.
+      kube_apiserver_environment:
+        type: list
+        elements: str
+        description: Environment of kube-apiserver, as NAME=VALUE.

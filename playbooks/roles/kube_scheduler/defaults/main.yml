@@ -1,6 +1,7 @@
 ---
 kube_scheduler_pki: ""
 kube_scheduler_extra_args: {}
+kube_scheduler_environment: []
 
 _kube_scheduler_bundle:
   files:

@@ -9,3 +9,7 @@ argument_specs:
       kube_scheduler_extra_args:
         type: dict
         description: Flags of kube-scheduler, in place of scaler's or beside them.
+      kube_scheduler_environment:
+        type: list
+        elements: str
+        description: Environment of kube-scheduler, as NAME=VALUE.
