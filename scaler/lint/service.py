@@ -18,7 +18,7 @@ from scaler.gateways.text import read as read_text
 from scaler.lint import expiry, rules
 from scaler.lint.rules import LintFinding, Subject
 from scaler.model import versions
-from scaler.model.state import Csr
+from scaler.model.state import Csr, Node
 from scaler.model.version_facts import facts
 from scaler.pki.approval import waiting
 from scaler.plan import skew
@@ -83,7 +83,7 @@ def inspect(
     progress(f"reading {', '.join(host.name for host in hosts)}")
     if expired := kubeconfig.expired(cluster.settings.admin_kubeconfig):
         progress(f"warning: {expired}")
-    requests = _requests(kube) if kube else {}
+    requests = _requests(kube, cluster) if kube else {}
     seen = on_each(hosts, lambda host: collect.inspect(ssh, host))
     away = {name: item.message for name, item in seen.items() if isinstance(item, ScalerError)}
     wanted = cluster.settings.kubernetes_version
@@ -113,14 +113,17 @@ def inspect(
     return LintReport(target, judged, tuple(findings), away, tuple(hints))
 
 
-def _requests(kube: Callable[[], Kube]) -> dict[str, str]:
-    """Return each node's request for a serving certificate that waits for approval."""
+def _requests(kube: Callable[[], Kube], cluster: Cluster) -> dict[str, str]:
+    """Return each node's request for a serving certificate that waits, and that scaler would approve."""
+
+    def items(kind: str) -> list[object]:
+        argv = ["get", kind, "-o", "json", f"--request-timeout={_API_SECONDS}s"]
+        return list(json.loads(kube().call(argv, timeout=_API_SECONDS + 1))["items"])
+
     with suppress(ScalerError):
-        kind = "certificatesigningrequests.v1.certificates.k8s.io"
-        output = kube().call(
-            ["get", kind, "-o", "json", f"--request-timeout={_API_SECONDS}s"], timeout=_API_SECONDS + 1
-        )
-        return waiting(Csr.model_validate(each) for each in json.loads(output)["items"])
+        csrs = [Csr.model_validate(each) for each in items("certificatesigningrequests.v1.certificates.k8s.io")]
+        nodes = map(Node.model_validate, items("nodes")) if any(csr.pending for csr in csrs) else ()
+        return {name: each.request for name, each in waiting(csrs, nodes, cluster.hosts()).items() if not each.refusal}
     return {}
 
 
