@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import json
 import re
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import pytest
+import yaml
 
 from scaler.lab.layout import Lab
 from scaler.lab.layouts import LabLayout
@@ -50,6 +51,11 @@ def test_an_existing_directory_is_not_overwritten(cluster: Foreign) -> None:
     assert (code, result["error"]["kind"]) == (3, "input")
     assert "exists already" in result["error"]["message"]
     assert (cluster.home / "prod" / "hosts.yml").stat() == before
+
+
+def test_the_installer_is_recognised(cluster: Foreign) -> None:
+    wanted = cluster.layout.value if cluster.layout in {LabLayout.kubeasz, LabLayout.kubeadm} else None
+    assert yaml.safe_load((cluster.home / "prod/group_vars/all.yml").read_text()).get("installer") == wanted
 
 
 def test_a_healthy_cluster_is_healthy(cluster: Foreign) -> None:
@@ -103,7 +109,11 @@ def test_new_workers_equal_the_reference_node_and_leave_without_a_trace(cluster:
     expiring = {each["host"] for each in lint["findings"] if each["check"] == "expiry"}
     assert expiring == (set() if cluster.layout is LabLayout.kubeadm else {"n3", "n4"})
 
+    if cluster.layout is LabLayout.kubeasz:
+        hand_over_kubeaszs_inventory(cluster, added)
     assert cluster.does("remove-node", "n2", "n4", "--max-unavailable", "2", "--yes")["removed"] == ["n2", "n4"]
+    if cluster.layout is LabLayout.kubeasz:
+        assert in_kubeasz(cluster) == {"etcd": ["m1"], "kube_master": ["m1"], "kube_node": ["n1", "n3"]}
     end = cluster.files()
     assert changed(before["n4"], end["n4"]) == {}
     assert cluster.hosts["n2"].exec(["pgrep", "kubelet|pause"], check=False).out == ""
@@ -115,6 +125,33 @@ def test_new_workers_equal_the_reference_node_and_leave_without_a_trace(cluster:
     code, result = cluster.json("adopt", "--refresh", "--name", "prod")
     assert (code, result["data"]["differences"]) == (0, [])
     assert_keeps("adopt-refresh", result, "6564a39")
+
+
+def hand_over_kubeaszs_inventory(cluster: Foreign, added: Any) -> None:
+    """Add the lines that add-node has printed, and let scaler edit the file from now on."""
+    lines = [f"{cluster.hosts[name].address} k8s_nodename='{name}'" for name in ("n3", "n4")]
+    printed = [(each["action"], each["group"], each["line"]) for each in added["installer"]["lines"]]
+    assert printed == [("add", "kube_node", line) for line in lines]
+    assert "Do not run ezctl" in added["later"]["kubeasz"]
+    assert "rotateCertificates" in added["later"]["kubeasz"]
+    # An earlier adopt has recorded no installer.
+    variables, path = cluster.home / "prod/group_vars/all.yml", cluster.copy_kubeasz_inventory()
+    variables.write_text(re.sub(r"(?m)^installer:.*\n", "", variables.read_text()))
+    code, result = cluster.json("adopt", "--refresh", "--name", "prod", "--installer-inventory", str(path))
+    assert code == 0, result
+    (problem,) = [each for each in cluster.does("status")["problems"] if str(path) in each["message"]]
+    assert f"add to [kube_node]: {lines[0]}" in problem["next"]
+    path.write_text(path.read_text().replace("[kube_node]", "\n".join(["[kube_node]", *lines])))
+
+
+def in_kubeasz(cluster: Foreign) -> dict[str, list[str]]:
+    """Return the hosts in each group of kubeasz's inventory that has some."""
+    groups = re.findall(r"(?m)^\[(\w+)\]$([^[]*)", (cluster.home / "kubeasz-hosts").read_text())
+    found = {
+        group: sorted(name for name, host in cluster.hosts.items() if str(host.address) in text.split())
+        for group, text in groups
+    }
+    return {group: hosts for group, hosts in found.items() if hosts}
 
 
 def test_a_master_is_added_and_the_installers_master_is_removed(cluster: Foreign) -> None:
@@ -137,6 +174,7 @@ def add_the_second_master(cluster: Foreign) -> None:
     added = cluster.does("add-master", "m2", "--allow-even", "--yes")
     warnings = "\n".join(added["plan"]["warnings"])
     assert added["added"] == ["m2"]
+    assert in_kubeasz(cluster) == {"etcd": ["m1", "m2"], "kube_master": ["m1", "m2"], "kube_node": ["n1", "n3"]}
     assert "m2 keeps its host name spare" in warnings
     assert re.search(r"missing or differ on m2: .*/root/\.kube/config", warnings), warnings
     assert names(cluster.shell("m2", "cat /etc/hosts")) >= {"scaler.local", "m1", "m2", "n1", "n3"}
@@ -153,6 +191,8 @@ def remove_the_first_master(cluster: Foreign) -> None:
     deleted = before - set(cluster.shell("m1", credentials).split())
     assert deleted == set(removed["plan"]["seen"]["m1"]["credentials"])
     assert {"/root/.kube/config", "/etc/kubernetes/kube-scheduler.kubeconfig"} <= deleted
+    assert in_kubeasz(cluster) == {"etcd": ["m2"], "kube_master": ["m2"], "kube_node": ["n1", "n3"]}
+    assert "create_kctl_cfg" in removed["later"]["kubeasz"]
     assert ":6443" not in cluster.shell("m1", "ss -ltn")
     for left in ("node-routes.service", "/var/lib/etcd", "/etc/systemd/system/kube-scheduler.service"):
         assert left in removed["later"]["m1"]
