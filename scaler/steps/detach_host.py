@@ -28,6 +28,9 @@ if TYPE_CHECKING:
     from scaler.plan.plan import Plan, Seen
     from scaler.steps.base import StepContext
 
+# Prints those of its arguments that are files, or directories with something in them.
+_LEFT = 'for path in "$@"; do [ -z "$(ls -A "$path" 2>/dev/null)" ] || echo "$path"; done'
+
 
 class Detached(NamedTuple):
     """Hold a node's units and directories, and the credentials on its host.
@@ -146,3 +149,13 @@ def report_leftovers(context: StepContext, name: str, found: Detached, done: Hos
     if leftovers:
         lines.append(f"before you add {name} again, remove: {', '.join(leftovers)}; then restart its container runtime")
     context.postpone(name, "; ".join(lines))
+
+
+def report_member(context: StepContext, host: Host) -> None:
+    """Report what prevents a removed etcd member from joining again, unless the host has another role."""
+    cluster = context.cluster
+    if host.name in {each.name for each in (*cluster.masters, *cluster.workers)}:
+        return
+    paths = _outermost([*OF_WORKERS, *probe.OF_MEMBERS, *node_parts.inspect(context.ssh, host).stopped])
+    if left := context.ssh.run(host, ["sh", "-c", _LEFT, "left", *paths]).out.splitlines():
+        context.postpone(host.name, f"before you add {host.name} again, remove: {', '.join(left)}")

@@ -93,6 +93,8 @@ class HostsReset(Irreversible):
         for host in existing if self._has_data(context) else ():
             if not seen(context.plan, host.name).receipt:
                 context.postpone(host.name, "if it ran etcd, delete the data directory, which has all Secrets")
+                if context.plan.leaves == "etcd" and host.name not in failures:
+                    detach_host.report_member(context, host)
         return failures
 
     def _has_data(self, context: StepContext) -> bool:

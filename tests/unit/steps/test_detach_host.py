@@ -189,3 +189,19 @@ def test_the_plan_names_the_credentials_that_are_deleted(
     seen = remove_node.must_be_same(session, kube.inspect(fakes.kube), fakes.hosts, group=group)
     lines = "\n".join(reset_hosts.STEP.describe(fakes.context.plan.model_copy(update={"seen": seen}), cluster.settings))
     assert (KUBECONFIG in lines, LEFT in lines) == (named, False)
+
+
+def test_what_keeps_an_etcd_member_from_joining_again_is_listed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    fakes, there = foreign(tmp_path, etcd=()), {"/etc/etcd", "/opt/ssl/etcd.pem", "/data/member", "/data"}
+    cluster = fakes.context.cluster
+    settings = cluster.settings.model_copy(update={"masters_from_reference": True})
+    fakes.context.cluster = cluster.model_copy(update={"settings": settings, "workers": (), "etcd": fakes.hosts})
+    fakes.context.plan = fakes.context.plan.model_copy(update={"leaves": "etcd"})
+    fakes.ssh.programs.append(
+        lambda _host, argv, _: SshResult(0, "\n".join(sorted(there & {*argv})), "") if "left" in argv else None
+    )
+    played(fakes, monkeypatch)
+    assert reset_hosts.STEP.apply(fakes.context, fakes.hosts) == {}
+    assert fakes.context.later["n1"].endswith("add n1 again, remove: /data/member, /etc/etcd, /opt/ssl/etcd.pem")
