@@ -16,7 +16,7 @@ from scaler.pki.alike import identity
 from scaler.plan.from_model import Entries, FromMaster
 from scaler.reference import binaries, control_plane, master, master_credentials, stored, system, worker
 from scaler.reference.build import build
-from scaler.reference.master_bundle import Reference
+from scaler.reference.master_bundle import Inherited, Reference
 from scaler.steps import etcd_servers
 from scaler.steps.create_pki import must_be_private
 
@@ -96,15 +96,25 @@ def _must_run_as_written(session: Session, host: Host) -> None:
 
 
 def prepare(
-    session: Session, state: ClusterState, hosts: Sequence[Host], becomes: str, progress: Callable[[str], None]
+    session: Session,
+    state: ClusterState,
+    hosts: Sequence[Host],
+    becomes: str,
+    progress: Callable[[str], None],
+    inherited: Inherited | None = None,
 ) -> Prepared:
     """Read the reference, issue the certificates of ``hosts`` in memory, and copy its programs to this machine."""
     cluster, settings, now = session.cluster, session.cluster.settings, session.clock.now()
+    inherited = inherited or Inherited()
     source = (cluster.masters if becomes == "masters" else cluster.etcd)[0]
     progress(f"reading the files of {source.name}")
-    parts = [master.read(session.ssh, source, [master.ETCD])] if becomes == "etcd" or cluster.own_etcd else []
+    parts = (
+        [master.read(session.ssh, source, [master.ETCD], inherited.files)]
+        if becomes == "etcd" or cluster.own_etcd
+        else []
+    )
     if becomes == "masters":
-        parts.append(master.read(session.ssh, source, master.CONTROL_PLANE))
+        parts.append(master.read(session.ssh, source, master.CONTROL_PLANE, inherited.files))
     else:
         _must_run_as_written(session, source)
     keys = sorted(settings.pki_dir.glob("*.key"))
@@ -112,7 +122,8 @@ def prepare(
         must_be_private(path)
     cas = master_credentials.with_keys(parts, settings.pki_dir, map(text.read, keys), now)
     ca_data = kubeconfig.read(settings.admin_kubeconfig).ca_data
-    reference = Reference(parts, {h.name: master_credentials.issue(parts, cas, h, ca_data, now) for h in hosts})
+    own = {h.name: master_credentials.issue(parts, cas, h, ca_data, now, names=inherited.names) for h in hosts}
+    reference = Reference(parts, own, inherited.quota)
     programs = {path: Program(sha256=digest) for part in parts for path, digest in part.found.programs.items()}
     binaries.fetch_programs(session.ssh, [source], programs, progress)
     preflight.must_pass(list(architectures.findings(session.ssh, hosts, programs, source.name)))

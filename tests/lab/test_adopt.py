@@ -179,6 +179,7 @@ def add_the_second_master(cluster: Foreign) -> None:
     assert re.search(r"missing or differ on m2: .*/root/\.kube/config", warnings), warnings
     assert names(cluster.shell("m2", "cat /etc/hosts")) >= {"scaler.local", "m1", "m2", "n1", "n3"}
     assert "n2" not in names(cluster.shell("m2", "cat /etc/hosts"))
+    assert cluster.shell("m2", "stat -c %a /var/lib/etcd").strip() == "700"
     alike = "sha256sum /opt/kube/bin/crictl /etc/modprobe.d/sctp.conf /etc/systemd/journald.conf.d/*k8s*"
     assert cluster.shell("m2", alike) == cluster.shell("m1", alike)
 
