@@ -9,12 +9,17 @@ from urllib.parse import urlsplit
 import yaml
 from cryptography import x509
 from cryptography.x509.oid import NameOID
+from pydantic import SecretStr
 
+from scaler.adopt.model import Administrator
 from scaler.errors import InputError
+from scaler.gateways.kubeconfig_export import export
 from scaler.pki.certificates import alternative_names
 
 if TYPE_CHECKING:
-    from scaler.adopt.model import Administrator, HostReading
+    from pathlib import Path
+
+    from scaler.adopt.model import HostReading
 
 _EMBEDDED = ("certificate-authority", "client-certificate", "client-key")
 _ADMINISTRATORS = {"system:masters", "kubeadm:cluster-admins"}
@@ -50,6 +55,11 @@ def portable(found: Administrator, server: str, certified_as: str = "") -> str:
         },
         sort_keys=False,
     )
+
+
+def of_this_machine(path: Path) -> Administrator:
+    """Return the current context of the kubeconfig ``path``; raises InputError if it is none."""
+    return Administrator(path=str(path), text=SecretStr(yaml.safe_dump(export(path, "default").document())))
 
 
 def server_name(master: HostReading) -> str:

@@ -1,34 +1,40 @@
-"""Find the kubelets and kube-proxies that would lose the API with one master, without a login to every worker.
+"""Find the clients that would lose the API with one master.
 
 A component that uses a master's API server directly has a connection to it. Load balancers, and pods that use the
-Service ``kubernetes``, have one too. So the kubeconfigs of the connected hosts are read; no other host is contacted.
+Service ``kubernetes``, have one too. So the connected hosts are read, where these can be told apart.
 """
 
 from __future__ import annotations
 
 import shlex
+from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
-from scaler.checks import running
-from scaler.checks.masters import APISERVER
+from scaler.app import endpoint
+from scaler.checks import api_clients, running
+from scaler.drivers import lb
 from scaler.errors import GuardError, ScalerError
-from scaler.gateways import kubeconfig
+from scaler.gateways.addresses import interfaces
 from scaler.gateways.parallel import at_once
 from scaler.gateways.ssh import on_each
-from scaler.model.status import ApiClient
-from scaler.plan.api_clients import of_one_master, own_servers, server_name
+from scaler.plan.api_clients import of_one_master
+from scaler.plan.departure import Departure
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
+    from collections.abc import Collection, Iterable, Mapping, Sequence
 
     from scaler.app.session import Session
     from scaler.checks.running import Running
+    from scaler.model.api_clients import HostClients
     from scaler.model.inventory import Cluster, Host
     from scaler.model.state import ClusterState
+    from scaler.model.status import ApiClient
 
-# Limits the logins: pods in the host network can connect a thousand nodes to one master.
+# Limits the logins of status: pods in the host network can connect a thousand nodes to one master.
 LIMIT = 20
+# Limits the search for kubeconfigs on workers that are not connected to a leaving master.
+SEARCHED_WORKERS, SEARCH_SECONDS = 200, 20.0
 
 
 def connected(cluster: Cluster, seen: Iterable[tuple[Host, Running]]) -> list[Host]:
@@ -54,46 +60,63 @@ def found(session: Session, seen: Mapping[str, Running], *, seconds: float) -> l
     return [client for name, each in every.items() for client in of_one_master(cluster, name, each.kubeconfigs)]
 
 
-def may_leave(session: Session, state: ClusterState, hosts: Sequence[Host], *, dead: bool) -> list[str]:
-    """Raise GuardError if nodes use the API servers of ``hosts`` directly; return warnings.
+def may_leave(
+    session: Session, cluster: Cluster, state: ClusterState, hosts: Sequence[Host], *, dead: bool
+) -> list[str]:
+    """Raise GuardError if nodes use the API servers of ``hosts`` directly; return warnings of all other clients.
 
-    The error has the command that changes these nodes. The warnings name the nodes that could not be read. No node is
-    connected to an API server that is down: then the nodes that are not Ready are read too. With ``dead``, nodes that
-    use the lost masters cause only a warning.
+    ``cluster`` has the endpoint that stays. The error has the command that changes these nodes. With ``dead``, nodes
+    that use the lost masters cause only a warning.
     """
-    cluster, leaving = session.cluster, {host.name for host in hosts}
-    _admin_may_stay(cluster, leaving)
-    masters = [] if dead else [(host, running.inspect(session.ssh, host, etcd=False)) for host in hosts]
-    queried = {host.name for host in connected(cluster, masters)}
-    if dead or any(APISERVER not in seen.components for _, seen in masters):
-        queried |= {node.name for node in state.nodes if not node.ready}
-    staying = [host for host in (*cluster.workers, *cluster.masters) if host.name in queried - leaving]
-    results = on_each(staying, lambda host: running.inspect(session.ssh, host, etcd=False))
-    clients, unread = list[ApiClient](), list[str]()
-    for name, seen in results.items():
-        if isinstance(seen, ScalerError):
-            unread.append(f"whether {name} uses only {', '.join(sorted(leaving))} to reach the API is unknown: {seen}")
-        else:
-            clients += [c for c in of_one_master(cluster, name, seen.kubeconfigs) if c.master in leaving]
+    if not hosts:
+        return []
+    masters = {} if dead else {host.name: api_clients.inspect(session.ssh, host, ()) for host in hosts}
+    departure = Departure(
+        cluster=cluster,
+        leaving=tuple(hosts),
+        seen=dict(masters),
+        other_addresses={name: _addresses(session, cluster.hosts()[name]) for name in masters},
+        endpoint_addresses=endpoint.addresses_of(cluster.settings.api_host),
+        balancers={each.name for each in lb.of(cluster.settings.loadbalancer).balancers(cluster) if each.host},
+    )
+    needed = {host.name for host in (*cluster.masters, *cluster.etcd, *cluster.loadbalancers)} | departure.connected()
+    if dead or not all(each.api_port for each in masters.values()):
+        # No node is connected to an API server that is down.
+        needed |= {node.name for node in state.nodes if not node.ready}
+    _read(session, departure, needed)
+    clients, warnings = departure.components(), departure.warnings(state)
     if not clients:
-        return [] if dead else unread
+        return warnings
     lines, hint = _lines(clients), _how_to_move(cluster, clients)
     if dead:
-        return [f"{'; '.join(lines)}; to move them, {hint}"]
+        return [f"{'; '.join(lines)}; to move them, {hint}", *warnings]
     message = f"nodes use {', '.join(sorted({c.master for c in clients}))} directly and would lose the API with it:"
     raise GuardError("\n".join([message, *lines]), hint=f"{hint}; then run the same command again")
 
 
-def _admin_may_stay(cluster: Cluster, leaving: set[str]) -> None:
-    """Raise GuardError if scaler itself and its kubectl would lose the API."""
-    path = cluster.settings.admin_kubeconfig
-    server = kubeconfig.read(path).server
-    master = own_servers(cluster).get(server_name(server), "")
-    if master in leaving:
-        raise GuardError(
-            f"{path} names the API server of {master}, which is to be removed: {server}",
-            hint=f"write server: https://{cluster.settings.api_endpoint} there; nothing was changed",
-        )
+def _addresses(session: Session, host: Host) -> Collection[str]:
+    with suppress(ScalerError):
+        return interfaces(session.ssh, host)
+    return ()
+
+
+def _read(session: Session, departure: Departure, needed: Collection[str]) -> None:
+    """Read all ``needed`` hosts that stay, and as many other workers as the limits allow, into ``departure``."""
+    leaving, servers = {host.name for host in departure.leaving}, departure.addresses
+    port = next((each.api_port for each in departure.seen.values() if each.api_port), lb.API_SERVER_PORT)
+    first = [host for name, host in departure.cluster.hosts().items() if name in needed and name not in leaving]
+    others = [host for host in departure.cluster.working() if host.name not in needed]
+    end = session.clock.monotonic() + SEARCH_SECONDS
+
+    def read(host: Host) -> HostClients | None:
+        in_time = host.name in needed or session.clock.monotonic() < end
+        return api_clients.inspect(session.ssh, host, servers, port) if in_time else None
+
+    for name, result in on_each([*first, *others[:SEARCHED_WORKERS]], read).items():
+        if isinstance(result, ScalerError):
+            departure.failures[name] = result.message.removeprefix(f"{name}: ")
+        elif result:
+            departure.seen[name] = result
 
 
 def _lines(clients: Sequence[ApiClient]) -> list[str]:
@@ -112,7 +135,10 @@ def _how_to_move(cluster: Cluster, clients: Sequence[ApiClient]) -> str:
     first = clients[0].host
     mine = [each for each in clients if each.host == first]
     master = any(host.name == first for host in cluster.masters)
-    endpoint = cluster.settings.endpoint_for(cluster.hosts()[first], master=master)
+    settings = cluster.settings
+    endpoint = settings.endpoint_for(cluster.hosts()[first], master=master)
+    if settings.balancer_on_each_node and not master:
+        endpoint = f"127.0.0.1:{settings.local_api_port}"
     files = " ".join(shlex.quote(each.file) for each in mine)
     units = " ".join(each.component for each in mine)
     others = " (likewise on each of the others)" if len({each.host for each in clients}) > 1 else ""

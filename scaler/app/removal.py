@@ -8,7 +8,16 @@ from typing import TYPE_CHECKING, Literal
 from cryptography import x509
 
 from scaler import assets
-from scaler.app import addresses, api_clients, control_plane, networks, node_entries, reference_master, status_etcd
+from scaler.app import (
+    addresses,
+    api_clients,
+    control_plane,
+    endpoint,
+    networks,
+    node_entries,
+    reference_master,
+    status_etcd,
+)
 from scaler.app.leaving_hosts import must_be_lost, must_be_same, must_have_old_addresses, while_running
 from scaler.engine import unknown_names
 from scaler.engine.pod_evictions import check_drain
@@ -73,8 +82,7 @@ def inspect(
     hosts = choose(cluster, names, group)
     absent = tuple(name for name in names if name not in {host.name for host in hosts})
     remove_master.may_stay(cluster, group, [host.name for host in hosts], joining=bool(joining))
-    if group == "masters" and not dead:
-        remove_master.api_endpoint_stays(cluster, hosts)
+    moves = endpoint.prepare(session, hosts, joining, dead=dead) if group == "masters" else ()
     among = without(session, hosts) if dead else session
     progress(f"reading cluster {cluster.name}: etcd for {etcd_health.HOLD_SECONDS:g} s, masters, load balancers")
     etcd = _stable_etcd(among, () if joining else hosts, group)
@@ -101,7 +109,8 @@ def inspect(
     if dead:
         _members_are_lost(etcd, hosts)
     if group == "masters":
-        warnings += api_clients.may_leave(session, state, hosts, dead=dead)
+        warnings += endpoint.warnings(cluster, hosts, moves)
+        warnings += api_clients.may_leave(session, endpoint.for_clients(cluster, hosts, moves), state, hosts, dead=dead)
     nodes = [host.name for host in hosts if group == "masters"]
     network = networks.may_leave(among, nodes, state)
     drained = check_drain(session, state, nodes, drain, dead=dead, joining=bool(joining))
@@ -116,6 +125,7 @@ def inspect(
         warnings=(*warnings, *drained.warnings, *(_kept(cluster, host, group) for host in hosts if dead)),
         network=network.leaves_work,
         entries=node_entries.to_remove(cluster, state, hosts) if group == "masters" else None,
+        endpoint_moves=moves,
     )
 
 

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.gateways.kube import Kube
-    from scaler.model.inventory import Host, Settings
+    from scaler.model.inventory import Cluster, Host, Settings
     from scaler.plan.endpoint import Setting
     from scaler.plan.plan import Plan
     from scaler.steps.base import Failures, StepContext
@@ -55,6 +55,11 @@ class EndpointMoved:
                 _change(context, move.setting, move.new, move.old)
 
 
+def with_endpoint(cluster: Cluster, server: str) -> Cluster:
+    """Return ``cluster`` with HOST:PORT as its ``api_endpoint``."""
+    return cluster.model_copy(update={"settings": cluster.settings.model_copy(update={"api_endpoint": server})})
+
+
 def failure_at(kube: Kube, server: str) -> str:
     """Return why the API server at HOST:PORT is not ready or rejects scaler's credentials; empty if it serves."""
     try:
@@ -90,8 +95,7 @@ def _change(context: StepContext, setting: Setting, old: str, new: str) -> None:
     if setting == "api_endpoint":
         # The variable can be in the file with the hosts, which a later step writes only if nobody else has.
         digest = inventory.digest(cluster.hosts_file) if unedited else cluster.hosts_digest
-        settings = cluster.settings.model_copy(update={"api_endpoint": new})
-        context.cluster = cluster.model_copy(update={"settings": settings, "hosts_digest": digest})
+        context.cluster = with_endpoint(cluster, new).model_copy(update={"hosts_digest": digest})
 
 
 STEP = EndpointMoved()

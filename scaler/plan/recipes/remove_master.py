@@ -1,8 +1,9 @@
 """Remove masters with all their components, one after the other; until its member is removed, all can be rolled back.
 
     check that new pods start → wait for etcd to be stable → snapshot
-    → restart the other API servers with the new --etcd-servers → move the VIP → remove the host from load balancers
-    → cordon and drain the node → stop the kubelet → stop the control plane → move the etcd leader
+    → restart the other API servers with the new --etcd-servers → move scaler's API endpoint → move the VIP
+    → remove the host from load balancers → cordon and drain the node → stop the kubelet → stop the control plane
+    → move the etcd leader
     → REMOVE THE MEMBER (no rollback from here on) → stop etcd on the host → wait for etcd to be stable
     → delete the Node → reset the host → release the VIP → verify control-plane membership → write the inventory
 
@@ -25,6 +26,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
 
     from scaler.model.inventory import Cluster, Host
+    from scaler.plan.endpoint import EndpointMove
     from scaler.plan.from_model import Entries
     from scaler.plan.plan import Drain, Seen
     from scaler.plan.pods import Leaving
@@ -70,6 +72,7 @@ class Removal(NamedTuple):
     network: bool = False
     api: bool = True
     entries: Entries | None = None
+    endpoint_moves: tuple[EndpointMove, ...] = ()
 
 
 def plan(cluster: Cluster, going: Removal, *, drain: Drain, allow_even: bool) -> Plan:
@@ -91,6 +94,7 @@ def plan(cluster: Cluster, going: Removal, *, drain: Drain, allow_even: bool) ->
         seen=dict(going.seen),
         pods=going.pods,
         without_api=not going.api,
+        endpoint_moves=going.endpoint_moves,
     )
     return with_entries(plain, going.entries)
 
@@ -105,7 +109,8 @@ def steps(cluster: Cluster, going: Removal) -> tuple[StepSpec, ...]:
     """Return the steps: permanently lost hosts are removed together, running ones one after the other."""
     if going.dead:
         names = tuple(host.name for host in going.hosts)
-        dead = with_network(_of(cluster, DEAD), network=going.network) if going.api else WITHOUT_API
+        every = (*_endpoint(going, names), *_of(cluster, DEAD))
+        dead = with_network(every, network=going.network) if going.api else WITHOUT_API
         return tuple(StepSpec(step=name, hosts=names) for name in dead if names)
     each = (
         StepSpec(step=name, hosts=(host.name,))
@@ -117,12 +122,17 @@ def steps(cluster: Cluster, going: Removal) -> tuple[StepSpec, ...]:
 
 def _of_running(cluster: Cluster, host: Host, going: Removal) -> tuple[str, ...]:
     node = NODE if going.seen.get(host.name) is None or going.seen[host.name].uid else ()
+    front = (*_endpoint(going, [host.name]), *FRONT)
     if cluster.own_etcd and host.name not in going.voting:
         # An earlier run, or an operator, has already removed its member, which is never added again. Nothing else is
         # known about the host.
         out = ("member_removed",) if host.name in {each.name for each in cluster.etcd} else ()
-        return (*out, "etcd_lists_rolled", *FRONT, *node, *SERVICE, *STOPPED, *END)
-    return _of(cluster, (*FIRM, *FRONT, *node, *SERVICE, *MEMBER, *STOPPED, *END))
+        return (*out, "etcd_lists_rolled", *front, *node, *SERVICE, *STOPPED, *END)
+    return _of(cluster, (*FIRM, *front, *node, *SERVICE, *MEMBER, *STOPPED, *END))
+
+
+def _endpoint(going: Removal, names: Collection[str]) -> tuple[str, ...]:
+    return ("endpoint_moved",) if any(move.master in names for move in going.endpoint_moves) else ()
 
 
 def _of(cluster: Cluster, names: Sequence[str]) -> tuple[str, ...]:
@@ -152,18 +162,6 @@ def aloud(going: Removal, *, allow_even: bool) -> list[str]:
                 "the cluster tolerates no failure"
             )
     return result
-
-
-def api_endpoint_stays(cluster: Cluster, leaving: Sequence[Host]) -> None:
-    """Refuse to remove the master whose own address is the cluster's API endpoint."""
-    settings = cluster.settings
-    for host in leaving:
-        if settings.api_host in host.aliases and not settings.vip:
-            raise GuardError(
-                f"api_endpoint {settings.api_endpoint} is {host.name}'s own: the API would be unreachable",
-                hint="point api_endpoint, and who uses it, at a load balancer, a VIP or a master that stays; see "
-                f"{assets.page('reference/load-balancers.md')}",
-            )
 
 
 def may_stay(cluster: Cluster, group: str, leaving: Collection[str], *, joining: bool = False) -> None:

@@ -45,4 +45,5 @@ def plan(cluster: Cluster, removal: Plan, addition: Plan | None) -> Plan:
         from_model=addition and addition.from_model,
         entries=(addition and addition.entries) or removal.entries,
         without_api=removal.without_api,
+        endpoint_moves=removal.endpoint_moves,
     )

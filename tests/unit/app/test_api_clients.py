@@ -1,4 +1,4 @@
-"""Nodes that use one master's own API server are found before it leaves, and no other host is contacted for that."""
+"""Nodes that use one master's own API server are found before it leaves."""
 
 from __future__ import annotations
 
@@ -59,7 +59,6 @@ def test_a_master_that_workers_use_directly_does_not_leave(tmp_path: Path) -> No
         f"on w1 (likewise on each of the others): {command} && systemctl restart kubelet kube-proxy"
         in caught.value.hint
     )
-    assert "w3" not in made.fakes.ssh.answered
 
 
 @pytest.mark.parametrize(
@@ -82,15 +81,6 @@ def test_a_masters_own_components_use_their_own_api_server(tmp_path: Path) -> No
         made.machines[name].kubeconfigs = {"kubelet": (KUBELET, own)}
     planned(made)
     assert use_case.collect(made.session()).api_clients == ()
-
-
-def test_the_own_kubeconfig_of_scaler_is_found_too(tmp_path: Path) -> None:
-    made = plane(tmp_path, "https://10.0.0.100:6443")
-    path = made.settings.admin_kubeconfig
-    path.write_text(path.read_text().replace("10.0.0.100", "10.0.0.3"))
-    with pytest.raises(GuardError, match=r"admin\.kubeconfig names the API server of m3") as caught:
-        planned(made)
-    assert "server: https://10.0.0.100:6443" in caught.value.hint
 
 
 def test_nodes_that_were_lost_with_a_dead_master_are_a_warning(tmp_path: Path) -> None:

@@ -6,14 +6,10 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from ruamel.yaml import YAML
 
-from scaler.errors import GuardError
-from scaler.model.inventory import Host
 from scaler.plan.quorum import quorum
-from scaler.plan.recipes.remove_master import api_endpoint_stays
 from scaler.steps.snapshot_etcd import EtcdSnapshot
 from tests.fakes.control_plane import APISERVER, ETCD, KEEPALIVED, FakeControlPlane
 from tests.fakes.etcd import FakeEtcd, FakeMember
-from tests.unit import examples
 from tests.unit.cli.test_add_master import invoked, opened, told
 
 if TYPE_CHECKING:
@@ -21,6 +17,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from scaler.model.etcd import Member
+    from scaler.model.inventory import Host
     from scaler.steps.base import Failures, StepContext
 
 
@@ -493,12 +490,6 @@ def test_a_master_that_is_there_already_replaces_nobody(there: FakeControlPlane)
     assert (refused["exit_code"], refused["error"]["kind"]) == (3, "input")
     assert "m2 is a master already" in refused["error"]["message"]
     assert there.events == []
-
-
-def test_the_master_whose_dns_name_is_the_endpoint_does_not_leave() -> None:
-    master = Host.model_validate({"name": "m1", "connection": {"address": "m1.example"}, "node_ip": "192.0.2.11"})
-    with pytest.raises(GuardError, match="is m1's own"):
-        api_endpoint_stays(examples.cluster(settings=examples.settings(api_endpoint="m1.example:6443")), [master])
 
 
 def test_the_master_at_whose_address_everybody_asks_does_not_leave(

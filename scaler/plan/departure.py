@@ -1,0 +1,204 @@
+"""Name the programs, hosts and kubeconfigs that use the API server of a leaving master, from what hosts report."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass, field
+from functools import cached_property
+from ipaddress import ip_address, ip_network
+from typing import TYPE_CHECKING
+
+from scaler.model.endpoints import is_loopback
+from scaler.model.names import canonical, is_address
+from scaler.model.status import ApiClient
+from scaler.plan.api_clients import server_name
+from scaler.plan.standby import natural
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterable, Iterator, Mapping
+
+    from scaler.model.api_clients import HostClients, Program
+    from scaler.model.inventory import Cluster, Host
+    from scaler.model.state import ClusterState
+
+_COMPONENTS = ("kubelet", "kube-proxy")
+# The programs that each driver updates.
+_BALANCERS = {"haproxy": ("haproxy",), "local": ("haproxy",), "nginx": ("nginx",)}
+_ANY_BALANCER = ("haproxy", "nginx")
+# Where scaler adopt finds an administrator's kubeconfig.
+_ADMINISTRATORS = re.compile(
+    r"(/root|/home/[^/]+)/(\.kube/config|admin\.kubeconfig)|/etc/kubernetes/(admin\.conf|([^/]+/)?admin\.kubeconfig)"
+)
+_SHOWN = 10
+
+
+@dataclass
+class Departure:
+    """The masters that are ``leaving``, and the hosts that were read: their results in ``seen``, or their ``failures``.
+
+    ``other_addresses`` are those on the interfaces of each leaving master, ``endpoint_addresses`` those of
+    ``api_endpoint``. ``balancers`` are the hosts whose load balancer the plan updates.
+    """
+
+    cluster: Cluster
+    leaving: tuple[Host, ...]
+    seen: dict[str, HostClients]
+    other_addresses: Mapping[str, Collection[str]]
+    endpoint_addresses: Collection[str]
+    balancers: Collection[str]
+    failures: dict[str, str] = field(default_factory=dict)
+
+    @cached_property
+    def _aliases(self) -> dict[str, str]:
+        """The leaving master for each of its names and addresses in the inventory."""
+        named = {canonical(name): host.name for host in self.leaving for name in (*host.aliases, host.listed_as)}
+        return {name: master for name, master in named.items() if name and not is_loopback(name)}
+
+    @cached_property
+    def _owners(self) -> dict[str, str]:
+        """The same, with the master's other addresses, except a VIP."""
+        others = {
+            address: name
+            for name, addresses in self.other_addresses.items()
+            for address in (*addresses, *(own for own, _ in self.seen[name].incoming))
+            if address not in self.endpoint_addresses and not self._is_internal(address)
+        }
+        return others | self._aliases
+
+    @property
+    def addresses(self) -> list[str]:
+        """The addresses of the leaving masters."""
+        return [name for name in self._owners if is_address(name)]
+
+    def connected(self) -> set[str]:
+        """Return the hosts of the inventory that have a connection to a leaving master."""
+        sources = {address for address, _ in self._incoming()}
+        return {name for name, host in self.cluster.hosts().items() if host.aliases & sources}
+
+    def components(self) -> list[ApiClient]:
+        """Return the kubelets and kube-proxies whose server is a leaving master and nothing else."""
+        return [
+            ApiClient(host=name, component=program.name, file=file.paths[0], server=file.servers[0], master=master)
+            for name, seen in self._staying()
+            for file in seen.kubeconfigs
+            if (master := self._only_master(seen, file.servers[0]))
+            for program in dict.fromkeys(file.programs)
+            if program.name in _COMPONENTS and not program.in_pod
+        ]
+
+    def warnings(self, state: ClusterState) -> list[str]:
+        """Return the connections and the kubeconfigs that will stop working, and the hosts that were not checked."""
+        names, settings = ", ".join(host.name for host in self.leaving), self.cluster.settings
+        instead = f"https://{settings.api_endpoint}"
+        if settings.balancer_on_each_node:
+            instead = f"https://127.0.0.1:{settings.local_api_port} on a worker, elsewhere {instead}"
+        sections = {
+            f"these clients are connected to {names} directly and would lose the API; use {instead}": [
+                *_by_hosts(self._programs()),
+                *_by_hosts(self._outside(state)),
+            ],
+            f"these kubeconfigs name {names} and are not changed; use {instead}": _by_hosts(self._kubeconfigs()),
+            f"these hosts were not checked for clients of {names}": list(self._unchecked()),
+        }
+        found = ["\n  ".join([f"{title}:", *lines]) for title, lines in sections.items() if lines]
+        return [*found, *self._last_administrator()]
+
+    def _staying(self) -> list[tuple[str, HostClients]]:
+        leaving = {host.name for host in self.leaving}
+        return [(name, self.seen[name]) for name in sorted(self.seen.keys() - leaving, key=natural)]
+
+    def _is_internal(self, address: str) -> bool:
+        """Return whether ``address`` is of a pod, a Service, or only valid on its own host or link."""
+        settings, parsed = self.cluster.settings, ip_address(address)
+        inside = any(parsed in ip_network(each) for each in (settings.pod_cidr, settings.service_cidr))
+        return inside or parsed.is_loopback or parsed.is_link_local
+
+    def _incoming(self) -> Iterator[tuple[str, str]]:
+        """Yield the remote address and the master of each connection to an own address of a leaving master."""
+        for host in self.leaving:
+            connections = self.seen[host.name].incoming if host.name in self.seen else ()
+            yield from ((remote, host.name) for own, remote in connections if own in self._owners)
+
+    def _programs(self) -> Iterator[tuple[str, str]]:
+        for name, seen in self._staying():
+            for each in seen.outgoing:
+                if not self._follows(name, each.program):
+                    yield name, f"{each.program}, to {self._owners[each.server]}"
+
+    def _follows(self, host: str, program: Program) -> bool:
+        """Return whether a connected program gets to the other masters by itself."""
+        settings = self.cluster.settings
+        if program.in_pod:
+            # What replaces kube-proxy resolves a Service in the pod's own socket.
+            return settings.kube_proxy_mode == "none"
+        return host in self.balancers and program.name in _BALANCERS.get(settings.loadbalancer, _ANY_BALANCER)
+
+    def _outside(self, state: ClusterState) -> Iterator[tuple[str, str]]:
+        """Yield the connected addresses that belong to no host that was read, and to no pod."""
+        known = {address for seen in self.seen.values() for address in seen.addresses}
+        known |= {*self._owners, *self.endpoint_addresses}
+        names = {node.internal_ip: node.name for node in state.nodes}
+        hosts = {address: name for name, host in self.cluster.hosts().items() for address in host.aliases}
+        # scaler's own connections have ended by now: each call of kubectl makes a new one.
+        for address, master in self._incoming():
+            if address in known or self._is_internal(address) or hosts.get(address) in self.seen:
+                continue
+            if address in hosts:
+                yield hosts[address], f"an unknown program, to {master}"
+            else:
+                called = f"{address} (node {names[address]})" if address in names else address
+                yield called, f"not in the inventory, to {master}"
+
+    def _kubeconfigs(self) -> Iterator[tuple[str, str]]:
+        refused = {(each.host, each.file) for each in self.components()}
+        for name, seen in self._staying():
+            for file in seen.kubeconfigs:
+                programs = ", ".join(sorted(set(map(str, file.programs))))
+                used = f", used by {programs}" if programs else ""
+                for server in file.servers if (name, file.paths[0]) not in refused else ():
+                    if self._names_a_master(seen, server):
+                        yield from ((name, f"{path} has server: {server}{used}") for path in file.paths)
+
+    def _names_a_master(self, seen: HostClients, server: str) -> bool:
+        name = server_name(server)
+        if canonical(name) == self.cluster.settings.api_host and canonical(name) not in self._aliases:
+            return False
+        return any(each in self._owners for each in (canonical(name), *seen.resolved.get(name, ())))
+
+    def _only_master(self, seen: HostClients, server: str) -> str:
+        """Return the leaving master if ``server`` leads to no other host; another address of it could be a VIP."""
+        name = server_name(server)
+        masters = [self._aliases.get(address, "") for address in seen.resolved.get(name, ())]
+        return self._aliases.get(canonical(name)) or (masters[0] if masters and all(masters) else "")
+
+    def _unchecked(self) -> Iterator[str]:
+        late = ((name, "the search for kubeconfigs timed out") for name, seen in self._staying() if not seen.complete)
+        yield from _by_hosts([*self.failures.items(), *late])
+        read = {*self.seen, *self.failures}
+        if skipped := [host.name for host in self.cluster.working() if host.name not in read]:
+            more = f" and {len(skipped) - _SHOWN} more" if len(skipped) > _SHOWN else ""
+            yield f"{', '.join(skipped[:_SHOWN])}{more}: not connected now, and beyond the limit of the search"
+
+    def _last_administrator(self) -> list[str]:
+        """Return a warning if no master that stays has an administrator's kubeconfig, which a leaving one had."""
+        settings, leaving = self.cluster.settings, [host.name for host in self.leaving]
+        staying = {host.name for host in self.cluster.masters} - {*leaving}
+        having = {
+            name
+            for name, seen in self.seen.items()
+            if any(_ADMINISTRATORS.fullmatch(path) for file in seen.kubeconfigs for path in file.paths)
+        }
+        # A lost master cannot be read; one of an adopted cluster is likely to have had one.
+        had = having.intersection(leaving) or (settings.masters_from_reference and leaving[0] not in self.seen)
+        if not had or staying & {*having, *self.failures}:
+            return []
+        keep = f"keep a copy of {settings.admin_kubeconfig}; to adopt the cluster again, give it with --kubeconfig"
+        return [f"no master that stays has an administrator's kubeconfig: {keep}"]
+
+
+def _by_hosts(findings: Iterable[tuple[str, str]]) -> list[str]:
+    """Return one line for each finding, with all hosts that have it."""
+    hosts = dict[str, set[str]]()
+    for host, finding in findings:
+        hosts.setdefault(finding, set()).add(host)
+    return [f"{', '.join(sorted(names, key=natural))}: {finding}" for finding, names in sorted(hosts.items())]
