@@ -37,7 +37,12 @@ def adopt(
     known_hosts: Annotated[
         Path, typer.Option(help="File with SSH host keys that you trust; others need your confirmation.")
     ] = Path("~/.ssh/known_hosts"),
-    refresh: Annotated[bool, typer.Option("--refresh", help="Compare an existing inventory with its cluster.")] = False,
+    refresh: Annotated[
+        bool,
+        typer.Option(
+            "--refresh", help="Compare an existing inventory with its cluster, and add the installer if it lacks that."
+        ),
+    ] = False,
     reference: Annotated[
         str,
         typer.Option(
@@ -61,6 +66,22 @@ def adopt(
     with_keys: Annotated[
         bool, typer.Option("--with-keys", help="Copy the CA keys from the masters; new masters need them.")
     ] = False,
+    with_secrets: Annotated[
+        bool,
+        typer.Option(
+            "--with-secrets", help="Copy the workers' files with a key, token or password into the worker model."
+        ),
+    ] = False,
+    kubeconfig: Annotated[
+        Path | None,
+        typer.Option(metavar="FILE", help="An administrator's kubeconfig on this machine, if the master has none."),
+    ] = None,
+    installer_inventory: Annotated[
+        Path | None,
+        typer.Option(
+            metavar="FILE", help="The inventory file of kubeasz or kubespray, which scaler then keeps up to date."
+        ),
+    ] = None,
     yes: Yes = False,
     output: Format = Output.text,
 ) -> None:
@@ -74,13 +95,21 @@ def adopt(
     be adopted.
     """
     with reporting("adopt", output) as report:
-        from scaler.adopt import service
+        from scaler.adopt import kubeconfigs, service
         from scaler.adopt.hosts import Login
         from scaler.cli.output import adopt_view
 
         if bool(address) is refresh:
             raise InputError("use either ADDRESS or --refresh", hint="ADDRESS is a master of a new cluster")
-        choices = service.Choices(reference, tuple(loadbalancer or ()), with_keys, tuple(ssh_address or ()))
+        choices = service.Choices(
+            reference=reference,
+            loadbalancers=tuple(loadbalancer or ()),
+            with_keys=with_keys,
+            with_secrets=with_secrets,
+            ssh_addresses=tuple(ssh_address or ()),
+            administrator=kubeconfigs.of_this_machine(kubeconfig.expanduser()) if kubeconfig else None,
+            installer_inventory=installer_inventory.expanduser().absolute() if installer_inventory else None,
+        )
         if refresh:
             cluster, different = service.refresh(name, directory, _accept(report, yes=yes), report.say, choices)
             error = PreflightError(
