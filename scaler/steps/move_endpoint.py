@@ -49,10 +49,12 @@ class EndpointMoved:
         for move in reversed(context.plan.endpoint_moves):
             if move.master != host.name:
                 continue
-            if why := _wait_for_answer(context, move.old):
-                context.warn(f"{move.setting} is not changed back to {move.old}, where the API does not answer: {why}")
-            else:
+            try:
+                _must_answer(context, move.old)
                 _change(context, move.setting, move.new, move.old)
+            except ScalerError as e:
+                # The new value works too, so the rollback continues.
+                context.warn(f"{move.setting} is not changed back to {move.old}: {e.message}")
 
 
 def with_endpoint(cluster: Cluster, server: str) -> Cluster:
@@ -71,7 +73,7 @@ def failure_at(kube: Kube, server: str) -> str:
     return ""
 
 
-def _wait_for_answer(context: StepContext, server: str) -> str:
+def _must_answer(context: StepContext, server: str) -> None:
     why = ""
 
     def answers() -> bool:
@@ -79,12 +81,7 @@ def _wait_for_answer(context: StepContext, server: str) -> str:
         why = failure_at(context.kube, server)
         return not why
 
-    wait_until(context.clock, answers, timeout=READY_SECONDS, every=1.0)
-    return why
-
-
-def _must_answer(context: StepContext, server: str) -> None:
-    if why := _wait_for_answer(context, server):
+    if not wait_until(context.clock, answers, timeout=READY_SECONDS, every=1.0):
         raise StepError(f"this machine cannot use the API at {server}: {why}", hint="check routes and firewalls")
 
 

@@ -29,6 +29,8 @@ PROXY = "/etc/kubernetes/kube-proxy.kubeconfig"
 @pytest.fixture(autouse=True)
 def state(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("SCALER_STATE_DIR", str(tmp_path / "state"))
+    # As in a large cluster, where these nodes are not among those that are searched for kubeconfigs.
+    monkeypatch.setattr("scaler.app.api_clients.SEARCHED_WORKERS", 0)
 
 
 def plane(directory: Path, server: str = "https://10.0.0.3:6443", **more: Any) -> FakeControlPlane:
