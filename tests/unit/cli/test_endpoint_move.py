@@ -154,7 +154,7 @@ def test_the_only_master_is_replaced(start: Callable[..., Site]) -> None:
 
 
 def test_a_master_whose_api_server_is_stopped_is_removed(start: Callable[..., Site]) -> None:
-    site = start()
+    site = start(etcd=3)
     site._stop(site.machines["m1"], APISERVER)
     removed(*REMOVE)
     assert site.servers() == (M2, M2)
