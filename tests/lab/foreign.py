@@ -101,12 +101,6 @@ class Foreign(NamedTuple):
         path.write_text(self.shell("m1", "cat /etc/kubeasz/clusters/lab/hosts"))
         return path
 
-    def use_master(self, name: str) -> None:
-        """Let scaler use ``name`` instead of m1, where there is no central load balancer."""
-        old, new = (f"{self.hosts[each].address}:6443" for each in ("m1", name))
-        for path in (self.home / "prod" / each for each in ("group_vars/all.yml", "admin.kubeconfig")):
-            path.write_text(path.read_text().replace(old, new))
-
     def share_the_vip_with(self, *names: str) -> None:
         """Give hosts on standby the nginx and Keepalived of m1, as the manual says."""
         for rank, name in enumerate(names, 1):

@@ -185,10 +185,21 @@ def add_the_second_master(cluster: Foreign) -> None:
 
 
 def remove_the_first_master(cluster: Foreign) -> None:
-    cluster.use_master("m2")
+    m1, m2 = (cluster.hosts[name].address for name in ("m1", "m2"))
+    own = [cluster.home / "prod" / name for name in ("group_vars/all.yml", "admin.kubeconfig")]
+    moved = [path.read_text().replace(f"{m1}:6443", f"{m2}:6443") for path in own]
+    # A client that scaler does not know; it ends with m1's API server.
+    agent = f"import socket\nwhile True: socket.create_connection(('{m1}', 6443)).recv(1)"
+    cluster.hosts["n1"].exec(["systemd-run", "--unit=agent", "--collect", "python3", "-c", agent])
     credentials = "find /etc/kubernetes /root/.kube /var/lib/kubelet/pki -type f 2>/dev/null || true"
     before = set(cluster.shell("m1", credentials).split())
     removed = cluster.does("remove-master", "m1", "--yes")
+    assert [path.read_text() for path in own] == moved
+    warnings = "\n".join(removed["plan"]["warnings"])
+    assert "n1: python3 of agent.service, to m1" in warnings
+    assert re.search(rf"n1\b.*: /root/.kube/config has server: https://{m1}:6443", warnings), warnings
+    assert "no master that stays has an administrator's kubeconfig" in warnings
+    assert not re.search("nginx|kube-lb", warnings), warnings
     deleted = before - set(cluster.shell("m1", credentials).split())
     assert deleted == set(removed["plan"]["seen"]["m1"]["credentials"])
     assert {"/root/.kube/config", "/etc/kubernetes/kube-scheduler.kubeconfig"} <= deleted

@@ -77,7 +77,6 @@ def test_a_master_joins_although_its_run_is_killed_again_and_again(cluster: Fore
 
 
 def test_the_installers_master_leaves_although_its_run_is_killed_again_and_again(cluster: Foreign) -> None:
-    cluster.use_master("m2")
     steps = ("balancers_without", "control_plane_stopped", "member_removed", "nodes_deleted", "hosts_wiped")
     killed(cluster, ("remove-master", "m1"), *steps)
     cluster.does(*RESUME, "--yes")

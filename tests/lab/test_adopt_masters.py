@@ -111,7 +111,6 @@ def test_the_leader_leaves_and_one_master_is_left(cluster: Foreign) -> None:
     before, leader = cluster.files(), members(cluster)[1]
     stays = "m4" if leader == "m2" else "m2"
     leaving = sorted({"m1", "m2", "m4"} - {stays}, key=lambda name: name != leader)
-    cluster.use_master(stays)
     with no_write_lost(cluster, "shrink"):
         removed = cluster.does("remove-master", *leaving, "--yes")
     assert members(cluster) == ([stays], stays)
