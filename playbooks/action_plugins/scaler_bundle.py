@@ -2,7 +2,8 @@
 
 Round trips: one where nothing big is missing, three otherwise (ask, send one archive, apply), two on a ``fresh`` host
 without a cache; and a short one to say that the result has arrived. A play with the ``scaler_operation`` of one whose
-connection was lost gets that one's result.
+connection was lost gets that one's result. Files that were changed by hand cost one more: the host reports them, and
+what becomes of each is decided here.
 """
 
 from __future__ import annotations
@@ -16,22 +17,26 @@ import re
 import shlex
 import tarfile
 import tempfile
+from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import Any
 from uuid import uuid4
 
 from ansible.errors import AnsibleActionFail, AnsibleConnectionFailure
+from ansible.utils.display import Display
 from jinja2 import UndefinedError, meta
 
+from scaler.errors import ScalerError
 from scaler.gateways.host_modules import HostModule
 from scaler.gateways.inventory.variables import types
 from scaler.gateways.store import cache_dir, read_manifest
 from scaler.gateways.templates import environment
-from scaler.model import role_values
+from scaler.model import edited_files, role_values
 
 _KINDS = ("template", "src", "content", "binary", "link")
 _RECEIPT = "/var/lib/scaler/receipt.json"
 _RESULTS = "/run/scaler"
+_HEADER = "# Written by scaler"
 _CACHE = "/var/cache/scaler"
 _DEFAULTS: dict[str, Any] = {"mode": "0644", "owner": "root", "group": "root", "secret": False, "units": []}
 
@@ -57,14 +62,51 @@ class ActionModule(HostModule):
         if args.pop("fresh", False) and blobs and not self._task.check_mode and not self._has_a_cache():
             # The host has no files yet, so do not query which ones are missing.
             args["payload"] = self._send(list(blobs.items()))
-        answer = super().act(args, variables)
+        answer, notices = super().act(args, variables), list[str]()
+        if "edits" in answer:
+            notices = self._decide(args["files"], answer["edits"], variables)
+            answer = super().act(args, variables)
         missing = answer.get("missing", [])
         if missing and not answer.get("failed") and not self._task.check_mode:
             args["payload"] = self._send([(digest, blobs[digest]) for digest in missing])
             answer = super().act(args, variables)
         if not self._task.check_mode:
             self._arrived(args["operation"])
+        if "edits" in answer:
+            names = ", ".join(edit["dest"] for edit in answer["edits"])
+            raise AnsibleActionFail(f"somebody has just changed {names}; nothing was changed: try again")
+        answer["notices"] = [*notices, *answer.get("notices", ())]
+        for notice in answer["notices"]:
+            _warn(variables, notice)
+        _hide_secrets(answer.get("diff", []), args["files"])
         return answer
+
+    def _decide(self, files: list[dict[str, Any]], edits: list[dict[str, Any]], variables: dict[str, Any]) -> list[str]:
+        """Set the ``edit`` of each file that was changed by hand; return notices, or fail if one cannot be kept."""
+        allowed = self._templar.template(variables.get("overwrite_files", []))
+        patterns = allowed.split(",") if isinstance(allowed, str) else allowed
+        by_name, notices, refused = {file["dest"]: file for file in files}, [], {}
+        for edit in edits:
+            dest, file = edit["dest"], by_name[edit["dest"]]
+            file["edit"] = {"found": edit["found"]}
+            if any(fnmatchcase(dest, str(pattern)) for pattern in patterns):
+                continue
+            try:
+                file["edit"] |= _keep(file, edit)
+            except ScalerError as e:
+                refused[dest] = f"{dest} {e.message}{_difference(file, edit)}\n{e.hint}"
+                continue
+            if not edit["last_sha256"]:
+                notices.append(
+                    f"{dest} was changed after an earlier version of scaler wrote it, and is kept; to replace it, "
+                    f"{_overwrite(dest)}{_difference(file, edit)}"
+                )
+            elif "keep" in file["edit"]:
+                _warn(variables, f"{dest} was changed by hand, and is kept{_difference(file, edit)}")
+        if refused:
+            lines = (f"{why}; or, to replace it and keep a copy, {_overwrite(dest)}" for dest, why in refused.items())
+            raise AnsibleActionFail("\n".join(lines))
+        return notices
 
     def _low_level_execute_command(self, cmd: str, *args: Any, **kwargs: Any) -> dict[str, Any]:  # noqa: ANN401 - Ansible's
         """Begin a new line first: Ansible takes the last one for the home directory, with the end of a greeting."""
@@ -151,6 +193,60 @@ class ActionModule(HostModule):
             file.flush()
             self._transfer_file(file.name, remote)
         return str(remote)
+
+
+def _keep(file: dict[str, Any], edit: dict[str, Any]) -> dict[str, Any]:
+    """Return how the edited ``file`` is kept: as it is, or with new members; raises ScalerError if it cannot be."""
+    if "text" not in edit:
+        if edit["last_sha256"] == file["sha256"] or not (edit["last_sha256"] or file["secret"]):
+            return {"keep": True}
+        raise ScalerError("was changed by hand, and scaler has a new version", hint="make both versions equal")
+    # As Latin-1 every byte stays what it is.
+    edited, new = _decoded(edit["text"], "latin-1"), _decoded(file["content"], "latin-1")
+    if edit["foreign"] and not edited.startswith(_HEADER):
+        raise ScalerError("is not scaler's, and may be in use", hint="to keep it, set loadbalancer: existing")
+    last = _decoded(edit["last"], "latin-1") if edit["last"] else None
+    try:
+        text = edited_files.kept(edited, last, new, file.get("members", ""))
+    except ScalerError as e:
+        raise ScalerError(f"was changed by hand: {e.message}", hint=e.hint) from e
+    if text is None:
+        own = edited_files.difference(last or new, new, "scaler wrote", "scaler needs")
+        raise ScalerError(
+            "was changed by hand, and scaler has to change it too",
+            hint=f"{own}\nto keep your changes, make this change there too" if own else "restore its list of members",
+        )
+    content = text.encode("latin-1")
+    digest = hashlib.sha256(content).hexdigest()
+    merged = {"content": base64.b64encode(content).decode(), "sha256": digest}
+    return {"keep": True} if digest == edit["found"] else merged
+
+
+def _difference(file: dict[str, Any], edit: dict[str, Any]) -> str:
+    if "text" not in edit:
+        return " (content not shown)"
+    texts = _decoded(edit["text"], "utf-8"), _decoded(file["content"], "utf-8")
+    return ":\n" + edited_files.difference(*texts, "on the host", "from scaler")
+
+
+def _hide_secrets(diffs: list[dict[str, str]], files: list[dict[str, Any]]) -> None:
+    """Hide in ``diffs`` what may be secrets among the lines that somebody else wrote."""
+    rendered = {file["dest"]: file.get("content", "") for file in files}
+    for diff in diffs:
+        for side in diff.keys() & {"before", "after"}:
+            diff[side] = edited_files.without_secrets(diff[side], _decoded(rendered[diff["after_header"]], "utf-8"))
+
+
+def _overwrite(dest: str) -> str:
+    return f"set overwrite_files: [{dest}] in the inventory"
+
+
+def _decoded(text: str, encoding: str) -> str:
+    return base64.b64decode(text).decode(encoding, errors="replace")
+
+
+def _warn(variables: dict[str, Any], text: str) -> None:
+    Display().warning(f"{variables.get('inventory_hostname')}: {text}")
 
 
 def _anonymous(member: tarfile.TarInfo) -> tarfile.TarInfo:

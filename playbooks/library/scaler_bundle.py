@@ -12,6 +12,8 @@ description:
     is not put in place.
   - What was there before is kept and named in a receipt, which O(state=absent) uses to put it back. That holds for the
     directories in O(wipe) too; a link or a mount point among them always stays.
+  - What was written last is recorded beside the receipt. A file that was changed since is never replaced or removed
+    without a copy and a notice, and is replaced only as its C(edit) says, which the action plugin sets.
   - With O(state=cached) nothing is put in place. The binaries among O(files) are kept in C(/var/cache/scaler), each by
     its SHA-256, for a later O(state=present) that then need not be sent them; nothing else stays there.
   - What changes the host goes on when the connection is lost. It is a unit of its own, one at a time on a host; who
@@ -32,6 +34,8 @@ options:
              elements: str, default: []}
   directories: {description: Directories that the units would make; they go with the files unless something is in them,
                 type: list, elements: str, default: []}
+  private_directories: {description: 'As O(directories), but created with mode 0700', type: list, elements: str,
+                        default: []}
   run: {description: 'Units to enable and start, by default all; the others are only recorded', type: list,
         elements: str}
   pods: {description: 'With absent, whether pods and their packet filter chains are removed too', type: bool,
@@ -57,6 +61,9 @@ EXAMPLES = r"""
 RETURN = r"""
 changed_files: {description: Files that were, or would be, written, returned: success, type: list, elements: str}
 missing: {description: Digests the host needs and has not got, returned: when something is missing, type: list}
+edits: {description: Files that were changed by hand and have no C(edit); nothing was done, returned: when there are some,
+        type: list, elements: dict}
+notices: {description: What became of files that were changed by hand, returned: success, type: list, elements: str}
 payload_bytes: {description: Bytes of the archive that was sent, returned: success, type: int}
 """
 
@@ -83,6 +90,7 @@ from subprocess import CompletedProcess
 from typing import Any, Collection, Dict, List, NoReturn, Optional, Set, Tuple
 
 from scaler_digests import BLOCK, KNOWN, digest_of
+from scaler_edits import Written, is_plain, is_text
 from scaler_module import NOT_FOUND, TIMED_OUT, Module, read, remove, run
 from scaler_networks import remove_networks
 from scaler_pods import end_pods, mounts_below, remove_containers, unmount
@@ -104,7 +112,27 @@ def in_cache(digest: str) -> bool:
 
 def owner_of(file: Dict[str, Any]) -> Tuple[int, int]:
     """Return the user's and the group's number of ``file``."""
-    return pwd.getpwnam(file["owner"]).pw_uid, grp.getgrnam(file["group"]).gr_gid
+    return file.get("ids") or (pwd.getpwnam(file["owner"]).pw_uid, grp.getgrnam(file["group"]).gr_gid)
+
+
+def target_of(file: Dict[str, Any]) -> Path:
+    """Return the path that ``file`` is renamed to."""
+    return Path(file.get("target", file["dest"]))
+
+
+def as_edited(file: Dict[str, Any], written: Written) -> Dict[str, Any]:
+    """Return ``file`` as it is placed: with what was changed by hand, also a stricter mode or a link in its place."""
+    path, edit = Path(file["dest"]), file.get("edit", {})
+    if edit.get("keep"):
+        return {**file, "keep": True}
+    if "link" in file or not path.is_file() or not (edit or file["dest"] in written.files):
+        return file
+    found = path.stat()
+    placed = {**file, "target": str(path.resolve())}
+    if "content" not in edit:
+        return {**placed, "mode": f"{int(file['mode'], 8) & (found.st_mode | 0o7700):o}"}
+    mode, ids = f"{stat.S_IMODE(found.st_mode):o}", (found.st_uid, found.st_gid)
+    return {**placed, "content": edit["content"], "sha256": edit["sha256"], "mode": mode, "ids": ids}
 
 
 def with_own_python(file: Dict[str, Any]) -> Dict[str, Any]:
@@ -273,6 +301,7 @@ class Bundle:
         self.here: Set[str] = set()
         self.made: List[str] = []
         self.new_users: List[str] = []
+        self.notices: List[str] = []
 
     def fail(self, message: str, **more: object) -> NoReturn:
         """End with ``message``; what was staged is removed, so every old file is intact."""
@@ -283,14 +312,16 @@ class Bundle:
                 Path(directory).rmdir()
         if self.staged:
             remove_users(self.new_users)
-        self.module.fail_json(msg=message, **more)
+        self.module.fail_json(msg="\n".join([message, *self.notices]), **more)
         raise SystemExit(1)
 
     # -- present ------------------------------------------------------------------------------------------------
 
     def present(self) -> None:
         """Bring every file and unit to the wanted state."""
-        changed = [file for file in self.files if self.differs(file)]
+        written = Written(self.receipt.parent)
+        self.must_be_decided(written)
+        changed = [file for file in (as_edited(each, written) for each in self.files) if self.differs(file)]
         binaries = {file["sha256"] for file in changed if "content" not in file}
         self.here = {digest for digest in binaries if in_cache(digest)}
         missing = sorted(binaries - self.here) if not self.module.params["payload"] else []
@@ -312,12 +343,35 @@ class Bundle:
             self.make_users()
             answer["payload_bytes"] = self.stage(changed)
             self.validate(changed)
-            for directory in self.module.params["directories"]:
-                self.make_directories(Path(directory))
+            self.make_empty_directories()
+            self.keep_copies(changed, written)
             self.remember(changed, before)
             self.put(changed)
+        written.record(self.files, names)
         started = self.run_units({unit for file in changed for unit in file["units"]}, names)
+        answer["notices"] = self.notices
         self.module.exit_json(changed=bool(changed or started), units=started, **{**answer, "missing": []})
+
+    def must_be_decided(self, written: Written) -> None:
+        """End with the files that were changed by hand, unless each one's ``edit`` is about its present content."""
+        edits = [(file, written.edit_of(file)) for file in self.files]
+        undecided = [edit for file, edit in edits if edit and edit["found"] != file.get("edit", {}).get("found")]
+        if undecided:
+            self.module.exit_json(changed=False, edits=undecided)
+
+    def keep_copies(self, changed: List[Dict[str, Any]], written: Written) -> None:
+        """Copy the files that were changed by hand, and name those that somebody else wrote before scaler came."""
+        try:
+            for file in changed:
+                path = Path(file["dest"])
+                if file.get("edit"):
+                    self.notices += written.before_change(file, self.kept)
+                elif written.is_foreign(file) and is_text(path):
+                    self.notices.append(f"{path} is replaced; the previous version is {self.kept / kept_name(str(path))}")
+            # The receipt's time is all that is known about files of earlier versions, and it is about to change.
+            written.store()
+        except OSError as e:
+            self.fail(f"cannot write to this host: {e.strerror} ({e.filename}); every old file is as it was")
 
     def state(self) -> Dict[str, Any]:
         """Return the state of the directories that the units, and the pods, will fill."""
@@ -358,7 +412,7 @@ class Bundle:
         dest = file["dest"]
         if "link" in file:
             return {"prepared": f"{dest}: will become a link to {file['link']}\n"}
-        if file["secret"] or "content" not in file:
+        if not is_plain(file):
             return {"prepared": f"{dest}: will become {file['sha256'][:16]}... (content not shown)\n"}
         before = Path(dest).read_text(encoding="utf-8", errors="replace") if Path(dest).exists() else ""
         after = base64.b64decode(file["content"]).decode(errors="replace")
@@ -412,7 +466,7 @@ class Bundle:
 
     def write(self, file: Dict[str, Any], blocks: Any) -> None:  # noqa: ANN401 - any iterable of bytes
         """Stage one file and compare its digest with the expected one."""
-        dest, found = Path(file["dest"]), hashlib.sha256()
+        dest, found = target_of(file), hashlib.sha256()
         self.make_directories(dest.parent)
         descriptor, name = tempfile.mkstemp(dir=dest.parent, prefix=f".{dest.name}.")
         self.staged[file["dest"]] = Path(name)
@@ -453,6 +507,14 @@ class Bundle:
         if done.returncode != 0:
             self.fail(f"{file['dest']} is refused by {argv[0]}, the old one stays: {done.stderr.strip()}")
 
+    def make_empty_directories(self) -> None:
+        """Create the directories that the units would make."""
+        private = self.module.params["private_directories"]
+        for directory in (*private, *self.module.params["directories"]):
+            self.make_directories(Path(directory))
+        for directory in {str(Path(each)) for each in private} & set(self.made):
+            os.chmod(directory, 0o700)
+
     def make_directories(self, path: Path) -> None:
         """Make ``path`` and its parents, and name the new ones in the receipt."""
         for directory in reversed([p for p in (path, *path.parents) if not p.exists()]):
@@ -479,7 +541,7 @@ class Bundle:
                 continue
             name = None
             if os.path.lexists(dest):
-                name = hashlib.sha256(file["dest"].encode()).hexdigest()
+                name = kept_name(file["dest"])
                 self.kept.mkdir(parents=True, exist_ok=True, mode=0o700)
                 copy(dest, self.kept / name)
             receipt["files"][file["dest"]] = name
@@ -510,8 +572,8 @@ class Bundle:
     def put(self, changed: List[Dict[str, Any]]) -> None:
         """Rename all staged files into place and make that last."""
         for file in changed:
-            self.staged.pop(file["dest"]).replace(file["dest"])
-        for directory in {os.path.dirname(file["dest"]) for file in changed}:
+            self.staged.pop(file["dest"]).replace(target_of(file))
+        for directory in {target_of(file).parent for file in changed}:
             descriptor = os.open(directory, os.O_RDONLY)
             os.fsync(descriptor)
             os.close(descriptor)
@@ -605,6 +667,8 @@ class Bundle:
         if self.module.check_mode:
             self.module.exit_json(changed=True, changed_files=sorted(files))
         self.operation.outlive()
+        written = Written(self.receipt.parent)
+        notices = written.before_removal(sorted(files))
         units = [unit["name"] for unit in receipt["units"]]
         beside = [os.path.dirname(name) for name in files if name.endswith("/ctr")]
         os.environ["PATH"] = os.pathsep.join([*beside, os.environ.get("PATH", os.defpath)])
@@ -632,10 +696,11 @@ class Bundle:
                 systemctl("start", unit["name"])
         remove_users(receipt.get("users", []))
         self.receipt.unlink()
+        written.forget(sorted(files))
         with contextlib.suppress(OSError):
             # Another bundle's receipt may be in it.
             self.receipt.parent.rmdir()
-        self.module.exit_json(changed=True, changed_files=sorted(files), units=units)
+        self.module.exit_json(changed=True, changed_files=sorted(files), units=units, notices=notices)
 
     def stop(self, units: List[Dict[str, Any]]) -> Set[str]:
         """Stop the units, the last one first, and the pods' containers once no kubelet starts them; return those."""
@@ -666,6 +731,11 @@ class Bundle:
         if other:
             whose = f"node {claim.get('node')} of cluster {claim.get('cluster')}"
             self.module.fail_json(msg=f"this host is {whose}; nothing was changed")
+
+
+def kept_name(dest: str) -> str:
+    """Return the name under which the file that was at ``dest`` before the bundle is kept."""
+    return hashlib.sha256(dest.encode()).hexdigest()
 
 
 def remove_users(names: List[str]) -> None:

@@ -22,6 +22,7 @@ node_ip: >-
   else undef(hint=inventory_hostname ~ ' has only a DNS name: set node_ip to its address in the cluster')) }}
 node_name: "{{ inventory_hostname | lower | trim('.') }}"
 operating_system: debian
+overwrite_files: []
 runtime_source: distribution
 pause_image: registry.k8s.io/pause:3.9
 pod_cidr_node_mask: 24

@@ -54,6 +54,9 @@ argument_specs:
       operating_system:
         type: str
         description: Whose package names and paths hold on the host; debian, rhel, openeuler or kylin.
+      overwrite_files:
+        type: list
+        description: Paths or patterns of files that are overwritten although they were changed by hand.
       runtime_source:
         type: str
         description: Where containerd and runc come from; store or distribution.

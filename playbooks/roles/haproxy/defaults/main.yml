@@ -6,6 +6,7 @@ _haproxy_bundle:
   files:
     - dest: /etc/haproxy/haproxy.cfg
       template: haproxy/haproxy.cfg.j2
+      members: backends
       when: "{{ _haproxy_wanted }}"
       units: [haproxy.service]
       check: [/usr/sbin/haproxy, -c, -f]

@@ -19,6 +19,7 @@ _keepalived_bundle:
       when: "{{ _keepalived_wanted }}"
     - dest: /etc/keepalived/keepalived.conf
       template: keepalived/keepalived.conf.j2
+      members: peers
       runs_python: true
       when: "{{ _keepalived_wanted }}"
       units: [keepalived.service]

@@ -6,6 +6,7 @@ _kube_lb_bundle:
   files:
     - dest: /etc/kube-lb/haproxy.cfg
       template: kube-lb/haproxy.cfg.j2
+      members: backends
       when: "{{ kube_lb_wanted }}"
       units: [kube-lb.service]
       check: [/usr/sbin/haproxy, -c, -f]

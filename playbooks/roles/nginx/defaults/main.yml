@@ -8,6 +8,7 @@ _nginx_bundle:
   files:
     - dest: /etc/nginx/nginx.conf
       template: nginx/nginx.conf.j2
+      members: backends
       when: "{{ _nginx_wanted }}"
       units: [nginx.service]
       check: [/usr/sbin/nginx, -t, -q, -c]

@@ -1,0 +1,196 @@
+"""Record what scaler wrote last on a host, find the files that were changed since, and keep copies of them."""
+
+import base64
+import json
+import os
+import re
+import tempfile
+from pathlib import Path
+from typing import Any, Dict, List, Optional
+
+from scaler_digests import BLOCK, digest_of
+from scaler_module import remove, run
+
+# Files are renamed into place after their receipt was written, at most this much later.
+_RENAME_SECONDS = 10.0
+_CREDENTIAL = re.compile(rb"PRIVATE KEY|(?:key-data|token|secret): *\S|://[^/\s]+:[^/\s]+@")
+
+
+class Written:
+    """The record of each file that a receipt in ``directory`` lists; several bundles may write the same file.
+
+    A record has the ``sha256`` of what scaler rendered last, empty if that is unknown, and its ``text`` unless it is a
+    secret or a binary. After scaler has updated the members in an edited file, ``merged`` is the digest of the result
+    and ``edited`` the text before that. Texts are in Base64.
+    """
+
+    def __init__(self, directory: Path) -> None:
+        # Not *.json: those are receipts.
+        self.path = directory / "written"
+        self.saved = directory / "saved"
+        stored = _load(self.path).get("files", {})
+        self.files: Dict[str, Dict[str, Any]] = {
+            name: stored.get(name) or _from_times(Path(name), written_at)
+            for name, written_at in _listed(directory).items()
+        }
+
+    def is_edited(self, name: str) -> bool:
+        """Return whether scaler wrote the file, and it has other content now."""
+        path = Path(name)
+        return name in self.files and path.is_file() and digest_of(path) != self.files[name]["sha256"]
+
+    def is_foreign(self, file: Dict[str, Any]) -> bool:
+        """Return whether the host has another version of ``file`` that is neither scaler's nor a package's."""
+        path = Path(file["dest"])
+        differs = file["dest"] not in self.files and path.is_file() and digest_of(path) != file.get("sha256")
+        return differs and not _is_packaged(path)
+
+    def edit_of(self, file: Dict[str, Any]) -> Optional[Dict[str, Any]]:
+        """Return what the controller needs to decide about ``file``; None if it can be written without a loss."""
+        name, path = file["dest"], Path(file["dest"])
+        if file.get("keep") or "link" in file or not path.is_file():
+            return None
+        found, record = digest_of(path), self.files.get(name, {})
+        # A load balancer that is not scaler's may be in use. Other files of a new host are replaced, and restored later.
+        foreign = bool(file.get("members")) and self.is_foreign(file)
+        if not foreign and (found == file["sha256"] or not self.is_edited(name)):
+            return None
+        edit = {"dest": name, "found": found, "foreign": foreign, "last_sha256": record.get("sha256", "")}
+        if is_plain(file):
+            # Members are always updated in the text as it was edited, so a master that returns gets its own line back.
+            text = record["edited"] if found == record.get("merged") else _encoded(path)
+            edit.update(text=text, last=record.get("text"))
+        return edit
+
+    def before_change(self, file: Dict[str, Any], private: Path) -> List[str]:
+        """Keep a copy of the edited ``file``, of a secret in ``private``; return the notice about that."""
+        name, edit = file["dest"], file["edit"]
+        record = self.files.setdefault(name, {"sha256": ""})
+        if "content" in edit and edit["found"] == record.get("merged"):
+            return []
+        copy = _save(Path(name), private if file["secret"] else self.saved)
+        if "content" not in edit:
+            return [f"{name} was changed by hand and is overwritten; the previous version is {copy}"]
+        record["edited"] = _encoded(Path(name))
+        record.pop("merged", None)
+        return [f"{name} was changed by hand: only its list of members is updated; the previous version is {copy}"]
+
+    def record(self, files: List[Dict[str, Any]], changed: List[str]) -> None:
+        """Record ``files`` as they were rendered; an edited one keeps the record of the text that it is based on."""
+        for file in files:
+            if "link" not in file and (file["dest"] in self.files or file["dest"] in changed):
+                self._record(file, changed=file["dest"] in changed)
+        self.store()
+
+    def _record(self, file: Dict[str, Any], *, changed: bool) -> None:
+        record = self.files.setdefault(file["dest"], {"sha256": ""})
+        found = digest_of(Path(file["dest"]))
+        if found == file["sha256"]:
+            record.clear()
+        elif not file.get("edit"):
+            return
+        if "text" not in record:
+            record.update(sha256=file["sha256"], secret=file["secret"])
+            if is_plain(file):
+                record["text"] = file["content"]
+        if changed and "edited" in record:
+            record["merged"] = found
+
+    def before_removal(self, names: List[str]) -> List[str]:
+        """Keep a copy of each edited text file among ``names``, except credentials; return the notices."""
+        notices = []
+        for name in filter(self.is_edited, names):
+            path = Path(name)
+            if not is_text(path):
+                continue
+            private = self.files[name].get("secret") and not path.stat().st_mode & 0o044
+            if private or _CREDENTIAL.search(path.read_bytes()):
+                notices.append(f"{name} was changed after scaler wrote it; it may have credentials, so no copy is kept")
+            else:
+                notices.append(f"{name} was changed after scaler wrote it; a copy is {_save(path, self.saved)}")
+        return notices
+
+    def forget(self, names: List[str]) -> None:
+        """Forget ``names``; one that another bundle wrote before is that bundle's again, as it was restored."""
+        listed = _listed(self.path.parent)
+        for name in names:
+            self.files.pop(name, None)
+            if name in listed and os.path.isfile(name):
+                self.files[name] = {"sha256": digest_of(Path(name))}
+        self.store()
+
+    def store(self) -> None:
+        """Write the records if they have changed."""
+        if not self.files:
+            remove(self.path)
+        elif self.files != _load(self.path).get("files"):
+            _write(self.path, json.dumps({"version": 1, "files": self.files}, indent=1, sort_keys=True).encode())
+
+
+def is_plain(file: Dict[str, Any]) -> bool:
+    """Return whether ``file`` is a text that may be recorded and shown."""
+    return "content" in file and not file["secret"]
+
+
+def is_text(path: Path) -> bool:
+    """Return whether ``path`` is a file of text, and no program or archive."""
+    return path.is_file() and path.stat().st_size < BLOCK and b"\0" not in path.read_bytes()
+
+
+def _is_packaged(path: Path) -> bool:
+    """Return whether ``path`` is as a package of the distribution installed it."""
+    md5 = run(["md5sum", str(path)]).stdout[:32]
+    if md5 and f" {path} {md5}" in run(["dpkg-query", "--show", "--showformat=${Conffiles}\n"], timeout=30).stdout:
+        return True
+    lines = run(["rpm", "--query", "--dump", "--file", str(path)], timeout=30).stdout.splitlines()
+    return any(line.startswith(f"{path} ") and f" {digest_of(path)} " in line for line in lines)
+
+
+def _save(path: Path, directory: Path) -> Path:
+    """Copy ``path`` into ``directory``, for root only; each version has a name of its own."""
+    directory.mkdir(mode=0o700, parents=True, exist_ok=True)
+    copy = directory / f"{str(path).strip('/').replace('/', '_')[-200:]}.{str(digest_of(path))[:8]}"
+    _write(copy, path.read_bytes())
+    return copy
+
+
+def _listed(directory: Path) -> Dict[str, float]:
+    """Return the files of all receipts, each with the time at which the last one that lists it was written."""
+    receipts = sorted((receipt.stat().st_mtime, receipt) for receipt in directory.glob("*.json"))
+    return {name: written_at for written_at, receipt in receipts for name in _load(receipt).get("files", ())}
+
+
+def _from_times(path: Path, written_at: float) -> Dict[str, Any]:
+    """Return the record of a file that an earlier version of scaler wrote, which kept none.
+
+    That version wrote the receipt with each change, so a file that is not newer is still scaler's. The change time
+    also shows an older file that was moved or copied there.
+    """
+    if not path.is_file():
+        return {"sha256": ""}
+    found = path.stat()
+    untouched = found.st_mtime <= written_at and found.st_ctime <= written_at + _RENAME_SECONDS
+    return {"sha256": digest_of(path) if untouched else ""}
+
+
+def _encoded(path: Path) -> str:
+    return base64.b64encode(path.read_bytes()).decode()
+
+
+def _load(path: Path) -> Dict[str, Any]:
+    try:
+        return dict(json.loads(path.read_text(encoding="utf-8")))
+    except (OSError, ValueError, TypeError):
+        return {}
+
+
+def _write(path: Path, content: bytes) -> None:
+    descriptor, name = tempfile.mkstemp(dir=path.parent, prefix=".new.")
+    try:
+        with os.fdopen(descriptor, "wb") as out:
+            out.write(content)
+            out.flush()
+            os.fsync(out.fileno())
+        os.replace(name, path)
+    finally:
+        remove(Path(name))
