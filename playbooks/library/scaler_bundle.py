@@ -61,7 +61,7 @@ EXAMPLES = r"""
 RETURN = r"""
 changed_files: {description: Files that were, or would be, written, returned: success, type: list, elements: str}
 missing: {description: Digests the host needs and has not got, returned: when something is missing, type: list}
-edits: {description: Files that were changed by hand and have no C(edit); nothing was done, returned: when there are some,
+edits: {description: Files that were changed by hand and have no C(edit), returned: when nothing was done for them,
         type: list, elements: dict}
 notices: {description: What became of files that were changed by hand, returned: success, type: list, elements: str}
 payload_bytes: {description: Bytes of the archive that was sent, returned: success, type: int}
@@ -367,7 +367,9 @@ class Bundle:
                 if file.get("edit"):
                     self.notices += written.before_change(file, self.kept)
                 elif written.is_foreign(file) and is_text(path):
-                    self.notices.append(f"{path} is replaced; the previous version is {self.kept / kept_name(str(path))}")
+                    self.notices.append(
+                        f"{path} is replaced; the previous version is {self.kept / kept_name(str(path))}"
+                    )
             # The receipt's time is all that is known about files of earlier versions, and it is about to change.
             written.store()
         except OSError as e:

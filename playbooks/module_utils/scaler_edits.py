@@ -51,7 +51,7 @@ class Written:
         if file.get("keep") or "link" in file or not path.is_file():
             return None
         found, record = digest_of(path), self.files.get(name, {})
-        # A load balancer that is not scaler's may be in use. Other files of a new host are replaced, and restored later.
+        # Another's load balancer may be in use. Other files of a new host are replaced, and restored at its removal.
         foreign = bool(file.get("members")) and self.is_foreign(file)
         if not foreign and (found == file["sha256"] or not self.is_edited(name)):
             return None
@@ -115,7 +115,7 @@ class Written:
         listed = _listed(self.path.parent)
         for name in names:
             self.files.pop(name, None)
-            if name in listed and os.path.isfile(name):
+            if name in listed and Path(name).is_file():
                 self.files[name] = {"sha256": digest_of(Path(name))}
         self.store()
 
@@ -191,6 +191,6 @@ def _write(path: Path, content: bytes) -> None:
             out.write(content)
             out.flush()
             os.fsync(out.fileno())
-        os.replace(name, path)
+        Path(name).replace(path)
     finally:
         remove(Path(name))

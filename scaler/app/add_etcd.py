@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.app import control_plane
+from scaler.app import balancer_files, control_plane, repair
 from scaler.errors import InputError
 from scaler.plan.membership import Kind
 from scaler.plan.recipes import add_etcd
@@ -25,10 +25,12 @@ def prepare(session: Session, hosts: Sequence[Host], *, allow_even: bool, progre
             f"{cluster.hosts_file}: etcd of {cluster.name} runs on its masters",
             hint=f"add a master, which gets a member: scaler add-master {' '.join(host.name for host in hosts)}",
         )
+    if repair.are_members(hosts, cluster.etcd):
+        return repair.prepare(session, "add-etcd", hosts, progress)
     snapshot = control_plane.inspect(session, hosts, becomes="etcd", progress=progress)
     voters = snapshot.table.hosts_of(Kind.VOTERS)
     plan = add_etcd.plan(cluster, hosts, voters=voters, allow_even=allow_even, warnings=snapshot.warnings)
-    return snapshot.finished(session, plan)
+    return balancer_files.named(session, snapshot.finished(session, plan))
 
 
 def again(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.app import control_plane
+from scaler.app import balancer_files, control_plane, repair
 from scaler.plan.membership import Kind
 from scaler.plan.recipes import add_master
 
@@ -18,6 +18,8 @@ if TYPE_CHECKING:
 
 def prepare(session: Session, hosts: Sequence[Host], *, allow_even: bool, progress: Callable[[str], None]) -> Plan:
     """Inspect the cluster and the new hosts, and return the plan; nothing is changed."""
+    if repair.are_members(hosts, session.cluster.masters):
+        return repair.prepare(session, "add-master", hosts, progress)
     snapshot = control_plane.inspect(session, hosts, becomes="masters", progress=progress)
     voters, backends = snapshot.table.hosts_of(Kind.VOTERS), snapshot.table.hosts_of(Kind.BACKENDS)
     states = {host.name: add_master.standing(host, session.cluster, voters, backends) for host in hosts}
@@ -31,7 +33,7 @@ def prepare(session: Session, hosts: Sequence[Host], *, allow_even: bool, progre
         warnings=snapshot.warnings,
         existing=snapshot.existing,
     )
-    return snapshot.finished(session, plan)
+    return balancer_files.named(session, snapshot.finished(session, plan))
 
 
 def again(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import json
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from pydantic import ConfigDict
 
+from scaler.app.balancer_files import changes_balancers
 from scaler.app.preflight import as_text
 from scaler.checks.preflight import Finding, balancer, firewalld, system
 from scaler.drivers import lb
+from scaler.drivers.lb_on_hosts import KEEPALIVED_FILES, UNIT_FILES
 from scaler.errors import PreflightError, ScalerError, UnreachableError
 from scaler.gateways import python
 from scaler.gateways.addresses import interface_of
@@ -19,8 +21,6 @@ from scaler.model.facts import SystemFacts
 from scaler.plan.recipes import init
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from scaler.gateways.ssh import Ssh
     from scaler.model.inventory import Cluster, Host
     from scaler.plan.plan import Plan
@@ -30,6 +30,14 @@ _CONTROL_PLANE = {"masters", "etcd"}
 
 class _Facts(SystemFacts):
     model_config = ConfigDict(extra="ignore")
+
+    # Whether a file of its load balancer may have been changed by hand.
+    edited: bool = False
+
+
+class _Result(NamedTuple):
+    findings: list[Finding]
+    edited: bool
 
 
 def touched(cluster: Cluster, plan: Plan) -> list[Host]:
@@ -44,47 +52,57 @@ def touched(cluster: Cluster, plan: Plan) -> list[Host]:
     return plan.reachable(({host.name: host for host in hosts} | {host.name: host for host in plan.hosts}).values())
 
 
-def must_pass(ssh: Ssh, cluster: Cluster, plan: Plan, checked: set[str]) -> None:
+def must_pass(ssh: Ssh, cluster: Cluster, plan: Plan, checked: set[str]) -> list[str]:
     """Raise PreflightError if a host of ``plan`` lacks what its steps need; add the others to ``checked``.
 
-    A host that does not answer is left to the steps: some can do without it.
+    Returns the hosts on which the files of a load balancer may have been changed by hand. A host that does not answer
+    is left to the steps: some can do without it.
     """
     hosts = [host for host in touched(cluster, plan) if host.name not in checked]
-    findings = []
-    for name, result in on_each(hosts, lambda host: list(_findings(ssh, cluster, plan, host))).items():
+    findings, edited = [], []
+    for name, result in on_each(hosts, lambda host: _check(ssh, cluster, plan, host)).items():
         if isinstance(result, UnreachableError):
             continue
         if isinstance(result, ScalerError):
             findings.append(Finding(check="system", host=name, message=result.message, remedy=result.hint))
         else:
-            findings += [finding for finding in result if not finding.warning]
+            findings += [finding for finding in result.findings if not finding.warning]
+            edited += [name] if result.edited else []
     if findings:
         raise PreflightError(as_text(findings), hint="nothing was changed")
     checked.update(host.name for host in hosts)
+    return edited
 
 
 def _changes_control_plane(plan: Plan) -> bool:
-    return bool({plan.makes, plan.leaves} & _CONTROL_PLANE)
+    return bool({plan.makes, plan.leaves} & _CONTROL_PLANE) or changes_balancers(plan)
 
 
-def _findings(ssh: Ssh, cluster: Cluster, plan: Plan, host: Host) -> Iterator[Finding]:
+def _check(ssh: Ssh, cluster: Cluster, plan: Plan, host: Host) -> _Result:
     # A host that leaves gets no new configuration.
     configured = _changes_control_plane(plan) and host not in plan.leaving(plan.hosts)
     worker = host.name not in {each.name for each in (*cluster.masters, *cluster.etcd, *plan.hosts)}
     programs = balancer.programs(cluster, host, worker=worker) if configured else []
     new_balancer = bool(programs) and plan.change == init.CHANGE
-    facts = _read(ssh, host, {"balancers": programs, "joins": new_balancer})
+    files = _balancer_files(cluster) if programs else []
+    facts = _read(ssh, host, {"balancers": programs, "joins": new_balancer, "files": files})
     found = {"system": system.old_python(facts), "balancer": balancer.violations(facts)}
     if new_balancer and facts.firewalld:
         clients = [each.address for each in cluster.hosts().values()]
         peers = [each.address for each in cluster.loadbalancers if each.name != host.name and cluster.settings.vip]
         ports = {f"{cluster.settings.api_port}/tcp": clients, "vrrp": peers}
         found["firewalld"] = firewalld.closed(facts.firewalld, interface_of(ssh, host, host.address), ports)
-    for check, violations in found.items():
-        yield from (Finding(check=check, host=host.name, **each._asdict()) for each in violations)
+    findings = [Finding(check=check, host=host.name, **each._asdict()) for check in found for each in found[check]]
+    return _Result(findings, facts.edited)
 
 
-def _read(ssh: Ssh, host: Host, request: dict[str, object]) -> SystemFacts:
+def _balancer_files(cluster: Cluster) -> list[str]:
+    """Return the files that the playbook of a load balancer writes."""
+    own = lb.of(cluster.settings.loadbalancer).configuration
+    return [own, *UNIT_FILES, *(KEEPALIVED_FILES if cluster.settings.vip else ())]
+
+
+def _read(ssh: Ssh, host: Host, request: dict[str, object]) -> _Facts:
     try:
         return output_of(
             ssh,

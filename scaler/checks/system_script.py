@@ -4,6 +4,7 @@ It reads the versions of Python, glibc, systemd and load balancers, and the sett
 """
 
 import glob
+import hashlib
 import json
 import os
 import platform
@@ -12,6 +13,7 @@ import subprocess
 import sys
 
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+RECORDS = "/var/lib/scaler"
 FIREWALLD = ("/etc/firewalld", "/usr/lib/firewalld")
 
 
@@ -125,6 +127,18 @@ def network_manager():
     return {"running": running, "unmanaged": unmanaged(output("NetworkManager", "--print-config"))}
 
 
+def may_be_edited(paths):
+    """Return whether one of the files may differ from what scaler wrote; scaler_bundle decides that."""
+    records = json.loads(text(RECORDS + "/written") or "{}").get("files", {})
+    written_at = max([os.stat(path).st_mtime for path in glob.glob(RECORDS + "/*.json")] or [0])
+    for path in filter(os.path.isfile, paths):
+        with open(path, "rb") as file:
+            digest = hashlib.sha256(file.read()).hexdigest()
+        if digest != records[path]["sha256"] if path in records else os.stat(path).st_mtime > written_at:
+            return True
+    return False
+
+
 def main():
     request = json.loads(sys.argv[1])
     release = dict(re.findall(r"""(?m)^(\w+)=["']?([^"'\n]*)""", text("/etc/os-release")))
@@ -134,6 +148,8 @@ def main():
         "python": platform.python_version(),
         "balancers": {name: version_in(output("/usr/sbin/" + name, "-v")) for name in request["balancers"]},
     }
+    if request.get("files"):
+        facts["edited"] = may_be_edited(request["files"])
     if request["joins"]:
         container = text("/run/systemd/container").strip()
         facts.update(

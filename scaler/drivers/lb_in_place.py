@@ -52,11 +52,16 @@ class InPlace:
     """The load balancers on the hosts of the group ``loadbalancers``."""
 
     title = "existing load balancers"
+    configuration = ""
     everywhere = False
 
     def balancers(self, cluster: Cluster) -> tuple[Balancer, ...]:
         """Return one for each host of the group."""
         return tuple(Balancer(host.name, host) for host in cluster.loadbalancers)
+
+    def files_on(self, clients: Clients, host: Host) -> list[str]:
+        """Return the files on ``host`` that name masters."""
+        return [path for _, path in _found(clients, host)]
 
     def validate(self, clients: Clients, balancers: Sequence[Balancer], masters: Sequence[Host]) -> dict[str, str]:
         """Let each program validate the file that it would get."""
@@ -68,7 +73,7 @@ class InPlace:
 
     def serving(self, clients: Clients, balancer: Balancer) -> tuple[Backend, ...]:
         """Return the servers in the files, and whether each answers this host."""
-        host, known = on(balancer), _known(clients)
+        host, known = on(balancer), clients.masters_by_name
         texts = [program.files[path] for program, path in _found(clients, host)]
         addresses = dict.fromkeys(address for text in texts for address in backend_lines.backends(text, known))
         asks = [https.Request(address=address, port=API_SERVER_PORT, ca=clients.ca) for address in addresses]
@@ -96,16 +101,12 @@ class InPlace:
         return min(each.anonymous_error for each in https.send(clients.ssh, host, asks))
 
 
-def _known(clients: Clients) -> dict[str, str]:
-    return {host.name: host.address for host in clients.cluster.masters}
-
-
 def _found(clients: Clients, host: Host) -> list[tuple[Program, str]]:
-    found = find(clients.ssh, host, _known(clients))
+    found = find(clients.ssh, host, clients.masters_by_name)
     if not found:
         raise StepError(
             f"{host.name}: no running HAProxy or nginx has a line 'server … ADDRESS:{API_SERVER_PORT}' for a master",
-            hint="start it, and see that its configuration is valid",
+            hint="start it with a valid configuration; if that names only former masters, write a present one there",
         )
     return found
 
@@ -118,7 +119,7 @@ def _write(
         if not program.reload:
             raise StepError(f"{program.unit} cannot be reloaded: give it an ExecReload")
         old = program.files[path]
-        change = host_files.Change(path, old, backend_lines.with_backends(old, _known(clients), wanted, aside))
+        change = host_files.Change(path, old, backend_lines.with_backends(old, clients.masters_by_name, wanted, aside))
         host_files.replace(clients.ssh, host, change, check=program.check, then="" if only_validate else program.reload)
 
 

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-import re
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Literal
 
 from scaler.drivers.lb import API_SERVER_PORT, Backend, Balancer, ByConfiguration, Clients, on
-from scaler.errors import ScalerError
+from scaler.errors import ScalerError, StepError
 from scaler.gateways import haproxy, https
 from scaler.gateways.addresses import interface_of
 from scaler.gateways.ssh import on_each
+from scaler.model import edited_files
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -18,8 +18,9 @@ if TYPE_CHECKING:
 
 
 KEEPALIVED_CONFIGURATION = "/etc/keepalived/keepalived.conf"
-# As templates/keepalived/keepalived.conf.j2 writes it.
-_PEERS = re.compile(r"unicast_peer \{([^}]*)\}")
+# What the roles write beside a load balancer's configuration.
+KEEPALIVED_FILES = (KEEPALIVED_CONFIGURATION, "/usr/local/libexec/scaler-check-api")
+UNIT_FILES = ("/etc/systemd/system/haproxy.service.d/scaler.conf", "/etc/systemd/system/kube-lb.service")
 
 # Exits with 0 if SELinux enforces its policy and the boolean is off.
 _CONFINED = 'test "$(getenforce 2>/dev/null)" = Enforcing && getsebool "$1" 2>/dev/null | grep -q "> off$"'
@@ -29,6 +30,7 @@ class OnHosts(ByConfiguration):
     """A load balancer that a playbook of scaler installs on hosts of the inventory."""
 
     title = ""
+    configuration = ""
     everywhere = False
     playbook = "loadbalancer_install.yml"
     group = "loadbalancers"
@@ -92,14 +94,14 @@ def _former_peers(clients: Clients, host: Host) -> list[str]:
     Without any peer Keepalived would change from unicast to multicast, and drop the VIP for seconds while it does.
     """
     result = clients.ssh.run(host, ["cat", KEEPALIVED_CONFIGURATION])
-    block = _PEERS.search(result.out) if result.status == 0 else None
-    return block[1].split() if block else []
+    return edited_files.peers(result.out)
 
 
 class WithSocket(OnHosts):
     """HAProxy, whose running state is read and set by its admin socket."""
 
     socket = ""
+    unit = ""
 
     def put(self, clients: Clients, balancers: Sequence[Balancer], masters: Sequence[Host]) -> dict[str, str]:
         """Place the configuration, and end the drain of each master in the running process, reloaded or not."""
@@ -111,23 +113,39 @@ class WithSocket(OnHosts):
         return failures
 
     def _ready(self, clients: Clients, host: Host, masters: Sequence[Host]) -> None:
-        for master in masters:
-            haproxy.set_state(clients.ssh, host, self.socket, master.name, "ready")
+        servers = haproxy.servers(clients.ssh, host, self.socket)
+        if {_address(server) for server in servers} == {master.address for master in masters}:
+            for server in servers:
+                haproxy.set_state(clients.ssh, host, self.socket, server.name, "ready")
+            return
+        # The file was right already, but the running process has other servers.
+        result = clients.ssh.run(host, ["systemctl", "reload", self.unit])
+        if result.status != 0:
+            raise StepError(f"{self.unit} cannot be reloaded: {result.err.strip()}")
+
+    def _set_state(self, clients: Clients, host: Host, master: Host, state: Literal["ready", "drain"]) -> None:
+        # The server may have been renamed by hand.
+        names = [
+            each.name for each in haproxy.servers(clients.ssh, host, self.socket) if _address(each) == master.address
+        ]
+        for name in names or [master.name]:
+            haproxy.set_state(clients.ssh, host, self.socket, name, state)
 
     def serving(self, clients: Clients, balancer: Balancer) -> tuple[Backend, ...]:
         """Return the servers of the running process; one is up when its own check of /readyz has passed."""
         result = haproxy.servers(clients.ssh, on(balancer), self.socket)
-        port = f":{API_SERVER_PORT}"
-        return tuple(
-            Backend(each.address.removesuffix(port).strip("[]"), up=each.up, told=each.told) for each in result
-        )
+        return tuple(Backend(_address(each), up=each.up, told=each.told) for each in result)
 
     def set_aside(self, clients: Clients, balancer: Balancer, masters: Sequence[Host], master: Host) -> None:
         """Drain the master: its connections stay, and new ones go to the others."""
         del masters
-        haproxy.set_state(clients.ssh, on(balancer), self.socket, master.name, "drain")
+        self._set_state(clients, on(balancer), master, "drain")
 
     def enable(self, clients: Clients, balancer: Balancer, masters: Sequence[Host], master: Host) -> None:
         """End the drain."""
         del masters
-        haproxy.set_state(clients.ssh, on(balancer), self.socket, master.name, "ready")
+        self._set_state(clients, on(balancer), master, "ready")
+
+
+def _address(server: haproxy.Server) -> str:
+    return server.address.removesuffix(f":{API_SERVER_PORT}").strip("[]")

@@ -4,6 +4,7 @@ import glob
 import json
 import os
 import re
+import resource
 import shlex
 import subprocess
 
@@ -47,6 +48,8 @@ def described(pid, unit):
 
 
 def main():
+    # nginx logs a warning if it may open fewer files than it has connections.
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     found = []
     for pid in filter(str.isdigit, os.listdir("/proc")):
         if re.match(r"nginx: master|[^\0]*\bhaproxy\0", text_of("/proc/%s/cmdline" % pid)):

@@ -15,18 +15,22 @@ if TYPE_CHECKING:
     from scaler.gateways.ssh import Ssh
     from scaler.model.inventory import Host
 
-# The program that validates sees the new text at the file's own path, in a mount namespace of its own.
+# The program that validates sees the new text at the file's own path, in a mount namespace of its own. nginx
+# logs a warning if it may open fewer files than it has connections. If scaler_bundle wrote the old text, the new one
+# does not count as changed by hand either.
 _REPLACE = r"""
 trap '' HUP
-file=$(realpath "$1") old=$2 wanted=$3 after=$4; shift 4
+file=$(realpath "$1") old=$2 wanted=$3 after=$4 records=/var/lib/scaler/written; shift 4
 new=$(mktemp "${file%/*}/.scaler.XXXXXX"); trap 'rm -f "$new" "$new.old"' EXIT
 cp -a "$file" "$new"; base64 -d > "$new"
 [ "$(sha256sum < "$new")" = "$wanted  -" ] || { echo "the new text did not arrive whole"; exit 1; }
+ulimit -n "$(ulimit -Hn)" 2> /dev/null || true
 [ $# = 0 ] || unshare --mount sh -ec 'mount --bind "$0" "$1"; shift; exec "$@"' "$new" "$file" "$@"
 [ -n "$after" ] || exit 0
 case $(sha256sum < "$file") in "$old"* | "$wanted"*) ;; *) echo "somebody else has just changed it"; exit 1 ;; esac
 sync "$new"; ln "$file" "$new.old"; mv "$new" "$file"
 sh -ec "$after" || { mv "$new.old" "$file"; exit 1; }
+[ ! -f "$records" ] || sed -i "s/\"sha256\": \"$old\"/\"sha256\": \"$wanted\"/" "$records"
 """
 
 

@@ -56,7 +56,7 @@ def with_backends(
 ) -> str:
     """Return ``text`` with exactly the ``wanted`` masters; the addresses in ``aside`` are commented out."""
     lines = [[line] for line in text.split("\n")]
-    for servers in _sections(text, known, section):
+    for servers in _sections(text, known, section, to_edit=True):
         addresses = {at: _address(found, {**wanted, **known}) for at, found in servers.items()}
         for at, address in addresses.items():
             line = lines[at][0].removeprefix(ASIDE)
@@ -98,7 +98,7 @@ def _like(found: re.Match[str], known: Mapping[str, str], name: str, label: str,
     return head.removeprefix(ASIDE) + (f"[{address}]" if ":" in address else address) + options
 
 
-def _sections(text: str, known: Mapping[str, str], section: str) -> list[_Section]:
+def _sections(text: str, known: Mapping[str, str], section: str, *, to_edit: bool = False) -> list[_Section]:
     """Return the server lines of each section of this cluster, by their index."""
     names, sections = [""], [_Section()]
     for at, line in enumerate(text.split("\n")):
@@ -108,7 +108,7 @@ def _sections(text: str, known: Mapping[str, str], section: str) -> list[_Sectio
         if found := _SECTION.match(line):
             names.append(found[1])
             sections.append({})
-        others = _ANY_SERVER.findall(line.partition("#")[0]) if section in {"", names[-1]} else []
+        others = _ANY_SERVER.findall(line.partition("#")[0]) if to_edit and section in {"", names[-1]} else []
         if any(_resolved(host, known) in known.values() for host in others):
             raise PreflightError(
                 f"line {at + 1} of a load balancer's configuration names a master in a way that scaler cannot edit",

@@ -17,8 +17,9 @@ from scaler.steps.base import played
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
 
-    from scaler.drivers.lb import Backend, Balancer, Clients, LoadBalancer
-    from scaler.model.inventory import Cluster, Host
+    from scaler.drivers.lb import Backend, Balancer, Clients, LoadBalancer, Play
+    from scaler.model.inventory import Cluster, Host, Settings
+    from scaler.plan.plan import Plan
     from scaler.steps.base import StepContext
 
 UP_SECONDS = 30.0
@@ -37,13 +38,18 @@ def driver_of(context: StepContext) -> LoadBalancer:
 
 def clients(context: StepContext) -> Clients:
     """Return the clients that a load balancer driver may use."""
+    return lb.Clients(_with_new_masters(context), context.ssh, player(context), ca_of(context))
+
+
+def player(context: StepContext) -> Play:
+    """Return the function with which a driver runs playbooks."""
 
     def play(
         playbook: str, group: str, hosts: Sequence[Host], variables: dict[str, dict[str, Any]], *, check: bool
     ) -> dict[str, str]:
         return played(context, playbook, group, hosts, variables, check=check)
 
-    return lb.Clients(_with_new_masters(context), context.ssh, play, ca_of(context))
+    return play
 
 
 def _with_new_masters(context: StepContext) -> Cluster:
@@ -60,6 +66,33 @@ def reachable(context: StepContext, away: Collection[str] = ()) -> list[Balancer
         for balancer in driver_of(context).balancers(_with_new_masters(context))
         if balancer.name not in excluded
     ]
+
+
+def backends_of(context: StepContext, away: Collection[str] = ()) -> dict[str, tuple[Backend, ...]]:
+    """Return the backends of each load balancer; if every worker has one, unreachable ones are reported for later."""
+    driver, open_clients = driver_of(context), clients(context)
+    queried = {balancer.name: balancer for balancer in reachable(context, {*context.later, *away})}
+    found = {}
+    for name, result in each(queried, lambda name: driver.serving(open_clients, queried[name])).items():
+        if not isinstance(result, ScalerError):
+            found[name] = result
+        elif driver.everywhere and isinstance(result, UnreachableError):
+            context.postpone(name, result.message)
+        else:
+            raise result
+    return found
+
+
+def describe_update(plan: Plan, settings: Settings, result: str) -> list[str]:
+    """Describe where and in which files the backends are changed, and the ``result`` that is waited for."""
+    last = ", the holder of the VIP last" if settings.vip else ""
+    where = f"one after another{last}"
+    if settings.balancer_on_each_node:
+        masters = " and each master" if settings.loadbalancer == "existing-local" and settings.masters_are_nodes else ""
+        where = f"on each worker{masters}, one first and then in batches"
+    files = ", ".join(plan.balancer_files) or lb.of(settings.loadbalancer).configuration
+    edit = [f"set the lines that name masters in {files}; what was changed by hand is kept"] if files else []
+    return [f"{where}: validate, reload, {result}", *edit]
 
 
 def in_order(context: StepContext, balancers: Sequence[Balancer]) -> list[Balancer]:

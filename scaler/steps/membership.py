@@ -5,18 +5,16 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.checks import masters
-from scaler.errors import UnreachableError
 from scaler.gateways.kube import nodes
-from scaler.gateways.ssh import each
 from scaler.plan import membership
-from scaler.plan.membership import Row, Table
 from scaler.steps.etcd_health import client_url
-from scaler.steps.load_balancers import clients, driver_of, reachable
+from scaler.steps.load_balancers import backends_of, driver_of
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable
 
     from scaler.model.inventory import Host
+    from scaler.plan.membership import Row, Table
     from scaler.steps.base import StepContext
 
 
@@ -65,24 +63,9 @@ def _without(away: Collection[str], hosts: Iterable[Host]) -> list[str]:
 def _backends(
     context: StepContext, by_address: dict[str, str], away: Collection[str], *, everywhere: bool, configured: bool
 ) -> list[Row]:
-    driver, open_clients = driver_of(context), clients(context)
-    if driver.everywhere and not everywhere:
+    if driver_of(context).everywhere and not everywhere:
         return []
-    queried = {balancer.name: balancer for balancer in reachable(context, {*context.later, *away})}
-
-    def serving(name: str) -> Row:
-        result = [
-            backend.address for backend in driver.serving(open_clients, queried[name]) if backend.up or configured
-        ]
-        return membership.backends(name, (by_address.get(address, address) for address in result))
-
-    result = each(queried, serving)
-    rows = []
-    for name, row in result.items():
-        if isinstance(row, Row):
-            rows.append(row)
-        elif driver.everywhere and isinstance(row, UnreachableError):
-            context.postpone(name, row.message)
-        else:
-            raise row
-    return rows
+    return [
+        membership.backends(name, (by_address.get(b.address, b.address) for b in backends if b.up or configured))
+        for name, backends in backends_of(context, away).items()
+    ]

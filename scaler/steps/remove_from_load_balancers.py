@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.steps.load_balancers import reachable
+from scaler.steps.load_balancers import describe_update, reachable
 from scaler.steps.update_load_balancers import set_backends
 
 if TYPE_CHECKING:
@@ -23,10 +23,7 @@ class BalancersWithout:
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
-        del plan
-        last = ", the holder of the VIP last" if settings.vip else ""
-        each = "on each worker, one first and then in batches" if settings.balancer_on_each_node else "one by one"
-        return [f"{each}{last}: validate, reload, the masters that stay are up, the API answers through it"]
+        return describe_update(plan, settings, "the masters that stay are up, the API answers through it")
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Update each load balancer; if one fails, restore the backends of those that were already updated."""

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from scaler.checks import masters
 from scaler.errors import ScalerError, StepError
+from scaler.model import edited_files, setting_lines
 from scaler.steps import etcd_servers
 from scaler.steps.api_servers import is_ready, must_be_ready
 from scaler.steps.base import played
@@ -66,8 +67,8 @@ class EtcdListsRolled:
 def _keep(context: StepContext, master: Host, running: list[str]) -> None:
     """Write the ``running`` list, if an earlier change wrote another one without a restart."""
     if not context.cluster.settings.masters_from_reference:
-        written = context.ssh.run(master, ["cat", _OWN_FILE]).out.partition("ETCD_SERVERS=")[2].strip()
-        if set(written.split(",")) == set(running):
+        written = edited_files.etcd_servers(context.ssh.run(master, ["cat", _OWN_FILE]).out)
+        if set(written) == set(running):
             return
     _place(context, master, running, run=[])
 
@@ -108,16 +109,25 @@ def _restart(context: StepContext, master: Host, urls: list[str]) -> None:
 
 
 def _place(context: StepContext, master: Host, urls: list[str], *, run: list[str]) -> None:
-    if context.cluster.settings.masters_from_reference:
+    """Write the list wherever the API server reads it, and restart the unit in ``run``."""
+    adopted = context.cluster.settings.masters_from_reference
+    in_place = adopted or _is_in_unit(context, master)
+    if not adopted:
+        variables = {"node_name": master.name, "node_ip": master.address, "scaler_run": [] if in_place else run}
+        own = {master.name: {**variables, "kube_apiserver_etcd_servers": urls}}
+        if failure := played(context, PLAYBOOK, "masters", [master], own).get(master.name):
+            raise StepError(failure)
+    if in_place:
         etcd_servers.write(context.ssh, master, urls)
-        if run:
-            etcd_servers.end(context.ssh, master, "restart")
-        return
-    variables = {"node_name": master.name, "node_ip": master.address, "scaler_run": run}
-    own = {master.name: {**variables, "kube_apiserver_etcd_servers": urls}}
-    failure = played(context, PLAYBOOK, "masters", [master], own).get(master.name)
-    if failure:
-        raise StepError(failure)
+    # The playbook restarts nothing if its file had the list already.
+    if run and (in_place or set(masters.inspect(context.ssh, master).etcd_servers) != set(urls)):
+        etcd_servers.end(context.ssh, master, "restart")
+
+
+def _is_in_unit(context: StepContext, master: Host) -> bool:
+    """Return whether somebody wrote the list into the unit or a drop-in, in place of scaler's variable."""
+    unit = context.ssh.run(master, ["systemctl", "cat", APISERVER]).out
+    return setting_lines.with_value(unit, "etcd-servers", "") is not None
 
 
 STEP = EtcdListsRolled()

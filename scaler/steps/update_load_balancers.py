@@ -13,7 +13,16 @@ from scaler.errors import ScalerError, StepError
 from scaler.gateways.playbooks import lost
 from scaler.gateways.threads import Threads
 from scaler.steps.base import Irreversible
-from scaler.steps.load_balancers import clients, driver_of, in_order, must_answer, must_serve, reachable
+from scaler.steps.load_balancers import (
+    backends_of,
+    clients,
+    describe_update,
+    driver_of,
+    in_order,
+    must_answer,
+    must_serve,
+    reachable,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -36,19 +45,24 @@ class BalancersUpdated(Irreversible):
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
-        del plan
-        if settings.balancer_on_each_node:
-            return [
-                "on each worker, one first and then in batches: validate, reload, backend up, API answers through it"
-            ]
-        last = ", the holder of the VIP last" if settings.vip else ""
-        return [f"one after another{last}: validate, reload, backend up, API answers through it"]
+        return describe_update(plan, settings, "backend up, API answers through it")
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Update each load balancer; if one fails, restore the backends of those that were already updated."""
+        if not context.plan.makes:
+            # A repair adds no host, so there is nothing to restore.
+            set_backends(context, _differing(context), context.masters, [])
+            return {}
         former = [master for master in context.masters if master.name not in {host.name for host in hosts}]
         set_backends(context, reachable(context), context.masters, former)
         return {}
+
+
+def _differing(context: StepContext) -> list[Balancer]:
+    """Return the load balancers that do not send to exactly the masters."""
+    wanted = {(master.address, True) for master in context.masters}
+    names = {name for name, found in backends_of(context).items() if {(b.address, b.up) for b in found} != wanted}
+    return [balancer for balancer in reachable(context) if balancer.name in names]
 
 
 def set_backends(

@@ -32,7 +32,8 @@ def data(plan: Plan, outcome: Outcome | None, refused: dict[str, str]) -> dict[s
         "later": outcome.later if outcome else {},
         "warnings": list(outcome.warnings) if outcome else [],
         "changed": bool(outcome and outcome.made),
-        **({} if plan.makes else {"prefetched": list(made)}),
+        "repaired": [name for name in made if name in plan.present],
+        **({"prefetched": list(made)} if plan.change == "prefetch" else {}),
     }
 
 

@@ -47,6 +47,11 @@ class Clients:
     play: Play
     ca: str
 
+    @property
+    def masters_by_name(self) -> dict[str, str]:
+        """Return the masters' addresses by each name that a configuration may have for them."""
+        return {alias: host.address for host in self.cluster.masters for alias in host.aliases}
+
 
 class LoadBalancer(Protocol):
     """The interface of a driver for one kind of load balancer.
@@ -55,6 +60,8 @@ class LoadBalancer(Protocol):
     """
 
     title: str
+    # The file with the backends, if it is the same on all hosts and known without reading them.
+    configuration: str
     # Whether one runs on every worker: these are updated in batches, and unreachable ones are updated later.
     everywhere: bool
 

@@ -43,6 +43,7 @@ class External(ByConfiguration):
     """A load balancer that is managed by a program of the user."""
 
     title = "an external load balancer"
+    configuration = ""
     everywhere = False
 
     def balancers(self, cluster: Cluster) -> tuple[Balancer, ...]:

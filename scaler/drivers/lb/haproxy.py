@@ -7,6 +7,8 @@ class Haproxy(WithSocket):
     """The distribution's HAProxy."""
 
     title = "HAProxy"
+    configuration = "/etc/haproxy/haproxy.cfg"
+    unit = "haproxy.service"
     selinux_boolean = "haproxy_connect_any"
     socket = "/run/haproxy/admin.sock"
 

@@ -21,6 +21,8 @@ class Local(WithSocket):
     """The HAProxy on each worker."""
 
     title = "local balancers"
+    configuration = "/etc/kube-lb/haproxy.cfg"
+    unit = "kube-lb.service"
     everywhere = True
     playbook = "local_balancer.yml"
     group = "workers"

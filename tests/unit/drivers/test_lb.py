@@ -20,6 +20,10 @@ if TYPE_CHECKING:
 
 M1, M2, M3 = host("m1", 1), host("m2", 2), host("m3", 3)
 LB1, LB2, W1 = host("lb1", 21), host("lb2", 22), host("w1", 41)
+STAT = (
+    "# pxname,svname,status,check_status,last_chk,addr\n"
+    "masters,m1,UP,L7OK,,10.0.0.1:6443\nmasters,m2,DRAIN,L7OK,,10.0.0.2:6443\n"
+)
 PROGRAM = '''\
 """A small load balancer: its backends are a file, and it takes no more than three."""
 import json, pathlib, sys
@@ -44,9 +48,10 @@ class Hosts:
         self.refuses: dict[str, str] = {}
         self.stat = ""
         self.confined = ""
+        self.reloaded: list[tuple[str, str]] = []
         self.states: list[tuple[str, str, str]] = []
 
-    def run(self, host: Host, argv: Sequence[str], *, stdin: str = "", timeout: float = 60) -> SshResult:
+    def run(self, host: Host, argv: Sequence[str], *, stdin: str = "", timeout: float = 60) -> SshResult:  # noqa: PLR0911 - one case a command
         del timeout
         match list(argv):
             case ["cat", path]:
@@ -56,6 +61,9 @@ class Hosts:
                 )
             case ["ip", "-json", "address", "show"]:
                 return SshResult(0, json.dumps([{"ifname": "eth1", "addr_info": [{"local": host.address}]}]), "")
+            case ["systemctl", "reload", unit]:
+                self.reloaded.append((host.name, unit))
+                return SshResult(0, "", "")
             case ["sh", "-c", _, "sh", boolean]:
                 return SshResult(int(boolean not in self.confined), "", "")
             case [_, "-c", _]:
@@ -193,6 +201,7 @@ def test_keepalived_gets_each_hosts_own_interface_priority_and_peers(tmp_path: P
 def test_after_a_put_no_master_is_drained_where_the_playbook_went_through(tmp_path: Path) -> None:
     setup = Setup(tmp_path, "haproxy")
     setup.plays.failures["lb2"] = "no"
+    setup.ssh.stat = STAT
     assert setup.driver.put(setup.clients, setup.balancers, [M1, M2]) == {"lb2": "no"}
     assert {(name, command) for name, _, command in setup.ssh.states} == {
         ("lb1", "set server masters/m1 state ready"),
@@ -212,6 +221,22 @@ def test_a_master_is_set_aside_by_the_socket_of_that_balancer(tmp_path: Path, ki
         (one.name, path, "set server masters/m1 state drain"),
         (one.name, path, "set server masters/m1 state ready"),
     ]
+
+
+def test_an_haproxy_that_runs_without_a_master_of_its_file_is_reloaded(tmp_path: Path) -> None:
+    setup = Setup(tmp_path, "local")
+    setup.ssh.stat = STAT
+    assert setup.driver.put(setup.clients, setup.balancers, [M1, M2]) == {}
+    assert setup.ssh.reloaded == []
+    assert setup.driver.put(setup.clients, setup.balancers, [M1, M2, M3]) == {}
+    assert setup.ssh.reloaded == [("w1", "kube-lb.service")]
+
+
+def test_a_server_that_was_renamed_by_hand_is_drained_by_its_name(tmp_path: Path) -> None:
+    setup = Setup(tmp_path, "haproxy")
+    setup.ssh.stat = STAT.replace(",m1,", ",first,")
+    setup.driver.set_aside(setup.clients, setup.balancers[0], [M1, M2], M1)
+    assert [command for _, _, command in setup.ssh.states] == ["set server masters/first state drain"]
 
 
 def test_what_haproxy_sends_to_is_told_by_address(tmp_path: Path) -> None:
@@ -241,6 +266,12 @@ def test_what_nginx_sends_to_is_its_configuration_and_up_is_asked_from_its_host(
     setup.ssh.files["/etc/nginx/nginx.conf"] = NGINX
     setup.ssh.refuses["10.0.0.2:6443"] = "Connection refused"
     assert serving(setup) == {"10.0.0.1": True, "10.0.0.2": False}
+
+
+def test_a_sites_own_upstream_in_nginx_is_no_backend(tmp_path: Path) -> None:
+    setup = Setup(tmp_path, "nginx")
+    setup.ssh.files["/etc/nginx/nginx.conf"] = NGINX[:-2] + "upstream staging {\n server 10.9.0.1:6443;\n}\n}\n"
+    assert set(serving(setup)) == {"10.0.0.1", "10.0.0.2"}
 
 
 def test_an_nginx_without_masters_sends_to_nobody(tmp_path: Path) -> None:

@@ -1,0 +1,52 @@
+"""Repair what names the members of the control plane: load balancer backends and ``--etcd-servers``.
+
+update load balancer backends → restart the API servers with another --etcd-servers → verify control-plane membership
+
+The load balancers come first, since an API server is restarted only while they send to others. If an API server is not
+ready with its list, that is repaired first, since a load balancer counts as updated only when all backends are up.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.plan.membership import Kind
+from scaler.plan.plan import Plan, StepSpec
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.model.inventory import Cluster, Host
+    from scaler.plan.membership import Row
+
+KINDS = {Kind.BACKENDS: "balancers_updated", Kind.ETCD_LIST: "etcd_lists_rolled"}
+_SHOWN = 10
+
+
+def difference(row: Row, cluster: Cluster) -> str:
+    """Return how the hosts of ``row`` differ from those of the inventory; empty if they do not."""
+    wanted = {host.name for host in (cluster.etcd if row.of_etcd else cluster.masters)}
+    differences = {"adds": wanted - set(row.hosts), "removes": set(row.hosts) - wanted}
+    return " and ".join(f"{verb} {', '.join(sorted(names))}" for verb, names in differences.items() if names)
+
+
+def plan(
+    change: str, cluster: Cluster, hosts: Sequence[Host], wrong: Sequence[Row], *, all_ready: bool, later: Sequence[str]
+) -> Plan:
+    """Return the plan that repairs the ``wrong`` rows, for ``hosts`` that are members already; empty if none is."""
+    names = tuple(host.name for host in hosts)
+    steps = [step for kind, step in KINDS.items() if any(row.kind is kind for row in wrong)]
+    steps = [*(steps if all_ready else reversed(steps)), "sets_equal"] if steps else []
+    repairs = [f"{row.title}: this run {difference(row, cluster)}" for row in wrong]
+    more = [f"and {len(repairs) - _SHOWN} more lists are repaired"] if len(repairs) > _SHOWN else []
+    return Plan(
+        change=change,
+        cluster=cluster.name,
+        hosts=tuple(hosts) if steps else (),
+        steps=tuple(StepSpec(step=step, hosts=names) for step in steps),
+        present=names,
+        warnings=(*repairs[:_SHOWN], *more, *later),
+        untouched="etcd, and the load balancers and API servers whose lists are complete",
+        on_failure="stop",
+        makes="",
+    )
