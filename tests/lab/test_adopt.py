@@ -21,6 +21,7 @@ if TYPE_CHECKING:
 pytestmark = pytest.mark.lab
 
 ROUTES = "/etc/systemd/system/node-routes.service"
+BALANCER = "/etc/kube-lb/conf/kube-lb.conf"
 # Credentials, what kubeadm itself reads, and what the installers' habits leave on workers without a use.
 NOT_ALIKE = re.compile(
     r"\.(pem|crt|key)$|kubeconfig$|/etc/kubernetes/kubelet\.conf$|instance-config|^/etc/hosts$|kubeasz"
@@ -161,6 +162,7 @@ def test_a_master_is_added_and_the_installers_master_is_removed(cluster: Foreign
     on, inventory = cluster.hosts["n1"], cluster.home / "prod"
     with writing(Lab(NAME), "masters", on=on, endpoint="127.0.0.1:6443", pace=SELDOM, inventory=inventory) as writer:
         add_the_second_master(cluster)
+        repair_a_missing_backend(cluster)
         remove_the_first_master(cluster)
     assert (writer.told["failures"], writer.told["lost"]) == ([], []), writer.told
     assert writer.told["written"] > writer.told["seconds"], writer.told
@@ -175,6 +177,7 @@ def add_the_second_master(cluster: Foreign) -> None:
     warnings = "\n".join(added["plan"]["warnings"])
     assert added["added"] == ["m2"]
     assert in_kubeasz(cluster) == {"etcd": ["m1", "m2"], "kube_master": ["m1", "m2"], "kube_node": ["n1", "n3"]}
+    assert BALANCER in added["plan"]["balancer_files"]
     assert "m2 keeps its host name spare" in warnings
     assert re.search(r"missing or differ on m2: .*/root/\.kube/config", warnings), warnings
     assert names(cluster.shell("m2", "cat /etc/hosts")) >= {"scaler.local", "m1", "m2", "n1", "n3"}
@@ -182,6 +185,15 @@ def add_the_second_master(cluster: Foreign) -> None:
     assert cluster.shell("m2", "stat -c %a /var/lib/etcd").strip() == "700"
     alike = "sha256sum /opt/kube/bin/crictl /etc/modprobe.d/sctp.conf /etc/systemd/journald.conf.d/*k8s*"
     assert cluster.shell("m2", alike) == cluster.shell("m1", alike)
+
+
+def repair_a_missing_backend(cluster: Foreign) -> None:
+    before = cluster.shell("n1", f"cat {BALANCER}")
+    cluster.shell("n1", f"sed -i '/{cluster.hosts['m2'].address}:6443/d' {BALANCER}; systemctl reload kube-lb")
+    repaired = cluster.does("add-master", "m2", "--yes")
+    assert (repaired["repaired"], BALANCER in repaired["plan"]["balancer_files"]) == (["m2"], True)
+    assert cluster.shell("n1", f"cat {BALANCER}") == before
+    assert "worker_connections exceed" not in cluster.shell("n1", "cat /etc/kube-lb/logs/error.log")
 
 
 def remove_the_first_master(cluster: Foreign) -> None:

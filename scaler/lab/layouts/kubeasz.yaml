@@ -147,7 +147,7 @@ files:
       pid /etc/kube-lb/logs/nginx.pid;
       error_log /etc/kube-lb/logs/error.log warn;
       events {
-          worker_connections 1000;
+          worker_connections 3000;
       }
       stream {
           upstream backend {
@@ -174,6 +174,7 @@ files:
       ExecStart=/usr/sbin/nginx -c /etc/kube-lb/conf/kube-lb.conf -p /etc/kube-lb
       ExecReload=/usr/sbin/nginx -c /etc/kube-lb/conf/kube-lb.conf -p /etc/kube-lb -s reload
       PrivateTmp=true
+      LimitNOFILE=65536
       Restart=always
       RestartSec=3
 
