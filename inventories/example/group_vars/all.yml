@@ -166,6 +166,10 @@ cluster_dns: 10.96.0.10
 # Directory for binaries on the hosts.
 # bin_dir: /usr/local/bin
 
+# Files on hosts that scaler may overwrite although they were changed by hand: paths, or patterns with *. It keeps a
+# copy of each.
+# overwrite_files: []
+
 # Container images to import on every worker: docker archives, as paths in the store with four parts
 # (<component>/v<version>/linux-<arch>/<file>). Use it if hosts reach no registry.
 # images: []
