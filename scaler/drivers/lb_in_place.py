@@ -18,6 +18,8 @@ if TYPE_CHECKING:
     from scaler.gateways.ssh import Ssh
     from scaler.model.inventory import Cluster, Host
 
+SAVED = "/var/lib/scaler/saved"
+
 
 class Program(Value):
     """A running load balancer: its files, the command that validates them, and the shell line that reloads it."""
@@ -119,8 +121,28 @@ def _write(
         if not program.reload:
             raise StepError(f"{program.unit} cannot be reloaded: give it an ExecReload")
         old = program.files[path]
-        change = host_files.Change(path, old, backend_lines.with_backends(old, clients.masters_by_name, wanted, aside))
+        new = backend_lines.with_backends(old, clients.masters_by_name, wanted, aside)
+        if not only_validate:
+            new = _with_own_lines(clients, host, host_files.Change(path, old, new), wanted)
+        change = host_files.Change(path, old, new)
         host_files.replace(clients.ssh, host, change, check=program.check, then="" if only_validate else program.reload)
+
+
+def _with_own_lines(clients: Clients, host: Host, change: host_files.Change, wanted: Mapping[str, str]) -> str:
+    """Return the new text. A deleted line that is unlike the others is kept in a copy, and returns in a rollback."""
+    known = clients.masters_by_name
+    before, after = ({known.get(each, each) for each in backend_lines.hosts(text)} for text in change[1:])
+    present = {master.name: master.address for master in clients.cluster.masters if master.address in before}
+    copy = f"{SAVED}/{change.path.strip('/').replace('/', '_')}.before-removal"
+    if before - after:
+        restored = backend_lines.with_backends(change.new, known, present)
+        if sorted(restored.split("\n")) != sorted(change.old.split("\n")):
+            host_files.save(clients.ssh, host, change.path, copy)
+    elif after - before:
+        former = host_files.read(clients.ssh, host, copy)
+        if former and backend_lines.with_backends(former, known, present) == change.old:
+            return backend_lines.with_backends(former, known, wanted)
+    return change.new
 
 
 def _failures(results: Mapping[str, ScalerError | None]) -> dict[str, str]:

@@ -50,6 +50,14 @@ def read(ssh: Ssh, host: Host, path: str) -> str:
     return base64.b64decode(result.out).decode("latin-1")
 
 
+def save(ssh: Ssh, host: Host, path: str, copy: str) -> None:
+    """Copy a file to a directory that only root can read."""
+    line = 'mkdir -p "${1%/*}"; chmod 700 "${1%/*}"; cp "$0" "$1.new"; mv "$1.new" "$1"'
+    result = ssh.run(host, ["sh", "-ec", line, path, copy])
+    if result.status != 0:
+        raise StepError(f"{path} cannot be copied to {copy}: {result.err.strip()}")
+
+
 def replace(ssh: Ssh, host: Host, change: Change, *, check: Sequence[str] = (), then: str) -> None:
     """Validate with ``check``, replace the file atomically, and run the shell line ``then``; without it only validate.
 

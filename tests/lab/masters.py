@@ -27,8 +27,8 @@ ETCDCTL = [
 ]
 # What changes on the hosts that stay when a master is added.
 CHANGING = {
-    "m1": ("/etc/kubernetes/kube-apiserver.env",),
-    "lb": ("/etc/haproxy/haproxy.cfg", "/etc/nginx/nginx.conf"),
+    "m1": ("/etc/kubernetes/kube-apiserver.env", "/var/lib/scaler/written"),
+    "lb": ("/etc/haproxy/haproxy.cfg", "/etc/nginx/nginx.conf", "/var/lib/scaler/written"),
 }
 
 
@@ -116,8 +116,8 @@ class Masters:
             for path, text in files.items():
                 if text is not None and self._read(name, path) != text:
                     self.cluster.hosts[name].exec(["tee", path], stdin=text)
-                    unit = units[str(Path(path).parent)]
-                    self.cluster.hosts[name].exec(["systemctl", "restart" if "kube" in unit else "reload", unit])
+                    if unit := units.get(str(Path(path).parent)):
+                        self.cluster.hosts[name].exec(["systemctl", "restart" if "kube" in unit else "reload", unit])
 
     def _remove(self, member: str) -> None:
         def removed() -> bool:

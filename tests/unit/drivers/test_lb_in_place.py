@@ -51,7 +51,8 @@ class Node:
 
 
 @pytest.fixture
-def node(tmp_path: Path) -> Node:
+def node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Node:
+    monkeypatch.setattr("scaler.drivers.lb_in_place.SAVED", str(tmp_path / "saved"), raising=False)
     return Node(tmp_path)
 
 
@@ -64,6 +65,14 @@ def test_a_master_is_added_drained_and_removed_without_a_trace(node: Node) -> No
     assert (node.file.read_bytes(), node.file.stat().st_mode & 0o777) == (KUBE_LB, 0o640)
     assert node.reloads.read_text() == "\n" * 3
     assert list(node.file.parent.glob(".scaler*")) == []
+    assert not (node.file.parent / "saved").exists()
+
+
+def test_a_masters_own_line_returns_when_its_removal_is_rolled_back(node: Node) -> None:
+    text = KUBE_LB.replace(b"\tserver", b" server 10.0.0.2:6443 backup; # far away\r\n\tserver")
+    node.file.write_bytes(text)
+    assert (node.put(M1), node.file.read_bytes()) == ({}, KUBE_LB)
+    assert (node.put(M1, M2), node.file.read_bytes()) == ({}, text)
 
 
 def test_a_validation_changes_nothing(node: Node) -> None:
