@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from cryptography import x509
 
-from scaler.app import api_clients, status_api, status_etcd, status_hosts
+from scaler.app import api_clients, status_api, status_etcd, status_hosts, status_installer
 from scaler.app.status_api import ApiSnapshot
 from scaler.app.status_hosts import SECONDS, HostSnapshot
 from scaler.engine import history, lock
@@ -56,7 +56,9 @@ def collect(session: Session) -> Status:
         name: snapshot.running for name, snapshot in snapshots.items() if not isinstance(snapshot.running, ScalerError)
     }
     clients = api_clients.found(session, seen, seconds=max(0.0, end - clock.monotonic()))
-    return _combine(session, api, snapshots, results, queried, left).model_copy(update={"api_clients": tuple(clients)})
+    status = _combine(session, api, snapshots, results, queried, left)
+    mismatch = status_installer.compare(cluster, status)
+    return status.model_copy(update={"api_clients": tuple(clients), "installer": mismatch})
 
 
 def error(status: Status, found: Sequence[Problem]) -> ScalerError | None:

@@ -189,6 +189,13 @@ class RunSeen(Value):
     next: str = ""
 
 
+class InstallerMismatch(Value):
+    """How the inventory of the installer that built the cluster differs from the cluster, and what to do next."""
+
+    message: str
+    next: str
+
+
 class Status(Value):
     """The whole snapshot; ``hosts`` has the SSH error of each queried host, empty if it answered.
 
@@ -219,6 +226,7 @@ class Status(Value):
     differences: tuple[str, ...] = ()
     repairs: dict[str, tuple[str, ...]] = Field(default={}, exclude=True)
     api_clients: tuple[ApiClient, ...] = ()
+    installer: InstallerMismatch | None = None
     missing_nodes: tuple[str, ...] = ()
     foreign_nodes: tuple[str, ...] = ()
     runs: tuple[RunSeen, ...] = ()

@@ -43,6 +43,7 @@ def problems(status: Status) -> tuple[Problem, ...]:
         *_services(status),
         *_membership(status),
         *_clients(status),
+        *_installer(status),
         *_certificates(status),
         *_runs(status),
         *_unknown(status),
@@ -309,6 +310,11 @@ def _clients(status: Status) -> Iterator[Problem]:
             next=f"write the server that the other nodes have there, and restart {component}: it is lost with {master}",
             warning=True,
         )
+
+
+def _installer(status: Status) -> Iterator[Problem]:
+    if status.installer:
+        yield Problem(message=status.installer.message, next=status.installer.next, warning=True)
 
 
 def _certificates(status: Status) -> Iterator[Problem]:

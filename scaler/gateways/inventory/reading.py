@@ -226,8 +226,9 @@ def _settings(found: _Read, master: str) -> Settings:
     known = {name: values[name] for name in Settings.model_fields if name in values}
     for name, default in _PATHS.items():
         known[name] = directory / Path(str(known.get(name, default))).expanduser()
-    if model := known.pop("worker_model", None):
-        known["worker_model"] = directory / Path(str(model)).expanduser()
+    for name in ("worker_model", "installer_inventory"):
+        if given := known.pop(name, None):
+            known[name] = directory / Path(str(given)).expanduser()
     for name in ("kube_apiserver_files", "etcd_files"):
         if isinstance(files := known.get(name), dict):
             known[name] = {path: directory / Path(str(file)).expanduser() for path, file in files.items()}
