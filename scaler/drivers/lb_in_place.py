@@ -136,7 +136,7 @@ def _with_own_lines(clients: Clients, host: Host, change: host_files.Change, wan
     copy = f"{SAVED}/{change.path.strip('/').replace('/', '_')}.before-removal"
     if before - after:
         restored = backend_lines.with_backends(change.new, known, present)
-        if sorted(restored.split("\n")) != sorted(change.old.split("\n")):
+        if sorted(restored.split("\n")) != sorted(change.old.replace(backend_lines.ASIDE, "").split("\n")):
             host_files.save(clients.ssh, host, change.path, copy)
     elif after - before:
         former = host_files.read(clients.ssh, host, copy)
