@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from scaler.drivers import installer as installers
 from scaler.drivers.installer import inventory
 from scaler.drivers.installer.base import Change
+from scaler.drivers.installer.compare import differences
 from scaler.drivers.installer.update import Update, by_hand, usual_lines
 from scaler.engine import history
 from scaler.errors import InputError, ScalerError
@@ -96,15 +97,30 @@ class Tracker:
         try:
             file = opened(self._cluster, self._installer, path)
             lines, content = file.changed(changes)
-            if not lines:
-                return None if self._plan.empty else self._update("done", f"{path} needed no change", changes)
-            backup = file.write(content)
+            backup = file.write(content) if lines else None
         except (ScalerError, OSError) as e:
             why = e.message if isinstance(e, ScalerError) else f"{e.filename or path}: {e.strerror}"
             message = f"its inventory was not edited: {why}. {by_hand(self._installer, path)}"
             return self._update("pending", message, changes, lines)
-        done = self._update("done", f"scaler edited {path}, and kept the old file as {backup.name}:", changes, lines)
-        return done.model_copy(update={"backup": str(backup)})
+        if backup is None and self._plan.empty:
+            return None
+        message = (
+            f"scaler edited {path}, and kept the old file as {backup.name}:" if backup else f"{path} has the change"
+        )
+        done = self._update("done", message, changes, lines)
+        notes = (*self._other_differences(file, changes), *done.notes)
+        return done.model_copy(update={"backup": str(backup or ""), "notes": notes})
+
+    def _other_differences(self, file: inventory.Inventory, changes: Sequence[Change]) -> Iterator[str]:
+        """Yield a warning if ``file`` was out of date before this change."""
+        changed = [each.host for each in changes]
+        names = {host.name for host in changed}
+        members = {role: [h for h in getattr(self._cluster, role) if h.name not in names] for role in inventory.ROLES}
+        if any(differences(file, members, dict.fromkeys(inventory.ROLES, changed))):
+            yield (
+                f"the file differs from scaler's inventory in other hosts. Before you run {self._installer.commands}, "
+                "compare it with the cluster: scaler status"
+            )
 
     def _without_file(self, state: State, what: str, changes: Sequence[Change]) -> Update:
         if not self._installer.groups:
@@ -192,9 +208,8 @@ class Tracker:
 
     def _change(self, plan: Plan, host: Host, roles: tuple[str, ...]) -> Change:
         joins, reference, user = not plan.leaving([host]), self._session.reference, host.connection.user
-        member = ""
-        if joins and "etcd" in roles:
-            member = reference.part(etcd=True).member_name(host) if reference else host.name
+        names = (part.member_name(host) for part in (reference.parts if reference else ()) if part.is_etcd)
+        member = next(names, host.name) if joins and "etcd" in roles else ""
         other_user = any(each.connection.user != user for each in self._cluster.masters[:1])
         return Change(host, joins, roles, dead=host.name in plan.dead, member=member, user=user if other_user else "")
 

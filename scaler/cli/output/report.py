@@ -123,7 +123,7 @@ class Report:
             data = {**data, "warnings": [*self.warnings, *data["warnings"]]}
         if self.installer:
             later = {**data.get("later", {}), **self._later()}
-            data = {**data, "later": later, "installer": self.installer.model_dump(mode="json")}
+            data = {**data, "later": later, "installer": hints.in_data(self.installer.model_dump(), key="later")}
         envelope: dict[str, Any] = {
             "schema": SCHEMA,
             "command": self.command,

@@ -191,6 +191,14 @@ class Inventory:
                 file.put(place, entry if self._document.ini else file.entry(name, variables))
                 yield self._line(group, name, variables, joins=True)
                 variables = {}
+        # Without the variable, the name of a Node follows from its address.
+        if self.installer.name_variable in variables and name.replace(".", "-") not in change.host.name.replace(
+            ".", "-"
+        ):
+            raise InputError(
+                f"{self.path} has {name} without {self.installer.name_variable}, but it joins as {change.host.name}",
+                hint="delete that line",
+            )
         if extra := self._roles(file, name) - had - {*change.roles, "workers"}:
             raise InputError(f"{self.path}: {name} would also be in [{self._group(min(extra))}], through a child group")
 
@@ -220,15 +228,14 @@ class Inventory:
             )
 
     def _must_not_conflict(self, change: Change) -> None:
+        """Refuse a host whose name the file has for another address, or whose address for another name."""
         host, name = change.host, self.find(change.host)
-        other = self._by_node.get(host.name, name)
-        named = name and change.roles != ("etcd",) and self.installer.name_variable in self._variables[name]
-        if other != name or (not name and host.name in self._variables):
-            other = other or host.name
-        elif not (named or (name and not is_address(name))) or self.node_name(name) == host.name:
+        namesake = self._by_node.get(host.name, name)
+        renamed = name and not is_address(self.node_name(name)) and self.node_name(name) != host.name
+        if namesake == name and not (renamed and change.roles != ("etcd",)):
             return
         raise InputError(
-            f"{self.path} has {self.node_name(other)} at {self.address(other) or self._target(other)}, "
+            f"{self.path} has {self.node_name(namesake)} at {self.address(namesake) or self._target(namesake)}, "
             f"but {host.name} joins with {host.address}",
             hint="correct or delete that line",
         )

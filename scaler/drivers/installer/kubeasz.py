@@ -41,9 +41,9 @@ class Kubeasz(Installer):
     def entry(self, change: Change) -> tuple[str, Variables]:
         """Return the address of the host, with the name of its Node."""
         host, (_, login) = change.host, super().entry(change)
-        named = change.roles != ("etcd",) and host.name != host.address
+        named = {} if change.roles == ("etcd",) else {self.name_variable: host.name}
         target = {} if host.connection.address == host.address else {"ansible_host": host.connection.address}
-        return host.address, {**({self.name_variable: host.name} if named else {}), **target, **login}
+        return host.address, {**named, **target, **login}
 
     def ini_line(self, name: str, variables: Variables) -> str:
         """Return the line with the name of the Node in quotes, as in kubeasz's own lines."""

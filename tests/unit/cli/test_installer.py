@@ -6,7 +6,8 @@ import json
 import os
 import signal
 from contextlib import contextmanager, nullcontext
-from typing import TYPE_CHECKING, Any
+from types import SimpleNamespace
+from typing import TYPE_CHECKING, Any, cast
 
 import pytest
 from typer.testing import CliRunner
@@ -17,21 +18,29 @@ from scaler.cli.main import app
 from scaler.engine import history
 from scaler.errors import ScalerError
 from scaler.gateways import inventory
+from scaler.gateways.scaler_process import CommandResult, envelope
+from scaler.jobs import history as job_history
+from scaler.jobs import messages, service
+from scaler.jobs.model import Jobs
 from scaler.steps import restart_api_servers, write_inventory
 from tests.fakes import context
+from tests.fakes.clock import FakeClock
 from tests.fakes.control_plane import FakeControlPlane
+from tests.fakes.fleet import Fleet
 from tests.fakes.leaving import inhabit
 from tests.fakes.playbooks import Placed
 from tests.fakes.session import session
+from tests.unit.autoscaler.test_worker import Server
 from tests.unit.engine.test_resume import KilledError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable, Iterator, Sequence
     from pathlib import Path
 
     from typer.testing import Result
 
     from scaler.engine.events import Event
+    from scaler.gateways.scaler_process import Commands, Process
     from scaler.model.inventory import Cluster
     from tests.fakes.session import FakeSession
 
@@ -203,6 +212,7 @@ def test_a_removal_keeps_the_comment_and_prints_no_password(live: FakeSession, f
         ("[web]\n10.0.0.1\n", "no hosts in [kube_master]"),
         (KUBEASZ.replace("# rack 1", "10.0.0.77 k8s_nodename='n1'"), "has n1 at 10.0.0.77"),
         (KUBEASZ.replace("# rack 1", N1.replace("n1", "old")), "has old at"),
+        (KUBEASZ.replace("# rack 1", NEW[0].address), "without k8s_nodename"),
     ],
 )
 def test_a_wrong_file_is_refused_before_any_change(live: FakeSession, file: Path, text: str | None, why: str) -> None:
@@ -227,6 +237,13 @@ def test_a_failed_edit_prints_the_lines_and_the_same_command_makes_it(
     assert file.read_text() == WITH_N1
 
 
+def test_an_edit_says_that_the_file_was_out_of_date_before(live: FakeSession, file: Path) -> None:
+    use(live, "kubeasz", file)
+    assert "in other hosts" not in data("add-node", "n1", "--yes")["later"]["kubeasz"]
+    file.write_text(KUBEASZ)
+    assert data("add-node", "n2", "--yes")["installer"]["notes"][0].endswith("scaler status --cluster prod")
+
+
 def test_an_edit_during_the_run_is_kept(live: FakeSession, file: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     use(live, "kubeasz", file)
     before_step(monkeypatch, write_inventory.STEP, lambda: file.write_text(f"# new\n{KUBEASZ}"))
@@ -246,6 +263,43 @@ def test_the_command_after_a_killed_run_reports_its_hosts(
 
 def test_a_host_that_is_rolled_back_needs_no_line(live: FakeSession) -> None:
     assert "installer" not in data("runs", "rollback", killed(live, "kubelet_joined"), "--yes")
+
+
+@pytest.mark.usefixtures("live")
+def test_a_job_records_and_sends_the_lines(tmp_path: Path) -> None:
+    class InProcess:
+        def run(self, argv: Sequence[str], **_: object) -> CommandResult:
+            result = CliRunner().invoke(app, argv)
+            return CommandResult(result.exit_code, envelope(result.stdout))
+
+    found = Jobs.model_validate({"jobs": {"up": {"schedule": "0 8 * * *", "action": {"do": "scale", "workers": 2}}}})
+    known, commands = service.Known("prod", tmp_path, found), cast("Commands", InProcess())
+    record = service.run(known, "up", FakeClock(), commands, lambda _: None, scheduled=False)
+    assert record.added == ("n1",)
+    assert f"add to [kube_node]: {N1}" in messages.text(record)
+    assert N1 in "".join(job_history.records("prod", "up")[-1].later)
+
+
+@pytest.mark.usefixtures("live")
+def test_the_autoscaler_logs_the_lines() -> None:
+    result = CommandResult(0, envelope(invoked("add-node", "n1", "--yes", "--output", "json").stdout))
+    server = Server(Fleet())
+    process = cast("Process", SimpleNamespace(wait=lambda: result))
+    server.worker._clients = server.worker._clients._replace(start=lambda _: process)
+    server.worker.inspect()
+    server.groups.increase("web", 1)
+    server.worker._work_on()
+    assert f"add to [kube_node]: {N1}" in "".join(server.said)
+
+
+def test_the_units_of_jobs_may_write_the_file(
+    live: FakeSession, file: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    use(live, "kubeasz", file)
+    (tmp_path / "jobs.yaml").write_text("jobs: {up: {schedule: 0 8 * * *, action: {do: scale, workers: 2}}}\n")
+    monkeypatch.setenv("SCALER_CACHE_DIR", str(tmp_path / "cache"))
+    argv = ["job", "install", "--cluster", str(tmp_path), "--directory", str(tmp_path / "units"), "--plan"]
+    assert f"ReadWritePaths={file.parent}\n" in CliRunner().invoke(app, argv).output
 
 
 def test_kubespray_gets_its_own_lines(live: FakeSession) -> None:
@@ -336,8 +390,8 @@ def test_etcd_members_have_only_a_line_in_etcd(tmp_path: Path, monkeypatch: pyte
     there = Masters(tmp_path, monkeypatch, "e2", "e3", etcd=1)
     assert lines(data("add-etcd", "e2", "e3", "--yes")) == [("add", "etcd", "10.0.0.32"), ("add", "etcd", "10.0.0.33")]
     there.settings["installer"] = "kubespray"
-    found = data("remove-etcd", "e1", "--allow-even", "--yes")
-    assert lines(found) == [("delete", "etcd", "e1 ansible_host=10.0.0.31 ip=10.0.0.31")]
+    found = data("remove-etcd", "e3", "--allow-even", "--yes")
+    assert lines(found) == [("delete", "etcd", "e3 ansible_host=10.0.0.33 ip=10.0.0.33")]
     assert "etcd_member_name" in found["later"]["kubespray"]
 
 
