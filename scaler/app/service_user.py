@@ -36,17 +36,22 @@ class Who(NamedTuple):
         passed = {n: v for n, v in os.environ.items() if n in _PASSED_ON or n.startswith("SCALER_ENDPOINT_")}
         return {STATE_VARIABLE: str(self.state), CACHE_VARIABLE: str(self.cache), **passed}
 
-    def unit(self, *, reads: Iterable[Path], writes: Sequence[Path]) -> dict[str, Any]:
-        """Return the variables for a unit's template: its user, environment, and the paths that it reads and writes."""
+    def unit(self, *, reads: Iterable[Path], writes: Sequence[Path], optional: Path | None = None) -> dict[str, Any]:
+        """Return the variables for a unit's template: its user, environment, and the paths that it reads and writes.
+
+        It writes to ``optional`` too, but also starts if that does not exist.
+        """
+        others = [optional] if optional else []
         # Ansible keeps files of its own in the home directory, which the unit may only read.
         private = {} if self.own_manager else {"ANSIBLE_HOME": "/tmp/ansible"}  # noqa: S108 - the unit's own /tmp
         variables = {**self.settings, **private}
         return {
             "user": self.user if _PORTABLE_USER.fullmatch(self.user) else pwd.getpwnam(self.user).pw_uid,
             "environment": [units.word(f"{name}={value}") for name, value in variables.items()],
-            "writes": [units.word(str(path)) for path in writes],
+            "writes": [units.word(str(path)) for path in writes] + [units.word(f"-{path}") for path in others],
             "hidden": [units.word(str(path)) for path in _in_tmp(reads)],
-            "hidden_writes": [units.word(str(path)) for path in _in_tmp(writes)],
+            "hidden_writes": [units.word(str(path)) for path in _in_tmp(writes)]
+            + [units.word(f"-{path}") for path in _in_tmp(others)],
         }
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 import json
 import re
 import shlex
+from functools import lru_cache
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from scaler.gateways.inventory.yaml_file import Entry, hosts_of, without
@@ -183,7 +184,9 @@ def _literal(value: object) -> str:
     return shlex.quote(json.dumps(value) if ambiguous else str(value))
 
 
-def _words(text: str) -> list[str]:
+# Every edit reads all lines again.
+@lru_cache(maxsize=50_000)
+def _words(text: str) -> Sequence[str]:
     try:
         return shlex.split(text, comments=True) or text.split()
     except ValueError:

@@ -298,8 +298,9 @@ def test_the_units_of_jobs_may_write_the_file(
     use(live, "kubeasz", file)
     (tmp_path / "jobs.yaml").write_text("jobs: {up: {schedule: 0 8 * * *, action: {do: scale, workers: 2}}}\n")
     monkeypatch.setenv("SCALER_CACHE_DIR", str(tmp_path / "cache"))
-    argv = ["job", "install", "--cluster", str(tmp_path), "--directory", str(tmp_path / "units"), "--plan"]
-    assert f"ReadWritePaths={file.parent}\n" in CliRunner().invoke(app, argv).output
+    argv = ["job", "install", "--cluster", str(tmp_path), "--directory", str(tmp_path / "units")]
+    assert CliRunner().invoke(app, argv).exit_code == 0
+    assert f"ReadWritePaths=-{file.parent}\n" in (tmp_path / "units" / "scaler-job-prod_up.service").read_text()
 
 
 def test_kubespray_gets_its_own_lines(live: FakeSession) -> None:
