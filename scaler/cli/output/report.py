@@ -142,7 +142,10 @@ class Report:
     def _print_error(self, error: ScalerError) -> None:
         self.err.print(f"error: {hints.for_cluster(error.message)}", style="red")
         if error.hint:
-            self.err.print(f"next:  {hints.for_cluster(error.hint)}")
+            first, *others = hints.for_cluster(error.hint).split("\n")
+            self.err.print(f"next:  {first}")
+            # Further lines can be commands or lines of a file, which must not be wrapped.
+            self.err.file.writelines(f"{line}\n" for line in others)
 
 
 @contextmanager
