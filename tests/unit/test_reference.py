@@ -16,6 +16,7 @@ from scaler import drivers, steps
 from scaler.cli.main import app
 from scaler.cloud import providers
 from scaler.discovery import found
+from scaler.drivers.installer import INSTALLERS
 from scaler.errors import ScalerError
 from scaler.steps.context import Irreversible
 from scaler.verify import checks as verification
@@ -145,8 +146,14 @@ def test_every_cloud_has_its_page_with_what_it_needs(name: str) -> None:
     assert [word for word in wanted if word not in headings] == []
 
 
+@pytest.mark.parametrize("name", sorted(INSTALLERS))
+def test_every_installer_is_described(name: str) -> None:
+    assert f"| `{name}` |" in (REFERENCE.parent / "how-to" / "use-an-existing-cluster.md").read_text(encoding="utf-8")
+
+
 def test_every_kind_of_driver_is_looked_for_here() -> None:
-    assert {module.name for module in pkgutil.iter_modules(drivers.__path__) if module.ispkg} == {"cni", "lb"}
+    kinds = {module.name for module in pkgutil.iter_modules(drivers.__path__) if module.ispkg}
+    assert kinds == {"cni", "installer", "lb"}
 
 
 def test_every_exit_code_and_kind_has_its_heading() -> None:
