@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING
 from scaler.gateways import pods
 from scaler.plan.drain import obstacles
 from scaler.plan.drain.forecast import Forecast, forecast
-from scaler.plan.plan import Drain
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -16,6 +15,7 @@ if TYPE_CHECKING:
     from scaler.engine.runner import Runner
     from scaler.model.state import ClusterState
     from scaler.model.workload import Workload
+    from scaler.plan.plan import Drain
 
 # In a cluster with more nodes, the pods of all are read only if the newest ones have too little room.
 _MANY, _NEWEST = 100, 16
