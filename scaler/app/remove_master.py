@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.app import removal
+from scaler.app import balancer_files, removal
 from scaler.plan.plan import Drain
 from scaler.plan.recipes import remove_master
 
@@ -31,7 +31,7 @@ def prepare(
     ``joining`` are masters that are added before any is removed.
     """
     going = removal.inspect(session, names, group="masters", drain=drain, dead=dead, progress=progress, joining=joining)
-    return remove_master.plan(session.cluster, going, drain=drain, allow_even=allow_even)
+    return balancer_files.named(session, remove_master.plan(session.cluster, going, drain=drain, allow_even=allow_even))
 
 
 def again(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.app import control_plane, removal, remove_master
+from scaler.app import balancer_files, control_plane, removal, remove_master
 from scaler.engine import history
 from scaler.errors import InputError
 from scaler.plan.membership import Kind
@@ -40,7 +40,7 @@ def prepare(
         session, [old], drain=drain, allow_even=True, dead=dead, progress=progress, joining=joining
     )
     added = None if there else _addition(session, new, leaving if dead else (), progress)
-    return replace_master.plan(cluster, out, added)
+    return balancer_files.named(session, replace_master.plan(cluster, out, added))
 
 
 def again(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:

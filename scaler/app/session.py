@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from scaler.app import addresses, host_checks
+from scaler.app import addresses, balancer_files, host_checks
 from scaler.app.inventories import argument, place_of, read_managed
 from scaler.cloud import session as cloud_session
 from scaler.cloud.session import CloudSession
@@ -179,7 +179,8 @@ class Session(Runner):
             addresses.must_be_known(addresses.needed_by(plan, self.cluster))
             remove_from_inventory.must_be_possible(plan, self.cluster)
             write_inventory.must_be_possible(plan, self.cluster)
-            host_checks.must_pass(self.ssh, self.cluster, plan, self.checked)
+            edited = host_checks.must_pass(self.ssh, self.cluster, plan, self.checked)
+            balancer_files.must_be_kept(self, plan, edited)
 
     def roll_back(
         self,

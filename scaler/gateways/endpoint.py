@@ -81,7 +81,7 @@ def _with_server(path: Path, old: str, new: str) -> dict[Path, str]:
         return {}
     content = text.read(path)
     # The loader in Python, whose marks count characters.
-    root = yaml.compose(content, Loader=yaml.SafeLoader)
+    root: Any = yaml.compose(content, Loader=yaml.SafeLoader)
     try:
         context = _named(root, "context", _field(root, "current-context").value)
         node = _field(_named(root, "cluster", _field(context, "cluster").value), "server")

@@ -132,8 +132,11 @@ def test_every_server_is_found_in_any_style_of_yaml_and_json(machine: Machine, t
     for number in range(200):
         hosts = chance.choices(["10.0.0.1", "M1.Example.", "[fd00::1]", "a-b_c"], k=chance.randint(1, 3))
         servers = tuple(f"https://{host}{chance.choice(['', ':6443'])}" for host in hosts)
-        style = {"default_flow_style": chance.random() < 0.5, "default_style": chance.choice([None, '"', "'"])}
-        text = json.dumps(config(*servers)) if chance.random() < 0.2 else yaml.safe_dump(config(*servers), **style)  # type: ignore[call-overload]
+        style: dict[str, Any] = {
+            "default_flow_style": chance.random() < 0.5,
+            "default_style": chance.choice([None, '"', "'"]),
+        }
+        text = json.dumps(config(*servers)) if chance.random() < 0.2 else yaml.safe_dump(config(*servers), **style)
         data = text.replace("\n", chance.choice(["\n", "\r\n"])).encode(chance.choice(["utf-8", "utf-8-sig"]))
         (tmp_path / "place" / str(number)).write_bytes(data)
         wanted[str(number)] = servers

@@ -181,7 +181,11 @@ def test_an_interrupted_run_is_resumed_or_rolled_back(
 
 def test_an_edit_during_the_run_is_not_overwritten(start: Callable[..., Site]) -> None:
     site = start()
-    site.heard.append(lambda: site.variables.write_text(f"api_endpoint: {M3}\n"))
+
+    def edit() -> None:
+        site.variables.write_text(f"api_endpoint: {M3}\n")
+
+    site.heard.append(edit)
     assert told(*REMOVE, "--yes")["exit_code"] == 9
     assert site.servers() == (M3, M1)
 
