@@ -63,13 +63,15 @@ def unit(cluster: Cluster, how: How, *, user: str, directory: Path) -> Unit:
     argv += ["--metrics-listen", str(how.metrics)] if how.metrics else []
     argv += how.drain.options()
     doer = who(user)
-    edited = [path.resolve().parent] if (path := cluster.settings.installer_inventory) else []
+    edited = path.resolve().parent if (path := cluster.settings.installer_inventory) else None
     text = render(
         "autoscaler/scaler-autoscaler.service.j2",
         cluster=cluster.name,
         command=" ".join(map(units.argument, argv)),
         **doer.unit(
-            reads=[*scaler_process.directories(), *files], writes=[cluster.directory, *edited, doer.state, doer.cache]
+            reads=[*scaler_process.directories(), *files],
+            writes=[cluster.directory, doer.state, doer.cache],
+            optional=edited,
         ),
     )
     return Unit(directory / f"scaler-autoscaler-{cluster.name}.service", text, doer)

@@ -89,7 +89,9 @@ def _units(known: Known, named: Named, doer: Who, now: datetime) -> dict[str, st
         "job/job.service.j2",
         **values,
         exec_start=" ".join(map(units.argument, [*scaler_process.program(), *_words(known, named)])),
-        **doer.unit(reads=scaler_process.directories(), writes=_writes(known, named, doer)),
+        **doer.unit(
+            reads=scaler_process.directories(), writes=_writes(known, named, doer), optional=known.installer_directory
+        ),
         own_manager=doer.own_manager,
         credentials=_credentials(named),
         mails=any(isinstance(target, Mail) for target in named.notify),
@@ -111,7 +113,7 @@ def _words(known: Known, named: Named) -> list[str]:
 
 
 def _writes(known: Known, named: Named, doer: Who) -> list[Path]:
-    places = (doer.state, doer.cache, known.directory, known.installer_directory, known.jobs.metrics, _snapshots(named))
+    places = (doer.state, doer.cache, known.directory, known.jobs.metrics, _snapshots(named))
     return [path for path in places if path]
 
 
