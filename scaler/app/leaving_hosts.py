@@ -6,6 +6,7 @@ suggests what the other refuses.
 
 from __future__ import annotations
 
+from contextlib import contextmanager
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
@@ -70,6 +71,19 @@ def must_be_lost(
         machine = node.status.info.machine_id if node else ""
         seen[host.name] = Seen(uid=node.metadata.uid if node else "", machine_id=machine)
     return seen
+
+
+@contextmanager
+def explained(session: Session, state: ClusterState, hosts: Sequence[Host], *, group: str) -> Iterator[None]:
+    """Give an error of SSH the hint of ``must_be_same``, if one of ``hosts`` is the cause."""
+    try:
+        yield
+    except UnreachableError as e:
+        try:
+            must_be_same(session, state, hosts, group=group)
+        except PreflightError as refusal:
+            raise type(e)(e.message, hint=refusal.hint) from e
+        raise
 
 
 def must_have_old_addresses(etcd: EtcdState, table: Table, state: ClusterState, hosts: Sequence[Host]) -> None:

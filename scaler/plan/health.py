@@ -228,7 +228,7 @@ def _requests(node: NodeSeen) -> Iterator[Problem]:
 def _inventory(status: Status) -> Iterator[Problem]:
     masters, foreign = {master.name for master in status.masters}, set(status.foreign_nodes)
     for name in status.missing_nodes:
-        of_master = f"restart the kubelet there, which registers it; or replace it: scaler replace-master {name} HOST"
+        of_master = f"restart the kubelet there, which registers it; or remove it: scaler remove-master {name}"
         yield Problem(
             message=f"{name} is in the inventory, and there is no such Node",
             next=of_master if name in masters else f"scaler add-node {name}, or remove it: scaler remove-node {name}",

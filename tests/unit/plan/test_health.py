@@ -10,6 +10,7 @@ from scaler.app.status import collect
 from scaler.model.status import RunSeen
 from scaler.plan.health import problems
 from tests.fakes.control_plane import FakeControlPlane
+from tests.fakes.kubelets import serving_spec
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -69,3 +70,89 @@ def test_another_node_may_be_uncordoned(tmp_path: Path, annotations: dict[str, s
 def test_init_is_suggested_for_dns_only_where_it_can_run(tmp_path: Path, masters: int) -> None:
     found = advice(collect(FakeControlPlane(tmp_path, masters=masters).session()), "DNS: no Service")
     assert found.endswith("set coredns_image in the inventory, then run: scaler init") is (masters == 1)
+
+
+@pytest.fixture
+def plane(tmp_path: Path) -> FakeControlPlane:
+    return FakeControlPlane(tmp_path, "w5", masters=3)
+
+
+def all_advice(plane: FakeControlPlane) -> str:
+    return "\n".join(f"{each.message}: {each.next}" for each in problems(collect(plane.session())))
+
+
+def test_a_node_that_is_being_deleted_gets_its_finalizers_named_and_stays_cordoned(plane: FakeControlPlane) -> None:
+    plane.fakes.kube.of("Node")["w1"]["metadata"]["finalizers"] = ["example.test/node"]
+    plane.fakes.kube.delete("nodes", ["w1"])
+    with_cordoned(plane, "w1", {LEAVING: "r1"})
+    found = all_advice(plane)
+    assert "uncordon" not in found
+    assert "example.test/node" in found
+    assert "scaler kubectl -- patch node w1" in found
+
+
+@pytest.mark.parametrize(("name", "command"), [("w1", "remove-node w1"), ("m2", "remove-master m2")])
+def test_a_node_with_another_address_than_the_inventorys_is_a_problem(
+    plane: FakeControlPlane, name: str, command: str
+) -> None:
+    plane.fakes.kube.of("Node")[name]["status"]["addresses"][0]["address"] = "10.0.0.99"
+    found = [each for each in problems(collect(plane.session())) if not each.warning]
+    assert [each.message for each in found] == [
+        f"node {name} has the address 10.0.0.99, the inventory has {plane.host(name).address}"
+    ]
+    assert found[0].next.endswith(command)
+
+
+def test_the_inventory_may_have_a_nodes_second_address(plane: FakeControlPlane) -> None:
+    plane.fakes.kube.of("Node")["w1"]["status"]["addresses"].insert(0, {"type": "InternalIP", "address": "fd00::41"})
+    assert "node w1" not in all_advice(plane)
+
+
+@pytest.mark.parametrize(
+    "spec",
+    [
+        serving_spec("w1", "10.0.0.99"),
+        serving_spec("w1", "10.0.0.1"),
+        serving_spec("m1", "10.0.0.41") | {"username": "system:node:w1"},
+        serving_spec("w1", "10.0.0.41") | {"usages": ["client auth", "server auth"]},
+        serving_spec("w1", "10.0.0.41") | {"request": "AAAA"},
+    ],
+)
+def test_a_request_that_scaler_would_refuse_is_not_advised_for_approval(
+    plane: FakeControlPlane, spec: dict[str, object]
+) -> None:
+    plane.fakes.kube.submit("csr-1", **spec)
+    found = all_advice(plane)
+    assert "approve" not in found
+    assert "scaler kubectl -- delete csr csr-1" in found
+    plane.fakes.kube.submit("csr-2", **serving_spec("w1", "10.0.0.41"))
+    assert "scaler kubectl -- certificate approve csr-2" in all_advice(plane)
+
+
+@pytest.mark.parametrize(
+    ("name", "more", "ending"),
+    [
+        ("w4", {"address": "10.0.0.44"}, "scaler add-node 10.0.0.44 --name w4"),
+        ("w5", {"address": "10.0.0.45"}, "scaler add-node w5"),
+        ("w6", {}, "scaler kubectl -- delete node w6"),
+        ("m4", {"address": "10.0.0.4", "labels": {"kubernetes.io/role": "master"}}, "under 'masters' there"),
+    ],
+)
+def test_the_advice_for_a_node_outside_of_the_inventory_is_not_refused(
+    plane: FakeControlPlane, name: str, more: dict[str, object], ending: str
+) -> None:
+    plane.fakes.kube.add_node(name, **more)
+    assert advice(collect(plane.session()), f"node {name} is not in the inventory").endswith(ending)
+
+
+def test_add_node_is_not_advised_for_a_master_without_a_node(plane: FakeControlPlane) -> None:
+    plane.fakes.kube.delete("nodes", ["m2"])
+    assert advice(collect(plane.session()), "no such Node").endswith("scaler remove-master m2")
+
+
+def test_missing_backends_and_etcd_servers_get_the_complete_command(plane: FakeControlPlane) -> None:
+    plane.balancers["lb2"].servers = {"m1": "10.0.0.1"}
+    plane.machines["m1"].lists = ("https://10.0.0.1:2379",)
+    status = collect(plane.session())
+    assert advice(status, "backends of lb2 lacks") == "repair it: scaler add-master m2 m3"
+    assert advice(status, "etcd list of m1 lacks") == "repair it: scaler add-master m1"

@@ -8,6 +8,7 @@ from scaler.plan.recipes.add_node import RUN_ANNOTATION
 from scaler.steps.register_nodes import STEP
 from scaler.verify.objects import verification_namespace
 from tests.fakes.context import RUN, Fakes, host, hosts
+from tests.fakes.kubelets import serving_spec
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -150,3 +151,17 @@ def test_a_master_is_in_its_failure_domain_and_in_no_pool(tmp_path: Path) -> Non
     assert told["metadata"]["labels"]["topology.kubernetes.io/zone"] == "rack-2"
     assert "scaler.dev/pool" not in told["metadata"]["labels"]
     assert "dedicated" not in [taint["key"] for taint in told["spec"]["taints"]]
+
+
+@pytest.mark.parametrize(("ours", "left"), [(True, {"of-n2"}), (False, {"of-n1", "of-token", "of-n2"})])
+def test_undo_deletes_the_pending_requests_of_its_own_node(fakes: Fakes, left: set[str], *, ours: bool) -> None:
+    if ours:
+        STEP.apply(fakes.context, fakes.hosts)
+    else:
+        fakes.kube.add_node("n1")
+    fakes.context.tokens["n1"] = "abcdef"
+    for name in ("n1", "n2"):
+        fakes.kube.submit(f"of-{name}", **serving_spec(name, "10.0.0.99"))
+    fakes.kube.submit("of-token", **serving_spec("n1", "10.0.0.99") | {"username": "system:bootstrap:abcdef"})
+    STEP.undo(fakes.context, fakes.hosts[0])
+    assert set(fakes.kube.of("CertificateSigningRequest")) == left
