@@ -2,15 +2,12 @@
 
 from __future__ import annotations
 
-import hashlib
 from typing import TYPE_CHECKING, Literal, NamedTuple
 
-from scaler.app import addresses, networks, node_entries, preflight, reference_master
+from scaler.app import addresses, networks, node_entries, parity, preflight, reference_master
 from scaler.app.add_node import versions_agree
-from scaler.checks import masters
-from scaler.errors import GuardError, InputError, PreflightError, ScalerError, StepError
+from scaler.errors import GuardError, InputError, PreflightError, StepError
 from scaler.gateways import kube, kubeconfig
-from scaler.gateways.ssh import on_each
 from scaler.gateways.threads import Threads
 from scaler.model import versions
 from scaler.pki.certificates import check_ca
@@ -35,9 +32,6 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster, Host, Settings
     from scaler.model.state import ClusterState
     from scaler.plan.membership import Table
-
-_SHARED = {"client-ca-file": "ca.crt", "etcd-cafile": "etcd-ca.crt", "service-account-key-file": "sa.pub"}
-_SHARED |= {"service-account-signing-key-file": "sa.key", "encryption-provider-config": "encryption.yaml"}
 
 
 class ClusterSnapshot(NamedTuple):
@@ -121,10 +115,11 @@ def _others_must_be_healthy(state: EtcdState, going: Collection[str]) -> None:
 
 
 def files_are_here(settings: Settings) -> None:
-    """Raise InputError if a file of kube_apiserver_files is not on this machine."""
-    for target, file in settings.kube_apiserver_files.items():
-        if not file.is_file():
-            raise InputError(f"kube_apiserver_files: {file}, for {target}, is missing", hint="nothing was changed")
+    """Raise InputError if a file of kube_apiserver_files or etcd_files is not on this machine."""
+    for name, files in (("kube_apiserver_files", settings.kube_apiserver_files), ("etcd_files", settings.etcd_files)):
+        for target, file in files.items():
+            if not file.is_file():
+                raise InputError(f"{name}: {file}, for {target}, is missing", hint="nothing was changed")
 
 
 def check_credentials(cluster: Cluster, hosts: Sequence[Host], session: Session) -> None:
@@ -203,7 +198,7 @@ def _cluster(
                 hint="a new master runs what the others run; correct kubernetes_version",
             )
     reference_master.must_be_changeable(session, cluster.masters)
-    _masters_are_alike(session)
+    running = parity.Running(session, becomes, lost)
     dead = tuple(host.name for host in lost)
     plan = Plan(change="look", cluster=cluster.name, hosts=(*hosts, *lost), steps=(), makes=becomes, dead=dead)
     try:
@@ -220,7 +215,7 @@ def _cluster(
     prepared = None
     if new and cluster.settings.masters_from_reference:
         staying = state.model_copy(update={"nodes": tuple(node for node in state.nodes if node.name not in dead)})
-        prepared = reference_master.prepare(session, staying, new, becomes, progress)
+        prepared = reference_master.prepare(session, staying, new, becomes, progress, running.inherited)
         warnings += [*prepared.warnings, *node_entries.warnings(prepared.entries, staying, new)]
     if new:
         ca = kubeconfig.read(cluster.settings.admin_kubeconfig).ca
@@ -240,31 +235,8 @@ def _cluster(
     runs = table.hosts_of(Kind.VOTERS) | table.hosts_of(Kind.BACKENDS)
     findings = [f for f in findings if not (f.host in runs and f.check in preflight.RUNNING)]
     all_warnings = [*warnings, *network.warnings, *preflight.must_pass(findings)]
+    all_warnings += running.check(new, prepared.reference if prepared else None)
     return ClusterSnapshot(state, table, tuple(all_warnings), network.existing_nodes, prepared)
-
-
-def _masters_are_alike(session: Session) -> None:
-    """Compare the existing masters with each other and with the files that a new one would get."""
-    cluster = session.cluster
-    seen = on_each(cluster.masters, lambda master: masters.inspect(session.ssh, master))
-    for found in seen.values():
-        if isinstance(found, ScalerError):
-            raise found
-    facts = {name: found for name, found in seen.items() if not isinstance(found, ScalerError)}
-    first = cluster.masters[0].name
-    problems = [f"{first} and {n}: {d}" for n, f in facts.items() for d in masters.differences(facts[first], f)]
-    for name, found in facts.items():
-        flags = found.components.get(masters.APISERVER)
-        if flags is None:
-            problems.append(f"{name}: no API server runs there")
-            continue
-        for flag, file in () if cluster.settings.masters_from_reference else _SHARED.items():
-            mine = hashlib.sha256((cluster.settings.pki_dir / file).read_bytes()).hexdigest()
-            theirs = found.files.get(flags.get(flag, ""))
-            if theirs != mine:
-                problems.append(f"{name}: --{flag} names another file than {file} in pki_dir")
-    if problems:
-        raise PreflightError("\n".join(problems), hint="masters of one cluster are alike; nothing was changed")
 
 
 def check_membership(table: Table, cluster: Cluster, new: Collection[str], leaving: Collection[str] = ()) -> list[str]:

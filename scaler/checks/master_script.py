@@ -1,10 +1,9 @@
 """Runs on a master by its own Python (3.6 and later, standard library only): how its components run, as JSON.
 
-It reads, it changes nothing. Flags come from the running processes, files are identified by their digests.
+It reads, it changes nothing. Flags come from the running processes.
 """
 
 import glob
-import hashlib
 import json
 import os
 
@@ -26,14 +25,6 @@ def flags(argv):
     return {name: ",".join(values) for name, values in found.items()}
 
 
-def digest(path):
-    try:
-        with open(path, "rb") as file:
-            return hashlib.sha256(file.read()).hexdigest()
-    except OSError as e:
-        return "unreadable: %s" % e.strerror
-
-
 def main():
     components = {}
     for path in glob.glob("/proc/[0-9]*/cmdline"):
@@ -45,13 +36,7 @@ def main():
         name = os.path.basename(argv[0]) if argv else ""
         if name in COMPONENTS:
             components[name] = flags(argv[1:])
-    files = {
-        value: digest(value)
-        for given in components.values()
-        for value in given.values()
-        if value.startswith("/") and os.path.isfile(value)
-    }
-    print(json.dumps({"components": components, "files": files}))
+    print(json.dumps({"components": components}))
 
 
 main()

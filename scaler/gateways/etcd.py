@@ -58,6 +58,17 @@ pid=$(ss -ltnp "( src $0 or src 0.0.0.0:2379 )" | sed -n 's/.*"etcd",pid=\([0-9]
 [ -n "$pid" ] || { echo "$0: connection refused" >&2; exit 1; }
 program=/proc/$pid/root$1; shift; exec "$program" "$@"
 """
+# Print a member's quota from its metrics. Arguments: the address, and the files of CA, certificate and key.
+_QUOTA = r"""
+import http.client, re, ssl, sys
+tls = ssl.create_default_context(cafile=sys.argv[2])
+tls.load_cert_chain(sys.argv[3], sys.argv[4])
+# Like etcd, accept an intermediate CA (X509_V_FLAG_PARTIAL_CHAIN), and one without a key usage.
+tls.verify_flags = 0x80000
+connection = http.client.HTTPSConnection(sys.argv[1], context=tls, timeout=10)
+connection.request("GET", "/metrics")
+print(int(float(re.search(rb"(?m)^etcd_server_quota_backend_bytes (\S+)", connection.getresponse().read()).group(1))))
+"""
 _STATUS = TypeAdapter(tuple[EndpointStatus, ...])
 _HEALTH = TypeAdapter(tuple[EndpointHealth, ...])
 _HASHES = TypeAdapter(tuple[EndpointHash, ...])
@@ -92,6 +103,9 @@ class Etcd(Protocol):
 
     def inspect(self) -> EtcdState:
         """Return members, their status and health, and alarms."""
+
+    def quota(self, member: Member) -> int:
+        """Return a member's quota in bytes from its metrics; 0 if they cannot be read."""
 
     def hashes(self, members: Iterable[Member], revision: int) -> dict[int, HashKv]:
         """Return the digest of each member's data at ``revision``."""
@@ -154,6 +168,7 @@ class Etcdctl:
         self._hosts = tuple(hosts)
         self._bin = self._client.bin_dir or bin_dir
         self._version = version
+        self._quotas: dict[int, int] = {}
 
     def members(self) -> tuple[Member, ...]:
         """Return the member list."""
@@ -181,6 +196,16 @@ class Etcdctl:
         return EtcdState(
             members=members, status=status, healthy=healthy, why=why, alarms=alarms, quota=self._client.quota_bytes
         )
+
+    def quota(self, member: Member) -> int:
+        """Return a member's quota in bytes from its metrics; 0 if they cannot be read."""
+        if not self._quotas.get(member.id):
+            host, own = self._hosts[0], self._client
+            address = member.client_urls[0].removeprefix("https://")
+            argv = [host.connection.python, "-c", _QUOTA, address, own.ca, own.certificate, own.key]
+            with suppress(UnreachableError, ValueError):
+                self._quotas[member.id] = int(self._ssh.run(host, argv, timeout=30).out)
+        return self._quotas.get(member.id, 0)
 
     def hashes(self, members: Iterable[Member], revision: int) -> dict[int, HashKv]:
         """Return the digest of each member's data at ``revision``."""

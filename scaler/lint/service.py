@@ -8,6 +8,8 @@ from types import MappingProxyType
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.checks import masters
+from scaler.checks.parity import setups
+from scaler.checks.parity.compare import Comparison
 from scaler.components import collect, read
 from scaler.components.model import Component, Machine, Place, Setting, Text
 from scaler.errors import InputError, PartialError, PreflightError, ScalerError, UnreachableError
@@ -23,6 +25,7 @@ from scaler.model.version_facts import facts
 from scaler.pki.approval import waiting
 from scaler.plan import skew
 from scaler.plan.api_clients import own_servers
+from scaler.reference.master import CONTROL_PLANE
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -108,7 +111,7 @@ def inspect(
                 masters=own_servers(cluster, name),
             )
     findings += _beside_each_other(judged)
-    findings += _masters_alike(ssh, hosts, judged, away)
+    findings += _masters_alike(ssh, hosts, judged, away, cluster.settings.control_plane_may_differ)
     hints = dict.fromkeys(item.hint for item in seen.values() if isinstance(item, ScalerError) and item.hint)
     return LintReport(target, judged, tuple(findings), away, tuple(hints))
 
@@ -220,26 +223,30 @@ def _beside_each_other(judged: dict[str, tuple[Component, ...]]) -> Iterator[Lin
 
 
 def _masters_alike(
-    ssh: Ssh, hosts: Sequence[Host], judged: Mapping[str, Sequence[Component]], away: dict[str, str]
+    ssh: Ssh,
+    hosts: Sequence[Host],
+    judged: Mapping[str, Sequence[Component]],
+    away: dict[str, str],
+    allowed: Sequence[str] = (),
 ) -> Iterator[LintFinding]:
     """Compare the flags and files of the masters with the first one's: all must accept a token that one of them signed.
 
     A master that cannot be queried is added to ``away``; one whose API server does not run is skipped.
     """
     among = [host for host in hosts if any(each.name == masters.APISERVER for each in judged.get(host.name, ()))]
-    running = dict[str, masters.MasterFacts]()
-    for name, item in (on_each(among, lambda host: masters.inspect(ssh, host)) if among[1:] else {}).items():
+    running = dict[str, setups.Setup]()
+    for name, item in (on_each(among, lambda host: setups.read(ssh, host, CONTROL_PLANE)) if among[1:] else {}).items():
         if isinstance(item, ScalerError):
             away[name] = item.message
-        elif masters.APISERVER in item.components:
+        elif masters.APISERVER in item.found.processes:
             running[name] = item
     names = list(running)
     for name in names[1:]:
         first = names[0]
-        for message in masters.differences(running[name], running[first]):
-            component = next(each for each in judged[name] if message.startswith(f"{each.name} "))
+        for found in Comparison(running.values(), allowed).differences(running[name], running[first]):
+            component = next((each for each in judged[name] if each.name == found.component), judged[name][0])
             instead = f"what {first} has, or change that first: scaler adds no master beside such a difference"
-            yield _of_hosts(name, component, "alike", f"{message} ({first})", instead=instead)
+            yield _of_hosts(name, component, "alike", str(found), instead=instead)
 
 
 def _of_hosts(

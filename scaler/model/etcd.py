@@ -127,7 +127,7 @@ class EtcdState(ApiObject):
     healthy: frozenset[int] = frozenset()
     why: dict[int, str] = Field(default={})
     alarms: tuple[Alarm, ...] = ()
-    # In bytes; 0 is etcd's default.
+    # The inventory's, in bytes, for members that report none; 0 is etcd's default.
     quota: int = 0
 
     @property

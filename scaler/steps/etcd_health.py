@@ -11,7 +11,7 @@ from scaler.model.endpoints import join_host_port
 from scaler.plan import quorum
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Sequence
+    from collections.abc import Collection, Iterable, Sequence
 
     from scaler.gateways.clock import Clock
     from scaler.gateways.etcd import Etcd
@@ -90,11 +90,43 @@ def refuse_add(state: EtcdState, ours: Collection[int]) -> Refusal | None:
     if refused:
         return refused
     size = max(state.status[m.id].db_size for m in state.voting_members)
-    if size > FULL * (state.quota or QUOTA_BYTES):
-        quota = "its quota" if state.quota else "etcd's default quota"
-        text = f"the database has {size >> 20} MiB, more than {FULL:.0%} of {quota}"
-        return Refusal(Reason.UNHEALTHY, text, "compact and defragment it: etcdctl compact, etcdctl defrag")
+    for member in state.voting_members:
+        if is_full(size, quota := quota_of(state, member)):
+            whose = (
+                "etcd's default quota" if quota == QUOTA_BYTES else f"the quota of {member.called} ({quota >> 20} MiB)"
+            )
+            text = f"the database has {size >> 20} MiB, more than {FULL:.0%} of {whose}"
+            hint = "raise quota-backend-bytes, or compact and defragment it: etcdctl compact, etcdctl defrag"
+            return Refusal(Reason.UNHEALTHY, text, hint)
     return None
+
+
+def quota_of(state: EtcdState, member: Member) -> int:
+    """Return a member's quota in bytes: as it reports it, else as the inventory has it. A negative one is no limit."""
+    return state.status[member.id].quota or state.quota or QUOTA_BYTES
+
+
+def is_full(size: int, quota: int) -> bool:
+    """Return whether a database of ``size`` bytes is too close to ``quota`` for a new member."""
+    return quota > 0 and size > FULL * quota
+
+
+def largest(quotas: Iterable[int]) -> int:
+    """Return the quota that allows the most."""
+    return max(quotas, key=lambda quota: (quota < 0, quota), default=QUOTA_BYTES)
+
+
+def with_quotas(etcd: Etcd, state: EtcdState) -> EtcdState:
+    """Return ``state`` with the quotas of members before etcd 3.6, whose status has none."""
+    old = [m for m in state.members if m.id in state.status and not state.status[m.id].quota]
+    read = {m.id: state.status[m.id].model_copy(update={"quota": etcd.quota(m)}) for m in old}
+    return state.model_copy(update={"status": state.status | read})
+
+
+def quotas(etcd: Etcd) -> dict[str, int]:
+    """Return the quota of each voting member that answers, by its name."""
+    state = with_quotas(etcd, etcd.inspect())
+    return {m.called: quota_of(state, m) for m in state.voting_members if m.id in state.status}
 
 
 def refuse_removal(state: EtcdState, ours: Collection[int], going: Collection[str]) -> Refusal | None:
@@ -183,7 +215,7 @@ def _inspect(
         raise
     except ScalerError as e:
         return None, Refusal(Reason.UNKNOWN, e.message, e.hint)
-    return state, refuse_add(state, ours) if going is None else refuse_removal(state, ours, going)
+    return state, refuse_add(with_quotas(etcd, state), ours) if going is None else refuse_removal(state, ours, going)
 
 
 def client_urls(members: Sequence[Member], first: Host | None = None) -> list[str]:

@@ -8,13 +8,14 @@ from scaler.errors import StepError
 from scaler.gateways import kubeconfig
 from scaler.gateways.files import sha256
 from scaler.reference import master_bundle
-from scaler.steps import master_credentials
+from scaler.steps import inherited, master_credentials
 from scaler.steps.base import played
 from scaler.steps.etcd_health import client_urls, peer_url
 from scaler.steps.host_identity import RECEIPTS
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
+    from pathlib import Path
 
     from scaler.model.inventory import Host
     from scaler.steps.base import StepContext
@@ -46,11 +47,7 @@ def place(
     most that many seconds; the start then continues by itself.
     """
     group = group or ("etcd" if context.plan.makes == "etcd" else "masters")
-    directory = context.secrets(f"{host.name}-{group}")
-    if context.reference:
-        (directory / "ca.crt").write_bytes(kubeconfig.read(context.cluster.settings.admin_kubeconfig).ca)
-    elif not (directory / "ca.crt").exists():
-        master_credentials.write(context.cluster, host, directory, context.clock.now(), etcd_only=group == "etcd")
+    directory = _credentials(context, host, group, first=first)
     variables: dict[str, Any] = {
         "node_name": host.name,
         "node_ip": host.address,
@@ -66,6 +63,8 @@ def place(
     if not first:
         variables["etcd_initial_cluster"] = context.initial_cluster.get(host.name, "")
         variables["etcd_initial_cluster_state"] = "existing"
+    if context.initial_cluster.get(host.name) and not context.reference:
+        variables["etcd_config"] = inherited.etcd_config(context, host)
     if start_seconds:
         variables["etcd_start_seconds"] = start_seconds
     if run is not None:
@@ -85,6 +84,17 @@ def place(
     failure = played(context, playbook, group, [host], {host.name: variables}).get(host.name)
     if failure:
         raise StepError(f"{host.name}: {failure}")
+
+
+def _credentials(context: StepContext, host: Host, group: str, *, first: bool) -> Path:
+    """Return the private directory with the credentials of ``host``; they are issued once in a run."""
+    directory, only = context.secrets(f"{host.name}-{group}"), group == "etcd"
+    if context.reference:
+        (directory / "ca.crt").write_bytes(kubeconfig.read(context.cluster.settings.admin_kubeconfig).ca)
+    elif not (directory / "ca.crt").exists():
+        names = {} if first else inherited.names(context, host, etcd_only=only)
+        master_credentials.write(context.cluster, host, directory, context.clock.now(), etcd_only=only, names=names)
+    return directory
 
 
 def other_members(context: StepContext, host: Host) -> list[str]:

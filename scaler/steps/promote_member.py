@@ -7,6 +7,8 @@ from typing import TYPE_CHECKING
 from scaler.errors import ScalerError, StepError
 from scaler.gateways.clock import wait_until
 from scaler.plan import quorum
+from scaler.reference.master import ETCD
+from scaler.steps import etcd_health, inherited
 from scaler.steps.base import Irreversible
 from scaler.steps.etcd_health import peer_url, wait_until_stable
 
@@ -35,11 +37,15 @@ class MemberPromoted(Irreversible):
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
         del plan, settings
-        return ["member promote; after an error the member list decides. From here on nothing is rolled back"]
+        return [
+            "compare its settings with the voting members, and the size of the database with its own quota",
+            "member promote; after an error the member list decides. From here on nothing is rolled back",
+        ]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Promote the learner, and wait until etcd is stable."""
         for host in hosts:
+            inherited.must_equal_the_others(context, host, [ETCD])
             self._promote(context, peer_url(host))
             state = wait_until_stable(context.etcd, context.clock, context.own_members, hold=HOLD_SECONDS)
             count = len(state.voting_members)
@@ -58,6 +64,7 @@ class MemberPromoted(Irreversible):
                 if not member.learner:
                     return not any(s.learner for s in context.etcd.status([member]).values())
                 leader = _may_be_promoted(state, member)
+                _must_have_room(etcd_health.with_quotas(context.etcd, state), member)
                 context.note({"intent": "member promote", "member": member.hex})
                 context.etcd.promote(member, leader)
             except StepError:
@@ -69,6 +76,17 @@ class MemberPromoted(Irreversible):
 
         if not wait_until(context.clock, votes, timeout=PROMOTE_SECONDS, every=1.0):
             raise StepError(f"etcd does not promote the learner at {url}: {last}")
+
+
+def _must_have_room(state: EtcdState, learner: Member) -> None:
+    """Raise StepError if the database nearly fills the learner's quota: its alarm would stop the cluster's writes."""
+    size, quota = max(status.db_size for status in state.status.values()), etcd_health.quota_of(state, learner)
+    if etcd_health.is_full(size, quota):
+        raise StepError(
+            f"{learner.called}: the database has {size >> 20} MiB, more than {etcd_health.FULL:.0%} of the learner's "
+            f"quota of {quota >> 20} MiB",
+            hint="raise quota-backend-bytes on the members, or compact and defragment: etcdctl compact, etcdctl defrag",
+        )
 
 
 def _found(state: EtcdState, url: str) -> Member:

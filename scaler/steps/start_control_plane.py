@@ -8,7 +8,8 @@ from scaler.checks import masters
 from scaler.errors import StepError
 from scaler.gateways import https
 from scaler.gateways.clock import wait_until
-from scaler.steps import etcd_servers
+from scaler.reference.master import CONTROL_PLANE
+from scaler.steps import etcd_servers, inherited
 from scaler.steps.api_servers import must_be_ready
 from scaler.steps.base import Irreversible
 from scaler.steps.etcd_health import client_urls
@@ -56,6 +57,7 @@ class ControlPlaneStarted(Irreversible):
             for unit, port in PORTS.items():
                 self._must_be_healthy(context, host, unit, port)
             if host.name not in {master.name for master in context.masters}:
+                inherited.must_equal_the_others(context, host, CONTROL_PLANE)
                 context.masters.append(host)
         return {}
 

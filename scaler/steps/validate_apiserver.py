@@ -12,7 +12,7 @@ from scaler.checks import masters
 from scaler.drivers import lb
 from scaler.errors import ScalerError, StepError
 from scaler.gateways import https
-from scaler.steps import master_credentials
+from scaler.steps import inherited, master_credentials
 from scaler.steps.api_servers import direct, must_be_ready
 from scaler.steps.load_balancers import ca_of, reachable
 from scaler.steps.place_files import APISERVER, other_members, place
@@ -38,7 +38,7 @@ class ApiserverValidated:
         del plan, settings
         return [
             "start it against the members that vote now, in no load balancer; /readyz three times",
-            "compare keys, CAs, encryption and flags with the running masters",
+            "compare its flags, environment, files and the names in its certificates with the running masters",
             "TLS under every name, from it, from each master and load balancer; write, read elsewhere, delete",
         ]
 
@@ -47,7 +47,7 @@ class ApiserverValidated:
         for host in hosts:
             place(context, host, [APISERVER], etcd_servers=other_members(context, host))
             must_be_ready(context, host)
-            _runs_as_the_others(context, host)
+            inherited.must_equal_the_others(context, host, [masters.APISERVER])
             _answers_under_every_name(context, host)
             _is_reached(context, host)
             _writes(context, host)
@@ -60,24 +60,12 @@ class ApiserverValidated:
             raise StepError(f"{host.name}: its API server does not stop: {result.err.strip()}")
 
 
-def _runs_as_the_others(context: StepContext, host: Host) -> None:
-    mine = masters.inspect(context.ssh, host)
-    for other in context.masters:
-        if other.name == host.name:
-            continue
-        result = list(masters.differences(mine, masters.inspect(context.ssh, other)))
-        if result:
-            raise StepError(
-                f"{host.name} would not run as {other.name} does: {'; '.join(result)}",
-                hint="correct the inventory, or change the running masters first",
-            )
-
-
 def _answers_under_every_name(context: StepContext, host: Host) -> None:
     subject, ca = master_credentials.apiserver_subject(context.cluster, host), ca_of(context)
     names = [*subject.dns, *subject.addresses]
     if context.reference:
-        names = [host.address, context.cluster.settings.api_host]
+        names = [host.address, context.cluster.settings.api_host, *context.cluster.settings.kube_apiserver_cert_sans]
+    names = [name.replace("*", "scaler") for name in names]
     asks = [https.Request(address=host.address, port=lb.API_SERVER_PORT, name=name, ca=ca) for name in names]
     for name, answer in zip(names, https.send(context.ssh, host, asks), strict=True):
         if _fails(context, answer):

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 import yaml
 
+from scaler.checks.parity import planned, read_script
 from scaler.errors import UnreachableError
 from scaler.gateways.ssh import SshResult
 from scaler.pki.names import carried
@@ -64,6 +65,9 @@ class Machine:
     reached: set[tuple[str, int]] = field(default_factory=set)
     # File and server of the kubeconfigs of kubelet and kube-proxy.
     kubeconfigs: dict[str, tuple[str, str]] = field(default_factory=dict)
+    # The roles' variables that it was installed with, and lines that were added to etcd's file by hand.
+    variables: dict[str, Any] = field(default_factory=dict)
+    etcd_lines: str = ""
 
     @property
     def listens(self) -> set[int]:
@@ -177,6 +181,7 @@ class FakeControlPlane:
         self.keeps_lease: set[str] = set()
         self.certificate = ""
         self._guard = threading.Condition()
+        self._installed_settings = self.settings
         self._pki()
         self._wire()
         self._begin(old, own, lbs, slaves)
@@ -310,6 +315,11 @@ class FakeControlPlane:
         del check
         machine = self.machines[host.name]
         machine.claim = told["scaler_claim"]
+        machine.variables = {
+            k: v for k, v in told.items() if k.endswith(("_extra_args", "_environment", "etcd_config"))
+        }
+        for path, file in {**told["kube_apiserver_files"], **told["etcd_files"]}.items():
+            machine.files[path] = Path(file).read_text(encoding="utf-8")
         master = "etcd_wanted" in told and told.get("kube_apiserver_pki") and self.makes == "masters"
         if told["etcd_wanted"]:
             self._copy(machine, "etcd_pki", Path(told["etcd_pki"]))
@@ -365,6 +375,7 @@ class FakeControlPlane:
             return "error validating peerURLs: member count is unequal"
         assert found
         machine.member = found.id
+        found.quota = machine.variables.get("etcd_config", {}).get("quota-backend-bytes", found.quota)
         self.etcd.start(machine.host.name, machine.host.address, catches_up=self.catches_up)
         return ""
 
@@ -477,6 +488,8 @@ class FakeControlPlane:
         match argv:
             case [_, "-", request] if '"servers"' in request and '"places"' in request:
                 return SshResult(0, json.dumps(api_clients.report(self, machine, json.loads(request))), "")
+            case [_, "-c", script] if "show-environment" in script:
+                return SshResult(0, json.dumps(self._settings(machine, json.loads(stdin))), "")
             case [_, "-"]:
                 return SshResult(0, json.dumps(self._components(machine)), "")
             case [_, "-c", script, _] if "proxy_mode" in script:
@@ -585,10 +598,27 @@ class FakeControlPlane:
             **self.other_flags.get(machine.host.name, {}),
         }
         told = {"kube-apiserver": server} if APISERVER in machine.units else {}
-        return {
-            "components": told,
-            "files": {path: hashlib.sha256(text.encode()).hexdigest() for path, text in machine.files.items()},
-        }
+        return {"components": told}
+
+    def _settings(self, machine: Machine, wanted: dict[str, Any]) -> dict[str, Any]:
+        """Return what the script reads: the units as the roles write them, and the changes made by hand."""
+        running = [name for name in wanted["components"] if f"{name}.service" in machine.units]
+        host = machine.host.model_copy(update={"variables": machine.variables})
+        cluster = self.context.cluster.model_copy(update={"settings": self._installed_settings, "masters": (host,)})
+        files = planned.own_files(cluster, host, running, {})
+        files |= {path: text.encode() for path, text in machine.files.items() if path != "/etc/etcd/etcd.yaml"}
+        if "etcd" in running:
+            files["/etc/etcd/etcd.yaml"] += machine.etcd_lines.encode()
+        processes = {name: planned.started(name, files, {}).model_dump() for name in running}
+        if "kube-apiserver" in processes:
+            other = self.other_flags.get(host.name, {})
+            kept = [word for word in processes["kube-apiserver"]["argv"] if word[2:].partition("=")[0] not in other]
+            processes["kube-apiserver"]["argv"] = [*kept, *(f"--{name}={value}" for name, value in other.items())]
+        paths = [*wanted["paths"], *(path for each in processes.values() for path in read_script.paths_in(each))]
+        found = read_script.follow(
+            paths, wanted["own"], files.get, lambda top: sorted(path for path in files if str(Path(path).parent) == top)
+        )
+        return {"processes": processes, "files": found}
 
     def _https(self, machine: Machine, told: dict[str, Any]) -> SshResult:
         if "listen" in told:

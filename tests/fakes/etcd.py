@@ -24,6 +24,8 @@ class FakeMember:
     learner: bool = False
     runs: bool = True
     applied: int = 100
+    # As in its metrics.
+    quota: int = 2 << 30
 
     @property
     def told(self) -> Member:
@@ -117,6 +119,9 @@ class FakeEtcd:
         for tell in self.looked:
             tell()
         return seen
+
+    def quota(self, member: Member) -> int:
+        return self._found(member).quota
 
     def hashes(self, members: Iterable[Member], revision: int) -> dict[int, HashKv]:
         del revision

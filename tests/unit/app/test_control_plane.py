@@ -116,7 +116,7 @@ def test_an_authority_that_the_living_masters_do_not_have_is_refused(there: Fake
     pair = new_ca("another", BEGIN)
     (there.settings.pki_dir / "etcd-ca.crt").write_bytes(pair.certificate)
     (there.settings.pki_dir / "etcd-ca.key").write_bytes(pair.key)
-    assert "m1: --etcd-cafile names another file than etcd-ca.crt in pki_dir" in refused(there).message
+    assert "--etcd-cafile: /etc/kubernetes/pki/etcd-ca.crt on m1 has other content than" in refused(there).message
 
 
 @pytest.mark.parametrize(("days", "fit"), [(3560, True), (3635, False), (3700, False)])
@@ -190,7 +190,7 @@ def test_voters_with_different_data_are_refused(tmp_path: Path) -> None:
 def test_masters_that_are_not_alike_are_told_flag_by_flag(tmp_path: Path) -> None:
     there = FakeControlPlane(tmp_path, "m3", masters=2)
     there.other_flags["m2"] = {"feature-gates": "X=true"}
-    with pytest.raises(PreflightError, match="m1 and m2: kube-apiserver --feature-gates: not set here, X=true there"):
+    with pytest.raises(PreflightError, match="kube-apiserver --feature-gates: m2 has X=true, m1 does not set it"):
         prepared(there)
 
 

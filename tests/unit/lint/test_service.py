@@ -4,8 +4,7 @@ from typing import Any, cast
 
 import pytest
 
-from scaler.checks import masters
-from scaler.checks.masters import MasterFacts
+from scaler.checks.parity import setups
 from scaler.components import read
 from scaler.components.model import Component, Text
 from scaler.errors import PartialError, PreflightError, UnreachableError
@@ -95,36 +94,38 @@ def test_versions_are_judged_beside_each_other(told: dict[str, list[tuple[str, s
     assert all(any(words in message for message in messages) for words in said)
 
 
-def runs_with(issuer: str, key: str) -> MasterFacts:
-    flags = {"service-account-issuer": issuer, "service-account-key-file": "/k", "advertise-address": key}
-    return MasterFacts(components={"kube-apiserver": flags}, files={"/k": key * 64})
+def runs_with(issuer: str, key: str) -> setups.Found:
+    flags = (f"--service-account-issuer={issuer}", "--service-account-key-file=/k", f"--advertise-address={key}")
+    return setups.Found(
+        processes={"kube-apiserver": setups.Process(argv=("kube-apiserver", *flags))},
+        files={"/k": setups.File(digests=(key, key))},
+    )
 
 
 def test_masters_with_another_issuer_or_key_are_told_and_one_that_is_away_is_too(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    told: dict[str, MasterFacts | UnreachableError] = {
+    told: dict[str, setups.Found | UnreachableError] = {
         "m1": runs_with("i", "a"),
-        "m2": runs_with("i", "a").model_copy(update={"components": {}}),
+        "m2": runs_with("i", "a").model_copy(update={"processes": {}}),
         "m3": runs_with("other", "b"),
         "m4": UnreachableError("m4 is away"),
     }
 
-    def inspect(_: object, host: Host) -> MasterFacts:
+    def inspect(_: object, host: Host, __: object) -> setups.Setup:
         found = told[host.name]
         if isinstance(found, UnreachableError):
             raise found
-        return found
+        return setups.Setup(host, found)
 
-    monkeypatch.setattr(masters, "inspect", inspect)
+    monkeypatch.setattr(setups, "read", inspect)
     hosts = [Host(name=name, connection=Connection(address=f"10.0.0.{name[1]}")) for name in told]
     away = dict[str, str]()
     judged = {name: (made("kube-apiserver", "1.30.0"),) for name in told}
     found = list(service._masters_alike(cast("Any", None), hosts, judged, away))
-    key, issuer = "bbbbbbbbbbbbbbbb here, aaaaaaaaaaaaaaaa there", "other here, i there"
     assert [(f.host, f.check, f.error, f.message) for f in found] == [
-        ("m3", "alike", True, f"kube-apiserver --service-account-key-file: another file ({key}) (m1)"),
-        ("m3", "alike", True, f"kube-apiserver --service-account-issuer: {issuer} (m1)"),
+        ("m3", "alike", True, "kube-apiserver --service-account-issuer: m1 has i, m3 has other"),
+        ("m3", "alike", True, "kube-apiserver --service-account-key-file: /k on m1 has other content than /k on m3"),
     ]
     assert away == {"m4": "m4 is away"}
     # One master alone is not asked a second time.

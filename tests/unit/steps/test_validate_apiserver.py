@@ -62,14 +62,14 @@ def test_flags_that_no_living_master_has_are_refused_with_both_values(there: Fak
     there.other_flags["m1"] = {"service-cluster-ip-range": "10.97.0.0/16", "feature-gates": "X=true"}
     with pytest.raises(StepError) as caught:
         STEP.apply(there.context, [M2])
-    assert "m2 would not run as m1 does" in caught.value.message
-    assert "--service-cluster-ip-range: 10.96.0.0/16 here, 10.97.0.0/16 there" in caught.value.message
-    assert "--feature-gates: not set here, X=true there" in caught.value.message
+    assert "m2 does not run as m1 does" in caught.value.message
+    assert "--service-cluster-ip-range: m1 has 10.97.0.0/16, m2 has 10.96.0.0/16" in caught.value.message
+    assert "--feature-gates: m1 has X=true, m2 does not set it" in caught.value.message
 
 
 def test_another_encryption_key_is_refused(there: FakeControlPlane) -> None:
     there.machines["m1"].files["/etc/kubernetes/encryption.yaml"] = "another"
-    with pytest.raises(StepError, match="--encryption-provider-config: another file"):
+    with pytest.raises(StepError, match="--encryption-provider-config: .* on m1 has other content"):
         STEP.apply(there.context, [M2])
 
 

@@ -1,0 +1,1 @@
+"""Compare masters and etcd members with each other, and with what a new one would get."""

@@ -1,0 +1,173 @@
+"""Runs on a host by its own Python (3.6 and later, standard library only): how its control plane runs, as JSON.
+
+It only reads. Of the files that a component names, directly or in another file, only digests and certificates leave the
+host. scaler also imports it, to describe the files that a new host would get in the same way.
+"""
+
+import base64
+import glob
+import hashlib
+import json
+import os
+import re
+import socket
+import subprocess
+import sys
+
+LARGEST_TEXT, LARGEST = 1 << 20, 1 << 26
+PATH = re.compile(r"(?:^|[=,])(/[^,:=]+)")
+FIELD = re.compile(r"([\w.-]+)[\"']?[ \t]*[:=][ \t]*[\"']?([\w./@+-]+)")
+# Only these fields can have a relative path; it starts at the directory of their file.
+RELATIVE = re.compile(r"(?i)(path|file|certificate|authority|key|config|bundle)$")
+NOT_READ = re.compile(r"/(proc|sys|dev|var/log)/")
+BLOCK = re.compile(r"-----BEGIN ([A-Z ]+)-----[^-]+-----END \1-----")
+CREDENTIAL = re.compile(r"(client-(certificate|key)-data[\"']?: *[\"']?)([A-Za-z0-9+/=]+)")
+ADDRESS_LINE = re.compile(r"(?im)^.*(server|advertise|bind|listen|address).*$")
+
+
+def read_file(path):
+    """Return the content of a regular file; None if there is none."""
+    try:
+        if NOT_READ.match(path) or not os.path.isfile(path):
+            return None
+        with open(path, "rb") as file:
+            return file.read(LARGEST)
+    except OSError:
+        return None
+
+
+def list_files(directory):
+    return sorted(glob.glob(glob.escape(directory) + "/*"))
+
+
+def without(text, words):
+    """Return ``text`` with a placeholder for each of ``words``."""
+    for word in sorted(words, key=len, reverse=True):
+        text = re.sub(r"(?<![A-Za-z0-9])%s(?![A-Za-z0-9])" % re.escape(word), "HOST", text)
+    return text
+
+
+def significant(data):
+    """Return a text without what its reader ignores: a byte order mark, comments, line ends, the order of CAs."""
+    text = re.sub("^\xef\xbb\xbf", "", data.decode("latin-1"))
+    blocks = [found.group(0).replace("\r", "") for found in BLOCK.finditer(text)]
+    if blocks and re.search("(?m)^-----BEGIN", text):
+        return "\n".join(blocks if "PRIVATE KEY" in text else sorted(set(blocks)))
+    return "\n".join(line.rstrip() for line in text.split("\n") if line.strip() and not line.lstrip().startswith("#"))
+
+
+def certificates(text):
+    return "".join(found.group(0) + "\n" for found in BLOCK.finditer(text) if found.group(1) == "CERTIFICATE")
+
+
+def describe(path, data, own, listed=list_files):
+    """Return a file's digests, as it is and without the host's ``own`` addresses, and the paths that it may name."""
+    if len(data) > LARGEST_TEXT or b"\0" in data:
+        return {"digests": [hashlib.sha256(data).hexdigest()] * 2, "names": {}}
+    text, names, pem = significant(data), {}, ""
+    for _, kind, value in CREDENTIAL.findall(text):
+        if kind == "certificate" and len(value) % 4 == 0:
+            pem += certificates(base64.b64decode(value).decode("latin-1"))
+    text = CREDENTIAL.sub(r"\1", text)
+    if text.startswith("-----BEGIN"):
+        pem = certificates(data.decode("latin-1"))
+    else:
+        for key, value in FIELD.findall(text):
+            target = os.path.normpath(os.path.join(os.path.dirname(path), value))
+            if key.endswith("Dir"):
+                names.update({key + " " + each: each for each in listed(target)})
+            elif value.startswith("/") or RELATIVE.search(key):
+                names[key + " " + value] = target
+    texts = text, ADDRESS_LINE.sub(lambda found: without(found.group(0), own), text)
+    return {
+        "digests": [hashlib.sha256(each.encode("latin-1")).hexdigest() for each in texts],
+        "names": names,
+        "certificates": pem,
+        "kubeconfig": bool(re.search(r"\bclusters\"?:", text)),
+    }
+
+
+def follow(paths, own, read=read_file, listed=list_files):
+    """Describe the files among ``paths`` and all that they name."""
+    files, waiting = {}, list(paths)
+    while waiting:
+        path = waiting.pop()
+        data = None if path in files else read(path)
+        if data is not None:
+            files[path] = describe(path, data, own, listed)
+            waiting.extend(files[path]["names"].values())
+    return files
+
+
+def paths_in(process):
+    return [path for word in [*process["argv"], *process["environment"].values()] for path in PATH.findall(word)]
+
+
+def process_of(argv, variables, command, read=read_file):
+    """Return a process without the ``variables`` that only fill in its unit's ``command``, and with etcd's file."""
+    used = re.findall(r"\$\{?(\w+)", command)
+    config = re.findall(r"-config-file[= ](\S+)", " ".join(argv)) or [variables.get("ETCD_CONFIG_FILE", "")]
+    return {
+        "argv": argv,
+        "environment": {k: v for k, v in variables.items() if k not in used and v.strip()[:1] not in ("", "-")},
+        "config": (read(config[-1]) or b"").decode(errors="replace") if os.path.basename(argv[0]) == "etcd" else "",
+    }
+
+
+def output(*argv):
+    try:
+        done = subprocess.run(argv, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, timeout=30)
+    except (OSError, subprocess.SubprocessError):
+        return ""
+    return done.stdout.decode(errors="replace")
+
+
+def words_of(pid, name):
+    with open("/proc/%s/%s" % (pid, name), "rb") as file:
+        return [word.decode(errors="replace") for word in file.read().split(b"\0") if word]
+
+
+def assignments(lines):
+    return dict(line.split("=", 1) for line in lines if "=" in line)
+
+
+def processes(components):
+    """Return the components that run on the host itself; of two with one name, that of the unit with this name."""
+    found = {}
+    for pid in filter(str.isdigit, os.listdir("/proc")):
+        try:
+            argv = words_of(pid, "cmdline")
+            name = os.path.basename(argv[0]) if argv else ""
+            if name not in components or os.readlink("/proc/%s/ns/pid" % pid) != os.readlink("/proc/self/ns/pid"):
+                continue
+            cgroup, variables = "".join(words_of(pid, "cgroup")), assignments(words_of(pid, "environ"))
+        except OSError:
+            continue
+        unit = (re.findall(r"/([^/\n]+\.service)", cgroup) or [""])[-1]
+        if "kubepods" not in cgroup and (name not in found or unit == name + ".service"):
+            found[name] = process_of(argv, variables, unit and output("systemctl", "show", "-p", "ExecStart", unit))
+    return found
+
+
+def own_names():
+    """Return the host's name and addresses, without those that can move to another host, like a VIP."""
+    lines = [line for line in output("ip", "-o", "address", "show", "scope", "global").split("\n") if line]
+    fixed = [line for line in lines if not re.search(r"secondary|inet \S+/32 |/128 ", line)]
+    return [socket.gethostname(), *re.findall(r"inet6? (\S+)/", "\n".join(fixed))]
+
+
+def main():
+    wanted = json.loads(sys.stdin.read())
+    running, own = processes(wanted["components"]), own_names()
+    paths = [*wanted["paths"], *(path for each in running.values() for path in paths_in(each))]
+    files = follow(paths, wanted["own"])
+    for path, file in files.items():
+        # Any other value may be a secret.
+        file["names"] = {name: target for name, target in file["names"].items() if target in files}
+        file["modified"] = os.path.getmtime(path)
+    environment = assignments(output("systemctl", "show-environment").split("\n"))
+    print(json.dumps({"processes": running, "files": files, "own": own, "environment": environment}))
+
+
+if __name__ == "__main__":
+    main()
