@@ -15,6 +15,7 @@
         claim: "{{ scaler_claim }}"
         wipe: "{{ _filled[scaler_receipt] + scaler_model.wipe }}"
         directories: "{{ scaler_model.directories }}"
+        private_directories: "{{ scaler_model.private_directories }}"
         files: "{{ scaler_model.files }}"
         units: "{{ scaler_model.units }}"
         run: "{{ scaler_run }}"

@@ -235,6 +235,7 @@ def test_a_new_master_gets_the_names_of_all_running_ones_and_of_the_inventory(tm
     there = FakeControlPlane(tmp_path, "m3", masters=2, kube_apiserver_cert_sans=["192.0.2.7", "*.Wild.test"])
     certificate(there, "m1", CERTIFICATE, "api.example.test")
     certificate(there, "m2", CERTIFICATE, "other.example.test")
+    certificate(there, "m1", "/etc/etcd/pki/server.crt", ca="etcd-ca")
     certificate(there, "m2", "/etc/etcd/pki/server.crt", "etcd.example.test", ca="etcd-ca")
     assert any(each.startswith("m2: ") and "api.example.test" in each for each in plan(there).warnings)
     assert stage_master.STEP.apply(there.context, there.new) == {}

@@ -61,6 +61,26 @@ def test_the_size_of_the_database_is_compared_with_the_members_quota(quota: int,
     assert bool(refuse_add(state, ())) is refused
 
 
+def test_the_quota_that_a_member_reports_counts_before_the_inventorys() -> None:
+    status = Status.model_validate({"dbSize": 1800 << 20, "dbSizeQuota": 8 << 30, "leader": 1})
+    state = EtcdState(members=(Member(id=1, name="a"),), status={1: status}, healthy=frozenset({1}))
+    assert refuse_add(state, ()) is None
+    small = {1: status.model_copy(update={"quota": 2 << 30})}
+    assert refuse_add(state.model_copy(update={"status": small, "quota": 8 << 30}), ())
+
+
+@pytest.mark.parametrize(
+    ("command", "text", "expected"),
+    [
+        ("etcd --quota-backend-bytes=5", "--quota-backend-bytes=5", "--quota-backend-bytes=9"),
+        ("etcd --config-file=/f", "name: a", "\nquota-backend-bytes: 9\n"),
+        ("etcd", "", "ETCD_QUOTA_BACKEND_BYTES=9"),
+    ],
+)
+def test_a_copy_of_a_member_gets_the_largest_quota(command: str, text: str, expected: str) -> None:
+    assert expected in "".join(of_member(part(command, text), N2, "", 9).values())
+
+
 def test_a_certificate_has_the_references_subject_names_lifetime_and_kind_of_key() -> None:
     ca = trustme.CA(key_type=trustme.KeyType.RSA)
     like = ca.issue_cert("api.example", "n1", N1.address, key_type=trustme.KeyType.RSA).cert_chain_pems[0].bytes()

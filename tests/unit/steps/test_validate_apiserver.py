@@ -69,7 +69,7 @@ def test_flags_that_no_living_master_has_are_refused_with_both_values(there: Fak
 
 def test_another_encryption_key_is_refused(there: FakeControlPlane) -> None:
     there.machines["m1"].files["/etc/kubernetes/encryption.yaml"] = "another"
-    with pytest.raises(StepError, match="--encryption-provider-config: .* on m1 has other content"):
+    with pytest.raises(StepError, match=r"--encryption-provider-config: .* on m1 has other content"):
         STEP.apply(there.context, [M2])
 
 
