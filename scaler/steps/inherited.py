@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from scaler.checks.parity import setups
 from scaler.checks.parity.compare import Comparison
-from scaler.errors import StepError
+from scaler.errors import ScalerError, StepError
+from scaler.gateways.clock import wait_until
+from scaler.gateways.ssh import on_each
 from scaler.reference.master import APISERVER, ETCD
 from scaler.steps import etcd_health
 
@@ -36,9 +39,23 @@ def configured_quota(cluster: Cluster, host: Host) -> int:
 
 def etcd_config(context: StepContext, host: Host) -> dict[str, JsonValue]:
     """Return ``etcd_config`` for the new member on ``host``, with the quota of the running members."""
-    quota = etcd_health.largest(etcd_health.quotas(context.etcd).values())
-    quota = configured_quota(context.cluster, host) or quota
+    quota = configured_quota(context.cluster, host) or _running_quota(context)
     return {**_configured(context.cluster, host), **({} if quota == etcd_health.QUOTA_BYTES else {_QUOTA: quota})}
+
+
+def _running_quota(context: StepContext) -> int:
+    quotas: dict[str, int] = {}
+
+    def answered() -> bool:
+        with suppress(ScalerError):
+            quotas.update(etcd_health.quotas(context.etcd))
+        return bool(quotas)
+
+    if not wait_until(context.clock, answered, timeout=etcd_health.TIMEOUT_SECONDS, every=1.0):
+        raise StepError(
+            "no voting member of etcd reports its quota", hint="see the state of each member: scaler status"
+        )
+    return etcd_health.largest(quotas.values())
 
 
 def _configured(cluster: Cluster, host: Host) -> dict[str, JsonValue]:
@@ -48,7 +65,11 @@ def _configured(cluster: Cluster, host: Host) -> dict[str, JsonValue]:
 
 def must_equal_the_others(context: StepContext, host: Host, components: Sequence[str]) -> None:
     """Raise StepError if ``components`` run differently on the new ``host`` than on a running one."""
-    mine, *others = setups.read_all(context.ssh, [host, *_others(context, host, components)], components)
+    read = on_each([host, *_others(context, host, components)], lambda each: setups.read(context.ssh, each, components))
+    if isinstance(mine := read.pop(host.name), ScalerError):
+        raise mine
+    # The plan has compared them all, so the loss of one does not stop the run here.
+    others = [each for each in read.values() if not isinstance(each, ScalerError)]
     comparison = _comparison(context, [mine, *others])
     for other in others:
         if found := list(comparison.differences(mine, other, new=True)):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import posixpath
 import shlex
+from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -31,6 +32,14 @@ _TEMPLATES = {
     ETCD: {"/etc/etcd/etcd.yaml": "etcd/etcd.yaml.j2"},
 }
 _OF_ETCD = {"etcd-ca", "etcd-server", "etcd-peer"}
+_environment = cache(templates.environment)
+
+
+@cache
+def _defaults(component: str) -> dict[str, Any]:
+    """Return the public variables of a component's role."""
+    defaults = safe_yaml.read(assets.PLAYBOOKS / "roles" / component.replace("-", "_") / "defaults" / "main.yml")
+    return {name: value for name, value in defaults.items() if not name.startswith("_")}
 
 
 def _paths_on_host(name: str) -> list[str]:
@@ -49,12 +58,10 @@ def own_files(
     given = {**settings.model_dump(mode="json", exclude_none=True), **cluster.variables_of(host)}
     given |= {"node_name": host.name, "node_ip": host.address}
     given["_kube_controller_manager_has_chain"] = len(bundles.certificates(credentials.get("ca.crt", b""))) > 1
-    environment = templates.environment()
+    environment = _environment()
     for name in components:
-        defaults = safe_yaml.read(assets.PLAYBOOKS / "roles" / name.replace("-", "_") / "defaults" / "main.yml")
-        for key, value in defaults.items():
-            if not key.startswith("_"):
-                values[key] = environment.from_string(value).render(given) if isinstance(value, str) else value
+        for key, value in _defaults(name).items():
+            values[key] = environment.from_string(value).render(given) if isinstance(value, str) and value else value
         wanted |= {f"{_UNITS}/{name}.service": f"{name}/{name}.service.j2", **_TEMPLATES.get(name, {})}
     return {
         **{path: environment.get_template(name).render(values | given).encode() for path, name in wanted.items()},
