@@ -192,9 +192,8 @@ class Inventory:
                 yield self._line(group, name, variables, joins=True)
                 variables = {}
         # Without the variable, the name of a Node follows from its address.
-        if self.installer.name_variable in variables and name.replace(".", "-") not in change.host.name.replace(
-            ".", "-"
-        ):
+        by_address = name.replace(".", "-") in change.host.name.replace(".", "-")
+        if self.installer.name_variable in variables and not by_address:
             raise InputError(
                 f"{self.path} has {name} without {self.installer.name_variable}, but it joins as {change.host.name}",
                 hint="delete that line",

@@ -81,7 +81,7 @@ def live(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeSession:
     hosts = made.cluster.hosts()
 
     @contextmanager
-    def opened(_: Cluster) -> Iterator[FakeSession]:
+    def opened(_cluster: Cluster) -> Iterator[FakeSession]:
         made.clock.sleep(1)
         path = made.cluster.hosts_file
         before, _, after = path.read_text().partition("standby")
