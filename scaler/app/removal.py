@@ -18,7 +18,7 @@ from scaler.app import (
     reference_master,
     status_etcd,
 )
-from scaler.app.leaving_hosts import must_be_lost, must_be_same, must_have_old_addresses, while_running
+from scaler.app.leaving_hosts import explained, must_be_lost, must_be_same, must_have_old_addresses, while_running
 from scaler.engine import unknown_names
 from scaler.engine.pod_evictions import check_drain
 from scaler.errors import GuardError, InputError, PreflightError, ScalerError, StepError, UnreachableError
@@ -95,7 +95,8 @@ def inspect(
             raise
         return _without_api(session, etcd, hosts, group)
     reference_master.must_be_changeable(session, [master for master in cluster.masters if master not in hosts])
-    table = _table(among, hosts, group, dead=dead)
+    with explained(session, state, () if dead else hosts, group=group):
+        table = _table(among, hosts, group, dead=dead)
     must_have_old_addresses(etcd, table, state, hosts)
     _must_be_absent(table, etcd, state, absent, group)
     leaving = {host.name for host in hosts}

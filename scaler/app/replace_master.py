@@ -6,10 +6,11 @@ from typing import TYPE_CHECKING
 
 from scaler.app import balancer_files, control_plane, removal, remove_master
 from scaler.engine import history
-from scaler.errors import InputError
+from scaler.errors import GuardError, InputError, PreflightError
 from scaler.plan.membership import Kind
 from scaler.plan.plan import Drain
 from scaler.plan.recipes import add_master, replace_master
+from scaler.steps.etcd_health import Reason, UnstableError
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -39,7 +40,14 @@ def prepare(
     out = remove_master.prepare(
         session, [old], drain=drain, allow_even=True, dead=dead, progress=progress, joining=joining
     )
-    added = None if there else _addition(session, new, leaving if dead else (), progress)
+    try:
+        added = None if there else _addition(session, new, leaving if dead else (), progress)
+    except (GuardError, PreflightError) as e:
+        # No master is added beside one that is unhealthy, but that one can be removed.
+        unhealthy = isinstance(e, UnstableError) and e.reason is Reason.UNHEALTHY
+        if leaving and not dead and (unhealthy or (cluster.settings.masters_are_nodes and not out.seen[old].uid)):
+            e.hint += f"; if {old} is the cause, add {new.name} after: scaler remove-master {old} --allow-even"
+        raise
     return balancer_files.named(session, replace_master.plan(cluster, out, added))
 
 
