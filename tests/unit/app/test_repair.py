@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -120,3 +121,15 @@ def test_the_plan_names_the_file_of_the_load_balancers(tmp_path: Path, capsys: p
     shown = " ".join(capsys.readouterr().out.split())
     assert "/etc/kube-lb/conf/kube-lb.conf" in shown
     assert "on each worker and each master" in shown
+
+
+@pytest.mark.parametrize("edited", [False, True])
+def test_the_plan_is_refused_if_an_edit_of_a_load_balancer_cannot_be_kept(tmp_path: Path, *, edited: bool) -> None:
+    cluster = FakeControlPlane(tmp_path, "m2")
+    session = cluster.session()
+    plan = add_master.prepare(session, cluster.new, allow_even=True, progress=lambda _: None)
+    cluster.fakes.ssh.machines["lb2"].facts["edited"] = edited
+    cluster.balancers["lb2"].refuses = "changed by hand"
+    with pytest.raises(PreflightError, match=r"lb2: .*changed by hand") if edited else nullcontext():
+        session.check(plan)
+    assert cluster.events == ["check lb2 m1,m2"] * edited
