@@ -113,13 +113,21 @@ def _is_silent(error: ScalerError) -> bool:
     return isinstance(error, UnreachableError) and not isinstance(error, HostKeyError | LoginError | SudoError)
 
 
+def _belongs_elsewhere(cluster: Cluster, state: ClusterState, host: Host, found: Found) -> str:
+    """Return which other node the host is: by scaler's receipt, or by a Node with its address and machine ID."""
+    if found.claim is not None:
+        return not_ours(found, host, cluster.name)
+    there = (node for node in state.nodes if node.name != host.name and node.internal_ip == host.address)
+    return next((f"the host is node {n.name}" for n in there if n.status.info.machine_id == found.machine_id), "")
+
+
 def _is_another_machine(cluster: Cluster, state: ClusterState, host: Host, found: Found) -> bool:
     """Return whether the host that answers is certainly not the node's; one with its files may have a new ID."""
     node = state.node(host.name)
     known = node.status.info.machine_id if node else ""
     if known == found.machine_id:
         return False
-    if not_ours(found, host, cluster.name):
+    if _belongs_elsewhere(cluster, state, host, found):
         return True
     of_other = any(other.status.info.machine_id == found.machine_id for other in state.nodes)
     return bool(known) and found.claim is None and (of_other or not found.files)
@@ -131,7 +139,7 @@ def _differences(
     """Yield each sign that the host is not the machine of its Node, with a hint."""
     node = state.node(host.name)
     absent = _if_absent(host, node, group) if _is_another_machine(cluster, state, host, found) else ""
-    if why := not_ours(found, host, cluster.name):
+    if why := _belongs_elsewhere(cluster, state, host, found):
         yield f"{host.name}: {why}", absent or f"correct its name or cluster_name in the inventory; {_UNCHANGED}"
     if node is None:
         return

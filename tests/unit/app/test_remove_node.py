@@ -131,6 +131,15 @@ def test_the_same_machine_at_another_address_is_removed(live: FakeSession) -> No
     )
 
 
+def test_a_host_without_a_node_is_not_reset_if_another_node_has_its_address_now(live: FakeSession) -> None:
+    live.fakes.kube.delete("nodes", ["n1"])
+    live.fakes.kube.add_node("x1", address="10.0.0.11")
+    live.fakes.ssh.machines["n1"].files = {"/etc/machine-id": "machine-x1", "/var/lib/kubelet/config.yaml": ""}
+    with pytest.raises(PreflightError, match="n1: the host is node x1"):
+        prepared(live, "n1")
+    assert prepared(live, "n1", dead=True).dead == ("n1",)
+
+
 def test_a_clone_at_another_address_than_the_nodes_is_refused(live: FakeSession) -> None:
     nodes = live.fakes.kube.of("Node")
     nodes["n1"]["status"]["addresses"][0]["address"] = "10.0.0.99"

@@ -82,8 +82,10 @@ def all_advice(plane: FakeControlPlane) -> str:
 
 
 def test_a_node_that_is_being_deleted_gets_its_finalizers_named_and_stays_cordoned(plane: FakeControlPlane) -> None:
-    plane.fakes.kube.of("Node")["w1"]["metadata"]["finalizers"] = ["example.test/node"]
-    plane.fakes.kube.delete("nodes", ["w1"])
+    plane.fakes.kube.of("Node")["w1"]["metadata"] |= {
+        "finalizers": ["example.test/node"],
+        "deletionTimestamp": "2026-03-01T00:00:00Z",
+    }
     with_cordoned(plane, "w1", {LEAVING: "r1"})
     found = all_advice(plane)
     assert "uncordon" not in found
