@@ -101,9 +101,9 @@ api_endpoint: 192.0.2.10:6443
 # to change in that tool's inventory. With none, scaler does not mention it.
 # installer: ""
 
-# The inventory file of kubeasz or kubespray. scaler edits it after each change, and scaler status compares it with the
-# cluster.
-# installer_inventory: /etc/kubeasz/clusters/prod/hosts
+# The inventory file of kubeasz or kubespray, like /etc/kubeasz/clusters/prod/hosts. scaler edits it after each change,
+# and scaler status compares it with the cluster.
+# installer_inventory: null
 
 # ---- The cluster's networks ------------------------------------------------------------------------------------------
 
