@@ -13,6 +13,11 @@ import re
 import socket
 import subprocess
 import sys
+from typing import Any, Callable, Dict, Iterable, List, Optional
+
+Json = Dict[str, Any]
+Reader = Callable[[str], Optional[bytes]]
+Lister = Callable[[str], List[str]]
 
 LARGEST_TEXT, LARGEST = 1 << 20, 1 << 26
 PATH = re.compile(r"(?:^|[=,])(/[^,:=]+)")
@@ -25,7 +30,7 @@ CREDENTIAL = re.compile(r"(client-(certificate|key)-data[\"']?: *[\"']?)([A-Za-z
 ADDRESS_LINE = re.compile(r"(?im)^.*(server|advertise|bind|listen|address).*$")
 
 
-def read_file(path):
+def read_file(path: str) -> Optional[bytes]:
     """Return the content of a regular file; None if there is none."""
     try:
         if NOT_READ.match(path) or not os.path.isfile(path):
@@ -36,18 +41,18 @@ def read_file(path):
         return None
 
 
-def list_files(directory):
+def list_files(directory: str) -> List[str]:
     return sorted(glob.glob(glob.escape(directory) + "/*"))
 
 
-def without(text, words):
+def without(text: str, words: Iterable[str]) -> str:
     """Return ``text`` with a placeholder for each of ``words``."""
     for word in sorted(words, key=len, reverse=True):
         text = re.sub(r"(?<![A-Za-z0-9])%s(?![A-Za-z0-9])" % re.escape(word), "HOST", text)
     return text
 
 
-def significant(data):
+def significant(data: bytes) -> str:
     """Return a text without what its reader ignores: a byte order mark, comments, line ends, the order of CAs."""
     text = re.sub("^\xef\xbb\xbf", "", data.decode("latin-1"))
     blocks = [found.group(0).replace("\r", "") for found in BLOCK.finditer(text)]
@@ -56,15 +61,16 @@ def significant(data):
     return "\n".join(line.rstrip() for line in text.split("\n") if line.strip() and not line.lstrip().startswith("#"))
 
 
-def certificates(text):
+def certificates(text: str) -> str:
     return "".join(found.group(0) + "\n" for found in BLOCK.finditer(text) if found.group(1) == "CERTIFICATE")
 
 
-def describe(path, data, own, listed=list_files):
+def describe(path: str, data: bytes, own: List[str], listed: Lister) -> Json:
     """Return a file's digests, as it is and without the host's ``own`` addresses, and the paths that it may name."""
     if len(data) > LARGEST_TEXT or b"\0" in data:
         return {"digests": [hashlib.sha256(data).hexdigest()] * 2, "names": {}}
-    text, names, pem = significant(data), {}, ""
+    names: Dict[str, str] = {}
+    text, pem = significant(data), ""
     for _, kind, value in CREDENTIAL.findall(text):
         if kind == "certificate" and len(value) % 4 == 0:
             pem += certificates(base64.b64decode(value).decode("latin-1"))
@@ -87,9 +93,10 @@ def describe(path, data, own, listed=list_files):
     }
 
 
-def follow(paths, own, read=read_file, listed=list_files):
+def follow(paths: Iterable[str], own: List[str], read: Reader = read_file, listed: Lister = list_files) -> Json:
     """Describe the files among ``paths`` and all that they name."""
-    files, waiting = {}, list(paths)
+    files: Json = {}
+    waiting = list(paths)
     while waiting:
         path = waiting.pop()
         data = None if path in files else read(path)
@@ -99,13 +106,15 @@ def follow(paths, own, read=read_file, listed=list_files):
     return files
 
 
-def paths_in(process):
-    return [path for word in [*process["argv"], *process["environment"].values()] for path in PATH.findall(word)]
+def paths_in(process: Json) -> List[str]:
+    return [path for word in [*process["argv"][1:], *process["environment"].values()] for path in PATH.findall(word)]
 
 
-def process_of(argv, variables, command, read=read_file):
+def process_of(argv: List[str], variables: Dict[str, str], command: str, read: Reader = read_file) -> Json:
     """Return a process without the ``variables`` that only fill in its unit's ``command``, and with etcd's file."""
     used = re.findall(r"\$\{?(\w+)", command)
+    # A script between the unit and the program may fill in URLs, like those of etcd's members.
+    used += [name for name, value in variables.items() if "://" in value and any(w.endswith(value) for w in argv)]
     config = re.findall(r"-config-file[= ](\S+)", " ".join(argv)) or [variables.get("ETCD_CONFIG_FILE", "")]
     return {
         "argv": argv,
@@ -114,7 +123,7 @@ def process_of(argv, variables, command, read=read_file):
     }
 
 
-def output(*argv):
+def output(*argv: str) -> str:
     try:
         done = subprocess.run(argv, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, timeout=30)
     except (OSError, subprocess.SubprocessError):
@@ -122,18 +131,18 @@ def output(*argv):
     return done.stdout.decode(errors="replace")
 
 
-def words_of(pid, name):
+def words_of(pid: str, name: str) -> List[str]:
     with open("/proc/%s/%s" % (pid, name), "rb") as file:
         return [word.decode(errors="replace") for word in file.read().split(b"\0") if word]
 
 
-def assignments(lines):
+def assignments(lines: Iterable[str]) -> Dict[str, str]:
     return dict(line.split("=", 1) for line in lines if "=" in line)
 
 
-def processes(components):
+def processes(components: List[str]) -> Json:
     """Return the components that run on the host itself; of two with one name, that of the unit with this name."""
-    found = {}
+    found: Json = {}
     for pid in filter(str.isdigit, os.listdir("/proc")):
         try:
             argv = words_of(pid, "cmdline")
@@ -149,14 +158,14 @@ def processes(components):
     return found
 
 
-def own_names():
+def own_names() -> List[str]:
     """Return the host's name and addresses, without those that can move to another host, like a VIP."""
     lines = [line for line in output("ip", "-o", "address", "show", "scope", "global").split("\n") if line]
     fixed = [line for line in lines if not re.search(r"secondary|inet \S+/32 |/128 ", line)]
     return [socket.gethostname(), *re.findall(r"inet6? (\S+)/", "\n".join(fixed))]
 
 
-def main():
+def main() -> None:
     wanted = json.loads(sys.stdin.read())
     running, own = processes(wanted["components"]), own_names()
     paths = [*wanted["paths"], *(path for each in running.values() for path in paths_in(each))]

@@ -47,13 +47,13 @@ def test_reads_a_process_and_follows_its_files_without_sending_their_content(tmp
     }
     for file, text in files.items():
         (tmp_path / file).write_text(text)
-    argv = [name, "-c", "echo; read line", "sh", "--config", f"{tmp_path}/admission.yaml"]
-    pipe, ssh, variables = subprocess.PIPE, Local(), {"GOGC": "50", "OPTS": "--v=2"}
+    argv = [name, "-c", "echo; read line", "sh", "--config", f"{tmp_path}/admission.yaml", "--name=https://a"]
+    pipe, ssh, variables = subprocess.PIPE, Local(), {"GOGC": "50", "OPTS": "--v=2", "URL": "https://a"}
     with subprocess.Popen(argv, executable="/bin/sh", stdin=pipe, stdout=pipe, env=variables) as process:
         assert process.stdout
         process.stdout.readline()
         setup = setups.read(ssh, host("m1", 1), [name])
-    assert setup.settings(name) == {"GOGC": "50", "--config": f"{tmp_path}/admission.yaml"}
+    assert setup.settings(name) == {"GOGC": "50", "--config": f"{tmp_path}/admission.yaml", "--name": "https://a"}
     assert set(setup.found.files) == {f"{tmp_path}/{file}" for file in files if file != "unused"}
     assert len(compared_files(setup, name, "--config")) == 3
     assert "hunter2" not in ssh.output
