@@ -59,24 +59,24 @@ def _around(block: str, networks: Mapping[str, IPv4Network]) -> list[str]:
     return [] if ":" in block else [cidr for cidr, net in networks.items() if IPv4Network(block).subnet_of(net)]
 
 
-def denying(objects: Objects) -> tuple[str, ...]:
-    """Return the GlobalNetworkPolicies that deny all traffic of pods in a new namespace, whatever others allow."""
+def denying(objects: Objects, labels: Mapping[str, str], namespace_labels: Mapping[str, str]) -> tuple[str, ...]:
+    """Return the GlobalNetworkPolicies that deny all traffic of test pods with these labels, whatever others allow."""
     return tuple(
         each["metadata"]["name"]
         for each in objects.of("globalnetworkpolicies")
-        if _denies(Policy.model_validate(spec_of(each)))
+        if _denies(Policy.model_validate(spec_of(each)), labels, namespace_labels)
     )
 
 
-def _denies(policy: Policy) -> bool:
+def _denies(policy: Policy, labels: Mapping[str, str], namespace_labels: Mapping[str, str]) -> bool:
     """Return whether ``policy`` denies all ingress or egress of the smoke test's pods before others can allow it."""
     comes_first = policy.tier != "default" or policy.order < _KUBERNETES_ORDER
     # global() selects only objects without a namespace.
     if "global()" in policy.namespaces or not comes_first:
         return False
-    pod = {**VERIFICATION, "projectcalico.org/orchestrator": "k8s"}
+    pod = {**labels, **VERIFICATION, "projectcalico.org/orchestrator": "k8s"}
     try:
-        chosen = matches(policy.selector, pod) and matches(policy.namespaces, VERIFICATION)
+        chosen = matches(policy.selector, pod) and matches(policy.namespaces, namespace_labels)
     except SelectorError:  # what newer versions add
         return False
     first = [rules[0] for rules in (policy.ingress, policy.egress) if rules]

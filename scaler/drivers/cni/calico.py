@@ -20,6 +20,7 @@ from scaler.errors import PreflightError
 from scaler.gateways.kube import KubeError
 from scaler.gateways.kube import nodes as read_nodes
 from scaler.model.network import IPV4_HEADER, VXLAN_HEADERS, WIREGUARD_HEADERS, Needs, Network, on_one_subnet
+from scaler.model.pods import VERIFICATION
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
@@ -97,10 +98,15 @@ class CalicoDriver(Plain):
         """Add the site's policies and full pools that would make the join of a node fail."""
         if not isinstance(network, Calico) or network.datastore != "kubernetes":
             return network
-        denying = site.denying(InApi(clients.kube))
+        pods = clients.cluster.settings.verify_pods
+        found = clients.kube.get("namespaces", [pods.namespace]) if pods.namespace else []
+        own = {"projectcalico.org/name": pods.namespace} if pods.namespace else VERIFICATION
+        labels = found[0]["metadata"].get("labels", {}) if found else pods.namespace_labels
+        denying = site.denying(InApi(clients.kube), pods.labels, {**labels, **own})
+        which = f"namespace {pods.namespace}" if pods.namespace else "namespaces with the label app=scaler-verify"
         refusals = [
             f"GlobalNetworkPolicy {name} denies all traffic of new pods before any policy can allow it: "
-            "let its namespaceSelector leave out namespaces with the label app=scaler-verify"
+            f"let its namespaceSelector leave out {which}"
             for name in denying
         ]
         full = site.full(InApi(clients.kube), network.pools)

@@ -9,19 +9,21 @@ from collections import Counter
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.plan.drain import annotations, obstacles
-from scaler.plan.drain.forecast import forecast
+from scaler.plan.drain.forecast import Forecast, forecast
 from scaler.plan.drain.obstacles import Cause, Obstacle
 from scaler.plan.node_choice.cost import Cost, costs
 from scaler.plan.standby import natural
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
+    from collections.abc import Collection, Iterable, Mapping, Sequence
 
     from scaler.model.workload import Workload
     from scaler.plan.plan import Drain
 
-# The search ends once the forecasts that failed had this many nodes and pods in all: some seconds.
-_EFFORT = 400_000
+# The search ends once the forecasts that try single nodes had this many pods in all: after some seconds.
+_EFFORT = 40_000
+# In a forecast that finds no room, this many nodes count as one pod.
+_NODES_PER_POD = 5
 _HEALTH = ("its machine does not run", "it is not Ready", "it is cordoned")
 _TIGHT = "its pods fit on the other nodes only if the scheduler distributes them well"
 _NOT_TRIED = "not tried: the pods of many cheaper nodes found no room"
@@ -79,34 +81,56 @@ class _Search:
         self._protected = [found for each in there for found in self._protections(each.name)]
         self._ranked = sorted((each for each in there if not each.stays), key=self._rank)
         self._position = {each.name: number for number, each in enumerate(self._ranked)}
+        self._effort = 0
 
     def run(self, count: int, *, certain: bool) -> Choice:
-        """Forecast as many nodes at once as possible, and halve their number to find the one without room."""
+        """Forecast as many nodes at once as possible; a binary search finds the first one without room."""
         chosen: dict[str, str] = {}
         found = list(self._protected)
         passed_over = {each.name: each.stays for each in self._there if each.stays} | _by_node(found)
-        step, effort = count, 0
+        # ``too_many`` of the next nodes are known to fail together.
+        step, too_many, self._effort = count, 0, 0
         while len(chosen) < count and (batch := self._next(chosen, passed_over, min(step, count - len(chosen)))):
-            if effort > _EFFORT:
+            if self._effort > _EFFORT:
                 left = (each.name for each in self._ranked if each.name not in chosen)
                 passed_over |= {name: _NOT_TRIED for name in left if name not in passed_over}
                 break
-            names = {name for name in (*chosen, *batch) if name in self._costs}
-            result = forecast(self._workload, names, self._rules.drain)
+            result = self._forecast([*chosen, *batch], counts=len(batch) == 1 and not too_many)
             if not result.obstacles and not (certain and any(pod.tight for pod in result.pods)):
                 chosen |= batch
-                step *= 2
-                continue
-            effort += len(self._workload.nodes) + len(result.pods)
-            own = [each for each in result.obstacles if each.node in batch and each.cause is not Cause.room]
-            if own or len(batch) == 1:
-                blocking = own or [each._replace(node=next(iter(batch))) for each in result.obstacles]
+                too_many = max(too_many - len(batch), 0)
+            elif blocking := self._blocking(result.obstacles, batch):
                 found += blocking
-                passed_over |= _by_node(blocking) or dict.fromkeys(batch, _TIGHT)
+                passed_over |= _by_node(blocking)
+                too_many = 0
+            elif len(batch) == 1:
+                passed_over |= dict.fromkeys(batch, _TIGHT)
+                too_many = 0
             else:
-                step = len(batch) // 2
+                too_many = len(batch)
+            rejected = len(batch) == 1 and batch.keys() <= passed_over.keys()
+            step = max(too_many // 2, 1) if too_many or rejected else 2 * len(batch)
         blocked = bool(found) or _TIGHT in passed_over.values()
         return Choice(chosen, passed_over, blocked, obstacles.options(found))
+
+    def _forecast(self, names: Iterable[str], *, counts: bool) -> Forecast:
+        result = forecast(self._workload, {name for name in names if name in self._costs}, self._rules.drain)
+        self._effort += counts * (len(result.pods) + len(self._workload.nodes) // _NODES_PER_POD + 1)
+        return result
+
+    def _blocking(self, found: Sequence[Obstacle], batch: Collection[str]) -> list[Obstacle]:
+        """Return those of the obstacles ``found`` for which it is clear which node of ``batch`` must stay."""
+        if own := [each for each in found if each.node in batch and each.cause is not Cause.room]:
+            return own
+        if len(batch) == 1:
+            return [each._replace(node=next(iter(batch))) for each in found]
+        # Pods that fit nowhere even if their node alone leaves.
+        result: list[Obstacle] = []
+        for name in dict.fromkeys(each.node for each in found if each.node in batch):
+            if self._effort > _EFFORT or not (alone := self._forecast([name], counts=True).obstacles):
+                break
+            result += alone
+        return result
 
     def _next(self, chosen: Mapping[str, str], passed_over: dict[str, str], count: int) -> dict[str, str]:
         """Return the next ``count`` nodes with their reasons; pass over those whose pool is at its minimum."""

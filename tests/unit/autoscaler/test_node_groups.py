@@ -207,6 +207,16 @@ def test_a_delete_drains_one_that_works_and_forgets_one_that_has_not_begun() -> 
     assert fleet.working == {"web-1"}
 
 
+@pytest.mark.parametrize("key", ["cluster-autoscaler.kubernetes.io/scale-down-disabled", "karpenter.sh/do-not-disrupt"])
+def test_a_node_that_an_annotation_protects_is_not_deleted(key: str) -> None:
+    snapshot = Fleet(working=("web-1", "web-2")).inspect()
+    node = snapshot.node("web-2")
+    assert node is not None
+    node.metadata.annotations[key] = "true"
+    assert refusal(lambda: node_groups.delete(snapshot, State(), "web", [named("web-2")], NOW)) == "FAILED_PRECONDITION"
+    assert hosts(node_groups.delete(snapshot, State(), "web", [named("web-1")], NOW)) == ["web-1"]
+
+
 def test_a_delete_below_min_is_refused_as_a_whole() -> None:
     fleet = Fleet(working=("web-1", "web-2"))
     both = [named("web-1"), named("web-2")]

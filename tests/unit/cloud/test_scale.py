@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import time
 from typing import TYPE_CHECKING, cast
 
 import pytest
 
+from scaler.cli.output import pool_outcome
 from scaler.cloud.scale import How, prepare
-from scaler.errors import InputError, NotOfferedError
+from scaler.errors import InputError, NotOfferedError, PreflightError
 from scaler.plan.plan import Drain
 from scaler.plan.pool_plan import Verify
 from tests.fakes.clock import FakeClock
@@ -96,3 +98,36 @@ def test_no_autoscaler_is_switched_in_silence_that_the_cloud_cannot_switch(
 ) -> None:
     with pytest.raises(NotOfferedError, match="--autoscaler"):
         planned(session, wanted, How(autoscaler=autoscaler))
+
+
+def leaving(session: FakeSession, wanted: str, how: How) -> list[str]:
+    return [host.name for host in planned(session, wanted, how).hosts]
+
+
+@pytest.mark.parametrize(("zones", "expected"), [("aabbcc", "abc"), ("abbbcc", "bbc")])
+def test_the_fullest_zone_loses_a_node_first(session: FakeSession, zones: str, expected: str) -> None:
+    session.cloud.set_size(WEB, 6)
+    there = [
+        each.model_copy(update={"zone": zone}) for each, zone in zip(session.cloud.instances(WEB), zones, strict=True)
+    ]
+    session.cloud.instances = lambda _: there  # type: ignore[assignment,method-assign]
+    names = leaving(session, "3", How())
+    assert "".join(sorted(each.zone for each in there if each.node in names)) == expected
+
+
+def test_the_cheapest_node_that_no_annotation_protects_leaves(session: FakeSession) -> None:
+    session.kube.of("Node")["web-1"]["metadata"]["annotations"]["karpenter.sh/do-not-disrupt"] = "true"
+    for name, node in (("a", "web-2"), ("b", "web-2"), ("c", "web-3")):
+        session.kube.add_pod(name, node, "ReplicaSet/web")
+    assert leaving(session, "2", How()) == ["web-3"]
+    with pytest.raises(PreflightError, match="3 workers are to be removed, and only 2 can be"):
+        planned(session, "0", How())
+    data = pool_outcome.data(planned(session, "0", How(partial_shrink=True)), None)
+    assert (list(data["chosen"]), data["short"], list(data["passed_over"])) == (["web-3", "web-2"], 1, ["web-1"])
+
+
+def test_a_pool_of_5000_machines_is_planned_in_seconds(session: FakeSession) -> None:
+    session.cloud.set_size(WEB, 5000)
+    began = time.process_time()
+    assert len(leaving(session, "-50", How())) == 50
+    assert time.process_time() - began < 10

@@ -7,6 +7,8 @@ from typing import Any
 import pytest
 
 from scaler.drivers.cni import calico
+from scaler.drivers.cni_calico_objects import InApi
+from scaler.drivers.cni_calico_site import denying
 from scaler.model.inventory import Connection, Host
 from tests.fakes.networks import ObjectsApi, clients
 from tests.unit import calico as manifests
@@ -83,3 +85,8 @@ DENY = {"action": "Deny", "source": {}, "destination": {}}
 def test_a_policy_that_denies_before_any_other_allows_is_named(spec: JsonObject, *, named: bool) -> None:
     said = read(manifests.pool(), policy(**spec)).refusals
     assert [each.partition(" denies")[0] for each in said] == (["GlobalNetworkPolicy default.site"] if named else [])
+
+
+def test_a_policy_that_leaves_out_the_labels_of_the_test_namespace_is_not_named() -> None:
+    objects = InApi(clients(ObjectsApi([policy(order=10, egress=[DENY], namespaceSelector="team != 'ops'")])).kube)
+    assert (denying(objects, {}, {}), denying(objects, {}, {"team": "ops"})) == (("default.site",), ())

@@ -1,0 +1,91 @@
+from __future__ import annotations
+
+import time
+from typing import Any
+
+import pytest
+from hypothesis import given, seed, settings
+from hypothesis import strategies as st
+
+from scaler.model.budgets import Budget
+from scaler.model.pods import Pod
+from scaler.model.state import Node
+from scaler.model.workload import Workload
+from scaler.plan.drain.forecast import forecast
+from scaler.plan.node_choice.choose import Candidate, Rules, choose
+from scaler.plan.plan import Drain
+from tests.fakes.kube import node
+
+DRAIN = Drain(respect_annotations=True)
+
+
+def workload(requests: list[list[int]], **more: Any) -> Workload:
+    """Return nodes n0, n1, … of one CPU, each with pods that request so many thousandths of it."""
+    nodes, pods = [], {}
+    for number, own in enumerate(requests):
+        item = node(f"n{number}")
+        item["status"]["allocatable"] = {"cpu": "1", "pods": "110"}
+        nodes.append(Node.model_validate(item))
+        pods[f"n{number}"] = [_pod(f"n{number}", at, cpu) for at, cpu in enumerate(own)]
+    return Workload(nodes, pods, **more)
+
+
+def _pod(on: str, number: int, cpu: int) -> Pod:
+    owner = {"kind": "ReplicaSet", "name": "web", "controller": True, "apiVersion": "apps/v1"}
+    metadata = {"name": f"{on}-{number}", "labels": {"on": on}, "ownerReferences": [owner]}
+    spec = {"nodeName": on, "containers": [{"resources": {"requests": {"cpu": f"{cpu}m"}}}]}
+    return Pod.model_validate({"metadata": metadata, "spec": spec, "status": {"phase": "Running"}})
+
+
+def candidates(there: Workload, domains: int = 1) -> list[Candidate]:
+    return [Candidate(each.name, f"zone-{at % domains}") for at, each in enumerate(there.nodes)]
+
+
+def test_the_fullest_domain_comes_before_the_cost_and_is_named() -> None:
+    there = workload([[1, 1, 1], [], [1, 1]])
+    assert choose(there, candidates(there, 2), 1, Rules(DRAIN)).chosen == {
+        "n2": "failure domain zone-0 has the most nodes; cheapest to drain: 2 pods to evict (2m CPU)"
+    }
+
+
+def test_a_node_with_a_pod_that_its_budget_holds_at_the_moment_comes_later() -> None:
+    status = {"observedGeneration": 1, "expectedPods": 3, "desiredHealthy": 2, "currentHealthy": 1}
+    spec = {"selector": {"matchLabels": {"on": "n0"}}}
+    there = workload(
+        [[1], [1, 1]], budgets=[Budget.model_validate({"metadata": {"name": "b"}, "spec": spec, "status": status})]
+    )
+    assert list(choose(there, candidates(there), 1, Rules(DRAIN)).chosen) == ["n1"]
+
+
+@pytest.mark.parametrize(("cautious", "expected"), [(True, []), (False, ["n0"])])
+def test_a_cautious_choice_does_not_depend_on_the_schedulers_luck(*, cautious: bool, expected: list[str]) -> None:
+    there = workload([[600, 300], [400], [700]])
+    only = [each._replace(stays="" if each.name == "n0" else "needed") for each in candidates(there)]
+    assert list(choose(there, only, 1, Rules(DRAIN, cautious=cautious)).chosen) == expected
+
+
+@seed(1)
+@settings(max_examples=80, deadline=None)
+@given(st.lists(st.lists(st.sampled_from([50, 200, 330]), max_size=3), min_size=2, max_size=7), st.data())
+def test_the_chosen_nodes_can_be_drained_together_and_no_other_could_leave_with_them(
+    requests: list[list[int]], data: st.DataObject
+) -> None:
+    there, count = workload(requests), data.draw(st.integers(1, len(requests) - 1))
+    choice = choose(there, candidates(there, 2), count, Rules(DRAIN))
+    assert not forecast(there, set(choice.chosen), DRAIN).obstacles
+    if len(choice.chosen) < count:
+        assert choice.passed_over.keys() == there.by_name.keys() - choice.chosen.keys()
+        assert all(forecast(there, {*choice.chosen, name}, DRAIN).obstacles for name in choice.passed_over)
+
+
+@pytest.mark.parametrize(("cpu", "count", "expected"), [(100, 1000, 1000), (600, 10, 0)])
+def test_the_choice_among_5000_nodes_takes_seconds(cpu: int, count: int, expected: int) -> None:
+    there = workload([[cpu]] * 5000)
+    began = time.process_time()
+    assert len(choose(there, candidates(there, 3), count, Rules(DRAIN)).chosen) == expected
+    assert time.process_time() - began < 20
+
+
+def test_the_search_finds_how_many_of_many_nodes_can_leave() -> None:
+    there = workload([[400]] * 100)
+    assert len(choose(there, candidates(there, 3), 90, Rules(DRAIN)).chosen) == 50
