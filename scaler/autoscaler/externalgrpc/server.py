@@ -13,6 +13,7 @@ import grpc
 from scaler.autoscaler.externalgrpc.messages import SERVICE, methods
 from scaler.autoscaler.node_groups import RefusedError
 from scaler.errors import InputError, ScalerError
+from scaler.pki import bundles
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -82,7 +83,9 @@ def _credentials(certificates: Certificates) -> grpc.ServerCredentials:
 
     def configuration() -> grpc.ServerCertificateConfiguration:
         certificate, key, client_ca = certificates.read()
-        return grpc.ssl_server_certificate_configuration([(key, certificate)], root_certificates=client_ca)
+        # Of two certificates of a renewed CA, gRPC tries only the first.
+        cas = sorted(bundles.certificates(client_ca), key=lambda ca: ca.not_valid_after_utc, reverse=True)
+        return grpc.ssl_server_certificate_configuration([(key, certificate)], bundles.as_pem(*cas) or client_ca)
 
     def stamps() -> tuple[tuple[int, int], ...]:
         return tuple((item.st_mtime_ns, item.st_ino) for item in map(os.stat, certificates))
