@@ -63,7 +63,7 @@ def unit(cluster: Cluster, how: How, *, user: str, directory: Path) -> Unit:
     argv += ["--metrics-listen", str(how.metrics)] if how.metrics else []
     argv += how.drain.options()
     doer = who(user)
-    edited = path.resolve().parent if (path := cluster.settings.installer_inventory) else None
+    edited = file.resolve().parent if (file := cluster.settings.installer_inventory) else None
     text = render(
         "autoscaler/scaler-autoscaler.service.j2",
         cluster=cluster.name,

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Literal, NamedTuple
 
 from scaler.autoscaler.model import SCHEME, Batch, Failure, Instance, Request, State
 from scaler.errors import GuardError
-from scaler.plan.drain import annotations
+from scaler.plan.drain.annotations import of_node
 from scaler.plan.standby import Candidate, pick
 
 if TYPE_CHECKING:
@@ -221,7 +221,7 @@ def delete(snapshot: Snapshot, state: State, group: str, named: Sequence[Named],
         )
     for instance in leaving:
         node = snapshot.node(instance.host) if instance.state == "running" else None
-        if protection := node and next(annotations.of_node(node), None):
+        if protection := node and next(of_node(node), None):
             raise RefusedError("FAILED_PRECONDITION", f"{instance.host} stays: {protection.display_name}")
         failure = state.troubles.get(instance.host)
         if instance.state == "running" and failure and failure.until > now:

@@ -29,7 +29,7 @@ HARDENED = {
 }
 TEAM = {"the label team is required": "'team' in object.metadata.?labels.orValue({})"}
 NOT_PRIVILEGED = {
-    "not privileged": "object.metadata.labels[?'pod-security.kubernetes.io/enforce'] != optional.of('privileged')"
+    "not privileged": "object.metadata.labels[?'pod-security.kubernetes.io/enforce'].orValue('') != 'privileged'"
 }
 WEB = {
     "apiVersion": "apps/v1",
@@ -48,7 +48,7 @@ WEB = {
                         "image": IMAGE,
                         "command": ["sleep", "9999"],
                         "securityContext": {"runAsNonRoot": True, "readOnlyRootFilesystem": True},
-                        "resources": {"limits": {"cpu": "10m", "memory": "32Mi"}},
+                        "resources": {"limits": {"cpu": "300m", "memory": "32Mi"}},
                     }
                 ],
             },

@@ -8,7 +8,8 @@ from __future__ import annotations
 from collections import Counter
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.plan.drain import annotations, obstacles
+from scaler.plan.drain import obstacles
+from scaler.plan.drain.annotations import of_node, of_pod
 from scaler.plan.drain.forecast import Forecast, forecast
 from scaler.plan.drain.obstacles import Cause, Obstacle
 from scaler.plan.node_choice.cost import Cost, costs
@@ -178,8 +179,8 @@ class _Search:
     def _protections(self, name: str) -> list[Obstacle]:
         if name not in self._costs:
             return []
-        of_pods = (found for pod in self._workload.pods[name] for found in annotations.of_pod(pod))
-        return [*annotations.of_node(self._workload.by_name[name]), *of_pods]
+        of_pods = (found for pod in self._workload.pods[name] for found in of_pod(pod))
+        return [*of_node(self._workload.by_name[name]), *of_pods]
 
 
 def _by_node(found: Iterable[Obstacle]) -> dict[str, str]:

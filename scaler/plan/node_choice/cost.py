@@ -6,7 +6,8 @@ from collections import Counter
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.model.resources import Resources, quantity
-from scaler.plan.drain import annotations, fates
+from scaler.plan.drain import fates
+from scaler.plan.drain.annotations import without_accepted
 from scaler.plan.pods import Fate
 
 if TYPE_CHECKING:
@@ -60,7 +61,7 @@ def costs(workload: Workload, names: Iterable[str]) -> dict[str, Cost]:
         for each in evicted:
             pod = pods[each.key]
             requests.add(pod.requests)
-            left = annotations.without_accepted(each, pod)
+            left = without_accepted(each, pod)
             losses += bool(left.loses or not left.starts_elsewhere)
             held += any(budget.guards(pod) for budget in exhausted.get(each.namespace, ()))
         stateful = sum(each.fate is Fate.ordered for each in evicted)
