@@ -3,6 +3,7 @@
 It only reads. Of the files that a component names, directly or in another file, only digests and certificates leave the
 host. scaler also imports it, to describe the files that a new host would get in the same way.
 """
+# ruff: noqa: FA100 - Python 3.6 cannot postpone annotations
 
 import base64
 import glob

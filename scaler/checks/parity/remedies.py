@@ -26,6 +26,9 @@ if TYPE_CHECKING:
 _IN_SECTION = re.compile(
     r"(peer-)?((?:client-)?(?:cert|key)-file|trusted-ca-file|client-cert-auth|auto-tls|allowed-.*)"
 )
+# Flags that only these variables may set.
+_VARIABLES = {"service-cluster-ip-range": "service_cidr", "cluster-cidr": "pod_cidr"}
+_VARIABLES |= {"node-cidr-mask-size": "pod_cidr_node_mask"}
 
 
 @dataclass
@@ -87,6 +90,8 @@ class Remedies:
         elif name == setting:
             entries = self._variables.setdefault(host, {}).setdefault(f"{role}_environment", [])
             entries[:] = dict.fromkeys([*entries, f"{name}={as_text(value)}"])
+        elif name in _VARIABLES and value and "," not in as_text(value):
+            self._variables.setdefault(host, {})[_VARIABLES[name]] = _as_field(value)
         elif component != ETCD:
             self._variable(host, f"{role}_extra_args")[name] = value
         elif found := _IN_SECTION.fullmatch(name):
@@ -138,5 +143,5 @@ def _moved(value: JsonValue, old: Host, new: Host) -> JsonValue:
 
 
 def _as_field(value: JsonValue) -> JsonValue:
-    """Return a value for etcd's file, which has numbers and booleans where its flags have text."""
+    """Return a flag's value with the type that it has in YAML."""
     return yaml.safe_load(value) if isinstance(value, str) and re.fullmatch(r"true|false|[1-9]\d*", value) else value

@@ -178,6 +178,11 @@ def test_a_secret_in_the_environment_is_not_shown(there: FakeControlPlane, setti
     assert f"{setting.partition('=')[0]}=VALUE AS ON m1" in refusal(there).hint
 
 
+def test_a_flag_that_has_its_own_variable_is_resolved_with_that_one(there: FakeControlPlane) -> None:
+    there.machines["m1"].variables = {"kube_controller_manager_extra_args": {"node-cidr-mask-size": 25}}
+    assert "\npod_cidr_node_mask: 25\n" in refusal(there).hint
+
+
 def test_logging_order_and_intended_differences_are_accepted(there: FakeControlPlane) -> None:
     flags = {"v": 6, "feature-gates": "A=true,B=true", "audit-log-maxage": 1}
     there.machines["m1"].variables = {"kube_apiserver_extra_args": flags}
