@@ -85,7 +85,7 @@ def _check(ssh: Ssh, cluster: Cluster, plan: Plan, host: Host) -> _Result:
     programs = balancer.programs(cluster, host, worker=worker) if configured else []
     new_balancer = bool(programs) and plan.change == init.CHANGE
     files = _balancer_files(cluster) if programs else []
-    facts = _read(ssh, host, {"balancers": programs, "joins": new_balancer, "files": files})
+    facts = _read(ssh, host, {"balancers": programs, "joins": new_balancer, "balancer_files": files})
     found = {"system": system.old_python(facts), "balancer": balancer.violations(facts)}
     if new_balancer and facts.firewalld:
         clients = [each.address for each in cluster.hosts().values()]

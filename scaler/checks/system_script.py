@@ -148,8 +148,8 @@ def main():
         "python": platform.python_version(),
         "balancers": {name: version_in(output("/usr/sbin/" + name, "-v")) for name in request["balancers"]},
     }
-    if request.get("files"):
-        facts["edited"] = may_be_edited(request["files"])
+    if request.get("balancer_files"):
+        facts["edited"] = may_be_edited(request["balancer_files"])
     if request["joins"]:
         container = text("/run/systemd/container").strip()
         facts.update(
