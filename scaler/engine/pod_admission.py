@@ -41,6 +41,10 @@ def must_admit(session: Runner, plan: AnyPlan, run: str) -> str:
         where.open()
         try:
             trial.try_pods(where, needed)
+        except RefusedError as e:
+            # That is no policy: the check before the drain tries again, and fails if the webhook stays down.
+            if needed.joining or not e.webhook_is_down:
+                raise
         finally:
             warning = where.clean_up() if where.temporary else ""
     return warning

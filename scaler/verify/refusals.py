@@ -25,6 +25,7 @@ _SETTINGS = {
     r"pull ?policy": "container.imagePullPolicy",
     r"runtime ?class": "spec.runtimeClassName",
 }
+_WEBHOOK = "failed calling webhook"
 _MOST_CHARACTERS = 800
 
 
@@ -35,6 +36,7 @@ class RefusedError(ScalerError):
         hint = f"{_advice(what, why)}; see {assets.page('reference/test-pods.md')}"
         super().__init__(f"the {what} cannot be created: {why}", hint=hint)
         self.why = why
+        self.webhook_is_down = _WEBHOOK in why
 
 
 def reason(message: str) -> str:
@@ -51,7 +53,7 @@ def _advice(what: str, why: str) -> str:
             "in the inventory, set verify_pods.namespace to an existing namespace, or what the cluster requires in "
             "verify_pods.namespace_labels or verify_pods.namespace_annotations"
         )
-    if "failed calling webhook" in why:
+    if _WEBHOOK in why:
         return "see whether the webhook's pods run, and its Service has endpoints"
     found = [names for words, names in _SETTINGS.items() if re.search(words, why, re.IGNORECASE)]
     settings = [f"verify_pods.{name}" for names in found for name in names.split(", ")]

@@ -136,6 +136,11 @@ def test_a_drain_goes_on_with_a_warning_if_no_namespace_may_be_created(site: Sit
     assert "was not checked" in site.must_pass(*REMOVE)["data"]["warnings"][0]
 
 
+def test_a_webhook_that_is_down_refuses_the_plan_and_fails_the_check_before_the_drain(site: Site) -> None:
+    site.require("Pod", lambda _: False, 'failed calling webhook "x.io"')
+    assert (site.run(*REMOVE[:2], "--plan")[0], site.run(*REMOVE)[0], site.kube.evicted) == (4, 9, [])
+
+
 def test_a_plan_creates_nothing(site: Site) -> None:
     created = len(site.kube.ever)
     site.must_pass(*ADD[:2], "--plan")
