@@ -9,7 +9,11 @@ from scaler import assets
 from scaler.errors import ScalerError
 
 NAMESPACE = "test namespace"
-_PREFIX = re.compile(r"^(kubectl \S+( \S+)?: )?(Error from server( \(\w+\))?: )?(error when creating \S+: )?")
+# What kubectl puts around the server's message.
+_FRAME = re.compile(
+    r"^(kubectl \S+( \S+)?: )?(Error from server( \(\w+\))?: )?(error when creating \S+: )?"
+    r"|; if you choose to ignore these errors.*"
+)
 # A dry run has passed admission if it ends so, or cannot show more.
 _NO_REFUSAL = ("Warning: ", "(AlreadyExists)", "does not support dry run")
 # Policies explain themselves in their own words, so this only chooses the advice.
@@ -42,7 +46,7 @@ class RefusedError(ScalerError):
 def reason(message: str) -> str:
     """Return the server's message in an error of kubectl, as one line; empty if it has refused nothing."""
     lines = [line for line in message.splitlines() if not any(sign in line for sign in _NO_REFUSAL)]
-    text = " ".join(dict.fromkeys(_PREFIX.sub("", line) for line in lines))
+    text = " ".join(dict.fromkeys(_FRAME.sub("", line) for line in lines))
     return textwrap.shorten(text, _MOST_CHARACTERS, placeholder=" …")
 
 
