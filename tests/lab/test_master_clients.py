@@ -7,6 +7,7 @@ import os
 import signal
 import socket
 import subprocess
+import sys
 from typing import TYPE_CHECKING
 
 import pytest
@@ -29,7 +30,7 @@ AGENT = "import socket\nwhile True: socket.create_connection(('{}', 6443)).recv(
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Foreign]:
-    with adopted(LabLayout.kubeasz, tmp_path_factory.mktemp("home"), ["--workers", "1"], ["--masters", "3"]) as found:
+    with adopted(LabLayout.kubeasz, tmp_path_factory.mktemp("home"), ["--workers", "2"], ["--masters", "3"]) as found:
         found.put_on_standby("m2", "m3")
         found.does("add-master", "m2", "m3", "--yes")
         yield found
@@ -51,9 +52,13 @@ def test_the_plan_names_programs_hosts_and_kubeconfigs_and_nothing_else(cluster:
     service = cluster.kubectl("get", "service", "kubernetes", "-o", "jsonpath={.spec.clusterIP}")
     many = f"import socket\nwhile True: [socket.create_connection(('{service}', 443)) for _ in range(30)][0].recv(1)"
     cluster.hosts["n1"].exec(["systemd-run", "--unit=follower", "python3", "-c", many])
-    with socket.create_connection((m1, 6443)) as outside:
-        warnings = cluster.does(*REMOVE, "--plan")["plan"]["warnings"]
-        here = outside.getsockname()[0]
+    with socket.create_connection((m1, 6443)) as connection:
+        here = connection.getsockname()[0]
+    with subprocess.Popen([sys.executable, "-c", AGENT.format(m1)]) as outside:
+        try:
+            warnings = cluster.does(*REMOVE, "--plan")["plan"]["warnings"]
+        finally:
+            outside.kill()
     assert [line.strip() for each in warnings for line in each.splitlines()[1:]] == [
         "n1: python3 of agent.service, to m1",
         f"{here}: not in the inventory, to m1",
