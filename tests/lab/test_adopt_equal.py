@@ -42,7 +42,7 @@ systemctl daemon-reload; systemctl kill --signal=KILL kube-apiserver; systemctl 
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Foreign]:
-    with adopted(LabLayout.kubeasz, tmp_path_factory.mktemp("home"), ["--workers", "1"], ["--masters", "3"]) as found:
+    with adopted(LabLayout.kubeasz, tmp_path_factory.mktemp("home"), ["--workers", "2"], ["--masters", "3"]) as found:
         found.put_on_standby("m2", "m3")
         found.shell("m1", BY_HAND)
         ready = ("kubectl", "--cluster", "prod", "--", "get", "--raw", "/readyz")
