@@ -8,7 +8,7 @@ from typing import Any
 from pydantic import AliasPath, Field
 
 from scaler.model.resources import HOST_PORT, ONE, Resources
-from scaler.model.selectors import NodeSelector, Selector  # noqa: TC001 - pydantic reads it
+from scaler.model.selectors import NodeSelector, Selector
 from scaler.model.state import ApiObject, Condition, Meta
 
 HOSTNAME = "kubernetes.io/hostname"

@@ -7,7 +7,7 @@ from typing import Any
 
 from pydantic import AliasPath, Field
 
-from scaler.model.selectors import NodeSelector  # noqa: TC001 - pydantic reads it
+from scaler.model.selectors import NodeSelector
 from scaler.model.state import ApiObject, Meta
 
 # The labels by which clouds say where a disk can be attached, like topology.ebs.csi.aws.com/zone.

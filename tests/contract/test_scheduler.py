@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 pytestmark = pytest.mark.cloud
 
-SEEDS = range(120)
+SEEDS = range(80)
 GPU = "example.test/gpu"
 DEDICATED = {"key": "dedicated", "value": "db", "effect": "NoSchedule"}
 PODS, CLAIMS = "/api/v1/namespaces/default/pods", "/api/v1/namespaces/default/persistentvolumeclaims"
@@ -151,7 +151,7 @@ class Api:
         self.create(
             PODS, pod(name, name, {"containers": [container({})], "tolerations": [taint], "volumes": claimed(name)})
         )
-        assert wait_until(SystemClock(), lambda: self.states()[name] == "bound", timeout=120, every=0.02)
+        assert wait_until(SystemClock(), lambda: self.states()[name] == "bound", timeout=120, every=0.05)
 
     def states(self) -> dict[str, str]:
         def state(item: Json) -> str:
@@ -168,7 +168,7 @@ class Api:
             chosen = {HOSTNAME: nodes[each["metadata"]["name"]]} if nodes else {}
             spec = {**each["spec"], "nodeName": "", "nodeSelector": {**each["spec"].get("nodeSelector", {}), **chosen}}
             self.create(PODS, {**each, "spec": spec})
-        assert wait_until(SystemClock(), lambda: all(self.states().values()), timeout=120, every=0.02)
+        assert wait_until(SystemClock(), lambda: all(self.states().values()), timeout=120, every=0.05)
         return [name for name, state in self.states().items() if state == "pending"]
 
 

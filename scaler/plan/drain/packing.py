@@ -6,14 +6,14 @@ pods exists (``Packing.impossible``), they fit whichever nodes the scheduler pic
 
 from __future__ import annotations
 
-from bisect import bisect_right
+from bisect import bisect_left, bisect_right
 from itertools import accumulate
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.model.resources import Resources, Room
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Iterable, Mapping, Sequence
 
 # The search ends without a verdict beyond these limits, after a second or so.
 _MOST_PODS, _MOST_STEPS = 300, 100_000
@@ -62,17 +62,22 @@ def is_certain(group: Group, groups: Sequence[Group], free: Mapping[str, Room]) 
     total = sum(len(each.pods) for each in groups)
     if len(group.nodes) >= total:
         return True
-    own, others = set(group.nodes), Resources()
-    rivals = [each for each in groups if len(each.nodes) >= total or not own.isdisjoint(each.nodes)]
-    for rival in rivals:
-        others.add(rival.requests, len(rival.pods))
-    others.add(group.requests, -1)
-    # To fill a node, the other pods must take more of one resource than this pod leaves of it.
-    filled = 0
+    own = set(group.nodes)
+    rivals = (each for each in groups if len(each.nodes) >= total or not own.isdisjoint(each.nodes))
+    others = [each.requests for each in rivals for _ in each.pods[each is group :]]
+    # To fill a node, the other pods must take more of one resource than this pod leaves of it. Their requests limit the
+    # number of nodes that they can fill, and so does the number of pods that each node takes at least.
+    by_requests, fewest = 0, dict.fromkeys(own, total)
     for name, value in group.requests.items():
-        costs = sorted(free[node][name] - value + 1 for node in group.nodes)
-        filled += bisect_right(list(accumulate(costs)), others[name])
-    return min(filled, sum(len(each.pods) for each in rivals) - 1) < len(group.nodes)
+        largest = list(accumulate(sorted((each[name] for each in others), reverse=True), initial=0))
+        costs = {node: free[node][name] - value + 1 for node in own}
+        by_requests += _affordable(costs.values(), largest[-1])
+        fewest = {node: min(fewest[node], bisect_left(largest, costs[node])) for node in own}
+    return min(by_requests, _affordable(fewest.values(), len(others))) < len(own)
+
+
+def _affordable(costs: Iterable[int], budget: int) -> int:
+    return bisect_right(list(accumulate(sorted(costs))), budget)
 
 
 def _places(group: Group, free: Mapping[str, Room]) -> int:

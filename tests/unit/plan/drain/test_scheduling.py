@@ -96,6 +96,10 @@ def test_pods_that_fit_only_in_one_distribution_pass_with_a_warning() -> None:
     assert "little room" in result.warnings[0]
 
 
+def test_equal_pods_that_fill_the_nodes_fit_in_any_order() -> None:
+    assert predict(node("n3"), *(pod(f"web-{n}", cpu="600m", wants={"memory": "1Gi"}) for n in range(6))).fits
+
+
 def test_a_rule_that_is_not_evaluated_is_named() -> None:
     result = predict(pod("web-1", topologySpreadConstraints=[{"whenUnsatisfiable": "DoNotSchedule"}]))
     assert result.pods[0].reason == "its topology spread constraint is not evaluated"
