@@ -64,7 +64,7 @@ def is_certain(group: Group, groups: Sequence[Group], free: Mapping[str, Room]) 
         return True
     own = set(group.nodes)
     rivals = (each for each in groups if len(each.nodes) >= total or not own.isdisjoint(each.nodes))
-    others = [each.requests for each in rivals for _ in each.pods[each is group :]]
+    others = [each.requests for each in rivals for pod in each.pods if pod != group.pods[0]]
     # To fill a node, the other pods must take more of one resource than this pod leaves of it. Their requests limit the
     # number of nodes that they can fill, and so does the number of pods that each node takes at least.
     by_requests, fewest = 0, dict.fromkeys(own, total)
