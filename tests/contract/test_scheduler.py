@@ -73,7 +73,7 @@ def random_spec(app: str, dice: random.Random) -> Json:
     apart = {"topologyKey": HOSTNAME, "labelSelector": {"matchLabels": {"app": app}}}
     rack = {"matchExpressions": [{"key": "rack", "operator": dice.choice(["Gt", "NotIn"]), "values": ["1"]}]}
     sidecar = container({"cpu": "300m"}, "sidecar", restartPolicy="Always")
-    traits = [
+    traits: list[Json] = [
         {"containers": [container({**requests, GPU: "1"})]},
         {"containers": [container(requests, ports=[{"containerPort": 80, "hostPort": 80}])]},
         {"initContainers": [sidecar, container({"cpu": "1200m"}, "first")]},

@@ -85,7 +85,7 @@ def _places(group: Group, free: Mapping[str, Room]) -> int:
 
 
 def _first_fit(groups: Sequence[Group], free: Mapping[str, Room]) -> dict[str, str]:
-    rooms, placed = {node: Room(room) for node, room in free.items()}, {}
+    rooms, placed = {node: Room(room) for node, room in free.items()}, dict[str, str]()
     for group in groups:
         waiting = list(group.pods)
         for node in group.nodes:

@@ -47,7 +47,7 @@ def places(workload: Workload, pods: Sequence[Pod], staying: Sequence[Node]) -> 
         for key in group.pods:
             if key in packed.nodes:
                 left[packed.nodes[key]].add(group.requests, -1)
-    result = {}
+    result: dict[str, Place] = {}
     for group, rule in groups:
         tight = bool(group.nodes) and not packing.is_certain(group, possible, free)
         missing = [key for key in group.pods if key not in packed.nodes]
