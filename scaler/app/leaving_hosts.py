@@ -32,7 +32,7 @@ _UNCHANGED = "nothing was changed"
 
 def must_be_same(session: Session, state: ClusterState, hosts: Sequence[Host], *, group: str) -> dict[str, Seen]:
     """Return the IDs of each host and its Node; refuse a host that does not answer or is not the expected machine."""
-    seen, wrong = {}, []
+    seen, wrong = dict[str, Seen](), list[tuple[str, str]]()
     results = on_each(hosts, lambda host: read_identity(session.ssh, host, group))
     for host in hosts:
         found, node = results[host.name], state.node(host.name)

@@ -130,9 +130,10 @@ def test_the_autoscalers_server_accepts_clients_of_its_ca(tmp_path: Path, bundle
     with (
         listening(answers=Answers(), address="127.0.0.1:0", certificates=paths, heard=lambda _: None) as port,
         grpc.secure_channel(f"127.0.0.1:{port}", credentials, [("grpc.enable_http_proxy", 0)]) as channel,
-        pytest.raises(grpc.RpcError) as error,
     ):
-        channel.unary_unary("/no/method")(b"", timeout=20)
+        call: Any = channel.unary_unary("/no/method")
+        with pytest.raises(grpc.RpcError) as error:
+            call(b"", timeout=20)
     assert error.value.code() is grpc.StatusCode.UNIMPLEMENTED
 
 
