@@ -182,7 +182,8 @@ def _peers(
     done: Verified,
     say: Callable[[str], None],
 ) -> list[str]:
-    found = peers_of(session.kube, batch, there.values(), last=_last(session, there))
+    hosts = {} if isinstance(session, CloudSession) else session.cluster.hosts()
+    found = peers_of(session.kube, batch, there.values(), last=_last(session, there), hosts=hosts)
     for fault in found.faulty.values():
         _warn(done, say, fault)
     return found.names

@@ -31,7 +31,7 @@ class JoinVerified:
         """Start one pod on each node and some on existing nodes, workers before masters, and run all checks."""
         names = [host.name for host in hosts]
         masters = [master.name for master in context.cluster.masters]
-        peers = smoke_test.peers_for(context, names, nodes(context.kube), last=masters)
+        peers = smoke_test.peers_for(context, names, nodes(context.kube), last=masters, hosts=context.cluster.hosts())
         failures = smoke_test.failures(context, names, peers, context.cluster.settings.verify_image)
         return {
             host.name: failures[host.name] + failing_units(context, host) for host in hosts if host.name in failures

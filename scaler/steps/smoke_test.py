@@ -12,8 +12,9 @@ from scaler.verify.peers import peers_of
 from scaler.verify.verification import Verification, reasons
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
+    from collections.abc import Iterable, Mapping, Sequence
 
+    from scaler.model.inventory import Host
     from scaler.model.state import Node
     from scaler.model.verify_pods import VerifyPods
     from scaler.steps.context import Failures, RunContext
@@ -48,9 +49,11 @@ def clean_up(context: RunContext) -> None:
         context.warn(ScratchNamespace(context.kube, context.clock, run, context.verify_pods).clean_up())
 
 
-def peers_for(context: RunContext, names: Sequence[str], there: Iterable[Node], last: Iterable[str]) -> list[str]:
+def peers_for(
+    context: RunContext, names: Sequence[str], there: Iterable[Node], last: Iterable[str], hosts: Mapping[str, Host]
+) -> list[str]:
     """Return existing nodes to test ``names`` with; warn about those that cannot be used."""
-    peers = peers_of(context.kube, names, there, last)
+    peers = peers_of(context.kube, names, there, last, hosts)
     for fault in peers.faulty.values():
         context.warn(fault)
     if peers.faulty and not peers.names:

@@ -11,9 +11,10 @@ from scaler.gateways.threads import Threads
 from scaler.pki.approval import waiting
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
+    from collections.abc import Iterable, Mapping, Sequence
 
     from scaler.gateways.kube import Kube
+    from scaler.model.inventory import Host
     from scaler.model.state import Node
 
 PEERS = 3
@@ -31,10 +32,13 @@ class Peers(NamedTuple):
     faulty: dict[str, str]
 
 
-def peers_of(kube: Kube, names: Sequence[str], there: Iterable[Node], last: Iterable[str]) -> Peers:
+def peers_of(
+    kube: Kube, names: Sequence[str], there: Iterable[Node], last: Iterable[str], hosts: Mapping[str, Host]
+) -> Peers:
     """Return up to three existing nodes, those in ``last`` after the others.
 
-    There are several, since one of them may be down before the cluster notices it.
+    There are several, since one of them may be down before the cluster notices it. ``hosts`` are those of the
+    inventory, if it has any.
     """
     old, behind = [node for node in there if node.name not in names and node.ready], set(last)
     old.sort(key=lambda node: (node.spec.unschedulable, node.name in behind, node.name))
@@ -46,7 +50,7 @@ def peers_of(kube: Kube, names: Sequence[str], there: Iterable[Node], last: Iter
                 result = dict(zip(batch, pool.map(partial(_kubelet_error, kube), batch), strict=True))
             usable = [name for name, why in result.items() if not why][:PEERS]
             silent |= {name: why for name, why in result.items() if why}
-    return Peers(usable, _explained(kube, silent))
+    return Peers(usable, _explained(kube, silent, old, hosts))
 
 
 def _kubelet_error(kube: Kube, name: str) -> str:
@@ -59,11 +63,13 @@ def _kubelet_error(kube: Kube, name: str) -> str:
     return ""
 
 
-def _explained(kube: Kube, silent: dict[str, str]) -> dict[str, str]:
+def _explained(kube: Kube, silent: dict[str, str], nodes: Sequence[Node], hosts: Mapping[str, Host]) -> dict[str, str]:
     if not silent:
         return {}
     try:
-        requests = waiting(api.csrs(kube))
+        requests = {
+            name: each.request for name, each in waiting(api.csrs(kube), nodes, hosts).items() if not each.refusal
+        }
     except ScalerError:
         requests = {}
     return {name: _sentence(name, why, requests.get(name, "")) for name, why in silent.items()}

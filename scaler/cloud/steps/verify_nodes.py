@@ -42,7 +42,7 @@ class PoolNodesVerified:
         # Masters, and virtual nodes without a machine, are tainted: a pod is less likely to start there.
         last = [node.name for node in there if not node.takes_pods]
         try:
-            peers = smoke_test.peers_for(context, list(chosen), there, last)
+            peers = smoke_test.peers_for(context, list(chosen), there, last, hosts={})
             failed = smoke_test.failures(context, list(chosen), peers, context.cluster.settings.verify_image)
         except ScalerError as e:
             raise PartialError(

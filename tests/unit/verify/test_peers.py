@@ -19,7 +19,7 @@ TLS = "error trying to reach service: remote error: tls: internal error"
 def fakes(tmp_path: Path) -> Fakes:
     made = Fakes(tmp_path, hosts("n9"))
     for name in ("m1", "old1", "old2", "old3", "old4"):
-        made.kube.add_node(name)
+        made.kube.add_node(name, address="10.0.0.1" if name == "old1" else "")
     made.kube.add_node("n9", unschedulable=True)
     return made
 
@@ -36,6 +36,13 @@ def test_a_node_whose_kubelet_does_not_answer_is_no_peer_and_is_named_with_the_n
     (warning,) = fakes.context.warnings
     assert "exec and logs fail on node old1" in warning
     assert "scaler kubectl -- certificate approve csr-old1" in warning
+
+
+def test_the_approval_of_a_request_for_another_address_is_not_advised(fakes: Fakes) -> None:
+    fakes.kube.kubelet_fails = lambda node: TLS if node == "old1" else ""
+    fakes.kube.submit("csr-old1", **serving_spec("old1", "10.0.0.99"))
+    STEP.apply(fakes.context, fakes.hosts)
+    assert fakes.context.warnings[0].endswith("see journalctl -u kubelet on old1")
 
 
 def test_another_node_is_found_where_the_first_three_do_not_answer(fakes: Fakes) -> None:
