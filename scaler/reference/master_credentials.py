@@ -83,7 +83,7 @@ def issue(
     *,
     names: Mapping[str, Sequence[str]] | None = None,
 ) -> dict[str, bytes]:
-    """Return the certificates, keys and kubeconfigs of ``host``, by path; ``names`` are more, by the certificate's flag."""
+    """Return the certificates, keys and kubeconfigs of ``host``, by path; with more ``names``, by their flag."""
     more = [(part.setting(flag[2:]), name) for part in parts for flag, each in (names or {}).items() for name in each]
     # A key that also signs the tokens of service accounts must be the same on all masters.
     shared = {part.setting(flag) for part in parts for flag in _SERVICE_ACCOUNTS}
