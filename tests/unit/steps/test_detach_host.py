@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 import pytest
 
-from scaler.app import remove_node
+from scaler.app import leaving_hosts
 from scaler.gateways import kube
 from scaler.gateways.playbooks import HostRun
 from scaler.gateways.ssh import SshResult
@@ -186,7 +186,7 @@ def test_the_plan_names_the_credentials_that_are_deleted(
     adopted(fakes, tmp_path, leaves=group, entries=Entries())
     cluster = fakes.context.cluster.model_copy(update={"etcd": fakes.context.cluster.masters})
     session = cast("Any", SimpleNamespace(ssh=fakes.ssh, cluster=cluster))
-    seen = remove_node.must_be_same(session, kube.inspect(fakes.kube), fakes.hosts, group=group)
+    seen = leaving_hosts.must_be_same(session, kube.inspect(fakes.kube), fakes.hosts, group=group)
     lines = "\n".join(reset_hosts.STEP.describe(fakes.context.plan.model_copy(update={"seen": seen}), cluster.settings))
     assert (KUBECONFIG in lines, LEFT in lines) == (named, False)
 
