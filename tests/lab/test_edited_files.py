@@ -73,12 +73,12 @@ def test_edits_stay_when_a_master_is_added(cluster: Cluster) -> None:
 
 def test_a_change_that_conflicts_with_an_edit_is_refused_in_the_plan(cluster: Cluster) -> None:
     variables = cluster.variables.read_text()
-    cluster.variables.write_text(variables + "haproxy_maxconn: 777\n")
+    cluster.variables.write_text(re.sub(r"(?m)^haproxy_maxconn: .*", "haproxy_maxconn: 777", variables))
     try:
         code, result = cluster.change("remove-master", "m2", "--plan")
     finally:
         cluster.variables.write_text(variables)
-    assert code == 4
+    assert code == 4, result["error"]
     assert "-listen ingress" in result["error"]["message"]
     assert f"overwrite_files: [{HAPROXY}]" in result["error"]["message"]
 
