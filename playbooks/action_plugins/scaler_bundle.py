@@ -202,7 +202,7 @@ def _keep(file: dict[str, Any], edit: dict[str, Any]) -> dict[str, Any]:
             return {"keep": True}
         raise ScalerError("was changed by hand, and scaler has a new version", hint="make both versions equal")
     # As Latin-1 every byte stays what it is.
-    edited, new = _decoded(edit["text"], "latin-1"), _decoded(file["content"], "latin-1")
+    edited, new = _decoded(edit["edited"], "latin-1"), _decoded(file["content"], "latin-1")
     if edit["foreign"] and not edited.startswith(_HEADER):
         raise ScalerError("is not scaler's, and may be in use", hint="to keep it, set loadbalancer: existing")
     last = _decoded(edit["last"], "latin-1") if edit["last"] else None

@@ -58,8 +58,9 @@ class Written:
         edit = {"dest": name, "found": found, "foreign": foreign, "last_sha256": record.get("sha256", "")}
         if is_plain(file):
             # Members are always updated in the text as it was edited, so a master that returns gets its own line back.
-            text = record["edited"] if found == record.get("merged") else _encoded(path)
-            edit.update(text=text, last=record.get("text"))
+            text = _encoded(path)
+            edited = record["edited"] if found == record.get("merged") else text
+            edit.update(text=text, edited=edited, last=record.get("text"))
         return edit
 
     def before_change(self, file: Dict[str, Any], private: Path) -> List[str]:

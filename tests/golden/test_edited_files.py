@@ -80,6 +80,8 @@ def test_a_sites_section_stays_while_masters_come_and_go(host: Host) -> None:
     assert host.balancer.stat().st_mode & 0o777 == 0o600
     assert host.copies(result) == [edited]
     assert "hunter2" not in json.dumps(result)
+    refusal = host.place({host.balancer: haproxy(1, 3, maxconn=5)})["msg"]
+    assert ("-listen ingress" in refusal, "backup" in refusal) == (True, False)
     # A rollback, by another bundle that has the same file.
     assert host.place({host.balancer: haproxy(1, 2)}, receipt="local-balancer")["notices"] == []
     assert host.balancer.read_text() == edited
