@@ -84,7 +84,9 @@ class Operator:
             return (
                 SshResult(1, "", "no such file") if self.case == "reinstalled" else SshResult(0, self.receipt("w2"), "")
             )
-        if '"units"' in (script := more.get("stdin", "")) or '"places"' in script:
+        # The fake workers do not answer the scripts that read a host without a receipt.
+        script = more.get("stdin", "") if self.name.startswith("w") else ""
+        if '"units"' in script or '"places"' in script:
             return SshResult(0, json.dumps({"files": {}} if '"places"' in script else {"units": [], "machine": {}}), "")
         return self._run(host, argv, **more)
 
