@@ -36,10 +36,12 @@ DATA: dict[str, type] = {
     "changed": bool,
     "later": dict,
     "warnings": list,
+    "repaired": list,
 }
 PLAN = {"change", "cluster", "hosts", "steps", "present", "warnings", "untouched", "on_failure", "makes"}
 PLAN |= {"leaves", "joins", "dead", "drain", "seen", "pods", "allow_even", "resumes", "rolls_back"}
 PLAN |= {"without_api", "to_standby", "sizing", "follows", "marks", "from_model", "from_master", "entries"}
+PLAN |= {"balancer_files"}
 
 
 @pytest.fixture

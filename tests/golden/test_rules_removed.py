@@ -15,6 +15,7 @@ from tests.pythons import HOST_PYTHON
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
+    from pathlib import Path
 
 PROGRAMS = ("iptables-legacy", "iptables-nft", "ip6tables-legacy", "ip6tables-nft")
 SERVICE, ENDPOINT = "KUBE-SVC-ERIFXISQEP7F7OF4", "KUBE-SEP-C3I2JVLTQHCEWF7B"
@@ -147,11 +148,14 @@ def test_ports_of_other_containers_stay(namespace: Namespace) -> None:
 
 
 @pytest.mark.parametrize("program", ["iptables-legacy", "iptables-nft"])
-def test_no_rule_of_a_program_that_adds_some_meanwhile_is_lost(namespace: Namespace, program: str) -> None:
+def test_no_rule_of_a_program_that_adds_some_meanwhile_is_lost(
+    namespace: Namespace, program: str, tmp_path: Path
+) -> None:
     namespace.run(f"{program}-restore", stdin=SITE)
+    enough = tmp_path / "enough"
     adding = f"""
         i=0
-        while [ $i -lt 200 ]; do
+        while [ $i -lt 200 ] || [ ! -e {enough} ]; do
           {program} -w -A SITE -m comment --comment rule-$i -j RETURN || exit 1
           i=$((i + 1))
           echo $i
@@ -164,8 +168,10 @@ def test_no_rule_of_a_program_that_adds_some_meanwhile_is_lost(namespace: Namesp
         namespace.run(f"{program}-restore", "--noflush", "-w", stdin=KUBERNETES)
         assert namespace.remove() == "[]"
         removals += 1
+        if removals > 1:
+            enough.touch()
     assert adder.returncode == 0
-    assert removals > 1
+    added = int(adder.stdout.read().split()[-1])
     left = "\n".join(namespace.rules(program))
-    assert [number for number in range(200) if f"--comment rule-{number} " not in left] == []
+    assert [number for number in range(added) if f"--comment rule-{number} " not in left] == []
     assert ":KUBE-SERVICES" not in left
