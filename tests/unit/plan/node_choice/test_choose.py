@@ -1,7 +1,7 @@
 from __future__ import annotations
 
-import time
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from hypothesis import given, seed, settings
@@ -79,11 +79,14 @@ def test_the_chosen_nodes_can_be_drained_together_and_no_other_could_leave_with_
 
 
 @pytest.mark.parametrize(("cpu", "count", "expected"), [(100, 1000, 1000), (600, 10, 0)])
-def test_the_choice_among_5000_nodes_takes_seconds(cpu: int, count: int, expected: int) -> None:
+def test_the_choice_among_5000_nodes_needs_few_forecasts(
+    cpu: int, count: int, expected: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
     there = workload([[cpu]] * 5000)
-    began = time.process_time()
+    counted = Mock(wraps=forecast)
+    monkeypatch.setattr("scaler.plan.node_choice.choose.forecast", counted)
     assert len(choose(there, candidates(there, 3), count, Rules(DRAIN)).chosen) == expected
-    assert time.process_time() - began < 20
+    assert counted.call_count < 100
 
 
 def test_the_search_finds_how_many_of_many_nodes_can_leave() -> None:
