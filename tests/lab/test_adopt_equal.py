@@ -21,7 +21,7 @@ pytestmark = [pytest.mark.lab, pytest.mark.long]
 BY_HAND = r"""
 mkdir /etc/hook; cd /etc/hook
 cp /etc/kubernetes/ssl/ca.pem hook-ca.pem
-echo '{apiVersion: audit.k8s.io/v1, kind: Policy, rules: [{level: None}]}' > policy.yaml
+printf 'apiVersion: audit.k8s.io/v1\nkind: Policy\nrules: [{level: None}]\n' > policy.yaml
 cat > config <<END
 apiVersion: v1
 kind: Config
@@ -36,7 +36,7 @@ users:
 END
 flags="--audit-webhook-config-file=/etc/hook/config --audit-policy-file=/etc/hook/policy.yaml"
 sed -i "s|--v=2|& $flags|" /etc/systemd/system/kube-apiserver.service
-systemctl daemon-reload; systemctl kill --signal=KILL kube-apiserver; systemctl restart kube-apiserver
+systemctl daemon-reload; systemctl restart kube-apiserver || { journalctl -u kube-apiserver -n 9 >&2; exit 1; }
 """
 
 
