@@ -34,7 +34,7 @@ options:
              elements: str, default: []}
   directories: {description: Directories that the units would make; they go with the files unless something is in them,
                 type: list, elements: str, default: []}
-  private_directories: {description: 'As O(directories), but created with mode 0700', type: list, elements: str,
+  private_directories: {description: 'As O(directories), with mode 0700 if new or in O(wipe)', type: list, elements: str,
                         default: []}
   run: {description: 'Units to enable and start, by default all; the others are only recorded', type: list,
         elements: str}
@@ -514,7 +514,8 @@ class Bundle:
         private = self.module.params["private_directories"]
         for directory in (*private, *self.module.params["directories"]):
             self.make_directories(Path(directory))
-        for directory in {str(Path(each)) for each in private} & set(self.made):
+        # One that exists, such as the mount point of a disk, gets its mode back with the others in "wipe".
+        for directory in {str(Path(each)) for each in private} & {*self.made, *self.module.params["wipe"]}:
             os.chmod(directory, 0o700)
 
     def make_directories(self, path: Path) -> None:
