@@ -19,7 +19,7 @@ from scaler.errors import UnreachableError
 from scaler.gateways.ssh import SshResult
 from scaler.pki.names import carried
 from scaler.plan.quorum import quorum
-from scaler.steps import api_servers_held
+from scaler.steps import api_servers_held, master_credentials
 from scaler.steps.create_pki import STEP as PKI_MADE
 from scaler.steps.vip_handover import HOLD, LET_GO, SEND_NOTHING_ON, SEND_ON
 from tests.fakes import api_clients, context
@@ -274,12 +274,13 @@ class FakeControlPlane:
         for number, each in enumerate(own):
             self.machines[each.name].units.add(ETCD)
             self.machines[each.name].member = number + 1
+            self._copy(self.machines[each.name], "etcd_pki", self._credentials(each, etcd_only=True))
         for each in old:
             machine = self.machines[each.name]
             machine.units |= {APISERVER, *CONTROLLERS}
             machine.lists = tuple([u for u in urls if each.address in u] + [u for u in urls if each.address not in u])
             self._list(machine, machine.lists)
-            self._copy(machine, "kube_apiserver_pki", self.settings.pki_dir)
+            self._copy(machine, "kube_apiserver_pki", self._credentials(each, etcd_only=False))
             self.fakes.kube.add_node(
                 each.name, address=each.address, labels=_ROLES, cidr=f"10.244.20{each.name[1:]}.0/24"
             )
@@ -292,6 +293,15 @@ class FakeControlPlane:
             self.machines[each.name].units |= {KEEPALIVED} if self.settings.vip else set()
         self._endpoints()
         self._write_inventory()
+
+    def _credentials(self, host: Host, *, etcd_only: bool) -> Path:
+        """Return a directory with the credentials that init has given to ``host``."""
+        directory = self.directory / "installed" / f"{host.name}-{etcd_only}"
+        directory.mkdir(parents=True)
+        issued = master_credentials.contents(self.context.cluster, host, self.context.clock.now(), etcd_only=etcd_only)
+        for name, content in issued.items():
+            (directory / name).write_bytes(content)
+        return directory
 
     def _write_inventory(self) -> None:
         cluster = self.context.cluster
