@@ -34,8 +34,8 @@ options:
              elements: str, default: []}
   directories: {description: Directories that the units would make; they go with the files unless something is in them,
                 type: list, elements: str, default: []}
-  private_directories: {description: 'As O(directories), with mode 0700 if new or in O(wipe)', type: list, elements: str,
-                        default: []}
+  private_directories: {description: 'As O(directories), with mode 0700 if new or in O(wipe)', type: list,
+                        elements: str, default: []}
   run: {description: 'Units to enable and start, by default all; the others are only recorded', type: list,
         elements: str}
   pods: {description: 'With absent, whether pods and their packet filter chains are removed too', type: bool,

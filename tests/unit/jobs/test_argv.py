@@ -18,11 +18,11 @@ ACTIONS: dict[str, tuple[dict[str, Any], str]] = {
     ),
     "pool": (
         {"do": "scale", "pool": "web", "to": 6, "partial": True, "timeout": "5m", "force": True},
-        "scale --pool web --to 6 --partial-shrink --partial --timeout 300s --force --cluster prod --yes --output json",
+        "scale --pool web --to 6 --partial --timeout 300s --force --cluster prod --yes --output json",
     ),
     "cloud": (
         {"do": "scale", "pool": "web", "to": 6, "autoscaler": "pin", "rollback": True},
-        "scale --pool web --to 6 --autoscaler pin --rollback --cluster prod --yes --output json",
+        "scale --pool web --to 6 --partial-shrink --autoscaler pin --rollback --cluster prod --yes --output json",
     ),
     "add": (
         {"do": "add-node", "hosts": ["n1", "n2"], "keep_going": True},

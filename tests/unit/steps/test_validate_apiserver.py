@@ -74,11 +74,10 @@ def test_another_encryption_key_is_refused(there: FakeControlPlane) -> None:
 
 
 def test_a_certificate_that_lacks_a_name_is_told_by_that_name(there: FakeControlPlane) -> None:
-    there.context.cluster = there.context.cluster.model_copy(update={"loadbalancers": ()})
     STEP.apply(there.context, [M2])
-    full = FakeControlPlane.host("lb1")
+    full = FakeControlPlane.host("lb3")
     there.context.cluster = there.context.cluster.model_copy(update={"loadbalancers": (full,)})
-    with pytest.raises(StepError, match="m2: its API server does not answer as lb1: Hostname mismatch"):
+    with pytest.raises(StepError, match="m2: its API server does not answer as lb3: Hostname mismatch"):
         STEP.apply(there.context, [M2])
 
 
