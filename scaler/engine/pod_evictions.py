@@ -38,12 +38,14 @@ def check_drain(
 ) -> Forecast:
     """Return the forecast for those of ``names`` that have a Node; raises PreflightError if it has obstacles.
 
-    The pods of ``dead`` nodes are lost already, so nothing is refused. With ``joining`` a node is added before.
+    The pods of ``dead`` nodes are lost already, so no budget holds them and nothing is refused. With ``joining`` a node
+    is added before.
     """
     leaving = {name for name in names if state.node(name)}
     if not leaving:
         return Forecast()
     workload = read_workload(session, state, leaving)
+    workload = replace(workload, budgets=()) if dead else workload
     result = forecast(workload, leaving, drain, joining=joining)
     if not result.fits and len(state.nodes) > _MANY:
         usable = [node for node in state.nodes if node.takes_pods and node.name not in leaving]
