@@ -50,7 +50,7 @@ def test_the_jobs_of_the_example_are_listed_shown_and_due(inventory: Path) -> No
     assert (code, names) == (0, ["night-down", "morning-up", "etcd-snapshot", "certificates", "status"])
     assert all(each["next"] for each in told["data"]["jobs"])
     code, told = scaler(inventory, "job", "show", "night-down")
-    assert told["data"]["command"] == f"scaler scale --workers 2 --cluster {inventory} --yes"
+    assert told["data"]["command"] == f"scaler scale --workers 2 --partial-shrink --cluster {inventory} --yes"
     code, told = scaler(inventory, "job", "next", "--count", "2")
     assert {len(times) for times in told["data"]["times"].values()} == {2}
 
