@@ -121,11 +121,15 @@ def test_a_master_that_cannot_be_emptied_is_put_back_whole(left: Left) -> None:
     cluster.kubectl("apply", "-f", "-", stdin=json.dumps({"apiVersion": "v1", "kind": "List", "items": GUARDED}))
     try:
         cluster.kubectl("wait", "--for=condition=Ready", "pod/guarded", "--timeout=60s")
+        # The plan does not refuse a budget with an owner, which might change it.
+        uid = cluster.kubectl("get", "pod", "guarded", "-o", "jsonpath={.metadata.uid}")
+        owners = [{"apiVersion": "v1", "kind": "Pod", "name": "guarded", "uid": uid}]
+        cluster.kubectl("patch", "pdb", "guarded", "-p", json.dumps({"metadata": {"ownerReferences": owners}}))
         with writing(cluster.where, f"back-{secrets.token_hex(3)}") as written:
             more = ("--allow-even", "--force", "--timeout", "10s")
             code, envelope = cluster.change("remove-master", "m3", *more)
     finally:
-        cluster.kubectl("delete", "pod/guarded", "poddisruptionbudget/guarded", "--grace-period=0", "--force")
+        cluster.kubectl("delete", "poddisruptionbudget/guarded", "pod/guarded", "--grace-period=0", "--force")
     assert (code, envelope["data"]["left"]) == (9, {}), envelope
     assert "PodDisruptionBudget default/guarded" in envelope["error"]["message"], envelope["error"]
     assert not written.told["failures"], written.told
