@@ -28,12 +28,16 @@ settings.load_profile(os.environ.get("SCALER_TEST_EXAMPLES", "same"))
 os.environ["SCALER_OFFLINE"] = "1"
 
 _PROVIDER = re.compile(rf"(?:/test_|\[)({'|'.join(kinds())})(?=[]_.-])")
+# These run scaler_bundle on this machine, where each operation deletes the results of the others.
+_ON_THIS_MACHINE = ("tests/golden/test_bundle_played.py", "tests/golden/test_edited_files.py")
 
 
 class OneProviderEach(LoadScopeScheduling):  # type: ignore[misc]
     """Keeps the tests of one cloud in one process, which makes its server and its API server once; others by file."""
 
     def _split_scope(self, nodeid: str) -> str:
+        if nodeid.startswith(_ON_THIS_MACHINE):
+            return "this machine"
         found = _PROVIDER.search(nodeid)
         return found[1] if found else nodeid.partition("::")[0]
 
