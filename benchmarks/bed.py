@@ -18,8 +18,8 @@ from scaler import assets
 from scaler.app.session import read_cluster
 from scaler.errors import LabError
 from scaler.gateways.kube import Kubectl
-from scaler.gateways.process import run
-from scaler.gateways.store import Binary, cache_dir
+from scaler.gateways.local.process import run
+from scaler.gateways.local.store import Binary, cache_dir
 from scaler.lab import lab
 from scaler.lab.layout import Lab
 from scaler.lab.network import SUBNETS, machine_networks

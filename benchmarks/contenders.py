@@ -19,7 +19,7 @@ from ruamel.yaml import YAML
 from benchmarks.bed import scaler
 from scaler import assets
 from scaler.engine.journal import state_dir
-from scaler.gateways.process import run
+from scaler.gateways.local.process import run
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

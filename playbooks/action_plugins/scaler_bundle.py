@@ -27,10 +27,10 @@ from ansible.utils.display import Display
 from jinja2 import UndefinedError, meta
 
 from scaler.errors import ScalerError
-from scaler.gateways.host_modules import HostModule
+from scaler.gateways.ansible.host_modules import HostModule
+from scaler.gateways.ansible.templates import environment
 from scaler.gateways.inventory.variables import types
-from scaler.gateways.store import cache_dir, read_manifest
-from scaler.gateways.templates import environment
+from scaler.gateways.local.store import cache_dir, read_manifest
 from scaler.model import edited_files, role_values
 
 _KINDS = ("template", "src", "content", "binary", "link")

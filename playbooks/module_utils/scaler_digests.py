@@ -1,1 +1,1 @@
-../../scaler/gateways/digests.py
+../../scaler/gateways/local/digests.py

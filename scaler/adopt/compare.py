@@ -6,16 +6,16 @@ from typing import TYPE_CHECKING
 
 from pydantic import JsonValue
 
+from scaler.install.reference import build, stored
 from scaler.model.base import Value
-from scaler.reference import compare, stored
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
     from scaler.adopt.commands import Command
     from scaler.adopt.model import Variable
+    from scaler.install.reference.worker import Worker
     from scaler.model.inventory import Cluster
-    from scaler.reference.worker import Worker
 
 # The name is the operator's own choice.
 _OWN = {"cluster_name"}
@@ -69,5 +69,5 @@ def of_workers(cluster: Cluster, workers: Sequence[Worker]) -> Iterator[Differen
     if cluster.settings.worker_model:
         model = stored.read(cluster.settings.worker_model)
         for worker in [each for each in workers if each.node.name in model.verified] or workers:
-            for line in compare.differences(model, worker):
+            for line in build.differences(model, worker):
                 yield Difference(what="worker model", inventory=None, cluster=line, source=worker.node.name)

@@ -7,15 +7,15 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.adopt.kubeconfigs import endpoint_of
 from scaler.adopt.model import Variable
-from scaler.drivers import lb_in_place
+from scaler.drivers.lb import in_place
 from scaler.errors import InputError, ScalerError
-from scaler.gateways.addresses import interfaces
-from scaler.gateways.files import write_atomically
+from scaler.gateways.local.files import write_atomically
 from scaler.gateways.ssh import on_each
+from scaler.gateways.ssh.addresses import interfaces
+from scaler.install.reference import master, master_credentials
+from scaler.install.reference.found import find
 from scaler.model.endpoints import is_loopback
 from scaler.pki.alike import key_of
-from scaler.reference import master, master_credentials
-from scaler.reference.found import find
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -41,7 +41,7 @@ def inspect(ssh: Ssh, login: Login, seen: ClusterReading, endpoint: str, named: 
     hosts = {host.name: login.host(host.name, host.address) for host in seen.hosts} | {
         host.name: host for host in named
     }
-    results = on_each(hosts.values(), lambda host: lb_in_place.find(ssh, host, masters))
+    results = on_each(hosts.values(), lambda host: in_place.find(ssh, host, masters))
     files = {name: found[0][1] for name, found in results.items() if found and not isinstance(found, ScalerError)}
     for host in named:
         if host.name not in files:

@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING, Any
 import yaml
 
 from scaler.errors import InputError
-from scaler.gateways.files import replace
 from scaler.gateways.inventory.sources import OWN_FILE
 from scaler.gateways.inventory.yaml_file import Entry, YamlFile
-from scaler.gateways.text import read_utf8
+from scaler.gateways.local.files import replace
+from scaler.gateways.local.text import read_utf8
 from scaler.model.names import ARCHITECTURES
 
 if TYPE_CHECKING:

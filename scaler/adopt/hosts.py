@@ -10,11 +10,11 @@ import paramiko
 from pydantic import TypeAdapter, ValidationError
 
 from scaler.adopt.model import HostFacts, HostReading
-from scaler.components.collect import SetUp
 from scaler.drivers.installer import MARKERS
 from scaler.errors import InputError, PreflightError, ScalerError, UnreachableError
-from scaler.gateways import dns, host_script
-from scaler.gateways.ssh import SSH_PORT, HostKeyError, each, fingerprint, host_key
+from scaler.facts.components.collect import SetUp
+from scaler.gateways import dns
+from scaler.gateways.ssh import SSH_PORT, HostKeyError, each, fingerprint, host_key, host_script
 from scaler.model.base import input_error
 from scaler.model.inventory import Host
 from scaler.model.names import SshHost, canonical, is_address, node_address
@@ -167,10 +167,10 @@ def read(ssh: Ssh, host: Host, wanted: str = "") -> HostReading:
 
     ``wanted`` may have the words ``binaries``, for their digests, and ``administrators``, for their kubeconfigs.
     """
-    own = host_script.script(__package__, "host_script.py").replace("{WANTED}", wanted)
+    own = host_script.script("adopt").replace("{WANTED}", wanted)
     own = own.replace("{MARKERS}", "|".join(MARKERS))
     # One process runs both scripts, and each prints a line.
-    stdin = f"{host_script.script('scaler.components', 'collect_script.py')}\n{own}"
+    stdin = f"{host_script.script('components')}\n{own}"
     result = ssh.run(host, [host.connection.python, "-"], stdin=stdin, timeout=120)
     if result.status != 0:
         why = (result.err.strip().splitlines() or ["no output"])[-1]

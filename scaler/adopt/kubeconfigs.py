@@ -13,7 +13,7 @@ from pydantic import SecretStr
 
 from scaler.adopt.model import Administrator
 from scaler.errors import InputError
-from scaler.gateways.kubeconfig_export import export
+from scaler.gateways.kube.kubeconfig_export import export
 from scaler.pki.certificates import alternative_names
 
 if TYPE_CHECKING:

@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING, Any
 
 from pydantic import Field, JsonValue, SecretStr
 
-from scaler.components.collect import SetUp
-from scaler.components.read import of_unit
+from scaler.facts.components.collect import SetUp
+from scaler.facts.components.read import of_unit
 from scaler.model.base import Value
 from scaler.model.names import ARCHITECTURES
 from scaler.model.network import DAEMONSETS
@@ -16,8 +16,8 @@ from scaler.model.state import ApiObject, Node
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from scaler.components.collect import Unit
-    from scaler.components.model import Component
+    from scaler.facts.components.collect import Unit
+    from scaler.facts.components.model import Component
 
 
 class Binary(Value):

@@ -20,18 +20,17 @@ from scaler.app.inventories import directory_of
 from scaler.drivers.installer.inventory import read as read_inventory
 from scaler.errors import InputError, PreflightError, ScalerError, UnreachableError
 from scaler.gateways import inventory
-from scaler.gateways.addresses import interfaces
-from scaler.gateways.files import new_directory, sha256, write_atomically
 from scaler.gateways.kube import Kubectl
-from scaler.gateways.places import roots
-from scaler.gateways.private import private_directory
+from scaler.gateways.local.files import new_directory, private_directory, sha256, write_atomically
+from scaler.gateways.local.places import roots
+from scaler.gateways.local.store import Binary, cache_dir
 from scaler.gateways.ssh import ParamikoSsh
-from scaler.gateways.store import Binary, cache_dir
+from scaler.gateways.ssh.addresses import interfaces
+from scaler.install.reference import stored as secret_files
 from scaler.model import versions
 from scaler.model.base import input_error
 from scaler.model.endpoints import is_loopback, join_host_port
 from scaler.model.names import ARCHITECTURES, NodeName, canonical, is_address
-from scaler.reference import secret_files, stored
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping
@@ -142,7 +141,11 @@ def refresh(
         found = _read(own.address, cluster.name, private, login, accept, progress, choices)
     cluster = installer.record(cluster, found.variables, progress)
     if choices.reference and found.workers.model:
-        progress(stored.replace(cluster.settings.worker_model or cluster.directory / stored.PLACE, found.workers.model))
+        progress(
+            secret_files.replace(
+                cluster.settings.worker_model or cluster.directory / secret_files.PLACE, found.workers.model
+            )
+        )
     _fetch_keys(cluster, choices, progress)
     different = differences(cluster, found.variables, found.groups, found.commands)
     return cluster, (*different, *of_workers(cluster, found.workers.read))
@@ -183,9 +186,9 @@ def _read(
         progress("building the worker model")
         built = workers.inspect(ssh, login, seen, str(values["pod_cidr"]), choices.reference)
         if built.model:
-            stored.write(directory / stored.PLACE, built.model)
+            secret_files.write(directory / secret_files.PLACE, built.model)
             found += (
-                Variable(name="worker_model", value=stored.PLACE, source=f"the files of {built.model.reference}"),
+                Variable(name="worker_model", value=secret_files.PLACE, source=f"the files of {built.model.reference}"),
             )
         named = _named(ssh, login, seen, choices.loadbalancers, known_hosts, accept)
         login = login.with_targets({host.address: host.connection.address for host in named})

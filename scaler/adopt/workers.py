@@ -7,17 +7,17 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import PreflightError, ScalerError
 from scaler.gateways.ssh import each
-from scaler.reference import worker
-from scaler.reference.build import build
-from scaler.reference.control_plane import of_flags
-from scaler.reference.master import CONTROL_PLANE
+from scaler.install.reference import worker
+from scaler.install.reference.build import build
+from scaler.install.reference.control_plane import of_flags
+from scaler.install.reference.master import CONTROL_PLANE
 
 if TYPE_CHECKING:
     from scaler.adopt.hosts import Login
     from scaler.adopt.model import ClusterReading
     from scaler.gateways.ssh import Ssh
+    from scaler.install.reference.worker import Worker
     from scaler.model.worker_model import ControlPlane, WorkerModel
-    from scaler.reference.worker import Worker
 
 
 class Workers(NamedTuple):

@@ -7,18 +7,17 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from pydantic import ConfigDict
 
-from scaler.app.balancer_files import changes_balancers
+from scaler.app.control_plane.balancer_files import changes_balancers
 from scaler.app.preflight import as_text
-from scaler.checks.preflight import Finding, balancer, firewalld, system
 from scaler.drivers import lb
-from scaler.drivers.lb_on_hosts import KEEPALIVED_FILES, UNIT_FILES
+from scaler.drivers.lb.on_hosts import KEEPALIVED_FILES, UNIT_FILES
 from scaler.errors import PreflightError, ScalerError, UnreachableError
-from scaler.gateways import python
-from scaler.gateways.addresses import interface_of
-from scaler.gateways.host_script import output_of, script
-from scaler.gateways.ssh import on_each
+from scaler.gateways.ssh import host_script, on_each
+from scaler.gateways.ssh.addresses import interface_of
+from scaler.gateways.ssh.host_script import output_of, script
 from scaler.model.facts import SystemFacts
 from scaler.plan.recipes import init
+from scaler.preflight import Finding, balancer, firewalld, system
 
 if TYPE_CHECKING:
     from scaler.gateways.ssh import Ssh
@@ -111,9 +110,9 @@ def _read(ssh: Ssh, host: Host, request: dict[str, object]) -> _Facts:
             _Facts,
             failed="its system cannot be read",
             nonsense="unexpected output about its system",
-            stdin=script("scaler.checks", "system_script.py"),
+            stdin=script("system"),
         )
     except ScalerError as e:
         if not isinstance(e, UnreachableError):
-            python.must_be_usable(ssh, host)
+            host_script.must_be_usable(ssh, host)
         raise

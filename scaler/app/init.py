@@ -6,17 +6,17 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from scaler.app import addresses, preflight
-from scaler.app.control_plane import files_are_here
-from scaler.checks import existing
+from scaler.app.control_plane.addition import files_are_here
 from scaler.drivers import cni
 from scaler.errors import PreflightError, ScalerError, UnreachableError
-from scaler.gateways import manifests, vrrp
-from scaler.gateways.ssh import on_each
+from scaler.facts import existing
+from scaler.gateways.kube import manifests
+from scaler.gateways.ssh import on_each, vrrp
 from scaler.model.state import NO_CLUSTER
 from scaler.plan.recipes import init
-from scaler.steps import cluster_ca
 from scaler.steps.base import binaries_for, etcd_binaries, master_binaries, worker_binaries
-from scaler.steps.join_kubelets import JOIN_SECONDS
+from scaler.steps.cluster import pki as cluster_ca
+from scaler.steps.workers.join_kubelets import JOIN_SECONDS
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection

@@ -9,10 +9,11 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from scaler.errors import InputError
-from scaler.gateways import cloud_inventory, places
+from scaler.gateways.inventory import cloud_inventory
+from scaler.gateways.local import places
 
 if TYPE_CHECKING:
-    from scaler.model.cloud_cluster import CloudCluster
+    from scaler.model.clouds import CloudCluster
     from scaler.model.inventory import Cluster
 
 

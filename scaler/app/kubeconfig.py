@@ -7,13 +7,14 @@ from typing import TYPE_CHECKING
 import yaml
 
 from scaler.errors import InputError
-from scaler.gateways import files, kubeconfig, kubeconfig_export
-from scaler.model.cloud_cluster import CloudCluster
+from scaler.gateways.kube import kubeconfig, kubeconfig_export
+from scaler.gateways.local import files
+from scaler.model.clouds import CloudCluster
 
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from scaler.gateways.kubeconfig_export import Exported
+    from scaler.gateways.kube.kubeconfig_export import Exported
     from scaler.model.inventory import Cluster
 
 

@@ -14,8 +14,8 @@ from scaler.errors import PreflightError, ScalerError, UnreachableError
 from scaler.gateways.ssh import HostKeyError, LoginError, SudoError, on_each
 from scaler.model.names import is_address
 from scaler.plan.plan import Seen
-from scaler.steps import detach_host
 from scaler.steps.host_identity import not_ours, read_identity
+from scaler.steps.workers import detach_host
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence

@@ -7,15 +7,15 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler import assets
-from scaler.checks import running
 from scaler.drivers import cni
 from scaler.drivers.cni import Clients
 from scaler.errors import GuardError, ScalerError
-from scaler.gateways.threads import Threads
+from scaler.facts import running
+from scaler.gateways.parallel import Threads
 from scaler.model import proxy as proxies
 from scaler.model.network import Network
 from scaler.model.proxy import ExistingProxy as LivingProxy
-from scaler.plan import plan as plans
+from scaler.plan import plan
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
@@ -37,10 +37,10 @@ class NetworkSnapshot(NamedTuple):
     proxy: LivingProxy = LivingProxy()
 
     @property
-    def existing_nodes(self) -> plans.ExistingNodes:
+    def existing_nodes(self) -> plan.ExistingNodes:
         """Return the settings that a plan takes from the existing nodes."""
         follows = {"kube_proxy_mode": self.proxy.mode, "kube_proxy_ipvs_scheduler": self.proxy.scheduler}
-        return plans.ExistingNodes(follows={k: v for k, v in follows.items() if v}, works=self.network.works)
+        return plan.ExistingNodes(follows={k: v for k, v in follows.items() if v}, works=self.network.works)
 
     @property
     def warnings(self) -> tuple[str, ...]:

@@ -6,25 +6,43 @@ import hashlib
 from contextlib import suppress
 from typing import TYPE_CHECKING, Literal
 
+from scaler import preflight
 from scaler.app import addresses
 from scaler.app.networks import NetworkSnapshot
-from scaler.checks import preflight, probe
-from scaler.checks.preflight import Finding, Subject
 from scaler.errors import PreflightError, ScalerError
-from scaler.gateways.elf import glibc_needed
+from scaler.gateways.local.elf import glibc_needed
 from scaler.gateways.ssh import on_each
+from scaler.install.reference import binaries
 from scaler.model import versions
-from scaler.reference import binaries
-from scaler.steps import cluster_ca
+from scaler.model.names import ARCHITECTURES
+from scaler.preflight import Finding, Subject, probe
 from scaler.steps.base import worker_binaries
+from scaler.steps.cluster import pki as cluster_ca
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Iterator, Mapping, Sequence
 
     from scaler.app.session import Session
+    from scaler.gateways.ssh import Ssh
     from scaler.model.inventory import Host
     from scaler.model.state import ClusterState
-    from scaler.model.worker_model import WorkerModel
+    from scaler.model.worker_model import Program, WorkerModel
+
+
+def findings(ssh: Ssh, hosts: Sequence[Host], programs: Mapping[str, Program], source: str) -> Iterator[Finding]:
+    """Yield a finding for each host of another architecture than the copies of the ``programs`` of ``source``."""
+    wanted = binaries.architecture(programs)
+    answers = on_each(hosts if wanted else (), lambda host: ssh.run(host, ["uname", "-m"], timeout=20).out.strip())
+    for name, machine in answers.items():
+        # Preflight reports a host that does not answer.
+        if not isinstance(machine, ScalerError) and (found := ARCHITECTURES.get(machine, machine)) != wanted:
+            yield Finding(
+                check="system",
+                host=name,
+                message=f"is {found}, but it would get the programs of {source}, which are for {wanted}",
+                remedy=f"use an {wanted} host, or a reference that is {found}",
+            )
+
 
 # Checks whose findings are ignored on a host that already runs components of the cluster.
 RUNNING = frozenset(

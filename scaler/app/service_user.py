@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from scaler.engine.journal import STATE_VARIABLE, state_dir
 from scaler.errors import InputError
-from scaler.gateways import units
-from scaler.gateways.places import CACHE_VARIABLE, cache_dir
+from scaler.gateways.local import units
+from scaler.gateways.local.places import CACHE_VARIABLE, cache_dir
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence

@@ -9,7 +9,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from scaler.app import addresses, balancer_files, host_checks
+from scaler.app import addresses, host_checks
+from scaler.app.control_plane import balancer_files
 from scaler.app.inventories import argument, place_of, read_managed
 from scaler.cloud import session as cloud_session
 from scaler.cloud.session import CloudSession
@@ -19,19 +20,19 @@ from scaler.engine.lease import StalePlanError
 from scaler.engine.lock import locked
 from scaler.engine.runner import Runner, new_run_id
 from scaler.errors import InputError, NotOfferedError, ScalerError
-from scaler.gateways import inventory, kubeconfig, tls
+from scaler.gateways import inventory, tls
+from scaler.gateways.ansible.playbooks import RunnerPlaybooks
 from scaler.gateways.clock import SystemClock
 from scaler.gateways.etcd import Etcdctl
-from scaler.gateways.kube import Kubectl
-from scaler.gateways.playbooks import RunnerPlaybooks
-from scaler.gateways.private import private_directory
+from scaler.gateways.kube import Kubectl, kubeconfig
+from scaler.gateways.local.files import private_directory
+from scaler.gateways.local.store import Store, cache_dir
 from scaler.gateways.routes import Routes
 from scaler.gateways.ssh import ParamikoSsh, RetryingSsh
-from scaler.gateways.store import Store, cache_dir
-from scaler.model.cloud_cluster import CloudCluster
+from scaler.model.clouds import CloudCluster
 from scaler.plan.plan import Plan
-from scaler.steps import remove_from_inventory, write_inventory
 from scaler.steps.base import StepContext, kubectl_binary
+from scaler.steps.cluster import inventory as remove_from_inventory
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -39,9 +40,9 @@ if TYPE_CHECKING:
     from scaler.engine.events import Observer
     from scaler.engine.run import Outcome
     from scaler.gateways.etcd import Etcd
+    from scaler.install.reference.master_bundle import Reference
     from scaler.model.inventory import Cluster, Host
     from scaler.plan.plan import AnyPlan
-    from scaler.reference.master_bundle import Reference
 
 
 @dataclass
@@ -177,8 +178,8 @@ class Session(Runner):
         if isinstance(plan, Plan):
             _must_be_current(self.cluster)
             addresses.must_be_known(addresses.needed_by(plan, self.cluster))
-            remove_from_inventory.must_be_possible(plan, self.cluster)
-            write_inventory.must_be_possible(plan, self.cluster)
+            remove_from_inventory.check_removals(plan, self.cluster)
+            remove_from_inventory.check_additions(plan, self.cluster)
             edited = host_checks.must_pass(self.ssh, self.cluster, plan, self.checked)
             balancer_files.must_be_kept(self, plan, edited)
 

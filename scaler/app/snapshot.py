@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from scaler.engine.journal import state_dir
 from scaler.engine.runner import new_run_id
 from scaler.errors import InputError, StepError
-from scaler.gateways.files import sha256
+from scaler.gateways.local.files import sha256
 
 if TYPE_CHECKING:
     from collections.abc import Callable

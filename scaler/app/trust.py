@@ -9,7 +9,7 @@ import paramiko
 from paramiko.hostkeys import HostKeyEntry, InvalidHostKey
 
 from scaler.errors import InputError, IntegrityError, PartialError, ScalerError, UnreachableError
-from scaler.gateways.files import write_atomically
+from scaler.gateways.local.files import write_atomically
 from scaler.gateways.ssh import SSH_PORT, ParamikoSsh, each, fingerprint, host_key
 from scaler.model import logins
 from scaler.model.endpoints import split_host_port

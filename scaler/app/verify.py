@@ -21,7 +21,7 @@ from scaler.engine.interrupts import Interrupts
 from scaler.engine.runner import new_run_id
 from scaler.errors import InputError, PreflightError, ScalerError
 from scaler.gateways.kube import KubeError, nodes
-from scaler.gateways.process import alive
+from scaler.gateways.local.process import alive
 from scaler.model.base import Value
 from scaler.model.verification import NodeResult, Result
 from scaler.model.verify_pods import NAMESPACE_PREFIX, RUN_LABEL, VerifyPods

@@ -6,7 +6,7 @@ import ipaddress
 from typing import TYPE_CHECKING
 
 from scaler.errors import InputError
-from scaler.gateways.files import write_atomically
+from scaler.gateways.local.files import write_atomically
 from scaler.pki.certificates import CLIENT, SERVER, Pair, Subject, check_ca, issue, new_ca
 
 if TYPE_CHECKING:

@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING, NamedTuple
 from scaler.app.service_user import who
 from scaler.autoscaler.server import must_have_pools
 from scaler.errors import InputError
-from scaler.gateways import scaler_process, units
-from scaler.gateways.process import run
-from scaler.gateways.templates import render
+from scaler.gateways.ansible.templates import render
+from scaler.gateways.local import scaler_process, units
+from scaler.gateways.local.process import run
 from scaler.pki.names import carried
 
 if TYPE_CHECKING:

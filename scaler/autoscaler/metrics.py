@@ -1,23 +1,26 @@
-"""Metrics and health checks of the provider for the Cluster Autoscaler."""
+"""Serve the metrics and health checks of the provider for the Cluster Autoscaler over HTTP."""
 
 from __future__ import annotations
 
+import socket
 import threading
 from collections import Counter, defaultdict
-from typing import TYPE_CHECKING
+from contextlib import contextmanager
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.autoscaler import node_groups
-from scaler.autoscaler.http_server import Page
-from scaler.errors import ScalerError
-from scaler.gateways.prometheus import Metrics
+from scaler.errors import InputError, ScalerError
+from scaler.gateways.local.prometheus import Metrics
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterator, Mapping
 
     from scaler.autoscaler.externalgrpc.server import Call
     from scaler.autoscaler.groups import Groups
     from scaler.autoscaler.model import Snapshot, State
     from scaler.autoscaler.worker import Worker
+
 
 Labels = tuple[tuple[str, str], ...]
 Sample = tuple[Labels, float]
@@ -119,3 +122,49 @@ def _seen(snapshot: Snapshot, state: State) -> dict[str, list[Sample]]:
     found["run_going"] = [((), float(state.batch is not None))]
     found["seen_timestamp_seconds"] = [((), snapshot.at.timestamp())]
     return found
+
+
+class Page(NamedTuple):
+    """The response of a page: its HTTP status and its text."""
+
+    status: int
+    text: str
+
+
+@contextmanager
+def shown(host: str, port: int, pages: Mapping[str, Callable[[], Page]]) -> Iterator[int]:
+    """Serve ``pages`` at ``host``, each generated on request. Yield the port, which is a free one if ``port`` is 0."""
+
+    class Handler(BaseHTTPRequestHandler):
+        timeout = 10
+
+        def do_GET(self) -> None:
+            made = pages.get(self.path.partition("?")[0])
+            page = made() if made else Page(404, "not found\n")
+            body = page.text.encode()
+            self.send_response(page.status)
+            self.send_header("Content-Type", "text/plain; version=0.0.4; charset=utf-8")
+            self.send_header("Content-Length", str(len(body)))
+            self.end_headers()
+            self.wfile.write(body)
+
+        def log_message(self, format: str, *args: object) -> None:  # noqa: A002 - the name is http.server's
+            """Log nothing: a request every few seconds would fill the log."""
+            del format, args
+
+    class Server(ThreadingHTTPServer):
+        daemon_threads = True
+        address_family = socket.AF_INET6 if ":" in host else socket.AF_INET
+
+    try:
+        server = Server((host, port), Handler)
+    except OSError as e:
+        raise InputError(f"{host}:{port} cannot be listened on: {e.strerror}") from e
+    thread = threading.Thread(target=server.serve_forever, daemon=True)
+    thread.start()
+    try:
+        yield server.server_address[1]
+    finally:
+        server.shutdown()
+        server.server_close()
+        thread.join()

@@ -11,7 +11,7 @@ from scaler.autoscaler import node_groups
 from scaler.autoscaler.model import Snapshot
 from scaler.gateways import kube
 from scaler.gateways.kube import Kubectl
-from scaler.gateways.places import cache_dir
+from scaler.gateways.local.places import cache_dir
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

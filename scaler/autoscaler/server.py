@@ -3,20 +3,21 @@
 from __future__ import annotations
 
 import ipaddress
+import os
 import signal
+import socket
 import threading
 from contextlib import ExitStack
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.autoscaler.groups import Groups
-from scaler.autoscaler.http_server import shown
+from scaler.autoscaler.metrics import shown
 from scaler.autoscaler.poller import Poller
-from scaler.autoscaler.sd_notify import notify
 from scaler.autoscaler.state_file import StateFile, only_server
 from scaler.autoscaler.worker import Clients, Drain, Worker
 from scaler.errors import InputError, ScalerError
 from scaler.gateways.clock import SystemClock
-from scaler.gateways.scaler_process import ScalerProcess
+from scaler.gateways.local.scaler_process import ScalerProcess
 from scaler.model.endpoints import join_host_port
 
 if TYPE_CHECKING:
@@ -26,6 +27,22 @@ if TYPE_CHECKING:
 
     from scaler.autoscaler.externalgrpc.server import Certificates
     from scaler.model.inventory import Cluster
+
+
+VARIABLE = "NOTIFY_SOCKET"
+
+
+def notify(message: str) -> bool:
+    """Send ``message``, like READY=1. Return False if there is no socket."""
+    path = os.environ.get(VARIABLE, "")
+    if not path:
+        return False
+    # A path that begins with @ is in the abstract namespace.
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_CLOEXEC) as client:
+        client.connect("\0" + path[1:] if path.startswith("@") else path)
+        client.sendall(message.encode())
+    return True
+
 
 LISTEN = "127.0.0.1:8086"
 _LOOK_SECONDS = 1.0

@@ -13,7 +13,7 @@ from pydantic import ValidationError
 from scaler.autoscaler.model import State
 from scaler.engine.journal import state_dir, writable
 from scaler.errors import InputError, LockedError, ScalerError
-from scaler.gateways.files import write_atomically
+from scaler.gateways.local.files import write_atomically
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from scaler.autoscaler.groups import Groups
     from scaler.autoscaler.model import Batch, Snapshot
     from scaler.gateways.clock import Clock
-    from scaler.gateways.scaler_process import CommandResult, Process
+    from scaler.gateways.local.scaler_process import CommandResult, Process
 
 _IDLE_SECONDS = 10.0
 _BUSY_SECONDS = 2.0

@@ -41,8 +41,8 @@ def add_etcd(
 
     Exit code 0: all hosts are members. 4: a host failed preflight. 5: the change is unsafe. 9: a step failed.
     """
-    from scaler.app import add_etcd as use_case
-    from scaler.app.add_node import choose
+    from scaler.app.control_plane import add as use_case
+    from scaler.app.workers.add import choose
 
     with reporting("add-etcd", output) as report:
         new = host_by_address(hosts, name=name, user=user, port=port, key=key, node_ip=node_ip)
@@ -52,7 +52,7 @@ def add_etcd(
                 known = read(report, cluster)
                 chosen = choose(known, hosts, new, to_be="etcd member")
                 with on_hosts(report, known, doing) as session:
-                    wanted = use_case.prepare(session, chosen, allow_even=allow_even, progress=report.say)
+                    wanted = use_case.plan_members(session, chosen, allow_even=allow_even, progress=report.say)
                     carry_out(report, session, wanted, plan=plan, yes=yes)
 
 

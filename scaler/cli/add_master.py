@@ -61,8 +61,8 @@ def add_master(
             )
             return
         # Code that connects to hosts is only imported if the cluster has hosts of its own.
-        from scaler.app import add_master as use_case
-        from scaler.app.add_node import choose
+        from scaler.app.control_plane import add as use_case
+        from scaler.app.workers.add import choose
 
         new = host_by_address(hosts, name=name, user=user, port=port, key=key, node_ip=node_ip)
         doing = f"add-master {new.name if new else ' '.join(hosts)}"
@@ -71,7 +71,7 @@ def add_master(
                 known = read(report, cluster)
                 chosen = choose(known, hosts, new, to_be="master")
                 with on_hosts(report, known, doing) as session:
-                    wanted = use_case.prepare(session, chosen, allow_even=allow_even, progress=report.say)
+                    wanted = use_case.plan_masters(session, chosen, allow_even=allow_even, progress=report.say)
                     carry_out(report, session, wanted, plan=plan, yes=yes)
 
 

@@ -29,7 +29,7 @@ from scaler.errors import InputError
 if TYPE_CHECKING:
     from scaler.cli.output.report import Report
     from scaler.cloud.scale import How
-    from scaler.model.cloud_cluster import CloudCluster
+    from scaler.model.clouds import CloudCluster
 
 _EPILOG = """Examples:
 
@@ -91,7 +91,7 @@ def add_node(
                 hint="scaler add-node HOST; or take any host on standby: scaler scale --workers +1",
             )
         # Code that connects to hosts is only imported if the cluster has hosts of its own.
-        from scaler.app import add_node as use_case
+        from scaler.app.workers import add as use_case
         from scaler.cli.host_argument import host_by_address
 
         new = host_by_address(hosts, name=name, user=user, port=port, key=key, node_ip=node_ip)

@@ -17,7 +17,7 @@ from scaler.errors import InputError, all_mistakes
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from scaler.model.cloud_cluster import CloudCluster
+    from scaler.model.clouds import CloudCluster
     from scaler.model.inventory import Cluster as SelfManaged
 
 commands = typer.Typer(
@@ -152,7 +152,7 @@ def _prompt_for_endpoint() -> dict[str, object]:
 
 def _variables(words: list[str]) -> dict[str, object]:
     """Return the variables of --set: lists, maps, integers and booleans as in YAML, everything else as text."""
-    from scaler.gateways import safe_yaml
+    from scaler.gateways.local import safe_yaml
     from scaler.lab.inventory import variables
 
     found = dict[str, object]()
@@ -174,8 +174,7 @@ def _versions(known: Mapping[str, object], *, dns: bool) -> dict[str, object]:
     """Return the versions of all components: the ``known`` ones, and others that match them; with ``dns``, CoreDNS."""
     from scaler.lab.components.versions import choose
     from scaler.lab.inventory import VARIABLES
-    from scaler.model.version_facts import facts
-    from scaler.model.versions import newest_row
+    from scaler.model.versions import facts, newest_row
 
     given = {name: str(known[variable]) for name, variable in VARIABLES.items() if variable in known}
     kubernetes = choose({name: version for name, version in given.items() if name == "kubernetes"})["kubernetes"]
@@ -257,7 +256,7 @@ def digests(cluster: Cluster, plan: PlanOnly = False, yes: Yes = False, output: 
     with reporting("inventory digests", output) as report:
         from scaler.app.inventory import digests as use_case
         from scaler.app.session import read_cluster
-        from scaler.gateways import releases
+        from scaler.gateways.local import releases
 
         known = read_cluster(cluster)
         wanted = use_case.missing(known)

@@ -13,7 +13,7 @@ from scaler.cli.options import Cluster, Format, PlanOnly
 from scaler.cli.output.report import Output, reporting
 
 if TYPE_CHECKING:
-    from scaler.gateways.units import Manager
+    from scaler.gateways.local.units import Manager
 
 Name = Annotated[str, typer.Argument(metavar="NAME", help="Name of the job in jobs.yaml.", autocompletion=names.jobs)]
 OneOrAll = Annotated[
@@ -89,7 +89,7 @@ def run(
     with reporting("job run", output) as report:
         from scaler.cli.output import jobs_view
         from scaler.gateways.clock import SystemClock
-        from scaler.gateways.scaler_process import Commands
+        from scaler.gateways.local.scaler_process import Commands
         from scaler.jobs import service
 
         known = service.read(cluster)
@@ -204,7 +204,7 @@ def uninstall(
     with reporting("job uninstall", output) as report:
         from scaler.app.session import read_any
         from scaler.cli.output import jobs_view
-        from scaler.gateways import units
+        from scaler.gateways.local import units
         from scaler.jobs import install as job_install
 
         known = read_any(cluster).name
@@ -217,7 +217,7 @@ def uninstall(
 
 def _where(directory: Path | None, *, user: bool) -> tuple[Path, Manager | None]:
     """Return the directory of the units, and the systemd that runs them; None if they are only written."""
-    from scaler.gateways import units
+    from scaler.gateways.local import units
 
     if directory:
         return directory.absolute(), None

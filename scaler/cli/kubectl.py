@@ -15,8 +15,7 @@ def kubectl(context: typer.Context, cluster: Cluster) -> None:
     with reporting("kubectl", Output.text):
         from scaler.app.kubeconfig import path_of
         from scaler.app.session import any_kubectl_of, read_any
-        from scaler.gateways import kubeconfig
-        from scaler.gateways.kube import WITHOUT_PROXY
+        from scaler.gateways.kube import WITHOUT_PROXY, kubeconfig
 
         known = read_any(cluster)
         path = path_of(known)

@@ -142,7 +142,7 @@ def up(
     """
     with reporting("lab up", output) as report:
         from scaler.errors import InputError
-        from scaler.gateways.store import cache_dir
+        from scaler.gateways.local.store import cache_dir
         from scaler.lab import inventory, lab, pythons, roles
         from scaler.lab.components import store as filled
         from scaler.lab.layout import Lab

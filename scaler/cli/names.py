@@ -85,7 +85,7 @@ def _names(ctx: typer.Context, find: Callable[[Path], Iterable[str]]) -> list[st
 
 
 def _inventories() -> dict[str, Path]:
-    """Return the inventory of each cluster, from the directories in which ``scaler.gateways.places`` finds them."""
+    """Return the inventory of each cluster, from the directories in which ``places`` finds them."""
     roots = [Path(root) for root in os.environ.get("SCALER_INVENTORIES", "").split(os.pathsep) if root]
     found = _labs()
     for root in (Path("inventories"), *reversed(roots)):
@@ -125,7 +125,7 @@ def _runs(directory: Path) -> Iterable[str]:
 
 
 def _read(path: Path) -> dict[str, Any]:
-    from scaler.gateways import safe_yaml, text
+    from scaler.gateways.local import safe_yaml, text
 
     class Loader(safe_yaml.Loader):
         """Reads values with a tag, like ``!vault``, as nothing."""

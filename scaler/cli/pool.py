@@ -80,8 +80,8 @@ def show(pool: Pool, cluster: Cluster, output: Format = Output.text) -> None:
 
 
 def _list_machines(report: Report, cluster: str) -> None:
-    from scaler.app import machine_pools
     from scaler.app.session import opened, read_cluster
+    from scaler.app.status import pools as machine_pools
     from scaler.cli.output import machine_pools_view
 
     with opened(read_cluster(cluster)) as session:
@@ -91,8 +91,8 @@ def _list_machines(report: Report, cluster: str) -> None:
 
 
 def _show_machines(report: Report, cluster: str, name: str) -> None:
-    from scaler.app import machine_pools
     from scaler.app.session import opened, read_cluster
+    from scaler.app.status import pools as machine_pools
     from scaler.cli.output import machine_pools_view
 
     with opened(read_cluster(cluster)) as session:

@@ -44,7 +44,7 @@ def prefetch(
     Exit code 0: all hosts have them. 2: some do. 4: no host could be reached.
     """
     with reporting("prefetch", output) as report:
-        from scaler.app import prefetch as use_case
+        from scaler.app.workers import prefetch as use_case
         from scaler.cli.output import outcome as ending
 
         for attempt in attempts(report):

@@ -31,12 +31,12 @@ def remove_etcd(
 
     Exit code 0: all are removed. 4: a check failed, nothing was changed. 5: the change is unsafe. 9: a step failed.
     """
-    from scaler.app import remove_etcd as use_case
+    from scaler.app.control_plane import remove as use_case
 
     with reporting("remove-etcd", output) as report:
         for attempt in attempts(report):
             with attempt, on_hosts(report, read(report, cluster), f"remove-etcd {' '.join(nodes)}") as session:
-                wanted = use_case.prepare(session, nodes, allow_even=allow_even, dead=dead, progress=report.say)
+                wanted = use_case.plan_members(session, nodes, allow_even=allow_even, dead=dead, progress=report.say)
                 carry_out(report, session, wanted, plan=plan, yes=yes)
 
 

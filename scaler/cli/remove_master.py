@@ -54,7 +54,7 @@ def remove_master(
 
     Exit code 0: all are removed. 4: a check failed, nothing was changed. 5: the change is unsafe. 9: a step failed.
     """
-    from scaler.app import remove_master as use_case
+    from scaler.app.control_plane import remove as use_case
 
     with reporting("remove-master", output) as report:
         drain = drain_of(
@@ -67,7 +67,7 @@ def remove_master(
         )
         for attempt in attempts(report):
             with attempt, on_hosts(report, read(report, cluster), f"remove-master {' '.join(nodes)}") as session:
-                wanted = use_case.prepare(
+                wanted = use_case.plan_masters(
                     session, nodes, drain=drain, allow_even=allow_even, dead=dead, progress=report.say
                 )
                 carry_out(report, session, wanted, plan=plan, yes=yes)

@@ -110,7 +110,7 @@ def remove_node(
             )
             return
         # Code that connects to hosts is only imported if the cluster has hosts of its own.
-        from scaler.app import remove_node as use_case
+        from scaler.app.workers import remove as use_case
 
         for attempt in attempts(report):
             with attempt, on_hosts(report, read(report, cluster), f"remove-node {' '.join(nodes)}") as session:

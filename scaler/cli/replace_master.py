@@ -69,8 +69,8 @@ def replace_master(
 
     Exit code 0: done. 4: a host failed preflight. 5: the change is unsafe. 9: a step failed.
     """
-    from scaler.app import replace_master as use_case
-    from scaler.app.add_node import choose
+    from scaler.app.control_plane import replace as use_case
+    from scaler.app.workers.add import choose
 
     with reporting("replace-master", output) as report:
         drain = drain_of(

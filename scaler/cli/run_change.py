@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from scaler.engine.events import Observer
     from scaler.engine.run import Outcome
     from scaler.engine.runner import Runner
-    from scaler.model.cloud_cluster import CloudCluster
+    from scaler.model.clouds import CloudCluster
     from scaler.model.inventory import Cluster
     from scaler.plan.plan import AnyPlan, Plan
     from scaler.plan.pool_plan import PoolPlan
@@ -112,7 +112,7 @@ def managed(cluster: str) -> CloudCluster:
 
 def warn_of_unfinished(report: Report, cluster: str) -> None:
     """Warn of an incomplete earlier run; no reason to refuse, since every command reads the cluster's state."""
-    from scaler.app.runs import warning
+    from scaler.app.runs.resume import warning
 
     if incomplete := warning(cluster):
         report.say(f"warning: {incomplete}")

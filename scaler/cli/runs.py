@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from scaler.engine import history
     from scaler.engine.run import Outcome
     from scaler.engine.runner import Runner
-    from scaler.model.cloud_cluster import CloudCluster
+    from scaler.model.clouds import CloudCluster
     from scaler.plan.plan import AnyPlan
 
 P = TypeVar("P", bound="AnyPlan")
@@ -112,10 +112,10 @@ def resume(
     original command.
     """
     with reporting("runs resume", output) as report:
-        from scaler.app import runs as use_case
+        from scaler.app.runs import resume as use_case
         from scaler.app.session import changing, read_any
         from scaler.cli.output import outcome as ending
-        from scaler.model.cloud_cluster import CloudCluster
+        from scaler.model.clouds import CloudCluster
 
         for attempt in attempts(report):
             with attempt:
@@ -152,7 +152,7 @@ def _resume_run(
     yes: bool,
 ) -> tuple[P, Outcome | None]:
     """Plan what is missing of a run with ``inspect``, confirm it, and do it as a new run; return both."""
-    from scaler.app import runs as use_case
+    from scaler.app.runs import resume as use_case
     from scaler.engine import history
 
     all_runs = history.runs(session.name)
@@ -192,7 +192,7 @@ def rollback(
     Exit code 0: everything is rolled back. 2: some hosts are not. 9: none is.
     """
     with reporting("runs rollback", output) as report:
-        from scaler.app import rollback as use_case
+        from scaler.app.runs import rollback as use_case
         from scaler.app.session import changing, read_cluster
         from scaler.cli.output import runs_view
         from scaler.engine import history

@@ -31,7 +31,7 @@ from scaler.errors import InputError
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from scaler.app.scale_workers import How
+    from scaler.app.workers.scale import How
     from scaler.cli.output.report import Report
 
 _EPILOG = """Examples:
@@ -92,8 +92,8 @@ def scale(
     too few nodes can be drained. 5: outside the limits, or autoscaled. 15 to 21: errors of the cloud.
     """
     with reporting("scale", output) as report:
-        from scaler.app import scale_workers as of_hosts
         from scaler.app.inventories import read_managed
+        from scaler.app.workers import scale as use_case
         from scaler.cloud import scale as of_clouds
 
         drain = drain_of(
@@ -109,7 +109,7 @@ def scale(
             clouds = {"--autoscaler": autoscaler, "--rollback": rollback, "--verify": verify}
             _refuse({**clouds, "--provider-picks": provider_picks}, f"{cluster} is a binary cluster")
             _has_one_size(pool, to, workers)
-            how = of_hosts.How(partial, drain, max_unavailable, partial_shrink or partial)
+            how = use_case.How(partial, drain, max_unavailable, partial_shrink or partial)
             _hosts(report, cluster, pool or None, to or workers, how, plan=plan, yes=yes)
             return
         _refuse({"--workers": workers, "--partial": partial}, f"cluster {known.name} is of kind {known.settings.kind}")
@@ -144,7 +144,7 @@ def _has_one_size(pool: str, to: str, workers: str) -> None:
 
 
 def _hosts(report: Report, cluster: str, pool: str | None, size: str, how: How, *, plan: bool, yes: bool) -> None:
-    from scaler.app import scale_workers as use_case
+    from scaler.app.workers import scale as use_case
     from scaler.cli.output import sizing
 
     for attempt in attempts(report):

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from scaler.errors import ScalerError
     from scaler.gateways.clock import Clock
     from scaler.model.base import Value
-    from scaler.model.cloud_cluster import CloudCluster
+    from scaler.model.clouds import CloudCluster
     from scaler.plan.health import Problem
 
 _EPILOG = """Examples:
@@ -92,9 +92,8 @@ def status(
 def _pools(known: CloudCluster) -> Iterator[_Source]:
     """Connect to a managed cluster."""
     from scaler.cli.output.pool_outcome import view
-    from scaler.cloud.health import problems
     from scaler.cloud.session import CloudSession
-    from scaler.cloud.status import collect, error
+    from scaler.cloud.status import collect, error, problems
 
     session = CloudSession(known)
 

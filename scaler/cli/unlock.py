@@ -31,7 +31,7 @@ def unlock(
     A lease that is still renewed is never released. An expired one is watched for its whole duration first.
     """
     with reporting("unlock", output) as report:
-        from scaler.app import unlock as use_case
+        from scaler.app.runs import unlock as use_case
         from scaler.app.session import any_opened, read_any
         from scaler.engine.journal import state_dir
         from scaler.engine.lock import locked

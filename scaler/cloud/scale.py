@@ -11,8 +11,7 @@ from scaler.engine.pod_evictions import read_workload
 from scaler.errors import GuardError, InputError
 from scaler.gateways.kube import labelled
 from scaler.plan import zones
-from scaler.plan.node_choice.choose import Candidate, Rules, choose
-from scaler.plan.node_choice.result import sized
+from scaler.plan.node_choice.choose import Candidate, Rules, choose, sized
 from scaler.plan.plan import Drain
 from scaler.plan.pool_plan import Verify
 from scaler.plan.standby import Sizing

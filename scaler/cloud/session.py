@@ -18,12 +18,12 @@ from scaler.engine.runner import Runner
 from scaler.errors import InputError, NotOfferedError
 from scaler.gateways.clock import SystemClock
 from scaler.gateways.kube import Kubectl
-from scaler.gateways.places import cache_dir
+from scaler.gateways.local.places import cache_dir
 from scaler.plan.pool_plan import PoolPlan
 
 if TYPE_CHECKING:
     from scaler.cloud.providers import Cloud, Offer
-    from scaler.model.cloud_cluster import CloudCluster
+    from scaler.model.clouds import CloudCluster
     from scaler.model.pools import Pool
     from scaler.plan.plan import AnyPlan
 

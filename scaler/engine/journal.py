@@ -14,8 +14,8 @@ import platformdirs
 
 from scaler.engine.events import Event
 from scaler.errors import InputError, ScalerError
-from scaler.gateways.files import fsync_directory
-from scaler.gateways.scaler_process import JOB_VARIABLE
+from scaler.gateways.local.files import fsync_directory
+from scaler.gateways.local.scaler_process import JOB_VARIABLE
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -11,15 +11,15 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 from scaler.errors import LockedError, ScalerError, UnreachableError
-from scaler.gateways import lease
-from scaler.gateways.lease import LeaseChangedError
+from scaler.gateways.kube import lease
+from scaler.gateways.kube.lease import LeaseChangedError
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
     from scaler.gateways.clock import Clock
     from scaler.gateways.kube import Kube
-    from scaler.gateways.lease import Held
+    from scaler.gateways.kube.lease import Held
     from scaler.model.holder import Holder
 
 # Renewals per lease duration: every 10 s for 60 s, so five renewals in a row may fail.

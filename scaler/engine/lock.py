@@ -15,9 +15,9 @@ from pydantic import ValidationError
 
 from scaler.engine.journal import state_dir, writable
 from scaler.errors import InputError, LockedError
-from scaler.gateways import orphans
-from scaler.gateways.files import write_atomically
-from scaler.gateways.process import alive
+from scaler.gateways.ansible import orphans
+from scaler.gateways.local.files import write_atomically
+from scaler.gateways.local.process import alive
 from scaler.model.holder import Holder
 
 if TYPE_CHECKING:

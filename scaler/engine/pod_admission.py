@@ -12,9 +12,9 @@ from scaler.plan.plan import Plan
 from scaler.plan.pool_plan import PoolPlan
 from scaler.plan.recipes.remove_node import CHECK
 from scaler.verify import trial
+from scaler.verify.admission import RefusedError
 from scaler.verify.manifests import CORDON
 from scaler.verify.namespace import NotAllowedError, ScratchNamespace
-from scaler.verify.refusals import RefusedError
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from scaler.gateways import pods
+from scaler.gateways.kube import pods
 from scaler.plan.drain import obstacles
 from scaler.plan.drain.forecast import Forecast, forecast
 

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from scaler.engine.chains import Chains
 from scaler.engine.history import History
 from scaler.errors import ScalerError
-from scaler.gateways.files import fsync_directory
+from scaler.gateways.local.files import fsync_directory
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

@@ -15,8 +15,8 @@ from scaler.engine.journal import Journal, journalled
 from scaler.engine.lease import Lease, held
 from scaler.engine.run import Engine, Outcome
 from scaler.errors import ScalerError
-from scaler.gateways import lease as leases
-from scaler.gateways.process import alive
+from scaler.gateways.kube import lease as leases
+from scaler.gateways.local.process import alive
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from scaler.engine.events import Observer
     from scaler.gateways.clock import Clock
     from scaler.gateways.kube import Kube
-    from scaler.gateways.lease import Held
+    from scaler.gateways.kube.lease import Held
     from scaler.plan.plan import AnyPlan
     from scaler.steps.context import RunContext
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import math
+import sys
 import time
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Protocol, TypeVar
@@ -67,6 +69,43 @@ def retried(clock: Clock, work: Callable[[], T], passes: Callable[[ScalerError],
             if not passes(e) or now >= deadline:
                 raise
             clock.sleep(1.0)
+
+
+def retry(
+    clock: Clock,
+    work: Callable[[], T],
+    *,
+    when: Callable[[ScalerError], bool],
+    seconds: float = math.inf,
+    attempts: int = sys.maxsize,
+    pause: Callable[[int], float] = lambda _: 1.0,
+) -> T:
+    """Return the result of ``work``; repeat it while it fails with an error for which ``when`` is true.
+
+    It raises the last error ``seconds`` after the first one, or after ``attempts``. ``pause`` returns the seconds to
+    wait after the attempt with that number.
+    """
+    deadline, attempt = math.inf, 0
+    while True:
+        try:
+            return work()
+        except ScalerError as e:
+            attempt, now = attempt + 1, clock.monotonic()
+            deadline = min(deadline, now + seconds)
+            if not when(e) or now >= deadline or attempt >= attempts:
+                raise
+            clock.sleep(pause(attempt))
+
+
+def wait_while(clock: Clock, problem: Callable[[], T], *, timeout: float, every: float) -> T:
+    """Call ``problem`` every ``every`` seconds until it reports none, for at most ``timeout`` seconds.
+
+    Return its last result: empty, false or None if the wait succeeded, else the reason why it did not.
+    """
+    deadline = clock.monotonic() + timeout
+    while (reason := problem()) and clock.monotonic() < deadline:
+        clock.sleep(every)
+    return reason
 
 
 def wait_until(clock: Clock, holds: Callable[[], bool], *, timeout: float, every: float) -> bool:

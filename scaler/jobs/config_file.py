@@ -12,7 +12,7 @@ from ruamel.yaml.constructor import SafeConstructor
 
 from scaler import assets
 from scaler.errors import InputError
-from scaler.gateways import safe_yaml, text
+from scaler.gateways.local import safe_yaml, text
 from scaler.jobs import actions, model, targets
 from scaler.jobs.model import Jobs
 from scaler.model.base import message_of

@@ -10,13 +10,13 @@ import stat
 from typing import TYPE_CHECKING, Literal, NamedTuple
 
 from scaler.errors import InputError
-from scaler.gateways import scaler_process, units
-from scaler.gateways.scaler_process import GRACE_SECONDS
-from scaler.gateways.templates import render
+from scaler.gateways.ansible.templates import render
+from scaler.gateways.local import scaler_process, units
+from scaler.gateways.local.scaler_process import GRACE_SECONDS
 from scaler.jobs import schedule
 from scaler.jobs import service as jobs
 from scaler.jobs.actions import Snapshot
-from scaler.jobs.systemd_calendar import normalized
+from scaler.jobs.schedule import normalized
 from scaler.jobs.targets import Mail
 
 if TYPE_CHECKING:

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
     from datetime import datetime
 
-    from scaler.jobs.record import Record
+    from scaler.jobs.history import Record
     from scaler.jobs.targets import Target, Webhook, When
 
 # WeCom accepts 2048 bytes of text. It truncates longer texts, even within a character.

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, get_args
 
-from scaler.gateways.prometheus import Metrics
-from scaler.jobs.record import Result
+from scaler.gateways.local.prometheus import Metrics
+from scaler.jobs.history import Result
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
-    from scaler.jobs.record import Health, Record
+    from scaler.jobs.history import Health, Record
 
 _ABOUT = {
     "scaler_job_last_success_timestamp_seconds": "gauge: When the job last succeeded, in Unix time.",

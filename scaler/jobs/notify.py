@@ -12,7 +12,7 @@ import httpx2 as httpx
 from tenacity import retry, retry_if_exception_type, wait_exponential
 
 from scaler.errors import InputError, ScalerError, UnreachableError
-from scaler.gateways.process import run
+from scaler.gateways.local.process import run
 from scaler.jobs import messages, secrets
 from scaler.jobs.targets import Mail
 
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
     from tenacity import RetryCallState
 
-    from scaler.jobs.record import Record
+    from scaler.jobs.history import Record
     from scaler.jobs.targets import Target, Webhook
 
 _SECONDS = 15

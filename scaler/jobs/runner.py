@@ -22,14 +22,14 @@ from scaler.errors import (
     ScalerError,
 )
 from scaler.gateways.clock import wait_until
-from scaler.gateways.process import ProcessError
-from scaler.gateways.process import run as run_program
+from scaler.gateways.local.process import ProcessError
+from scaler.gateways.local.process import run as run_program
 from scaler.jobs import argv as job_argv
 from scaler.jobs import guards as job_guards
 from scaler.jobs import history as job_history
-from scaler.jobs import schedule, window
+from scaler.jobs import schedule
 from scaler.jobs.actions import Certs, ShowStatus
-from scaler.jobs.record import Ran, Record, Totals
+from scaler.jobs.history import Ran, Record, Totals
 from scaler.model.durations import as_text as in_words
 
 if TYPE_CHECKING:
@@ -37,9 +37,9 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from scaler.gateways.clock import Clock
-    from scaler.gateways.scaler_process import CommandResult, Commands
+    from scaler.gateways.local.scaler_process import CommandResult, Commands
+    from scaler.jobs.history import Health, Result
     from scaler.jobs.model import Named
-    from scaler.jobs.record import Health, Result
 
 # Seconds between attempts while another machine holds the cluster's lock: this machine cannot see when it is released.
 LEASE_SECONDS = 15.0
@@ -142,7 +142,7 @@ def work(run: Working, previous: Sequence[Record]) -> None:
 
 def _may_begin(run: Working, previous: Sequence[Record]) -> None:
     job, now = run.named.job, run.clock.now()
-    why = window.closed(job.window, now, run.named.time_zone)
+    why = job_guards.closed(job.window, now, run.named.time_zone)
     if why:
         raise NotNowError(f"outside its window: {why}", hint="wait for it, or change the window in jobs.yaml")
     began = next((record.began for record in reversed(previous) if record.scheduled), None)

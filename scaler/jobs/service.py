@@ -8,12 +8,11 @@ from scaler import errors
 from scaler.app.inventories import directory_of
 from scaler.app.session import read_any
 from scaler.errors import InputError, ScalerError
-from scaler.gateways.files import write_atomically
-from scaler.jobs import config_file, messages, notify, runner, schedule, systemd_calendar
+from scaler.gateways.local.files import write_atomically
+from scaler.jobs import config_file, messages, notify, runner, schedule
 from scaler.jobs import history as job_history
 from scaler.jobs import metrics as job_metrics
-from scaler.model.cloud_cluster import CloudCluster
-from scaler.model.clouds import BINARY
+from scaler.model.clouds import BINARY, CloudCluster
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -21,9 +20,9 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from scaler.gateways.clock import Clock
-    from scaler.gateways.scaler_process import Commands
+    from scaler.gateways.local.scaler_process import Commands
+    from scaler.jobs.history import Record
     from scaler.jobs.model import Jobs, Named
-    from scaler.jobs.record import Record
     from scaler.jobs.targets import Target
 
 
@@ -64,7 +63,7 @@ def expressions(known: Known, named: Named) -> tuple[str, ...]:
     """Return the job's schedule as systemd calendar expressions. Raise InputError if systemd does not accept it."""
     try:
         result = schedule.calendar(named.job.schedule)
-        systemd_calendar.check(named.job.schedule, result)
+        schedule.check(named.job.schedule, result)
     except InputError as e:
         raise InputError(f"{known.path}: jobs.{named.name}: {e.message}", hint=e.hint) from e
     return schedule.in_zone(result, named.time_zone)
@@ -80,12 +79,12 @@ def timer(known: Known, named: Named, now: datetime, years: int = schedule.YEARS
 
 
 def _following(expression: str, after: datetime) -> datetime | None:
-    return next(iter(systemd_calendar.following(expression, after)), None)
+    return next(iter(schedule.following(expression, after)), None)
 
 
 def following(known: Known, named: Named, now: datetime, count: int) -> list[datetime]:
     """Return the job's next times."""
-    times = {time for each in timer(known, named, now, 1) for time in systemd_calendar.following(each, now, count)}
+    times = {time for each in timer(known, named, now, 1) for time in schedule.following(each, now, count)}
     return sorted(times)[:count]
 
 

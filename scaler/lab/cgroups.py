@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from scaler.gateways import signals
+from scaler.gateways.local import process as signals
 from scaler.lab.tools import wait_until
 
 if TYPE_CHECKING:

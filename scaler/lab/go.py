@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import LabError
-from scaler.gateways.process import ProcessError, run
+from scaler.gateways.local.process import ProcessError, run
 from scaler.lab.streaming import stream
 
 if TYPE_CHECKING:

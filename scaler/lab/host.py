@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
     from ipaddress import IPv4Address, IPv4Network
 
-    from scaler.gateways.process import Completed
+    from scaler.gateways.local.process import Completed
     from scaler.lab.layout import Lab, LabHost
 
 _NSPAWN_RUNTIME = Path("/run/systemd/nspawn")

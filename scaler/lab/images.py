@@ -11,10 +11,10 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.gateways.process import run
+from scaler.gateways.local.process import run
 from scaler.lab import go
 from scaler.lab.apt import RELEASE
-from scaler.lab.bootstrap import bootstrap
+from scaler.lab.base import bootstrap
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

@@ -14,7 +14,7 @@ from ruamel.yaml import YAML
 
 from scaler import assets
 from scaler.errors import InputError
-from scaler.gateways.files import write_atomically
+from scaler.gateways.local.files import write_atomically
 from scaler.lab import cgroups
 from scaler.lab.components.store import IMAGES_VERSION
 from scaler.lab.components.versions import DISTRIBUTION, choose, newest

@@ -6,7 +6,7 @@ import time
 from typing import TYPE_CHECKING
 
 from scaler.errors import LabError
-from scaler.gateways.process import Completed, ProcessError, run
+from scaler.gateways.local.process import Completed, ProcessError, run
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
     from datetime import datetime
 
-    from scaler.components.collect import Unit
+    from scaler.facts.components.collect import Unit
 
 
 def findings(host: str, unit: Unit, now: datetime, *, always: bool) -> Iterator[LintFinding]:

@@ -7,25 +7,26 @@ from contextlib import suppress
 from types import MappingProxyType
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.checks import masters
-from scaler.checks.parity import setups
-from scaler.checks.parity.compare import Comparison
-from scaler.components import collect, read
-from scaler.components.model import Component, Machine, Place, Setting, Text
 from scaler.errors import InputError, PartialError, PreflightError, ScalerError, UnreachableError
-from scaler.gateways import kubeconfig, safe_yaml
+from scaler.facts import running as masters
+from scaler.facts.components import collect, read
+from scaler.facts.components.model import Component, Machine, Place, Setting, Text
 from scaler.gateways.clock import SystemClock
+from scaler.gateways.kube import kubeconfig
+from scaler.gateways.local import safe_yaml
+from scaler.gateways.local.text import read as read_text
 from scaler.gateways.ssh import on_each
-from scaler.gateways.text import read as read_text
+from scaler.install.reference.master import CONTROL_PLANE
 from scaler.lint import expiry, rules
 from scaler.lint.rules import LintFinding, Subject
 from scaler.model import versions
 from scaler.model.state import Csr, Node
-from scaler.model.version_facts import facts
+from scaler.model.versions import facts
 from scaler.pki.approval import waiting
 from scaler.plan import skew
-from scaler.plan.api_clients import own_servers
-from scaler.reference.master import CONTROL_PLANE
+from scaler.plan.departure import own_servers
+from scaler.preflight.parity import setups
+from scaler.preflight.parity.compare import Comparison
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence

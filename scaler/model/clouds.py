@@ -1,4 +1,4 @@
-"""The variables in the inventory of a managed cluster: its cloud, region and ID, and how to connect to it."""
+"""The inventory of a managed cluster: its cloud, region and ID, and how to reach it. It has no machines."""
 
 from __future__ import annotations
 
@@ -97,3 +97,15 @@ class Aks(Managed):
 
 ManagedCluster = Annotated[Ack | Tke | Eks | Gke | Aks, Field(discriminator="kind")]
 MANAGED: TypeAdapter[ManagedCluster] = TypeAdapter(ManagedCluster)
+
+
+class CloudCluster(Value):
+    """One managed cluster of the inventories."""
+
+    directory: Path
+    settings: ManagedCluster
+
+    @property
+    def name(self) -> str:
+        """The cluster's name."""
+        return self.settings.cluster_name

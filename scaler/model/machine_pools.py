@@ -1,4 +1,4 @@
-"""Pools of a self-managed cluster: groups of workers, with the labels and taints of their Nodes."""
+"""Pools of a self-managed cluster: groups of workers with their labels and taints, and their current state."""
 
 from __future__ import annotations
 
@@ -14,6 +14,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
     from scaler.model.state import Node
+
 
 POOL_LABEL = "scaler.dev/pool"
 # The Cluster Autoscaler counts a Node with this label as unready until it has a GPU resource that the autoscaler knows.
@@ -157,3 +158,43 @@ def carried(pools: Mapping[str, MachinePool], pool: str | None, failure_domain: 
     if failure_domain:
         labels[ZONE_LABEL] = failure_domain
     return Carried(labels=labels, taints=own.taints)
+
+
+class Machine(Value):
+    """A host of a pool, a worker or on standby; ``ready`` is whether its Node is Ready, None if it has no Node."""
+
+    name: str
+    group: Literal["workers", "standby"]
+    failure_domain: str | None = None
+    ready: bool | None = None
+
+
+class PoolStatus(Value):
+    """A pool and its hosts; ``name`` is None for the hosts without a pool."""
+
+    name: str | None
+    min: int = 0
+    max: int | None = None
+    labels: dict[str, str] = Field(default={})
+    taints: tuple[str, ...] = ()
+    machines: tuple[Machine, ...] = ()
+
+    @property
+    def workers(self) -> tuple[Machine, ...]:
+        """The hosts that are workers."""
+        return tuple(machine for machine in self.machines if machine.group == "workers")
+
+    @property
+    def standby(self) -> tuple[Machine, ...]:
+        """The hosts on standby."""
+        return tuple(machine for machine in self.machines if machine.group == "standby")
+
+    @property
+    def domains(self) -> dict[str, tuple[int, int]]:
+        """The number of workers and of hosts on standby in each failure domain."""
+        names = sorted({machine.failure_domain or "" for machine in self.machines})
+
+        def count(machines: tuple[Machine, ...], name: str) -> int:
+            return sum((machine.failure_domain or "") == name for machine in machines)
+
+        return {name: (count(self.workers, name), count(self.standby, name)) for name in names}

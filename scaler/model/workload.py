@@ -1,21 +1,206 @@
-"""What runs in a cluster, as far as a drain depends on it."""
+"""What a drain depends on, as read from the API: budgets, Jobs and volumes; only the fields that scaler uses."""
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass
 from functools import cached_property
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
+from pydantic import AliasPath, Field
+
+from scaler.model.pods import Pod, PodMeta
 from scaler.model.resources import Resources, Room
+from scaler.model.selectors import NodeSelector, Selector
+from scaler.model.state import ApiObject, Condition, Meta
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from scaler.model.batch_jobs import BatchJob
-    from scaler.model.budgets import Budget
     from scaler.model.pods import Pod
     from scaler.model.state import Node
-    from scaler.model.volumes import PersistentVolume
+
+
+class BudgetMeta(PodMeta):
+    """metadata of a PodDisruptionBudget."""
+
+    generation: int = 1
+
+
+class BudgetSpec(ApiObject):
+    """spec of a PodDisruptionBudget."""
+
+    selector: Selector | None = None
+    unhealthy_policy: str = Field(default="IfHealthyBudget", alias="unhealthyPodEvictionPolicy")
+
+
+class BudgetStatus(ApiObject):
+    """status of a PodDisruptionBudget."""
+
+    generation: int = Field(default=0, alias="observedGeneration")
+    allowed: int = Field(default=0, alias="disruptionsAllowed")
+    healthy: int = Field(default=0, alias="currentHealthy")
+    desired: int = Field(default=0, alias="desiredHealthy")
+    expected: int = Field(default=0, alias="expectedPods")
+    conditions: tuple[Condition, ...] = ()
+
+
+class Budget(ApiObject):
+    """A PodDisruptionBudget."""
+
+    version: str = Field(default="policy/v1", alias="apiVersion")
+    metadata: BudgetMeta
+    spec: BudgetSpec = BudgetSpec()
+    status: BudgetStatus = BudgetStatus()
+
+    @property
+    def key(self) -> str:
+        """Return NAMESPACE/NAME."""
+        return f"{self.metadata.namespace}/{self.metadata.name}"
+
+    @property
+    def display_name(self) -> str:
+        """Return its name, with the current and the required number of healthy pods."""
+        return f"PodDisruptionBudget {self.key} ({self.status.healthy} healthy, {self.status.desired} wanted)"
+
+    @property
+    def current(self) -> bool:
+        """Return whether its status was computed from its present spec."""
+        return self.status.generation == self.metadata.generation
+
+    @property
+    def error(self) -> str:
+        """Return why Kubernetes cannot count its pods, and so allows no eviction; empty if it can."""
+        return next((each.message for each in self.status.conditions if each.reason == "SyncFailed"), "")
+
+    def guards(self, pod: Pod) -> bool:
+        """Return whether the budget applies to ``pod``."""
+        selector = self.spec.selector
+        if self.metadata.namespace != pod.metadata.namespace or selector is None:
+            return False
+        # An empty selector selects all pods only since policy/v1.
+        selects_any = self.version == "policy/v1" or selector != Selector()
+        return selects_any and selector.selects(pod.metadata.labels)
+
+
+_INDEX_FAILURES = "batch.kubernetes.io/job-index-failure-count"
+# The exit codes of a process that SIGTERM or SIGKILL has ended.
+_SIGNALLED = (143, 137)
+
+
+class ExitCodes(ApiObject):
+    """onExitCodes of a rule."""
+
+    operator: str
+    values: tuple[int, ...] = ()
+
+
+class FailureRule(ApiObject):
+    """One rule of a podFailurePolicy."""
+
+    action: str
+    conditions: tuple[Condition, ...] | None = Field(default=None, alias="onPodConditions")
+    exit_codes: ExitCodes | None = Field(default=None, alias="onExitCodes")
+
+    def matches_eviction(self, exit_code: int) -> bool:
+        """Return whether the rule applies to an evicted pod that ends with ``exit_code``."""
+        if self.exit_codes:
+            return (exit_code in self.exit_codes.values) == (self.exit_codes.operator == "In")
+        return any(each.type == "DisruptionTarget" and each.status == "True" for each in self.conditions or ())
+
+
+class JobSpec(ApiObject):
+    """spec of a Job."""
+
+    limit: int = Field(default=6, alias="backoffLimit")
+    limit_per_index: int | None = Field(default=None, alias="backoffLimitPerIndex")
+    rules: tuple[FailureRule, ...] = Field(default=(), validation_alias=AliasPath("podFailurePolicy", "rules"))
+
+
+class BatchJob(ApiObject):
+    """A Job."""
+
+    metadata: Meta
+    spec: JobSpec = JobSpec()
+    failed: int = Field(default=0, validation_alias=AliasPath("status", "failed"))
+
+    def fails_by(self, pod: Pod, evicted: int) -> str:
+        """Return the setting by which ``pod`` is not run again if the Job loses ``evicted`` pods; else ""."""
+        actions = {
+            next((rule.action for rule in self.spec.rules if rule.matches_eviction(code)), "Count")
+            for code in _SIGNALLED
+        }
+        if actions & {"FailJob", "FailIndex"}:
+            return "its podFailurePolicy"
+        if actions == {"Ignore"}:
+            return ""
+        per_index = self.spec.limit_per_index
+        if per_index is not None and int(pod.metadata.annotations.get(_INDEX_FAILURES, "0")) >= per_index:
+            return f"backoffLimitPerIndex {per_index}"
+        return f"backoffLimit {self.spec.limit}" if self.failed + evicted > self.spec.limit else ""
+
+
+# The labels by which clouds say where a disk can be attached, like topology.ebs.csi.aws.com/zone.
+_ZONE = re.compile(r".*/(zone|zone-id|region|disktype\..*)")
+
+
+class Claim(ApiObject):
+    """The claim to which a PersistentVolume is bound."""
+
+    name: str = ""
+    namespace: str = ""
+
+
+class PersistentVolumeSpec(ApiObject):
+    """spec of a PersistentVolume."""
+
+    claim: Claim | None = Field(default=None, alias="claimRef")
+    local: dict[str, Any] | None = None
+    host_path: dict[str, Any] | None = Field(default=None, alias="hostPath")
+    nodes: NodeSelector | None = Field(default=None, validation_alias=AliasPath("nodeAffinity", "required"))
+
+
+class PersistentVolume(ApiObject):
+    """A PersistentVolume."""
+
+    metadata: Meta
+    spec: PersistentVolumeSpec = PersistentVolumeSpec()
+    phase: str = Field(default="Bound", validation_alias=AliasPath("status", "phase"))
+
+    @property
+    def claim(self) -> str:
+        """Return NAMESPACE/NAME of its claim; empty if it is not bound."""
+        claim = self.spec.claim
+        return f"{claim.namespace}/{claim.name}" if claim and self.phase == "Bound" else ""
+
+    @property
+    def zonal(self) -> bool:
+        """Return whether it is a disk of a zone, whose data is on no node."""
+        if self.spec.local is not None or self.spec.host_path is not None or self.spec.nodes is None:
+            return False
+        named = [each.key for term in self.spec.nodes.terms for each in (*term.expressions, *term.fields)]
+        return all(_ZONE.fullmatch(key) for key in named)
+
+
+class AttachmentSource(ApiObject):
+    """The attached volume."""
+
+    volume: str = Field(default="", alias="persistentVolumeName")
+
+
+class AttachmentSpec(ApiObject):
+    """spec of a VolumeAttachment."""
+
+    node: str = Field(default="", alias="nodeName")
+    source: AttachmentSource = AttachmentSource()
+
+
+class Attachment(ApiObject):
+    """A VolumeAttachment."""
+
+    metadata: Meta
+    spec: AttachmentSpec = AttachmentSpec()
+
 
 # What a kubelet reports unless it is configured otherwise.
 _DEFAULTS = {"pods": "110"}

@@ -5,13 +5,60 @@ from __future__ import annotations
 import base64
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.pki import requests
+from cryptography import x509
+from cryptography.exceptions import UnsupportedAlgorithm
+from cryptography.x509.oid import NameOID
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
+    from cryptography.x509 import CertificateSigningRequest, ObjectIdentifier
+
     from scaler.model.inventory import Host
     from scaler.model.state import Csr, Node
+
+
+class RequestedNames(NamedTuple):
+    """The names and addresses in a request; ``others`` is the number of all other attributes and extensions."""
+
+    names: tuple[str, ...]
+    organizations: tuple[str, ...]
+    dns: frozenset[str]
+    addresses: frozenset[str]
+    others: int
+
+
+def read(pem: bytes) -> RequestedNames:
+    """Return the content of a PEM request; raises ValueError if it is invalid or not signed by its own key."""
+    try:
+        return _parse(x509.load_pem_x509_csr(pem))
+    except (UnsupportedAlgorithm, x509.DuplicateExtension, x509.UnsupportedGeneralNameType) as e:
+        # Clients can send any request, and these errors are not subclasses of ValueError.
+        raise ValueError(str(e)) from e
+
+
+def _parse(request: CertificateSigningRequest) -> RequestedNames:
+    if not request.is_signature_valid:
+        raise ValueError("the request is not signed by its own key")
+    alternatives: list[x509.GeneralName] = []
+    others = 0
+    for extension in request.extensions:
+        if isinstance(extension.value, x509.SubjectAlternativeName):
+            alternatives = list(extension.value)
+        else:
+            others += 1
+    dns = frozenset(n.value for n in alternatives if isinstance(n, x509.DNSName))
+    addresses = frozenset(str(n.value) for n in alternatives if isinstance(n, x509.IPAddress))
+    names = _values(request, NameOID.COMMON_NAME)
+    organizations = _values(request, NameOID.ORGANIZATION_NAME)
+    others += len(alternatives) - len(dns) - len(addresses)
+    others += len(list(request.subject)) - len(names) - len(organizations)
+    return RequestedNames(names, organizations, dns, addresses, others)
+
+
+def _values(request: CertificateSigningRequest, oid: ObjectIdentifier) -> tuple[str, ...]:
+    return tuple(str(attribute.value) for attribute in request.subject.get_attributes_for_oid(oid))
+
 
 CLIENT_SIGNER = "kubernetes.io/kube-apiserver-client-kubelet"
 SERVING_SIGNER = "kubernetes.io/kubelet-serving"
@@ -70,7 +117,7 @@ def refusal(csr: Csr, expected: Expected) -> str | None:
     ``None`` means an exact match: requester, groups, signer, usages, subject, and names and addresses.
     """
     try:
-        content = requests.read(base64.b64decode(csr.spec.request))
+        content = read(base64.b64decode(csr.spec.request))
     except ValueError as e:
         return f"not a valid request: {e}"
     if content.names != (f"system:node:{expected.node}",) or content.organizations != ("system:nodes",):
@@ -92,7 +139,7 @@ def _client(csr: Csr, expected: Expected, *, names: int) -> str | None:
     return None
 
 
-def _serving(csr: Csr, expected: Expected, content: requests.RequestedNames) -> str | None:
+def _serving(csr: Csr, expected: Expected, content: RequestedNames) -> str | None:
     if csr.spec.username != f"system:node:{expected.node}" or "system:nodes" not in csr.spec.groups:
         return f"it comes from {csr.spec.username}"
     if content.others or not content.dns <= expected.names or content.addresses != expected.addresses:

@@ -7,11 +7,11 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from ipaddress import ip_address, ip_network
 from typing import TYPE_CHECKING
+from urllib.parse import urlsplit
 
 from scaler.model.endpoints import is_loopback
 from scaler.model.names import canonical, is_address
 from scaler.model.status import ApiClient
-from scaler.plan.api_clients import server_name
 from scaler.plan.standby import natural
 
 if TYPE_CHECKING:
@@ -20,6 +20,37 @@ if TYPE_CHECKING:
     from scaler.model.api_clients import HostClients, Program
     from scaler.model.inventory import Cluster, Host
     from scaler.model.state import ClusterState
+
+
+def own_servers(cluster: Cluster, host: str = "") -> dict[str, str]:
+    """Return the name of the master for each host name and address of a master's own API server.
+
+    Leave out ``host``, whose components may use its own API server, and the name or address of the cluster's endpoint.
+    """
+    named = {name: master.name for master in cluster.masters for name in sorted(master.aliases)}
+    return {name: master for name, master in named.items() if master != host and name != cluster.settings.api_host}
+
+
+def server_name(server: str) -> str:
+    """Return the host name or address in the URL of an API server; empty if ``server`` is no URL."""
+    try:
+        return urlsplit(server).hostname or ""
+    except ValueError:
+        return ""
+
+
+def of_one_master(cluster: Cluster, host: str, kubeconfigs: dict[str, tuple[str, str]]) -> list[ApiClient]:
+    """Return the components of ``host`` that depend on one other master.
+
+    ``kubeconfigs`` has the file and the server of each component.
+    """
+    masters = own_servers(cluster, host)
+    return [
+        ApiClient(host=host, component=component, file=file, server=server, master=masters[server_name(server)])
+        for component, (file, server) in kubeconfigs.items()
+        if server_name(server) in masters
+    ]
+
 
 _COMPONENTS = ("kubelet", "kube-proxy")
 # The programs that each driver updates.

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.model.version_facts import facts
-from scaler.model.versions import newest_row, parts
+from scaler.model.versions import facts, newest_row, parts
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -9,7 +9,7 @@ from scaler.model import versions
 from scaler.model.base import Value
 from scaler.model.state import MASTER_ROLES, Meta, Node
 from scaler.model.status import MemberState
-from scaler.plan.drain.finalizers import describe_finalizers
+from scaler.plan.drain.fates import describe_finalizers
 from scaler.plan.quorum import quorum, tolerance
 
 if TYPE_CHECKING:

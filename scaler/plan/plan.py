@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from datetime import date
 from typing import TYPE_CHECKING, Any, ClassVar, Literal
 
 from pydantic import Field
@@ -10,13 +11,54 @@ from scaler.model.base import Value
 from scaler.model.inventory import Host, Subject
 from scaler.model.names import NodeName
 from scaler.model.node_marks import Marks
+from scaler.model.worker_model import WorkerModel
 from scaler.plan.endpoint import EndpointMove
-from scaler.plan.from_model import Entries, FromMaster, FromModel
 from scaler.plan.pods import Leaving
 from scaler.plan.standby import Sizing
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
+
+
+class FromModel(Value):
+    """How new workers are built; ``compared`` is the running node that equals the model.
+
+    ``routes`` are the pod CIDRs of the existing nodes, by address. ``pod_cidrs`` are those of new nodes, by name, if
+    the cluster allocates none. ``images`` are digests of archives, by image.
+    """
+
+    model: WorkerModel
+    expires: date
+    compared: str = ""
+    cordoned: bool = False
+    routes: dict[str, str] = Field(default={})
+    pod_cidrs: dict[str, str] = Field(default={})
+    images: dict[str, str] = Field(default={})
+
+
+class FromMaster(Value):
+    """The files that a new master or etcd member gets from its ``reference``, and those that are issued for it."""
+
+    reference: str
+    copied: tuple[str, ...]
+    issued: tuple[str, ...]
+
+
+class Entries(Value):
+    """The existing hosts that name each node: in /etc/hosts, and with a ``route`` in a ``file``, ``after`` a line."""
+
+    # What a new host gets in its own /etc/hosts.
+    hosts: tuple[str, ...] = ()
+    names_on: tuple[str, ...] = ()
+    routes_on: tuple[str, ...] = ()
+    file: str = ""
+    route: str = ""
+    after: str = ""
+
+    @property
+    def untouched(self) -> str:
+        """What stays as it is on other hosts; empty if none has entries."""
+        return "all other lines, files and services of the other hosts" if self.names_on or self.routes_on else ""
 
 
 class StepSpec(Value):

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.model.version_facts import facts
-from scaler.model.versions import minor, newest_row
+from scaler.model.versions import facts, minor, newest_row
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence

@@ -13,8 +13,8 @@ from scaler import assets
 from scaler.drivers import cni
 from scaler.errors import ScalerError, UnreachableError
 from scaler.gateways.clock import difference
+from scaler.gateways.local.store import Binary
 from scaler.gateways.ssh import HostKeyError, on_each
-from scaler.gateways.store import Binary
 from scaler.model.names import ARCHITECTURES
 from scaler.plan import etcd_versions
 from scaler.steps.context import Failures, Irreversible, RunContext, Step
@@ -23,14 +23,14 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
     from pathlib import Path
 
+    from scaler.gateways.ansible.playbooks import HostRun, Playbooks
     from scaler.gateways.etcd import Etcd
-    from scaler.gateways.playbooks import HostRun, Playbooks
+    from scaler.gateways.local.store import Store
     from scaler.gateways.ssh import Ssh
-    from scaler.gateways.store import Store
+    from scaler.install.reference.master_bundle import Reference
     from scaler.model.inventory import Cluster, Host, Settings
     from scaler.model.verify_pods import VerifyPods
     from scaler.plan.plan import Plan
-    from scaler.reference.master_bundle import Reference
 
 __all__ = [
     "Failures",

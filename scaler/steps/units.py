@@ -1,14 +1,16 @@
-"""Stop and disable units on a host, whether they exist and run or not, and start them again."""
+"""Stop and start units on a host, and read from a unit's log why a step failed."""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.errors import StepError
+from scaler.errors import ScalerError, StepError
+from scaler.model.logs import cause
 
 if TYPE_CHECKING:
     from scaler.model.inventory import Host
     from scaler.steps.base import StepContext
+
 
 SECONDS = 120
 # Prints the units that run or are enabled, one per line. A command of its own, since the answer to the next one can be
@@ -56,3 +58,38 @@ def start(context: StepContext, host: Host, *units: str) -> None:
     result = context.ssh.run(host, ["sh", "-c", START, "start", *units], timeout=SECONDS)
     if result.status != 0:
         raise StepError(f"{host.name}: {', '.join(units)} cannot be started again: {result.err.strip()}")
+
+
+_OF_NODES = tuple(
+    f"{name}.service" for name in ("containerd", "kube-lb", "kubelet", "kube-proxy", "pod-routes", "pod-bird")
+)
+# A unit that runs now counts as failing if systemd has restarted it this often.
+_RESTARTS = 3
+
+
+def log(context: StepContext, host: Host, unit: str) -> str:
+    """Return the line of ``unit``'s log on ``host`` that matters; empty if the host is unreachable."""
+    try:
+        result = context.ssh.run(host, ["journalctl", "-u", unit, "-n", "1000", "--no-pager", "-o", "cat"], timeout=15)
+    except ScalerError:
+        return ""
+    line = cause(result.out)
+    return line and f"\njournalctl -u {unit} on {host.name}: {line}"
+
+
+def failing_units(context: StepContext, host: Host) -> str:
+    """Return the node's units on ``host`` that have failed or keep exiting, each with its last error; or nothing."""
+    model = context.plan.from_model
+    units = dict.fromkeys((*_OF_NODES, *(model.model.units if model else ())))
+    try:
+        shown = context.ssh.run(host, ["systemctl", "show", "--property=Id,ActiveState,SubState,NRestarts", *units])
+    except ScalerError:
+        return ""
+    states = [dict(line.partition("=")[::2] for line in unit.splitlines()) for unit in shown.out.split("\n\n")]
+    return "".join(
+        f"\n{state['Id']} fails on {host.name}{log(context, host, state['Id'])}"
+        for state in states
+        if state.get("ActiveState") == "failed"
+        or state.get("SubState") == "auto-restart"
+        or int(state.get("NRestarts") or 0) >= _RESTARTS
+    )

@@ -11,9 +11,9 @@ from scaler.errors import ScalerError
 from scaler.gateways.clock import wait_until
 from scaler.gateways.kube import KubeError
 from scaler.model.verify_pods import RUN_LABEL
+from scaler.verify.admission import NAMESPACE, RefusedError, reason
 from scaler.verify.manifests import APP, prefix_of
 from scaler.verify.objects import verification_namespace
-from scaler.verify.refusals import NAMESPACE, RefusedError, reason
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence

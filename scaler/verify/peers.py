@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import ScalerError
 from scaler.gateways import kube as api
-from scaler.gateways.threads import Threads
+from scaler.gateways.parallel import Threads
 from scaler.pki.approval import waiting
 
 if TYPE_CHECKING:

@@ -5,10 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.model.verify_pods import NAMESPACE_PREFIX
-from scaler.verify.admission import Admission
+from scaler.verify.admission import Admission, RefusedError
 from scaler.verify.namespace import ScratchNamespace
 from scaler.verify.objects import free_pods, main_service, quick_pods
-from scaler.verify.refusals import RefusedError
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

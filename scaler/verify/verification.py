@@ -6,17 +6,16 @@ from typing import TYPE_CHECKING, Any
 
 from scaler.errors import ScalerError
 from scaler.gateways.kube import nodes
-from scaler.gateways.threads import Threads
+from scaler.gateways.parallel import Threads
 from scaler.model.verification import NodeResult, Result
 from scaler.model.verify_pods import RUN_LABEL
 from scaler.verify import checks
-from scaler.verify.admission import Admission
+from scaler.verify.admission import Admission, RefusedError
 from scaler.verify.checks import SIDES, Absent, ApiCheck, JoinCheck, Peer, Target
 from scaler.verify.manifests import taints_of
 from scaler.verify.namespace import HOLDER_ANNOTATION
 from scaler.verify.objects import main_service, open_policy, optional_services, quick_pods, volume_content
 from scaler.verify.parts import PARTS
-from scaler.verify.refusals import RefusedError
 from scaler.verify.scene import NodeTestContext
 from scaler.verify.watch import Watch
 

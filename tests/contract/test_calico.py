@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, cast
 import pytest
 
 from scaler.drivers.cni import Clients, calico
-from scaler.drivers.cni_calico_objects import ADDRESS, CLUSTER_ID, Calico
+from scaler.drivers.cni.calico.objects import ADDRESS, CLUSTER_ID, Calico
 from scaler.gateways.kube import Kubectl
 from scaler.model.inventory import Cluster, Connection, Host
 from tests.servers.kubernetes import running

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 import grpc
 import pytest
 
-from scaler.gateways.process import run
+from scaler.gateways.local.process import run
 from tests.clients.externalgrpc import Autoscaler, KubeNode
 from tests.servers.autoscaled import POOLS, Served
 from tests.servers.autoscaler import free_port

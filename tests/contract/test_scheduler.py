@@ -11,8 +11,9 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import httpx2 as httpx
 import pytest
 
-from scaler.gateways import kube, pods
+from scaler.gateways import kube
 from scaler.gateways.clock import SystemClock, wait_until
+from scaler.gateways.kube import pods
 from scaler.plan.drain.forecast import forecast
 from scaler.plan.drain.obstacles import Cause
 from scaler.plan.plan import Drain

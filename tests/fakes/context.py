@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
     from pathlib import Path
 
-    from scaler.gateways.store import Binary, Store
+    from scaler.gateways.local.store import Binary, Store
 
 CA = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"
 RUN = "20260301-020000-abcd"

@@ -14,14 +14,16 @@ from typing import TYPE_CHECKING, Any, cast
 
 import yaml
 
-from scaler.checks.parity import planned, read_script
 from scaler.errors import UnreachableError
+from scaler.facts.scripts import parity
 from scaler.gateways.ssh import SshResult
 from scaler.pki.names import carried
 from scaler.plan.quorum import quorum
-from scaler.steps import api_servers_held, master_credentials
-from scaler.steps.create_pki import STEP as PKI_MADE
-from scaler.steps.vip_handover import HOLD, LET_GO, SEND_NOTHING_ON, SEND_ON
+from scaler.preflight.parity import planned
+from scaler.steps.cluster.pki import CREATE_PKI as PKI_MADE
+from scaler.steps.control_plane import master_credentials
+from scaler.steps.etcd import leader as api_servers_held
+from scaler.steps.load_balancers.vip import HOLD, LET_GO, SEND_NOTHING_ON, SEND_ON
 from tests.fakes import api_clients, context
 from tests.fakes.etcd import FakeEtcd, FakeMember
 from tests.fakes.kubelets import FakeKubelets
@@ -31,7 +33,7 @@ from tests.fakes.ssh import FakeMachine
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
-    from scaler.gateways.store import Store
+    from scaler.gateways.local.store import Store
     from scaler.model.inventory import Cluster, Host
 
 ETCD, APISERVER = "etcd.service", "kube-apiserver.service"
@@ -624,8 +626,8 @@ class FakeControlPlane:
             other = self.other_flags.get(host.name, {})
             kept = [word for word in processes["kube-apiserver"]["argv"] if word[2:].partition("=")[0] not in other]
             processes["kube-apiserver"]["argv"] = [*kept, *(f"--{name}={value}" for name, value in other.items())]
-        paths = [*wanted["paths"], *(path for each in processes.values() for path in read_script.paths_in(each))]
-        found = read_script.follow(
+        paths = [*wanted["paths"], *(path for each in processes.values() for path in parity.paths_in(each))]
+        found = parity.follow(
             paths, wanted["own"], files.get, lambda top: sorted(path for path in files if str(Path(path).parent) == top)
         )
         return {"processes": processes, "files": found}

@@ -13,7 +13,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 
 from scaler.gateways.kube import KubeError, SilentServerError, refusal
-from scaler.gateways.lease import LEASES
+from scaler.gateways.kube.lease import LEASES
 from scaler.pki.certificates import new_key
 
 if TYPE_CHECKING:

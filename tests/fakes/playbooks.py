@@ -4,7 +4,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from scaler.gateways.playbooks import HostRun
+from scaler.gateways.ansible.playbooks import HostRun
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping

@@ -6,9 +6,9 @@ from typing import TYPE_CHECKING, Any, cast
 import yaml
 
 from scaler.app.session import Session
-from scaler.checks.preflight import cni_plugins, disk, kernel
 from scaler.drivers.cni import PLUGINS
 from scaler.model.network import MODULES, PROGRAMS
+from scaler.preflight import cni_plugins, disk, kernel
 from tests.fakes.context import Fakes
 from tests.fakes.etcd import FakeMemberDoor
 from tests.fakes.kubelets import FakeKubelets
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
     from scaler.gateways.etcd import Etcd, Etcdctl
     from scaler.gateways.kube import Kubectl
-    from scaler.gateways.store import Binary, Store
+    from scaler.gateways.local.store import Binary, Store
     from scaler.model.inventory import Host
 
 

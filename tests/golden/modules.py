@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.gateways.host_modules import request
+from scaler.gateways.ansible.host_modules import request
 
 if TYPE_CHECKING:
     from types import ModuleType

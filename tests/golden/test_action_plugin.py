@@ -13,7 +13,7 @@ from ansible.parsing.dataloader import DataLoader
 from ansible.template import Templar, trust_as_template
 
 from scaler import assets
-from scaler.gateways.templates import render
+from scaler.gateways.ansible.templates import render
 from tests.golden.test_rendered import OF_THE_CONTROLLER, VALUES
 
 if TYPE_CHECKING:
@@ -97,7 +97,7 @@ def ran(host: _Host, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, **args: An
         host.asked.append(dict(given))
         return {"missing": [] if host.cached or "payload" in given else [digest]}
 
-    monkeypatch.setattr("scaler.gateways.host_modules.HostModule.act", module)
+    monkeypatch.setattr("scaler.gateways.ansible.host_modules.HostModule.act", module)
 
     def send(blobs: list[tuple[str, Path]]) -> str:
         host.sent.extend(digest for digest, _ in blobs)

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from scaler import assets
-from scaler.gateways.process import run
+from scaler.gateways.local.process import run
 
 pytestmark = pytest.mark.ansible
 

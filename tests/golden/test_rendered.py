@@ -11,10 +11,10 @@ import pytest
 from ruamel.yaml import YAML
 
 from scaler import assets
-from scaler.components import config_files, read
-from scaler.components.model import Machine, Text
-from scaler.gateways.process import run
-from scaler.gateways.templates import render
+from scaler.facts.components import config_files, read
+from scaler.facts.components.model import Machine, Text
+from scaler.gateways.ansible.templates import render
+from scaler.gateways.local.process import run
 from scaler.lint import rules
 from scaler.model import versions
 

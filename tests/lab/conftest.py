@@ -17,7 +17,7 @@ import pytest
 
 from scaler.app.session import kubectl_of, read_cluster
 from scaler.gateways.kube import WITHOUT_PROXY
-from scaler.gateways.process import Completed, run
+from scaler.gateways.local.process import Completed, run
 from scaler.lab import lab
 from scaler.lab.layout import Lab
 from tests.pythons import OLDEST_PYTHON

@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from scaler.gateways.process import Completed, run
+from scaler.gateways.local.process import Completed, run
 from scaler.lab import lab
 from scaler.lab.layout import Lab
 from tests.lab.conftest import SCALER, kept

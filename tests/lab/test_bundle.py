@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler import assets
-from scaler.gateways.process import run
+from scaler.gateways.local.process import run
 
 if TYPE_CHECKING:
     from tests.lab.conftest import Cluster

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 import pytest
 from ruamel.yaml import YAML
 
-from scaler.gateways.process import run
+from scaler.gateways.local.process import run
 from scaler.lab.tools import wait_until
 from tests.lab.conftest import NAME
 

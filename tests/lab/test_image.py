@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, NamedTuple
 import pytest
 
 from scaler import __version__
-from scaler.gateways.process import Completed, run
+from scaler.gateways.local.process import Completed, run
 from scaler.lab.apt import RELEASE
-from scaler.lab.bootstrap import bootstrap
+from scaler.lab.base import bootstrap
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

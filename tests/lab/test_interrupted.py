@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from scaler.gateways.clock import SystemClock, wait_until
-from scaler.gateways.process import run
+from scaler.gateways.local.process import run
 from tests.lab.conftest import NAME
 
 if TYPE_CHECKING:
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from ipaddress import IPv4Address
     from pathlib import Path
 
-    from scaler.gateways.process import Completed
+    from scaler.gateways.local.process import Completed
     from tests.lab.conftest import Cluster
 
 pytestmark = pytest.mark.lab

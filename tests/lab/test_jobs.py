@@ -22,8 +22,8 @@ from ruamel.yaml import YAML
 import scaler
 from scaler.engine import history
 from scaler.gateways.clock import SystemClock, wait_until
-from scaler.gateways.places import cache_dir
-from scaler.gateways.process import run
+from scaler.gateways.local.places import cache_dir
+from scaler.gateways.local.process import run
 from scaler.lab import lab
 from scaler.lab.disk import mounts_below
 from tests.lab.conftest import SCALER, Cluster, kept, made

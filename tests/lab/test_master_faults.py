@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.gateways.process import run
+from scaler.gateways.local.process import run
 from scaler.lab.tools import wait_until
 from scaler.pki.certificates import SERVER, Pair, Subject, issue
 from tests.lab.conftest import FRONTED, Cluster

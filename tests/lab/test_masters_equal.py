@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 import yaml
 
-from scaler.gateways.process import run
+from scaler.gateways.local.process import run
 from scaler.lab import lab
 from scaler.lab.tools import wait_until
 from scaler.pki.certificates import SERVER, Pair, Subject, issue

@@ -12,7 +12,7 @@ import pytest
 from scaler.app.session import read_cluster
 from scaler.lab import lab
 from scaler.pki.certificates import SERVER, issue
-from scaler.steps.master_credentials import AUTHORITIES, apiserver_subject
+from scaler.steps.control_plane.master_credentials import AUTHORITIES, apiserver_subject
 from tests.certificates import create_ca, saved_on_windows
 from tests.lab.conftest import NAME, only_hosts
 

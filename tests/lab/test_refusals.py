@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from scaler.app.session import read_cluster
-from scaler.gateways.process import ProcessError
+from scaler.gateways.local.process import ProcessError
 from scaler.lab.tools import wait_until
 from tests.lab.conftest import NAME
 

@@ -11,8 +11,8 @@ import yaml
 
 from scaler import assets
 from scaler.gateways import inventory
+from scaler.install.reference import stored
 from scaler.model.inventory import Host
-from scaler.reference import stored
 from tests.released.conftest import scaler
 from tests.released.shape import RELEASES, assert_keeps
 

@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Any, Self
 
 import httpx2 as httpx
 
-from scaler.gateways.process import run
-from scaler.gateways.store import cache_dir
+from scaler.gateways.local.process import run
+from scaler.gateways.local.store import cache_dir
 from scaler.lab.components.store import architecture_here
 from scaler.lab.leaf import SUMS
 from tests.clients.externalgrpc import KubeNode

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 import httpx2 as httpx
 
-from scaler.gateways.store import cache_dir
+from scaler.gateways.local.store import cache_dir
 from scaler.lab.components.store import architecture_here, fill
 from scaler.lab.components.versions import choose
 from tests.servers.base import ApiNodes

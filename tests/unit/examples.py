@@ -5,12 +5,12 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-from scaler.checks.preflight import cni_plugins
 from scaler.drivers.cni import PLUGINS
 from scaler.model.facts import HostFacts, Link, Reach, Space
 from scaler.model.inventory import Cluster, Connection, Host, Settings
 from scaler.model.network import MODULES, PROGRAMS
 from scaler.model.state import ClusterState, Node
+from scaler.preflight import cni_plugins
 
 SETTINGS: dict[str, Any] = {
     "cluster_name": "prod",

@@ -7,8 +7,8 @@ import io
 import tarfile
 from typing import TYPE_CHECKING
 
-from scaler.gateways import releases
-from scaler.gateways.download import download, read
+from scaler.gateways.local import releases
+from scaler.gateways.local.releases import download, read
 
 if TYPE_CHECKING:
     import pytest

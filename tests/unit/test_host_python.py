@@ -13,7 +13,7 @@ import vermin
 from ansible.errors import AnsibleActionFail
 
 from scaler import assets
-from scaler.gateways import host_modules
+from scaler.gateways.ansible import host_modules
 from scaler.lab import pythons
 
 if TYPE_CHECKING:
@@ -21,10 +21,10 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 ROOT = assets.PLAYBOOKS.parent
-FILES = ("playbooks/library/*.py", "playbooks/module_utils/*.py", "templates/**/*.py", "scaler/**/*_script.py")
+FILES = ("playbooks/library/*.py", "playbooks/module_utils/*.py", "templates/**/*.py", "scaler/facts/scripts/*.py")
 INLINE = re.compile(r'^(\w+) = [rf]*"""\\?\nimport ', re.MULTILINE)
 # It runs the others.
-ON_THE_CONTROLLER = "scaler/gateways/host_script.py"
+ON_THE_CONTROLLER = "scaler/gateways/ssh/host_script.py"
 # vermin does not know the type of a variable, and so misses its methods.
 NEWER = re.compile(
     r"\.(removeprefix|removesuffix|isascii|is_mount|is_relative_to|with_stem|readlink|hardlink_to|bit_count)\(\)?"

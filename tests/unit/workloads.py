@@ -4,12 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from scaler.model.batch_jobs import BatchJob
-from scaler.model.budgets import Budget
 from scaler.model.pods import Pod
 from scaler.model.state import Node
-from scaler.model.volumes import PersistentVolume
-from scaler.model.workload import Workload
+from scaler.model.workload import BatchJob, Budget, PersistentVolume, Workload
 from scaler.plan.drain.forecast import Forecast, forecast
 from scaler.plan.plan import Drain
 from tests.fakes import kube

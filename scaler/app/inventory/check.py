@@ -11,7 +11,8 @@ from scaler.app.inventories import argument, place_of, read_managed
 from scaler.app.inventory import digests
 from scaler.drivers import cni, lb
 from scaler.errors import InputError, ScalerError, all_mistakes
-from scaler.gateways import inventory, kubeconfig, manifests
+from scaler.gateways import inventory
+from scaler.gateways.kube import kubeconfig, manifests
 from scaler.gateways.parallel import caught
 from scaler.plan.endpoint import single_master_warnings
 
@@ -20,7 +21,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from scaler.gateways.inventory.ignored import IgnoredHost
-    from scaler.model.cloud_cluster import CloudCluster
+    from scaler.model.clouds import CloudCluster
     from scaler.model.inventory import Cluster
 
 

@@ -8,11 +8,11 @@ from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import InputError, IntegrityError, PartialError, ScalerError
-from scaler.gateways import releases
-from scaler.gateways.files import sha256
-from scaler.gateways.releases import RELEASES
-from scaler.gateways.store import Binary, Store, add_digests, read_manifest
-from scaler.gateways.threads import Threads
+from scaler.gateways.local import releases
+from scaler.gateways.local.files import sha256
+from scaler.gateways.local.releases import RELEASES
+from scaler.gateways.local.store import Binary, Store, add_digests, read_manifest
+from scaler.gateways.parallel import Threads
 from scaler.steps.base import needed_binaries
 
 if TYPE_CHECKING:

@@ -14,7 +14,7 @@ import yaml
 from scaler.errors import InputError, ScalerError
 from scaler.gateways import kube
 from scaler.gateways.kube import Kubectl
-from scaler.gateways.places import cache_dir
+from scaler.gateways.local.places import cache_dir
 from scaler.model.endpoints import is_loopback, join_host_port
 from scaler.model.network import DAEMONSETS
 

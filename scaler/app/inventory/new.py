@@ -15,9 +15,10 @@ import jinja2
 from scaler import assets
 from scaler.app.inventories import directory_of
 from scaler.errors import InputError
-from scaler.gateways import inventory, safe_yaml
-from scaler.gateways.files import new_directory, write_atomically
-from scaler.gateways.places import roots
+from scaler.gateways import inventory
+from scaler.gateways.local import safe_yaml
+from scaler.gateways.local.files import new_directory, write_atomically
+from scaler.gateways.local.places import roots
 from scaler.model.endpoints import join_host_port
 from scaler.model.inventory import Settings
 from scaler.model.names import canonical, is_address

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from scaler.gateways.inventory import Inspected
-    from scaler.model.cloud_cluster import CloudCluster
+    from scaler.model.clouds import CloudCluster
     from scaler.model.inventory import Host
 
 GROUPS = ("masters", "etcd", "loadbalancers", "workers", "standby")

@@ -6,8 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import typer
 
-from scaler.cli.output.console import out, paragraph
-from scaler.cli.output.table import lines
+from scaler.cli.output.console import lines, out, paragraph
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence

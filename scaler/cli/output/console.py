@@ -1,4 +1,4 @@
-"""Create the consoles that commands print with.
+"""Create the consoles that commands print with, and format rows as tables.
 
 Text from users, hosts and clouds is printed as it is; rich would take a part of an IPv6 address for an emoji. Only a
 terminal gets wrapped lines, so that users can find them with grep. They are wrapped between words, and never inside a
@@ -19,9 +19,11 @@ from rich.text import Text
 from scaler.cli.output import hints
 
 if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
     from typing import IO
 
     from rich.console import RenderableType
+
 
 # rich has no console without a width.
 _UNLIMITED = 100_000
@@ -96,3 +98,10 @@ def _console(*, file: IO[str] | None = None, stderr: bool = False, soft_wrap: bo
     if not result.file.isatty():
         result.width = _UNLIMITED
     return result
+
+
+def lines(rows: Sequence[Sequence[str]]) -> Iterator[str]:
+    """Yield a line for each row, with aligned columns."""
+    widths = [max(len(cell) for cell in column) for column in zip(*rows, strict=True)]
+    for row in rows:
+        yield "  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip()

@@ -6,7 +6,7 @@ import shlex
 from typing import TYPE_CHECKING, Any
 from zoneinfo import ZoneInfo
 
-from scaler.cli.output import table
+from scaler.cli.output import console as table
 from scaler.cli.output.console import out
 from scaler.jobs import argv, history, service
 from scaler.jobs.model import DAYS
@@ -16,9 +16,9 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
     from datetime import datetime
 
+    from scaler.jobs.history import Record
     from scaler.jobs.install import Change
     from scaler.jobs.model import Named
-    from scaler.jobs.record import Record
     from scaler.jobs.service import Known
 
 _TIMES = 5

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from scaler.cli.output import table
+from scaler.cli.output import console as table
 from scaler.cli.output.console import out
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from scaler.model.machine_pool_status import PoolStatus
+    from scaler.model.machine_pools import PoolStatus
 
 
 # As kubectl writes it.

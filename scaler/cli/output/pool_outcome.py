@@ -7,8 +7,9 @@ from typing import TYPE_CHECKING, Any
 from rich.console import Group
 from rich.text import Text
 
+from scaler.cli.output import console as table
 from scaler.cli.output import outcome as ending
-from scaler.cli.output import sizing, table
+from scaler.cli.output import sizing
 from scaler.cli.output.console import out
 from scaler.cli.output.hints import for_cluster
 from scaler.errors import CloudError, PartialError, ScalerError

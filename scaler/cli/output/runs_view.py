@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from scaler import steps
-from scaler.cli.output import table
+from scaler.cli.output import console as table
 from scaler.cli.output.console import out, paragraph
 from scaler.engine.history import known_steps
 from scaler.engine.journal import runs_dir
@@ -14,7 +14,7 @@ from scaler.errors import PartialError, ScalerError, StepError
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from scaler.app.rollback import Prepared
+    from scaler.app.runs.rollback import Prepared
     from scaler.engine.history import History, Run
     from scaler.engine.prune import Pruning
     from scaler.engine.run import Outcome

@@ -55,4 +55,4 @@ class CloudMastersAdded(Irreversible):
         return {}
 
 
-STEP = CloudMastersAdded()
+ADD_MASTERS = CloudMastersAdded()

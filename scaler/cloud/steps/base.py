@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
     from scaler.cloud.providers import Cloud
-    from scaler.model.cloud_cluster import CloudCluster
+    from scaler.model.clouds import CloudCluster
     from scaler.model.pools import Instance, Pool, PoolError
     from scaler.model.state import Node
     from scaler.model.verify_pods import VerifyPods

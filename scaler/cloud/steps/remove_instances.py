@@ -125,4 +125,4 @@ class PoolInstancesRemoved:
         base.must_succeed(base.watched(context, operation, what), operation, what)
 
 
-STEP = PoolInstancesRemoved()
+REMOVE_INSTANCES = PoolInstancesRemoved()

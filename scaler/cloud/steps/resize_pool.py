@@ -91,4 +91,4 @@ class PoolSized:
         return base.sized_surely(context, pool, size)
 
 
-STEP = PoolSized()
+RESIZE_POOL = PoolSized()

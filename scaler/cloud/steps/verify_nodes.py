@@ -5,11 +5,11 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.cloud.steps import base, count_nodes
-from scaler.cloud.steps.remove_instances import STEP as REMOVAL
+from scaler.cloud.steps.remove_instances import REMOVE_INSTANCES as REMOVAL
 from scaler.errors import PartialError, ScalerError, StepError
 from scaler.gateways import kube
-from scaler.steps import smoke_test
-from scaler.steps.drain_nodes import drained
+from scaler.steps.drain.drain_nodes import drained
+from scaler.steps.workers import smoke_tests
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -30,7 +30,7 @@ class PoolNodesVerified:
     def describe(self, plan: PoolPlan, settings: ManagedCluster) -> Sequence[str]:
         """Describe what the step will do."""
         which = "each node of it" if _all(plan) else "each of its new nodes"
-        return [f"on {which}: {smoke_test.described(settings.verify_image, settings.verify_pods)}"]
+        return [f"on {which}: {smoke_tests.described(settings.verify_image, settings.verify_pods)}"]
 
     def apply(self, context: CloudContext, hosts: Sequence[Unit]) -> Failures:
         """Start one pod on each node, and some on other nodes of the cluster, and run all checks."""
@@ -42,8 +42,8 @@ class PoolNodesVerified:
         # Masters, and virtual nodes without a machine, are tainted: a pod is less likely to start there.
         last = [node.name for node in there if not node.takes_pods]
         try:
-            peers = smoke_test.peers_for(context, list(chosen), there, last, hosts={})
-            failed = smoke_test.failures(context, list(chosen), peers, context.cluster.settings.verify_image)
+            peers = smoke_tests.peers_for(context, list(chosen), there, last, hosts={})
+            failed = smoke_tests.run_smoke_tests(context, list(chosen), peers, context.cluster.settings.verify_image)
         except ScalerError as e:
             raise PartialError(
                 f"pool {name}: its nodes are Ready, but the smoke tests could not run: {e.message}",
@@ -60,7 +60,7 @@ class PoolNodesVerified:
 
     def undo(self, context: CloudContext, host: Unit) -> None:
         """Drain and terminate exactly the new nodes that failed, and lower the pool's size with them."""
-        smoke_test.clean_up(context)
+        smoke_tests.clean_up(context)
         if _all(context.plan) or not context.unproven:
             return
         nodes = {node.name: node for node in context.unproven}
@@ -115,4 +115,4 @@ def _next(plan: PoolPlan, names: Sequence[str]) -> str:
     )
 
 
-STEP = PoolNodesVerified()
+VERIFY_NODES = PoolNodesVerified()

@@ -125,4 +125,4 @@ def _is(instance: Instance, node: Node) -> bool:
     return instance.is_node(node.name, node.spec.provider_id)
 
 
-STEP = PoolNodesReady()
+WAIT_FOR_NODES = PoolNodesReady()

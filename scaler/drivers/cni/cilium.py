@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Literal
 
-from scaler.drivers import cni_daemonset
-from scaler.drivers.cni import Clients, Cni, Lacking, Plain
+from scaler.drivers.cni import Clients, Cni, Lacking, Plain, daemonset
 from scaler.model import versions
 from scaler.model.network import Needs, Network
 
@@ -35,8 +34,8 @@ class Cilium(Plain):
 
     def read(self, clients: Clients) -> Network:
         """Return how Cilium is set up, by cilium-config and the version of the agent's image."""
-        found = cni_daemonset.find(clients.kube, "cilium", NAMESPACES, "cilium-agent")
-        conf = cni_daemonset.config(clients.kube, _CONFIG, found.namespace)
+        found = daemonset.find(clients.kube, "cilium", NAMESPACES, "cilium-agent")
+        conf = daemonset.config(clients.kube, _CONFIG, found.namespace)
         replaces = conf.get("kube-proxy-replacement", "").lower() in _REPLACES
         tunnel = _tunnel(conf)
         encrypts = conf.get("enable-wireguard", "false") == "true"
@@ -65,11 +64,11 @@ class Cilium(Plain):
 
     def lacking(self, clients: Clients, hosts: Sequence[Host]) -> Mapping[str, Lacking]:
         """Check that the agent is Ready on each node, and has created its CiliumNode with the node's address."""
-        found = cni_daemonset.find(clients.kube, "cilium", NAMESPACES, "cilium-agent")
+        found = daemonset.find(clients.kube, "cilium", NAMESPACES, "cilium-agent")
         data = {each["metadata"]["name"]: each for each in clients.kube.get(_KIND, [host.name for host in hosts])}
         lacking = {}
         for host in hosts:
-            why = cni_daemonset.not_running(clients.kube, found, host.name)
+            why = daemonset.not_running(clients.kube, found, host.name)
             addresses = [each.get("ip", "") for each in data.get(host.name, {}).get("spec", {}).get("addresses") or ()]
             if not why and host.address not in addresses:
                 why = f"its CiliumNode has {', '.join(addresses) or 'no address'}, {host.address} is wanted"

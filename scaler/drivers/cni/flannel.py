@@ -5,8 +5,7 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING
 
-from scaler.drivers import cni_daemonset
-from scaler.drivers.cni import PLUGINS, Clients, Cni, Lacking, Plain
+from scaler.drivers.cni import PLUGINS, Clients, Cni, Lacking, Plain, daemonset
 from scaler.errors import PreflightError
 from scaler.gateways.kube import nodes as read_nodes
 from scaler.model.base import Value
@@ -73,8 +72,8 @@ class Flannel(Plain):
         lacking = {}
         for host in hosts:
             address, backend = addresses.get(host.name, ""), backends.get(host.name, "")
-            why = cni_daemonset.not_running(clients.kube, found, host.name)
-            if not why and (backend != conf.backend or cni_daemonset.misplaced(host, address, addresses, nodes)):
+            why = daemonset.not_running(clients.kube, found, host.name)
+            if not why and (backend != conf.backend or daemonset.misplaced(host, address, addresses, nodes)):
                 why = f"its Node says {backend or 'no backend'} at {address or 'no address'}"
                 why += f", {conf.backend} at {host.address} is wanted"
             if why:
@@ -82,12 +81,12 @@ class Flannel(Plain):
         return lacking
 
 
-def _daemonset(clients: Clients) -> cni_daemonset.DaemonSet:
+def _daemonset(clients: Clients) -> daemonset.DaemonSet:
     """Return flannel's DaemonSet, by any of its names; older manifests have one for each architecture."""
     error: PreflightError | None = None
     for name in NAMES:
         try:
-            return cni_daemonset.find(clients.kube, name, NAMESPACES, "kube-flannel")
+            return daemonset.find(clients.kube, name, NAMESPACES, "kube-flannel")
         except PreflightError as e:
             error = error or e
     assert error is not None  # noqa: S101 - there is a name at least
@@ -96,7 +95,7 @@ def _daemonset(clients: Clients) -> cni_daemonset.DaemonSet:
 
 def net_conf(clients: Clients, namespace: str) -> NetConf:
     """Return flannel's configuration from its ConfigMap; raises PreflightError if it cannot be read."""
-    text = cni_daemonset.config(clients.kube, _CONFIG, namespace).get("net-conf.json", "")
+    text = daemonset.config(clients.kube, _CONFIG, namespace).get("net-conf.json", "")
     try:
         parsed = json.loads(text)
         backend = parsed.get("Backend") or {}

@@ -5,8 +5,7 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING
 
-from scaler.drivers import cni_reflectors
-from scaler.drivers.cni import PLUGINS, Clients, Cni, Lacking, Plain, Violation
+from scaler.drivers.cni import PLUGINS, Clients, Cni, Lacking, Plain, Violation, reflectors
 from scaler.errors import ScalerError
 from scaler.gateways.kube import nodes as read_nodes
 from scaler.gateways.ssh import on_each
@@ -61,7 +60,7 @@ class Routed(Plain):
             cidrs=(settings.pod_cidr,),
             one_link=True,
             reflectors=_reflectors(there) if settings.cni_routing == "bgp-reflector" else None,
-            told=cni_reflectors.mesh_warning(len(there)) if settings.cni_routing == "bgp-mesh" else (),
+            told=reflectors.mesh_warning(len(there)) if settings.cni_routing == "bgp-mesh" else (),
             works=True,
         )
 
@@ -83,7 +82,7 @@ class Routed(Plain):
 
     def may_leave(self, network: Network, names: Sequence[str], nodes: Sequence[Node]) -> str:
         """Refuse to remove the last reflectors if other nodes stay."""
-        return cni_reflectors.last_ones(network.reflectors or (), names, nodes)
+        return reflectors.last_ones(network.reflectors or (), names, nodes)
 
     def join(self, clients: Clients, hosts: Sequence[Host]) -> dict[str, str]:
         """Label the hosts with ``cni_reflector``; the BIRD of every node reads the label from the API."""

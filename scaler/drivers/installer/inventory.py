@@ -10,12 +10,12 @@ from yaml import YAMLError
 
 from scaler.drivers.installer.update import Line
 from scaler.errors import InputError
-from scaler.gateways import text
-from scaler.gateways.files import replace, write_atomically
 from scaler.gateways.inventory import limits, ranges, sources, writing
 from scaler.gateways.inventory.entries import Entries
 from scaler.gateways.inventory.ini_file import IniFile
 from scaler.gateways.inventory.yaml_file import Entry, YamlFile, hosts_of
+from scaler.gateways.local import text
+from scaler.gateways.local.files import replace, write_atomically
 from scaler.model.names import canonical, is_address
 
 if TYPE_CHECKING:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.drivers.lb import Balancer
-from scaler.drivers.lb_in_place import InPlace
+from scaler.drivers.lb.in_place import InPlace
 
 if TYPE_CHECKING:
     from scaler.model.inventory import Cluster

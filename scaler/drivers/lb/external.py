@@ -19,7 +19,7 @@ from pydantic import ValidationError
 
 from scaler.drivers.lb import API_SERVER_PORT, Backend, Balancer, ByConfiguration, Clients
 from scaler.errors import StepError
-from scaler.gateways.process import ProcessError, run
+from scaler.gateways.local.process import ProcessError, run
 from scaler.model.state import ApiObject
 
 if TYPE_CHECKING:

@@ -1,6 +1,6 @@
 """Run HAProxy on hosts of its own: it checks /readyz itself, and its state is read and set by its admin socket."""
 
-from scaler.drivers.lb_on_hosts import WithSocket
+from scaler.drivers.lb.on_hosts import WithSocket
 
 
 class Haproxy(WithSocket):

@@ -8,8 +8,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from scaler.drivers.lb import Balancer, Clients, on
-from scaler.drivers.lb_on_hosts import WithSocket
-from scaler.gateways import https
+from scaler.drivers.lb.on_hosts import WithSocket
+from scaler.gateways.ssh import https
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

@@ -6,9 +6,9 @@ It has no health checks, so scaler itself probes each backend from the same host
 from __future__ import annotations
 
 from scaler.drivers.lb import API_SERVER_PORT, Backend, Balancer, Clients, on
-from scaler.drivers.lb_on_hosts import OnHosts
+from scaler.drivers.lb.on_hosts import OnHosts
 from scaler.errors import StepError
-from scaler.gateways import https
+from scaler.gateways.ssh import https
 from scaler.model import backend_lines
 from scaler.model.edited_files import SECTION
 

@@ -9,6 +9,6 @@ from scaler.gateways.inventory.groups import GROUPS
 from scaler.gateways.inventory.reading import Inspected, inspect, read
 from scaler.gateways.inventory.sources import digest
 from scaler.gateways.inventory.writing import leave, move
-from scaler.gateways.places import HOSTS_FILE, find
+from scaler.gateways.local.places import HOSTS_FILE, find
 
 __all__ = ["GROUPS", "HOSTS_FILE", "Inspected", "digest", "find", "inspect", "leave", "move", "read"]

@@ -15,15 +15,15 @@ from typing import TYPE_CHECKING, Any
 from scaler import assets
 from scaler.errors import InputError
 from scaler.gateways.inventory.sources import Kind
-from scaler.gateways.places import IGNORED
-from scaler.gateways.private import private_directory
-from scaler.gateways.process import ProcessError, run
+from scaler.gateways.local.files import private_directory
+from scaler.gateways.local.places import IGNORED
+from scaler.gateways.local.process import ProcessError, run
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Mapping
 
     from scaler.gateways.inventory.sources import Sources
-    from scaler.gateways.process import Completed
+    from scaler.gateways.local.process import Completed
 
 _VAULT, _UNSAFE = "__ansible_vault", "__ansible_unsafe"
 # Ansible's own error, without the file that the message names already.

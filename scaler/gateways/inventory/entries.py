@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import yaml
 
 from scaler.errors import InputError
-from scaler.gateways import safe_yaml, text
 from scaler.gateways.inventory import connections, variables
 from scaler.gateways.inventory.ini_file import IniFile, variables_of
 from scaler.gateways.inventory.yaml_file import pairs, value_of
+from scaler.gateways.local import safe_yaml, text
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

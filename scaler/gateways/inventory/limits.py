@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import InputError
 from scaler.gateways.inventory import ranges
-from scaler.gateways.text import over_limit
+from scaler.gateways.local.text import over_limit
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping

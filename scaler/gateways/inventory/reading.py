@@ -14,7 +14,7 @@ from scaler.gateways import dns
 from scaler.gateways.inventory import ansible, groups, hosts, ignored, limits, sources, variables
 from scaler.gateways.inventory.groups import GROUPS
 from scaler.gateways.inventory.sources import OWN_FILE
-from scaler.gateways.places import inventory_of
+from scaler.gateways.local.places import inventory_of
 from scaler.model.base import input_error
 from scaler.model.inventory import Cluster, Host, Settings
 

@@ -10,10 +10,10 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from scaler.errors import InputError
-from scaler.gateways import safe_yaml, text
 from scaler.gateways.inventory import limits, ranges, variables
 from scaler.gateways.inventory.entries import Document, Entries
-from scaler.gateways.places import IGNORED, inventory_files, playbook_directory
+from scaler.gateways.local import safe_yaml, text
+from scaler.gateways.local.places import IGNORED, inventory_files, playbook_directory
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator

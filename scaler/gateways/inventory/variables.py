@@ -12,7 +12,7 @@ import yaml
 from scaler import assets
 from scaler.errors import InputError
 from scaler.gateways.inventory import connections
-from scaler.gateways.safe_yaml import Loader
+from scaler.gateways.local.safe_yaml import Loader
 from scaler.model import role_values
 from scaler.model.base import needs_quotes
 from scaler.model.inventory import Settings

@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING, Any
 from yaml import YAMLError
 
 from scaler.errors import InputError
-from scaler.gateways.files import replace
 from scaler.gateways.inventory import connections
 from scaler.gateways.inventory.groups import GROUPS
 from scaler.gateways.inventory.ini_file import IniFile
 from scaler.gateways.inventory.sources import Kind, digest, kind_of
 from scaler.gateways.inventory.yaml_file import YamlFile
+from scaler.gateways.local.files import replace
 from scaler.plan.standby import natural
 
 if TYPE_CHECKING:

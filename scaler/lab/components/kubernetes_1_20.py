@@ -9,7 +9,7 @@ from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import LabError
-from scaler.gateways.process import run
+from scaler.gateways.local.process import run
 from scaler.lab.apt import RELEASE, Apt, upstream
 from scaler.lab.components import KUBERNETES
 from scaler.lab.streaming import counted, stream

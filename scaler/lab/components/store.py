@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING
 from filelock import FileLock
 
 from scaler.errors import IntegrityError, LabError, ScalerError
-from scaler.gateways import releases
-from scaler.gateways.process import ProcessError, run
+from scaler.gateways.local import releases
+from scaler.gateways.local.process import ProcessError, run
 from scaler.lab import images
 from scaler.lab.apt import RELEASE, private_apt
 from scaler.lab.components import COMPONENTS, Component, debian, go_modules

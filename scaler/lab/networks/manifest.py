@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING
 
 import yaml
 
-from scaler.gateways import manifests
-from scaler.gateways.files import write_atomically
+from scaler.gateways.kube import manifests
+from scaler.gateways.local.files import write_atomically
 from scaler.lab.networks import LabNetwork, calico, flannel
 
 if TYPE_CHECKING:

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from typing import NamedTuple
 
-from scaler.components.model import Component, Machine, Place
 from scaler.discovery import found
+from scaler.facts.components.model import Component, Machine, Place
 from scaler.model.base import Value
 
 

@@ -5,14 +5,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.lint.rules import Check, Subject, Violation
-from scaler.model.version_facts import facts
-from scaler.model.versions import reached, there
+from scaler.model.versions import facts, reached, there
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from scaler.components.model import ConfigFile
-    from scaler.model.version_facts import Kind
+    from scaler.facts.components.model import ConfigFile
+    from scaler.model.versions import Kind
 
 
 def _check(subject: Subject) -> Iterator[Violation]:

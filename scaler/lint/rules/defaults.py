@@ -5,13 +5,12 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.lint.rules import Check, Subject, Violation
-from scaler.model.version_facts import facts
-from scaler.model.versions import reached
+from scaler.model.versions import facts, reached
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from scaler.model.version_facts import Default
+    from scaler.model.versions import Default
 
 
 def _counts(subject: Subject, row: Default) -> bool:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.lint.rules import Check, Subject, Violation
-from scaler.plan.api_clients import server_name
+from scaler.plan.departure import server_name
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

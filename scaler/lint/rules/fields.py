@@ -6,14 +6,13 @@ import difflib
 from typing import TYPE_CHECKING
 
 from scaler.lint.rules import Check, Subject, Violation
-from scaler.model.version_facts import facts
-from scaler.model.versions import knows_field, reached
+from scaler.model.versions import facts, knows_field, reached
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from scaler.components.model import ConfigFile, Setting
-    from scaler.model.version_facts import Row
+    from scaler.facts.components.model import ConfigFile, Setting
+    from scaler.model.versions import Row
 
 _FATAL, _IGNORED = "{} does not start with it", "{} reads past it, and it does nothing"
 

@@ -5,13 +5,12 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.lint.rules import Check, Subject, Violation
-from scaler.model.version_facts import facts
-from scaler.model.versions import parts, reached
+from scaler.model.versions import facts, parts, reached
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from scaler.components.model import Machine
+    from scaler.facts.components.model import Machine
 
 
 def _check(subject: Subject) -> Iterator[Violation]:

@@ -5,8 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.lint.rules import Check, Subject, Violation
-from scaler.model.version_facts import facts
-from scaler.model.versions import there
+from scaler.model.versions import facts, there
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.lint.rules import Check, Subject, Violation
 from scaler.model import versions
-from scaler.model.version_facts import facts
+from scaler.model.versions import facts
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, NamedTuple
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Sequence
 
-    from scaler.model.budgets import Budget
     from scaler.model.pods import Pod
+    from scaler.model.workload import Budget
 
 
 class Blocked(NamedTuple):

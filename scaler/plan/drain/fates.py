@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+import shlex
 from collections import Counter
 from typing import TYPE_CHECKING
 
@@ -11,9 +13,21 @@ from scaler.plan.pods import Fate, Leaving
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping, Sequence
 
-    from scaler.model.batch_jobs import BatchJob
     from scaler.model.pods import Pod
-    from scaler.model.workload import Workload
+    from scaler.model.state import Node
+    from scaler.model.workload import BatchJob, Workload
+
+
+def describe_finalizers(node: Node) -> str:
+    """Return the finalizers of ``node``, with the command that removes them; empty if it has none."""
+    names = node.metadata.finalizers
+    if not names:
+        return ""
+    patch = json.dumps({"metadata": {"$deleteFromPrimitiveList/finalizers": names}}, separators=(",", ":"))
+    return (
+        f"Node {node.name} is deleted only when its finalizers are removed: {', '.join(names)}; if their controller no "
+        f"longer runs: scaler kubectl -- patch node {node.name} --patch {shlex.quote(patch)}"
+    )
 
 
 def stranded(workload: Workload, names: Collection[str]) -> dict[str, str]:

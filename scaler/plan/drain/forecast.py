@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.plan.drain import annotations as protection
 from scaler.plan.drain import budgets, fates, placement, scheduling
-from scaler.plan.drain.finalizers import describe_finalizers
+from scaler.plan.drain.fates import describe_finalizers
 from scaler.plan.drain.obstacles import Cause, Obstacle
 from scaler.plan.pods import Fate
 

@@ -1,4 +1,4 @@
-"""Choose nodes in the order of their health, failure domains and costs, as long as their drain is safe.
+"""Choose nodes by their health, failure domains and costs, and turn the choice into the sizing of a plan.
 
 The same state always leads to the same choice. The forecast of all chosen nodes together has no obstacle.
 """
@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections import Counter
 from typing import TYPE_CHECKING, NamedTuple
 
+from scaler.errors import GuardError, PreflightError
 from scaler.plan.drain import obstacles
 from scaler.plan.drain.annotations import of_node, of_pod
 from scaler.plan.drain.forecast import Forecast, forecast
@@ -20,6 +21,8 @@ if TYPE_CHECKING:
 
     from scaler.model.workload import Workload
     from scaler.plan.plan import Drain
+    from scaler.plan.standby import Sizing
+
 
 # The search ends once the forecasts that try single nodes had this many pods in all: after some seconds.
 _EFFORT = 40_000
@@ -191,3 +194,23 @@ def _by_node(found: Iterable[Obstacle]) -> dict[str, str]:
         name: "; ".join(line.removeprefix(f"{name}: ") for line in obstacles.as_lines(own))
         for name, own in grouped.items()
     }
+
+
+def sized(sizing: Sizing, choice: Choice, *, partial: bool) -> Sizing:
+    """Return ``sizing`` with the ``choice``; with ``partial`` that may have fewer nodes than requested, but not none.
+
+    Raises PreflightError if pods or annotations keep nodes, and GuardError if only the inventory does.
+    """
+    count, found = sizing.before - sizing.wanted, len(choice.chosen)
+    changes = {"short": count - found, "chosen": choice.chosen, "passed_over": choice.passed_over}
+    result = sizing.model_copy(update=changes)
+    if found == count or (found and partial):
+        return result
+    steps = [f"ask for {sizing.before - found}, or use --partial-shrink"] if found else []
+    steps += ["move the pods or remove the annotations that keep the others"] if choice.blocked else []
+    steps += [f"to accept losses, use {choice.options}"] if choice.options else []
+    what = f"{sizing.display_name}: {count} workers are to be removed, and only {found} can be"
+    raise (PreflightError if choice.blocked else GuardError)(
+        "\n".join([what, *result.staying]),
+        hint="; ".join([*(steps or [f"ask for {sizing.before}"]), "nothing was changed"]),
+    )

@@ -13,9 +13,8 @@ from scaler.plan.pods import Fate
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from scaler.model.budgets import Budget
     from scaler.model.state import Node
-    from scaler.model.workload import Workload
+    from scaler.model.workload import Budget, Workload
 
 
 class Cost(NamedTuple):

@@ -25,8 +25,7 @@ if TYPE_CHECKING:
 
     from scaler.model.inventory import Cluster, Host
     from scaler.model.state import ClusterState
-    from scaler.plan.from_model import Entries, FromMaster, FromModel
-    from scaler.plan.plan import ExistingNodes
+    from scaler.plan.plan import Entries, ExistingNodes, FromMaster, FromModel
 
 REHEARSAL = ("etcd_steady", "etcd_snapshot", "master_staged", "balancers_rehearsed", "apiserver_rehearsed")
 MEMBER = ("learner_added", "learner_started", "learner_caught_up", "member_promoted")

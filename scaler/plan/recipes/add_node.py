@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import PreflightError
 from scaler.plan import pod_cidrs
-from scaler.plan.drain.finalizers import describe_finalizers
+from scaler.plan.drain.fates import describe_finalizers
 from scaler.plan.plan import ExistingNodes, Plan, StepSpec
 
 if TYPE_CHECKING:
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
     from scaler.model.inventory import Cluster, Host
     from scaler.model.state import ClusterState, Node
-    from scaler.plan.from_model import Entries, FromModel
+    from scaler.plan.plan import Entries, FromModel
 
 RUN_ANNOTATION = "scaler.dev/joining-in-run"
 

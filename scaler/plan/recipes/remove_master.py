@@ -27,8 +27,7 @@ if TYPE_CHECKING:
 
     from scaler.model.inventory import Cluster, Host
     from scaler.plan.endpoint import EndpointMove
-    from scaler.plan.from_model import Entries
-    from scaler.plan.plan import Drain, Seen
+    from scaler.plan.plan import Drain, Entries, Seen
     from scaler.plan.pods import Leaving
 
 FIRM = ("etcd_steady", "etcd_snapshot", "etcd_lists_rolled")

@@ -17,8 +17,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
 
     from scaler.model.inventory import Cluster, Host
-    from scaler.plan.from_model import Entries
-    from scaler.plan.plan import Drain, Seen
+    from scaler.plan.plan import Drain, Entries, Seen
     from scaler.plan.pods import Leaving
 
 CHECK = "pods_start"

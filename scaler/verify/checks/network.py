@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from scaler.checks.packets import full_sized
+from scaler.facts.packets import full_sized
 from scaler.verify.checks import HOST_PORT, OTHER_NODE, JoinCheck, each_peer, fetch
 
 CHECKS = (

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from scaler.adopt.model import ApiReading, ClusterReading, HostFacts, HostReading, api_reading
-from scaler.components.collect import ApiServer, SetUp, Unit
-from scaler.components.model import Machine
+from scaler.facts.components.collect import ApiServer, SetUp, Unit
+from scaler.facts.components.model import Machine
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -11,9 +11,9 @@ import yaml
 from scaler.adopt import files, hosts
 from scaler.adopt.hosts import Login
 from scaler.adopt.model import ApiReading, Binary, ClusterReading, HostFacts, HostReading
-from scaler.components.collect import SetUp
-from scaler.components.model import Machine
 from scaler.errors import InputError, PreflightError
+from scaler.facts.components.collect import SetUp
+from scaler.facts.components.model import Machine
 from tests.servers.sshd import sshd
 from tests.unit import examples
 

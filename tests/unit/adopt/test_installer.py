@@ -8,7 +8,8 @@ import pytest
 
 from scaler.adopt import commands, installer
 from scaler.errors import InputError
-from scaler.gateways import host_script, inventory
+from scaler.gateways import inventory
+from scaler.gateways.ssh import host_script
 from tests.unit.adopt import readings
 
 if TYPE_CHECKING:
@@ -59,7 +60,7 @@ def test_the_script_finds_files_directories_and_text(tmp_path: Path) -> None:
     (tmp_path / "hosts").write_text("### BEGIN BLOCK\n")
     there = [str(tmp_path), f"{tmp_path}/hosts", f"{tmp_path}/hosts:BEGIN BLOCK"]
     markers = "|".join([*there, f"{tmp_path}/missing", f"{tmp_path}/hosts:other"])
-    script = host_script.script("scaler.adopt", "host_script.py").replace("{MARKERS}", markers)
+    script = host_script.script("adopt").replace("{MARKERS}", markers)
     names: dict[str, Any] = {}
     exec(script.removesuffix("main()\n"), names)  # noqa: S102 - scaler's own script
     assert names["markers"]() == there

@@ -10,7 +10,7 @@ from typer.testing import CliRunner
 
 from scaler.adopt import kubeconfigs
 from scaler.cli.main import app
-from scaler.gateways.kubeconfig import written
+from scaler.gateways.kube.kubeconfig import written
 
 if TYPE_CHECKING:
     from pathlib import Path

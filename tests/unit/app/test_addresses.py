@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.app import add_node, addresses, trust
+from scaler.app import addresses, trust
+from scaler.app.workers import add as add_node
 from scaler.errors import InputError, PreflightError
 from scaler.gateways import dns as resolver
 from scaler.model.inventory import Connection, Host

@@ -8,10 +8,12 @@ from typing import TYPE_CHECKING, cast
 
 import pytest
 
-from scaler.app import add_node, architectures, worker_model
+from scaler.app import preflight
+from scaler.app.workers import add as add_node
+from scaler.app.workers import worker_model
 from scaler.gateways.ssh import SshResult
+from scaler.install.reference import binaries
 from scaler.model.worker_model import Program
-from scaler.reference import binaries
 from scaler.steps.base import kubectl_binary, needed_binaries, played
 from tests.fakes import context
 from tests.fakes.session import session
@@ -21,7 +23,7 @@ from tests.unit import examples
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from scaler.gateways.store import Binary
+    from scaler.gateways.local.store import Binary
     from scaler.model.worker_model import WorkerModel
 
 ARM = {"arch": "arm64"}
@@ -80,6 +82,6 @@ def test_a_host_that_cannot_run_the_programs_of_the_reference_is_refused(
     programs = {"/opt/start": Program(sha256="a" * 64), "/opt/kubelet": Program(sha256="b" * 64)}
     ssh = FakeSsh({"n1": FakeMachine({"arch": "x86_64"}), "n2": FakeMachine({"arch": "aarch64"})})
     ssh.programs.append(lambda host, *_: SshResult(0, f"{ssh.machines[host.name].facts['arch']}\n", ""))
-    (finding,) = architectures.findings(ssh, [examples.N1, examples.N2], programs, "w1")
+    (finding,) = preflight.findings(ssh, [examples.N1, examples.N2], programs, "w1")
     assert finding.host == "n1"
     assert finding.message == "is amd64, but it would get the programs of w1, which are for arm64"

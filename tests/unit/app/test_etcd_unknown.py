@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.app import remove_master
 from scaler.app import status as use_case
+from scaler.app.control_plane import remove as remove_master
 from scaler.errors import GuardError, InputError, IntegrityError, ScalerError, UnreachableError
 from scaler.gateways.etcd import EtcdError
 from scaler.gateways.ssh import HostKeyError
@@ -16,7 +16,7 @@ from scaler.lint import service
 from scaler.plan.health import problems
 from scaler.plan.membership import Kind, Table, backends, etcd_list, voting_members
 from scaler.plan.plan import Drain
-from scaler.steps import etcd_health as steps_voters
+from scaler.steps.etcd import health as steps_voters
 from tests.fakes.clock import FakeClock
 from tests.fakes.control_plane import ETCD, FakeControlPlane
 from tests.fakes.etcd import FakeEtcd
@@ -42,7 +42,7 @@ def plane(tmp_path: Path) -> FakeControlPlane:
 
 def refused(session: FakeSession) -> ScalerError:
     with pytest.raises(ScalerError) as caught:
-        remove_master.prepare(session, ["m3"], drain=Drain(), allow_even=True, dead=False, progress=lambda _: None)
+        remove_master.plan_masters(session, ["m3"], drain=Drain(), allow_even=True, dead=False, progress=lambda _: None)
     return caught.value
 
 
@@ -178,7 +178,7 @@ def test_lint_without_a_known_host_key_tells_how_to_trust_it(
     def inspect(*_: object) -> None:
         raise HostKeyError("m1: unknown host key", hint="scaler trust m1 --fingerprint SHA256:x")
 
-    monkeypatch.setattr("scaler.components.collect.inspect", inspect)
+    monkeypatch.setattr("scaler.facts.components.collect.inspect", inspect)
     session = plane.session()
     seen = service.inspect(session.cluster, session.ssh, session.cluster.masters, target="", progress=lambda _: None)
     told = service.error(seen)

@@ -6,11 +6,11 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.app.add_node import Prepared, prepare
+from scaler.app.workers.add import Prepared, prepare
 from scaler.cli.output import outcome as ending
 from scaler.errors import PartialError, PreflightError
-from scaler.gateways.playbooks import NO_RESULT, UNREACHABLE, Lost
-from scaler.steps.join_kubelets import JOIN_SECONDS
+from scaler.gateways.ansible.playbooks import NO_RESULT, UNREACHABLE, Lost
+from scaler.steps.workers.join_kubelets import JOIN_SECONDS
 from tests.fakes import context
 from tests.fakes.session import FakeSession, session
 

@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.app import add_node, networks
+from scaler.app import networks
+from scaler.app.workers import add as add_node
 from scaler.errors import PreflightError
 from scaler.gateways import kube
 from scaler.gateways.ssh import SshResult

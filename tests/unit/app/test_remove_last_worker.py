@@ -4,9 +4,9 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.app.remove_node import prepare
+from scaler.app.workers.remove import prepare
 from scaler.plan.plan import Drain
-from scaler.steps.drain_nodes import STEP
+from scaler.steps.drain.drain_nodes import DRAIN_NODES as STEP
 from tests.fakes import context
 from tests.fakes.leaving import inhabit
 from tests.fakes.session import FakeSession, session

@@ -6,10 +6,11 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.app.remove_node import prepare
+from scaler.app.workers.remove import prepare
 from scaler.errors import PreflightError
 from scaler.plan.plan import Drain
-from scaler.steps import delete_nodes, drain_nodes
+from scaler.steps.drain import drain_nodes
+from scaler.steps.workers import delete_nodes
 from tests.fakes import context
 from tests.fakes.leaving import inhabit
 from tests.fakes.session import FakeSession, session
@@ -123,7 +124,7 @@ def test_a_pod_that_tolerates_the_cordon_is_named_and_replaced_once_the_node_is_
     fakes = live.fakes
     fakes.kube.add_pod("operator-1", "n1", "ReplicaSet/operator", tolerations=[{"operator": "Exists"}])
     fakes.context.plan = wanted = plan(live, "n1")
-    assert "node.kubernetes.io/unschedulable" in drain_nodes.STEP.describe(wanted, live.cluster.settings)[-1]
-    assert drain_nodes.STEP.apply(fakes.context, wanted.hosts) == {}
-    assert delete_nodes.STEP.apply(fakes.context, wanted.hosts) == {}
+    assert "node.kubernetes.io/unschedulable" in drain_nodes.DRAIN_NODES.describe(wanted, live.cluster.settings)[-1]
+    assert drain_nodes.DRAIN_NODES.apply(fakes.context, wanted.hosts) == {}
+    assert delete_nodes.DELETE_NODES.apply(fakes.context, wanted.hosts) == {}
     assert [pod["spec"]["nodeName"] != "n1" for pod in fakes.kube.of("Pod").values()] == [True]

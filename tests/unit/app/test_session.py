@@ -13,7 +13,7 @@ from scaler.app import session as sessions
 from scaler.app.session import kubectl_of
 from scaler.cli.main import app
 from scaler.errors import InputError
-from scaler.gateways.files import sha256
+from scaler.gateways.local.files import sha256
 from tests.unit import examples
 
 if TYPE_CHECKING:

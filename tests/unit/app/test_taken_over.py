@@ -11,7 +11,12 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from scaler.app import add_master, add_node, remove_master, replace_master, rollback, runs
+from scaler.app.control_plane import add as add_master
+from scaler.app.control_plane import remove as remove_master
+from scaler.app.control_plane import replace as replace_master
+from scaler.app.runs import resume as runs
+from scaler.app.runs import rollback
+from scaler.app.workers import add as add_node
 from scaler.engine import history
 from scaler.errors import StepError
 from scaler.plan.plan import Drain
@@ -21,10 +26,10 @@ from tests.fakes import context
 from tests.fakes.control_plane import APISERVER, CONTROLLERS, FakeControlPlane
 from tests.fakes.session import FakeSession, session
 from tests.unit.engine.test_resume import KilledError
-from tests.unit.engine.test_taken_back import breaks
+from tests.unit.engine.test_rollback import breaks
 
 if TYPE_CHECKING:
-    from scaler.app.rollback import Prepared
+    from scaler.app.runs.rollback import Prepared
     from scaler.engine.events import Event
     from scaler.engine.history import Run
     from scaler.engine.run import Outcome
@@ -68,12 +73,12 @@ def there(tmp_path: Path) -> FakeControlPlane:
 
 
 def adding(there: FakeControlPlane, live: FakeSession) -> Plan:
-    return add_master.prepare(live, there.new, allow_even=False, progress=lambda _: None)
+    return add_master.plan_masters(live, there.new, allow_even=False, progress=lambda _: None)
 
 
 def removing(there: FakeControlPlane, live: FakeSession) -> Plan:
     del there
-    return remove_master.prepare(live, [OLD], drain=Drain(), allow_even=True, dead=False, progress=lambda _: None)
+    return remove_master.plan_masters(live, [OLD], drain=Drain(), allow_even=True, dead=False, progress=lambda _: None)
 
 
 def replacing(there: FakeControlPlane, live: FakeSession) -> Plan:

@@ -5,7 +5,7 @@ import urllib.request
 
 import pytest
 
-from scaler.autoscaler.http_server import Page, shown
+from scaler.autoscaler.metrics import Page, shown
 from scaler.errors import InputError
 
 

@@ -12,8 +12,8 @@ from scaler.autoscaler.externalgrpc.server import Certificates
 from scaler.autoscaler.server import Endpoint, How
 from scaler.autoscaler.worker import Drain
 from scaler.errors import InputError
-from scaler.gateways import units
-from scaler.gateways.process import run
+from scaler.gateways.local import units
+from scaler.gateways.local.process import run
 from tests.unit import examples
 
 if TYPE_CHECKING:

@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.autoscaler.sd_notify import VARIABLE, notify
+from scaler.autoscaler.server import VARIABLE, notify
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -10,7 +10,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.autoscaler import certificates, node_groups, sd_notify, server
+from scaler.autoscaler import certificates, node_groups
+from scaler.autoscaler import server as sd_notify
 from scaler.autoscaler.server import Endpoint, How
 from scaler.autoscaler.state_file import StateFile
 from scaler.engine.journal import STATE_VARIABLE
@@ -33,41 +34,41 @@ LOOPBACK = Endpoint("127.0.0.1", 0)
     [("127.0.0.1:8086", "127.0.0.1:8086"), ("[::1]:8086", "[::1]:8086"), ("ca.example:1", "ca.example:1")],
 )
 def test_an_endpoint_is_an_address_and_a_port(text: str, told: str) -> None:
-    assert str(server.endpoint(text, "--listen")) == told
+    assert str(sd_notify.endpoint(text, "--listen")) == told
 
 
 @pytest.mark.parametrize("text", ["127.0.0.1", "8086", ":8086", "127.0.0.1:http", "127.0.0.1:70000", ""])
 def test_anything_else_is_refused(text: str) -> None:
     with pytest.raises(InputError, match="--listen"):
-        server.endpoint(text, "--listen")
+        sd_notify.endpoint(text, "--listen")
 
 
 def test_without_certificates_nobody_is_served() -> None:
     with pytest.raises(InputError, match="--cert, --key, --client-ca missing"):
-        server.certificates(NO_FILES, LOOPBACK, insecure_loopback=False)
+        sd_notify.certificates(NO_FILES, LOOPBACK, insecure_loopback=False)
 
 
 @pytest.mark.parametrize("host", ["0.0.0.0", "10.0.0.5", "::", "localhost"])
 def test_insecure_is_for_an_address_of_loopback_only(host: str) -> None:
     with pytest.raises(InputError, match="is for loopback"):
-        server.certificates(NO_FILES, Endpoint(host, 8086), insecure_loopback=True)
-    assert server.certificates(NO_FILES, Endpoint("::1", 8086), insecure_loopback=True) is None
+        sd_notify.certificates(NO_FILES, Endpoint(host, 8086), insecure_loopback=True)
+    assert sd_notify.certificates(NO_FILES, Endpoint("::1", 8086), insecure_loopback=True) is None
 
 
 def test_certificates_and_insecure_exclude_each_other(tmp_path: Path) -> None:
     with pytest.raises(InputError, match="exclude each other"):
-        server.certificates({**NO_FILES, "--cert": tmp_path}, LOOPBACK, insecure_loopback=True)
+        sd_notify.certificates({**NO_FILES, "--cert": tmp_path}, LOOPBACK, insecure_loopback=True)
 
 
 def test_a_certificate_that_is_not_there_is_said_before_anything_begins(tmp_path: Path) -> None:
     given = {"--cert": tmp_path / "no.crt", "--key": tmp_path / "no.key", "--client-ca": tmp_path / "no.ca"}
     with pytest.raises(InputError, match=r"no\.crt cannot be read"):
-        server.certificates(dict(given), LOOPBACK, insecure_loopback=False)
+        sd_notify.certificates(dict(given), LOOPBACK, insecure_loopback=False)
 
 
 def test_a_cluster_without_pools_is_not_served() -> None:
     with pytest.raises(InputError, match="has no pools"):
-        server.serve("prod", examples.cluster(), How(LOOPBACK, None), lambda _: None)
+        sd_notify.serve("prod", examples.cluster(), How(LOOPBACK, None), lambda _: None)
 
 
 class Looking:
@@ -94,8 +95,8 @@ def test_the_server_tells_systemd_shows_its_pages_and_ends_in_order(
     processes = FakeProcesses(fleet)
     monkeypatch.setenv(STATE_VARIABLE, str(tmp_path))
     monkeypatch.setenv(sd_notify.VARIABLE, str(tmp_path / "notify"))
-    monkeypatch.setattr(server, "Poller", Looking(fleet))
-    monkeypatch.setattr(server, "ScalerProcess", processes.start)
+    monkeypatch.setattr(sd_notify, "Poller", Looking(fleet))
+    monkeypatch.setattr(sd_notify, "ScalerProcess", processes.start)
     said: list[str] = []
     pages: dict[str, str] = {}
 
@@ -114,7 +115,7 @@ def test_the_server_tells_systemd_shows_its_pages_and_ends_in_order(
         thread = threading.Thread(target=outside, args=(client,))
         thread.start()
         how = How(LOOPBACK, None, metrics=LOOPBACK)
-        server.serve("prod", fleet.inspect().cluster, how, said.append)
+        sd_notify.serve("prod", fleet.inspect().cluster, how, said.append)
         thread.join()
         assert client.recv(200).startswith(b"STOPPING=1")
     assert said[-1] == "stopped"
@@ -127,14 +128,14 @@ def test_the_server_tells_systemd_shows_its_pages_and_ends_in_order(
 def test_an_address_that_is_taken_is_said_and_nothing_is_begun(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     fleet = Fleet()
     monkeypatch.setenv(STATE_VARIABLE, str(tmp_path))
-    monkeypatch.setattr(server, "Poller", Looking(fleet))
+    monkeypatch.setattr(sd_notify, "Poller", Looking(fleet))
     processes = FakeProcesses(fleet)
-    monkeypatch.setattr(server, "ScalerProcess", processes.start)
+    monkeypatch.setattr(sd_notify, "ScalerProcess", processes.start)
     StateFile("prod").change(lambda ledger: node_groups.increase(fleet.inspect(), ledger, "web", 1, fleet.now))
     with socket.create_server(("127.0.0.1", 0)) as taken:
         how = How(Endpoint("127.0.0.1", taken.getsockname()[1]), None)
         with pytest.raises(InputError, match="cannot be listened on"):
-            server.serve("prod", fleet.inspect().cluster, how, lambda _: None)
+            sd_notify.serve("prod", fleet.inspect().cluster, how, lambda _: None)
     assert processes.started == []
 
 

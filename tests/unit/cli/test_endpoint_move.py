@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.gateways import kubeconfig
-from scaler.steps.cordon_nodes import STEP as CORDON
+from scaler.gateways.kube import kubeconfig
+from scaler.steps.drain.cordon import CORDON_NODES as CORDON
 from tests.fakes.control_plane import APISERVER, FakeControlPlane
 from tests.unit.cli.test_add_master import invoked, opened, told
 from tests.unit.cli.test_remove_master import gone, removed

@@ -9,7 +9,10 @@ from typing import TYPE_CHECKING, Any, cast
 
 import pytest
 
-from scaler.app import add_node, remove_master, remove_node, replace_master
+from scaler.app.control_plane import remove as remove_master
+from scaler.app.control_plane import replace as replace_master
+from scaler.app.workers import add as add_node
+from scaler.app.workers import remove as remove_node
 from scaler.errors import ScalerError, UnreachableError
 from scaler.gateways.ssh import LoginError, SshResult
 from scaler.model.inventory import Connection
@@ -124,7 +127,7 @@ def refusal(plane: FakeControlPlane, command: str, name: str, *, dead: bool) -> 
         if command == "remove-node":
             remove_node.prepare(session, [name], max_unavailable=1, **removal)
         elif command == "remove-master":
-            remove_master.prepare(session, [name], allow_even=True, **removal)
+            remove_master.plan_masters(session, [name], allow_even=True, **removal)
         elif command == "replace-master":
             replace_master.prepare(session, name, plane.new[0], **removal)
         else:

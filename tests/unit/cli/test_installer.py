@@ -12,17 +12,18 @@ from typing import TYPE_CHECKING, Any, cast
 import pytest
 from typer.testing import CliRunner
 
-from scaler.app import add_node
 from scaler.app import session as sessions
+from scaler.app.workers import add as add_node
 from scaler.cli.main import app
 from scaler.engine import history
 from scaler.errors import ScalerError
 from scaler.gateways import inventory
-from scaler.gateways.scaler_process import CommandResult, envelope
+from scaler.gateways.local.scaler_process import CommandResult, envelope
 from scaler.jobs import history as job_history
 from scaler.jobs import messages, service
 from scaler.jobs.model import Jobs
-from scaler.steps import restart_api_servers, write_inventory
+from scaler.steps.cluster import inventory as write_inventory
+from scaler.steps.control_plane import restart_api_servers
 from tests.fakes import context
 from tests.fakes.clock import FakeClock
 from tests.fakes.control_plane import FakeControlPlane
@@ -40,7 +41,7 @@ if TYPE_CHECKING:
     from typer.testing import Result
 
     from scaler.engine.events import Event
-    from scaler.gateways.scaler_process import Commands, Process
+    from scaler.gateways.local.scaler_process import Commands, Process
     from scaler.model.inventory import Cluster
     from tests.fakes.session import FakeSession
 
@@ -228,7 +229,7 @@ def test_a_failed_edit_prints_the_lines_and_the_same_command_makes_it(
     live: FakeSession, file: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     use(live, "kubeasz", file)
-    before_step(monkeypatch, write_inventory.STEP, file.unlink)
+    before_step(monkeypatch, write_inventory.WRITE_INVENTORY, file.unlink)
     found = data("add-node", "n1", "--yes")
     assert lines(found) == [("add", "kube_node", N1)]
     assert "was not edited" in found["later"]["kubeasz"]
@@ -246,7 +247,7 @@ def test_an_edit_says_that_the_file_was_out_of_date_before(live: FakeSession, fi
 
 def test_an_edit_during_the_run_is_kept(live: FakeSession, file: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     use(live, "kubeasz", file)
-    before_step(monkeypatch, write_inventory.STEP, lambda: file.write_text(f"# new\n{KUBEASZ}"))
+    before_step(monkeypatch, write_inventory.WRITE_INVENTORY, lambda: file.write_text(f"# new\n{KUBEASZ}"))
     data("add-node", "n1", "--yes")
     assert file.read_text() == f"# new\n{WITH_N1}"
 
@@ -406,7 +407,9 @@ def test_a_master_that_stays_after_an_error_is_reported(
 ) -> None:
     Masters(tmp_path, monkeypatch, "m2", "m3")
     before_step(
-        monkeypatch, restart_api_servers.STEP, (lambda: os.kill(os.getpid(), signal.SIGINT)) if interrupted else fail
+        monkeypatch,
+        restart_api_servers.RESTART_API_SERVERS,
+        (lambda: os.kill(os.getpid(), signal.SIGINT)) if interrupted else fail,
     )
     result = invoked("add-master", "m2", "m3", "--yes", "--output", "json")
     assert result.exit_code != 0

@@ -14,8 +14,8 @@ from typer.testing import CliRunner
 from scaler.app import session as sessions
 from scaler.app.inventory.show import without_secrets
 from scaler.cli.main import app
-from scaler.gateways import store
-from scaler.gateways.releases import OFFLINE
+from scaler.gateways.local import store
+from scaler.gateways.local.releases import OFFLINE
 from tests.unit import examples
 from tests.unit.releases import archive, serve, stand_in
 

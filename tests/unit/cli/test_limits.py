@@ -7,14 +7,16 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler.errors import InputError
-from scaler.gateways import inventory, kubeconfig, manifests, text
+from scaler.gateways import inventory
 from scaler.gateways.inventory import ansible
+from scaler.gateways.kube import kubeconfig, manifests
+from scaler.gateways.local import text
+from scaler.install.reference import stored
 from scaler.lint.service import inspect_file
-from scaler.reference import stored
 from tests.unit.cli.test_inventory import invoked
 from tests.unit.cli.test_inventory_of_others import written
 from tests.unit.gateways.inventory.test_reading import HOSTS, VARIABLES
-from tests.unit.gateways.test_safe_yaml import aliases
+from tests.unit.gateways.local.test_safe_yaml import aliases
 
 if TYPE_CHECKING:
     from collections.abc import Callable

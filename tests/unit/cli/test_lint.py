@@ -9,8 +9,8 @@ from typer.testing import CliRunner
 
 from scaler.app import session as sessions
 from scaler.cli.main import app
+from scaler.gateways.ansible.templates import render
 from scaler.gateways.ssh import SshResult
-from scaler.gateways.templates import render
 from tests.fakes import context
 from tests.fakes.session import Opened, session
 from tests.fakes.ssh import FakeMachine

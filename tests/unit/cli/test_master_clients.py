@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.app import api_clients as use_case
+from scaler.app.control_plane import api_clients
 from scaler.gateways.ssh import SshResult
 from tests.fakes.api_clients import report
 from tests.fakes.control_plane import FakeControlPlane
@@ -171,14 +171,14 @@ def test_of_many_workers_only_the_connected_ones_and_a_limited_number_are_read(
     start: Callable[..., Site], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     site = start(workers=9)
-    monkeypatch.setattr(use_case, "SEARCHED_WORKERS", 3)
+    monkeypatch.setattr(api_clients, "SEARCHED_WORKERS", 3)
     site.run("w9", "agent")
     assert lines()[1::2] == [
         "w9: agent, to m3",
         "w4, w5, w6, w7, w8: not connected now, and beyond the limit of the search",
     ]
     assert {name for name in site.fakes.ssh.answered if name.startswith("w")} == {"w1", "w2", "w3", "w9"}
-    monkeypatch.setattr(use_case, "SEARCH_SECONDS", 0)
+    monkeypatch.setattr(api_clients, "SEARCH_SECONDS", 0)
     assert lines()[3].startswith("w1, w2, w3, w4, w5, w6, w7, w8: not connected")
 
 

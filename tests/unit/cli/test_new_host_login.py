@@ -11,8 +11,9 @@ import yaml
 from typer.testing import CliRunner
 
 from scaler import assets
-from scaler.app import add_node, trust
 from scaler.app import session as sessions
+from scaler.app import trust
+from scaler.app.workers import add as add_node
 from scaler.cli.main import app
 from scaler.errors import InputError, UnreachableError
 from scaler.gateways import inventory

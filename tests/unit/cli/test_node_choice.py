@@ -10,7 +10,7 @@ from typer.testing import CliRunner
 
 from scaler.app import session as sessions
 from scaler.cli.main import app
-from scaler.gateways.scaler_process import CommandResult, Envelope
+from scaler.gateways.local.scaler_process import CommandResult, Envelope
 from scaler.jobs import messages, service
 from scaler.jobs.model import Jobs
 from tests.fakes import context
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
     from pathlib import Path
 
-    from scaler.gateways.scaler_process import Commands
+    from scaler.gateways.local.scaler_process import Commands
 
 SAFE = "cluster-autoscaler.kubernetes.io/safe-to-evict"
 DISABLED = "cluster-autoscaler.kubernetes.io/scale-down-disabled"

@@ -7,7 +7,7 @@ import pytest
 from ruamel.yaml import YAML
 
 from scaler.plan.quorum import quorum
-from scaler.steps.snapshot_etcd import EtcdSnapshot
+from scaler.steps.etcd.snapshot import EtcdSnapshot
 from tests.fakes.control_plane import APISERVER, ETCD, KEEPALIVED, FakeControlPlane
 from tests.fakes.etcd import FakeEtcd, FakeMember
 from tests.unit.cli.test_add_master import invoked, opened, told

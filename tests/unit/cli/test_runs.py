@@ -8,8 +8,9 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from typer.testing import CliRunner
 
-from scaler.app import add_master, add_node
 from scaler.app import session as sessions
+from scaler.app.control_plane import add as add_master
+from scaler.app.workers import add as add_node
 from scaler.cli.main import app
 from scaler.engine import history
 from scaler.errors import ScalerError
@@ -188,7 +189,7 @@ def test_an_even_number_that_was_allowed_is_allowed_when_its_run_goes_on(live: F
 
     with pytest.MonkeyPatch.context() as patched:
         patched.setattr(add_master, "prepare", prepare)
-        assert add_master.again(live, plan, progress=lambda _: None) is plan
+        assert add_master.replan_masters(live, plan, progress=lambda _: None) is plan
     assert seen == [True]
 
 

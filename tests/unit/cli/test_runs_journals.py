@@ -14,7 +14,7 @@ from typer.testing import CliRunner
 
 from scaler import assets
 from scaler.app import session as sessions
-from scaler.app.runs import warning
+from scaler.app.runs.resume import warning
 from scaler.cli.main import app
 from scaler.engine import history, journal, lock
 from scaler.engine.events import Event

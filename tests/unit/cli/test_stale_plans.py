@@ -15,8 +15,7 @@ from scaler.cli.main import app
 from scaler.cloud import session as cloud_session
 from scaler.cloud.session import CloudSession
 from scaler.engine.lease import Lease
-from scaler.model.cloud_cluster import CloudCluster
-from scaler.model.clouds import MANAGED
+from scaler.model.clouds import MANAGED, CloudCluster
 from scaler.model.holder import Holder
 from tests.fakes import context
 from tests.fakes.clock import BEGIN

@@ -9,8 +9,8 @@ import pytest
 
 from scaler.engine.lease import Lease, StalePlanError, held
 from scaler.errors import LockedError, UnreachableError
-from scaler.gateways import lease as client
 from scaler.gateways.kube import KubeError
+from scaler.gateways.kube import lease as client
 from scaler.model.holder import Holder
 from tests.fakes.clock import BEGIN, FakeClock
 from tests.fakes.kube import FakeKube

@@ -10,7 +10,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from scaler.app import add_etcd, add_master, runs
+from scaler.app.control_plane import add as add_etcd
+from scaler.app.runs import resume as runs
 from scaler.engine import history
 from tests.fakes.control_plane import FakeControlPlane
 
@@ -61,7 +62,7 @@ class Killer:
 def run(there: FakeControlPlane, killer: Killer | None = None) -> Outcome | None:
     """Run the command once, as a new process; None where there was nothing to do, or it was killed."""
     session = there.session()
-    prepare: Callable[..., Any] = add_etcd.prepare if there.makes == "etcd" else add_master.prepare
+    prepare: Callable[..., Any] = add_etcd.plan_members if there.makes == "etcd" else add_etcd.plan_masters
     plan = prepare(session, there.new, allow_even=False, progress=lambda _: None)
     return None if plan.empty else done(there, session, plan, killer)
 

@@ -9,7 +9,7 @@ import pytest
 
 from scaler.errors import IntegrityError, UnreachableError
 from scaler.gateways.etcd import Etcdctl, EtcdError
-from scaler.gateways.process import run
+from scaler.gateways.local.process import run
 from scaler.gateways.ssh import LostError, SshResult
 from tests.fakes.clock import FakeClock
 from tests.fakes.context import host

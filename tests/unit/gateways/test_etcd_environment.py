@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler.gateways.etcd import Etcdctl, EtcdError
-from scaler.gateways.process import run
+from scaler.gateways.local.process import run
 from scaler.gateways.ssh import SshResult
 from tests.fakes.context import host
 from tests.unit.gateways.test_etcd import HEADER, M1, MEMBERS, status

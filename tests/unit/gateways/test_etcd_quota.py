@@ -14,7 +14,7 @@ from scaler.gateways.etcd import Etcdctl
 from scaler.model.etcd import Member
 from scaler.model.inventory import EtcdClient
 from tests.fakes.context import host
-from tests.unit.checks.test_parity import Local
+from tests.unit.preflight.test_parity import Local
 
 if TYPE_CHECKING:
     from pathlib import Path

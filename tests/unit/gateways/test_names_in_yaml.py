@@ -3,7 +3,7 @@ from __future__ import annotations
 import pytest
 import yaml
 
-from scaler.gateways.templates import render
+from scaler.gateways.ansible.templates import render
 
 
 @pytest.mark.parametrize("name", ["prod", "no", "2024", "1.30", "null"])

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.gateways.threads import Threads
+from scaler.gateways.parallel import Threads
 
 if TYPE_CHECKING:
     from concurrent.futures import Future

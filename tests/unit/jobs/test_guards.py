@@ -8,8 +8,8 @@ import pytest
 
 from scaler.jobs import guards as job_guards
 from scaler.jobs.guards import Change
+from scaler.jobs.history import Ends, Health
 from scaler.jobs.model import Guards
-from scaler.jobs.record import Ends, Health
 from scaler.model.status import CertificateSeen, EtcdSeen, MemberSeen, NodeSeen, Status
 
 NOW = datetime(2026, 7, 1, tzinfo=UTC)

@@ -12,7 +12,7 @@ import pytest
 from scaler import assets
 from scaler.app.service_user import who
 from scaler.errors import InputError
-from scaler.gateways import units
+from scaler.gateways.local import units
 from scaler.jobs import config_file
 from scaler.jobs import install as job_install
 from scaler.jobs.model import Jobs

@@ -10,7 +10,7 @@ from urllib.parse import parse_qs
 import pytest
 
 from scaler.jobs import messages
-from scaler.jobs.record import Health, Record
+from scaler.jobs.history import Health, Record
 from scaler.jobs.targets import Mail, Webhook
 
 NOW = datetime(2026, 7, 1, 2, 0, tzinfo=UTC)

@@ -8,8 +8,8 @@ from typing import Any
 from prometheus_client.parser import text_string_to_metric_families
 
 from scaler import assets
+from scaler.jobs.history import Ends, Health, Record, Totals
 from scaler.jobs.metrics import text
-from scaler.jobs.record import Ends, Health, Record, Totals
 
 BEGAN = datetime(2026, 7, 1, 2, 0, tzinfo=UTC)
 

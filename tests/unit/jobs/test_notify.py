@@ -15,7 +15,7 @@ from werkzeug import Response
 
 from scaler.errors import InputError, ScalerError, UnreachableError
 from scaler.jobs import notify
-from scaler.jobs.record import Record
+from scaler.jobs.history import Record
 from scaler.jobs.targets import Mail, Webhook
 
 if TYPE_CHECKING:

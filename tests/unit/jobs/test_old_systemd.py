@@ -12,7 +12,7 @@ import pytest
 
 from scaler.app.service_user import Who, who
 from scaler.errors import InputError
-from scaler.gateways import units
+from scaler.gateways.local import units
 from scaler.jobs import install, service
 from scaler.jobs.model import Jobs
 

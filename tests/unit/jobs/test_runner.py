@@ -11,7 +11,7 @@ import pytest
 
 from scaler.engine import journal, lock
 from scaler.errors import BusyError, UnreachableError
-from scaler.gateways.scaler_process import CommandResult, Commands, Envelope, ErrorDetail
+from scaler.gateways.local.scaler_process import CommandResult, Commands, Envelope, ErrorDetail
 from scaler.jobs import history, service
 from scaler.jobs.model import Jobs
 from tests.fakes.clock import BEGIN, FakeClock
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
     from pathlib import Path
 
-    from scaler.jobs.record import Record
+    from scaler.jobs.history import Record
     from scaler.jobs.targets import Target
 
 STATUS = {

@@ -10,7 +10,6 @@ from hypothesis import strategies as st
 
 from scaler.errors import InputError
 from scaler.jobs import schedule as job_schedule
-from scaler.jobs import systemd_calendar
 
 BERLIN = "Europe/Berlin"
 NEW_YEAR = datetime(2026, 1, 1, tzinfo=UTC)
@@ -21,14 +20,14 @@ def utc(text: str) -> datetime:
 
 
 def following(expression: str, after: datetime) -> datetime | None:
-    return next(iter(systemd_calendar.following(expression, after)), None)
+    return next(iter(job_schedule.following(expression, after)), None)
 
 
 def times(schedule: str, zone: str, after: datetime, count: int, *, catch_up: bool = False) -> list[datetime]:
     plain = job_schedule.calendar(schedule)
     every = [*job_schedule.in_zone(plain, zone)]
     every += job_schedule.caught_up(plain, zone, after, following) if catch_up else []
-    return sorted({time for each in every for time in systemd_calendar.following(each, after, count)})[:count]
+    return sorted({time for each in every for time in job_schedule.following(each, after, count)})[:count]
 
 
 FIELDS = st.tuples(
@@ -65,11 +64,11 @@ def test_a_schedule_that_is_not_one_is_refused(schedule: str, told: str) -> None
 
 def test_what_systemd_does_not_take_is_refused_in_its_words() -> None:
     with pytest.raises(InputError, match="'every now and then': is not a calendar expression"):
-        systemd_calendar.check("every now and then", job_schedule.calendar("every now and then"))
+        job_schedule.check("every now and then", job_schedule.calendar("every now and then"))
 
 
 def test_a_time_that_has_passed_for_good_has_no_next() -> None:
-    assert systemd_calendar.following("2020-01-01 00:00:00 UTC", NEW_YEAR) == []
+    assert job_schedule.following("2020-01-01 00:00:00 UTC", NEW_YEAR) == []
 
 
 @pytest.mark.parametrize("schedule", ["30 2 * * *", "*-*-* 02:30"])
@@ -155,11 +154,11 @@ def test_the_first_run_is_never_one_that_came_again() -> None:
     ],
 )
 def test_cron_runs_a_schedule_of_systemd_at_the_same_times(expression: str) -> None:
-    in_cron = job_schedule.cron(systemd_calendar.normalized(expression))
-    assert list(islice(CronSim(in_cron, NEW_YEAR), 20)) == systemd_calendar.following(f"{expression} UTC", NEW_YEAR, 20)
+    in_cron = job_schedule.cron(job_schedule.normalized(expression))
+    assert list(islice(CronSim(in_cron, NEW_YEAR), 20)) == job_schedule.following(f"{expression} UTC", NEW_YEAR, 20)
 
 
 @pytest.mark.parametrize("expression", ["*:*:30", "2027-*-* 00:00", "*-*~1 00:00", "Mon *-*-1..7 00:00"])
 def test_a_schedule_that_cron_cannot_express_is_refused(expression: str) -> None:
     with pytest.raises(InputError, match="cron cannot express"):
-        job_schedule.cron(systemd_calendar.normalized(expression))
+        job_schedule.cron(job_schedule.normalized(expression))

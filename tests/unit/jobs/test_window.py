@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
+from scaler.jobs.guards import closed
 from scaler.jobs.model import Window
-from scaler.jobs.window import closed
 
 BERLIN = "Europe/Berlin"
 

@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler.errors import LabError
-from scaler.lab.apt_sources import Source, debian_sources, parse_deb822, parse_list, render_deb822
+from scaler.lab.apt import Source, debian_sources, parse_deb822, parse_list, render_deb822
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from scaler.errors import InputError, IntegrityError, LabError
-from scaler.gateways import releases
+from scaler.gateways.local import releases
 from scaler.lab import components
 from scaler.lab.components import COMPONENTS, go_modules, store, versions
 from scaler.lab.components.versions import choose

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 import yaml
 
-from scaler.gateways import manifests
+from scaler.gateways.kube import manifests
 from scaler.lab.components.versions import choose
 from scaler.lab.layout import place
 from scaler.lab.networks import LabNetwork, manifest

@@ -6,9 +6,9 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from scaler.components import read
-from scaler.components.model import Machine, Text
 from scaler.discovery import found
+from scaler.facts.components import read
+from scaler.facts.components.model import Machine, Text
 from scaler.lint import rules
 
 HOST = Machine(cgroup=2, kernel="6.1.0", containerd="1.7.28", runc="1.1.5")

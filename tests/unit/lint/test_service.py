@@ -4,13 +4,13 @@ from typing import Any, cast
 
 import pytest
 
-from scaler.checks.parity import setups
-from scaler.components import read
-from scaler.components.model import Component, Text
 from scaler.errors import PartialError, PreflightError, UnreachableError
+from scaler.facts.components import read
+from scaler.facts.components.model import Component, Text
 from scaler.lint import service
 from scaler.lint.service import LintReport
 from scaler.model.inventory import Connection, Host
+from scaler.preflight.parity import setups
 
 
 def made(name: str, version: str, *flags: str) -> Component:

@@ -3,7 +3,7 @@ from __future__ import annotations
 import pytest
 
 from scaler.model import versions
-from scaler.model.version_facts import Row, facts
+from scaler.model.versions import Row, facts
 
 
 @pytest.mark.parametrize(

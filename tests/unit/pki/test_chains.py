@@ -17,16 +17,18 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from scaler import assets
-from scaler.app import control_plane
+from scaler.app.control_plane import addition
 from scaler.app.status import collect
 from scaler.autoscaler.externalgrpc.server import Certificates, listening
-from scaler.checks.credentials import ClusterIdentity
 from scaler.errors import InputError
-from scaler.gateways import kubeconfig
+from scaler.facts.credentials import ClusterIdentity
+from scaler.gateways.kube import kubeconfig
 from scaler.pki import alike
 from scaler.pki.certificates import CLIENT, SERVER, Pair, Subject, check_ca, issue
 from scaler.pki.names import check_leaf
-from scaler.steps import create_pki, issue_credentials, master_credentials
+from scaler.steps.cluster import pki as create_pki
+from scaler.steps.control_plane import master_credentials
+from scaler.steps.workers import issue_credentials
 from tests.certificates import create_ca, saved_on_windows
 from tests.fakes.context import Fakes, hosts
 from tests.fakes.control_plane import FakeControlPlane
@@ -91,7 +93,7 @@ def test_the_scripts_on_hosts_trust_what_kubernetes_trusts(tmp_path: Path, bundl
     for name, content in (("peer.crt", LEAF.certificate), ("peer.key", LEAF.key), ("ca.crt", bundle)):
         (tmp_path / name).write_bytes(content)
     probe, existing = (
-        of_script(files("scaler.checks").joinpath(f"{name}_script.py").read_text(encoding="utf-8"))
+        of_script(files("scaler.facts.scripts").joinpath(f"{name}.py").read_text(encoding="utf-8"))
         for name in ("probe", "existing")
     )
     routes = of_script((assets.TEMPLATES / "routed" / "pod-routes.py").read_text(encoding="utf-8"))
@@ -148,7 +150,7 @@ def test_a_master_gets_files_that_kubernetes_reads_and_a_single_certificate_to_s
     fakes = Fakes(tmp_path, hosts("m2"))
     cluster, target = fakes.context.cluster, fakes.context.secrets("m2")
     put(cluster.settings.pki_dir, BOM_UTF8 + ROOT.certificate.rstrip() + CA.certificate, BOM_UTF8 + CA.key)
-    create_pki.STEP.apply(fakes.context, [])
+    create_pki.CREATE_PKI.apply(fakes.context, [])
     master_credentials.write(cluster, fakes.hosts[0], target, NOW)
     written = [(target / name).read_bytes() for name in ("ca.crt", "ca-signer.crt", "ca.key")]
     assert written == [ROOT.certificate + CA.certificate, CA.certificate, CA.key]
@@ -164,14 +166,14 @@ def rotating(tmp_path: Path, key: bytes) -> FakeControlPlane:
 
 def test_a_new_node_trusts_both_cas_of_a_rotation(tmp_path: Path) -> None:
     plane = rotating(tmp_path, b"")
-    issue_credentials.STEP.apply(plane.context, plane.new)
+    issue_credentials.ISSUE_CREDENTIALS.apply(plane.context, plane.new)
     assert (plane.context.secrets("m2") / "ca.crt").read_bytes() == (plane.settings.pki_dir / "ca.crt").read_bytes()
 
 
 def test_no_master_gets_a_certificate_that_the_administrator_does_not_trust(tmp_path: Path) -> None:
     plane = rotating(tmp_path, CA.key)
     with pytest.raises(InputError, match=r"is of CN=cluster, which .* does not trust"):
-        control_plane.inspect(plane.session(), plane.new, becomes="masters", progress=lambda _: None)
+        addition.inspect(plane.session(), plane.new, becomes="masters", progress=lambda _: None)
 
 
 def test_status_reports_every_ca_of_a_bundle(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

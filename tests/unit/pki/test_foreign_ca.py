@@ -20,7 +20,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.x509.oid import NameOID
 
 from scaler import assets
-from scaler.gateways.process import run
+from scaler.gateways.local.process import run
 from scaler.pki.certificates import CLIENT, SERVER, Pair, Subject, issue, new_key, pem
 from tests.pythons import HOST_PYTHON
 from tests.servers.autoscaler import free_port
@@ -105,7 +105,7 @@ def serving(pki: Pki) -> Iterator[int]:
 
 
 def test_a_host_reaches_the_api_through_a_certificate_of_such_a_ca(pki: Pki) -> None:
-    script = files("scaler.checks").joinpath("probe_script.py").read_text(encoding="utf-8")
+    script = files("scaler.facts.scripts").joinpath("probe.py").read_text(encoding="utf-8")
     probe: dict[str, Any] = {"__name__": "probe"}
     exec(STRICT + script.rstrip().removesuffix("main()"), probe)  # noqa: S102 - our own file
     with serving(pki) as port:
@@ -113,7 +113,7 @@ def test_a_host_reaches_the_api_through_a_certificate_of_such_a_ca(pki: Pki) -> 
 
 
 def https(told: dict[str, Any]) -> subprocess.Popen[str]:
-    script = STRICT + files("scaler.gateways").joinpath("https_script.py").read_text(encoding="utf-8")
+    script = STRICT + files("scaler.facts.scripts").joinpath("https.py").read_text(encoding="utf-8")
     process = subprocess.Popen([HOST_PYTHON, "-c", script], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
     assert process.stdin
     process.stdin.write(json.dumps(told))

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from scaler.app.scale_workers import leavers
+from scaler.app.workers.scale import leavers
 from scaler.errors import GuardError, InputError
 from scaler.model.machine_pools import MachinePool
 from scaler.model.state import ClusterState

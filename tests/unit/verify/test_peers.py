@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler.errors import ScalerError
-from scaler.steps.run_smoke_tests import STEP
+from scaler.steps.workers.smoke_tests import RUN_SMOKE_TESTS as STEP
 from tests.fakes.context import Fakes, hosts
 from tests.fakes.kubelets import serving_spec
 

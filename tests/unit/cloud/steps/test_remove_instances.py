@@ -11,8 +11,7 @@ from scaler.cli.output import pool_outcome
 from scaler.cloud import recipes
 from scaler.engine.run import Engine
 from scaler.errors import AmbiguousError, ConflictError, ScalerError
-from scaler.model.cloud_cluster import CloudCluster
-from scaler.model.clouds import MANAGED
+from scaler.model.clouds import MANAGED, CloudCluster
 from scaler.model.pools import Instance, Operation, Pool, PoolError, Progress
 from scaler.plan.plan import Drain, Seen
 from scaler.plan.pool_plan import Machine

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler.cloud import recipes
-from scaler.cloud.steps.resize_pool import STEP
+from scaler.cloud.steps.resize_pool import RESIZE_POOL as STEP
 from scaler.errors import AmbiguousError, CloudError, ConflictError
 from scaler.model.pools import Instance, Operation, Pool, Progress
 from tests.fakes.clock import FakeClock

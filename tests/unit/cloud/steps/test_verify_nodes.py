@@ -9,11 +9,10 @@ import pytest
 
 from scaler.cli.output import pool_outcome
 from scaler.cloud import recipes
-from scaler.cloud.steps.verify_nodes import STEP
+from scaler.cloud.steps.verify_nodes import VERIFY_NODES as STEP
 from scaler.engine.run import Engine
 from scaler.errors import PartialError
-from scaler.model.cloud_cluster import CloudCluster
-from scaler.model.clouds import MANAGED
+from scaler.model.clouds import MANAGED, CloudCluster
 from scaler.model.pools import PoolSpec
 from scaler.plan.plan import Drain
 from scaler.plan.pool_plan import Verify

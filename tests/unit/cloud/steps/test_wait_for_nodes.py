@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from scaler.cloud import recipes
-from scaler.cloud.steps.wait_for_nodes import STEP
+from scaler.cloud.steps.wait_for_nodes import WAIT_FOR_NODES as STEP
 from scaler.errors import CapacityError, CloudError, PartialError, QuotaError, ScalerError, StillGoingError
 from scaler.model.pools import Instance, Operation, Pool, PoolError, Progress
 from tests.fakes.clock import BEGIN, FakeClock

@@ -13,7 +13,7 @@ import pytest
 
 from scaler.errors import InputError
 from scaler.gateways import inventory
-from scaler.gateways.places import inventory_of
+from scaler.gateways.local.places import inventory_of
 from scaler.model.inventory import Connection, Host
 
 if TYPE_CHECKING:

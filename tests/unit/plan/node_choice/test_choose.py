@@ -7,10 +7,9 @@ import pytest
 from hypothesis import given, seed, settings
 from hypothesis import strategies as st
 
-from scaler.model.budgets import Budget
 from scaler.model.pods import Pod
 from scaler.model.state import Node
-from scaler.model.workload import Workload
+from scaler.model.workload import Budget, Workload
 from scaler.plan.drain.forecast import forecast
 from scaler.plan.node_choice.choose import Candidate, Rules, choose
 from scaler.plan.plan import Drain

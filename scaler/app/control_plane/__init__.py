@@ -1,0 +1,1 @@
+"""Add, remove and replace masters and etcd members, with the checks before each."""

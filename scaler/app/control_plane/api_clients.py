@@ -1,0 +1,144 @@
+"""Find the clients that would lose the API with one master.
+
+A component that uses a master's API server directly has a connection to it. Load balancers, and pods that use the
+Service ``kubernetes``, have one too. So the connected hosts are read, where these can be told apart.
+"""
+
+from __future__ import annotations
+
+import shlex
+from contextlib import suppress
+from functools import partial
+from typing import TYPE_CHECKING
+
+from scaler.app.control_plane import endpoint
+from scaler.drivers import lb
+from scaler.errors import GuardError, ScalerError
+from scaler.facts import api_clients, running
+from scaler.gateways.parallel import at_once
+from scaler.gateways.ssh import on_each
+from scaler.gateways.ssh.addresses import interfaces
+from scaler.plan.departure import Departure, of_one_master
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterable, Mapping, Sequence
+
+    from scaler.app.session import Session
+    from scaler.facts.running import Running
+    from scaler.model.api_clients import HostClients
+    from scaler.model.inventory import Cluster, Host
+    from scaler.model.state import ClusterState
+    from scaler.model.status import ApiClient
+
+# Limits the logins of status: pods in the host network can connect a thousand nodes to one master.
+LIMIT = 20
+# Limits the search for kubeconfigs on workers that are not connected to a leaving master.
+SEARCHED_WORKERS, SEARCH_SECONDS = 200, 20.0
+
+
+def connected(cluster: Cluster, seen: Iterable[tuple[Host, Running]]) -> list[Host]:
+    """Return the nodes with a connection to the own address of a master in ``seen``."""
+    clients = {
+        client for master, item in seen for server, client in item.api_connections if server == master.address != client
+    }
+    nodes = {host.name: host for host in (*cluster.workers, *cluster.masters)}
+    return [host for host in nodes.values() if host.address in clients]
+
+
+def found(session: Session, seen: Mapping[str, Running], *, seconds: float) -> list[ApiClient]:
+    """Return the clients that depend on one master, on the hosts in ``seen`` and up to LIMIT other connected nodes."""
+    cluster = session.cluster
+    nodes = connected(cluster, [(master, seen[master.name]) for master in cluster.masters if master.name in seen])
+    more = [host for host in nodes if host.name not in seen][:LIMIT]
+    results = at_once(
+        session.clock,
+        {host.name: partial(running.inspect, session.ssh, host, etcd=False) for host in more},
+        seconds=seconds,
+    )
+    every = {**seen, **{name: each for name, each in results.items() if not isinstance(each, ScalerError)}}
+    return [client for name, each in every.items() for client in of_one_master(cluster, name, each.kubeconfigs)]
+
+
+def may_leave(
+    session: Session, cluster: Cluster, state: ClusterState, hosts: Sequence[Host], *, dead: bool
+) -> list[str]:
+    """Raise GuardError if nodes use the API servers of ``hosts`` directly; return warnings of all other clients.
+
+    ``cluster`` has the endpoint that stays. The error has the command that changes these nodes. With ``dead``, nodes
+    that use the lost masters cause only a warning.
+    """
+    if not hosts:
+        return []
+    masters = {} if dead else {host.name: api_clients.inspect(session.ssh, host, ()) for host in hosts}
+    departure = Departure(
+        cluster=cluster,
+        leaving=tuple(hosts),
+        seen=dict(masters),
+        other_addresses={name: _addresses(session, cluster.hosts()[name]) for name in masters},
+        endpoint_addresses=endpoint.addresses_of(cluster.settings.api_host),
+        balancers={each.name for each in lb.of(cluster.settings.loadbalancer).balancers(cluster) if each.host},
+    )
+    needed = {host.name for host in (*cluster.masters, *cluster.etcd, *cluster.loadbalancers)} | departure.connected()
+    if dead or not all(each.api_port for each in masters.values()):
+        # No node is connected to an API server that is down.
+        needed |= {node.name for node in state.nodes if not node.ready}
+    _read(session, departure, needed)
+    clients, warnings = departure.components(), departure.warnings(state)
+    if not clients:
+        return warnings
+    lines, hint = _lines(clients), _how_to_move(cluster, clients)
+    if dead:
+        return [f"{'; '.join(lines)}; to move them, {hint}", *warnings]
+    message = f"nodes use {', '.join(sorted({c.master for c in clients}))} directly and would lose the API with it:"
+    raise GuardError("\n".join([message, *lines]), hint=f"{hint}; then run the same command again")
+
+
+def _addresses(session: Session, host: Host) -> Collection[str]:
+    with suppress(ScalerError):
+        return interfaces(session.ssh, host)
+    return ()
+
+
+def _read(session: Session, departure: Departure, needed: Collection[str]) -> None:
+    """Read all ``needed`` hosts that stay, and as many other workers as the limits allow, into ``departure``."""
+    leaving, servers = {host.name for host in departure.leaving}, departure.addresses
+    port = next((each.api_port for each in departure.seen.values() if each.api_port), lb.API_SERVER_PORT)
+    first = [host for name, host in departure.cluster.hosts().items() if name in needed and name not in leaving]
+    others = [host for host in departure.cluster.working() if host.name not in needed]
+    end = session.clock.monotonic() + SEARCH_SECONDS
+
+    def read(host: Host) -> HostClients | None:
+        in_time = host.name in needed or session.clock.monotonic() < end
+        return api_clients.inspect(session.ssh, host, servers, port) if in_time else None
+
+    for name, result in on_each([*first, *others[:SEARCHED_WORKERS]], read).items():
+        if isinstance(result, ScalerError):
+            departure.failures[name] = result.message.removeprefix(f"{name}: ")
+        elif result:
+            departure.seen[name] = result
+
+
+def _lines(clients: Sequence[ApiClient]) -> list[str]:
+    """Return one line for each component and file; hosts with the same file are in one line."""
+    same = dict[tuple[str, str, str, str], list[str]]()
+    for each in clients:
+        same.setdefault((each.component, each.file, each.server, each.master), []).append(each.host)
+    return [
+        f"{component} of {', '.join(hosts)}: {file} has server: {server}, the API server of {master}"
+        for (component, file, server, master), hosts in same.items()
+    ]
+
+
+def _how_to_move(cluster: Cluster, clients: Sequence[ApiClient]) -> str:
+    """Return the command that changes the components of the first host to the endpoint for hosts of its group."""
+    first = clients[0].host
+    mine = [each for each in clients if each.host == first]
+    master = any(host.name == first for host in cluster.masters)
+    settings = cluster.settings
+    endpoint = settings.endpoint_for(cluster.hosts()[first], master=master)
+    if settings.balancer_on_each_node and not master:
+        endpoint = f"127.0.0.1:{settings.local_api_port}"
+    files = " ".join(shlex.quote(each.file) for each in mine)
+    units = " ".join(each.component for each in mine)
+    others = " (likewise on each of the others)" if len({each.host for each in clients}) > 1 else ""
+    return f"on {first}{others}: sed -i 's#server: .*#server: https://{endpoint}#' {files} && systemctl restart {units}"

@@ -1,0 +1,166 @@
+"""Plan how scaler itself reaches the API without the masters that leave."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from scaler import assets
+from scaler.drivers.lb import API_SERVER_PORT
+from scaler.engine import chains, history
+from scaler.errors import GuardError, InputError
+from scaler.gateways import dns
+from scaler.gateways.kube import endpoint
+from scaler.model.endpoints import is_loopback
+from scaler.model.names import canonical, is_address
+from scaler.plan.departure import server_name
+from scaler.plan.endpoint import EndpointMove
+from scaler.plan.plan import Plan
+from scaler.steps.control_plane.move_endpoint import failure_at, with_endpoint
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping, Sequence
+
+    from scaler.app.session import Session
+    from scaler.model.inventory import Cluster, Host
+    from scaler.plan.endpoint import Setting
+
+
+def prepare(
+    session: Session, leaving: Sequence[Host], joining: Sequence[Host], *, dead: bool
+) -> tuple[EndpointMove, ...]:
+    """Return the changes of ``api_endpoint`` and scaler's kubeconfig, if they name one of the ``leaving`` masters.
+
+    Raises GuardError if nodes depend on that endpoint, if no other server answers, or if a file cannot be changed.
+    If the old server does not answer, ``session`` uses the new one from now on, for the Lease too.
+    """
+    cluster = session.cluster
+    settings = cluster.settings
+    now: dict[Setting, str] = {
+        "admin_kubeconfig": endpoint.server_of(settings.admin_kubeconfig),
+        "api_endpoint": settings.api_endpoint,
+    }
+    masters = {setting: name for setting, server in now.items() if (name := _master_at(cluster, server, leaving))}
+    earlier = tuple(move for move in _of_incomplete_runs(cluster, leaving) if move.new == now[move.setting])
+    earlier = tuple({move.setting: move for move in earlier if move.setting not in masters}.values())
+    if "api_endpoint" in masters and (not settings.balancer_on_each_node or settings.api_port != API_SERVER_PORT):
+        # Nodes use this endpoint. If its master is lost, they have no API whatever scaler does.
+        if not dead:
+            raise _not_movable(cluster, masters["api_endpoint"])
+        del masters["api_endpoint"]
+    if not masters:
+        return earlier
+    staying = [settings.endpoint_for(host, master=True) for host in cluster.masters if host not in leaving]
+    servers = staying if _master_at(cluster, settings.api_endpoint, leaving) else [settings.api_endpoint, *staying]
+    failures = _failures(session, servers)
+    new = next((server for server in servers if server not in failures), "")
+    if dead and not new:
+        # No API server answers: only etcd's members can be changed.
+        return ()
+    # A master that replaces the only one is verified by the step, once it runs.
+    new = new or next((settings.endpoint_for(host, master=True) for host in joining if not staying), "")
+    if not new:
+        raise GuardError(
+            f"scaler uses the API server of {', '.join(set(masters.values()))}, and no other one serves this machine: "
+            + "; ".join(f"{server}: {why}" for server, why in failures.items()),
+            hint="check routes, firewalls and the masters that stay; nothing was changed",
+        )
+    moves = tuple(EndpointMove(setting=name, master=host, old=now[name], new=new) for name, host in masters.items())
+    for move in moves:
+        _must_be_writable(cluster, move)
+    if dead or (staying and any(failure_at(session.kube, old) for old in {move.old for move in moves})):
+        session.cluster = _after(cluster, moves)
+        session.server = new if "admin_kubeconfig" in masters else ""
+        session.begin_planning()
+    return (*earlier, *moves)
+
+
+def for_clients(cluster: Cluster, leaving: Sequence[Host], moves: Sequence[EndpointMove]) -> Cluster:
+    """Return ``cluster`` with an ``api_endpoint`` that clients can use without the ``leaving`` masters."""
+    cluster = _after(cluster, moves)
+    if not _master_at(cluster, cluster.settings.api_endpoint, leaving):
+        return cluster
+    staying = (cluster.settings.endpoint_for(host, master=True) for host in cluster.masters if host not in leaving)
+    return with_endpoint(cluster, next(staying))
+
+
+def warnings(cluster: Cluster, leaving: Sequence[Host], moves: Sequence[EndpointMove]) -> list[str]:
+    """Return what the operator must change beside ``moves``: copies of scaler's files, or the endpoint itself."""
+    if moved := next((move for move in moves if move.setting == "api_endpoint"), None):
+        return [f"copies of this inventory and exported kubeconfigs still name {moved.old}: write {moved.new} there"]
+    settings = cluster.settings
+    if master := _master_at(cluster, settings.api_endpoint, leaving):
+        error = _not_movable(cluster, master)
+        return [f"api_endpoint {settings.api_endpoint} is lost with {master}: {error.hint}"]
+    addresses = addresses_of(settings.api_host)
+    return [
+        f"api_endpoint {settings.api_host} also resolves to {host.address}, the address of {host.name}: "
+        "delete that DNS record"
+        for host in leaving
+        if host.address in addresses
+    ]
+
+
+def addresses_of(name: str) -> set[str]:
+    """Return the addresses that this machine gets for ``name``, which can be an address itself."""
+    with suppress(InputError):
+        return {name} if is_address(name) else set(dns.lookup(name))
+    return set()
+
+
+def _after(cluster: Cluster, moves: Sequence[EndpointMove]) -> Cluster:
+    return next((with_endpoint(cluster, move.new) for move in moves if move.setting == "api_endpoint"), cluster)
+
+
+def _master_at(cluster: Cluster, server: str, leaving: Sequence[Host]) -> str:
+    """Return the name of the leaving master if HOST:PORT leads to no host that stays."""
+    name = canonical(server_name(f"https://{server}"))
+    if not leaving or not name or is_loopback(name) or name == cluster.settings.vip:
+        return ""
+    owners = {alias: host.name for host in leaving for alias in host.aliases}
+    if name in owners:
+        return owners[name]
+    masters = [owners.get(address, "") for address in sorted(addresses_of(name))]
+    return masters[0] if masters and all(masters) else ""
+
+
+def _of_incomplete_runs(cluster: Cluster, leaving: Sequence[Host]) -> Iterator[EndpointMove]:
+    """Yield the moves of runs that this one continues: a rollback needs their old values."""
+    by_host = chains.chains(history.runs(cluster.name))
+    for host in leaving:
+        for run in by_host.get(host.name, ()):
+            if isinstance(run.plan, Plan):
+                yield from (move for move in run.plan.endpoint_moves if move.master == host.name)
+
+
+def _failures(session: Session, servers: Sequence[str]) -> Mapping[str, str]:
+    """Return why each of ``servers`` cannot be used, up to the first one that can."""
+    found = {}
+    for server in servers:
+        if not (why := failure_at(session.kube, server)):
+            break
+        found[server] = why
+    return found
+
+
+def _not_movable(cluster: Cluster, master: str) -> GuardError:
+    return GuardError(
+        f"api_endpoint {cluster.settings.api_endpoint} is {master}'s own: the API would be unreachable",
+        hint="point api_endpoint, and who uses it, at a load balancer, a VIP or a master that stays; see "
+        f"{assets.page('reference/load-balancers.md')}",
+    )
+
+
+def _must_be_writable(cluster: Cluster, move: EndpointMove) -> None:
+    try:
+        endpoint.change(cluster, move.setting, move.old, move.new, write=False)
+    except InputError as e:
+        path = cluster.settings.admin_kubeconfig
+        what, by_hand = {
+            "api_endpoint": (f"api_endpoint {move.old}", f"set api_endpoint to {move.new}"),
+            "admin_kubeconfig": (path, f"write server: https://{move.new} into {path}"),
+        }[move.setting]
+        raise GuardError(
+            f"{what} names the API server of {move.master}, and scaler cannot change it: {e.message}",
+            hint=f"{by_hand}, then run the same command again; nothing was changed",
+        ) from e

@@ -1,0 +1,268 @@
+"""Check a cluster before masters or members of etcd are removed: the rest is healthy, and the removal is safe."""
+
+from __future__ import annotations
+
+import copy
+from typing import TYPE_CHECKING, Literal
+
+from cryptography import x509
+
+from scaler import assets
+from scaler.app import addresses, networks
+from scaler.app.control_plane import addition, api_clients, endpoint, reference_master
+from scaler.app.leaving_hosts import explained, must_be_lost, must_be_same, must_have_old_addresses, while_running
+from scaler.app.status import etcd as status_etcd
+from scaler.app.workers import node_entries
+from scaler.engine import unknown_names
+from scaler.engine.pod_evictions import check_drain
+from scaler.errors import GuardError, InputError, PreflightError, ScalerError, StepError, UnreachableError
+from scaler.gateways import kube
+from scaler.gateways.clock import wait_until
+from scaler.model.state import NO_CLUSTER
+from scaler.model.status import MemberState
+from scaler.pki import bundles
+from scaler.pki.certificates import LEAF_LIFE
+from scaler.plan import health, quorum
+from scaler.plan.plan import Plan
+from scaler.plan.recipes import remove_master
+from scaler.plan.recipes.remove_master import Removal
+from scaler.plan.refused import must_be_possible
+from scaler.steps.control_plane import membership
+from scaler.steps.etcd import health as etcd_health
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from scaler.app.session import Session
+    from scaler.gateways.kube import Kube
+    from scaler.model.etcd import EtcdState
+    from scaler.model.inventory import Cluster, Host
+    from scaler.model.state import ClusterState
+    from scaler.plan.membership import Table
+    from scaler.plan.plan import Drain
+
+# The API may not answer for a moment after a load balancer lost a master, or while a VIP moves.
+API_SECONDS = 30.0
+Group = Literal["masters", "etcd"]
+COMMANDS = {"workers": "remove-node", "masters": "remove-master", "etcd": "remove-etcd"}
+RESTORE = (
+    "without quorum no member can be taken out and nothing can be written. Bring one of the dead members back if that "
+    "can be done. Otherwise, on the member whose data is newest (etcdctl endpoint status --write-out=table, RAFT "
+    "APPLIED INDEX): stop all API servers; take a copy of its data directory; start it once with --force-new-cluster, "
+    "or restore the newest snapshot that scaler kept with etcdutl snapshot restore --bump-revision 1000000000 "
+    f"--mark-compacted; see {assets.page('how-to/restore-etcd.md')}"
+)
+
+
+def inspect(
+    session: Session,
+    names: Sequence[str],
+    *,
+    group: Group,
+    drain: Drain,
+    dead: bool,
+    progress: Callable[[str], None],
+    joining: Sequence[Host] = (),
+) -> Removal:
+    """Check the cluster and the hosts called ``names``, and return what the removal needs to know.
+
+    Raises InputError, GuardError or PreflightError if the removal is not possible. ``joining`` are hosts that are added
+    to the group before any is removed.
+    """
+    session.needs_local_files()
+    cluster = session.cluster
+    must_be_possible(cluster, COMMANDS[group])
+    addresses.must_be_known(addresses.control_plane(cluster))
+    names = [host.name if (host := cluster.host_named(name)) else name for name in names]
+    hosts = choose(cluster, names, group)
+    absent = tuple(name for name in names if name not in {host.name for host in hosts})
+    remove_master.may_stay(cluster, group, [host.name for host in hosts], joining=bool(joining))
+    moves = endpoint.prepare(session, hosts, joining, dead=dead) if group == "masters" else ()
+    among = without(session, hosts) if dead else session
+    progress(f"reading cluster {cluster.name}: etcd for {etcd_health.HOLD_SECONDS:g} s, masters, load balancers")
+    etcd = _stable_etcd(among, () if joining else hosts, group)
+    session.steady_at = session.clock.monotonic()
+    voting = frozenset(host.name for host in hosts if etcd.at(etcd_health.peer_url(host)))
+    try:
+        state = kube.inspect(among.kube)
+    except UnreachableError:
+        if not dead or joining or absent or voting != {host.name for host in hosts} or _answers(among):
+            raise
+        return _without_api(session, etcd, hosts, group)
+    reference_master.must_be_changeable(session, [master for master in cluster.masters if master not in hosts])
+    with explained(session, state, () if dead else hosts, group=group):
+        table = _table(among, hosts, group, dead=dead)
+    must_have_old_addresses(etcd, table, state, hosts)
+    _must_be_absent(table, etcd, state, absent, group)
+    leaving = {host.name for host in hosts}
+    warnings = addition.check_membership(table, cluster, [host.name for host in joining], leaving)
+    unlisted = [name for name in absent if name not in cluster.hosts()]
+    members = [host.name for host in getattr(cluster, group)]
+    warnings += unknown_names.warnings(cluster.name, unlisted, "etcd members" if group == "etcd" else group, members)
+    new = [host for host in joining if etcd.at(etcd_health.peer_url(host)) is None]
+    ordered = _in_order(etcd, hosts, new, session)
+    seen = (must_be_lost if dead else must_be_same)(session, state, hosts, group=group)
+    if dead:
+        _members_are_lost(etcd, hosts)
+    if group == "masters":
+        warnings += endpoint.warnings(cluster, hosts, moves)
+        warnings += api_clients.may_leave(session, endpoint.for_clients(cluster, hosts, moves), state, hosts, dead=dead)
+    nodes = [host.name for host in hosts if group == "masters"]
+    network = networks.may_leave(among, nodes, state)
+    drained = check_drain(session, state, nodes, drain, dead=dead, joining=bool(joining))
+    return Removal(
+        hosts=tuple(ordered),
+        voting=voting,
+        voting_members=len(etcd.voting_members) + len(new),
+        dead=dead,
+        absent=absent,
+        seen=seen,
+        pods=drained.pods,
+        warnings=(*warnings, *drained.warnings, *(_kept(cluster, host, group) for host in hosts if dead)),
+        network=network.leaves_work,
+        entries=node_entries.to_remove(cluster, state, hosts) if group == "masters" else None,
+        endpoint_moves=moves,
+    )
+
+
+def _answers(session: Session) -> bool:
+    """Return whether the API becomes ready within 30 s, through its endpoint or any remaining master."""
+    settings = session.cluster.settings
+    servers = [settings.endpoint_for(master, master=True) for master in session.cluster.masters]
+    clients = [session.kube, *(session.kube.at(server) for server in servers)]
+    return wait_until(session.clock, lambda: any(map(_is_ready, clients)), timeout=API_SECONDS, every=2.0)
+
+
+def _is_ready(client: Kube) -> bool:
+    try:
+        return client.call(["get", "--raw", "/readyz"], timeout=5).strip() == "ok"
+    except ScalerError:
+        return False
+
+
+def _without_api(session: Session, etcd: EtcdState, hosts: Sequence[Host], group: Group) -> Removal:
+    """Return the removal of dead hosts from etcd only, for a cluster whose API does not answer.
+
+    SSH and the other members must show that the hosts are dead, since the state of their Nodes cannot be read.
+    """
+    seen = must_be_lost(session, NO_CLUSTER, hosts, group=group)
+    _members_are_lost(etcd, hosts)
+    text = "the API does not answer: no Lease is held, and only etcd's list of members is changed"
+    return Removal(
+        hosts=tuple(_in_order(etcd, hosts, [], session)),
+        voting=frozenset(seen),
+        voting_members=len(etcd.voting_members),
+        dead=True,
+        seen=seen,
+        warnings=(text, *(_kept(session.cluster, host, group) for host in hosts)),
+        api=False,
+    )
+
+
+def choose(cluster: Cluster, names: Sequence[str], group: Group) -> tuple[Host, ...]:
+    """Return the hosts of ``group`` called ``names``; a name that is in no group of the cluster is left out."""
+    members = {host.name: host for host in getattr(cluster, group)}
+    for name in names:
+        if names.count(name) > 1:
+            raise InputError(f"{name} is given twice")
+        other = next((g for g in COMMANDS if any(name == host.name for host in getattr(cluster, g))), "")
+        if name not in members and other:
+            raise InputError(
+                f"{name} is one of the {other} in {cluster.hosts_file}", hint=f"scaler {COMMANDS[other]} {name}"
+            )
+    return tuple(members[name] for name in names if name in members)
+
+
+def without(session: Session, hosts: Sequence[Host]) -> Session:
+    """Return a copy of the session whose cluster has no group with ``hosts``, so that none of them is contacted."""
+    away = {host.name for host in hosts}
+    groups = ("masters", "etcd", "workers", "loadbalancers")
+    left = {name: tuple(h for h in getattr(session.cluster, name) if h.name not in away) for name in groups}
+    made = copy.copy(session)
+    made.cluster = session.cluster.model_copy(update=left)
+    return made
+
+
+def _stable_etcd(session: Session, hosts: Sequence[Host], group: Group) -> EtcdState:
+    """Wait until etcd is stable, apart from the members that are removed, and return its state."""
+    going = [etcd_health.peer_url(host) for host in hosts] if group == "etcd" or session.cluster.own_etcd else []
+    try:
+        return etcd_health.wait_until_stable(session.etcd, session.clock, session.own_members(), going=going)
+    except etcd_health.UnstableError as e:
+        if e.reason not in {etcd_health.Reason.UNKNOWN, etcd_health.Reason.NO_QUORUM}:
+            raise
+        # A member that is cut off from the others reports no quorum either: query each member on its own host.
+        etcd = status_etcd.inspect(session)
+        if not health.lost_quorum(etcd):
+            raise
+        unknown = ", ".join(member.name for member in etcd.voting_members if member.state is MemberState.UNKNOWN)
+        first = f"make sure that etcd does not run on {unknown}, which scaler cannot query; " if unknown else ""
+        raise GuardError(e.message, hint=first + RESTORE) from e
+
+
+def _in_order(etcd: EtcdState, hosts: Sequence[Host], new: Sequence[Host], session: Session) -> list[Host]:
+    """Return the hosts in the order of removal; raises GuardError with the quorum if one cannot be removed."""
+    members = {host.name: etcd.at(etcd_health.peer_url(host)) for host in hosts}
+    called = {member.called: name for name, member in members.items() if member}
+    there = [*etcd_health.seen(etcd, session.own_members()), *(quorum.Seen(host.name) for host in new)]
+    order, refusal = quorum.leaving(there, list(called))
+    if refusal:
+        raise GuardError(f"not all of them can leave: {refusal}", hint="nothing was changed")
+    rank = [called[name] for name in order]
+    # A host whose member was already removed comes first.
+    return sorted(hosts, key=lambda host: rank.index(host.name) if host.name in rank else -1)
+
+
+def _members_are_lost(etcd: EtcdState, hosts: Sequence[Host]) -> None:
+    for host in hosts:
+        member = etcd.at(etcd_health.peer_url(host))
+        if member and member.id in etcd.healthy:
+            hint = while_running(host, "etcd")
+            raise PreflightError(f"{host.name} is not dead: its member of etcd is healthy", hint=hint)
+
+
+def _table(session: Session, hosts: Sequence[Host], group: Group, *, dead: bool) -> Table:
+    names = tuple(host.name for host in hosts) if dead else ()
+    plan = Plan(
+        change="look", cluster=session.cluster.name, hosts=tuple(hosts), steps=(), makes=group, leaves=group, dead=names
+    )
+    try:
+        return membership.inspect(session.context(plan), everywhere=False, configured=True)
+    except StepError as e:
+        raise PreflightError(e.message, hint=f"{e.hint or 'repair it first'}; nothing was changed") from e
+
+
+def _must_be_absent(table: Table, etcd: EtcdState, state: ClusterState, names: Sequence[str], group: Group) -> None:
+    """Raise PreflightError if the cluster still has a host that is not in the inventory's ``group``."""
+    for name in names:
+        found = next((f"{row.title} has it" for row in table.rows if name in row.hosts), "")
+        if not found and any(member.called == name for member in etcd.members):
+            found = "etcd's member list has it"
+        if not found and state.node(name) and group == "masters":
+            found = "a Node exists"
+        if found:
+            raise PreflightError(
+                f"{name} is not in inventory group {group}, but {found}",
+                hint=f"put it under '{group}' in the inventory, then run the same command again; nothing was changed",
+            )
+
+
+def _kept(cluster: Cluster, host: Host, group: Group) -> str:
+    """Return a warning about the certificates that a dead host still has, and when they expire.
+
+    The issue dates of certificates that scaler created are not known on this machine.
+    """
+    if cluster.settings.masters_from_reference:
+        return f"{host.name} is not contacted and still holds its certificates, keys and data: erase its disk"
+    pki, which = cluster.settings.pki_dir, "etcd-ca" if group == "etcd" else "ca"
+    ends = []
+    for path in sorted((pki / "hosts" / host.name).glob("*.crt")):
+        until = x509.load_pem_x509_certificate(path.read_bytes()).not_valid_after_utc
+        ends.append(f"{path.stem} until {until:%Y-%m-%d}")
+    ca = max(each.not_valid_after_utc for each in bundles.own_cas((pki / f"{which}.crt").read_bytes()))
+    issued = f"those that scaler issued at most {LEAF_LIFE.days} days from when it did, which is not known here"
+    keys = "" if group == "etcd" else "; and the cluster CA's and the service accounts' keys, which do not end by time"
+    return (
+        f"{host.name} is not contacted and still holds certificates: {', '.join([*ends, issued])} "
+        f"(none beyond {ca:%Y-%m-%d}, their CA's end){keys}: wipe its disk, or issue new authorities"
+    )

@@ -1,0 +1,67 @@
+"""Remove masters, or members of an etcd on its own hosts."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.app.control_plane import balancer_files, removal
+from scaler.errors import InputError
+from scaler.plan.plan import Drain
+from scaler.plan.recipes import remove_etcd, remove_master
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from scaler.app.session import Session
+    from scaler.model.inventory import Host
+    from scaler.plan.plan import Plan
+
+
+def plan_masters(
+    session: Session,
+    names: Sequence[str],
+    *,
+    drain: Drain,
+    allow_even: bool,
+    dead: bool,
+    progress: Callable[[str], None],
+    joining: Sequence[Host] = (),
+) -> Plan:
+    """Inspect the cluster and the masters to remove, and return the plan; nothing is changed.
+
+    ``joining`` are masters that are added before any is removed.
+    """
+    going = removal.inspect(session, names, group="masters", drain=drain, dead=dead, progress=progress, joining=joining)
+    return balancer_files.named(session, remove_master.plan(session.cluster, going, drain=drain, allow_even=allow_even))
+
+
+def replan_masters(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:
+    """Inspect the cluster again, and return a plan for what an earlier run's ``plan`` has not completed."""
+    return plan_masters(
+        session,
+        [host.name for host in plan.hosts],
+        drain=plan.drain or Drain(),
+        allow_even=plan.allow_even,
+        dead=bool(plan.dead),
+        progress=progress,
+    )
+
+
+def plan_members(
+    session: Session, names: Sequence[str], *, allow_even: bool, dead: bool, progress: Callable[[str], None]
+) -> Plan:
+    """Inspect the cluster and the members to remove, and return the plan; nothing is changed."""
+    cluster = session.cluster
+    if cluster.own_etcd:
+        raise InputError(
+            f"{cluster.hosts_file}: etcd of {cluster.name} runs on its masters",
+            hint=f"remove the master with its member: scaler remove-master {' '.join(names)}",
+        )
+    going = removal.inspect(session, names, group="etcd", drain=Drain(), dead=dead, progress=progress)
+    return remove_etcd.plan(cluster, going, allow_even=allow_even)
+
+
+def replan_members(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:
+    """Inspect the cluster again, and return a plan for what an earlier run's ``plan`` has not completed."""
+    names = [host.name for host in plan.hosts]
+    return plan_members(session, names, allow_even=plan.allow_even, dead=bool(plan.dead), progress=progress)

@@ -1,0 +1,93 @@
+"""Replace a master with another host."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.app.control_plane import addition, balancer_files, removal
+from scaler.app.control_plane import remove as remove_master
+from scaler.engine import history
+from scaler.errors import GuardError, InputError, PreflightError
+from scaler.plan.membership import Kind
+from scaler.plan.plan import Drain
+from scaler.plan.recipes import add_master, replace_master
+from scaler.steps.etcd.health import Reason, UnstableError
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from scaler.app.session import Session
+    from scaler.model.inventory import Cluster, Host
+    from scaler.plan.plan import Plan
+
+
+def prepare(
+    session: Session, old: str, new: Host, *, drain: Drain, dead: bool, progress: Callable[[str], None]
+) -> Plan:
+    """Inspect the cluster, the master to remove and the new host, and return one plan; nothing is changed."""
+    cluster = session.cluster
+    old = host.name if (host := cluster.host_named(old)) else old
+    if new.name == old:
+        raise InputError(f"{old} cannot replace itself", hint="remove it, then add it again")
+    leaving = removal.choose(cluster, [old], "masters")
+    there = any(new.name == master.name for master in cluster.masters)
+    if there and leaving and not _is_begun(cluster, old, new):
+        raise InputError(
+            f"{new.name} is a master already: {old} would be removed without a replacement",
+            hint=f"scaler remove-master {old}; or name a host that is no master",
+        )
+    # The number of masters does not change, so an even number is allowed.
+    joining = () if there or dead else (new,)
+    out = remove_master.plan_masters(
+        session, [old], drain=drain, allow_even=True, dead=dead, progress=progress, joining=joining
+    )
+    try:
+        added = None if there else _addition(session, new, leaving if dead else (), progress)
+    except (GuardError, PreflightError) as e:
+        # No master is added beside one that is unhealthy, but that one can be removed.
+        unhealthy = isinstance(e, UnstableError) and e.reason is Reason.UNHEALTHY
+        if leaving and not dead and (unhealthy or (cluster.settings.masters_are_nodes and not out.seen[old].uid)):
+            e.hint += f"; if {old} is the cause, add {new.name} after: scaler remove-master {old} --allow-even"
+        raise
+    return balancer_files.named(session, replace_master.plan(cluster, out, added))
+
+
+def again(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:
+    """Inspect the cluster again, and return a plan for what an earlier run's ``plan`` has not completed."""
+    drain, dead = plan.drain or Drain(), bool(plan.dead)
+    # The plan may have fewer hosts by now: a finished one is in the inventory, or was removed from it.
+    named = dict.fromkeys((*(name for spec in plan.steps for name in spec.hosts), *plan.present))
+    old = next(name for name in named if name not in plan.joins)
+    # A later run may have taken the new host over; the inventory has it then.
+    known = session.cluster.hosts() | {host.name: host for host in plan.hosts}
+    if not plan.joins:
+        return remove_master.plan_masters(session, [old], drain=drain, allow_even=True, dead=dead, progress=progress)
+    if plan.joins[0] not in known:
+        raise InputError(f"{plan.joins[0]} is not in the inventory", hint=f"scaler replace-master {old} HOST")
+    return prepare(session, old, known[plan.joins[0]], drain=drain, dead=dead, progress=progress)
+
+
+def _is_begun(cluster: Cluster, old: str, new: Host) -> bool:
+    """Return whether an earlier run started this replacement, and so may have added the new master already."""
+    known = history.runs(cluster.name)
+    return any(run.change == replace_master.CHANGE and {old, new.name} <= set(run.hosts) for run in known)
+
+
+def _addition(session: Session, new: Host, dead: Sequence[Host], progress: Callable[[str], None]) -> Plan:
+    """Return the plan that adds ``new``, as if the ``dead`` hosts were already removed."""
+    among = removal.without(session, dead) if dead else session
+    snapshot = addition.inspect(among, [new], becomes="masters", progress=progress, lost=dead)
+    away = {host.name for host in dead}
+    voters, backends = snapshot.table.hosts_of(Kind.VOTERS) - away, snapshot.table.hosts_of(Kind.BACKENDS) - away
+    states = {new.name: add_master.standing(new, among.cluster, voters, backends)}
+    plan = add_master.plan(
+        among.cluster,
+        snapshot.state,
+        [new],
+        states,
+        voters=voters,
+        allow_even=True,
+        warnings=snapshot.warnings,
+        existing=snapshot.existing,
+    )
+    return snapshot.finished(session, plan)

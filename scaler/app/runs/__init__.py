@@ -1,0 +1,1 @@
+"""Resume and roll back runs, and release their locks."""

@@ -1,0 +1,104 @@
+"""Resume a run, by the plan in its journal and the present state of the cluster, and suggest the next command."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.app import init
+from scaler.app.control_plane import add as add_members
+from scaler.app.control_plane import remove as remove_members
+from scaler.app.control_plane import replace
+from scaler.app.workers import add, prefetch, remove
+from scaler.engine import history
+from scaler.errors import InputError
+from scaler.plan.plan import Plan
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from scaler.app.session import Session
+    from scaler.engine.history import Run
+    from scaler.model.inventory import Cluster, Host
+
+# For each change in a journal: the function that plans what such a run has not completed.
+_REPLAN: dict[str, Callable[..., Plan]] = {
+    "init": init.again,
+    "add-node": add.again,
+    "remove-node": remove.again,
+    "prefetch": prefetch.again,
+    "add-master": add_members.replan_masters,
+    "add-etcd": add_members.replan_members,
+    "remove-master": remove_members.replan_masters,
+    "remove-etcd": remove_members.replan_members,
+    "replace-master": replace.again,
+}
+
+
+def warning(cluster: str) -> str:
+    """Return the warning to show before a change if earlier runs are unfinished, else an empty string."""
+    return "\n".join(
+        f"run {run.run} ({' '.join([run.change, *run.hosts])}) is unfinished: {run.next}"
+        for run in history.summaries(cluster)
+        if not run.running
+    )
+
+
+def to_resume(all_runs: Sequence[Run], name: str) -> Run:
+    """Return the run called ``name``, or without a name the unfinished one; refuse a run that needs no resume."""
+    if name:
+        run = history.find(all_runs, name)
+    else:
+        open_runs = history.unfinished(all_runs)
+        open_runs = [run for run in open_runs if not run.problem] or open_runs
+        if not open_runs:
+            raise InputError("no run is unfinished", hint="list all runs: scaler runs list")
+        if len(open_runs) > 1:
+            text = "\n".join(f"{run.name}: {run.change} {' '.join(run.hosts)} ({run.status})" for run in open_runs)
+            raise InputError(f"several runs are unfinished:\n{text}", hint="name one: scaler runs resume RUN")
+        run = open_runs[0]
+    plan = run.must_be_understood()
+    if plan.rolls_back:
+        raise InputError(
+            f"run {run.name} is a rollback", hint=f"to continue it: scaler runs rollback {plan.rolls_back}"
+        )
+    if run.status == "done":
+        raise InputError(f"run {run.name} is done, nothing of it is missing")
+    return run
+
+
+def resumed(session: Session, run: Run, all_runs: Sequence[Run], *, progress: Callable[[str], None]) -> Plan:
+    """Inspect the cluster, and return a plan for what ``run`` has not completed; nothing is changed.
+
+    Hosts that a later run took over are left out. The journal is used only for the planned change: what is done already
+    is read from the cluster.
+    """
+    intended = run.must_be_understood()
+    if not isinstance(intended, Plan):
+        raise InputError(f"run {run.name} changed pools of a managed cluster")
+    others = history.changed_later(run, all_runs)
+    hosts = [_as_it_is_now(session.cluster, host) for host in intended.hosts if host.name not in others]
+    if not hosts and intended.hosts:
+        later = sorted(set(others.values()))
+        raise InputError(f"run {run.name} was taken over by {', '.join(later)}", hint=f"scaler runs show {later[-1]}")
+    again = _REPLAN.get(intended.change)
+    if again is None:
+        raise InputError(
+            f"{intended.change} cannot be resumed",
+            hint="run the same command again: it continues from the cluster's state",
+        )
+    missing: Plan = again(session, intended.model_copy(update={"hosts": tuple(hosts)}), progress=progress)
+    return missing.model_copy(update={"resumes": run.name})
+
+
+def _as_it_is_now(cluster: Cluster, host: Host) -> Host:
+    """Return ``host`` from the inventory, which may have a new SSH key or port, or else from the journal."""
+    known = cluster.hosts().get(host.name)
+    if known is not None and known.by_dns and host.resolved_ip and known.connection.address == host.connection.address:
+        # A run keeps the address that it began with, whatever DNS answers now.
+        return known.at(host.resolved_ip)
+    if known is not None and known.address != host.address:
+        raise InputError(
+            f"{host.name} had address {host.address} in that run, {cluster.hosts_file} says {known.address}",
+            hint="it is another host; run the command again for the one that you mean",
+        )
+    return known or host

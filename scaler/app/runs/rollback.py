@@ -1,0 +1,178 @@
+"""Roll back a run, and the earlier runs that it continued.
+
+A host is never rolled back if it has joined the cluster, votes in etcd, takes pods or belongs to another run.
+"""
+
+from __future__ import annotations
+
+import json
+from contextlib import suppress
+from typing import TYPE_CHECKING, NamedTuple
+
+from scaler.engine import chains, history
+from scaler.engine.undo import committed
+from scaler.errors import InputError, PreflightError, ScalerError
+from scaler.gateways.kube import nodes
+from scaler.plan.membership import Kind
+from scaler.plan.plan import Plan
+from scaler.plan.recipes.add_node import RUN_ANNOTATION
+from scaler.steps.control_plane import membership
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Mapping, Sequence
+
+    from scaler.app.session import Session
+    from scaler.engine.events import Observer
+    from scaler.engine.history import Run
+    from scaler.engine.run import Outcome
+    from scaler.model.inventory import Host
+    from scaler.model.state import Node
+    from scaler.steps.base import StepContext
+
+# Receipts on a host, one for each playbook that installs files there: they name the run that did so.
+RECEIPTS = tuple(f"/var/lib/scaler/{bundle}.json" for bundle in ("worker", "master", "etcd"))
+
+
+class Prepared(NamedTuple):
+    """Describe a rollback of the run ``of``.
+
+    ``begun`` are the steps to undo, by host; they are undone in reverse order. ``keeps`` are the hosts that are not
+    rolled back, with the reason.
+    """
+
+    of: Run
+    plan: Plan
+    begun: Mapping[str, tuple[str, ...]]
+    keeps: Mapping[str, str]
+    before: chains.Before
+
+    @property
+    def earlier(self) -> list[str]:
+        """Return the earlier runs that the run continued and that are rolled back with it, oldest first."""
+        return [run.name for run in self.before.all_runs()]
+
+    @property
+    def rolled_back(self) -> tuple[Host, ...]:
+        """Return the hosts that are rolled back."""
+        return tuple(host for host in self.plan.hosts if host.name not in self.keeps)
+
+
+def prepare(session: Session, run: Run, all_runs: Sequence[Run], *, progress: Callable[[str], None]) -> Prepared:
+    """Inspect the hosts that ``run`` changed, and return which of them can be rolled back; nothing is changed."""
+    intended = run.must_be_understood()
+    if not isinstance(intended, Plan):
+        raise InputError(
+            f"run {run.name} changed pools of a managed cluster",
+            hint=f"scale the pool to the size before it, which is in its plan: scaler runs show {run.name}",
+        )
+    if intended.rolls_back:
+        raise InputError(f"run {run.name} is a rollback", hint=history.History(all_runs).next_step(run))
+    if intended.creates_cluster:
+        raise InputError(
+            f"run {run.name} created the cluster and cannot be rolled back",
+            hint=history.History(all_runs).next_step(run),
+        )
+    before = chains.before(intended, (each for each in all_runs if each.order < run.order))
+    for each in before.all_runs():
+        each.must_be_understood()
+    begun, completed = (
+        {host.name: chains.in_order(earlier(host.name), own.get(host.name, ())) for host in intended.hosts}
+        for earlier, own in ((before.begun, run.begun), (before.completed, run.completed))
+    )
+    hosts = [host for host in intended.hosts if begun[host.name]]
+    keeps = {name: why for name in begun if (why := committed(intended, begun[name], completed[name]))}
+    keeps |= {
+        name: f"run {later} has taken it over: scaler runs show {later}"
+        for name, later in history.changed_later(run, all_runs).items()
+        if begun[name] and later not in _rollbacks(all_runs)
+    }
+    context = _context_of(session, run, before)
+    joining = [host for host in hosts if _joins(context, host) and host.name not in keeps]
+    if joining:
+        progress(f"reading {', '.join(host.name for host in joining)}")
+        keeps |= _in_use(context, joining)
+    plan = Plan(
+        change=history.ROLLBACK,
+        cluster=intended.cluster,
+        hosts=tuple(hosts),
+        steps=(),
+        makes=intended.makes,
+        leaves=intended.leaves,
+        joins=intended.joins,
+        dead=intended.dead,
+        rolls_back=run.name,
+    )
+    return Prepared(run, plan, {host.name: begun[host.name] for host in hosts}, keeps, before)
+
+
+def roll_back(session: Session, prepared: Prepared, observers: Iterable[Observer]) -> Outcome:
+    """Roll back with a journal of its own; the steps are undone in the context of the run that started them."""
+    context = _context_of(session, prepared.of, prepared.before)
+    return session.roll_back(context, prepared.plan, prepared.begun, prepared.keeps, observers)
+
+
+def _rollbacks(all_runs: Sequence[Run]) -> set[str]:
+    return {run.name for run in all_runs if run.change == history.ROLLBACK}
+
+
+def _context_of(session: Session, run: Run, before: chains.Before) -> StepContext:
+    """Return the context of ``run``, with the facts that it and the runs ``before`` it recorded."""
+    context = session.context(run.must_be_understood(), run.name)
+    before.remind(context)
+    for fact in run.facts:
+        context.recall(fact)
+    return context
+
+
+def _joins(context: StepContext, host: Host) -> bool:
+    """Return whether the run adds ``host`` to the cluster, and does not remove it."""
+    return not context.plan.leaves or host.name in context.plan.joins
+
+
+def _in_use(context: StepContext, hosts: Sequence[Host]) -> dict[str, str]:
+    """Return the hosts, with the reason, that belong to another run or that the cluster now depends on."""
+    try:
+        found = _depended_on(context) if context.plan.makes in {"masters", "etcd"} else {}
+        there = {node.name: node for node in nodes(context.kube, [host.name for host in hosts])}
+    except ScalerError as e:
+        raise PreflightError(
+            f"what depends on {', '.join(host.name for host in hosts)} cannot be seen: {e.message}",
+            hint=f"{e.hint or 'repair it first'}; nothing was changed",
+        ) from e
+    for host in hosts:
+        node = there.get(host.name) if context.plan.makes != "etcd" else None
+        why = (_not_ours(context, node) if node else "") or _other_claim(context, host)
+        if why:
+            found.setdefault(host.name, why)
+    return {host.name: found[host.name] for host in hosts if host.name in found}
+
+
+def _depended_on(context: StepContext) -> dict[str, str]:
+    """Return the hosts that are voting members of etcd, or backends of a load balancer."""
+    found: dict[str, str] = {}
+    for row in membership.inspect(context, configured=True).rows:
+        if row.kind is Kind.VOTERS:
+            found |= dict.fromkeys(row.hosts, "it is a voting member of etcd, which is never removed automatically")
+        elif row.kind is Kind.BACKENDS:
+            found |= {name: found.get(name, f"a load balancer knows it ({row.title})") for name in row.hosts}
+    return found
+
+
+def _not_ours(context: StepContext, node: Node) -> str:
+    """Return why the node may not be deleted; empty if it belongs to this run and is cordoned."""
+    mark = node.metadata.annotations.get(RUN_ANNOTATION, "")
+    if not context.is_ours(mark, node.name):
+        return f"its node is run {mark}'s" if mark else "its node was finished, or is not scaler's"
+    return "" if node.spec.unschedulable else f"its node takes pods; to remove it: scaler remove-node {node.name}"
+
+
+def _other_claim(context: StepContext, host: Host) -> str:
+    """Return which other run installed files on ``host``; empty if none did or the host does not answer."""
+    for path in RECEIPTS:
+        # The learner and the Node of a host that is permanently lost can still be removed.
+        with suppress(ScalerError, ValueError):
+            result = context.ssh.run(host, ["cat", path])
+            run = json.loads(result.out).get("claim", {}).get("run", "") if result.status == 0 else ""
+            if run and not context.is_ours(run, host.name):
+                return f"the files on it are run {run}'s"
+    return ""

@@ -1,0 +1,68 @@
+"""Return who holds a cluster's locks, and release a Lease whose run was killed."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, NamedTuple
+
+from scaler.engine import lock
+from scaler.errors import LockedError
+from scaler.gateways.clock import wait_until
+from scaler.gateways.kube import lease
+from scaler.gateways.kube.lease import LeaseChangedError
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from scaler.engine.runner import Runner
+    from scaler.gateways.kube.lease import Held
+    from scaler.model.holder import Holder
+
+_LOOK_SECONDS = 2.0
+
+
+class Locks(NamedTuple):
+    """Hold the holder of this machine's lock, and that of the cluster's Lease; None if it is free."""
+
+    lock: Holder | None
+    lease: Held | None
+
+
+def inspect(session: Runner) -> Locks:
+    """Read both locks; nothing is changed."""
+    return Locks(lock.inspect(session.name), lease.inspect(session.kube))
+
+
+def remove(session: Runner, found: Held, progress: Callable[[str], None]) -> None:
+    """Release the Lease ``found``, after it was not renewed for its whole duration.
+
+    The duration is measured on this machine only, so no clocks need to agree. Raises LockedError if it is renewed.
+    """
+    now = session.clock.now()
+    left = found.ends_in(now)
+    # More than the whole duration is left only if the holder's clock is ahead: then the renewal time is useless.
+    if 0 < left <= found.seconds:
+        raise LockedError(
+            f"the lease of cluster {session.name} has not run out: {found.describe(now)}",
+            hint=f"try again in {left:.0f} s; a running command renews it until it ends",
+        )
+    progress(f"watching for {found.seconds} s whether the lease is renewed: {found.holder.sentence}")
+    seen: Held | None = found
+
+    def changed() -> bool:
+        nonlocal seen
+        seen = lease.inspect(session.kube)
+        return seen is None or seen.version != found.version
+
+    wait_until(session.clock, changed, timeout=found.seconds, every=_LOOK_SECONDS)
+    if seen is None:
+        return
+    try:
+        if seen.version == found.version:
+            lease.free(session.kube, found)
+            return
+    except LeaseChangedError:
+        seen = lease.inspect(session.kube) or found
+    raise LockedError(
+        f"the lease of cluster {session.name} lives: {seen.holder.sentence}",
+        hint="wait until that run has ended, or interrupt it where it runs",
+    )

@@ -1,0 +1,289 @@
+"""Read the state of a cluster even if parts are down: all sources in parallel, with timeouts; nothing is changed."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from cryptography import x509
+
+from scaler.app.control_plane import api_clients
+from scaler.app.status import api as status_api
+from scaler.app.status import etcd as status_etcd
+from scaler.app.status import hosts as status_hosts
+from scaler.app.status import installer
+from scaler.app.status.api import ApiSnapshot
+from scaler.app.status.hosts import SECONDS, HostSnapshot
+from scaler.engine import history, lock
+from scaler.errors import PreflightError, ScalerError, UnreachableError
+from scaler.gateways import inventory
+from scaler.gateways.kube import kubeconfig, lease
+from scaler.gateways.parallel import at_once, caught, late
+from scaler.model.state import MASTER_ROLES
+from scaler.model.status import BackendSeen, BalancerSeen, CertificateSeen, Status, Unknown
+from scaler.pki import bundles
+from scaler.plan import membership
+from scaler.plan.membership import Kind
+from scaler.steps.etcd.health import client_url
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Mapping, Sequence
+
+    from scaler.app.session import Session
+    from scaler.drivers.lb import Backend, Balancer
+    from scaler.model.inventory import Cluster
+    from scaler.plan.health import Problem
+
+_SYSTEM = "DNS, workloads and the Lease of kube-system"
+
+
+def collect(session: Session) -> Status:
+    """Query all sources, and return what is known after at most 10 s."""
+    session.needs_local_files()
+    cluster, clock = session.cluster, session.clock
+    queried, left = status_hosts.balancers(cluster)
+    hosts = status_hosts.queried_hosts(cluster, queried)
+    fronts = {balancer.host.name: balancer for balancer in queried if balancer.host is not None}
+    snapshots = {name: HostSnapshot() for name in hosts}
+    api = ApiSnapshot(why=late(SECONDS).message)
+    work: dict[str, Callable[[], Any]] = {"api": partial(status_api.inspect, session, api)}
+    for name, host in hosts.items():
+        work[f"host {name}"] = partial(status_hosts.inspect, session, host, fronts.get(name), snapshots[name])
+    for master in cluster.masters:
+        work[f"tls {master.name}"] = partial(session.certificate_at, master.address, 6443)
+    work |= {f"balancer {b.name}": partial(status_hosts.serving, session, b) for b in queried if b.host is None}
+    end = clock.monotonic() + SECONDS
+    results = at_once(clock, work, seconds=SECONDS)
+    if isinstance(failed := results["api"], ScalerError) and api.nodes is None:
+        api.why = failed.message
+        api.nodes = api.system = failed
+    seen = {
+        name: snapshot.running for name, snapshot in snapshots.items() if not isinstance(snapshot.running, ScalerError)
+    }
+    clients = api_clients.found(session, seen, seconds=max(0.0, end - clock.monotonic()))
+    status = _combine(session, api, snapshots, results, queried, left)
+    mismatch = installer.compare(cluster, status)
+    return status.model_copy(update={"api_clients": tuple(clients), "installer": mismatch})
+
+
+def error(status: Status, found: Sequence[Problem]) -> ScalerError | None:
+    """Return the error with which the command ends; None if there is no problem, apart from warnings."""
+    if not status.answered:
+        return UnreachableError(
+            f"nothing of cluster {status.cluster} answers", hint="check this machine's network, then the hosts"
+        )
+    wrong = [problem for problem in found if not problem.warning]
+    if wrong:
+        count = "1 problem" if len(wrong) == 1 else f"{len(wrong)} problems"
+        return PreflightError(f"cluster {status.cluster} is unhealthy: {count}", hint="each problem has its next step")
+    return None
+
+
+def changed(cluster: Cluster) -> bool:
+    """Return whether the inventory has changed since it was read."""
+    return inventory.digest(cluster.hosts_file) != cluster.hosts_digest
+
+
+def _combine(
+    session: Session,
+    api: ApiSnapshot,
+    snapshots: Mapping[str, HostSnapshot],
+    data: Mapping[str, Any],
+    queried: list[Balancer],
+    left: int,
+) -> Status:
+    cluster, settings = session.cluster, session.cluster.settings
+    etcd, unknown = status_etcd.put_together(cluster, snapshots)
+    unknown += [
+        _unknown(f"host {name}", snapshot.running)
+        for name, snapshot in snapshots.items()
+        if isinstance(snapshot.running, UnreachableError)
+    ]
+    balancers = [_balancer(cluster, b, snapshots, data) for b in queried]
+    unknown += [
+        Unknown(what=f"load balancer {b.name}", why=b.why)
+        for b in balancers
+        if b.why and not (b.name in snapshots and snapshots[b.name].away)
+    ]
+    unknown += [
+        _unknown(f"whether {name} holds the VIP", snapshot.vip)
+        for name, snapshot in snapshots.items()
+        if isinstance(snapshot.vip, ScalerError)
+        and settings.vip
+        and not snapshot.away
+        and name in {b.name for b in balancers}
+    ]
+    certificates, unread = _certificates(cluster, snapshots, data)
+    unknown += unread
+    nodes = api.nodes if not isinstance(api.nodes, ScalerError) else None
+    system = api.system if not isinstance(api.system, ScalerError) else None
+    failed = {
+        what: part or late(SECONDS)
+        for what, part in (("nodes", api.nodes), (_SYSTEM, api.system))
+        if part is None or isinstance(part, ScalerError)
+    }
+    if len({error.message for error in failed.values()}) == 1:
+        unknown.append(_unknown(", ".join(failed), next(iter(failed.values()))))
+    else:
+        unknown += [_unknown(what, error) for what, error in failed.items()]
+    masters = []
+    for master in cluster.masters:
+        running = snapshots[master.name].running
+        seen = api.masters.get(master.name) or status_api.master_seen(master, late(SECONDS))
+        servers = None if isinstance(running, ScalerError) else running.etcd_servers
+        masters.append(seen.model_copy(update={"etcd_servers": servers}))
+    if isinstance(api.network, ScalerError):
+        unknown.append(_unknown(f"how the network ({settings.cni}) is set up", api.network))
+    listed = {host.name for host in (*(cluster.masters if settings.masters_are_nodes else ()), *cluster.workers)}
+    there = {node.name for node in nodes or ()}
+    table = _membership(cluster, snapshots, balancers, nodes)
+    return Status(
+        cluster=cluster.name,
+        at=session.clock.now(),
+        endpoint=settings.api_endpoint,
+        api=not api.why,
+        api_why=api.why,
+        unauthorized=str(settings.admin_kubeconfig) if api.unauthorized else "",
+        told_by=api.told_by,
+        version=api.version,
+        cni=api.network if isinstance(api.network, str) else settings.cni,
+        proxy=_proxies(snapshots),
+        hosts={name: snapshot.away for name, snapshot in snapshots.items()},
+        nodes=nodes,
+        masters=tuple(masters),
+        etcd=etcd,
+        balancers=tuple(balancers),
+        balancers_left=left,
+        vip=settings.vip or "",
+        dns=None if system is None else status_api.dns(system, settings.cluster_dns),
+        workloads=() if system is None else status_api.workloads(system),
+        certificates=certificates,
+        differences=tuple(table.differences()),
+        repairs=_repairs(cluster, table),
+        missing_nodes=tuple(sorted(listed - there)) if nodes is not None else (),
+        foreign_nodes=tuple(sorted(there - listed - {host.name for host in cluster.masters}))
+        if nodes is not None
+        else (),
+        runs=history.summaries(cluster.name),
+        lock=lock.inspect(cluster.name),
+        lease=None if system is None else lease.summary(system),
+        unknown=tuple(unknown),
+    )
+
+
+def _unknown(what: str, error: ScalerError) -> Unknown:
+    return Unknown(what=what, why=error.message, next=error.hint)
+
+
+def _balancer(
+    cluster: Cluster, balancer: Balancer, snapshots: Mapping[str, HostSnapshot], data: Mapping[str, Any]
+) -> BalancerSeen:
+    snapshot = snapshots.get(balancer.host.name) if balancer.host else None
+    serving: tuple[Backend, ...] | ScalerError = snapshot.backends if snapshot else data[f"balancer {balancer.name}"]
+    vip = snapshot.vip if snapshot and cluster.settings.vip else None
+    held = None if isinstance(vip, ScalerError) else vip
+    if isinstance(serving, ScalerError):
+        return BalancerSeen(name=balancer.name, why=serving.message, vip=held)
+    names = {master.address: master.name for master in cluster.masters}
+    seen = [BackendSeen(name=names.get(b.address, b.address), up=b.up, told=b.told) for b in serving]
+    return BalancerSeen(name=balancer.name, backends=tuple(seen), vip=held)
+
+
+def _proxies(snapshots: Mapping[str, HostSnapshot]) -> dict[str, str]:
+    """Return mode and version of each kube-proxy that was queried."""
+    found = {}
+    for name, snapshot in snapshots.items():
+        if not isinstance(snapshot.running, ScalerError) and "kube-proxy" in snapshot.running.components:
+            text = f"{snapshot.running.proxy_mode} {snapshot.running.proxy_version.removeprefix('Kubernetes v')}"
+            found[name] = text.strip() or "runs"
+    return found
+
+
+def _certificates(
+    cluster: Cluster, snapshots: Mapping[str, HostSnapshot], data: Mapping[str, Any]
+) -> tuple[tuple[CertificateSeen, ...], list[Unknown]]:
+    """Return the certificates, those that expire first at the head, and what could not be read."""
+    pems: list[tuple[str, str, bytes]] = []
+    unknown = []
+    for master in cluster.masters:
+        shown = data[f"tls {master.name}"]
+        if isinstance(shown, ScalerError):
+            unknown.append(_unknown(f"certificate of {master.name}'s API server", shown))
+        else:
+            pems.append((master.name, f"{master.address}:6443", shown.encode()))
+    for name, snapshot in snapshots.items():
+        if not isinstance(snapshot.running, ScalerError):
+            pems += [(name, what, pem.encode()) for what, many in snapshot.running.certificates.items() for pem in many]
+        elif not snapshot.away:
+            unknown.append(_unknown(f"what runs on {name}", snapshot.running))
+    here, unread = _own_certificates(cluster)
+    found = []
+    for host, what, pem in (*pems, *here):
+        certificate = caught(partial(x509.load_pem_x509_certificate, pem))
+        if isinstance(certificate, ScalerError):
+            unread.append(_unknown(f"certificate of {host}: {what}", certificate))
+        else:
+            found.append(CertificateSeen(host=host, what=what, ends=certificate.not_valid_after_utc))
+    return tuple(sorted(set(found), key=lambda each: (each.ends, each.host, each.what))), [*unknown, *unread]
+
+
+def _own_certificates(cluster: Cluster) -> tuple[list[tuple[str, str, bytes]], list[Unknown]]:
+    """Return the certificates on this machine: those of the CAs, and the one in the administrator's kubeconfig."""
+    settings = cluster.settings
+    found, unknown = [], []
+    for path in sorted(settings.pki_dir.glob("*.crt")):
+        read = caught(path.read_bytes)
+        if isinstance(read, ScalerError):
+            unknown.append(_unknown(f"certificate {path}", read))
+        else:
+            each = [bundles.as_pem(certificate) for certificate in bundles.certificates(read)]
+            found += [("this machine", str(path), pem) for pem in each or [read]]
+    admin = caught(partial(kubeconfig.client_certificate, settings.admin_kubeconfig))
+    if isinstance(admin, ScalerError):
+        unknown.append(_unknown(f"certificate in {settings.admin_kubeconfig}", admin))
+    elif admin:
+        found.append(("this machine", str(settings.admin_kubeconfig), admin))
+    return found, unknown
+
+
+def _repairs(cluster: Cluster, table: membership.Table) -> dict[str, tuple[str, ...]]:
+    """Return the masters with which add-master repairs backends or --etcd-servers, by the difference."""
+    found: dict[str, tuple[str, ...]] = {}
+    for row in (row for row in table.rows if row.kind in {Kind.BACKENDS, Kind.ETCD_LIST}):
+        first = next(other for other in table.rows if other.of_etcd is row.of_etcd)
+        listed = {host.name for host in (cluster.etcd if row.of_etcd else cluster.masters)}
+        if listed == set(first.hosts):
+            masters = (row.owner,) if row.of_etcd else tuple(sorted(listed - set(row.hosts))) or first.hosts[:1]
+            found |= dict.fromkeys(membership.Table(rows=(first, row)).differences(), masters)
+    return found
+
+
+def _membership(
+    cluster: Cluster,
+    snapshots: Mapping[str, HostSnapshot],
+    balancers: Iterable[BalancerSeen],
+    nodes: tuple[Any, ...] | None,
+) -> membership.Table:
+    """Return control-plane membership in the same table as a change has; leave out what could not be read."""
+    members = (
+        snapshot.members
+        for snapshot in snapshots.values()
+        if not isinstance(snapshot.members, ScalerError) and snapshot.etcd_healthy
+    )
+    running = {master.name: snapshots[master.name].running for master in cluster.masters}
+    return membership.table(
+        etcd=[host.name for host in cluster.etcd],
+        masters=[host.name for host in cluster.masters],
+        members=next(members, ()),
+        etcd_lists={
+            name: found.etcd_servers
+            for name, found in running.items()
+            if not isinstance(found, ScalerError) and found.etcd_servers is not None
+        },
+        by_url={client_url(host): host.name for host in cluster.hosts().values()},
+        backends=[
+            membership.backends(b.name, (s.name for s in b.backends)) for b in balancers if b.backends is not None
+        ],
+        # Not every installer gives the masters' Nodes a role, or has Nodes for them.
+        nodes=[node.name for node in nodes or () if any(role in node.roles for role in MASTER_ROLES)] or None,
+    )

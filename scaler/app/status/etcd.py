@@ -1,0 +1,144 @@
+"""Combine the state that each member of etcd reports about itself; no member reports about another."""
+
+from __future__ import annotations
+
+import re
+from functools import partial
+from typing import TYPE_CHECKING
+
+from scaler.app.status import hosts as status_hosts
+from scaler.app.status.hosts import HostSnapshot
+from scaler.errors import ScalerError
+from scaler.gateways.parallel import at_once
+from scaler.model.etcd import Member, Status
+from scaler.model.status import EtcdSeen, MemberSeen, MemberState, Unknown
+from scaler.steps.etcd.health import QUOTA_BYTES, client_url, peer_url
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from scaler.app.session import Session
+    from scaler.model.inventory import Cluster, Host
+
+_ALARM = re.compile(r"memberID:(\d+)\s+alarm:(\w+)")
+
+
+def inspect(session: Session) -> EtcdSeen:
+    """Query each member on its own host, in parallel, and return the state of etcd."""
+    hosts = {host.name: host for host in session.cluster.etcd}
+    snapshots = {name: HostSnapshot() for name in hosts}
+    work = {name: partial(status_hosts.inspect, session, host, None, snapshots[name]) for name, host in hosts.items()}
+    at_once(session.clock, work, seconds=status_hosts.SECONDS)
+    return put_together(session.cluster, snapshots)[0]
+
+
+def put_together(cluster: Cluster, snapshots: Mapping[str, HostSnapshot]) -> tuple[EtcdSeen, list[Unknown]]:
+    """Return the state of etcd, and what is unknown; without a member list, the inventory's hosts are used instead."""
+    listed, unknown = _listed(cluster, snapshots)
+    data = {host.name: snapshots[host.name].member for host in cluster.etcd}
+    status = {name: seen for name, seen in data.items() if isinstance(seen, Status)}
+    newest = max((s.raft_index for s in status.values()), default=0)
+    raised = {found for s in status.values() for error in s.errors for found in _ALARM.findall(error)}
+    # A member that is cut off may still report itself, or no leader at all: only healthy members count.
+    healthy = {name for name in status if snapshots[name].etcd_healthy}
+    leaders = {status[name].leader for name in healthy}
+    if raised and not healthy:
+        # One alarm makes every member report itself as unhealthy, though they keep their leader.
+        leaders = {s.leader for s in status.values() if s.leader}
+    leader = leaders.pop() if len(leaders) == 1 else 0
+    seen = []
+    for member, host in listed:
+        alarms = tuple(sorted(alarm for owner, alarm in raised if int(owner) == member.id))
+        base = MemberSeen(
+            name=host.name if host else member.called,
+            id=member.hex if member.id else "",
+            url=(*member.client_urls, *member.peer_urls, "")[0],
+            learner=member.learner,
+            leader=bool(leader) and member.id == leader,
+            alarms=alarms,
+        )
+        if host is None:
+            unknown.append(
+                Unknown(what=f"etcd member {base.name}", why="its host is not in the inventory's group etcd")
+            )
+            seen.append(base)
+        else:
+            seen.append(base.model_copy(update=_own(snapshots[host.name], newest, learner=member.learner)))
+            if seen[-1].healthy is None and not snapshots[host.name].away:
+                unknown.append(
+                    Unknown(what=f"etcd member {base.name}", why=seen[-1].why, next=_hint(snapshots[host.name]))
+                )
+    return EtcdSeen(members=tuple(seen), leader=next((m.name for m in seen if m.leader), "")), unknown
+
+
+def _listed(
+    cluster: Cluster, snapshots: Mapping[str, HostSnapshot]
+) -> tuple[list[tuple[Member, Host | None]], list[Unknown]]:
+    """Return the members with their hosts; the list of a healthy member is preferred."""
+    order = sorted(cluster.etcd, key=lambda host: not snapshots[host.name].etcd_healthy)
+    by_url = {url: host for host in cluster.etcd for url in (client_url(host), peer_url(host))}
+    for host in order:
+        members = snapshots[host.name].members
+        if not isinstance(members, ScalerError):
+            return [
+                (m, next((by_url[u] for u in (*m.client_urls, *m.peer_urls) if u in by_url), None)) for m in members
+            ], []
+    stand_in: list[tuple[Member, Host | None]] = [
+        (
+            Member(
+                id=_id(snapshots[host.name].member),
+                name=host.name,
+                peer_urls=(peer_url(host),),
+                client_urls=(client_url(host),),
+                learner=isinstance(result := snapshots[host.name].member, Status) and result.learner,
+            ),
+            host,
+        )
+        for host in cluster.etcd
+    ]
+    failed = next((m for h in order if isinstance(m := snapshots[h.name].members, ScalerError)), None)
+    why, hint = (failed.message, failed.hint) if failed else ("the inventory's group etcd is empty", "")
+    return stand_in, [Unknown(what="etcd's member list", why=why, next=hint)]
+
+
+def _hint(snapshot: HostSnapshot) -> str:
+    """Return what to do about a member that could not be queried."""
+    failed = snapshot.member if isinstance(snapshot.member, ScalerError) else snapshot.health
+    return failed.hint if isinstance(failed, ScalerError) else ""
+
+
+def _id(value: Status | ScalerError) -> int:
+    return value.header.member_id if isinstance(value, Status) else 0
+
+
+def _own(snapshot: HostSnapshot, newest: int, *, learner: bool) -> dict[str, object]:
+    """Return the state that a member reports; if it could not be queried, its health is unknown, not bad."""
+    status = snapshot.member
+    if snapshot.away:
+        return {"healthy": None, "why": snapshot.away}
+    if isinstance(status, ScalerError):
+        stopped = not isinstance(snapshot.running, ScalerError) and not snapshot.running.etcd_listens
+        if stopped:
+            return {"healthy": False, "state": MemberState.STOPPED, "why": "nothing listens on port 2379"}
+        return {"why": status.message}
+    quota = snapshot.running.quota if not isinstance(snapshot.running, ScalerError) else 0
+    return {
+        **_health(snapshot, learner=learner),
+        "state": MemberState.HAS_LEADER if status.leader else MemberState.NO_LEADER,
+        "version": status.version,
+        "db_bytes": status.db_size,
+        "quota_bytes": status.quota or quota or QUOTA_BYTES,
+        "term": status.header.raft_term,
+        "lag": max(0, newest - status.raft_index),
+    }
+
+
+def _health(snapshot: HostSnapshot, *, learner: bool) -> dict[str, object]:
+    health = snapshot.health
+    if learner:
+        # A learner does not serve linearizable reads, so its status response must be enough.
+        return {"healthy": True}
+    if isinstance(health, ScalerError):
+        return {"healthy": None, "why": health.message}
+    why = f"/health: {health.error}" if health.error else ""
+    return {"healthy": snapshot.etcd_healthy if health.status else None, "why": why}

@@ -1,0 +1,111 @@
+"""Read the state of masters, members of etcd and load balancers by SSH, with one thread for each host."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from http import HTTPStatus
+from typing import TYPE_CHECKING, Any
+
+from scaler.drivers import lb
+from scaler.errors import ScalerError, UnreachableError
+from scaler.facts import running
+from scaler.gateways.etcd import LOCAL, EtcdError
+from scaler.gateways.kube import kubeconfig
+from scaler.gateways.parallel import caught, late
+from scaler.gateways.ssh import https
+from scaler.gateways.ssh.addresses import interfaces
+from scaler.model.etcd import Member, Status
+from scaler.model.inventory import EtcdClient
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.app.session import Session
+    from scaler.drivers.lb import Backend, Balancer
+    from scaler.model.inventory import Cluster, Host
+
+# With a load balancer on every worker, only so many are queried, to limit the SSH connections; the rest is counted.
+LOCAL_LIMIT = 20
+SECONDS = 10.0
+
+
+@dataclass
+class HostSnapshot:
+    """Hold the responses of one host so far; each response that is still missing is an error."""
+
+    running: running.Running | ScalerError = field(default_factory=lambda: late(SECONDS))
+    member: Status | ScalerError = field(default_factory=lambda: late(SECONDS))
+    health: https.Answer | ScalerError = field(default_factory=lambda: late(SECONDS))
+    members: tuple[Member, ...] | ScalerError = field(default_factory=lambda: late(SECONDS))
+    backends: tuple[Backend, ...] | ScalerError = field(default_factory=lambda: late(SECONDS))
+    vip: bool | ScalerError = field(default_factory=lambda: late(SECONDS))
+
+    @property
+    def away(self) -> str:
+        """Return why the host did not answer; empty if it did."""
+        return self.running.message if isinstance(self.running, UnreachableError) else ""
+
+    @property
+    def etcd_healthy(self) -> bool:
+        """Return whether the host's member of etcd reports that it is healthy."""
+        return isinstance(self.health, https.Answer) and self.health.status == HTTPStatus.OK
+
+
+def balancers(cluster: Cluster) -> tuple[list[Balancer], int]:
+    """Return the load balancers to query, and how many others there are."""
+    driver = lb.of(cluster.settings.loadbalancer)
+    every = list(driver.balancers(cluster))
+    queried = every[:LOCAL_LIMIT] if driver.everywhere else every
+    return queried, len(every) - len(queried)
+
+
+def queried_hosts(cluster: Cluster, balancers: Sequence[Balancer]) -> dict[str, Host]:
+    """Return the hosts to query by SSH; the state of other workers comes from the API."""
+    fronts = [balancer.host for balancer in balancers if balancer.host is not None]
+    return {host.name: host for host in (*cluster.masters, *cluster.etcd, *fronts)}
+
+
+def inspect(session: Session, host: Host, balancer: Balancer | None, seen: HostSnapshot) -> None:
+    """Query ``host`` for each of its roles; stop at once if it does not answer."""
+    ssh, cluster = session.ssh, session.cluster
+    has_etcd = any(host.name == other.name for other in cluster.etcd)
+    seen.running = caught(lambda: running.inspect(ssh, host, etcd=has_etcd, client=cluster.settings.etcd_client))
+    if isinstance(seen.running, UnreachableError):
+        seen.member = seen.health = seen.members = seen.backends = seen.vip = seen.running
+        return
+    if balancer is not None:
+        seen.backends = caught(lambda: serving(session, balancer))
+        if cluster.settings.vip:
+            seen.vip = caught(lambda: cluster.settings.vip in interfaces(ssh, host))
+    if has_etcd:
+        etcd = session.etcd_on(host)
+        seen.member = caught(lambda: _status(etcd.status([Member(id=0, client_urls=(LOCAL,))])))
+        if isinstance(seen.member, ScalerError):
+            seen.health = seen.members = seen.member
+            return
+        seen.health = caught(lambda: https.send(ssh, host, [_health(cluster, host)], seconds=3)[0])
+        seen.members = caught(etcd.members)
+
+
+def _health(cluster: Cluster, host: Host) -> https.Request:
+    """Return the request for the health of the member on ``host``."""
+    own = cluster.settings.etcd_client or EtcdClient()
+    files = {"ca_file": own.ca, "certificate": own.certificate, "key": own.key}
+    return https.Request(address=own.address(host), port=2379, path="/health", **files)
+
+
+def _status(value: dict[int, Status]) -> Status:
+    for status in value.values():
+        return status
+    raise EtcdError("etcdctl returned no status of the member there")
+
+
+def serving(session: Session, balancer: Balancer) -> tuple[Backend, ...]:
+    """Return the backends of the running load balancer."""
+    cluster = session.cluster
+
+    def play(*_: object, **__: object) -> Any:  # noqa: ANN401 - never a value
+        raise ScalerError("a status changes nothing")
+
+    ca = kubeconfig.read(cluster.settings.admin_kubeconfig).ca.decode()
+    return lb.of(cluster.settings.loadbalancer).serving(lb.Clients(cluster, session.ssh, play, ca), balancer)

@@ -1,0 +1,44 @@
+"""Read the pools of a cluster of kind ``binary``: which machines are workers, and which are on standby."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Literal
+
+from scaler.app.workers.scale import of_pool
+from scaler.gateways import kube
+from scaler.model.machine_pools import Machine, MachinePool, PoolStatus
+
+if TYPE_CHECKING:
+    from scaler.app.session import Session
+    from scaler.model.inventory import Host
+
+
+def inspect(session: Session) -> tuple[PoolStatus, ...]:
+    """Return every pool of the cluster, and last the hosts without a pool, if there are any."""
+    cluster = session.cluster
+    ready = {node.name: node.ready for node in kube.nodes(session.kube)}
+
+    def machine(host: Host, group: Literal["workers", "standby"]) -> Machine:
+        return Machine(name=host.name, group=group, failure_domain=host.failure_domain, ready=ready.get(host.name))
+
+    def status(name: str | None, pool: MachinePool) -> PoolStatus:
+        working = [machine(host, "workers") for host in cluster.working() if host.pool == name]
+        waiting = [machine(host, "standby") for host in cluster.waiting() if host.pool == name]
+        return PoolStatus(
+            name=name,
+            min=pool.min,
+            max=pool.max,
+            labels=pool.labels,
+            taints=tuple(taint.text for taint in pool.taints),
+            machines=(*working, *waiting),
+        )
+
+    pools = [status(name, pool) for name, pool in cluster.settings.pools.items()]
+    others = status(None, MachinePool())
+    return (*pools, *([others] if others.machines or not pools else []))
+
+
+def find(session: Session, name: str) -> PoolStatus:
+    """Return the pool called ``name``; raises InputError if the cluster has no such pool."""
+    of_pool(session.cluster, name)
+    return next(pool for pool in inspect(session) if pool.name == name)

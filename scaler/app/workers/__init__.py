@@ -1,0 +1,1 @@
+"""Add, remove, scale and prepare workers."""

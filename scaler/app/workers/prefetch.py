@@ -1,0 +1,89 @@
+"""Find the files of a worker that hosts on standby do not have yet, to copy them in advance."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, NamedTuple
+
+from scaler.app import preflight
+from scaler.app.workers import worker_model
+from scaler.app.workers.scale import of_pool
+from scaler.errors import InputError, PreflightError, ScalerError
+from scaler.gateways.ssh import host_script, on_each
+from scaler.install.reference import binaries
+from scaler.plan.recipes import prefetch as recipe
+from scaler.steps.base import binaries_for, worker_binaries
+from scaler.steps.workers.prefetch_hosts import has_everything
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from scaler.app.session import Session
+    from scaler.model.inventory import Cluster, Host
+    from scaler.plan.plan import Plan
+
+
+class Prepared(NamedTuple):
+    """Hold a plan, and the hosts that could not be read, with the reason."""
+
+    plan: Plan
+    refused: dict[str, str]
+
+
+def choose(cluster: Cluster, names: Sequence[str], pool: str | None) -> tuple[Host, ...]:
+    """Return the hosts in ``names``; if it is empty, all hosts on standby, or those of ``pool``."""
+    of_pool(cluster, pool)
+    if not names:
+        waiting = cluster.waiting(pool)
+        if not waiting:
+            whose = f"of pool {pool} " if pool else ""
+            raise InputError(f"no host {whose}is on standby in {cluster.hosts_file}")
+        return waiting
+    known = {host.name: host for host in (*cluster.standby, *cluster.workers)}
+    names = [host.name if (host := cluster.host_named(name)) else name for name in names]
+    for name in names:
+        if name not in known:
+            raise InputError(
+                f"{name} is neither on standby nor a worker in {cluster.hosts_file}",
+                hint=f"hosts on standby: {', '.join(host.name for host in cluster.standby) or 'none'}",
+            )
+        if pool and known[name].pool != pool:
+            raise InputError(f"{name} is not of pool {pool} in {cluster.hosts_file}")
+    return tuple(known[name] for name in dict.fromkeys(names))
+
+
+def prepare(session: Session, hosts: Sequence[Host], *, progress: Callable[[str], None]) -> Prepared:
+    """Verify the binaries, check which of them ``hosts`` have, and return the plan; nothing is changed.
+
+    A host that cannot be read is refused, and the plan is for the others; raises PreflightError if there are none.
+    """
+    settings, store = session.cluster.settings, session.store
+    if model := worker_model.usable(session.cluster):
+        binaries.fetch_programs(session.ssh, worker_model.sources(session.cluster, model), model.programs, progress)
+    else:
+        store.verify(binaries_for(settings, hosts, worker_binaries), progress)
+    progress(f"reading {', '.join(host.name for host in hosts)}")
+
+    def read(host: Host) -> bool:
+        host_script.must_be_usable(session.ssh, host)
+        return has_everything(session.ssh, host, store, settings.for_host(host))
+
+    results = on_each(hosts, read)
+    refused = {
+        n: f"{e.message} ({e.hint})" if e.hint else e.message for n, e in results.items() if isinstance(e, ScalerError)
+    }
+    if model:
+        others = preflight.findings(session.ssh, hosts, model.programs, model.reference)
+        refused |= {finding.host: finding.message for finding in others}
+    if refused and len(refused) == len(hosts):
+        lines = [f"{name}: {why}" for name, why in refused.items()]
+        raise PreflightError("\n".join(lines), hint="nothing was changed")
+    accepted = [host for host in hosts if host.name not in refused]
+    lacking = [host for host in accepted if results[host.name] is False]
+    present = [host.name for host in accepted if results[host.name] is True]
+    left_out = [f"{name} is left out: {why}" for name, why in refused.items()]
+    return Prepared(recipe.plan(session.cluster, lacking, present=present, warnings=left_out), refused)
+
+
+def again(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:
+    """Inspect the cluster again, and return a plan for what an earlier run's ``plan`` has not completed."""
+    return prepare(session, plan.hosts, progress=progress).plan

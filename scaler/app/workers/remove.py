@@ -1,0 +1,180 @@
+"""Remove workers from a cluster; verify the hosts first, and report what each pod would lose."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from pydantic import TypeAdapter, ValidationError
+
+from scaler.app import networks
+from scaler.app.leaving_hosts import must_be_lost, must_be_same
+from scaler.app.workers import node_entries
+from scaler.engine import unknown_names
+from scaler.engine.pod_evictions import check_drain
+from scaler.errors import InputError
+from scaler.gateways import kube
+from scaler.model.inventory import Connection, Host
+from scaler.model.names import NodeName
+from scaler.model.state import MASTER_ROLES
+from scaler.plan.plan import Drain
+from scaler.plan.recipes import remove_node
+from scaler.plan.recipes.remove_node import Named
+from scaler.steps.workers import kept_marks
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from scaler.app.session import Session
+    from scaler.model.inventory import Cluster
+    from scaler.model.state import ClusterState, Node
+    from scaler.plan.plan import Plan
+
+_NAME: TypeAdapter[str] = TypeAdapter(NodeName)
+
+
+def prepare(
+    session: Session,
+    names: Sequence[str],
+    *,
+    drain: Drain,
+    max_unavailable: int,
+    dead: bool,
+    to_standby: bool = False,
+    state: ClusterState | None = None,
+    progress: Callable[[str], None],
+) -> Plan:
+    """Inspect the hosts called ``names`` and their pods, and return the plan; nothing is changed.
+
+    The cluster is read too, unless its ``state`` is given. With ``dead``, the hosts are not inspected: each one must be
+    unreachable and not Ready. With ``to_standby``, the hosts return to standby. Raises InputError and PreflightError.
+    """
+    cluster = session.cluster
+    names = [host.name if (host := cluster.host_named(name)) else name for name in names]
+    if to_standby:
+        _may_wait(cluster, names, dead=dead)
+    if state is None:
+        progress(f"reading cluster {cluster.name}")
+        state = kube.inspect(session.kube)
+    hosts = choose(cluster, state, names, dead=dead)
+    absent = tuple(name for name in names if name not in {host.name for host in hosts})
+    progress(f"reading {', '.join(names)} and their pods")
+    seen = must_be_lost(session, state, hosts) if dead else must_be_same(session, state, hosts, group="workers")
+    network = networks.may_leave(session, [host.name for host in hosts], state)
+    drained = check_drain(session, state, [host.name for host in hosts], drain, dead=dead)
+    entries = node_entries.to_remove(cluster, state, hosts)
+    unlisted = [name for name in absent if name not in cluster.hosts()]
+    unknown = unknown_names.warnings(cluster.name, unlisted, "workers", [host.name for host in cluster.workers])
+    plan = remove_node.plan(
+        cluster,
+        Named(hosts, tuple(host.name for host in hosts) if dead else (), absent),
+        seen=seen,
+        pods=drained.pods,
+        drain=drain,
+        max_unavailable=max_unavailable,
+        warnings=[
+            *unknown,
+            *drained.warnings,
+            *_warnings(cluster, state, hosts, dead=dead),
+            *node_entries.warnings(entries, state, hosts),
+        ],
+        network=network.leaves_work,
+    )
+    marks = {} if dead else kept_marks.to_keep(cluster, state, hosts)
+    return remove_node.with_entries(plan, entries).model_copy(update={"to_standby": to_standby, "marks": marks})
+
+
+def again(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:
+    """Inspect the cluster again, and return a plan for what an earlier run's ``plan`` has not completed."""
+    at_once = max((len(spec.hosts) for spec in plan.steps if spec.step == "nodes_drained"), default=1)
+    return prepare(
+        session,
+        [host.name for host in plan.hosts],
+        drain=plan.drain or Drain(),
+        max_unavailable=at_once,
+        dead=bool(plan.dead),
+        to_standby=plan.to_standby,
+        progress=progress,
+    )
+
+
+def _may_wait(cluster: Cluster, names: Sequence[str], *, dead: bool) -> None:
+    """Raise InputError if a host cannot return to standby: it is permanently lost, or has another role."""
+    if dead:
+        raise InputError("--to-standby is for running hosts", hint="leave out --to-standby, or --dead")
+    for group in ("etcd", "loadbalancers"):
+        for host in getattr(cluster, group):
+            if host.name in names:
+                raise InputError(
+                    f"{host.name} is one of the {group} in {cluster.hosts_file}: it stays that, and waits for no work",
+                    hint="leave --to-standby out",
+                )
+
+
+def choose(cluster: Cluster, state: ClusterState, names: Sequence[str], *, dead: bool) -> tuple[Host, ...]:
+    """Return the workers called ``names``; a name without a Node that is not a worker in the inventory is left out."""
+    known, workers = cluster.hosts(), {host.name for host in cluster.workers}
+    chosen = []
+    for name in names:
+        _must_be_a_name(name)
+        if names.count(name) > 1:
+            raise InputError(f"{name} is given twice")
+        node = state.node(name)
+        _must_be_a_worker(cluster, name, node)
+        if node is None and name not in workers:
+            continue
+        if name in known:
+            chosen.append(known[name])
+        elif dead and node is not None and node.internal_ip:
+            chosen.append(Host(name=name, connection=Connection(address=node.internal_ip)))
+        else:
+            by_hand = f"its Node has no address that --dead could check, so run: scaler kubectl -- delete node {name}"
+            lost = "use --dead" if node and node.internal_ip else by_hand
+            raise InputError(
+                f"{name} is a node of the cluster, but not in {cluster.hosts_file}: it cannot be reached to be cleaned",
+                hint=f"put it under 'workers' there; if it is permanently lost, {lost}",
+            )
+    return tuple(chosen)
+
+
+def _must_be_a_name(name: str) -> None:
+    try:
+        _NAME.validate_python(name)
+    except ValidationError as e:
+        raise InputError(f"{name!r} is not the name of a node: {e.errors()[0]['msg']}") from e
+
+
+def _must_be_a_worker(cluster: Cluster, name: str, node: Node | None) -> None:
+    if any(host.name == name for host in cluster.masters):
+        raise InputError(f"{name} is a master", hint=f"scaler remove-master {name}")
+    if node is not None and node.is_master:
+        roles = {f"node-role.kubernetes.io/{role}" for role in MASTER_ROLES} & node.metadata.labels.keys()
+        labels = " ".join(f"{label}-" for label in sorted(roles) or ["kubernetes.io/role"])
+        raise InputError(
+            f"{name} is a master by the labels of its Node, but not one of the masters in {cluster.hosts_file}",
+            hint=f"move it to 'masters' there, then run: scaler remove-master {name}; "
+            f"if it runs no control plane: scaler kubectl -- label node {name} {labels}",
+        )
+    if any(host.name == name for host in cluster.etcd):
+        raise InputError(f"{name} is a member of etcd", hint=f"scaler remove-etcd {name}")
+
+
+def _warnings(cluster: Cluster, state: ClusterState, hosts: Sequence[Host], *, dead: bool) -> list[str]:
+    going = {host.name for host in hosts}
+    items = [
+        f"{node.name} is not Ready ({node.why_not_ready}): scaler stops its kubelet and its evicted pods over SSH"
+        for node in state.nodes
+        if node.name in going and not node.ready and not dead
+    ]
+    items += [
+        f"{host.name} has {host.address} in the inventory, its Node has {node.internal_ip}; it is the same machine"
+        for host in hosts
+        if not dead and (node := state.node(host.name)) and node.internal_ip not in {"", host.address}
+    ]
+    if going and not any(node.takes_pods for node in state.nodes if node.name not in going):
+        items.append("no node is left that takes pods: what moves off waits until there is one")
+    if dead:
+        why = "its pods start elsewhere at once, and would run twice were it alive and only cut off"
+        items += [f"{name} is treated as permanently lost: {why}" for name in sorted(going)]
+    twice = going & {host.name for host in cluster.loadbalancers}
+    items += [f"{name} stays a load balancer" for name in sorted(twice)]
+    return items

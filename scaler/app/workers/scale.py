@@ -1,0 +1,195 @@
+"""Scale the workers to a number: add hosts from standby, or reset workers and return them to standby."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, NamedTuple
+
+from scaler.app.workers import add as add_node
+from scaler.app.workers import remove as remove_node
+from scaler.engine.pod_evictions import read_workload
+from scaler.errors import InputError, PreflightError
+from scaler.gateways import kube
+from scaler.plan import standby
+from scaler.plan.node_choice import choose
+from scaler.plan.node_choice.choose import sized
+from scaler.plan.plan import Drain, Plan
+from scaler.plan.recipes import add_node as recipe
+from scaler.plan.standby import Candidate, Sizing
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Iterator
+
+    from scaler.app.session import Session
+    from scaler.model.inventory import Cluster, Host
+    from scaler.model.machine_pools import MachinePool
+    from scaler.model.state import ClusterState
+
+
+class How(NamedTuple):
+    """Hold the options of a scale command.
+
+    ``partial`` accepts fewer new workers than requested, ``partial_shrink`` that fewer are removed. ``drain`` and
+    ``max_unavailable`` are for workers to remove.
+    """
+
+    partial: bool = False
+    drain: Drain = Drain()
+    max_unavailable: int = 1
+    partial_shrink: bool = False
+
+
+def prepare(session: Session, pool: str | None, wanted: str, how: How, *, progress: Callable[[str], None]) -> Plan:
+    """Inspect the workers of ``pool``, or all workers, and return the plan that scales them to ``wanted``.
+
+    Nothing is changed. ``plan.sizing`` has the requested size, and how many workers are missing. Raises InputError,
+    GuardError if the size is out of bounds, and PreflightError if too few hosts on standby pass preflight, unless
+    ``how.partial`` is set.
+    """
+    session.needs_local_files()
+    cluster = session.cluster
+    of_pool(cluster, pool)
+    progress(f"reading cluster {cluster.name}")
+    state = kube.inspect(session.kube)
+    before = len(standby.present(cluster, state, pool))
+    size = standby.size_of(wanted, before, pool)
+    standby.may_have(cluster.settings.pools, pool, size, before)
+    sizing = Sizing(pool=pool, before=before, wanted=size)
+    if size > before:
+        return _more(session, state, sizing, how, progress)
+    if size < before:
+        return _fewer(session, state, sizing, how, progress)
+    return Plan(
+        change="add-node",
+        cluster=cluster.name,
+        hosts=(),
+        steps=(),
+        warnings=_unfinished(cluster, state, pool),
+        sizing=sizing,
+    )
+
+
+def of_pool(cluster: Cluster, pool: str | None) -> MachinePool | None:
+    """Return the pool called ``pool``, or None without a name; raises InputError if the cluster has no such pool."""
+    if pool is None:
+        return None
+    if pool not in cluster.settings.pools:
+        there = ", ".join(cluster.settings.pools) or "none"
+        raise InputError(
+            f"cluster {cluster.name} has no pool {pool}",
+            hint=f"its pools: {there}; they are 'pools' in {cluster.directory}/group_vars/all.yml",
+        )
+    return cluster.settings.pools[pool]
+
+
+def candidates(
+    session: Session, state: ClusterState, pool: str | None, progress: Callable[[str], None]
+) -> tuple[list[Candidate], add_node.Examined]:
+    """Run preflight in parallel on the hosts of ``pool`` on standby, and on its workers without a Node.
+
+    Returns the hosts with their results, and all findings.
+    """
+    cluster = session.cluster
+    unfinished = [host for host in cluster.working(pool) if state.node(host.name) is None]
+    hosts = [*unfinished, *cluster.waiting(pool)]
+    result = dict(_contradicting(cluster, state, hosts))
+    examined = add_node.examine(session, [host for host in hosts if host.name not in result], state, progress)
+    doubts = dict.fromkeys((host.name for host in hosts), 0)
+    for finding in examined.findings:
+        if finding.warning:
+            doubts[finding.host] += 1
+        else:
+            result[finding.host] = "; ".join(
+                filter(None, [result.get(finding.host), f"{finding.check}: {finding.message}"])
+            )
+    return [
+        Candidate(
+            host,
+            refusal=result.get(host.name, ""),
+            doubts=doubts[host.name],
+            begun=host in unfinished or state.node(host.name) is not None,
+        )
+        for host in hosts
+    ], examined
+
+
+def _contradicting(cluster: Cluster, state: ClusterState, hosts: Iterable[Host]) -> Iterator[tuple[str, str]]:
+    """Yield the hosts for which the inventory and the cluster contradict each other, with the reason."""
+    for host in hosts:
+        try:
+            recipe.standing(host, cluster, state)
+        except PreflightError as e:
+            yield host.name, e.message
+
+
+def _more(session: Session, state: ClusterState, sizing: Sizing, how: How, progress: Callable[[str], None]) -> Plan:
+    cluster, count = session.cluster, sizing.wanted - sizing.before
+    add_node.versions_agree(cluster, state)
+    seen, examined = candidates(session, state, sizing.pool, progress)
+    there = standby.present(cluster, state, sizing.pool)
+    chosen, passed_over = standby.pick(seen, there, cluster.settings.pools, count)
+    names = [host.name for host in chosen]
+    sizing = sizing.model_copy(update={"short": count - len(chosen), "passed_over": passed_over})
+    if not chosen or (sizing.short and not how.partial):
+        _refuse(sizing, names, count, partial=how.partial)
+    progress(f"taking {', '.join(names)} from standby")
+    lines = [f"{name} is passed over: {why}" for name, why in passed_over.items()]
+    if sizing.short:
+        lines.append(f"{sizing.short} of {count} are missing: no more hosts on standby pass preflight")
+    plan = add_node.planned(session, state, chosen, examined)
+    return plan.model_copy(update={"sizing": sizing, "warnings": (*plan.warnings, *lines)})
+
+
+def _refuse(sizing: Sizing, names: list[str], count: int, *, partial: bool) -> None:
+    lines = [f"{name}: passed over: {why}" for name, why in sizing.passed_over.items()]
+    what = (
+        f"{sizing.display_name} is to get {count} more workers, and of its hosts on standby {len(names)} can be taken"
+    )
+    listed = f": {', '.join(names)}" if names else ""
+    some = "; --partial takes what is there" if names and not partial else ""
+    raise PreflightError(
+        "\n".join([f"{what}{listed}", *lines]),
+        hint=f"put more hosts on standby, or repair these; nothing was changed{some}",
+    )
+
+
+def leavers(cluster: Cluster, state: ClusterState, pool: str | None) -> list[choose.Candidate]:
+    """Return the workers of ``pool``, or all, as candidates to leave."""
+    # A host that is also an etcd member or a load balancer cannot go on standby.
+    busy = {host.name: "it has another duty in the inventory too" for host in (*cluster.etcd, *cluster.loadbalancers)}
+    return [
+        choose.Candidate(host.name, host.failure_domain, host.pool, stays=busy.get(host.name, ""))
+        for host in standby.present(cluster, state, pool)
+    ]
+
+
+def _fewer(session: Session, state: ClusterState, sizing: Sizing, how: How, progress: Callable[[str], None]) -> Plan:
+    cluster, drain = session.cluster, how.drain.model_copy(update={"respect_annotations": True})
+    progress("reading the pods, to choose the workers that leave")
+    minimums = {name: pool.min for name, pool in cluster.settings.pools.items()}
+    rules = choose.Rules(drain, minimums, cautious=how.partial_shrink)
+    there = leavers(cluster, state, sizing.pool)
+    choice = choose.choose(read_workload(session, state), there, sizing.before - sizing.wanted, rules)
+    sizing = sized(sizing, choice, partial=how.partial_shrink)
+    plan = remove_node.prepare(
+        session,
+        list(choice.chosen),
+        drain=drain,
+        max_unavailable=how.max_unavailable,
+        dead=False,
+        to_standby=True,
+        state=state,
+        progress=progress,
+    )
+    return plan.model_copy(update={"sizing": sizing})
+
+
+def _unfinished(cluster: Cluster, state: ClusterState, pool: str | None) -> tuple[str, ...]:
+    """Return a warning for each worker without a Node, since the size does not include it."""
+
+    def warning(host: Host) -> str:
+        return (
+            f"{host.name} is one of the workers in the inventory and has no node; "
+            f"join it: scaler add-node {host.name}; or remove it: scaler remove-node {host.name}"
+        )
+
+    return tuple(warning(host) for host in cluster.working(pool) if state.node(host.name) is None)

@@ -1,0 +1,361 @@
+"""Support Calico with BGP in a mesh or by route reflectors, with tunnels, or for policy only.
+
+The settings are read from Calico's own objects.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Literal
+
+from scaler import assets
+from scaler.drivers.cni import Clients, Cni, Lacking, Plain, Violation, daemonset
+from scaler.drivers.cni import reflectors as cni_reflectors
+from scaler.drivers.cni.calico import objects, peering, release, site
+from scaler.drivers.cni.calico.objects import Calico, InApi, InEtcd
+from scaler.drivers.cni.calico.selector import matches
+from scaler.errors import PreflightError
+from scaler.gateways.kube import KubeError
+from scaler.gateways.kube import nodes as read_nodes
+from scaler.model.network import IPV4_HEADER, VXLAN_HEADERS, WIREGUARD_HEADERS, Needs, Network, on_one_subnet
+from scaler.model.pods import VERIFICATION
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping, Sequence
+
+    from scaler.drivers.cni.calico.objects import Felix, Objects, Pool
+    from scaler.model.facts import HostFacts
+    from scaler.model.inventory import Cluster, Host
+    from scaler.model.state import Node
+
+NAMESPACES = ("kube-system", "calico-system")
+_DAEMONSET = "calico-node"
+_BGP_PORT = {179: "Calico's BIRD"}
+# The oldest kernel for the eBPF data plane; Red Hat's distributions support it with their own 4.18.
+_BPF_KERNEL = "5.3"
+_OVERHEADS = {"ipip": IPV4_HEADER, "vxlan": VXLAN_HEADERS}
+
+
+class CalicoDriver(Plain):
+    """The driver for Calico.
+
+    calico-node writes a node's address to its Node, or into etcd. BGP peers and address blocks are objects of Calico.
+    """
+
+    def read(self, clients: Clients) -> Network:
+        """Return how Calico is set up, by calico-node, IPPools, BGPConfiguration, FelixConfiguration and BGPPeers."""
+        found = daemonset.find(clients.kube, _DAEMONSET, NAMESPACES, _DAEMONSET)
+        backend = found.environment.get("CALICO_NETWORKING_BACKEND") or "bird"
+        store = _store(clients, found.environment)
+        if store is None:
+            way = f"calico {found.version}, datastore etcd at {found.environment.get('ETCD_ENDPOINTS', '?')}"
+            text = "Calico's etcd is not this cluster's: its pools and its BGP were not read"
+            return Calico(way=f"{way}, not read", datastore="etcd", told=(text,), works=True, leaves_work=True)
+        datastore = "kubernetes" if isinstance(store, InApi) else "etcd"
+        try:
+            felix = objects.felix(store)
+            pools = objects.pools(store) if backend != "none" else ()
+            bgp, peers = objects.bgp(store), objects.peers(store)
+            members = store.members()
+        except KubeError as e:
+            raise PreflightError(
+                f"Calico's objects cannot be read: {e.message}", hint="is its datastore the API? nothing was changed"
+            ) from e
+        speaks = backend == "bird"
+        network = Calico(
+            datastore=datastore,
+            mesh=bgp.mesh,
+            bgp=speaks,
+            as_number=str(bgp.as_number),
+            peers=peers if speaks else (),
+            members=members,
+            tunnel=_tunnel(pools),
+            tunnelled=_tunnelled(pools, found.environment),
+            routed=any(pool.vxlan == "Never" for pool in pools),
+            labels=_labels(clients.cluster),
+            endpoints=tuple(sorted(_own_endpoints(clients, found.environment))) if datastore == "etcd" else (),
+            tunnels=_tunnels(pools),
+            subnets={member.name: member.address for member in members if member.address},
+            cidrs=tuple(pool.cidr for pool in pools),
+            pools=() if _by_host(found.environment) else tuple(pool for pool in pools if pool.for_pods),
+            needs=_needs(pools, felix, speaks=speaks),
+            mtu=_mtu(clients, found.namespace, pools, felix),
+            overhead=max(_OVERHEADS.get(_tunnel(pools), 0), WIREGUARD_HEADERS if felix.wireguard else 0),
+            refusals=() if pools or backend == "none" else ("Calico has no IPPool that is not disabled",),
+            told=cni_reflectors.mesh_warning(len(members)) if speaks and bgp.mesh else (),
+            works=True,
+            leaves_work=True,
+        )
+        reflectors = peering.reflectors(network) if speaks and not bgp.mesh else None
+        way = (
+            f"calico {found.version}, datastore {datastore}: {_description(network, backend, pools, felix, reflectors)}"
+        )
+        return network.model_copy(update={"reflectors": reflectors, "way": way})
+
+    def examine(self, clients: Clients, network: Network) -> Network:
+        """Add the site's policies and full pools that would make the join of a node fail."""
+        if not isinstance(network, Calico) or network.datastore != "kubernetes":
+            return network
+        pods = clients.cluster.settings.verify_pods
+        found = clients.kube.get("namespaces", [pods.namespace]) if pods.namespace else []
+        own = {"projectcalico.org/name": pods.namespace} if pods.namespace else VERIFICATION
+        labels = found[0]["metadata"].get("labels", {}) if found else pods.namespace_labels
+        denying = site.denying(InApi(clients.kube), pods.labels, {**labels, **own})
+        which = f"namespace {pods.namespace}" if pods.namespace else "namespaces with the label app=scaler-verify"
+        refusals = [
+            f"GlobalNetworkPolicy {name} denies all traffic of new pods before any policy can allow it: "
+            f"let its namespaceSelector leave out {which}"
+            for name in denying
+        ]
+        full = site.full(InApi(clients.kube), network.pools)
+        return network.model_copy(update={"refusals": (*network.refusals, *refusals), "full": full})
+
+    def violations(self, network: Network, host: Host, facts: HostFacts, nodes: Sequence[Node]) -> Iterator[Violation]:
+        """Refuse a node whose pods get no address or that has no BGP peer, and a reflector that no BGPPeer selects."""
+        if not isinstance(network, Calico):
+            return
+        yield from _without_addresses(network, host)
+        if not network.bgp:
+            return
+        if network.mesh and network.tunnels == "never" and network.cidrs:
+            yield from _unreached(host, facts, nodes)
+        wanted = bool(host.variables.get("cni_reflector"))
+        if wanted:
+            yield from _reflector_violations(network)
+        lacks = network.routed and not network.mesh and not wanted and not peering.peered(network, host)
+        if lacks and not peering.usual_peers(network):
+            yield Violation(
+                "the mesh is off, and no BGPPeer would give it a peer: it would get no route",
+                "let a BGPPeer's nodeSelector select it, for example nodeSelector: all()",
+            )
+        elif lacks and network.datastore == "etcd":
+            usual = ", ".join(peering.usual_peers(network))
+            yield Violation(
+                f"each node has BGPPeers of its own, and this one has none to {usual}",
+                "make them with calicoctl first: scaler does not write into Calico's etcd",
+            )
+
+    def may_leave(self, network: Network, names: Sequence[str], nodes: Sequence[Node]) -> str:
+        """Refuse to remove the last reflectors, or the last etcd member in Calico's settings, if other nodes stay."""
+        going = {node.internal_ip for node in nodes if node.name in names}
+        if isinstance(network, Calico) and network.endpoints and going >= set(network.endpoints):
+            return (
+                f"Calico's ETCD_ENDPOINTS name no other running etcd member than {', '.join(network.endpoints)}: "
+                "no pod would get an address any more; write the members that stay into calico-config first"
+            )
+        return cni_reflectors.last_ones(network.reflectors or (), names, nodes)
+
+    def join(self, clients: Clients, hosts: Sequence[Host]) -> dict[str, str]:
+        """Set up hosts with ``cni_reflector`` as reflectors, and create BGPPeers if similar nodes have their own."""
+        network = self.read(clients)
+        if not isinstance(network, Calico) or not network.bgp or network.mesh or network.datastore != "kubernetes":
+            return {}
+        failures = {}
+        for host in hosts:
+            try:
+                _join(clients, network, host)
+            except KubeError as e:
+                failures[host.name] = e.message
+        return failures
+
+    def lacking(self, clients: Clients, hosts: Sequence[Host]) -> Mapping[str, Lacking]:
+        """Check that calico-node is Ready on each node, and has published the addresses of the node and its tunnel."""
+        found = daemonset.find(clients.kube, _DAEMONSET, NAMESPACES, _DAEMONSET)
+        network = self.read(clients)
+        nodes = read_nodes(clients.kube)
+        lacking = {}
+        for host in hosts:
+            why = daemonset.not_running(clients.kube, found, host.name)
+            if not why and isinstance(network, Calico) and network.cidrs:
+                why = _unpublished(network, host, nodes)
+            if why:
+                lacking[host.name] = Lacking(f"calico: {why}")
+        return lacking
+
+    def unjoin(self, clients: Clients, host: Host) -> None:
+        """Delete the BGPPeers that the join created; labels and annotations are deleted with the Node."""
+        found = daemonset.find(clients.kube, _DAEMONSET, NAMESPACES, _DAEMONSET)
+        if isinstance(_store(clients, found.environment), InApi):
+            clients.kube.delete(f"bgppeers.{objects.GROUP}", release.made_peers(clients.kube, host.name))
+
+    def leave(self, clients: Clients, hosts: Sequence[Host]) -> dict[str, str]:
+        """Delete BGPPeers and address blocks; if the datastore is etcd, return what to delete with calicoctl."""
+        found = daemonset.find(clients.kube, _DAEMONSET, NAMESPACES, _DAEMONSET)
+        store = _store(clients, found.environment)
+        names = [host.name for host in hosts]
+        if isinstance(store, InApi):
+            release.forget_peers(clients.kube, hosts)
+            return release.release_addresses(clients.kube, names)
+        left = {member.name for member in store.members()} & set(names) if store else set(names)
+        return {name: f"Calico's etcd has or may have its node still: calicoctl delete node {name}" for name in left}
+
+
+def _store(clients: Clients, environment: Mapping[str, str]) -> Objects | None:
+    """Return the datastore of Calico's objects; None if that is an etcd which is not the cluster's."""
+    if environment.get("DATASTORE_TYPE", "") == "kubernetes":
+        return InApi(clients.kube)
+    return InEtcd(clients.etcd) if _own_endpoints(clients, environment) else None
+
+
+def _own_endpoints(clients: Clients, environment: Mapping[str, str]) -> set[str]:
+    """Return the addresses of the cluster's etcd members in Calico's endpoints, which may also have removed members."""
+    endpoints = environment.get("ETCD_ENDPOINTS", "")
+    configured = {part.partition("://")[2].rpartition(":")[0].strip("[]") for part in endpoints.split(",") if part}
+    return configured & {host.address for host in clients.cluster.etcd}
+
+
+def _labels(cluster: Cluster) -> dict[str, dict[str, str]]:
+    """Return the labels that scaler and kubelet give to nodes, by host; a host on standby gets those of a worker."""
+    hosts = {host.name: host for host in (*cluster.standby, *cluster.workers, *cluster.masters)}
+    masters = {host.name for host in cluster.masters}
+    return {
+        name: {
+            "kubernetes.io/arch": cluster.settings.for_host(host).kubernetes_arch,
+            **cluster.carried_by(host, master=name in masters).labels,
+        }
+        for name, host in hosts.items()
+    }
+
+
+def _join(clients: Clients, network: Calico, host: Host) -> None:
+    """Make the node of ``host`` a reflector, or create BGPPeers for it if similar nodes have their own."""
+    if host.variables.get("cni_reflector"):
+        labels = peering.reflector_labels(network) or {}
+        mark = f"{objects.CLUSTER_ID}={peering.cluster_id(network)}"
+        clients.kube.call(["annotate", "nodes", host.name, "--overwrite", mark])
+        clients.kube.call(["label", "nodes", host.name, "--overwrite", *(f"{k}={v}" for k, v in labels.items())])
+    elif not peering.peered(network, host, own=False):
+        made = peering.missing_peers(network, host)
+        if made:
+            clients.kube.create(made, apply=True)
+
+
+def _tunnel(pools: Sequence[Pool]) -> str:
+    if any(pool.vxlan != "Never" for pool in pools):
+        return "vxlan"
+    return "ipip" if any(pool.ipip != "Never" for pool in pools) else ""
+
+
+def _by_host(environment: Mapping[str, str]) -> bool:
+    """Return whether pods get addresses from the Node's pod CIDR."""
+    return environment.get("USE_POD_CIDR", "false").lower() == "true"
+
+
+def _tunnelled(pools: Sequence[Pool], environment: Mapping[str, str]) -> tuple[str, ...]:
+    """Return the selectors of the nodes that calico-node gives an address for the tunnel; host-local IPAM has none."""
+    if _by_host(environment):
+        return ()
+    return tuple(pool.selector for pool in pools if {pool.ipip, pool.vxlan} != {"Never"})
+
+
+def _tunnels(pools: Sequence[Pool]) -> Literal["never", "across subnets", "always"]:
+    modes = {mode for pool in pools for mode in (pool.ipip, pool.vxlan)}
+    return "always" if "Always" in modes else "across subnets" if "CrossSubnet" in modes else "never"
+
+
+def _needs(pools: Sequence[Pool], felix: Felix, *, speaks: bool) -> Needs:
+    modules = {"ip_set": "Calico's policy", "nf_conntrack": "Calico's policy"}
+    if any(pool.ipip != "Never" for pool in pools):
+        modules["ipip"] = "Calico's IP-in-IP"
+    if any(pool.vxlan != "Never" for pool in pools):
+        modules["vxlan"] = "Calico's VXLAN"
+    if felix.wireguard:
+        modules["wireguard"] = "Calico's encryption"
+    return Needs(
+        modules=modules,
+        kernel=_BPF_KERNEL if felix.bpf else "",
+        kernel_for="Calico's eBPF data plane" if felix.bpf else "",
+        ports=_BGP_PORT if speaks else {},
+    )
+
+
+def _mtu(clients: Clients, namespace: str, pools: Sequence[Pool], felix: Felix) -> int:
+    """Return the MTU of pods if it is fixed; 0 if each node finds its own."""
+    given = daemonset.config(clients.kube, "calico-config", namespace).get("veth_mtu", "0")
+    own = {"ipip": felix.ipip_mtu, "vxlan": felix.vxlan_mtu}.get(_tunnel(pools), 0)
+    if given and not given.isdecimal():
+        raise PreflightError(f"calico-config has veth_mtu {given!r}, which is not a number", hint="correct it first")
+    return int(given or 0) or own
+
+
+def _description(
+    network: Calico, backend: str, pools: Sequence[Pool], felix: Felix, reflectors: tuple[str, ...] | None
+) -> str:
+    if backend == "none":
+        return "policy only, on top of another network"
+    parts = []
+    if network.bgp and network.mesh:
+        parts.append(f"BGP full mesh, AS {network.as_number}")
+    elif network.bgp:
+        by = f"by reflectors {', '.join(reflectors)}" if reflectors else "by BGPPeers alone"
+        parts.append(f"BGP {by}, AS {network.as_number}")
+    names = {"ipip": "IP-in-IP", "vxlan": "VXLAN"}
+    if network.tunnel:
+        parts.append(names[network.tunnel] + (" across subnets" if network.tunnels == "across subnets" else ""))
+    if felix.wireguard:
+        parts.append("WireGuard")
+    if felix.bpf:
+        parts.append("eBPF data plane")
+    return ", ".join([*parts, f"pool {', '.join(pool.cidr for pool in pools) or 'none'}"])
+
+
+def _without_addresses(network: Calico, host: Host) -> Iterator[Violation]:
+    """Refuse a node that no IPPool selects, or only full ones."""
+    labels = peering.labels_of(network, host)
+    its = [pool.cidr for pool in network.pools if matches(pool.selector, labels)]
+    if network.pools and not its:
+        pools = "; ".join(f"{pool.cidr}: {pool.selector}" for pool in network.pools)
+        yield Violation(
+            f"no IPPool selects this node, so its pods would get no address ({pools})",
+            "give it such a label (labels of its pool in the inventory), or make an IPPool for it",
+        )
+    elif its and set(its) <= set(network.full):
+        yield Violation(
+            f"IPPool {', '.join(its)} has no address left for a new node", "make another IPPool, or enlarge this one"
+        )
+
+
+def _unreached(host: Host, facts: HostFacts, nodes: Sequence[Node]) -> Iterator[Violation]:
+    """Warn if there are no tunnels and nodes are in another subnet: routers between them need the routes to pods."""
+    own = facts.with_prefix(host.address)
+    _, outside = on_one_subnet(own, {n.name: n.internal_ip for n in nodes if n.name != host.name})
+    if "/" in own and outside:
+        yield Violation(
+            f"{len(outside)} nodes are not in its subnet {own}, and Calico's pools do not tunnel",
+            "set ipipMode or vxlanMode to CrossSubnet, or let the routers learn the pods' routes",
+            warning=True,
+        )
+
+
+def _reflector_violations(network: Calico) -> Iterator[Violation]:
+    if network.mesh:
+        yield Violation(
+            "cni_reflector is true while Calico's full mesh is on",
+            "make BGPPeers for reflectors and switch nodeToNodeMeshEnabled off first "
+            f"({assets.page('reference/cni.md')})",
+        )
+    elif network.datastore != "kubernetes":
+        yield Violation(
+            "cni_reflector is true, and scaler does not write into Calico's etcd", "use calicoctl, and drop it"
+        )
+    elif peering.reflector_labels(network) is None:
+        yield Violation(
+            "cni_reflector is true, and no BGPPeer's peerSelector has the label of the reflectors",
+            "make a BGPPeer with peerSelector: has(route-reflector)",
+        )
+
+
+def _unpublished(network: Calico, host: Host, nodes: Sequence[Node]) -> str:
+    addresses = {member.name: member.address.partition("/")[0] for member in network.members}
+    address = addresses.get(host.name, "")
+    if network.bgp and daemonset.misplaced(host, address, addresses, nodes):
+        return f"calico-node took the address {address or 'none'}, {host.address} is wanted (IP_AUTODETECTION_METHOD)"
+    tunnel = objects.TUNNELS.get(network.tunnel, "")
+    labels = peering.labels_of(network, host)
+    annotations = next((node.metadata.annotations for node in nodes if node.name == host.name), {})
+    tunnels = tunnel and any(matches(selector, labels) for selector in network.tunnelled)
+    if tunnels and network.datastore == "kubernetes" and not annotations.get(tunnel):
+        return f"its Node has no {tunnel} yet"
+    return ""
+
+
+DRIVER: Cni = CalicoDriver()

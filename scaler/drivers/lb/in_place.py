@@ -1,0 +1,148 @@
+"""Change an HAProxy or nginx that somebody else set up: only the lines that name masters, then reload it."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.drivers.lb import API_SERVER_PORT, Backend, Balancer, Clients, on
+from scaler.errors import ScalerError, StepError, UnreachableError
+from scaler.gateways.ansible.playbooks import Lost
+from scaler.gateways.ssh import host_files, host_script, https, on_each
+from scaler.model import backend_lines
+from scaler.model.base import Value
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from scaler.gateways.ssh import Ssh
+    from scaler.model.inventory import Cluster, Host
+
+SAVED = "/var/lib/scaler/saved"
+
+
+class Program(Value):
+    """A running load balancer: its files, the command that validates them, and the shell line that reloads it."""
+
+    unit: str
+    files: dict[str, str]
+    check: tuple[str, ...]
+    reload: str
+
+
+class _Programs(Value):
+    running: tuple[Program, ...]
+
+
+def find(ssh: Ssh, host: Host, known: Mapping[str, str]) -> list[tuple[Program, str]]:
+    """Return each load balancer on ``host`` with the file that has one of the ``known`` hosts as a backend."""
+    found = host_script.output_of(
+        ssh,
+        host,
+        ["-"],
+        _Programs,
+        failed="its load balancer could not be read",
+        nonsense="unexpected output about its load balancer",
+        stdin=host_script.script("balancer"),
+    )
+    return [
+        (each, path) for each in found.running for path in each.files if backend_lines.backends(each.files[path], known)
+    ]
+
+
+class InPlace:
+    """The load balancers on the hosts of the group ``loadbalancers``."""
+
+    title = "existing load balancers"
+    configuration = ""
+    everywhere = False
+
+    def balancers(self, cluster: Cluster) -> tuple[Balancer, ...]:
+        """Return one for each host of the group."""
+        return tuple(Balancer(host.name, host) for host in cluster.loadbalancers)
+
+    def files_on(self, clients: Clients, host: Host) -> list[str]:
+        """Return the files on ``host`` that name masters."""
+        return [path for _, path in _found(clients, host)]
+
+    def validate(self, clients: Clients, balancers: Sequence[Balancer], masters: Sequence[Host]) -> dict[str, str]:
+        """Let each program validate the file that it would get."""
+        return _failures(on_each(map(on, balancers), lambda host: _write(clients, host, masters, only_validate=True)))
+
+    def put(self, clients: Clients, balancers: Sequence[Balancer], masters: Sequence[Host]) -> dict[str, str]:
+        """Add and delete lines, validate, and reload."""
+        return _failures(on_each(map(on, balancers), lambda host: _write(clients, host, masters)))
+
+    def serving(self, clients: Clients, balancer: Balancer) -> tuple[Backend, ...]:
+        """Return the servers in the files, and whether each answers this host."""
+        host, known = on(balancer), clients.masters_by_name
+        texts = [program.files[path] for program, path in _found(clients, host)]
+        addresses = dict.fromkeys(address for text in texts for address in backend_lines.backends(text, known))
+        asks = [https.Request(address=address, port=API_SERVER_PORT, ca=clients.ca) for address in addresses]
+        answers = zip(addresses, https.send(clients.ssh, host, asks, seconds=3), strict=True)
+        return tuple(
+            Backend(address, up=not each.anonymous_error, told=each.anonymous_error) for address, each in answers
+        )
+
+    def set_aside(self, clients: Clients, balancer: Balancer, masters: Sequence[Host], master: Host) -> None:
+        """Comment out the line of ``master``, so that it returns as it was."""
+        _write(clients, on(balancer), masters, aside=[master.address])
+
+    def enable(self, clients: Clients, balancer: Balancer, masters: Sequence[Host], master: Host) -> None:
+        """Restore the line."""
+        del master
+        _write(clients, on(balancer), masters)
+
+    def probe(self, clients: Clients, balancer: Balancer) -> str:
+        """Request /readyz through the load balancer, from its own host; it may listen only at the VIP."""
+        settings, host = clients.cluster.settings, on(balancer)
+        places = [("127.0.0.1", settings.local_api_port)]
+        if host in clients.cluster.loadbalancers:
+            places = [(address, settings.api_port) for address in (host.address, settings.vip) if address]
+        asks = [https.Request(address=address, port=port) for address, port in places]
+        return min(each.anonymous_error for each in https.send(clients.ssh, host, asks))
+
+
+def _found(clients: Clients, host: Host) -> list[tuple[Program, str]]:
+    found = find(clients.ssh, host, clients.masters_by_name)
+    if not found:
+        raise StepError(
+            f"{host.name}: no running HAProxy or nginx has a line 'server … ADDRESS:{API_SERVER_PORT}' for a master",
+            hint="start it with a valid configuration; if that names only former masters, write a present one there",
+        )
+    return found
+
+
+def _write(
+    clients: Clients, host: Host, masters: Sequence[Host], *, aside: Sequence[str] = (), only_validate: bool = False
+) -> None:
+    wanted = {master.name: master.address for master in masters}
+    for program, path in _found(clients, host):
+        if not program.reload:
+            raise StepError(f"{program.unit} cannot be reloaded: give it an ExecReload")
+        old = program.files[path]
+        new = backend_lines.with_backends(old, clients.masters_by_name, wanted, aside)
+        if not only_validate:
+            new = _with_own_lines(clients, host, host_files.Change(path, old, new), wanted)
+        change = host_files.Change(path, old, new)
+        host_files.replace(clients.ssh, host, change, check=program.check, then="" if only_validate else program.reload)
+
+
+def _with_own_lines(clients: Clients, host: Host, change: host_files.Change, wanted: Mapping[str, str]) -> str:
+    """Return the new text. A deleted line that is unlike the others is kept in a copy, and returns in a rollback."""
+    known = clients.masters_by_name
+    before, after = ({known.get(each, each) for each in backend_lines.hosts(text)} for text in change[1:])
+    present = {master.name: master.address for master in clients.cluster.masters if master.address in before}
+    copy = f"{SAVED}/{change.path.strip('/').replace('/', '_')}.before-removal"
+    if before - after:
+        restored = backend_lines.with_backends(change.new, known, present)
+        if sorted(restored.split("\n")) != sorted(change.old.replace(backend_lines.ASIDE, "").split("\n")):
+            host_files.save(clients.ssh, host, change.path, copy)
+    elif after - before:
+        former = host_files.read(clients.ssh, host, copy)
+        if former and backend_lines.with_backends(former, known, present) == change.old:
+            return backend_lines.with_backends(former, known, wanted)
+    return change.new
+
+
+def _failures(results: Mapping[str, ScalerError | None]) -> dict[str, str]:
+    return {name: Lost(e.message) if isinstance(e, UnreachableError) else e.message for name, e in results.items() if e}

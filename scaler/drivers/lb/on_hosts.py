@@ -1,0 +1,150 @@
+"""Share code between the load balancers that a playbook of scaler installs on hosts of the inventory."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, Literal
+
+from scaler.drivers.lb import API_SERVER_PORT, Backend, Balancer, ByConfiguration, Clients, on
+from scaler.errors import ScalerError, StepError
+from scaler.gateways.ssh import haproxy, https, on_each
+from scaler.gateways.ssh.addresses import interface_of
+from scaler.model import edited_files
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.model.inventory import Cluster, Host
+
+
+KEEPALIVED_CONFIGURATION = "/etc/keepalived/keepalived.conf"
+# What the roles write beside a load balancer's configuration.
+KEEPALIVED_FILES = (KEEPALIVED_CONFIGURATION, "/usr/local/libexec/scaler-check-api")
+UNIT_FILES = ("/etc/systemd/system/haproxy.service.d/scaler.conf", "/etc/systemd/system/kube-lb.service")
+
+# Exits with 0 if SELinux enforces its policy and the boolean is off.
+_CONFINED = 'test "$(getenforce 2>/dev/null)" = Enforcing && getsebool "$1" 2>/dev/null | grep -q "> off$"'
+
+
+class OnHosts(ByConfiguration):
+    """A load balancer that a playbook of scaler installs on hosts of the inventory."""
+
+    title = ""
+    configuration = ""
+    everywhere = False
+    playbook = "loadbalancer_install.yml"
+    group = "loadbalancers"
+    # This allows the program to connect to any port if SELinux enforces its policy.
+    selinux_boolean = ""
+
+    def balancers(self, cluster: Cluster) -> tuple[Balancer, ...]:
+        """Return one for each host of the group."""
+        return tuple(Balancer(host.name, host) for host in cluster.loadbalancers)
+
+    def validate(self, clients: Clients, balancers: Sequence[Balancer], masters: Sequence[Host]) -> dict[str, str]:
+        """Run the playbook in check mode, in which the program validates the file that would be placed."""
+        return self._play(clients, balancers, masters, check=True)
+
+    def put(self, clients: Clients, balancers: Sequence[Balancer], masters: Sequence[Host]) -> dict[str, str]:
+        """Run the playbook: the file is validated, replaced, and the unit reloaded."""
+        return self._play(clients, balancers, masters, check=False)
+
+    def probe(self, clients: Clients, balancer: Balancer) -> str:
+        """Request /readyz through the load balancer, from its own host."""
+        settings, host = clients.cluster.settings, on(balancer)
+        ask = https.Request(address=host.address, port=settings.api_port, name=settings.api_host, ca=clients.ca)
+        return https.send(clients.ssh, host, [ask])[0].error
+
+    def variables(self, clients: Clients, host: Host, masters: Sequence[Host]) -> dict[str, Any]:
+        """Return the role's variables for ``host``."""
+        data: dict[str, Any] = {"lb_masters": [{"name": m.name, "address": m.address} for m in masters]}
+        if clients.cluster.settings.vip:
+            data |= self._keepalived(clients, host)
+        return data
+
+    def _keepalived(self, clients: Clients, host: Host) -> dict[str, Any]:
+        everyone = clients.cluster.loadbalancers
+        rank = [other.name for other in everyone].index(host.name)
+        others = [other.address for other in everyone if other.name != host.name]
+        data = {"keepalived_priority": 150 - rank, "keepalived_peers": others or _former_peers(clients, host)}
+        if "keepalived_interface" not in host.variables:
+            data["keepalived_interface"] = interface_of(clients.ssh, host, host.address)
+        return {name: value for name, value in data.items() if name not in host.variables}
+
+    def _play(
+        self, clients: Clients, balancers: Sequence[Balancer], masters: Sequence[Host], *, check: bool
+    ) -> dict[str, str]:
+        hosts = [on(balancer) for balancer in balancers]
+        confined = on_each(
+            hosts, lambda host: clients.ssh.run(host, ["sh", "-c", _CONFINED, "sh", self.selinux_boolean])
+        )
+        failures = {
+            name: f"SELinux keeps {self.title} from port {API_SERVER_PORT}: setsebool -P {self.selinux_boolean} on"
+            for name, item in confined.items()
+            if not isinstance(item, ScalerError) and item.status == 0
+        }
+        free = [host for host in hosts if host.name not in failures]
+        variables = {host.name: self.variables(clients, host, masters) for host in free}
+        return failures | (clients.play(self.playbook, self.group, free, variables, check=check) if free else {})
+
+
+def _former_peers(clients: Clients, host: Host) -> list[str]:
+    """Return the former peers of a load balancer that is the only one now.
+
+    Without any peer Keepalived would change from unicast to multicast, and drop the VIP for seconds while it does.
+    """
+    result = clients.ssh.run(host, ["cat", KEEPALIVED_CONFIGURATION])
+    return edited_files.peers(result.out)
+
+
+class WithSocket(OnHosts):
+    """HAProxy, whose running state is read and set by its admin socket."""
+
+    socket = ""
+    unit = ""
+
+    def put(self, clients: Clients, balancers: Sequence[Balancer], masters: Sequence[Host]) -> dict[str, str]:
+        """Place the configuration, and end the drain of each master in the running process, reloaded or not."""
+        failures = super().put(clients, balancers, masters)
+        value = [on(balancer) for balancer in balancers if balancer.name not in failures]
+        for host, result in on_each(value, lambda host: self._ready(clients, host, masters)).items():
+            if isinstance(result, ScalerError):
+                failures[host] = result.message
+        return failures
+
+    def _ready(self, clients: Clients, host: Host, masters: Sequence[Host]) -> None:
+        servers = haproxy.servers(clients.ssh, host, self.socket)
+        if {_address(server) for server in servers} == {master.address for master in masters}:
+            for server in servers:
+                haproxy.set_state(clients.ssh, host, self.socket, server.name, "ready")
+            return
+        # The file was right already, but the running process has other servers.
+        result = clients.ssh.run(host, ["systemctl", "reload", self.unit])
+        if result.status != 0:
+            raise StepError(f"{self.unit} cannot be reloaded: {result.err.strip()}")
+
+    def _set_state(self, clients: Clients, host: Host, master: Host, state: Literal["ready", "drain"]) -> None:
+        # The server may have been renamed by hand.
+        names = [
+            each.name for each in haproxy.servers(clients.ssh, host, self.socket) if _address(each) == master.address
+        ]
+        for name in names or [master.name]:
+            haproxy.set_state(clients.ssh, host, self.socket, name, state)
+
+    def serving(self, clients: Clients, balancer: Balancer) -> tuple[Backend, ...]:
+        """Return the servers of the running process; one is up when its own check of /readyz has passed."""
+        result = haproxy.servers(clients.ssh, on(balancer), self.socket)
+        return tuple(Backend(_address(each), up=each.up, told=each.told) for each in result)
+
+    def set_aside(self, clients: Clients, balancer: Balancer, masters: Sequence[Host], master: Host) -> None:
+        """Drain the master: its connections stay, and new ones go to the others."""
+        del masters
+        self._set_state(clients, on(balancer), master, "drain")
+
+    def enable(self, clients: Clients, balancer: Balancer, masters: Sequence[Host], master: Host) -> None:
+        """End the drain."""
+        del masters
+        self._set_state(clients, on(balancer), master, "ready")
+
+
+def _address(server: haproxy.Server) -> str:
+    return server.address.removesuffix(f":{API_SERVER_PORT}").strip("[]")

@@ -1,0 +1,59 @@
+"""Read how the components of a host are set up on its disk, with one command that changes nothing."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from pydantic import Field
+
+from scaler.facts.components.model import Machine, Text
+from scaler.gateways.ssh import host_script
+from scaler.model.base import Value
+
+if TYPE_CHECKING:
+    from scaler.gateways.ssh import Ssh
+    from scaler.model.inventory import Host
+
+
+class ApiServer(Value):
+    """The API server that a kubeconfig names, and the line with its URL."""
+
+    path: str
+    line: int
+    server: str
+
+
+class Unit(Value):
+    """One component: the files of its unit, those that they name, its running process, and the binary's version."""
+
+    component: str
+    files: tuple[Text, ...]
+    environment: dict[str, str] = Field(default={})
+    configs: dict[str, str] = Field(default={})
+    argv: tuple[str, ...] = ()
+    api: ApiServer | None = None
+    certificates: dict[str, str] = Field(default={})
+    version: str = ""
+    running: str = ""
+
+
+class SetUp(Value):
+    """All components of one host, and the host's own properties."""
+
+    units: tuple[Unit, ...]
+    machine: Machine
+    # Whether scaler installed the node.
+    receipt: bool = False
+
+
+def inspect(ssh: Ssh, host: Host) -> SetUp:
+    """Return how the components of ``host`` are set up."""
+    return host_script.output_of(
+        ssh,
+        host,
+        ["-"],
+        SetUp,
+        failed="its units could not be read",
+        nonsense="unexpected output from the unit probe",
+        stdin=host_script.script("components"),
+    )

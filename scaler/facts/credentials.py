@@ -1,0 +1,196 @@
+"""Find the credentials on a host: its node's own, which are deleted with the node, and others, left to the operator."""
+
+from __future__ import annotations
+
+import base64
+import binascii
+import json
+import re
+from pathlib import PurePosixPath
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+import yaml
+
+from scaler.gateways.ssh import host_script
+from scaler.model.base import Value
+from scaler.pki import bundles
+from scaler.pki.names import rights
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator, Mapping
+
+    from scaler.facts.node_parts import Parts
+    from scaler.gateways.ssh import Ssh
+    from scaler.model.inventory import Host
+
+# Where installers put the credentials of nodes.
+OF_NODES = (
+    "/etc/kubernetes",
+    "/opt/kubernetes",
+    "/var/lib/kubernetes",
+    "/var/lib/kube-proxy",
+    "/etc/cni/net.d",
+    "/root/.kube",
+)
+# Home directories may be shared with other machines, and an installer may have the only copy of the files that a
+# cluster was created with.
+OF_OTHERS = ("/home/*/.kube", "/etc/kubeasz", "/opt/k8s", "/etc/etcd", "/opt/etcd", "/etc/ssl/etcd", "/etc/calico")
+_SECRETS = ("client-key-data", "client-key", "token", "tokenFile", "password", "exec", "auth-provider")
+_PRIVATE = "PRIVATE KEY-----"
+_LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
+
+
+class Files(Value):
+    """Kubeconfigs, keys and certificates by path, without their secrets."""
+
+    files: dict[str, str]
+
+
+class Credential(NamedTuple):
+    """A file that can be used to log in, and the identity that it gives."""
+
+    path: str
+    gives: str
+
+
+class Credentials(NamedTuple):
+    """The files that certainly belong to the node, and the other credentials on the host.
+
+    ``proven`` means that a kubeconfig of its kubelet or kube-proxy is for this cluster.
+    """
+
+    own: tuple[str, ...]
+    others: tuple[Credential, ...]
+    proven: bool = False
+
+
+class ClusterIdentity(NamedTuple):
+    """What identifies a cluster in a kubeconfig: its CA (PEM), or its server (URL) if the kubeconfig has no CA."""
+
+    ca: str
+    server: str
+
+    def signs(self, clusters: Iterable[tuple[str, str]]) -> list[bool]:
+        """Return for each of ``clusters`` whether it is this one."""
+        return [bundles.same_cluster(ca, self.ca) if ca else server == self.server for ca, server in clusters]
+
+
+class _Kubeconfig(NamedTuple):
+    """A kubeconfig: CA and server of each cluster, and the certificate and files of each user that has a secret."""
+
+    clusters: tuple[tuple[str, str], ...]
+    users: tuple[tuple[str, tuple[str, ...]], ...]
+
+
+def inspect(ssh: Ssh, host: Host, parts: Parts, identity: ClusterIdentity, *, spared: str = "") -> Credentials:
+    """Return the credentials on ``host``, a node of the cluster that ``identity`` identifies.
+
+    ``spared`` is the kubeconfig that scaler itself uses, if it runs on this host.
+    """
+    places = [*OF_NODES, *OF_OTHERS, parts.directory, parts.certificates]
+    what = {"places": list(dict.fromkeys(places)), "files": [*parts.kubeconfigs, parts.key]}
+    result = host_script.output_of(
+        ssh,
+        host,
+        ["-", json.dumps(what)],
+        Files,
+        failed="its credentials could not be read",
+        nonsense="unexpected output about its credentials",
+        stdin=host_script.script("credentials"),
+    )
+    return judge(result.files, parts, identity, spared=spared)
+
+
+def judge(files: Mapping[str, str], parts: Parts, identity: ClusterIdentity, *, spared: str = "") -> Credentials:
+    """Find the credentials among ``files``, and separate the node's own from the others.
+
+    The node's own are the kubeconfigs that its kubelet and kube-proxy use, the keys that these name, the keys that the
+    kubelet manages, and kubeconfigs in the directories of nodes that are for this cluster alone. A cluster is
+    identified by its CA or, without one, by its server. If a control plane or etcd also runs on the host, none of the
+    files counts as the node's own, since these components may use them, too.
+    """
+    configs = {path: config for path, text in files.items() if (config := _read(path, text, files))}
+    named = [configs[path] for path in parts.kubeconfigs if path in configs]
+    proven = any(any(identity.signs(config.clusters)) for config in named)
+    # The administrator's kubeconfig may be for a load balancer that has a CA of its own.
+    identity = ClusterIdentity(
+        "\n".join([identity.ca, *(ca for each in named for ca, _ in each.clusters)]), identity.server
+    )
+    own = {path for path in parts.kubeconfigs if path in configs}
+    own |= {path for config in named for _, paths in config.users for path in paths}
+    own |= {path for path, text in files.items() if _PRIVATE in text and _is_kubelets(path, parts)}
+    others = {}
+    for path, config in configs.items():
+        ours = identity.signs(config.clusters)
+        if config.users and any(ours) and path not in own:
+            others[path] = "; ".join(dict.fromkeys(rights(pem) or "a token" for pem, _ in config.users))
+            if all(ours) and path != spared and _below(path, (*OF_NODES, parts.directory)):
+                own.add(path)
+    for path in files:
+        if _PRIVATE in files[path] and path not in configs:
+            others[path] = rights(_beside(path, files)) or "a private key"
+    if parts.control_plane:
+        others |= dict.fromkeys(own, f"perhaps used by {', '.join(parts.control_plane)}, which runs there")
+        own = set()
+    left = tuple(Credential(path, gives) for path, gives in sorted(others.items()) if path not in own)
+    return Credentials(tuple(sorted(own)), left, proven)
+
+
+def _read(path: str, text: str, files: Mapping[str, str]) -> _Kubeconfig | None:
+    """Return the kubeconfig in ``text``, None where it is none."""
+    try:
+        parsed = yaml.load(text, Loader=_LOADER)  # noqa: S506 - a safe loader, the quick one where there is one
+        if not isinstance(parsed, dict) or parsed.get("kind") != "Config":
+            return None
+        clusters = [dict(each["cluster"] or {}) for each in parsed.get("clusters") or ()]
+        users = [dict(each.get("user") or {}) for each in parsed.get("users") or ()]
+    except (yaml.YAMLError, KeyError, TypeError, ValueError, AttributeError):
+        return None
+    where = PurePosixPath(path).parent
+    return _Kubeconfig(
+        tuple(
+            (_pem(cluster, "certificate-authority", where, files), str(cluster.get("server", "")))
+            for cluster in clusters
+        ),
+        tuple(
+            (
+                _pem(user, "client-certificate", where, files),
+                tuple(str(where / user[name]) for name in ("client-key", "tokenFile") if user.get(name)),
+            )
+            for user in users
+            if any(user.get(name) for name in _SECRETS)
+        ),
+    )
+
+
+def _pem(fields: Mapping[str, Any], name: str, where: PurePosixPath, files: Mapping[str, str]) -> str:
+    """Return a certificate that is in a kubeconfig, or in a file that it names."""
+    if data := fields.get(f"{name}-data"):
+        try:
+            return base64.b64decode(data).decode()
+        except (binascii.Error, UnicodeDecodeError):
+            return ""
+    return files.get(str(where / fields[name]), "") if fields.get(name) else ""
+
+
+def _is_kubelets(path: str, parts: Parts) -> bool:
+    """Return whether ``path`` is a key that the kubelet manages, or its serving key in a directory of Kubernetes."""
+    file = PurePosixPath(path)
+    kept = str(file.parent) == parts.certificates and file.name.startswith("kubelet")
+    return kept or (path == parts.key and _below(path, (*OF_NODES, parts.directory, parts.certificates)))
+
+
+def _below(path: str, places: Iterable[str]) -> bool:
+    return any(PurePosixPath(path).is_relative_to(place) for place in places)
+
+
+def _beside(path: str, files: Mapping[str, str]) -> str:
+    """Return the certificate of the key at ``path``: from the same file, or from one with a matching name."""
+    if bundles.certificates(files[path]):
+        return files[path]
+    stem = re.sub(r"([-_.]key)?\.(pem|key)$", "", path)
+    return next((text for name in _names(stem) if bundles.certificates(text := files.get(name, ""))), "")
+
+
+def _names(stem: str) -> Iterator[str]:
+    return (f"{stem}{ending}" for ending in (".pem", ".crt", ".cert", "-cert.pem"))

@@ -1,0 +1,120 @@
+"""Find an existing cluster on a host, so that ``scaler init`` never replaces one that scaler did not build."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from typing import TYPE_CHECKING
+
+from scaler.gateways.ssh import host_script
+from scaler.model.base import Value
+from scaler.pki import bundles
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from scaler.gateways.ssh import Ssh
+    from scaler.model.inventory import Cluster, Host
+
+# API server, etcd's clients, etcd's members.
+PORTS = (6443, 2379, 2380)
+CA_FILE = "/etc/kubernetes/pki/ca.crt"
+
+
+class Claim(Value):
+    """The cluster for which scaler installed files on a host, and the digest of its CA."""
+
+    cluster: str
+    ca: str
+
+
+class Process(Value):
+    """A running component."""
+
+    program: str
+    pid: int
+
+
+class Listener(Value):
+    """A port in use, and the program that listens there."""
+
+    port: int
+    program: str
+
+
+class Answer(Value):
+    """Whether an API server answers, and whether its certificate is from the cluster's CA."""
+
+    answers: bool
+    trusted: bool
+
+
+class Existing(Value):
+    """What was found on a host; ``claims`` are scaler's own records there, by bundle."""
+
+    ca: str
+    claims: dict[str, Claim]
+    processes: tuple[Process, ...]
+    listeners: tuple[Listener, ...]
+    data: str
+    kubeconfigs: dict[str, str]
+    endpoint: Answer
+
+
+def inspect(ssh: Ssh, host: Host, cluster: Cluster) -> Existing:
+    """Return what is on ``host``; nothing is changed."""
+    settings = cluster.settings
+    # The operator's own load balancer may exist before the cluster does.
+    own = () if settings.loadbalancer == "external" else (settings.api_port,)
+    ca = _ca(cluster).decode("ascii", "ignore")
+    wanted = {"ports": sorted({*PORTS, *own}), "endpoint": settings.api_endpoint, "ca": ca}
+    return host_script.output_of(
+        ssh,
+        host,
+        ["-c", host_script.script("existing"), json.dumps(wanted)],
+        Existing,
+        failed="cannot check whether a cluster is there already",
+        nonsense="unexpected output of the check for an existing cluster",
+    )
+
+
+def conflicts(found: Existing, host: Host, cluster: Cluster) -> Iterator[str]:
+    """Yield each sign that ``host`` is in use by a cluster other than the one that scaler built from this inventory."""
+    endpoint = cluster.settings.api_endpoint
+    master = host in cluster.masters
+    if found.ca and not bundles.same_cluster(found.ca, _ca(cluster)):
+        yield f"{CA_FILE} is the CA of another cluster"
+    if is_own(found, host, cluster):
+        if master and found.endpoint.answers and not found.endpoint.trusted:
+            yield f"the API server at {endpoint} (api_endpoint) has a certificate of another CA"
+        return
+    yield from (f"{process.program} is running (process {process.pid})" for process in found.processes)
+    if not master and host not in cluster.etcd:
+        return
+    for listener in found.listeners:
+        yield f"port {listener.port} is in use" + (f" by {listener.program}" if listener.program else "")
+    if found.data:
+        yield f"{found.data} has data"
+    for path, server in found.kubeconfigs.items():
+        yield f"the cluster of {path} answers at {server}"
+    if master and found.endpoint.answers:
+        yield f"an API server answers at {endpoint} (api_endpoint) already"
+
+
+def is_own(found: Existing, host: Host, cluster: Cluster) -> bool:
+    """Return whether scaler's records on ``host`` show that scaler installed it for this cluster.
+
+    A master needs the record of a master: scaler also adds workers to clusters that it did not build.
+    """
+    names = {"master"} if host in cluster.masters else {"etcd"} if host in cluster.etcd else set(found.claims)
+    ca = _ca(cluster)
+    claims = [claim for name, claim in found.claims.items() if name in names and claim.cluster == cluster.name]
+    # A rotation changes the file, but not the digest in the record.
+    return bool(ca) and any(
+        claim.ca == hashlib.sha256(ca).hexdigest() or bundles.same_cluster(found.ca, ca) for claim in claims
+    )
+
+
+def _ca(cluster: Cluster) -> bytes:
+    path = cluster.settings.pki_dir / "ca.crt"
+    return bundles.read(path) if path.exists() else b""

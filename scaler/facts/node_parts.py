@@ -1,0 +1,106 @@
+"""Read how the kubelet and kube-proxy run on a worker that another installer set up."""
+
+from __future__ import annotations
+
+from pathlib import PurePosixPath
+from typing import TYPE_CHECKING, NamedTuple
+
+from scaler.facts.components import collect, read
+from scaler.facts.components.unit_files import program, started
+
+if TYPE_CHECKING:
+    from scaler.facts.components.collect import Unit
+    from scaler.facts.components.model import Component
+    from scaler.gateways.ssh import Ssh
+    from scaler.model.inventory import Host
+
+NODE = ("kubelet", "kube-proxy")
+CONTROL_PLANE = frozenset({"etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler"})
+# The flags of the control plane and etcd that name what a new master must not have yet.
+_OWN_FILES = (
+    "cert-file",
+    "peer-cert-file",
+    "wal-dir",
+    "tls-cert-file",
+    "etcd-certfile",
+    "kubelet-client-certificate",
+    "proxy-client-cert-file",
+    "kubeconfig",
+)
+DIRECTORY = "/var/lib/kubelet"
+
+
+class Parts(NamedTuple):
+    """The node's units and directories, and the files that its kubelet and kube-proxy authenticate with.
+
+    ``programs`` are the directories of its binaries; ``control_plane`` are components of the control plane that also
+    run there, ``stopped`` the units, certificates and data of those that do not. ``server`` is the kubelet's.
+    """
+
+    units: tuple[str, ...]
+    programs: tuple[str, ...]
+    runtime: str
+    directory: str
+    certificates: str
+    kubeconfigs: tuple[str, ...]
+    key: str
+    control_plane: tuple[str, ...]
+    stopped: tuple[str, ...] = ()
+    server: str = ""
+
+
+def inspect(ssh: Ssh, host: Host) -> Parts:
+    """Read the parts from the units of ``host``, whatever their names are, and from the files that these name."""
+    found = {unit.component: unit for unit in collect.inspect(ssh, host).units}
+    kubelet, proxy = (_component(found.get(name), name) for name in NODE)
+    kubeconfigs = (
+        _value(kubelet, "kubeconfig"),
+        _value(kubelet, "bootstrap-kubeconfig"),
+        _value(proxy, "kubeconfig", "clientConnection.kubeconfig"),
+    )
+    binaries = [_binary(unit) for unit in found.values() if unit.component in {*NODE, "containerd"}]
+    return Parts(
+        units=tuple(
+            PurePosixPath(found[name].files[0].path).name for name in NODE if name in found and found[name].files
+        ),
+        programs=tuple(dict.fromkeys(str(PurePosixPath(path).parent) for path in binaries if path.startswith("/"))),
+        runtime=_value(kubelet, "container-runtime-endpoint", "containerRuntimeEndpoint"),
+        directory=_value(kubelet, "root-dir") or DIRECTORY,
+        certificates=_value(kubelet, "cert-dir") or f"{DIRECTORY}/pki",
+        kubeconfigs=tuple(path for path in kubeconfigs if path),
+        key=_value(kubelet, "tls-private-key-file", "tlsPrivateKeyFile"),
+        control_plane=tuple(unit.component for unit in found.values() if unit.component in CONTROL_PLANE and unit.argv),
+        stopped=tuple(
+            path
+            for unit in found.values()
+            if unit.component in CONTROL_PLANE and not unit.argv
+            for path in _files_of(unit)
+        ),
+        server=next((unit.api.server for unit in found.values() if unit.component == "kubelet" and unit.api), ""),
+    )
+
+
+def _files_of(unit: Unit) -> list[str]:
+    """Return the unit file, the certificates and the data of a component of the control plane."""
+    component = _component(unit, unit.component)
+    fields = {"cert-file": "client-transport-security.cert-file", "peer-cert-file": "peer-transport-security.cert-file"}
+    paths = [_value(component, flag, fields.get(flag, flag)) for flag in _OWN_FILES]
+    data = _value(component, "data-dir", "data-dir").rstrip("/")
+    # Others may use a directory that is not named after etcd.
+    paths.append(data if not data or "etcd" in PurePosixPath(data).name else f"{data}/member")
+    return [path for path in (*(file.path for file in unit.files[:1]), *paths) if path.startswith("/")]
+
+
+def _component(unit: Unit | None, name: str) -> Component:
+    if unit is None:
+        return read.of_unit(name, (), environment={}, configs={})
+    return read.of_unit(name, unit.files, environment=unit.environment, configs=unit.configs, argv=unit.argv)
+
+
+def _value(component: Component, flag: str, field: str = "") -> str:
+    setting = component.value(flag, field)
+    return setting.value if setting else ""
+
+
+def _binary(unit: Unit) -> str:
+    return program(started(unit.files, unit.environment).words)[0] or next(iter(unit.argv), "")

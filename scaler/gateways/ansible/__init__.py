@@ -1,0 +1,1 @@
+"""Run playbooks, and render their templates."""

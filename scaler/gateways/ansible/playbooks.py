@@ -1,0 +1,288 @@
+"""Run scaler's playbooks with ansible-runner: one run for all hosts, with a fork and a result for each host.
+
+Each run has its own inventory with only the hosts of the run, written from the validated model. So its cost does not
+grow with the cluster, and Ansible never takes an operator's value for a template (all values are ``!unsafe``). Secrets
+are files in a private directory that is removed after the run, never variables.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import shlex
+import shutil
+import sys
+import tempfile
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Protocol
+
+from ruamel.yaml import YAML
+from ruamel.yaml.comments import TaggedScalar
+from ruamel.yaml.scalarstring import DoubleQuotedScalarString
+
+from scaler import assets
+from scaler.errors import ScalerError
+from scaler.gateways.ansible import orphans
+from scaler.gateways.local.process import LOCALE
+from scaler.model.endpoints import split_host_port
+from scaler.model.logs import cause
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Mapping
+
+    from scaler.model.inventory import Connection, Host
+
+_MAX_FORKS = 50
+_STRICT = "-o StrictHostKeyChecking=yes -o GlobalKnownHostsFile=/dev/null -o ConnectTimeout=8"
+# With a tag Ansible would read these as none, booleans, dates or numbers in spite of quotes. None can be a template.
+_OTHER_TYPE = re.compile(r"(?i)|~|null|yes|no|on|off|true|false|[-+]?\.(inf|nan)|[-+.]?\d[\w:+-]*(\.[\w+-]*)?")
+
+# The longest directory for SSH's control sockets: a socket's path has at most 103 bytes (macOS), and SSH adds 28.
+_LONGEST_CONTROL = 75
+
+
+class Lost(str):
+    """The reason why it is unknown what was done on a host: it was unreachable, or its result was lost."""
+
+    __slots__ = ()
+
+
+UNREACHABLE = "the host was lost"
+NO_RESULT = Lost("Ansible has no result for this host")
+
+
+@dataclass(frozen=True)
+class HostRun:
+    """The result of a playbook on one host: the results of its tasks by name, and the reason if it failed."""
+
+    changed: bool = False
+    failure: str = ""
+    results: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
+
+    @property
+    def lost(self) -> bool:
+        """Return whether the host or its result was lost (runner#1330): it is unknown what was done there."""
+        return lost(self.failure)
+
+
+def lost(failure: str) -> bool:
+    """Return whether ``failure`` means that the host was unreachable or its result was lost."""
+    return isinstance(failure, Lost)
+
+
+class Playbooks(Protocol):
+    """The interface to Ansible for steps."""
+
+    def run(
+        self,
+        playbook: str,
+        hosts: Iterable[Host],
+        variables: Mapping[str, Any],
+        *,
+        group: str,
+        host_variables: Mapping[str, Mapping[str, Any]] | None = None,
+        progress: Callable[[str], None] | None = None,
+        check: bool = False,
+    ) -> dict[str, HostRun]:
+        """Run ``playbook`` on ``hosts`` as members of ``group``; return each host's result."""
+
+
+class RunnerPlaybooks:
+    """Run playbooks with ansible-runner, each in its own directory below ``private``, which only this user can read."""
+
+    def __init__(self, known_hosts: Path, private: Path) -> None:
+        self._known_hosts, self._private = known_hosts, private
+        # SSH's control sockets. All runs share them, and they close by themselves.
+        self._control = private / "cp"
+
+    def run(
+        self,
+        playbook: str,
+        hosts: Iterable[Host],
+        variables: Mapping[str, Any],
+        *,
+        group: str,
+        host_variables: Mapping[str, Mapping[str, Any]] | None = None,
+        progress: Callable[[str], None] | None = None,
+        check: bool = False,
+    ) -> dict[str, HostRun]:
+        """Run ``playbook`` on ``hosts`` as members of ``group``; return each host's result.
+
+        With ``check``, Ansible runs in check mode. Raises ScalerError if Ansible itself did not run: an internal error,
+        not a failure of a host.
+        """
+        import ansible_runner  # noqa: PLC0415 - takes half a second, and only runs that change something need it
+
+        hosts = list(hosts)
+        private = Path(tempfile.mkdtemp(prefix=f"{Path(playbook).stem}-", dir=self._private))
+        try:
+            inventory = private / "inventory.yml"
+            with inventory.open("w", encoding="utf-8") as file:
+                _yaml().dump(_inventory(group, hosts, variables, host_variables or {}, self._known_hosts), file)
+            seen = _Results(progress)
+            done = ansible_runner.run(
+                private_data_dir=str(private),
+                ident=Path(playbook).stem,
+                playbook=str(assets.PLAYBOOKS / playbook),
+                inventory=str(inventory),
+                cmdline="--check" if check else None,
+                forks=min(len(hosts), _MAX_FORKS),
+                envvars=self._environment(),
+                suppress_env_files=True,
+                quiet=True,
+                event_handler=seen.hear,
+                cancel_callback=lambda: False,
+            )
+            output = Path(done.stdout.name).read_text(encoding="utf-8", errors="replace") if done.stdout else ""
+        finally:
+            shutil.rmtree(private, ignore_errors=True)
+        results = {host.name: seen.of(host.name) for host in hosts}
+        silent = not seen.heard or (done.rc != 0 and not any(result.failure for result in results.values()))
+        if silent:
+            raise ScalerError(f"playbook {playbook} did not run:\n" + "\n".join(output.splitlines()[-15:]))
+        return results
+
+    def _environment(self) -> dict[str, str]:
+        # Where TMPDIR is too long for a socket, each task makes its own connection.
+        fits = len(os.fsencode(self._control)) <= _LONGEST_CONTROL
+        shared = "-o ControlMaster=auto -o ControlPersist=60s " if fits else "-o ControlMaster=no "
+        python_path = [str(assets.PLAYBOOKS.parent), os.environ.get("PYTHONPATH", "")]
+        return {
+            **LOCALE,
+            orphans.VARIABLE: orphans.mark(),
+            # Use the Ansible of scaler's own Python environment, not another one in PATH.
+            "PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}",
+            "PYTHONPATH": os.pathsep.join(p for p in python_path if p),
+            "ANSIBLE_CONFIG": str(assets.PLAYBOOKS / "ansible.cfg"),
+            # Ansible needs a writable directory.
+            "ANSIBLE_LOCAL_TEMP": str(self._private),
+            "ANSIBLE_SSH_ARGS": f"-o UserKnownHostsFile={self._known_hosts} {shared}{_STRICT} "
+            "-o ServerAliveInterval=5 -o ServerAliveCountMax=3",
+            "ANSIBLE_SSH_CONTROL_PATH_DIR": str(self._control),
+        }
+
+
+class _Results:
+    """Collects each host's outcome from the runner's events."""
+
+    def __init__(self, progress: Callable[[str], None] | None) -> None:
+        self._progress = progress
+        self._results: dict[str, dict[str, Mapping[str, Any]]] = {}
+        self._changed: set[str] = set()
+        self._failures: dict[str, str] = {}
+        self._succeeded: set[str] = set()
+
+    def hear(self, event: Mapping[str, Any]) -> bool:
+        data = event.get("event_data", {})
+        host, kind = data.get("host"), event["event"]
+        if kind == "playbook_on_stats":
+            self._succeeded = set(data.get("ok") or {}) - {*(data.get("failures") or {}), *(data.get("dark") or {})}
+        if not host or not kind.startswith("runner_on_"):
+            return False
+        result = data.get("res") or {}
+        task = str(data.get("task"))
+        if kind == "runner_on_ok":
+            self._results.setdefault(host, {})[task] = result
+            if result.get("changed"):
+                self._changed.add(host)
+            if self._progress:
+                self._progress(f"{host}: {task}")
+        elif kind in {"runner_on_failed", "runner_on_unreachable"} and not data.get("ignore_errors"):
+            why = f"{task}: {_message(result)}"
+            self._failures[host] = Lost(f"{UNREACHABLE}: {why}") if kind == "runner_on_unreachable" else why
+        return False
+
+    @property
+    def heard(self) -> bool:
+        """Return whether any host has a result."""
+        return bool(self._results or self._failures)
+
+    def of(self, host: str) -> HostRun:
+        # ansible-runner can lose events (runner#1330), also that of a failure. So only the stats at the end confirm
+        # that a host has succeeded.
+        if host not in self._failures and not (host in self._results and host in self._succeeded):
+            return HostRun(host in self._changed, NO_RESULT, self._results.get(host, {}))
+        return HostRun(host in self._changed, self._failures.get(host, ""), self._results.get(host, {}))
+
+
+def _message(result: Mapping[str, Any]) -> str:
+    if failed := [item for item in result.get("results", ()) if item.get("failed") or item.get("unreachable")]:
+        return _message(failed[0])
+    parts = [*(result.get(key) for key in ("msg", "stderr", "module_stderr")), cause(result.get("log") or "")]
+    return "\n".join(str(part).strip() for part in parts if part) or json.dumps(result)[:500]
+
+
+def _yaml() -> YAML:
+    yaml = YAML()
+    yaml.width = 10_000
+    return yaml
+
+
+def _inventory(
+    group: str,
+    hosts: Iterable[Host],
+    variables: Mapping[str, Any],
+    host_variables: Mapping[str, Mapping[str, Any]],
+    known_hosts: Path,
+) -> dict[str, Any]:
+    return {
+        "all": {
+            "vars": _unsafe(dict(variables)),
+            "children": {
+                group: {
+                    "hosts": {
+                        host.name: _unsafe({**_of_host(host, known_hosts), **host_variables.get(host.name, {})})
+                        for host in hosts
+                    }
+                }
+            },
+        }
+    }
+
+
+def _of_host(host: Host, known_hosts: Path) -> dict[str, Any]:
+    connection = host.connection
+    facts: dict[str, Any] = {
+        "node_ip": host.address,
+        "ansible_host": connection.address,
+        "ansible_user": connection.user,
+        "ansible_port": connection.port,
+        "ansible_python_interpreter": connection.python,
+        "ansible_become": connection.needs_sudo,
+    }
+    if connection.key:
+        facts["ansible_ssh_private_key_file"] = str(connection.key)
+    if connection.jump:
+        facts["ansible_ssh_common_args"] = shlex.join(["-o", f"ProxyCommand={_jump(connection, known_hosts)}"])
+    if connection.password:
+        facts["ansible_password"] = connection.password.get_secret_value()
+    if connection.sudo_password:
+        facts["ansible_become_password"] = connection.sudo_password.get_secret_value()
+    return facts
+
+
+def _jump(connection: Connection, known_hosts: Path) -> str:
+    """Return the command that connects through the jump host.
+
+    ProxyJump would pass on neither known_hosts nor the key, and it gives the user's name to a shell unquoted.
+    """
+    address, port = split_host_port(connection.jump or "")
+    words = ["ssh", "-o", f'UserKnownHostsFile="{known_hosts}"', *_STRICT.split(), "-o", "BatchMode=yes"]
+    words += ["-i", str(connection.key)] if connection.key else []
+    words += ["-l", connection.jump_user, "-p", str(port)]
+    return f"{shlex.join(words).replace('%', '%%')} -W '[%h]:%p' {address}"
+
+
+def _unsafe(value: Any) -> Any:  # noqa: ANN401 - any JSON value
+    """Mark every string in ``value`` as data, so that Ansible never takes it for a template."""
+    if isinstance(value, dict):
+        return {key: _unsafe(inner) for key, inner in value.items()}
+    if isinstance(value, list | tuple):
+        return [_unsafe(inner) for inner in value]
+    if isinstance(value, str) and _OTHER_TYPE.fullmatch(value):
+        return DoubleQuotedScalarString(value)
+    if isinstance(value, str | Path):
+        return TaggedScalar(str(value), style='"', tag="!unsafe")
+    return value

@@ -1,0 +1,45 @@
+"""Render ``templates/`` from Python, with the same settings and filters as Ansible."""
+
+from __future__ import annotations
+
+import re
+from typing import Any
+
+import jinja2
+
+from scaler import assets
+from scaler.gateways.ansible import extra_settings
+from scaler.model import runtime, versions
+
+_NO_TEXT = re.compile(r"y|n|yes|no|on|off|true|false|null|\d+(\.\d*)?(e-?\d+)?|0[box][\da-f]+")
+
+
+def environment() -> jinja2.Environment:
+    """Return the Jinja environment of scaler's templates: an undefined name is an error, trailing newlines stay."""
+    env = jinja2.Environment(
+        loader=jinja2.FileSystemLoader(assets.TEMPLATES),
+        undefined=jinja2.StrictUndefined,
+        trim_blocks=True,
+        keep_trailing_newline=True,
+        autoescape=False,  # noqa: S701 - unit files and YAML, no HTML
+    )
+    env.tests["version_with_flag"] = versions.has_flag
+    env.tests["version_with_field"] = versions.has_field
+    env.tests["version_needing_gate"] = versions.needs_gate
+    env.filters["with_fields"] = extra_settings.with_fields
+    env.filters["with_flags"] = extra_settings.with_flags
+    env.filters["as_environment"] = extra_settings.as_environment
+    env.filters["as_file_value"] = extra_settings.as_file_value
+    env.filters["proxy_environment"] = runtime.proxy_environment
+    env.filters["as_name"] = _as_name
+    return env
+
+
+def _as_name(name: object) -> str:
+    """Quote a name that YAML would read as a number, a boolean or null."""
+    return f'"{name}"' if _NO_TEXT.fullmatch(str(name)) else str(name)
+
+
+def render(template: str, **values: Any) -> str:  # noqa: ANN401 - a template takes any value
+    """Render ``templates/<template>``."""
+    return environment().get_template(template).render(**values)

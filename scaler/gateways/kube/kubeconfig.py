@@ -1,0 +1,110 @@
+"""Read the admin kubeconfig: the server it names and the CA it trusts."""
+
+from __future__ import annotations
+
+import base64
+from contextlib import contextmanager
+from datetime import UTC, datetime
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+import yaml
+
+from scaler.errors import InputError
+from scaler.gateways.local import safe_yaml
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+    from pathlib import Path
+
+
+class Kubeconfig(NamedTuple):
+    """The parts of a kubeconfig that scaler uses."""
+
+    server: str
+    ca_data: str
+    server_name: str = ""
+
+    @property
+    def ca(self) -> bytes:
+        """The certificates of the CAs, PEM."""
+        return base64.b64decode(self.ca_data)
+
+
+def read(path: Path) -> Kubeconfig:
+    """Read the current context's cluster; raises InputError if the file is not a kubeconfig."""
+    with _current_context(path) as (config, context):
+        cluster = next(c["cluster"] for c in config["clusters"] if c["name"] == context["cluster"])
+        data = cluster.get("certificate-authority-data")
+        ca = base64.b64decode(data) if data else (path.parent / cluster["certificate-authority"]).read_bytes()
+        # Python's ssl takes only ASCII; anything else is in comments.
+        data = base64.b64encode(ca.decode("ascii", "ignore").encode()).decode()
+        return Kubeconfig(cluster["server"], data, cluster.get("tls-server-name", ""))
+
+
+def client_certificate(path: Path) -> bytes:
+    """Return the current context's client certificate, PEM; empty if its user has another authentication method."""
+    with _current_context(path) as (config, context):
+        user: dict[str, str] = next(
+            (u["user"] for u in config.get("users") or () if u["name"] == context.get("user")), {}
+        )
+        if data := user.get("client-certificate-data"):
+            return base64.b64decode(data)
+        return (path.parent / file).read_bytes() if (file := user.get("client-certificate")) else b""
+
+
+def expired(path: Path) -> str:
+    """Return a message if the client certificate in the kubeconfig has expired."""
+    from cryptography import x509  # noqa: PLC0415 - slow to load, and needed only after an error
+
+    try:
+        ends = x509.load_pem_x509_certificate(client_certificate(path)).not_valid_after_utc
+    except (InputError, ValueError):
+        return ""
+    return f"the client certificate in {path} expired on {ends:%Y-%m-%d}" if ends < datetime.now(UTC) else ""
+
+
+def written(server: str, ca: str, user: Mapping[str, str]) -> bytes:
+    """Return a kubeconfig; ``ca`` is in base64."""
+    config = {
+        "apiVersion": "v1",
+        "kind": "Config",
+        "clusters": [{"name": "default", "cluster": {"server": server, "certificate-authority-data": ca}}],
+        "users": [{"name": "default", "user": user}],
+        "contexts": [{"name": "default", "context": {"cluster": "default", "user": "default"}}],
+        "current-context": "default",
+    }
+    return yaml.safe_dump(config, sort_keys=False).encode()
+
+
+def embedded(certificate: bytes, key: bytes) -> dict[str, str]:
+    """Return the user of a kubeconfig that has its certificate and key in it."""
+    return {
+        "client-certificate-data": base64.b64encode(certificate).decode(),
+        "client-key-data": base64.b64encode(key).decode(),
+    }
+
+
+def must_exist(path: Path) -> None:
+    """Raise InputError if there is no file ``path``: kubectl would query localhost instead."""
+    if not path.is_file():
+        raise _missing(path, "no such file")
+
+
+def _missing(path: Path | str, why: str) -> InputError:
+    return InputError(
+        f"{path}: {why}",
+        hint="copy an administrator's kubeconfig there from a master, or set admin_kubeconfig in the inventory; "
+        "only if the cluster does not exist yet, create it with: scaler init",
+    )
+
+
+@contextmanager
+def _current_context(path: Path) -> Iterator[tuple[Any, Any]]:
+    """Yield the file's content and its current context; raise InputError if something is missing in them."""
+    try:
+        config = safe_yaml.read(path)
+        yield config, next(c["context"] for c in config["contexts"] if c["name"] == config["current-context"])
+    except OSError as e:
+        raise _missing(e.filename, e.strerror or "cannot be read") from e
+    except (AttributeError, KeyError, TypeError, StopIteration, ValueError) as e:
+        raise InputError(f"{path}: not a kubeconfig with a current context: {e!r}") from e

@@ -1,0 +1,1 @@
+"""This machine: its files, programs, units and store of binaries."""

@@ -1,0 +1,130 @@
+"""Write files on this machine, whole or not at all, and keep private ones for one process."""
+
+from __future__ import annotations
+
+import contextlib
+import fcntl
+import hashlib
+import os
+import shutil
+import stat
+import tempfile
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from scaler.errors import InputError
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+
+BLOCK = 1 << 20
+
+
+def replace(path: Path, content: bytes) -> None:
+    """Replace the content of ``path`` atomically; keep its mode and owner, and follow a symbolic link."""
+    path = path.resolve(strict=True)
+    known = path.stat()
+    write_atomically(path, content, mode=stat.S_IMODE(known.st_mode), owner=(known.st_uid, known.st_gid))
+
+
+def write_atomically(path: Path, content: bytes, *, mode: int = 0o644, owner: tuple[int, int] | None = None) -> None:
+    """Write ``content`` to ``path``: temporary file in the same directory, fsync, rename, fsync of the directory."""
+    path.parent.mkdir(parents=True, exist_ok=True)
+    descriptor, temporary = tempfile.mkstemp(dir=path.parent, prefix=f".{path.name}.")
+    try:
+        with os.fdopen(descriptor, "wb") as file:
+            if owner:
+                # Only root may change the owner of a file.
+                with suppress(PermissionError):
+                    os.fchown(file.fileno(), *owner)
+            os.fchmod(file.fileno(), mode)
+            file.write(content)
+            file.flush()
+            os.fsync(file.fileno())
+        Path(temporary).replace(path)
+    except BaseException:
+        Path(temporary).unlink(missing_ok=True)
+        raise
+    fsync_directory(path.parent)
+
+
+def create_private(path: Path, content: bytes) -> None:
+    """Create ``path`` with mode 0600; raises FileExistsError if it exists, also as a symbolic link."""
+    path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+    descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
+    try:
+        with os.fdopen(descriptor, "wb") as file:
+            file.write(content)
+    except BaseException:
+        path.unlink()
+        raise
+
+
+@contextmanager
+def new_directory(target: Path) -> Iterator[Path]:
+    """Yield a private directory that becomes ``target`` at the end, or is removed after an error."""
+    try:
+        target.parent.mkdir(parents=True, exist_ok=True)
+        partial = Path(tempfile.mkdtemp(prefix=f".{target.name}.", dir=target.parent))
+    except OSError as e:
+        raise InputError(f"{target} cannot be created: {e.strerror or e}") from e
+    try:
+        yield partial
+        partial.chmod(0o755)
+        partial.rename(target)
+        fsync_directory(target.parent)
+    except OSError as e:
+        raise InputError(f"{target} cannot be written: {e.strerror or e}") from e
+    finally:
+        shutil.rmtree(partial, ignore_errors=True)
+
+
+def fsync_directory(path: Path) -> None:
+    """Make a rename or a new file in ``path`` survive a power cut."""
+    descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
+    try:
+        os.fsync(descriptor)
+    finally:
+        os.close(descriptor)
+
+
+def sha256(path: Path) -> str:
+    """Return the SHA-256 of a file as hexadecimal digits."""
+    with path.open("rb") as file:
+        return hashlib.file_digest(file, "sha256").hexdigest()
+
+
+_PREFIX = "scaler-run-"
+
+
+@contextmanager
+def private_directory() -> Iterator[Path]:
+    """Create a directory that only this user can read; it is locked while in use, and removed afterwards."""
+    _sweep()
+    path = Path(tempfile.mkdtemp(prefix=_PREFIX))
+    lock = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
+    try:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        yield path
+    finally:
+        shutil.rmtree(path, ignore_errors=True)
+        os.close(lock)
+
+
+def _sweep() -> None:
+    """Remove this user's directories that no running process has locked.
+
+    Keep an empty one: another process may have just created it, and not locked it yet.
+    """
+    for path in Path(tempfile.gettempdir()).glob(f"{_PREFIX}*"):
+        # Another process may remove the directory at the same time.
+        with contextlib.suppress(OSError):
+            lock = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC)
+            try:
+                if os.fstat(lock).st_uid == os.getuid() and any(path.iterdir()):
+                    fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                    shutil.rmtree(path)
+            finally:
+                os.close(lock)

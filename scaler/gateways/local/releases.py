@@ -1,0 +1,215 @@
+"""Download a component's official release, and verify it with the SHA-256 that its project publishes."""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import re
+import socket
+import tarfile
+import tempfile
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from types import MappingProxyType
+from typing import TYPE_CHECKING, NamedTuple
+
+import httpx2 as httpx
+from tenacity import retry, retry_if_exception, stop_after_attempt, wait_exponential
+
+from scaler.errors import InputError, IntegrityError, UnreachableError
+from scaler.gateways.local.files import BLOCK
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Mapping
+
+
+_TIMEOUT = httpx.Timeout(30, connect=10)
+_MAX_TEXT = 1 << 20
+
+
+class UnknownHostError(UnreachableError):
+    """The host name does not resolve; a retry would not help."""
+
+
+_with_retries = retry(
+    stop=stop_after_attempt(4),
+    wait=wait_exponential(multiplier=1, max=10),
+    retry=retry_if_exception(lambda e: isinstance(e, UnreachableError) and not isinstance(e, UnknownHostError)),
+    reraise=True,
+)
+
+
+@_with_retries
+def download(url: str, path: Path, wanted: str) -> None:
+    """Download ``url`` to ``path``; raises IntegrityError if its SHA-256 is not ``wanted``."""
+    try:
+        _download(url, path, wanted)
+    except httpx.HTTPError as e:
+        raise _error(url, e) from e
+    except OSError as e:
+        raise InputError(f"{path} cannot be written: {e.strerror or e}") from e
+
+
+def _download(url: str, path: Path, wanted: str) -> None:
+    path.parent.mkdir(parents=True, exist_ok=True)
+    descriptor, temporary = tempfile.mkstemp(dir=path.parent, prefix=f".{path.name}.")
+    found = hashlib.sha256()
+    try:
+        with (
+            os.fdopen(descriptor, "wb") as file,
+            httpx.stream("GET", url, timeout=_TIMEOUT, follow_redirects=True) as answer,
+        ):
+            os.fchmod(file.fileno(), 0o755)  # kubectl runs from here
+            answer.raise_for_status()
+            for block in answer.iter_bytes(BLOCK):
+                found.update(block)
+                file.write(block)
+        if found.hexdigest() != wanted:
+            raise IntegrityError(f"{url} has SHA-256 {found.hexdigest()}, expected {wanted}")
+        Path(temporary).replace(path)
+    finally:
+        Path(temporary).unlink(missing_ok=True)
+
+
+@_with_retries
+def read(url: str) -> str:
+    """Return the text at ``url``; raises InputError if it is larger than 1 MiB."""
+    content = b""
+    try:
+        with httpx.stream("GET", url, timeout=_TIMEOUT, follow_redirects=True) as answer:
+            for block in answer.raise_for_status().iter_bytes():
+                content += block
+                if len(content) > _MAX_TEXT:
+                    raise InputError(f"{url}: larger than 1 MiB", hint="check the address of the mirror")
+    except httpx.HTTPError as e:
+        raise _error(url, e) from e
+    return content.decode(errors="replace")
+
+
+def _error(url: str, e: httpx.HTTPError) -> InputError | UnreachableError:
+    if isinstance(e, httpx.HTTPStatusError):
+        message = f"{url}: HTTP status {e.response.status_code}"
+        if e.response.is_server_error:
+            return UnreachableError(message, hint="the server has an error; try again later")
+        return InputError(message, hint="check the address of the mirror and the version")
+    cause: BaseException | None = e
+    while cause:
+        if isinstance(cause, socket.gaierror):
+            return UnknownHostError(f"{url}: the host's name does not resolve")
+        cause = cause.__cause__ or cause.__context__
+    return UnreachableError(f"{url}: {e or type(e).__name__}")
+
+
+# Environment variables with the address of a mirror, by the address that the mirror replaces.
+MIRRORS = {"https://dl.k8s.io": "SCALER_KUBERNETES_MIRROR", "https://github.com": "SCALER_GITHUB_MIRROR"}
+OFFLINE = "SCALER_OFFLINE"
+_SHA256 = re.compile(r"[0-9a-fA-F]{64}")
+
+
+class Release(NamedTuple):
+    """Where a project publishes a version: one archive, or each program by itself if ``path`` contains ``{file}``.
+
+    ``sums`` is the name of the file with the SHA-256 next to the download. If it begins with a dot, it is a suffix of
+    the download's own name.
+    """
+
+    site: str
+    path: str
+    sums: str
+
+    @property
+    def by_file(self) -> bool:
+        """Return whether each program is published by itself, with its own SHA-256."""
+        return "{file}" in self.path
+
+    def url(self, version: str, arch: str, file: str = "") -> str:
+        """Return the address of a version's archive, or of one of its programs."""
+        site = os.environ.get(MIRRORS[self.site], self.site).rstrip("/")
+        return f"{site}/{self.path.format(version=version, arch=arch, file=file)}"
+
+
+_GITHUB = "https://github.com"
+# By the component's name in a store.
+RELEASES: Mapping[str, Release] = MappingProxyType(
+    {
+        "runc": Release(_GITHUB, "opencontainers/runc/releases/download/v{version}/runc.{arch}", "runc.sha256sum"),
+        "cni-plugins": Release(
+            _GITHUB,
+            "containernetworking/plugins/releases/download/v{version}/cni-plugins-linux-{arch}-v{version}.tgz",
+            ".sha256",
+        ),
+        "etcd": Release(
+            _GITHUB, "etcd-io/etcd/releases/download/v{version}/etcd-v{version}-linux-{arch}.tar.gz", "SHA256SUMS"
+        ),
+        "containerd": Release(
+            _GITHUB,
+            "containerd/containerd/releases/download/v{version}/containerd-{version}-linux-{arch}.tar.gz",
+            ".sha256sum",
+        ),
+        "containerd-static": Release(
+            _GITHUB,
+            "containerd/containerd/releases/download/v{version}/containerd-static-{version}-linux-{arch}.tar.gz",
+            ".sha256sum",
+        ),
+        "coredns": Release(
+            _GITHUB, "coredns/coredns/releases/download/v{version}/coredns_{version}_linux_{arch}.tgz", ".sha256"
+        ),
+        **dict.fromkeys(
+            ("kubernetes", "kubeadm"), Release("https://dl.k8s.io", "v{version}/bin/linux/{arch}/{file}", ".sha256")
+        ),
+    }
+)
+
+
+def offline() -> bool:
+    """Return whether downloads are disabled."""
+    return bool(os.environ.get(OFFLINE))
+
+
+def must_be_online(hint: str = "") -> None:
+    """Raise InputError if downloads are disabled."""
+    if offline():
+        raise InputError(f"{OFFLINE} is set: nothing is downloaded", hint=hint)
+
+
+def fetch(
+    name: str, version: str, arch: str, files: Collection[str], into: Path, *, progress: Callable[[str], None]
+) -> None:
+    """Download ``files`` of a component into a directory. Raise InputError if SCALER_OFFLINE is set."""
+    must_be_online()
+    release = RELEASES.get(name)
+    if release is None:
+        raise InputError(f"{name} has no releases that scaler can download")
+    for file in files if release.by_file else ("",):
+        url = release.url(version, arch, file)
+        progress(f"{name} {version}: downloading {url}")
+        if file:
+            download(url, into / file, published(url, release))
+        else:
+            _take(url, release, files, into)
+
+
+def _take(url: str, release: Release, files: Collection[str], into: Path) -> None:
+    """Extract the programs from an archive. A download that is no archive is the program itself."""
+    with TemporaryDirectory(dir=into.parent) as temporary:
+        got = Path(temporary) / "download"
+        download(url, got, published(url, release))
+        if not tarfile.is_tarfile(got):
+            got.rename(into / next(iter(files)))
+            return
+        with tarfile.open(got) as archive:
+            members = {Path(member.name).name: member for member in archive if member.isfile()}
+            for name in files:
+                if name not in members:
+                    raise InputError(f"{url} has no {name} in it")
+                archive.extract(members[name].replace(name=name, mode=0o755), into, filter="data")
+
+
+def published(url: str, release: Release) -> str:
+    """Return the published SHA-256 of ``url``. The file with it has only the digest, or one line for each name."""
+    beside = url + release.sums if release.sums.startswith(".") else f"{url.rpartition('/')[0]}/{release.sums}"
+    name = url.rpartition("/")[2]
+    for digest, *rest in filter(None, map(str.split, read(beside).splitlines())):
+        if _SHA256.fullmatch(digest) and (not rest or rest[-1].lstrip("*").rpartition("/")[2] == name):
+            return digest.lower()
+    raise InputError(f"{beside} has no SHA-256 of {name}", hint="check whether a proxy answered instead of the site")

@@ -1,0 +1,161 @@
+"""The store of binaries, by component, version and architecture; each is verified by SHA-256 before it is used.
+
+A store has the files ``<component>/v<version>/linux-<arch>/<file>``. A cluster's ``binaries`` is the directory of a
+store, or an HTTP(S) mirror, whose files are first downloaded to scaler's cache. The digests come from the inventory's
+manifest, never from the source of the binaries.
+"""
+
+from __future__ import annotations
+
+import re
+import shlex
+from functools import cached_property
+from pathlib import Path, PurePosixPath
+from typing import TYPE_CHECKING, NamedTuple
+
+from scaler.errors import InputError, IntegrityError
+from scaler.gateways.local import text
+from scaler.gateways.local.digests import digest_of
+from scaler.gateways.local.files import replace, write_atomically
+from scaler.gateways.local.places import CACHE_VARIABLE, cache_dir
+from scaler.gateways.local.releases import download
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Mapping
+
+    from scaler.model.inventory import Settings
+
+_DIGEST = r"(?P<digest>[0-9a-fA-F]{64})"
+# As sha256sum writes it, and with --tag, as on BSD and by openssl. A line with an escaped path starts with a backslash.
+_ENTRIES = (
+    re.compile(rf"\\?{_DIGEST}\s+\*?(?P<path>\S.*)"),
+    re.compile(rf"\\?SHA(?:2-)?256 ?\((?P<path>.+)\) ?= ?{_DIGEST}", re.IGNORECASE),
+)
+
+__all__ = ["CACHE_VARIABLE", "Binary", "Store", "add_digests", "cache_dir", "read_manifest"]
+
+
+class Binary(NamedTuple):
+    """One file of the store."""
+
+    component: str
+    version: str
+    arch: str
+    name: str
+
+    @property
+    def path(self) -> str:
+        """Its path inside a store."""
+        return f"{self.component}/v{self.version}/linux-{self.arch}/{self.name}"
+
+    @property
+    def release_path(self) -> str:
+        """Its path in a mirror: as on dl.k8s.io/release for Kubernetes, as in a store for everything else."""
+        if self.component == "kubernetes":
+            return f"v{self.version}/bin/linux/{self.arch}/{self.name}"
+        return self.path
+
+
+class Store:
+    """The binaries of one cluster, according to its settings.
+
+    ``cluster`` is what the user writes after --cluster, for errors. The manifest is read when a digest is needed.
+    """
+
+    def __init__(self, settings: Settings, cluster: str = "") -> None:
+        self._source = settings.binaries
+        self._manifest_file = settings.binaries_manifest
+        self._adds = f"scaler inventory digests --cluster {shlex.quote(cluster or settings.cluster_name)}"
+        remote = self._source.startswith(("http://", "https://"))
+        self.root = cache_dir() / "store" if remote else Path(self._source.removeprefix("file://"))
+        self._remote = self._source.rstrip("/") if remote else None
+        self._seen: dict[Binary, Path] = {}
+
+    @cached_property
+    def _manifest(self) -> dict[str, str]:
+        return read_manifest(self._manifest_file, hint=f"add the published digests: {self._adds}")
+
+    def digest(self, binary: Binary) -> str:
+        """Return the SHA-256 of ``binary`` from the manifest."""
+        try:
+            return self._manifest[binary.path]
+        except KeyError:
+            raise IntegrityError(
+                f"{self._manifest_file} has no digest for {binary.path}",
+                hint=f"add the published digests: {self._adds}; "
+                f"or add the line '<sha256>  {binary.path}' from a source you trust",
+            ) from None
+
+    def here(self, binary: Binary) -> Path | None:
+        """Return the verified file of ``binary``; None if it has no digest, or is not on this machine yet."""
+        known = self._manifest_file.is_file() and binary.path in self._manifest and (self.root / binary.path).is_file()
+        return self.path(binary) if known else None
+
+    def path(self, binary: Binary) -> Path:
+        """Return the verified file of ``binary`` on this machine; download it if necessary."""
+        if binary in self._seen:
+            return self._seen[binary]
+        wanted = self.digest(binary)
+        path = self.root / binary.path
+        if not path.is_file():
+            if self._remote is None:
+                raise InputError(f"{path} is not there", hint="fill the store, or set 'binaries' to a mirror")
+            download(f"{self._remote}/{binary.release_path}", path, wanted)
+        found = digest_of(path, cache_dir() / "digests.json")
+        if found != wanted:
+            raise IntegrityError(
+                f"{path} does not match the manifest: SHA-256 {found}, expected {wanted}",
+                hint="nothing was sent to any host; fetch the file again and find out who changed it",
+            )
+        self._seen[binary] = path
+        return path
+
+    def verify(self, binaries: Iterable[Binary], progress: Callable[[str], None]) -> None:
+        """Ensure that all ``binaries`` are on this machine and match their digests."""
+        new = [binary for binary in dict.fromkeys(binaries) if binary not in self._seen]
+        if new:
+            progress(f"verifying {new[0].path}" if len(new) == 1 else f"verifying the digests of {len(new)} binaries")
+        for binary in new:
+            if self._remote and binary.path in self._manifest and not (self.root / binary.path).is_file():
+                progress(f"downloading {binary.path}")
+            self.path(binary)
+
+
+def read_manifest(path: Path, *, hint: str = "") -> dict[str, str]:
+    """Return the digests in the output of sha256sum, by their paths in the store.
+
+    A path can have backslashes, and the store's own directory before it. A line without that directory has priority.
+    """
+    try:
+        lines = [line.strip() for line in text.read(path).splitlines()]
+    except OSError as e:
+        raise InputError(f"{path}: the manifest of binaries cannot be read: {e.strerror}", hint=hint) from e
+    written = dict[tuple[str, ...], str]()
+    for number, line in enumerate(lines, 1):
+        if not line or line.startswith("#"):
+            continue
+        found = next(filter(None, (entry.fullmatch(line) for entry in _ENTRIES)), None)
+        if not found:
+            raise InputError(f"{path}:{number}: not '<sha256>  <path>'", hint="write it as sha256sum does")
+        parts, digest = PurePosixPath(found["path"].replace("\\", "/")).parts, found["digest"].lower()
+        if written.setdefault(parts, digest) != digest:
+            raise InputError(
+                f"{path}:{number}: {'/'.join(parts)} is there twice, with different digests",
+                hint="delete the line that is wrong",
+            )
+    return {"/".join(parts[-len(Binary._fields) :]): written[parts] for parts in sorted(written, key=len, reverse=True)}
+
+
+def add_digests(path: Path, digests: Mapping[str, str]) -> None:
+    """Add lines to the manifest at ``path``; what it has stays as it is. The file is created if it is missing."""
+    lines = "".join(f"{digest}  {name}\n" for name, digest in sorted(digests.items()))
+    try:
+        if not path.exists():
+            write_atomically(path, lines.encode())
+            return
+        old = path.read_bytes()
+        if not text.encoding_of(old).startswith("utf-8"):
+            old = text.read(path).encode()
+        replace(path, old + (b"" if old.endswith(b"\n") or not old else b"\n") + lines.encode())
+    except OSError as e:
+        raise InputError(f"{path} cannot be written: {e.strerror or e}") from e

@@ -1,0 +1,179 @@
+"""Find and write scaler's systemd unit files, quote text for them, and control systemd."""
+
+from __future__ import annotations
+
+import os
+import pwd
+import re
+from contextlib import suppress
+from functools import cache
+from pathlib import Path
+from typing import TYPE_CHECKING, NamedTuple
+
+import platformdirs
+
+from scaler.errors import InputError, ScalerError
+from scaler.gateways.local.files import write_atomically
+from scaler.gateways.local.process import ProcessError, run
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Sequence
+
+    from scaler.gateways.local.process import Completed
+
+_KINDS = {".service", ".timer"}
+SYSTEM = Path("/etc/systemd/system")
+# The first version with the system call filter of scaler's services, @system-service.
+OLDEST_SYSTEMD = 239
+
+
+@cache
+def systemd_version() -> int | None:
+    """Return the version of this machine's systemd; None if it has none."""
+    try:
+        found = re.match(r"systemd (\d+)", run(["systemd-analyze", "--version"]).out)
+    except ProcessError:
+        return None
+    return int(found[1]) if found else None
+
+
+def require_systemd() -> None:
+    """Raise InputError if this machine's systemd is too old for scaler's units."""
+    version = systemd_version()
+    if version is not None and version < OLDEST_SYSTEMD:
+        raise InputError(
+            f"this machine has systemd {version}; scaler's units need {OLDEST_SYSTEMD} or later",
+            hint="install them on a newer machine, or start scaler without systemd",
+        )
+
+
+def own_directory() -> Path:
+    """Return the directory of this user's own units."""
+    return Path(platformdirs.user_config_path("systemd/user"))
+
+
+def name(cluster: str, job: str) -> str:
+    """Return the name of a job's units; names of clusters and jobs have no '_', so the two cannot be confused."""
+    return f"scaler-job-{cluster}_{job}"
+
+
+def header(cluster: str) -> str:
+    """Return the first line of each file that is written for ``cluster``."""
+    return f"# Written by scaler job install for cluster {cluster}; scaler job uninstall removes it. Do not edit."
+
+
+def is_of(cluster: str, text: str) -> bool:
+    """Return whether a file with this text was written for ``cluster``."""
+    return text.partition("\n")[0] == header(cluster)
+
+
+def of(cluster: str, directory: Path) -> list[Path]:
+    """Return the files in ``directory`` that were written for ``cluster``."""
+    files = [path for path in sorted(directory.glob(f"{name(cluster, '*')}.*")) if path.suffix in _KINDS]
+    return [path for path in files if is_of(cluster, path.read_text(encoding="utf-8", errors="replace"))]
+
+
+def word(text: str) -> str:
+    """Quote a path or an assignment for a unit file."""
+    result = text.replace("\\", "\\\\").replace('"', '\\"')
+    return escaped(f'"{result}"' if result != text or not result or any(c in result for c in " \t';") else result)
+
+
+def argument(text: str) -> str:
+    """Quote an argument of a command line; only there, systemd expands variables."""
+    return word(text).replace("$", "$$")
+
+
+def escaped(text: str) -> str:
+    """Escape % in ``text``, so that systemd finds no specifiers."""
+    return text.replace("%", "%%")
+
+
+def write(path: Path, text: str) -> None:
+    """Write a unit file."""
+    try:
+        write_atomically(path, text.encode(), mode=0o644)
+    except PermissionError as e:
+        raise _refused(path) from e
+
+
+def remove(path: Path) -> None:
+    """Remove a unit file."""
+    try:
+        path.unlink(missing_ok=True)
+    except PermissionError as e:
+        raise _refused(path) from e
+
+
+def _refused(path: Path) -> InputError:
+    return InputError(
+        f"{path} may not be written by you", hint="run it as root; a job's timers may also be your own: --user"
+    )
+
+
+def own(user: str, directories: Iterable[Path], *, mode: int) -> None:
+    """Create missing ``directories`` for ``user``: a unit cannot create them, and does not start without them."""
+    entry = pwd.getpwnam(user)
+    for directory in directories:
+        if not directory.exists():
+            try:
+                directory.mkdir(parents=True)
+            except PermissionError as e:
+                raise _refused(directory) from e
+            directory.chmod(mode)
+            if os.getuid() == 0:
+                os.chown(directory, entry.pw_uid, entry.pw_gid)
+
+
+def own_zone() -> str:
+    """Return the name of this machine's time zone."""
+    with suppress(OSError):
+        path = str(Path("/etc/localtime").resolve())
+        if "/zoneinfo/" in path:
+            return path.partition("/zoneinfo/")[2]
+    return "UTC"
+
+
+class Manager(NamedTuple):
+    """The systemd manager that starts the jobs: that of the system, or of a user."""
+
+    user: bool
+
+    def reload(self) -> None:
+        """Reload the unit files."""
+        self._call("daemon-reload")
+
+    def start(self, timers: Sequence[str]) -> None:
+        """Start timers now, and enable them for each boot."""
+        if timers:
+            self._call("enable", "--now", *timers)
+
+    def restart(self, timers: Sequence[str]) -> None:
+        """Restart active timers, so that they calculate their next time again."""
+        if timers:
+            self._call("restart", *timers)
+
+    def stop(self, timers: Sequence[str]) -> None:
+        """Stop timers now, and disable them for each boot."""
+        if timers:
+            self._call("disable", "--now", *timers)
+
+    def runs(self, unit: str) -> bool:
+        """Return whether the unit is running at this moment, also while it starts or stops."""
+        result = self._systemctl("show", "--property=ActiveState", "--value", unit)
+        return result.out.strip() in {"activating", "active", "deactivating", "reloading"}
+
+    def _call(self, *argv: str) -> None:
+        result = self._systemctl(*argv)
+        if result.status != 0:
+            raise ScalerError(
+                f"systemctl {' '.join((*self._own, *argv))}: {result.err.strip() or f'exit status {result.status}'}",
+                hint="--print crontab does without systemd; --directory DIR only writes the files",
+            )
+
+    def _systemctl(self, *argv: str) -> Completed:
+        return run(["systemctl", *self._own, "--no-ask-password", *argv], check=False, timeout=120)
+
+    @property
+    def _own(self) -> tuple[str, ...]:
+        return ("--user",) if self.user else ()

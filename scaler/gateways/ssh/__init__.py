@@ -1,0 +1,521 @@
+"""Run short commands on many hosts in parallel, with one SSH connection for each host.
+
+Host keys come only from the inventory's known_hosts; an unknown or changed key is an error with its fingerprint.
+"""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+import logging
+import os
+import secrets
+import shlex
+import socket
+import threading
+from contextlib import contextmanager
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeVar
+
+import paramiko
+
+from scaler.errors import IntegrityError, ScalerError, UnreachableError
+from scaler.gateways.clock import retried
+from scaler.gateways.parallel import Threads
+from scaler.model.endpoints import split_host_port
+from scaler.model.inventory import DEFAULT_PYTHON
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+    from pathlib import Path
+
+    from scaler.gateways.clock import Clock
+    from scaler.model.inventory import Connection, Host
+
+CONNECT_TIMEOUT = 8.0
+SSH_PORT = 22
+_DNS = "correct the name, or add it to DNS"
+_KEY = "give a private key with --key or ansible_ssh_private_key_file; one with a passphrase through ssh-agent"
+_FORKS = 50
+_BLOCK = 1 << 20
+# The timeout of a copy that receives no data.
+_STREAM_SECONDS = 60.0
+# PAM delays the response to a wrong password.
+_SUDO_SECONDS = 20.0
+# Read up to the line with the mark, which is $0, then run the command with the rest.
+_SKIP = 'while IFS= read -r line && [ "$line" != "$0" ]; do :; done; exec "$@"'
+# RHEL 8 has only platform-python, unless python3 was installed.
+_FIND_PYTHON = (
+    f'for p in {DEFAULT_PYTHON} /usr/libexec/platform-python; do [ -x $p ] && exec $p "$@"; done; exec python3 "$@"'
+)
+# Printed before each command: what comes earlier is from the login shell's own files.
+_BEGIN = "scaler-output-begins"
+T = TypeVar("T")
+# The errors that paramiko raises have what it logs. Without a handler, its tracebacks would be mixed into the output.
+logging.getLogger("paramiko").addHandler(logging.NullHandler())
+
+
+class SshResult(NamedTuple):
+    """The result of a command on a host."""
+
+    status: int
+    out: str
+    err: str
+
+
+class HostKeyError(UnreachableError):
+    """The host's key is unknown or has changed."""
+
+    kind = "host-key"
+
+
+class LostError(UnreachableError):
+    """The host was lost, and a command may have started there: check its effect before running it again."""
+
+    kind = "lost"
+
+
+class LoginError(UnreachableError):
+    """The host answers, but does not accept the SSH key, or runs no command for the user."""
+
+    kind = "login"
+
+
+class SudoError(UnreachableError):
+    """The user on the host cannot become root without a password."""
+
+    kind = "sudo"
+
+
+class Ssh(Protocol):
+    """The interface to SSH for steps."""
+
+    def run(self, host: Host, argv: Sequence[str], *, stdin: str = "", timeout: float = 60) -> SshResult:
+        """Run ``argv`` as root on ``host``."""
+
+
+class KnowingSsh(Ssh, Protocol):
+    """SSH with the names of the hosts that accepted a login."""
+
+    answered: set[str]
+
+
+class SshFiles(Ssh, Protocol):
+    """SSH that can also copy files to this machine."""
+
+    def fetch(self, host: Host, path: str, target: Path) -> None:
+        """Copy the file ``path`` of ``host`` to ``target`` on this machine (0600), atomically."""
+
+
+def fingerprint(key: paramiko.PKey) -> str:
+    """Return a key's fingerprint the way ssh-keygen prints it."""
+    digest = base64.b64encode(hashlib.sha256(key.asbytes()).digest()).decode().rstrip("=")
+    return f"SHA256:{digest}"
+
+
+def host_key(address: str, port: int) -> paramiko.PKey:
+    """Return the SSH host key of the server at ``address``, without verification and without a login."""
+    try:
+        with socket.create_connection((address, port), timeout=CONNECT_TIMEOUT) as raw:
+            return _shown_key(raw)
+    except socket.gaierror as e:
+        raise UnreachableError(f"{address} does not resolve on this machine: {e.strerror}", hint=_DNS) from e
+    except (OSError, paramiko.SSHException, EOFError) as e:
+        raise UnreachableError(f"{address}:{port} shows no SSH host key: {e or type(e).__name__}") from e
+
+
+def _shown_key(raw: socket.socket | paramiko.Channel) -> paramiko.PKey:
+    transport = paramiko.Transport(raw)
+    try:
+        transport.start_client(timeout=CONNECT_TIMEOUT)
+        return transport.get_remote_server_key()
+    finally:
+        transport.close()
+
+
+class _NoChannelError(paramiko.SSHException):
+    """The host did not open a channel, so no command was started."""
+
+
+class _Client(paramiko.SSHClient):
+    """A client with a separate error for commands that were not started."""
+
+    def exec_command(self, command: str, timeout: float | None = None) -> tuple[Any, Any, Any]:  # type: ignore[override]
+        """Start ``command``; raises _NoChannelError if no channel opens within CONNECT_TIMEOUT seconds."""
+        transport = self.get_transport()
+        if transport is None:
+            raise _NoChannelError("no connection")
+        try:
+            channel = transport.open_session(timeout=CONNECT_TIMEOUT)
+        except (paramiko.SSHException, EOFError, OSError) as e:
+            raise _NoChannelError(str(e) or type(e).__name__) from e
+        channel.settimeout(timeout)
+        channel.exec_command(command)
+        return channel.makefile_stdin("wb", -1), channel.makefile("r", -1), channel.makefile_stderr("r", -1)
+
+
+class _Refuse(paramiko.MissingHostKeyPolicy):
+    """Refuse the unknown key of the host called ``name``, which ``scaler trust`` finds as ``target``."""
+
+    def __init__(self, name: str, target: str) -> None:
+        self._name, self._target = name, target
+
+    def missing_host_key(self, client: paramiko.SSHClient, hostname: str, key: paramiko.PKey) -> None:  # noqa: ARG002
+        where = hostname if hostname == self._name else f"{self._name} ({hostname})"
+        raise HostKeyError(
+            f"{where}: unknown host key {key.get_name()} {fingerprint(key)}",
+            hint="compare it with the host's own (ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub), then: "
+            f"scaler trust {self._target} --fingerprint {fingerprint(key)}",
+        )
+
+
+def _send(writer: paramiko.channel.ChannelStdinFile, text: str) -> None:
+    """Send the standard input of a command; if it has ended without reading it, its exit status is the result."""
+    try:
+        writer.write(text)
+        writer.channel.shutdown_write()
+    except TimeoutError:
+        raise
+    except OSError:
+        pass
+
+
+class ParamikoSsh:
+    """SSH by paramiko; connections stay open until ``close``. ``answered`` are the names of hosts with a login.
+
+    ``listed`` are the names in the inventory; hints name any other host by its address.
+    """
+
+    def __init__(self, known_hosts: Path, listed: Collection[str] | None = None) -> None:
+        self.answered: set[str] = set()
+        self._listed = listed
+        self._known_hosts = known_hosts
+        self._clients: dict[str, paramiko.SSHClient] = {}
+        self._guard = threading.Lock()
+
+    def run(self, host: Host, argv: Sequence[str], *, stdin: str = "", timeout: float = 60) -> SshResult:
+        """Run ``argv`` as root on ``host``; ``timeout`` is the maximum number of seconds without output.
+
+        Raises LostError if the connection was lost after the command may have started: only repeat a command that can
+        run twice. Raises other kinds of UnreachableError, also for host keys, login and sudo, if it did not start.
+        """
+        client = self._client(host)
+        line, before = _as_root(host.connection, argv)
+        try:
+            try:
+                writer, reader, errors = client.exec_command(line, timeout=timeout)
+            except _NoChannelError:
+                # No command was started. The connection may be broken without an error: try once with a new one.
+                self._forget(host)
+                client = self._client(host)
+                writer, reader, errors = client.exec_command(line, timeout=timeout)
+            _send(writer, before + stdin)
+            out = reader.read().decode(errors="replace")
+            err = errors.read().decode(errors="replace")
+            result = SshResult(reader.channel.recv_exit_status(), out, err)
+        except _NoChannelError as e:
+            self._forget(host)
+            raise UnreachableError(f"{host.name}: no command begins there: {e}") from e
+        except (TimeoutError, paramiko.SSHException, OSError, EOFError) as e:
+            self._forget(host)
+            raise LostError(f"{host.name}: lost while running {argv[0]}: {e or type(e).__name__}") from e
+        if result.status < 0:
+            # The channel was closed without an exit status: the host or its sshd has stopped.
+            self._forget(host)
+            raise LostError(f"{host.name}: lost while running {argv[0]}")
+        _, began, out = result.out.partition(f"{_BEGIN}\n")
+        if not began:
+            raise _no_shell(host, result)
+        if host.connection.needs_sudo and result.status == 1 and "\nsudo:" in f"\n{result.err}":
+            raise _no_root(host, result.err)
+        return result._replace(out=out)
+
+    def fetch(self, host: Host, path: str, target: Path) -> None:
+        """Copy the file ``path`` of ``host`` to ``target`` on this machine (0600), atomically.
+
+        Raises IntegrityError if the copy does not have the digest of ``sha256sum`` on the host.
+        """
+        output = self.run(host, ["sha256sum", path], timeout=600)
+        if output.status != 0:
+            raise ScalerError(f"{host.name}: {path} cannot be read: {output.err.strip()}")
+        line, before = _as_root(host.connection, ["cat", path])
+        partial = target.with_name(f".{target.name}.partial")
+        found = hashlib.sha256()
+        try:
+            writer, reader, _ = self._client(host).exec_command(line, timeout=_STREAM_SECONDS)
+            _send(writer, before)
+            _skip_greeting(reader)
+            with os.fdopen(os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as file:
+                while block := reader.read(_BLOCK):
+                    found.update(block)
+                    file.write(block)
+                file.flush()
+                os.fsync(file.fileno())
+            if found.hexdigest() != output.out.split()[0].lstrip("\\"):
+                raise IntegrityError(f"{host.name}: {path} did not arrive whole", hint="run the same command again")
+            partial.replace(target)
+        except (TimeoutError, paramiko.SSHException, EOFError) as e:
+            self._forget(host)
+            raise UnreachableError(f"{host.name}: lost while copying {path}: {e or type(e).__name__}") from e
+        except OSError as e:
+            raise ScalerError(f"{target} cannot be written: {e.strerror or e}") from e
+        finally:
+            partial.unlink(missing_ok=True)
+
+    def host_key(self, host: Host) -> paramiko.PKey:
+        """Return the SSH host key of ``host``, without verification and without a login there."""
+        channel = self._through(host)
+        if channel is None:
+            return host_key(host.connection.address, host.connection.port)
+        try:
+            return _shown_key(channel)
+        except (OSError, paramiko.SSHException, EOFError) as e:
+            raise UnreachableError(f"{host.name} shows no SSH host key: {e or type(e).__name__}") from e
+
+    def close(self) -> None:
+        """Close all connections."""
+        with self._guard:
+            for client in self._clients.values():
+                client.close()
+            self._clients.clear()
+
+    def _forget(self, host: Host) -> None:
+        with self._guard:
+            client = self._clients.pop(host.name, None)
+        if client:
+            client.close()
+
+    def _client(self, host: Host) -> paramiko.SSHClient:
+        with self._guard:
+            client = self._clients.get(host.name)
+        transport = client.get_transport() if client else None
+        if client and transport and transport.is_active():
+            return client
+        client = self._connect(host)
+        try:
+            _check_sudo_password(host, client)
+        except BaseException:
+            client.close()
+            raise
+        with self._guard:
+            self._clients[host.name] = client
+        return client
+
+    def _connect(self, host: Host) -> paramiko.SSHClient:
+        connection = host.connection
+        by_address = connection.address + (f" --port {connection.port}" if connection.port != SSH_PORT else "")
+        target = host.name if self._listed is None or host.name in self._listed else by_address
+        client = _new_client(self._known_hosts, host.name, target)
+        where = f"{host.name} ({connection.user}@{connection.address}:{connection.port})"
+        password = connection.password.get_secret_value() if connection.password else None
+        with _explained(client, where, target, "password" if password else "key"):
+            client.connect(
+                connection.address,
+                port=connection.port,
+                username=connection.user,
+                sock=self._through(host),
+                password=password,
+                **_login(connection),
+            )
+        transport = client.get_transport()
+        if transport:
+            transport.set_keepalive(5)
+        self.answered.add(host.name)
+        return client
+
+    def _through(self, host: Host) -> paramiko.Channel | None:
+        """Return a channel to ``host`` through its jump host, None if it has none; both accept the same key."""
+        connection = host.connection
+        if connection.jump is None:
+            return None
+        address, port = split_host_port(connection.jump)
+        jump = _new_client(self._known_hosts, address)
+        where = f"{host.name}: its jump host ({connection.jump_user}@{connection.jump})"
+        with _explained(jump, where, address):
+            jump.connect(address, port=port, username=connection.jump_user, **_login(connection))
+        with self._guard:
+            self._clients[f"jump:{host.name}"] = jump
+        transport = jump.get_transport()
+        if transport is None:
+            raise UnreachableError(f"{where} closed the connection", hint="check sshd there")
+        try:
+            return transport.open_channel(
+                "direct-tcpip", (connection.address, connection.port), ("127.0.0.1", 0), timeout=CONNECT_TIMEOUT
+            )
+        except (OSError, paramiko.SSHException, EOFError) as e:
+            raise UnreachableError(
+                f"{where} does not reach {connection.address}:{connection.port}: {e or type(e).__name__}",
+                hint="check the host's name or address there, its port and sshd",
+            ) from e
+
+
+def _as_root(connection: Connection, argv: Sequence[str]) -> tuple[str, str]:
+    """Return the shell line that runs ``argv`` as root, and what its standard input has to begin with.
+
+    sudo reads the password there, unless it needs none: so a shell skips everything up to a mark.
+    """
+    if argv[0] == connection.python:
+        python = ["sh", "-c", _FIND_PYTHON, "python3"] if argv[0] == DEFAULT_PYTHON else [argv[0]]
+        # Python 3.6 takes the encoding of paths and arguments from the locale.
+        argv = ["env", "LC_ALL=C.UTF-8", *python, *argv[1:]]
+    if not connection.needs_sudo:
+        return f"echo {_BEGIN}; {shlex.join(argv)}", ""
+    if connection.sudo_password is None:
+        return f"echo {_BEGIN}; sudo -n -- {shlex.join(argv)}", ""
+    mark = secrets.token_hex(8)
+    line = shlex.join(["sudo", "-S", "-p", "", "--", "sh", "-c", _SKIP, mark, *argv])
+    return f"echo {_BEGIN}; {line}", f"{connection.sudo_password.get_secret_value()}\n{mark}\n"
+
+
+def _check_sudo_password(host: Host, client: paramiko.SSHClient) -> None:
+    """Try the password for sudo, and only once: several attempts with a wrong one can lock the user."""
+    password = host.connection.sudo_password
+    if password is None or not host.connection.needs_sudo:
+        return
+    try:
+        writer, reader, errors = client.exec_command("sudo -S -p '' -- true", timeout=_SUDO_SECONDS)
+        _send(writer, f"{password.get_secret_value()}\n")
+        err = errors.read().decode(errors="replace")
+        status = reader.channel.recv_exit_status()
+    except (TimeoutError, paramiko.SSHException, OSError, EOFError) as e:
+        raise UnreachableError(f"{host.name}: sudo does not answer: {e or type(e).__name__}") from e
+    if status != 0:
+        raise _no_root(host, err)
+
+
+def _skip_greeting(reader: paramiko.ChannelFile) -> None:
+    seen = b""
+    while not seen.endswith(f"{_BEGIN}\n".encode()) and (byte := reader.read(1)):
+        seen = seen[-len(_BEGIN) :] + byte
+
+
+def _no_shell(host: Host, result: SshResult) -> LoginError:
+    user, output = host.connection.user, " ".join(f"{result.out} {result.err}".split())[-300:]
+    chage = f"chage --lastday $(date +%F) --maxdays -1 {shlex.quote(user)}"
+    expired = f"change the password, or let it never expire: {chage}"
+    other = "check its shell, the shell's startup files and command= in authorized_keys; or set another ansible_user"
+    return LoginError(
+        f"{host.name}: {user} can log in, but no command runs: {output or f'exit status {result.status}'}",
+        hint=expired if "password" in output.lower() else other,
+    )
+
+
+def _no_root(host: Host, errors: str) -> SudoError:
+    user = host.connection.user
+    return SudoError(
+        f"{host.name}: {user} cannot become root: {' '.join(errors.split()) or 'sudo failed'}",
+        hint=f"give {user} NOPASSWD in sudoers, without requiretty, or set ansible_become_password",
+    )
+
+
+def _login(connection: Connection) -> dict[str, Any]:
+    """Return the keys and timeouts for the login of a client."""
+    return {
+        "key_filename": str(connection.key) if connection.key else None,
+        "allow_agent": connection.key is None,
+        "look_for_keys": connection.key is None,
+        **dict.fromkeys(("timeout", "banner_timeout", "auth_timeout"), CONNECT_TIMEOUT),
+    }
+
+
+@contextmanager
+def _explained(client: paramiko.SSHClient, where: str, target: str, credential: str = "key") -> Iterator[None]:
+    """Raise an error that names ``where`` if ``client`` fails to connect, and close the client.
+
+    ``target`` is the host for ``scaler trust``; ``credential`` is what the user logs in with: a key or a password.
+    """
+    try:
+        yield
+    except ScalerError:
+        client.close()
+        raise
+    except paramiko.BadHostKeyException as e:
+        client.close()
+        raise HostKeyError(
+            f"{where}: the host's key changed: it shows {fingerprint(e.key)}, known is {fingerprint(e.expected_key)}",
+            hint=f"find out why; if the machine was reinstalled: scaler trust {target} --fingerprint FINGERPRINT",
+        ) from e
+    except paramiko.AuthenticationException as e:
+        client.close()
+        hint = f"put the public key into authorized_keys there, or {_KEY}"
+        hint = hint if credential == "key" else "correct ansible_password"
+        raise LoginError(f"{where}: the {credential} is not accepted: {e}", hint=hint) from e
+    except socket.gaierror as e:
+        client.close()
+        why = f"its name does not resolve on this machine: {e.strerror}"
+        raise UnreachableError(f"{where}: {why}", hint=_DNS) from e
+    except (OSError, paramiko.SSHException, EOFError) as e:
+        transport = client.get_transport()
+        answered = bool(transport and transport.is_active() and transport.initial_kex_done)
+        client.close()
+        if answered:
+            raise LoginError(f"{where}: SSH answers, but there is no key to log in with: {e}", hint=_KEY) from e
+        why = "no answer" if isinstance(e, TimeoutError | socket.timeout) else (str(e) or type(e).__name__)
+        raise UnreachableError(f"{where}: SSH does not answer: {why}", hint="check address, port and sshd") from e
+
+
+def _new_client(known_hosts: Path, name: str, target: str = "") -> paramiko.SSHClient:
+    client = _Client()
+    if known_hosts.exists():
+        client.load_host_keys(str(known_hosts))
+    client.set_missing_host_key_policy(_Refuse(name, target or name))
+    return client
+
+
+class RetryingSsh:
+    """SSH for commands that can run twice: they are retried for ``retry_seconds`` if a host has answered before.
+
+    If it does not answer again in this time, later commands do not wait for it.
+    """
+
+    def __init__(self, ssh: KnowingSsh, clock: Clock, retry_seconds: float) -> None:
+        self._ssh, self._clock, self._retry_seconds = ssh, clock, retry_seconds
+
+    def run(self, host: Host, argv: Sequence[str], *, stdin: str = "", timeout: float = 60) -> SshResult:
+        """Run ``argv`` as root on ``host``; retry if the host does not answer or the result was lost."""
+        retry_seconds = self._retry_seconds if host.name in self._ssh.answered else 0.0
+        try:
+            return run_with_retries(
+                self._ssh, self._clock, host, argv, stdin=stdin, timeout=timeout, retry_seconds=retry_seconds
+            )
+        except UnreachableError:
+            self._ssh.answered.discard(host.name)
+            raise
+
+
+def run_with_retries(
+    ssh: Ssh, clock: Clock, host: Host, argv: Sequence[str], *, timeout: float, retry_seconds: float, stdin: str = ""
+) -> SshResult:
+    """Run ``argv`` on ``host``; retry while the host does not answer (a reboot), for ``retry_seconds``.
+
+    Only for commands that can run twice. There is no retry if the host comes back with another key.
+    """
+
+    def run() -> SshResult:
+        return ssh.run(host, argv, stdin=stdin, timeout=timeout)
+
+    return retried(clock, run, is_away, seconds=retry_seconds)
+
+
+def is_away(error: ScalerError) -> bool:
+    """Return whether the host may answer later: not if its key is wrong, or if it refuses sudo."""
+    return isinstance(error, UnreachableError) and not isinstance(error, HostKeyError | SudoError)
+
+
+def on_each(hosts: Iterable[Host], work: Callable[[Host], T]) -> dict[str, T | ScalerError]:
+    """Run ``work`` for all hosts in parallel; a ScalerError becomes the result of its host, the others continue."""
+    by_name = {host.name: host for host in hosts}
+    return each(by_name, lambda name: work(by_name[name]))
+
+
+def each(names: Iterable[str], work: Callable[[str], T], *, at_once: int = _FORKS) -> dict[str, T | ScalerError]:
+    """Run ``work`` for all ``names``, up to ``at_once`` in parallel; a ScalerError becomes the result of its name."""
+
+    def one(name: str) -> T | ScalerError:
+        try:
+            return work(name)
+        except ScalerError as e:
+            return e
+
+    names = list(names)
+    with Threads(min(at_once, len(names) or 1)) as pool:
+        return dict(zip(names, pool.map(one, names), strict=True))

@@ -1,0 +1,90 @@
+"""Copy the programs and images of running workers to scaler's cache, where each is named by its SHA-256."""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+import secrets
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from scaler.errors import IntegrityError, ScalerError
+from scaler.gateways.local.digests import digest_of
+from scaler.gateways.local.files import sha256, write_atomically
+from scaler.gateways.local.places import cache_dir
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping, Sequence
+    from pathlib import Path
+
+    from scaler.gateways.ssh import Ssh, SshFiles
+    from scaler.model.inventory import Host
+    from scaler.model.worker_model import Program
+
+# The field e_machine in the header of a program.
+_ELF_MACHINES = {b"\x3e\x00": "amd64", b"\xb7\x00": "arm64"}
+# Without --local, which containerd has since 1.7, ctr 2 may end with success before it has written everything.
+_EXPORT = """
+own=$("$1" images export --help | grep -ow -m 1 -e --local)
+{ "$1" --namespace k8s.io images export $own - "$2" && echo exported >&2; } | base64
+"""
+
+
+def directory() -> Path:
+    """Return the directory of the copies."""
+    return cache_dir() / "copied"
+
+
+def architecture(programs: Mapping[str, Program]) -> str:
+    """Return the architecture of the copies of ``programs``; empty if this machine has none yet."""
+    for program in programs.values():
+        with suppress(OSError), (directory() / program.sha256).open("rb") as file:
+            header = file.read(20)
+            if header.startswith(b"\x7fELF") and header[18:] in _ELF_MACHINES:
+                return _ELF_MACHINES[header[18:]]
+    return ""
+
+
+def fetch_programs(
+    ssh: SshFiles, hosts: Sequence[Host], programs: Mapping[str, Program], progress: Callable[[str], None]
+) -> None:
+    """Ensure that this machine has the ``programs``; raises IntegrityError if none of ``hosts`` has one."""
+    directory().mkdir(parents=True, exist_ok=True)
+    for path, program in programs.items():
+        target, errors = directory() / program.sha256, []
+        if digest_of(target, cache_dir() / "digests.json") == program.sha256:
+            continue
+        for host in hosts:
+            progress(f"copying {path} from {host.name}")
+            try:
+                _fetch(ssh, host, path, target)
+                break
+            except ScalerError as e:
+                errors.append(e.message)
+        else:
+            raise IntegrityError(
+                f"{path} could not be copied: {'; '.join(errors) or 'no worker is Ready'}",
+                hint=f"put the program with that SHA-256 at {target}; nothing was changed",
+            )
+
+
+def _fetch(ssh: SshFiles, host: Host, path: str, target: Path) -> None:
+    copy = target.with_name(secrets.token_hex(8))
+    try:
+        ssh.fetch(host, path, copy)
+        if sha256(copy) != target.name:
+            raise IntegrityError(f"{host.name} has another build")
+        copy.replace(target)
+    finally:
+        copy.unlink(missing_ok=True)
+
+
+def fetch_image(ssh: Ssh, host: Host, ctr: str, image: str) -> str:
+    """Export ``image`` from the containerd of ``host``; return the archive's SHA-256, empty if it is not there."""
+    result = ssh.run(host, ["sh", "-c", _EXPORT, "sh", ctr, image])
+    if "exported" not in result.err.splitlines():
+        return ""
+    archive = base64.b64decode(result.out)
+    digest = hashlib.sha256(archive).hexdigest()
+    write_atomically(directory() / digest, archive)
+    return digest

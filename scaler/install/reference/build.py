@@ -1,0 +1,236 @@
+"""Build the model of a worker from a reference node, and compare it with other workers."""
+
+from __future__ import annotations
+
+import re
+from itertools import zip_longest
+from typing import TYPE_CHECKING
+
+from pydantic import ValidationError
+
+from scaler.errors import InputError, PreflightError
+from scaler.install.reference.renewal import renewing
+from scaler.model import node_marks
+from scaler.model.backend_lines import is_backend
+from scaler.model.base import input_error
+from scaler.model.worker_model import (
+    PEER_FIELDS,
+    Client,
+    File,
+    Kubelet,
+    Program,
+    Serving,
+    WorkerModel,
+    placeholder,
+    readable,
+)
+from scaler.pki.alike import identity
+from scaler.pki.certificates import alternative_names
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator, Mapping, Sequence
+
+    from scaler.install.reference.worker import Worker
+    from scaler.model.worker_model import ControlPlane
+
+
+_OVERRIDE = re.compile(r"(?i)(hostname.?override\W+)\{\{ scaler\.node_ip \}\}")
+# Where a node's name is expected; this decides only if there is no second worker to compare with.
+_NAMING = re.compile(r"(?i)hostname|node.?name|kubeconfig|\.(pem|crt|key)\b")
+_CRI_SOCKET = "kubeadm.alpha.kubernetes.io/cri-socket"
+
+
+def build(
+    workers: Sequence[Worker], control_plane: ControlPlane, reference: str = "", common: Iterable[str] = ()
+) -> WorkerModel:
+    """Return the model of ``reference``, or of the worker that most others equal.
+
+    Its differences from other workers are undecided, unless the operator has named the reference node. The lines in
+    ``common`` are known not to be about a node.
+    """
+    candidates = [each for each in workers if reference in {"", each.node.name}]
+    if not candidates:
+        known = ", ".join(each.node.name for each in workers) or "none"
+        raise InputError(f"--reference {reference} is no Ready worker that could be read", hint=f"workers: {known}")
+    models = []
+    for worker in candidates:
+        try:
+            model = _Builder(worker, [each for each in workers if each is not worker], common).model(control_plane)
+        except ValidationError as e:
+            raise PreflightError(input_error(f"the model of {worker.node.name}", e).message) from e
+        found = {each.node.name: list(differences(model, each)) for each in workers}
+        verified = tuple(name for name, lines in found.items() if not lines)
+        undecided = () if reference else tuple(line for lines in found.values() for line in lines)
+        models.append(model.model_copy(update={"verified": verified, "undecided": undecided}))
+        if 2 * len(verified) > len(workers):
+            break
+    return max(models, key=lambda each: len(each.verified))
+
+
+class _Builder:
+    """Replace what is the reference node's own with placeholders."""
+
+    def __init__(self, worker: Worker, others: Sequence[Worker], common: Iterable[str]) -> None:
+        self._worker, self._others = worker, others
+        # A line that another worker has too is not about this node, even if it has its name: a list, or a certificate.
+        self._shared = {line for each in others for line in (*each.lines, *each.found.files, *each.found.directories)}
+        self._shared.update(common)
+
+    def model(self, control_plane: ControlPlane) -> WorkerModel:
+        worker, general = self._worker, self._general
+        files = {general(path): file for path, file in sorted(worker.files.items())}
+        marks = node_marks.shared([each.node for each in (worker, *self._others)])
+        return WorkerModel(
+            version=1,
+            reference=worker.node.name,
+            units=worker.found.units,
+            kubelet=self._kubelet(),
+            kube_proxy=self._proxy(),
+            control_plane=control_plane,
+            labels=marks.labels,
+            taints=marks.taints,
+            annotations={key: value for key, value in worker.node.metadata.annotations.items() if key == _CRI_SOCKET},
+            hosts=tuple(
+                line
+                for line in worker.found.host_entries
+                if all(line in each.found.host_entries for each in self._others)
+            ),
+            directories=tuple(map(general, worker.found.directories)),
+            packages=worker.found.packages,
+            programs={path: Program(sha256=digest) for path, digest in sorted(worker.found.programs.items())},
+            files={
+                path: File(mode=file.mode, secret=file.text is None, crlf="\r\n" in (file.text or ""))
+                for path, file in files.items()
+            },
+            texts={path: "\n".join(self._lines(file.text)) for path, file in files.items() if file.text is not None},
+        ).with_nodes(name for each in (worker, *self._others) for name in (each.node.name, *each.found.node_names))
+
+    def _lines(self, text: str) -> Iterator[str]:
+        routed = False
+        for line in text.split("\n"):
+            route = self._worker.route(line)
+            if not route:
+                yield self._general(line)
+            elif not routed:
+                routed = True
+                yield self._own(_replaced(line, dict(zip(PEER_FIELDS, route, strict=True))))
+
+    def _general(self, line: str) -> str:
+        return (
+            line
+            if line in self._shared or is_backend(line)
+            else self._own(line, named=bool(self._others or _NAMING.search(line)))
+        )
+
+    def _own(self, text: str, *, named: bool = True) -> str:
+        values = self._worker.values
+        # A Node may be named by its address.
+        name = values.node_name if named and values.node_name != values.node_ip else ""
+        text = _replaced(text, values._replace(node_name=name)._asdict())
+        return _OVERRIDE.sub(rf"\1{placeholder('node_name')}", text)
+
+    def _kubelet(self) -> Kubelet:
+        worker = self._worker
+        path = worker.kubeconfig("kubelet")
+        paths = {flag.replace("-", "_"): worker.setting(flag) for flag in ("config", "cert-dir", "root-dir")}
+        return Kubelet.model_validate(
+            {
+                "kubeconfig": self._general(path),
+                "server": self._own(worker.found.kubeconfigs[path].server, named=False),
+                "user": f"system:node:{placeholder('node_name')}",
+                "group": "system:nodes",
+                "serving": self._serving(),
+                "requests_serving": worker.setting("rotate-server-certificates", "serverTLSBootstrap", bare="true")
+                == "true",
+                "uses_hostname": not worker.setting("hostname-override"),
+                **{field: self._general(path.rstrip("/")) for field, path in paths.items() if path},
+            }
+        )
+
+    def _serving(self) -> Serving | None:
+        certificate, key = self._worker.serving
+        if not certificate:
+            return None
+        file = self._worker.found.files.get(certificate)
+        names = [self._own(name) for name in alternative_names((file and file.text) or "")]
+        # One certificate for all nodes has all their names: the new node must not be able to pose as them.
+        own = [name for name in names if "{{" in name or name in {"127.0.0.1", "::1", "localhost"}]
+        every = dict.fromkeys([*own, placeholder("node_name"), placeholder("node_ip")])
+        return Serving(certificate=self._general(certificate), key=self._general(key), names=tuple(every))
+
+    def _proxy(self) -> Client | None:
+        path = self._worker.kubeconfig("kube-proxy")
+        found = self._worker.found.kubeconfigs.get(path)
+        if found is None or path == self._worker.kubeconfig("kubelet"):
+            return None
+        user, groups = identity(found.certificate)
+        if "proxy" not in user or "system:masters" in groups:
+            # It has a token, or an administrator's certificate. Every cluster lets this user do what kube-proxy needs.
+            user, groups = "system:kube-proxy", []
+        return Client(
+            kubeconfig=self._general(path),
+            server=self._own(found.server, named=False),
+            user=self._own(user),
+            group="".join(groups[:1]),
+        )
+
+
+def _replaced(text: str, values: Mapping[str, str]) -> str:
+    """Return ``text`` with placeholders where it has one of ``values`` as a word."""
+    fields = {value: field for field, value in reversed(list(values.items())) if value}
+    words = "|".join(map(re.escape, sorted(fields, key=len, reverse=True)))
+    return re.sub(rf"(?<![A-Za-z0-9])(?<!scaler\.)({words})(?![A-Za-z0-9])", lambda m: placeholder(fields[m[1]]), text)
+
+
+# A node works without these, and a model that lacks them is still used. The plan names them.
+OPTIONAL = re.compile(r"/etc/modprobe\.d/|/etc/systemd/journald\.conf\.d/|.*/crictl$")
+
+
+def differences(model: WorkerModel, worker: Worker) -> Iterator[str]:
+    """Yield a line for each file in which ``worker`` differs. Lines for other hosts, and renewal, may differ."""
+    found = (*_files(model, worker), *_programs(model, worker), *_servers(model, worker), *_others(model, worker))
+    return (f"{worker.node.name}: {path}: {what}" for path, what in found)
+
+
+def _files(model: WorkerModel, worker: Worker) -> Iterator[tuple[str, str]]:
+    plain, renewed = (each.rendered(worker.values, {}) for each in (model, renewing(model)))
+    for name, file in model.files.items():
+        path = worker.values.fill(name)
+        found = worker.files.get(path)
+        if not file.compare or (found and file.secret):
+            continue
+        if found is None or found.text is None:
+            yield path, "has a secret, unlike the model's" if found else "is missing"
+            continue
+        lines, *allowed = (
+            [line for line in text.split("\n") if not (worker.route(line) or is_backend(line))]
+            for text in (found.text, plain[name], renewed[name])
+        )
+        if lines not in allowed:
+            has, wanted = next(pair for pair in zip_longest(lines, allowed[0]) if pair[0] != pair[1])
+            yield path, f"has {_quoted(has)} where the model has {_quoted(wanted)}"
+
+
+def _quoted(line: str | None) -> str:
+    return repr(readable(line)[:200]) if line else "nothing" if line is None else "an empty line"
+
+
+def _programs(model: WorkerModel, worker: Worker) -> Iterator[tuple[str, str]]:
+    for path, program in model.programs.items():
+        digest = worker.found.programs.get(path)
+        if program.compare and digest != program.sha256 and path not in worker.found.packages:
+            yield path, f"is another build (SHA-256 {digest})" if digest else "is missing"
+
+
+def _servers(model: WorkerModel, worker: Worker) -> Iterator[tuple[str, str]]:
+    for client in filter(None, (model.kubelet, model.kube_proxy)):
+        path = worker.values.fill(client.kubeconfig)
+        found = worker.found.kubeconfigs.get(path)
+        if found and found.server != worker.values.fill(client.server) and client.kubeconfig not in model.ignored:
+            yield path, f"names {found.server} where the model has {client.server}"
+
+
+def _others(model: WorkerModel, worker: Worker) -> Iterator[tuple[str, str]]:
+    known = {worker.values.fill(path) for path in (*model.files, *model.programs, *model.packages, *model.ignored)}
+    unknown = (path for path in (*worker.files, *worker.found.programs) if path not in known)
+    return ((path, "is not in the model") for path in unknown if not OPTIONAL.match(path))

@@ -1,0 +1,80 @@
+"""Turn a model into the files and units that the playbook installs on a new worker."""
+
+from __future__ import annotations
+
+import re
+from typing import TYPE_CHECKING, Any
+
+from scaler.install.reference import binaries
+from scaler.install.reference.renewal import renewing
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+    from pathlib import Path
+
+    from scaler.model.worker_model import NodeValues, WorkerModel
+
+PLAYBOOK = "worker_from_model.yml"
+_LOADERS = {"systemd-modules-load.service": "/etc/modules", "systemd-sysctl.service": "/etc/sysctl"}
+
+
+def cached(model: WorkerModel) -> dict[str, Any]:
+    """Return the playbook's variables that put the model's programs into the cache of a host."""
+    files = [{"dest": path, "binary": each.sha256, "sha256": each.sha256} for path, each in model.programs.items()]
+    return {"scaler_model": {"state": "cached", "store": binaries.directory(), "files": files}}
+
+
+def present(
+    model: WorkerModel, values: NodeValues, routes: Mapping[str, str], images: Mapping[str, str], private: Path
+) -> dict[str, Any]:
+    """Return the playbook's variables that install one worker; its texts are written to the directory ``private``."""
+    files = cached(model)["scaler_model"]["files"]
+    for number, (path, text) in enumerate(renewing(model).rendered(values, routes).items()):
+        source, file = private / f"file-{number}", model.files[path]
+        source.write_bytes(text.encode("latin-1"))
+        files.append({"dest": values.fill(path), "src": source, "mode": file.mode, "secret": file.secret})
+    for name, path in credentials(model).items():
+        files.append({"dest": values.fill(path), "src": private / name, "mode": "0600", "secret": True})
+    # The kubelet replaces this link when it renews its certificate, and refuses to replace a file.
+    files.append({"dest": values.fill(current_certificate(model)), "link": "kubelet-client-first.pem"})
+    archives = {f"/var/lib/scaler/images/{digest}.tar": digest for digest in images.values()}
+    files += [{"dest": path, "binary": each, "sha256": each, "mode": "0644"} for path, each in archives.items()]
+    loaders = [unit for unit, place in _LOADERS.items() if any(path.startswith(place) for path in model.files)]
+    return {
+        "scaler_model": {
+            "store": binaries.directory(),
+            "files": [{**file, "units": [*loaders, *model.units]} for file in files],
+            "units": [{"name": name, "enabled": name not in loaders} for name in (*loaders, *model.units)],
+            "directories": [values.fill(path) for path in model.directories],
+            "wipe": [values.fill(path) for path in _filled(model)],
+            "ctr": model.path_of("ctr"),
+            "images": list(archives),
+            "restart_journal": any(path.startswith("/etc/systemd/journald.conf") for path in model.files),
+        }
+    }
+
+
+def credentials(model: WorkerModel) -> dict[str, str]:
+    """Return the paths of a worker's credentials, by their names in its private directory."""
+    kubelet, serving = model.kubelet, model.kubelet.serving
+    return {
+        "kubelet.kubeconfig": kubelet.kubeconfig,
+        "kubelet.pem": f"{kubelet.cert_dir}/kubelet-client-first.pem",
+        **({"serving.crt": serving.certificate, "serving.key": serving.key} if serving else {}),
+        **({"kube-proxy.kubeconfig": model.kube_proxy.kubeconfig} if model.kube_proxy else {}),
+    }
+
+
+def current_certificate(model: WorkerModel) -> str:
+    """Return where the kubelet keeps its newest client certificate and key."""
+    return f"{model.kubelet.cert_dir}/kubelet-client-current.pem"
+
+
+def _filled(model: WorkerModel) -> list[str]:
+    """Return the directories that are emptied when the node leaves; never one like /data, which others may use too."""
+    kubelet = model.kubelet
+    own = [kubelet.root_dir, kubelet.cert_dir, *(path for path in model.directories if path.endswith("/logs"))]
+    return [
+        f"{kubelet.root_dir}/pods",
+        *filter(re.compile(r"/kubelet$|(kube|k8s)[^/]*/(ssl|pki|cert|logs)$").search, own),
+    ]

@@ -1,0 +1,102 @@
+"""Read the units, files and programs of the components that run on a host."""
+
+from __future__ import annotations
+
+import json
+import re
+from functools import cached_property
+from typing import TYPE_CHECKING
+
+from pydantic import Field
+
+from scaler.facts.components.read import of_unit
+from scaler.gateways.ssh import host_script
+from scaler.model import entry_lines
+from scaler.model.base import Value
+from scaler.model.worker_model import readable
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Sequence
+
+    from scaler.facts.components.model import Component
+    from scaler.gateways.ssh import Ssh
+    from scaler.model.inventory import Host
+
+
+class FoundFile(Value):
+    """A file on the host; a secret one has no text."""
+
+    mode: str = "0644"
+    text: str | None = Field(repr=False)
+
+
+class FoundKubeconfig(Value):
+    """The public parts of a kubeconfig."""
+
+    server: str
+    certificate: str = ""
+
+
+class Found(Value):
+    """The output of ``scripts/files.py``; ``commands`` are those of the running components."""
+
+    units: tuple[str, ...]
+    commands: dict[str, tuple[str, ...]]
+    files: dict[str, FoundFile]
+    kubeconfigs: dict[str, FoundKubeconfig]
+    programs: dict[str, str] = Field(default={})
+    packages: dict[str, str] = Field(default={})
+    directories: tuple[str, ...] = ()
+    hosts: str = ""
+
+    @cached_property
+    def _components(self) -> dict[str, Component]:
+        configs = {path: readable(file.text or "") for path, file in self.files.items()}
+        return {
+            name: of_unit(name, (), environment={}, configs=configs, argv=argv)
+            for name, argv in self.commands.items()
+            if name.startswith(("kube", "etcd"))
+        }
+
+    def setting(self, component: str, flag: str, field: str = "", *, bare: str = "") -> str:
+        """Return a setting of a running component; empty if it is not set, ``bare`` if it has no value."""
+        found = self._components[component].value(flag, field) if component in self._components else None
+        return found.value or bare if found else ""
+
+    def text(self, path: str) -> str:
+        """Return the text of a file; empty if there is none."""
+        return self.files[path].text or "" if path in self.files else ""
+
+    @property
+    def node_names(self) -> set[str]:
+        """The names that /etc/hosts marks as those of nodes; they may have left since."""
+        return entry_lines.marked_nodes(self.hosts)
+
+    @property
+    def host_entries(self) -> tuple[str, ...]:
+        """The entries of /etc/hosts that are not about the host's own loopback."""
+        lines = (" ".join(line.partition("#")[0].split()) for line in self.hosts.split("\n"))
+        return tuple(line for line in lines if line and not re.search(r"\b(localhost|ip6-)|^127\.0\.1\.1 ", line))
+
+
+def find(
+    ssh: Ssh,
+    host: Host,
+    components: Sequence[str],
+    *,
+    pod_network: str = "",
+    paths: Iterable[str] = (),
+    secrets: bool = False,
+) -> Found:
+    """Read ``components`` and ``paths`` on ``host``; with a ``pod_network`` also what sets that up."""
+    wanted = {"components": components, "pod_network": pod_network, "paths": list(paths), "secrets": secrets}
+    return host_script.output_of(
+        ssh,
+        host,
+        ["-", json.dumps(wanted)],
+        Found,
+        failed="its files could not be read",
+        nonsense="unexpected output about its files",
+        stdin=host_script.script("files"),
+        timeout=120,
+    )

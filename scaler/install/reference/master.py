@@ -1,0 +1,139 @@
+"""Read a running master or etcd member whose files serve for new ones. Nothing of it is stored."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, NamedTuple
+
+from scaler.errors import PreflightError
+from scaler.install.reference.found import find
+from scaler.model.setting_lines import with_word
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping, Sequence
+
+    from scaler.gateways.ssh import Ssh
+    from scaler.install.reference.found import Found
+    from scaler.model.inventory import Host
+
+ETCD, APISERVER = "etcd", "kube-apiserver"
+CONTROL_PLANE = (APISERVER, "kube-controller-manager", "kube-scheduler")
+_PAIRS = (
+    ("tls-cert-file", "tls-private-key-file"),
+    ("etcd-certfile", "etcd-keyfile"),
+    ("kubelet-client-certificate", "kubelet-client-key"),
+    ("proxy-client-cert-file", "proxy-client-key-file"),
+    ("cert-file", "key-file"),
+    ("peer-cert-file", "peer-key-file"),
+)
+
+
+class Leaf(NamedTuple):
+    """The paths of a certificate and its key."""
+
+    certificate: str
+    key: str
+
+
+@dataclass
+class Part:
+    """etcd, or the three components of the control plane, as they are set up on ``host``."""
+
+    host: Host
+    found: Found
+    # Files that must have the same content on all hosts.
+    shared: frozenset[str] = frozenset()
+
+    @property
+    def is_etcd(self) -> bool:
+        """Whether this is etcd."""
+        return ETCD in self.found.commands
+
+    def setting(self, flag: str, component: str = "") -> str:
+        """Return a setting of ``component``, by default of etcd or the API server."""
+        field = flag
+        if flag.endswith("-file"):
+            side = "peer" if flag.startswith("peer-") else "client"
+            field = f"{side}-transport-security.{flag.removeprefix('peer-')}"
+        return self.found.setting(
+            component or next(iter(self.found.commands)), flag, field, bare="true" * ("cluster" in flag)
+        )
+
+    @property
+    def leaves(self) -> set[Leaf]:
+        """The certificates that a new host gets its own of."""
+        pairs = (
+            Leaf(*(self.setting(flag, name) for flag in flags)) for name in self.found.commands for flags in _PAIRS
+        )
+        return {leaf for leaf in pairs if self.found.text(leaf.certificate)}
+
+    @property
+    def certificates(self) -> dict[str, str]:
+        """The PEM of these and of those in kubeconfigs, by path."""
+        own = {path: each for path, each in self.found.kubeconfigs.items() if path not in self.shared}
+        embedded = {path: each.certificate for path, each in own.items() if each.certificate}
+        return {leaf.certificate: self.found.text(leaf.certificate) for leaf in sorted(self.leaves)} | embedded
+
+    @property
+    def tls(self) -> dict[str, str]:
+        """The files with which it connects to members of etcd."""
+        flags = ("peer-trusted-ca-file", *_PAIRS[-1]) if self.is_etcd else ("etcd-cafile", *_PAIRS[1])
+        return dict(zip(("ca_file", "certificate", "key"), map(self.setting, flags), strict=True))
+
+    @property
+    def data(self) -> list[str]:
+        """The directories that only etcd writes to."""
+        top = self.setting("data-dir").rstrip("/")
+        own = [top if "etcd" in top.rpartition("/")[2] else f"{top}/member", self.setting("wal-dir")]
+        return [path for path in own if self.is_etcd and path.startswith("/")]
+
+    @property
+    def data_directories(self) -> list[str]:
+        """The directories in which etcd keeps its data; it expects mode 0700."""
+        return [
+            path for flag in ("data-dir", "wal-dir") if self.is_etcd and (path := self.setting(flag)).startswith("/")
+        ]
+
+    def renamed(self, text: str, host: Host) -> str:
+        """Return ``text`` with the address and the name of ``host`` for those of the reference."""
+        return with_word(with_word(text, self.host.address, host.address), self.host.name, host.name)
+
+    def member_name(self, host: Host) -> str:
+        """Return the name for the member on ``host``: after the pattern of the reference's, or the host's own."""
+        name = self.renamed(self.setting("name"), host)
+        return host.name if name == self.setting("name") else name
+
+
+def read(ssh: Ssh, host: Host, components: Sequence[str], files: Mapping[str, frozenset[str]] | None = None) -> Part:
+    """Read ``components`` on ``host``, with their secrets; raises PreflightError if scaler cannot reproduce them.
+
+    ``files`` are those that each component is known to use.
+    """
+    shared = frozenset(path for name in components for path in (files or {}).get(name, ()))
+    part = Part(host, find(ssh, host, components, paths=sorted(shared), secrets=True), shared)
+    for why in _obstacles(part, components):
+        raise PreflightError(f"{host.name}: {why}", hint="scaler cannot build a host like it; nothing was changed")
+    return part
+
+
+def _obstacles(part: Part, components: Sequence[str]) -> Iterator[str]:
+    found = part.found
+    yield from (f"no {name} runs as {name}.service" for name in components if f"{name}.service" not in found.units)
+    yield from (
+        f"{path} has another user than root"
+        for path in found.files
+        if re.search(r"(?m)^User=(?!root\b)\w", found.text(path))
+    )
+    if not all(part.tls.values()):
+        yield "etcd is used without TLS"
+    if not part.is_etcd:
+        yield from ["its API server does not listen on port 6443"] * (part.setting("secure-port") not in {"", "6443"})
+        return
+    for flag, port in (("initial-advertise-peer-urls", 2380), ("advertise-client-urls", 2379)):
+        if part.setting(flag).split(",")[0] != (url := f"https://{part.host.address}:{port}"):
+            yield f"etcd has --{flag}={part.setting(flag)}, not {url}"
+    if part.setting("force-new-cluster") == "true":
+        yield "etcd runs with --force-new-cluster"
+    if not part.setting("data-dir").startswith("/"):
+        yield "etcd has no absolute --data-dir"

@@ -1,0 +1,113 @@
+"""Turn a reference master or etcd member into the files and units that the playbook installs on a new host."""
+
+from __future__ import annotations
+
+import hashlib
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any
+
+from scaler.install.reference import binaries
+from scaler.model import setting_lines
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+    from pathlib import Path
+
+    from scaler.install.reference.master import Part
+    from scaler.model.inventory import Host
+
+PLAYBOOK = "master_from_reference.yml"
+_DROP_IN = "/etc/systemd/system/etcd.service.d/scaler-member.conf"
+
+
+@dataclass(frozen=True)
+class Inherited:
+    """What new hosts need from all running ones.
+
+    ``names`` are for serving certificates, by their flag. ``files`` are those that each component names. ``quota`` is
+    that of etcd in bytes, or 0 for its default.
+    """
+
+    names: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    files: Mapping[str, frozenset[str]] = field(default_factory=dict)
+    quota: int = 0
+
+
+@dataclass
+class Reference:
+    """The parts that new hosts get, and the ``credentials`` of each new host by path."""
+
+    parts: Sequence[Part]
+    credentials: dict[str, dict[str, bytes]] = field(repr=False)
+    quota: int = 0
+
+    def part(self, *, etcd: bool) -> Part:
+        """Return etcd, or the control plane."""
+        return next(each for each in self.parts if each.is_etcd is etcd)
+
+    def variables(
+        self, host: Host, private: Path, *, initial_cluster: str, etcd_servers: Sequence[str], start_seconds: int
+    ) -> dict[str, Any]:
+        """Return the playbook's variables for ``host``; its texts are written to the directory ``private``."""
+        own, files = self.credentials[host.name], dict[str, dict[str, Any]]()
+        for part in self.parts:
+            texts = (
+                of_member(part, host, initial_cluster, self.quota)
+                if part.is_etcd
+                else of_master(part, host, etcd_servers)
+            )
+            for path, text in texts.items():
+                source = private / hashlib.sha256(path.encode()).hexdigest()
+                source.write_bytes(own.get(path) or text.encode("latin-1"))
+                mode = part.found.files[path].mode if path in part.found.files else "0644"
+                secret = "PRIVATE KEY" in text or path in part.found.kubeconfigs
+                # A resumed run restarts nothing for new certificates, and never a member that has started.
+                keep = path in own or (part.is_etcd and not initial_cluster)
+                files[path] = {"src": source, "mode": "0600" if secret else mode, "secret": True, "keep": keep}
+                files[path]["units"] = part.found.units[:1]
+            files |= {path: {"binary": digest, "sha256": digest} for path, digest in part.found.programs.items()}
+        return {
+            "store": binaries.directory(),
+            "files": [{"dest": path, **file} for path, file in files.items()],
+            "units": [
+                {"name": name, "start_seconds": start_seconds * part.is_etcd}
+                for part in self.parts
+                for name in part.found.units
+            ],
+            "directories": [path for part in self.parts for path in part.found.directories],
+            "private_directories": [path for part in self.parts for path in part.data_directories],
+            "wipe": [path for part in self.parts for path in part.data],
+        }
+
+
+def of_master(part: Part, host: Host, etcd_servers: Sequence[str]) -> dict[str, str]:
+    """Return the files of the control plane on ``host``."""
+    texts = at(part, host)
+    return texts | setting_lines.changed(texts, "etcd-servers", ",".join(etcd_servers))
+
+
+def of_member(part: Part, host: Host, initial_cluster: str, quota: int = 0) -> dict[str, str]:
+    """Return the files of the member on ``host``. It can only join: started too early, it founds no cluster."""
+    texts, name, config = at(part, host), part.member_name(host), part.setting("config-file")
+    wanted = {
+        "name": name,
+        "initial-cluster": initial_cluster or f"{name}=https://{host.address}:2380",
+        "initial-cluster-state": "existing",
+    }
+    if quota and part.setting("quota-backend-bytes") != str(quota):
+        wanted["quota-backend-bytes"] = str(quota)
+    for flag, value in wanted.items():
+        variable = f"ETCD_{flag.upper().replace('-', '_')}"
+        if changed := setting_lines.changed({config: texts[config]} if config else texts, flag, value, variable):
+            texts |= changed
+        elif config:
+            texts[config] += f"\n{flag}: {value}\n" if flag == "quota-backend-bytes" else f"\n{flag}: '{value}'\n"
+        else:
+            texts[_DROP_IN] = texts.get(_DROP_IN, "[Service]\n") + f"Environment={variable}={value}\n"
+    return texts
+
+
+def at(part: Part, host: Host) -> dict[str, str]:
+    """Return the files of ``part`` with the address of ``host``."""
+    old = part.host.address
+    return {path: setting_lines.with_address(part.found.text(path), old, host.address) for path in part.found.files}

@@ -1,0 +1,103 @@
+"""Find the CAs of a reference master with their keys, and issue a new host's certificates with them."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING, NamedTuple
+
+from scaler.errors import InputError
+from scaler.gateways.kube import kubeconfig
+from scaler.pki import alike
+from scaler.pki.certificates import Pair, check_ca
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Mapping, Sequence
+    from datetime import datetime
+    from pathlib import Path
+
+    from scaler.install.reference.master import Part
+    from scaler.model.inventory import Host
+
+# The flags that name CAs, and the name of each in pki_dir. A CA with several uses has the first name.
+_CAS = {
+    "client-ca-file": "ca",
+    "etcd-cafile": "etcd-ca",
+    "trusted-ca-file": "etcd-ca",
+    "peer-trusted-ca-file": "etcd-peer-ca",
+    "requestheader-client-ca-file": "front-proxy-ca",
+}
+_SERVICE_ACCOUNTS = ("service-account-key-file", "service-account-signing-key-file")
+
+
+class Ca(NamedTuple):
+    """A CA: its name in pki_dir, where a host has its certificate, and that in PEM."""
+
+    name: str
+    host: Host
+    path: str
+    certificate: str
+
+
+def issuers(parts: Sequence[Part]) -> dict[str, Ca]:
+    """Return the CA of each certificate, by its path. One of an unknown CA, like a webhook's client, has none."""
+    named = [(name, part, part.setting(flag)) for flag, name in _CAS.items() for part in parts]
+    found: dict[str, Ca] = {}
+    for path, certificate in (each for part in parts for each in part.certificates.items()):
+        for name, part, file in named:
+            if ca := alike.issued_by(certificate, part.found.text(file)):
+                found.setdefault(path, Ca(name, part.host, file, ca))
+    return found
+
+
+def with_keys(parts: Sequence[Part], pki_dir: Path, keys: Iterable[str], now: datetime) -> dict[str, Pair]:
+    """Return the CA of each certificate with its key: one of ``keys``, or one that the reference uses itself.
+
+    Raises InputError with all files that the operator has to provide.
+    """
+    texts, cas = [*keys, *(part.found.text(path) for part in parts for path in part.found.files)], issuers(parts)
+    pairs = {
+        path: Pair(ca.certificate.encode(), alike.key_of(ca.certificate, texts).encode()) for path, ca in cas.items()
+    }
+    missing = {
+        f"{pki_dir / ca.name}.key is missing: the key of the CA {ca.path} on {ca.host.name}"
+        for path, ca in cas.items()
+        if not pairs[path].key
+    }
+    if missing:
+        raise InputError(
+            "\n".join(sorted(missing)),
+            hint="fetch what is on the hosts: scaler adopt --refresh --with-keys; copy others from the machine that "
+            "created the cluster, with mode 0600; nothing was changed",
+        )
+    for path, ca in cas.items():
+        check_ca(f"{ca.path} on {ca.host.name}", pairs[path], now)
+    return pairs
+
+
+def issue(
+    parts: Sequence[Part],
+    cas: Mapping[str, Pair],
+    host: Host,
+    ca_data: str,
+    now: datetime,
+    *,
+    names: Mapping[str, Sequence[str]] | None = None,
+) -> dict[str, bytes]:
+    """Return the certificates, keys and kubeconfigs of ``host``, by path; with more ``names``, by their flag."""
+    more = [(part.setting(flag[2:]), name) for part in parts for flag, each in (names or {}).items() for name in each]
+    # A key that also signs the tokens of service accounts must be the same on all masters.
+    shared = {part.setting(flag) for part in parts for flag in _SERVICE_ACCOUNTS}
+    files: dict[str, bytes] = {}
+    for part in parts:
+        renamed, text = partial(part.renamed, host=host), part.found.text
+        for leaf in (each for each in sorted(part.leaves) if each.certificate in cas):
+            key = files.get(leaf.key, b"").decode() if shared.isdisjoint(leaf) else text(leaf.key)
+            added = [name for path, name in more if path == leaf.certificate]
+            pair = alike.issue(text(leaf.certificate), cas[leaf.certificate], renamed, now, key, more=added)
+            both = leaf.certificate == leaf.key
+            files |= {leaf.key: b"".join(pair)} if both else dict(zip(leaf, pair, strict=True))
+        for path, config in part.found.kubeconfigs.items():
+            if path in cas:
+                user = kubeconfig.embedded(*alike.issue(config.certificate, cas[path], renamed, now))
+                files[path] = kubeconfig.written(renamed(config.server), ca_data, user)
+    return files

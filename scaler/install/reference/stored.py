@@ -1,0 +1,125 @@
+"""Write and read a worker model in the inventory: ``index.yml``, its text files, and the files with secrets."""
+
+from __future__ import annotations
+
+import codecs
+from contextlib import suppress
+from itertools import count
+from typing import TYPE_CHECKING
+
+import yaml
+from pydantic import ValidationError
+
+from scaler.errors import InputError, PreflightError
+from scaler.facts.scripts.files import LARGEST
+from scaler.gateways.local import safe_yaml, text
+from scaler.gateways.local.files import new_directory, write_atomically
+from scaler.install.reference.found import find
+from scaler.model.base import input_error
+from scaler.model.worker_model import PEER_FIELDS, PLACEHOLDER, NodeValues, WorkerModel
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+    from pathlib import Path
+
+    from scaler.gateways.ssh import Ssh
+    from scaler.model.inventory import Cluster
+    from scaler.model.worker_model import File
+
+
+PLACE = "layout/worker"
+INDEX = "index.yml"
+_HEADER = """\
+# What a new worker gets. The texts of its files are in files/. You may correct both.
+# The page "Worker model" of scaler's documentation explains the fields.
+"""
+
+
+def write(directory: Path, model: WorkerModel) -> None:
+    """Write ``model`` into a new directory."""
+    for path, content in model.texts.items():
+        write_atomically(place_of(directory, path), content.encode("latin-1"))
+    index = yaml.safe_dump(model.model_dump(mode="json", exclude_defaults=True), sort_keys=False, width=1000)
+    write_atomically(directory / INDEX, f"{_HEADER}{index}".encode())
+
+
+def replace(directory: Path, model: WorkerModel) -> str:
+    """Write ``model`` in place of the one in ``directory``, which is kept beside it; return a message about it."""
+    names = (directory.with_name(f"{directory.name}.{number}") for number in count(1))
+    old = next(each for each in names if not each.exists())
+    # The reference node may still name nodes that have left. A model that cannot be read is replaced all the same.
+    with suppress(InputError):
+        model = model.with_nodes(read(directory).nodes)
+    with new_directory(directory) as partial:
+        write(partial, model)
+        for path, file in model.files.items():
+            if file.secret and (provided := place_of(directory, path)).is_file():
+                write_atomically(place_of(partial, path), provided.read_bytes(), mode=0o600)
+        kept = f"; the former one is in {directory.rename(old)}" if directory.exists() else ""
+    return f"wrote the model of {model.reference} to {directory}{kept}"
+
+
+def place_of(directory: Path, path: str) -> Path:
+    """Return where the model in ``directory`` has the file ``path`` of a host."""
+    return directory / "files" / path.removeprefix("/")
+
+
+def read(directory: Path) -> WorkerModel:
+    """Return the model in ``directory``, without the secret files that are not provided yet; raises InputError."""
+    index = directory / INDEX
+    try:
+        model = WorkerModel.model_validate(safe_yaml.read(index))
+        texts = {
+            path: _text(place_of(directory, path), file)
+            for path, file in model.files.items()
+            if not file.secret or place_of(directory, path).exists()
+        }
+    except OSError as e:
+        hint = "restore it, or write the model again: scaler adopt --refresh --reference NODE"
+        raise InputError(f"{e.filename}: {e.strerror}", hint=hint) from e
+    except ValidationError as e:
+        raise input_error(str(index), e) from e
+    _must_know_placeholders(index, model.model_dump_json())
+    files = {path: file for path, file in model.files.items() if path in texts or path not in model.ignored}
+    return model.model_copy(update={"texts": texts, "files": files})
+
+
+def _text(path: Path, file: File) -> str:
+    """Return a file without what an editor or git on Windows has added."""
+    data = text.read_bytes(path)
+    if data.startswith((codecs.BOM_UTF8, codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+        data = text.read(path).encode()
+    content = (data if file.crlf or b"\0" in data else data.replace(b"\r\n", b"\n")).decode("latin-1")
+    _must_know_placeholders(path, content)
+    return content
+
+
+def _must_know_placeholders(path: Path, content: str) -> None:
+    known = (*NodeValues._fields, *PEER_FIELDS)
+    for found in PLACEHOLDER.finditer(content):
+        if found[1] not in known:
+            raise InputError(f"{path}: unknown placeholder {found[0]}", hint=f"there are: {', '.join(known)}")
+
+
+def provide(ssh: Ssh, cluster: Cluster) -> Iterator[str]:
+    """Copy those that the model lacks, and yield a message for each; raises PreflightError if one cannot be read."""
+    directory = cluster.settings.worker_model
+    if directory is None:
+        return
+    model = read(directory)
+    missing = [path for path in model.files if path not in model.texts]
+    if not missing:
+        return
+    hint = f"put the file below {directory / 'files'} yourself, or list it under 'ignored' in {directory / INDEX}"
+    workers = {host.name: host for host in cluster.workers}
+    host = next((workers[name] for name in (model.reference, *model.verified, *workers) if name in workers), None)
+    if host is None:
+        raise PreflightError(f"there is no worker to copy {', '.join(missing)} from", hint=hint)
+    paths = {path: NodeValues(host.name, host.address).fill(path) for path in missing}
+    found = find(ssh, host, (), paths=paths.values(), secrets=True)
+    for path in paths.values():
+        if path not in found.files or len(found.text(path)) >= LARGEST:
+            raise PreflightError(f"{host.name}: {path} is missing, or larger than 1 MiB", hint=hint)
+    for name, path in paths.items():
+        write_atomically(place_of(directory, name), found.text(path).encode("latin-1"), mode=0o600)
+        yield f"copied {path} from {host.name} into the worker model; keep it out of version control"

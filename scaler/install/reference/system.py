@@ -1,0 +1,102 @@
+"""Compare new hosts with their reference in what scaler does not copy: the host name, and the system's other files."""
+
+from __future__ import annotations
+
+import re
+from pathlib import PurePosixPath
+from typing import TYPE_CHECKING
+
+from scaler.errors import ScalerError
+from scaler.gateways.ssh import host_script, on_each
+from scaler.install.reference import bundle
+from scaler.install.reference.build import OPTIONAL
+from scaler.model.base import Value
+from scaler.model.worker_model import NodeValues
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterator, Sequence
+
+    from scaler.gateways.ssh import Ssh
+    from scaler.model.inventory import Host
+    from scaler.model.worker_model import WorkerModel
+
+_PLACES = ("/etc", "/usr/local/bin", "/usr/local/sbin", "/root/.bashrc", "/root/.kube/config")
+# Every host has its own: identity, accounts, disks, network, and what programs and DaemonSets generate.
+_OF_EACH_HOST = re.compile(
+    r"/etc/(hostname|hosts|hostid|machine-(id|info)|fstab|crypttab|mtab|adjtime|resolv\.conf|ld\.so\.cache|\.[^/]*"
+    r"|(passwd|group|g?shadow|sub[ug]id)-?|ssh/ssh_host_.*|iscsi/initiatorname.*|udev/hwdb\.bin)$"
+    r"|/etc/(network|netplan|NetworkManager/system-connections|sysconfig/network-scripts|systemd/network|lvm|nvme"
+    r"|alternatives|ssl/certs|pki/ca-trust/extracted|cni|calico|kubeasz)/"
+)
+_SHOWN = 20
+
+
+class System(Value):
+    """The output of ``scripts/identity.py``."""
+
+    hostname: str
+    files: dict[str, str]
+
+
+def covered(model: WorkerModel, reference: Host) -> list[str]:
+    """Return the paths on ``reference`` that a new node gets from ``model``, has its own of, or is not to get."""
+    paths = (*model.files, *model.programs, *model.ignored, *bundle.credentials(model).values())
+    return [*map(NodeValues(reference.name, reference.address).fill, paths), *model.units]
+
+
+def warnings(
+    ssh: Ssh, reference: Host, hosts: Sequence[Host], known: Collection[str], *, update: str = ""
+) -> Iterator[str]:
+    """Yield how ``hosts`` will differ from ``reference``, apart from the ``known`` files, directories and units.
+
+    ``update`` is the command that writes their model again.
+    """
+    programs = (PurePosixPath(path).parent for path in known if path.endswith(("/kubelet", "/etcd")))
+    own = [str(path) for path in programs if path.name == "bin" and str(path) not in {"/bin", "/usr/bin"}]
+    results = on_each([reference, *hosts], lambda host: _read(ssh, host, [*_PLACES, *own]))
+    systems = {name: found for name, found in results.items() if isinstance(found, System)}
+    for error in results.values():
+        if isinstance(error, ScalerError):
+            yield f"files that scaler does not copy are not compared: {error.message}"
+    if (wanted := systems.pop(reference.name, None)) is None:
+        return
+    others = _others(wanted, known)
+    alike = dict[tuple[str, ...], list[str]]()
+    for name, found in systems.items():
+        if _is_called(wanted, reference.name) and not _is_called(found, name):
+            yield f"{name} keeps its host name {found.hostname}; to change it: hostnamectl set-hostname {name}"
+        if paths := tuple(path for path in others if found.files.get(path) != wanted.files[path]):
+            alike.setdefault(paths, []).append(name)
+    for paths, names in alike.items():
+        more = f" and {len(paths) - _SHOWN} more" if len(paths) > _SHOWN else ""
+        advice = f"; to update the worker model: {update}" if update and any(map(OPTIONAL.match, paths)) else ""
+        yield (
+            f"scaler does not copy these files of {reference.name}, which are missing or differ on {', '.join(names)}: "
+            f"{', '.join(paths[:_SHOWN])}{more}{advice}"
+        )
+
+
+def _read(ssh: Ssh, host: Host, places: Sequence[str]) -> System:
+    return host_script.output_of(
+        ssh,
+        host,
+        ["-", *places],
+        System,
+        failed="its files could not be read",
+        nonsense="unexpected output about its files",
+        stdin=host_script.script("identity"),
+    )
+
+
+def _others(system: System, known: Collection[str]) -> list[str]:
+    """Return the paths that are not known themselves, by their directory, or as the link that enables a unit."""
+    names = set(known)
+    return [
+        str(path)
+        for path in map(PurePosixPath, system.files)
+        if names.isdisjoint([str(path), path.name, *map(str, path.parents)]) and not _OF_EACH_HOST.match(str(path))
+    ]
+
+
+def _is_called(system: System, name: str) -> bool:
+    return system.hostname.lower().partition(".")[0] == name.partition(".")[0]

@@ -1,0 +1,94 @@
+"""Read a running worker: its units, files and programs, and which of the files are credentials."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass
+from functools import cached_property
+from typing import TYPE_CHECKING
+
+from scaler.errors import PreflightError
+from scaler.install.reference.found import Found, FoundFile, find
+from scaler.model import entry_lines
+from scaler.model.worker_model import NodeValues
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from scaler.gateways.ssh import Ssh
+    from scaler.model.inventory import Host
+    from scaler.model.state import Node
+
+_COMPONENTS = ("flanneld", "containerd", "crio", "dockerd", "cri-dockerd", "kubelet", "kube-proxy")
+
+
+@dataclass
+class Worker:
+    """A running worker of a cluster whose pods are in ``pod_network``."""
+
+    node: Node
+    found: Found
+    pod_network: str
+
+    def setting(self, flag: str, field: str = "", *, bare: str = "") -> str:
+        """Return a setting of the running kubelet."""
+        return self.found.setting("kubelet", flag, field, bare=bare)
+
+    def kubeconfig(self, component: str) -> str:
+        """Return the path of a component's kubeconfig."""
+        return self.found.setting(component, "kubeconfig", "clientConnection.kubeconfig")
+
+    @property
+    def serving(self) -> tuple[str, str]:
+        """The paths of the kubelet's serving certificate and key, if it has configured ones."""
+        return self.setting("tls-cert-file", "tlsCertFile"), self.setting("tls-private-key-file", "tlsPrivateKeyFile")
+
+    @cached_property
+    def files(self) -> dict[str, FoundFile]:
+        """Its files, without the credentials that a new node gets its own of."""
+        own = {*map(self.kubeconfig, self.found.commands), self.setting("bootstrap-kubeconfig"), *self.serving}
+        return {path: file for path, file in self.found.files.items() if path not in own}
+
+    @cached_property
+    def lines(self) -> list[str]:
+        """The lines of all its files."""
+        return [line for file in self.files.values() for line in (file.text or "").split("\n")]
+
+    @cached_property
+    def values(self) -> NodeValues:
+        """Its own name and addresses. A pod CIDR that was chosen by hand is only in its files."""
+        node = self.node
+        second = [each.address for each in node.status.addresses if each.type == "InternalIP" and ":" in each.address]
+        written = (cidr for line in self.lines if not self.route(line) for cidr in re.findall(entry_lines.CIDR, line))
+        cidr = node.spec.pod_cidr or next(
+            (each for each in written if entry_lines.is_pod_cidr(each, self.pod_network)), ""
+        )
+        return NodeValues(node.name, node.internal_ip, next(iter(second), ""), cidr)
+
+    @property
+    def routes(self) -> dict[str, str]:
+        """The pod CIDRs that it knows, by the address of their node."""
+        own = {self.values.node_ip: self.values.pod_cidr} if self.values.pod_cidr else {}
+        return dict(filter(None, map(self.route, self.lines))) | own
+
+    def route(self, line: str) -> tuple[str, str] | None:
+        """Return address and pod CIDR of a node, if ``line`` sets the route to its pods."""
+        return entry_lines.route(line, self.pod_network)
+
+
+def read(
+    ssh: Ssh,
+    host: Host,
+    node: Node,
+    pod_network: str,
+    *,
+    daemonset: bool,
+    paths: Iterable[str] = (),
+    secrets: bool = False,
+) -> Worker:
+    """Read ``host``, and ``paths`` there; if a ``daemonset`` sets up the pod network, its files are left out."""
+    found = find(ssh, host, _COMPONENTS, pod_network="" if daemonset else pod_network, paths=paths, secrets=secrets)
+    worker = Worker(node, found, pod_network)
+    if worker.kubeconfig("kubelet") not in found.kubeconfigs:
+        raise PreflightError(f"{host.name}: no systemd service runs a kubelet with a kubeconfig there")
+    return worker

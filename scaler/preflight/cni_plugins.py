@@ -1,0 +1,49 @@
+"""Check that the host has the CNI plugins that the cluster's network calls, unless scaler installs them."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.drivers import cni
+from scaler.model import systems
+from scaler.preflight import Check, Subject, Violation
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from scaler.model.inventory import Cluster, Host
+
+DEFAULT = "/opt/cni/bin"
+
+
+def files(cluster: Cluster) -> list[str]:
+    """Return the paths where plugins may be: in the inventory's directory, and where packages install them."""
+    directories = {directory_of(cluster, host) for host in cluster.hosts().values()} | {DEFAULT}
+    directories |= {system.cni_dir for system in systems.systems().values()}
+    return [f"{each}/{plugin}" for each in sorted(directories) for plugin in cni.PLUGINS]
+
+
+def directory_of(cluster: Cluster, host: Host) -> str:
+    """Return the directory of the plugins on ``host``."""
+    return str(cluster.variables_of(host).get("cni_bin_dir", DEFAULT))
+
+
+def _check(subject: Subject) -> Iterator[Violation]:
+    settings, there = subject.cluster.settings, subject.facts.files
+    plugins = cni.of(settings.cni).plugins
+    directory, system = (
+        directory_of(subject.cluster, subject.host),
+        systems.of(subject.facts.os_id, subject.facts.os_version),
+    )
+    missing = [plugin for plugin in plugins if f"{directory}/{plugin}" not in there]
+    if not missing or settings.cni_plugins_version or subject.model:
+        return
+    if all(f"{system.cni_dir}/{plugin}" in there for plugin in plugins):
+        remedy = f"set cni_bin_dir: {system.cni_dir}, where they are"
+    else:
+        install = system.install_command("cni_plugins")
+        remedy = f"set cni_plugins_version, or {install} and set cni_bin_dir: {system.cni_dir}"
+    yield Violation(f"{directory} has no CNI plugin {', '.join(missing)}: pods could not start", remedy)
+
+
+CHECK = Check("cni_plugins", _check, of_nodes=True)

@@ -1,0 +1,146 @@
+"""Check that the file systems for binaries and pods are writable, have enough free space, and may run programs."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from itertools import chain, islice
+from pathlib import PurePosixPath
+from typing import TYPE_CHECKING
+
+from scaler.preflight import Check, Subject, Violation, cni_plugins
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from scaler.model.facts import Space
+    from scaler.model.inventory import Cluster, Host
+    from scaler.model.worker_model import WorkerModel
+
+MIB = 1 << 20
+# Binaries need their size twice, since new ones are staged beside the old ones. Below the kubelet's own eviction
+# threshold, a node is useless.
+NEEDED = {
+    "/usr/local/bin": 600 * MIB,
+    "/etc": 16 * MIB,
+    "/var/lib/kubelet": 1024 * MIB,
+    "/var/lib/containerd": 1024 * MIB,
+    "/var/lib/etcd": 1024 * MIB,
+}
+_INODES = 10_000
+# The kubelet's defaults for evictionHard.
+_EVICTION = {
+    "nodefs.available": "10%",
+    "imagefs.available": "15%",
+    "nodefs.inodesFree": "5%",
+    "imagefs.inodesFree": "5%",
+}
+_DATA = "/var/lib/etcd"
+
+
+def paths(cluster: Cluster, host: Host, model: WorkerModel | None) -> list[str]:
+    """Return the directories to measure."""
+    measured = [cluster.settings.bin_dir, "/etc", *_of_nodes(model), _DATA]
+    return list(dict.fromkeys([*measured, *_with_programs(cluster, host, model)]))
+
+
+def _with_programs(cluster: Cluster, host: Host, model: WorkerModel | None) -> list[str]:
+    """Return the other directories from which a node runs programs; only noexec is checked there."""
+    programs = model.programs if model else ()
+    directories = [cni_plugins.directory_of(cluster, host), *(str(PurePosixPath(path).parent) for path in programs)]
+    if model and model.path_of("dockerd"):
+        root = re.search(r'"data-root"\s*:\s*"(/[^"]+)', model.texts.get("/etc/docker/daemon.json", ""))
+        directories.append(root[1] if root else "/var/lib/docker")
+    return [each for each in directories if each != cluster.settings.bin_dir]
+
+
+def _of_nodes(model: WorkerModel | None) -> dict[str, str]:
+    """Return the directories of kubelet and containerd, with the kubelet's names for their file systems."""
+    config = model.texts.get("/etc/containerd/config.toml", "") if model else ""
+    root = re.search(r"(?m)^root *= *[\"'](/[^\"']+)", config)
+    return {
+        model.kubelet.root_dir if model else "/var/lib/kubelet": "nodefs",
+        root[1] if root else "/var/lib/containerd": "imagefs",
+    }
+
+
+def _check(subject: Subject) -> Iterator[Violation]:
+    of_nodes = _of_nodes(subject.model)
+    idle = {_DATA} if not subject.has_member else set(of_nodes) if subject.becomes == "etcd" else set()
+    with_programs = _with_programs(subject.cluster, subject.host, subject.model)
+    yield from _noexec(subject, of_nodes, with_programs)
+    for space in subject.facts.spaces:
+        if space.path not in {*idle, *with_programs}:
+            name = of_nodes.get(space.path, "")
+            yield from islice(
+                chain(_room(space, name), _access(subject, space, name), _eviction(subject, space, name)), 1
+            )
+
+
+def _noexec(subject: Subject, of_nodes: dict[str, str], with_programs: list[str]) -> Iterator[Violation]:
+    """Yield one violation for each file system from which programs or containers could not start."""
+    effects = {subject.cluster.settings.bin_dir: "no component could start"}
+    volumes = {path for path, name in of_nodes.items() if name == "nodefs"}
+    if subject.is_node:
+        effects |= dict.fromkeys([*(of_nodes.keys() - volumes), *with_programs], "no pod could start")
+        effects |= dict.fromkeys(volumes, "pods could not run programs from their volumes")
+    mounts: dict[str, str] = {}
+    for space in sorted(subject.facts.spaces, key=lambda space: space.path in volumes):
+        if space.noexec and space.path in effects:
+            mounts.setdefault(space.mount_point or space.path, space.path)
+    for mount, path in mounts.items():
+        yield Violation(
+            f"{path} is mounted noexec: {effects[path]}",
+            f"remove noexec from /etc/fstab, and run: mount -o remount,bind,exec {shlex.quote(mount)}",
+            warning=path in volumes,
+        )
+
+
+def _room(space: Space, name: str) -> Iterator[Violation]:
+    needed = NEEDED.get(space.path, NEEDED["/var/lib/kubelet" if name else "/usr/local/bin"])
+    if space.dangling:
+        yield Violation(
+            f"{space.dangling}: the link's target does not exist", "mount its disk, or create that directory"
+        )
+    if not space.writable:
+        yield Violation(f"{space.path} is on a read-only file system", "remount it read-write")
+    if space.free < needed:
+        yield Violation(
+            f"{space.path} has {space.free // MIB} MiB free, {needed // MIB} MiB are needed", "free or add space"
+        )
+    if space.inodes and space.free_inodes < _INODES:
+        yield Violation(
+            f"{space.path} has {space.free_inodes} free inodes, {_INODES} are needed", "delete files there (df -i)"
+        )
+
+
+def _access(subject: Subject, space: Space, name: str) -> Iterator[Violation]:
+    if space.closed and subject.has_member and not name:
+        yield Violation(
+            f"the user etcd needs {space.path}, and cannot enter {space.closed}", f"chmod o+x {space.closed}"
+        )
+    if space.volatile and name != "imagefs":
+        yield Violation(
+            f"{space.path} is in memory: a reboot empties it", "put it on a disk", warning=space.path != _DATA
+        )
+
+
+def _eviction(subject: Subject, space: Space, name: str) -> Iterator[Violation]:
+    own = subject.kubelet_config.get("evictionHard")
+    merged = not isinstance(own, dict) or subject.kubelet_config.get("mergeDefaultEvictionSettings")
+    limits = (_EVICTION if merged else {}) | (own if isinstance(own, dict) else {})
+    for signal, what, free, total in (
+        (f"{name}.available", "space", space.free, space.size),
+        (f"{name}.inodesFree", "inodes", space.free_inodes, space.inodes),
+    ):
+        limit = re.fullmatch(r"(\d+(?:\.\d+)?)(%|[KMGT]i|)", str(limits.get(signal)))
+        units = {"%": total / 100, "": 1, "Ki": 1 << 10, "Mi": MIB, "Gi": 1 << 30, "Ti": 1 << 40}
+        # 100% switches a threshold off.
+        if total and limit and limit[0] != "100%" and free < float(limit[1]) * units[limit[2]]:
+            yield Violation(
+                f"{space.path} has {100 * free // total}% of its {what} free: the kubelet evicts pods below {limit[0]}",
+                f"free or add {what}, or lower {signal} in the kubelet's evictionHard",
+            )
+
+
+CHECK = Check("disk", _check)

@@ -1,0 +1,151 @@
+"""Work out how a new master or etcd member would run, before anything is installed on it."""
+
+from __future__ import annotations
+
+import posixpath
+import shlex
+from functools import cache
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from scaler import assets
+from scaler.facts.components import unit_files
+from scaler.facts.components.model import Text
+from scaler.facts.scripts import parity
+from scaler.gateways.ansible import templates
+from scaler.gateways.local import safe_yaml
+from scaler.install.reference import master_bundle
+from scaler.install.reference.master import APISERVER, ETCD
+from scaler.model import setting_lines
+from scaler.pki import bundles
+from scaler.preflight.parity import setups
+from scaler.preflight.parity.setups import Found, Process, Setup
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Mapping, Sequence
+
+    from scaler.gateways.ssh import Ssh
+    from scaler.install.reference.master_bundle import Reference
+    from scaler.model.inventory import Cluster, Host
+
+_UNITS = "/etc/systemd/system"
+_TEMPLATES = {
+    APISERVER: {"/etc/kubernetes/audit-policy.yaml": "kube-apiserver/audit-policy.yaml.j2"},
+    ETCD: {"/etc/etcd/etcd.yaml": "etcd/etcd.yaml.j2"},
+}
+_OF_ETCD = {"etcd-ca", "etcd-server", "etcd-peer"}
+_environment = cache(templates.environment)
+
+
+@cache
+def _defaults(component: str) -> dict[str, Any]:
+    """Return the public variables of a component's role."""
+    defaults = safe_yaml.read(assets.PLAYBOOKS / "roles" / component.replace("-", "_") / "defaults" / "main.yml")
+    return {name: value for name, value in defaults.items() if not name.startswith("_")}
+
+
+def _paths_on_host(name: str) -> list[str]:
+    """Return where the roles install a file of a host's credentials."""
+    if not name.endswith((".crt", ".key", ".pub")):
+        return [f"/etc/kubernetes/{name}"]
+    member = [f"/etc/etcd/pki/{name.removeprefix('etcd-')}"] if Path(name).stem in _OF_ETCD else []
+    return [f"/etc/kubernetes/pki/{name}", *member]
+
+
+def own_files(
+    cluster: Cluster, host: Host, components: Sequence[str], credentials: Mapping[str, bytes]
+) -> dict[str, bytes]:
+    """Return the units and files that scaler's roles install on ``host``, by path."""
+    settings, values, wanted = cluster.settings, dict[str, Any](), dict[str, str]()
+    given = {**settings.model_dump(mode="json", exclude_none=True), **cluster.variables_of(host)}
+    given |= {"node_name": host.name, "node_ip": host.address}
+    given["_kube_controller_manager_has_chain"] = len(bundles.certificates(credentials.get("ca.crt", b""))) > 1
+    environment = _environment()
+    for name in components:
+        for key, value in _defaults(name).items():
+            values[key] = environment.from_string(value).render(given) if isinstance(value, str) and value else value
+        wanted |= {f"{_UNITS}/{name}.service": f"{name}/{name}.service.j2", **_TEMPLATES.get(name, {})}
+    return {
+        **{path: environment.get_template(name).render(values | given).encode() for path, name in wanted.items()},
+        **{path: content for name, content in credentials.items() for path in _paths_on_host(name)},
+        **{path: file.read_bytes() for path, file in _given_files(cluster, components).items()},
+    }
+
+
+def _given_files(cluster: Cluster, components: Sequence[str]) -> dict[str, Path]:
+    settings = cluster.settings
+    return {
+        **(settings.etcd_files if ETCD in components else {}),
+        **(settings.kube_apiserver_files if APISERVER in components else {}),
+    }
+
+
+def started(component: str, files: Mapping[str, bytes], environment: Mapping[str, str]) -> Process:
+    """Return what the unit of ``component`` among ``files`` starts, if systemd gives all units ``environment``."""
+    texts = {path: content.decode(errors="replace") for path, content in files.items()}
+    path = f"{_UNITS}/{component}.service"
+    drop_ins = sorted(each for each in texts if each.startswith(f"{path}.d/") and each.endswith(".conf"))
+    unit = [Text(path=each, text=texts[each]) for each in (path, *drop_ins)]
+    start = unit_files.started(unit, texts)
+    program, arguments = unit_files.program(start.words)
+    variables = {**environment, **{name: word.text.replace("%%", "%") for name, word in start.environment.items()}}
+    argv, command = [program, *(word.text for word in arguments)], "\n".join(each.text for each in unit)
+    return Process.model_validate(parity.process_of(argv, variables, command, files.get))
+
+
+def from_roles(
+    ssh: Ssh, cluster: Cluster, host: Host, running: Sequence[Setup], credentials: Mapping[str, bytes]
+) -> Setup:
+    """Return the components of ``running`` as scaler's own roles would set them up on ``host``."""
+    components = sorted({name for setup in running for name in setup.found.processes})
+    files, present = own_files(cluster, host, components, credentials), _present(ssh, host, running)
+    processes = {name: started(name, files, present.environment) for name in components}
+    pki = cluster.settings.pki_dir
+    sources = {
+        path: pki / name if (pki / name).exists() else pki / "hosts" / host.name / name
+        for name in credentials
+        for path in _paths_on_host(name)
+    }
+    found = present.model_copy(update={"processes": processes, "files": {**present.files, **_described(files, host)}})
+    return Setup(host, found, planned=True, sources=sources | _given_files(cluster, components))
+
+
+def from_reference(ssh: Ssh, host: Host, running: Sequence[Setup], reference: Reference) -> Setup:
+    """Return the components on ``host`` as a copy of those of ``reference``, which is among ``running``."""
+    source = reference.parts[0].host
+    original = next(setup for setup in running if setup.host.name == source.name).found
+    files = {
+        path: text.encode("latin-1") for part in reference.parts for path, text in master_bundle.at(part, host).items()
+    }
+    files |= reference.credentials[host.name]
+
+    def moved(text: str) -> str:
+        return setting_lines.with_address(text, source.address, host.address)
+
+    processes = {
+        name: Process(
+            argv=tuple(shlex.split(moved(shlex.join(each.argv)))),
+            environment={key: moved(f"{key}={value}").partition("=")[2] for key, value in each.environment.items()},
+            config=moved(each.config),
+        )
+        for name, each in original.processes.items()
+    }
+    present = _present(ssh, host, running)
+    programs = {
+        path: original.files[path] for part in reference.parts for path in part.found.programs.keys() & original.files
+    }
+    described = {**present.files, **programs, **_described(files, host)}
+    return Setup(host, present.model_copy(update={"processes": processes, "files": described}), planned=True)
+
+
+def _present(ssh: Ssh, host: Host, running: Iterable[Setup]) -> Found:
+    """Read the files of the running hosts that ``host`` has already; another tool may have installed them."""
+    return setups.read(ssh, host, (), {path for setup in running for path in setup.found.files}).found
+
+
+def _described(files: Mapping[str, bytes], host: Host) -> dict[str, setups.File]:
+    def listed(directory: str) -> list[str]:
+        return sorted(path for path in files if posixpath.dirname(path) == directory)
+
+    found = parity.follow(files, setups.own_words(host), files.get, listed)
+    return {path: setups.File.model_validate(each) for path, each in found.items()}

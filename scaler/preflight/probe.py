@@ -1,0 +1,149 @@
+"""Read the facts of a new host for preflight, with one command that changes nothing."""
+
+from __future__ import annotations
+
+import base64
+import json
+import re
+import time
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from pydantic import TypeAdapter, ValidationError
+
+from scaler.errors import PreflightError
+from scaler.gateways.ssh import host_script
+from scaler.gateways.ssh.host_script import script
+from scaler.model.facts import HostFacts
+from scaler.model.network import MODULES, PROGRAMS, UNITS
+from scaler.model.runtime import proxy_environment
+from scaler.preflight import balancer, cni_plugins, disk, kernel, runtime
+from scaler.preflight.leftovers import OF_WORKERS
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.gateways.ssh import Ssh
+    from scaler.model.inventory import Cluster, Host, Settings
+    from scaler.model.worker_model import WorkerModel
+
+# One process runs them in turn, and each prints a line.
+_SCRIPTS = ("probe", "boot", "services", "system")
+# Data of an earlier installation damages a new member; a worker does not read it.
+OF_MEMBERS = (
+    "/var/lib/etcd",
+    "/var/lib/etcd/data",
+    "/etc/etcd",
+    "/etc/systemd/system/etcd.service",
+    "/etc/systemd/system/kube-apiserver.service",
+)
+# This part of a request is sent on standard input: arguments are visible to all users, and sudo logs them.
+_SECRET = "environments"  # noqa: S105 - the name of a key
+_NODE = ("containerd", "kubelet", "kube-proxy")
+_CONTROL_PLANE = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
+
+
+class Probed(NamedTuple):
+    """The facts of a host; by how many seconds its clock is ahead, and the maximum error of that."""
+
+    facts: HostFacts
+    clock: tuple[float, float]
+
+
+def request(
+    cluster: Cluster,
+    host: Host,
+    becomes: str,
+    ca: bytes,
+    endpoints: Sequence[str],
+    model: WorkerModel | None,
+    leftovers: Sequence[str],
+) -> dict[str, Any]:
+    """Return what to read on a host that joins the group ``becomes``."""
+    settings, services = cluster.settings, _services(cluster, host, becomes, model)
+    server = model.kubelet.server if model else settings.endpoint_for(host, master=becomes != "workers")
+    local = re.search(r"\b(127\.0\.0\.1|localhost):", server)
+    return {
+        "spaces": disk.paths(cluster, host, model),
+        "leftovers": [
+            *leftovers,
+            *OF_WORKERS,
+            *(OF_MEMBERS if becomes != "workers" else ()),
+            *(leftovers_of(model) if model else ()),
+        ],
+        "sysctls": kernel.SYSCTLS,
+        "endpoints": endpoints,
+        "ca_file": "/etc/kubernetes/pki/ca.crt",
+        "ca": base64.b64encode(ca).decode(),
+        "files": [runtime.RUNC_PROFILE, *cni_plugins.files(cluster), *(model.packages if model else ())],
+        "modules": MODULES,
+        "programs": PROGRAMS,
+        "units": UNITS,
+        "services": services,
+        "balancers": balancer.programs(cluster, host, worker=True) if becomes == "workers" else [],
+        "joins": True,
+        "mirrors": settings.registry_mirrors,
+        _SECRET: {"containerd.service": _proxy(settings, host)},
+        "api_clients": [name for name in services if name.startswith(("kube", "etcd")) and not local],
+        "images": []
+        if model or leftovers or settings.images or becomes == "etcd"
+        else [settings.pause_image, settings.verify_image],
+    }
+
+
+def _proxy(settings: Settings, host: Host) -> dict[str, str]:
+    """Return the environment that scaler gives containerd."""
+    if not settings.containerd_proxy:
+        return {}
+    return proxy_environment(
+        settings.containerd_proxy,
+        settings.containerd_no_proxy,
+        networks=[host.address, settings.pod_cidr, settings.service_cidr],
+        domain=settings.cluster_domain,
+        endpoint=settings.api_endpoint,
+    )
+
+
+def _services(cluster: Cluster, host: Host, becomes: str, model: WorkerModel | None) -> dict[str, str]:
+    """Return the units that the host gets, each with the lines in which it sets exceptions from a proxy."""
+    if model:
+        texts = {unit: "\n".join(text for path, text in model.texts.items() if unit in path) for unit in model.units}
+    else:
+        master = (*_NODE, *_CONTROL_PLANE, *(["etcd"] if cluster.own_etcd else []))
+        texts = {f"{name}.service": "" for name in {"workers": _NODE, "masters": master, "etcd": ("etcd",)}[becomes]}
+        own = cluster.variables_of(host).get("kubelet_environment")
+        if isinstance(own, list) and becomes != "etcd":
+            texts["kubelet.service"] = " ".join(map(str, own))
+    exceptions = re.compile(r"(?i)\bno_proxy=[^\s\"']*")
+    return {unit: f"Environment={' '.join(exceptions.findall(text))}" for unit, text in texts.items()}
+
+
+def leftovers_of(model: WorkerModel) -> list[str]:
+    """Return files that the model's units would read, although the reference node does not have them."""
+    optional = {path for text in model.texts.values() for path in re.findall(r"(?m)^EnvironmentFile=-(/\S+)", text)}
+    return [model.kubelet.kubeconfig, *sorted(optional - {*model.files, *model.ignored})]
+
+
+def read(ssh: Ssh, host: Host, wanted: dict[str, Any]) -> Probed:
+    """Run the probe on ``host``; raises PreflightError if it does not run."""
+    public = {key: value for key, value in wanted.items() if key != _SECRET}
+    secret = f"import sys; sys.argv.append({json.dumps(wanted.get(_SECRET, {}))!a})"
+    source = "\n".join([secret, *(script(name) for name in _SCRIPTS)])
+    ssh.run(host, ["true"])
+    before = time.time()
+    result = ssh.run(host, [host.connection.python, "-", json.dumps(public)], stdin=source, timeout=60)
+    after = time.time()
+    if result.status != 0:
+        host_script.must_be_usable(ssh, host, "the probe did not run")
+        why = (result.err.strip().splitlines() or ["no output"])[-1]
+        raise PreflightError(
+            f"{host.name}: the probe did not run with {host.connection.python}: {why}",
+            hint="it needs the whole standard library: set ansible_python_interpreter to a complete Python",
+        )
+    try:
+        parts = map(TypeAdapter(dict[str, Any]).validate_json, result.out.splitlines())
+        facts = HostFacts.model_validate({key: value for part in parts for key, value in part.items()})
+    except ValidationError as e:
+        raise PreflightError(
+            f"{host.name}: unexpected output from the host probe: {e.errors(include_url=False)[0]['msg']}"
+        ) from e
+    return Probed(facts, facts.clock_offset(before, after))

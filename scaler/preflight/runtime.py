@@ -1,0 +1,107 @@
+"""Check that the kubelet supports the container runtime."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.model import systems, versions
+from scaler.model.versions import facts
+from scaler.preflight import Check, Subject, Violation
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+# AppArmor includes this profile since 4.0; Ubuntu had it earlier.
+RUNC_PROFILE = "/etc/apparmor.d/runc"
+
+
+def _check(subject: Subject) -> Iterator[Violation]:
+    settings, model = subject.cluster.settings, subject.model
+    yield from _glibc(subject)
+    if not subject.gets_own_files and (settings.containerd_proxy or settings.registry_mirrors):
+        yield Violation(
+            "it gets the runtime's files of the existing nodes: containerd_proxy and registry_mirrors have no effect",
+            warning=True,
+        )
+    if model and not (subject.facts.containerd and model.path_of("containerd") in model.packages):
+        # It gets the runtime of the reference node.
+        return
+    distribution = settings.runtime_source == "distribution"
+    version = subject.facts.containerd if distribution else settings.containerd_version or ""
+    if not version:
+        install = systems.of(subject.facts.os_id, subject.facts.os_version).install_command("containerd")
+        yield Violation("containerd is not installed", f"{install}; or set runtime_source: store")
+        return
+    if not versions.parts(version):
+        yield Violation("containerd --version prints no version", "see whether containerd runs there at all")
+        return
+    refused = list(_out_of_bounds(subject, version, distribution=distribution))
+    yield from refused or _within_bounds(subject, version, distribution=distribution)
+
+
+def _glibc(subject: Subject) -> Iterator[Violation]:
+    has, model = subject.facts.glibc, subject.model
+    for name, needed in subject.glibc.items():
+        if not has or versions.parts(has) >= versions.parts(needed):
+            continue
+        if model:
+            remedy = f"use a host with the system of {model.reference}"
+        elif name == "containerd":
+            remedy = "set containerd_static: true, then run: scaler inventory digests"
+        else:
+            remedy = f"put a statically linked {name} into the store"
+        yield Violation(f"has glibc {has}, and the {name} that it would get needs {needed}", remedy)
+
+
+def _out_of_bounds(subject: Subject, version: str, *, distribution: bool) -> Iterator[Violation]:
+    kubelet = subject.cluster.settings.kubernetes_version
+    least, below = versions.containerd_bounds(kubelet)
+    kills = facts().containerd_killing_under_apparmor.get(versions.release(version))
+    if kills and RUNC_PROFILE in subject.facts.files and versions.parts(version) < versions.parts(kills):
+        yield Violation(
+            f"containerd {version} cannot kill containers there: AppArmor has a profile of its own for runc",
+            f"upgrade containerd to {kills} or newer"
+            if distribution
+            else f"set containerd_version to {kills} or newer",
+        )
+    if least and versions.parts(version) < versions.parts(least):
+        yield Violation(
+            f"containerd {version} is too old for kubelet {kubelet}, {least} is needed",
+            "upgrade it" if distribution else "set another containerd_version",
+        )
+    if below and versions.parts(version) >= versions.parts(below):
+        yield Violation(
+            f"containerd {version} is too new for kubelet {kubelet}: it must be below {below}",
+            "install an older one, or set runtime_source: store" if distribution else "set another containerd_version",
+        )
+
+
+def _within_bounds(subject: Subject, version: str, *, distribution: bool) -> Iterator[Violation]:
+    """Check containerd's patch version and configuration format, and runc if its version is known."""
+    settings = subject.cluster.settings
+    tested = versions.containerd_tested(settings.kubernetes_version, version)
+    if tested and versions.parts(version) < versions.parts(tested):
+        yield Violation(
+            f"containerd {version} is older than {tested}, the oldest that upstream tests with kubelet "
+            f"{settings.kubernetes_version}",
+            "upgrade it when you can" if distribution else "set another containerd_version",
+            warning=True,
+        )
+    names = settings.containerd_version or ""
+    if distribution and versions.reached(version, "2.0") != versions.reached(names, "2.0"):
+        yield Violation(
+            f"containerd is {version}, and containerd_version is {names or 'not set'}: its file would be in the "
+            "other's form",
+            f"set containerd_version: {'.'.join(map(str, versions.parts(version)[:3]))}",
+            # A new containerd reads the old format, but an old one does not read the new format.
+            warning=versions.reached(version, "2.0"),
+        )
+    runc = versions.parts(settings.runc_version or "") if not distribution else ()
+    if runc and subject.facts.cgroup > 1 and runc < versions.parts(facts().runc_min_on_cgroup_v2):
+        yield Violation(
+            f"runc {settings.runc_version} does not fully support the host's cgroup v2",
+            f"set runc_version to {facts().runc_min_on_cgroup_v2} or newer",
+        )
+
+
+CHECK = Check("runtime", _check, of_nodes=True)

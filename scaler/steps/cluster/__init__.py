@@ -1,0 +1,1 @@
+"""The steps that create a cluster, and those that end a change."""

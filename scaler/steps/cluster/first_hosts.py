@@ -1,0 +1,102 @@
+"""Install and start the first etcd member and the first master, and wait until the API answers."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.errors import ScalerError
+from scaler.gateways.clock import wait_until
+from scaler.steps.base import Irreversible, etcd_binaries, master_binaries, roles_of
+from scaler.steps.control_plane.place_files import place
+from scaler.steps.etcd.health import client_url
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.model.inventory import Host, Settings
+    from scaler.plan.plan import Plan
+    from scaler.steps.base import Failures, StepContext
+
+
+class EtcdInstalled(Irreversible):
+    """Ensure that etcd runs on its own host."""
+
+    title = "Install etcd on its own host"
+
+    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
+        """Describe what the step will do."""
+        del plan
+        return [
+            f"write {', '.join(f'{b.name} {b.version}' for b in etcd_binaries(settings))}, its certificates, its unit"
+        ]
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Install and start etcd."""
+        for host in hosts:
+            place(context, host, None, group="etcd", first=True)
+        return {}
+
+
+INSTALL_ETCD = EtcdInstalled()
+
+
+PLAYBOOK = "master_install.yml"
+
+
+class MasterInstalled(Irreversible):
+    """Ensure that etcd and the control plane run on the host."""
+
+    title = "Install etcd and the control plane"
+
+    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
+        """Describe what the step will do."""
+        del plan
+        binaries = ", ".join(f"{b.name} {b.version}" for b in master_binaries(settings))
+        return [
+            f"write {binaries}",
+            f"write certificates of its own, units and configuration of: {', '.join(roles_of(PLAYBOOK))}",
+        ]
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Issue the credentials and run the playbook."""
+        # With external etcd, the first member is already running on its own host.
+        urls = [] if context.own_etcd else [client_url(member) for member in context.cluster.etcd]
+        for host in hosts:
+            place(context, host, None, etcd_servers=urls, group="masters", first=True)
+        return {}
+
+
+INSTALL_MASTER = MasterInstalled()
+
+
+SECONDS = 60.0
+
+
+class ApiAnswers(Irreversible):
+    """Ensure that /readyz is ok through the load balancer."""
+
+    title = "Wait for the API"
+
+    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
+        """Describe what the step will do."""
+        del plan
+        return [f"wait until https://{settings.api_endpoint}/readyz answers"]
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Query /readyz until it is ok."""
+        text = ""
+
+        def answers() -> bool:
+            nonlocal text
+            try:
+                text = context.kube.call(["get", "--raw", "/readyz"])
+            except ScalerError as e:
+                text = e.message
+            return text.strip() == "ok"
+
+        if wait_until(context.clock, answers, timeout=SECONDS, every=0.5):
+            return {}
+        return {host.name: f"the API is not ready after {SECONDS:g} s: {text}" for host in hosts}
+
+
+WAIT_FOR_API = ApiAnswers()

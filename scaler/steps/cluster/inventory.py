@@ -1,0 +1,117 @@
+"""Write the inventory as the last step, atomically and with its comments kept."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.drivers import installer
+from scaler.drivers.installer.base import Change
+from scaler.gateways import inventory
+from scaler.steps.base import Irreversible
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.model.inventory import Cluster, Host, Settings
+    from scaler.plan.plan import Plan
+    from scaler.steps.base import Failures, StepContext
+
+
+class InventoryWritten(Irreversible):
+    """Ensure that the inventory has the hosts in their group."""
+
+    title = "Write the inventory"
+
+    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
+        """Describe what the step will do."""
+        del settings
+        return [f"put it under '{plan.makes}' in the inventory"]
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Write the file."""
+        cluster, group = context.cluster, context.plan.makes
+        digest = _move(cluster, hosts, group, write=True)
+        groups = {group, "etcd"} if group == "masters" and cluster.own_etcd else {group}
+        if "etcd" in groups:
+            # A later step of this run may remove the only member that there was.
+            context.etcd = context.etcd.including(hosts)
+        known = {name: [*getattr(cluster, name), *hosts] for name in groups}
+        # The steps for the next host of this run need the updated cluster.
+        context.cluster = cluster.model_copy(
+            update={
+                "hosts_digest": digest,
+                **{name: tuple({host.name: host for host in members}.values()) for name, members in known.items()},
+            }
+        )
+        return {}
+
+
+def check_additions(plan: Plan, cluster: Cluster) -> None:
+    """Raise InputError if the inventory cannot be written once the hosts of ``plan`` have joined."""
+    names = {name for spec in plan.steps if spec.step == "inventory_written" for name in spec.hosts}
+    hosts = [host for host in plan.hosts if host.name in names]
+    if hosts:
+        _move(cluster, hosts, plan.makes, write=False)
+
+
+def _move(cluster: Cluster, hosts: Sequence[Host], group: str, *, write: bool) -> str:
+    """Move ``hosts`` to ``group``; in the inventory of an installer, a new host is written as that one needs it."""
+    tool = installer.of(cluster)
+    if tool is None or not installer.is_shared(cluster, tool):
+        return inventory.move(cluster, hosts, group, write=write)
+    return inventory.move(
+        cluster, hosts, group, write=write, entry=lambda host: tool.entry(Change(host, joins=True, roles=(group,)))
+    )
+
+
+WRITE_INVENTORY = InventoryWritten()
+
+
+class InventoryPruned(Irreversible):
+    """Ensure that the inventory does not list the hosts in the groups that they left."""
+
+    title = "Remove hosts from the inventory"
+
+    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
+        """Describe what the step will do."""
+        del settings
+        if plan.dead:
+            return ["delete it from the inventory"]
+        return [f"move it from '{plan.leaves}' to 'standby' in the inventory"]
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Write the file."""
+        cluster = context.cluster
+        dead = [host for host in hosts if host.name in context.plan.dead]
+        existing = context.plan.reachable(hosts)
+        groups = left_groups(context.plan, cluster)
+        digest = inventory.leave(cluster, existing, dead, groups)
+        out, lost = {host.name for host in hosts}, {host.name for host in dead}
+        # The steps for the next host of this run need the updated cluster.
+        update = {
+            name: tuple(h for h in getattr(cluster, name) if h.name not in (out if name in groups else lost))
+            for name in inventory.GROUPS
+        }
+        kept = {host.name for name in inventory.GROUPS for host in update[name]}
+        update["standby"] = (*update["standby"], *(host for host in existing if host.name not in kept))
+        context.cluster = cluster.model_copy(update={"hosts_digest": digest, **update})
+        return {}
+
+
+def check_removals(plan: Plan, cluster: Cluster) -> None:
+    """Raise InputError if the inventory cannot be written once the hosts of ``plan`` have left."""
+    names = {name for spec in plan.steps if spec.step == "inventory_pruned" for name in spec.hosts}
+    hosts = [host for host in plan.hosts if host.name in names]
+    if hosts:
+        dead = [host for host in hosts if host.name in plan.dead]
+        inventory.leave(cluster, plan.reachable(hosts), dead, left_groups(plan, cluster), write=False)
+
+
+def left_groups(plan: Plan, cluster: Cluster) -> tuple[str, ...]:
+    """Return the groups that the hosts of ``plan`` leave."""
+    if plan.leaves == "masters":
+        return ("masters", *(("etcd",) if cluster.own_etcd else ()), "workers", "loadbalancers")
+    return (plan.leaves or "workers",)
+
+
+REMOVE_FROM_INVENTORY = InventoryPruned()

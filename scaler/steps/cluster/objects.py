@@ -1,0 +1,110 @@
+"""Create the cluster-wide objects that joins depend on, and apply the manifests of the CNI."""
+
+from __future__ import annotations
+
+import json
+from typing import TYPE_CHECKING, Any
+
+import yaml
+
+from scaler.errors import ScalerError
+from scaler.gateways.ansible.templates import render
+from scaler.gateways.clock import wait_until
+from scaler.gateways.kube import manifests
+from scaler.steps.base import Irreversible
+from scaler.steps.workers.issue_credentials import binding
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.model.inventory import Host, Settings
+    from scaler.plan.plan import Plan
+    from scaler.steps.base import Failures, StepContext
+
+
+class ClusterObjects(Irreversible):
+    """Allow kubelets to request and renew certificates, and API servers to connect to kubelets."""
+
+    title = "Create cluster-wide objects"
+
+    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
+        """Describe what the step will do."""
+        del plan
+        lines = ["bind the roles for bootstrap, for kubelet certificate renewal, and for API server to kubelet"]
+        if settings.coredns_image:
+            lines.append(f"deploy CoreDNS ({settings.coredns_image}) as Service kube-dns at {settings.cluster_dns}")
+        return lines
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Apply the ClusterRoleBindings, and CoreDNS if the inventory has its image."""
+        del hosts
+        context.kube.create(
+            [
+                binding(),
+                renewal_binding(),
+                _bind("scaler:kubelet-api", "system:kubelet-api-admin", "User", "kube-apiserver-kubelet-client"),
+            ],
+            apply=True,
+        )
+        settings = context.cluster.settings
+        if settings.coredns_image:
+            manifest = render("coredns/coredns.yaml.j2", **settings.model_dump(mode="json"))
+            context.kube.create(yaml.safe_load_all(manifest), apply=True)
+        return {}
+
+
+def renewal_binding() -> dict[str, Any]:
+    """Return the ClusterRoleBinding that lets each kubelet renew its own client certificate."""
+    role = "system:certificates.k8s.io:certificatesigningrequests:selfnodeclient"
+    return _bind("scaler:node-certificate-renewal", role, "Group", "system:nodes")
+
+
+def _bind(name: str, role: str, kind: str, subject: str) -> dict[str, Any]:
+    group = "rbac.authorization.k8s.io"
+    return {
+        **binding(),
+        "metadata": {"name": name},
+        "roleRef": {"apiGroup": group, "kind": "ClusterRole", "name": role},
+        "subjects": [{"apiGroup": group, "kind": kind, "name": subject}],
+    }
+
+
+CREATE_CLUSTER_OBJECTS = ClusterObjects()
+
+
+# The API needs a moment for a kind that was just defined.
+KINDS_SECONDS = 60.0
+_APPLY = ("apply", "--server-side", "--force-conflicts", "-f", "-", "-o", "name")
+
+
+class NetworkApplied(Irreversible):
+    """Ensure that the objects of the inventory's ``network_manifests`` are in the API."""
+
+    title = "Install the network"
+
+    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
+        """Return the files that will be applied."""
+        del plan
+        return [f"apply {', '.join(map(str, settings.network_manifests))}"]
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Apply all files; retry while the API does not know a kind that they define."""
+        objects = [each for path in context.cluster.settings.network_manifests for each in manifests.read(path)]
+        document = json.dumps({"apiVersion": "v1", "kind": "List", "items": objects})
+        error: ScalerError | None = None
+
+        def applied() -> bool:
+            nonlocal error
+            try:
+                context.kube.call(_APPLY, stdin=document, timeout=120)
+            except ScalerError as e:
+                error = e
+                return False
+            error = None
+            return True
+
+        wait_until(context.clock, applied, timeout=KINDS_SECONDS, every=2)
+        return {host.name: error.message for host in hosts} if error else {}
+
+
+INSTALL_NETWORK = NetworkApplied()

@@ -1,0 +1,141 @@
+"""Create the cluster's CAs in the inventory's ``pki_dir``, or check the existing ones."""
+
+from __future__ import annotations
+
+import base64
+import os
+from typing import TYPE_CHECKING
+
+from scaler.errors import InputError
+from scaler.gateways.ansible.templates import render
+from scaler.gateways.kube import kubeconfig
+from scaler.gateways.local.files import write_atomically
+from scaler.pki import bundles
+from scaler.pki.certificates import (
+    CLIENT,
+    Pair,
+    Subject,
+    check_ca,
+    issue,
+    new_ca,
+    new_service_account_key,
+    public_key,
+    signing_certificate,
+)
+from scaler.steps.base import Irreversible
+from scaler.steps.control_plane.master_credentials import AUTHORITIES, read_pair, render_kubeconfig
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator, Sequence
+    from pathlib import Path
+
+    from scaler.model.inventory import Host, Settings
+    from scaler.plan.plan import Plan
+    from scaler.steps.base import Failures, StepContext
+
+
+def for_node(settings: Settings, *, master: bool) -> bytes:
+    """Return the ca.crt of a node with scaler's own files; a master's API server reads the same file.
+
+    During a rotation, the kubeconfig may not have the second CA yet.
+    """
+    path, given = settings.pki_dir / "ca.crt", kubeconfig.read(settings.admin_kubeconfig).ca
+    try:
+        own = bundles.read(path)
+    except OSError:
+        # Workers need no pki_dir, and the user of a job may not be allowed to read it.
+        return given
+    return own if master or set(bundles.certificates(given)) < set(bundles.certificates(own)) else given
+
+
+def must_be_trusted(settings: Settings, masters: Iterable[Host]) -> None:
+    """Raise InputError if the administrator's kubeconfig would not trust the API servers of the new ``masters``."""
+    pki = settings.pki_dir
+    if all((pki / "hosts" / host.name / "apiserver.crt").exists() for host in masters):
+        return
+    signer = signing_certificate(read_pair(pki, "ca"))
+    trusted = bundles.certificates(kubeconfig.read(settings.admin_kubeconfig).ca)
+    if trusted and not any(ca.public_key() == signer.public_key() for ca in trusted):
+        raise InputError(
+            f"{pki}/ca.key is of {signer.subject.rfc4514_string()}, which {settings.admin_kubeconfig} does not trust",
+            hint=f"give that kubeconfig and all nodes the certificates in {pki}/ca.crt first, or put the key of the CA "
+            "that they trust into ca.key; nothing was changed",
+        )
+
+
+def warnings(settings: Settings) -> Iterator[str]:
+    """Yield a warning for each CA above one of the cluster's: what any CA below it issues is accepted, too."""
+    for path in (settings.pki_dir / f"{name}.crt" for name in AUTHORITIES):
+        bundle = bundles.read(path) if path.is_file() else b""
+        own = bundles.own_cas(bundle)
+        if above := [each.subject.rfc4514_string() for each in bundles.certificates(bundle) if each not in own]:
+            yield (
+                f"{path} has a chain: the cluster also accepts client certificates of {' and '.join(above)} and of "
+                "every CA below; the cluster's own CA alone is enough in that file"
+            )
+
+
+class PkiMade(Irreversible):
+    """Ensure that ``pki_dir`` has CAs, service-account keys and encryption key, and that an admin kubeconfig exists."""
+
+    title = "Create the cluster's CAs"
+
+    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
+        """Describe what the step will do."""
+        del plan
+        return [
+            f"make, or keep, CAs, service-account keys and the encryption key in {settings.pki_dir} (keys 0600)",
+            f"write an administrator's kubeconfig to {settings.admin_kubeconfig}",
+        ]
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Create missing files; refuse invalid ones."""
+        del hosts
+        settings, now = context.cluster.settings, context.clock.now()
+        pki = settings.pki_dir
+        pki.mkdir(parents=True, exist_ok=True, mode=0o700)
+        for name in AUTHORITIES:
+            if not (pki / f"{name}.crt").exists() and not (pki / f"{name}.key").exists():
+                _put(pki, f"{name}.crt", f"{name}.key", new_ca(f"{context.cluster.name}-{name}", now))
+            for half in (f"{name}.crt", f"{name}.key"):
+                _must_be_there(pki / half)
+            must_be_private(pki / f"{name}.key")
+            check_ca(str(pki / name), read_pair(pki, name), now)
+        if not (pki / "sa.key").exists() and not (pki / "sa.pub").exists():
+            _put(pki, "sa.pub", "sa.key", new_service_account_key())
+        _must_be_there(pki / "sa.key")
+        if not (pki / "sa.pub").exists():
+            # An earlier run ended between the two files.
+            write_atomically(pki / "sa.pub", public_key((pki / "sa.key").read_bytes()))
+        if not (pki / "encryption.yaml").exists():
+            text = render("kube-apiserver/encryption.yaml.j2", secret=base64.b64encode(os.urandom(32)).decode())
+            write_atomically(pki / "encryption.yaml", text.encode(), mode=0o600)
+        if not settings.admin_kubeconfig.exists():
+            admin = issue(read_pair(pki, "ca"), Subject("scaler-admin", "system:masters"), [CLIENT], now)
+            server = f"https://{settings.api_endpoint}"
+            write_atomically(
+                settings.admin_kubeconfig, render_kubeconfig(context.cluster, "admin", admin, server), mode=0o600
+            )
+        return {}
+
+
+def must_be_private(path: Path) -> None:
+    """Refuse a private key that other users can read."""
+    if path.stat().st_mode & 0o077:
+        raise InputError(
+            f"{path} can be read by others (mode {path.stat().st_mode & 0o777:04o})", hint=f"chmod 600 {path}"
+        )
+
+
+def _must_be_there(path: Path) -> None:
+    """Refuse a CA that lacks its certificate or its key: a new one would belong to a different CA."""
+    if not path.is_file():
+        raise InputError(f"{path} is missing", hint="bring it back from a backup; it cannot be made again")
+
+
+def _put(directory: Path, public: str, private: str, pair: Pair) -> None:
+    write_atomically(directory / private, pair.key, mode=0o600)
+    write_atomically(directory / public, pair.certificate)
+
+
+CREATE_PKI = PkiMade()

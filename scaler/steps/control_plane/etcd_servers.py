@@ -1,0 +1,58 @@
+"""Change ``--etcd-servers`` where another installer wrote it, and restart or stop such an API server."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.errors import PreflightError, StepError
+from scaler.gateways.ssh import host_files
+from scaler.install.reference.found import find
+from scaler.model import setting_lines
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.gateways.ssh import Ssh
+    from scaler.model.inventory import Host
+
+# With its defaults an API server closes its port, and then waits a minute for watches, which never end by themselves.
+# Other requests get 5 s from then on.
+_END = r"""
+unit=kube-apiserver.service; pid=$(systemctl show --property=MainPID $unit | cut -d= -f2)
+systemctl "$1" $unit & job=$!
+left=50
+while [ "$pid" != 0 ] && [ -d "/proc/$pid" ] && kill -0 $job 2> /dev/null; do
+  [ $left = 50 ] && ss -ltnp 'sport = :6443' | grep -q "pid=$pid," || left=$((left - 1))
+  [ $left -gt 0 ] || kill -KILL "$pid"
+  sleep 0.1
+done
+wait $job || exit
+[ "$1" != stop ] || systemctl reset-failed $unit 2> /dev/null || true
+"""
+
+
+def changes(ssh: Ssh, host: Host, urls: Sequence[str]) -> list[host_files.Change]:
+    """Return how the files of the running API server have to change; raises PreflightError if none has the list."""
+    found = find(ssh, host, ["kube-apiserver"])
+    texts = {path: found.text(path) for path in found.files}
+    changed = setting_lines.changed(texts, "etcd-servers", ",".join(urls))
+    if not changed or "kube-apiserver.service" not in found.units:
+        raise PreflightError(
+            f"{host.name}: no file of a running kube-apiserver.service has the value of --etcd-servers",
+            hint="write the list in its unit, or in an environment file without secrets",
+        )
+    return [host_files.Change(path, texts[path], text) for path, text in changed.items()]
+
+
+def write(ssh: Ssh, host: Host, urls: Sequence[str]) -> None:
+    """Write the list for the next start."""
+    for change in changes(ssh, host, urls):
+        if change.new != change.old:
+            host_files.replace(ssh, host, change, then="systemctl daemon-reload")
+
+
+def end(ssh: Ssh, host: Host, verb: str) -> None:
+    """Stop or restart an API server that is in no load balancer."""
+    result = ssh.run(host, ["sh", "-c", _END, "end", verb], timeout=180)
+    if result.status != 0:
+        raise StepError(f"{host.name}: systemctl {verb} kube-apiserver: {result.err.strip()}")

@@ -1,0 +1,109 @@
+"""Read control-plane membership from etcd, API servers, load balancers and Nodes, and verify that it is consistent."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.errors import StepError
+from scaler.facts import running
+from scaler.gateways.clock import wait_until
+from scaler.gateways.kube import nodes
+from scaler.plan import membership
+from scaler.steps.base import Irreversible
+from scaler.steps.etcd.health import client_url
+from scaler.steps.load_balancers.backends import backends_of, driver_of
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterable, Sequence
+
+    from scaler.model.inventory import Host, Settings
+    from scaler.plan.membership import Row, Table
+    from scaler.plan.plan import Plan
+    from scaler.steps.base import Failures, StepContext
+
+
+def inspect(
+    context: StepContext, *, everywhere: bool = True, configured: bool = False, gone: Collection[Host] = ()
+) -> Table:
+    """Return the current membership as a table; hosts have the names that the inventory or this plan gives them.
+
+    Without ``everywhere``, load balancers on the workers are not queried; with it, unreachable ones are reported for
+    later. The backends of a load balancer are those that are up, or with ``configured`` all of them. Hosts in ``gone``
+    are not queried, and are left out of the rows for the inventory.
+    """
+    away = {host.name for host in gone}
+    cluster, plan = context.cluster, context.plan
+    known = [*cluster.hosts().values(), *plan.hosts]
+    by_address = {host.address: host.name for host in known}
+    by_url = {client_url(host): host.name for host in known}
+    members = context.etcd.members()
+    voting = {by_url.get(url, "") for m in members if not m.learner for url in m.client_urls[:1]}
+    new_etcd = [h for h in plan.hosts if h.name in voting] if plan.makes == "etcd" or cluster.own_etcd else []
+    new = [h for h in plan.hosts if h in context.masters] if plan.makes == "masters" else []
+    serving = [master for master in context.masters if master.name not in away]
+    return membership.table(
+        etcd=_without(away, [*cluster.etcd, *new_etcd]),
+        masters=_without(away, [*cluster.masters, *new]),
+        members=members,
+        etcd_lists={
+            master.name: running.read_flags(context.ssh, master).etcd_servers
+            for master in serving
+            if master.name not in context.later
+        },
+        by_url=by_url,
+        backends=_backends(context, by_address, away, everywhere=everywhere, configured=configured),
+        # Other installers give the Nodes of masters any role or none, or have no such Nodes.
+        nodes=None
+        if cluster.settings.masters_from_reference
+        else [node.name for node in nodes(context.kube) if node.is_master],
+        serving=[master.name for master in serving],
+    )
+
+
+def _without(away: Collection[str], hosts: Iterable[Host]) -> list[str]:
+    return [host.name for host in hosts if host.name not in away]
+
+
+def _backends(
+    context: StepContext, by_address: dict[str, str], away: Collection[str], *, everywhere: bool, configured: bool
+) -> list[Row]:
+    if driver_of(context).everywhere and not everywhere:
+        return []
+    return [
+        membership.backends(name, (by_address.get(b.address, b.address) for b in backends if b.up or configured))
+        for name, backends in backends_of(context, away).items()
+    ]
+
+
+# A backend may fail one health check of its load balancer.
+SECONDS = 20.0
+
+
+class MembershipConsistent(Irreversible):
+    """Ensure that control-plane membership is consistent, and that etcd has no learner."""
+
+    title = "Verify control-plane membership"
+
+    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
+        """Describe what the step will do."""
+        del plan, settings
+        return ["compare voting members, masters, load balancer backends, --etcd-servers and inventory; no learner"]
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Read the membership until it is consistent, for at most SECONDS; skip what was left for later."""
+        leaving = context.plan.leaving(hosts)
+        differences: list[str] = []
+
+        def equal() -> bool:
+            nonlocal differences
+            table = inspect(context, gone=leaving)
+            context.measures["sets"] = table.model_dump(mode="json")
+            differences = table.differences()
+            return not differences
+
+        if not wait_until(context.clock, equal, timeout=SECONDS, every=1.0):
+            raise StepError("the sets are not equal: " + "; ".join(differences))
+        return {}
+
+
+VERIFY_MEMBERSHIP = MembershipConsistent()

@@ -1,0 +1,99 @@
+"""Let scaler itself use a master that stays. kubectl reads the kubeconfig at each call, so the Lease follows."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.errors import ScalerError, StepError
+from scaler.gateways import inventory
+from scaler.gateways.clock import wait_until
+from scaler.gateways.kube import endpoint, lease
+from scaler.steps.control_plane.api_servers import READY_SECONDS
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.gateways.kube import Kube
+    from scaler.model.inventory import Cluster, Host, Settings
+    from scaler.plan.endpoint import Setting
+    from scaler.plan.plan import Plan
+    from scaler.steps.base import Failures, StepContext
+
+
+class EndpointMoved:
+    """Ensure that neither ``api_endpoint`` nor scaler's kubeconfig names a leaving master."""
+
+    title = "Move scaler's API endpoint"
+    commits = ""
+
+    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
+        """Describe what the step will do."""
+        names = {"api_endpoint": "api_endpoint", "admin_kubeconfig": f"the server in {settings.admin_kubeconfig}"}
+        return [
+            f"verify that the API answers at {move.new}; change {names[move.setting]} from {move.old} to it"
+            for move in plan.endpoint_moves
+        ]
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Verify the new servers, then change the files."""
+        moves = [move for move in context.plan.endpoint_moves if move.master in {host.name for host in hosts}]
+        for server in dict.fromkeys(move.new for move in moves):
+            _must_answer(context, server)
+        for move in moves:
+            _change(context, move.setting, move.old, move.new)
+        return {}
+
+    def undo(self, context: StepContext, host: Host) -> None:
+        """Write the old values again, unless the host is permanently lost or its API server does not answer."""
+        if host.name in context.plan.dead:
+            return
+        for move in reversed(context.plan.endpoint_moves):
+            if move.master != host.name:
+                continue
+            try:
+                _must_answer(context, move.old)
+                _change(context, move.setting, move.new, move.old)
+            except ScalerError as e:
+                # The new value works too, so the rollback continues.
+                context.warn(f"{move.setting} is not changed back to {move.old}: {e.message}")
+
+
+def with_endpoint(cluster: Cluster, server: str) -> Cluster:
+    """Return ``cluster`` with HOST:PORT as its ``api_endpoint``."""
+    return cluster.model_copy(update={"settings": cluster.settings.model_copy(update={"api_endpoint": server})})
+
+
+def failure_at(kube: Kube, server: str) -> str:
+    """Return why the API server at HOST:PORT is not ready or rejects scaler's credentials; empty if it serves."""
+    try:
+        kube.at(server).call(["get", "--raw", "/readyz"], timeout=10)
+        # /readyz may answer without credentials.
+        lease.read(kube.at(server))
+    except ScalerError as e:
+        return e.message
+    return ""
+
+
+def _must_answer(context: StepContext, server: str) -> None:
+    why = ""
+
+    def answers() -> bool:
+        nonlocal why
+        why = failure_at(context.kube, server)
+        return not why
+
+    if not wait_until(context.clock, answers, timeout=READY_SECONDS, every=1.0):
+        raise StepError(f"this machine cannot use the API at {server}: {why}", hint="check routes and firewalls")
+
+
+def _change(context: StepContext, setting: Setting, old: str, new: str) -> None:
+    cluster = context.cluster
+    unedited = inventory.digest(cluster.hosts_file) == cluster.hosts_digest
+    endpoint.change(cluster, setting, old, new)
+    if setting == "api_endpoint":
+        # The variable can be in the file with the hosts, which a later step writes only if nobody else has.
+        digest = inventory.digest(cluster.hosts_file) if unedited else cluster.hosts_digest
+        context.cluster = with_endpoint(cluster, new).model_copy(update={"hosts_digest": digest})
+
+
+MOVE_ENDPOINT = EndpointMoved()

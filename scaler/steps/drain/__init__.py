@@ -1,0 +1,1 @@
+"""The steps that cordon, drain and uncordon nodes."""

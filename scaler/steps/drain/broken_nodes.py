@@ -1,0 +1,84 @@
+"""Terminate evicted pods over SSH on a node that is broken but reachable: its kubelet does not do it.
+
+A pod is deleted from the API only after its processes have ended, so it never runs twice.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.errors import StepError
+from scaler.gateways.kube import nodes, pods
+from scaler.steps import units
+from scaler.steps.workers import stop_kubelets
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.model.pods import Pod
+    from scaler.steps.base import StepContext
+
+# Takes SIGNAL:UID of pods. Signals their processes, found by the name of their cgroup, and prints the UID of each pod
+# that has none left and whose volumes are unmounted. As by the kubelet, SIGTERM goes only to main processes.
+_TERMINATE = r"""
+for each in "$@"; do
+  signal=${each%%:*} uid=${each#*:} left=
+  pod="pod$(echo "$uid" | tr - .)"
+  for pid in $(grep -ls "$pod" /proc/[0-9]*/cgroup | cut -d / -f 3); do
+    grep -qs '^State:.[^Z]' "/proc/$pid/status" || continue
+    parent=$(sed -n 's/^PPid:.//p' "/proc/$pid/status")
+    if [ "$signal" = KILL ] || ! grep -qs "$pod" "/proc/$parent/cgroup"; then kill "-$signal" "$pid"; fi
+    left=yes
+  done
+  [ -z "$left" ] || continue
+  cut -d ' ' -f 2 /proc/mounts | grep "/pods/$uid/" | sort -r | while read -r path; do
+    sync --file-system "$path"; umount "$path"
+  done
+  grep -q "/pods/$uid/" /proc/mounts || echo "$uid"
+done
+"""
+
+
+class BrokenNode:
+    """Do the kubelet's part of a drain, if the node turns out to be broken."""
+
+    def __init__(self, context: StepContext, name: str) -> None:
+        self._context, self._host = context, context.plan.host(name)
+        self._stopped = False
+        self._deadlines: dict[str, float] = {}
+
+    def terminate(self, evicted: Sequence[Pod]) -> None:
+        """Signal the ``evicted`` pods, and delete those that have ended; call it until none is left."""
+        context, host = self._context, self._host
+        if not evicted or not (self._stopped or self._is_broken(evicted)):
+            return
+        if not self._stopped:
+            context.say(f"{host.name} is not Ready: stopping its kubelet and terminating its pods over SSH")
+            # A kubelet that cannot reach the API would start the containers again.
+            units.stop(context, host, *stop_kubelets.units_of(context, host))
+            self._stopped = True
+        words = [f"{self._signal(pod)}:{pod.metadata.uid}" for pod in evicted]
+        result = context.ssh.run(host, ["sh", "-c", _TERMINATE, "terminate", *words], timeout=120)
+        if result.status != 0:
+            raise StepError(f"its pods cannot be terminated: {result.err.strip()}")
+        pods.end_at_once(context.kube, [pod for pod in evicted if pod.metadata.uid in result.out.split()])
+
+    def undo(self) -> None:
+        """Start what was stopped, since the node stays."""
+        if self._stopped:
+            stop_kubelets.STOP_KUBELETS.undo(self._context, self._host)
+
+    def _is_broken(self, evicted: Sequence[Pod]) -> bool:
+        """Return whether the kubelet has stopped reporting, or reports NotReady and has let a grace period pass."""
+        now = self._context.clock.now()
+        late = any(pod.metadata.deleted and pod.metadata.deleted < now for pod in evicted)
+        found = nodes(self._context.kube, [self._host.name])
+        states = {each.status for node in found for each in node.status.conditions if each.type == "Ready"}
+        return "Unknown" in states or (late and "False" in states)
+
+    def _signal(self, pod: Pod) -> str:
+        now, uid = self._context.clock.monotonic(), pod.metadata.uid
+        if uid not in self._deadlines:
+            self._deadlines[uid] = now + pod.spec.grace_seconds
+            return "TERM"
+        return "KILL" if now >= self._deadlines[uid] else "0"

@@ -1,0 +1,299 @@
+"""Evict the pods of nodes, and wait until they run on other nodes and their volumes are detached.
+
+The API enforces PodDisruptionBudgets: an eviction that it refuses is requested again until the timeout. The pods of a
+StatefulSet are evicted one at a time, the highest ordinal first; each must run on its new node before the next one is
+evicted. A pod that comes back to the cordoned node is not evicted again, and ends with the node. The pods of a
+permanently lost node are deleted at once, since it has no kubelet to terminate them.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, cast
+
+from scaler.errors import ScalerError, StepError, UnreachableError
+from scaler.gateways.kube import nodes, pods
+from scaler.gateways.parallel import Threads
+from scaler.model.workload import Workload
+from scaler.plan import pods as fates
+from scaler.plan.drain import obstacles
+from scaler.plan.drain.annotations import pod_obstacles
+from scaler.plan.drain.fates import leaving, local_claims, stranded
+from scaler.plan.plan import Drain, Plan
+from scaler.steps.context import Irreversible
+from scaler.steps.drain import replacements
+from scaler.steps.drain.order import Turns
+from scaler.steps.host_identity import another, is_same
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.model.inventory import Subject
+    from scaler.model.pods import Pod
+    from scaler.model.workload import BatchJob, PersistentVolume
+    from scaler.plan.plan import AnyPlan
+    from scaler.plan.pods import Leaving
+    from scaler.steps.base import StepContext
+    from scaler.steps.context import Failures, RunContext
+    from scaler.steps.drain.broken_nodes import BrokenNode
+    from scaler.steps.drain.replacements import Controller
+
+EVERY = 1.0
+_AT_ONCE = 8
+_TOO_MANY = "TooManyRequests"
+
+
+class NodesDrained(Irreversible):
+    """Ensure that only pods that end with their node are left on the nodes, and that no other volume is attached."""
+
+    title = "Drain nodes"
+
+    def describe(self, plan: AnyPlan, settings: object) -> Sequence[str]:
+        """Describe what happens to each pod."""
+        del settings
+        drain = plan.drain or Drain()
+        lines = [
+            f"evict its pods, budgets respected; wait at most {drain.timeout} s until others are Ready on other nodes",
+            *fates.as_lines([pod for pod in plan.pods if pod.node not in plan.dead]),
+        ]
+        for name in plan.dead:
+            ended = ", ".join(pod.key for pod in plan.pods if pod.node == name) or "none"
+            lines.append(f"{name} is permanently lost, so its pods are deleted without waiting for it: {ended}")
+        return lines
+
+    def apply(self, context: RunContext, hosts: Sequence[Subject]) -> Failures:
+        """Drain all hosts in parallel, each with its own timeout; StatefulSet pods keep their order over all hosts."""
+        found = {node.name: node for node in nodes(context.kube, [host.name for host in hosts])}
+        there = [host.name for host in hosts if host.name in found]
+        failures = {name: another(found[name]) for name in there if not is_same(context.plan, found[name])}
+        return failures | drained(context, [name for name in there if name not in failures])
+
+
+def drained(context: RunContext, names: Sequence[str], *, replaced: bool = True) -> Failures:
+    """Drain nodes in parallel, with the options of the plan; return those that failed, with the reasons.
+
+    Without ``replaced``, the drain does not wait until the pods run on other nodes.
+    """
+    turns = Turns(name for name in names if name not in context.plan.dead)
+
+    def drain(name: str) -> str:
+        try:
+            if name in context.plan.dead:
+                return _delete_pods(context, name)
+            return _Drain(context, name, turns, replaced=replaced).run()
+        except ScalerError as e:
+            return e.message
+        finally:
+            turns.leave(name)
+
+    with Threads(len(names) or 1) as pool:
+        return {name: why for name, why in zip(names, pool.map(drain, names), strict=True) if why}
+
+
+def _delete_pods(context: RunContext, name: str) -> str:
+    """Delete the pods of a permanently lost node, after a check that the Node is not Ready."""
+    if any(node.ready for node in nodes(context.kube, [name])):
+        return "its kubelet reports again: it is not dead, and nothing was done to it"
+    pods.end_at_once(context.kube, pods.on_node(context.kube, name))
+    return ""
+
+
+def _if_broken(context: RunContext, name: str) -> BrokenNode | None:
+    """Return what terminates pods in place of the node's kubelet; there is no SSH to the nodes of a cloud."""
+    if not isinstance(context.plan, Plan):
+        return None
+    from scaler.steps.drain.broken_nodes import BrokenNode  # noqa: PLC0415 - loads the clients to hosts
+
+    return BrokenNode(cast("StepContext", context), name)
+
+
+class _Drain:
+    """Drain one node."""
+
+    def __init__(self, context: RunContext, name: str, turns: Turns, *, replaced: bool) -> None:
+        self._context = context
+        self._turns = turns
+        self._kube = context.kube
+        self._name = name
+        self._broken = _if_broken(context, name)
+        self._drain = context.plan.drain or Drain()
+        self._blocked: dict[str, str] = {}
+        self._pods: dict[str, Pod] = {}
+        self._rest: list[Leaving] = []
+        self._attached: list[str] = []
+        self._unreached = ""
+        # StatefulSet pods that wait for a pod of another node, and for which one.
+        self._waiting: dict[str, str] = {}
+        # Controllers whose pods will stay Pending, according to the plan.
+        self._pending = {(pod.namespace, pod.owner) for pod in context.plan.pods if pod.pending}
+        self._controllers: list[Controller] | None = None if replaced else []
+        self._short: list[Controller] = []
+        self._not_ready: set[str] = set()
+        self._jobs: list[BatchJob] = []
+        self._volumes: list[PersistentVolume] = []
+        self._local: set[str] = set()
+        # The UIDs of all pods that were seen here, and of those that replace an evicted one.
+        self._seen: set[str] = set()
+        self._returned: set[str] = set()
+        # The controllers of the evicted pods, by namespace and KIND/NAME.
+        self._evicted: set[tuple[str, str]] = set()
+
+    def run(self) -> str:
+        """Repeat until the node is drained; return the reason if it is not drained before the timeout."""
+        why = "interrupted"
+        try:
+            why = self._repeat()
+        finally:
+            if why and self._broken:
+                self._broken.undo()
+        return why
+
+    def _repeat(self) -> str:
+        clock, left = self._context.clock, float(self._drain.timeout)
+        since, waited = clock.monotonic(), False
+        while not self._empty():
+            now = clock.monotonic()
+            # While all pods that are left here wait for pods of other nodes, the timeout is paused.
+            left -= 0.0 if waited else now - since
+            since, waited = now, self._only_waits()
+            if left <= 0:
+                return f"not drained after {self._drain.timeout} s: {'; '.join(self._why())}"
+            clock.sleep(EVERY)
+        return ""
+
+    def _only_waits(self) -> bool:
+        ordered = [pod for pod in self._rest if pod.fate is fates.Fate.ordered]
+        sets = fates.in_order(ordered)
+        return bool(self._waiting) and len(ordered) == len(self._rest) and len(sets) == len(self._waiting)
+
+    def _empty(self) -> bool:
+        try:
+            self._unreached, self._waiting = "", {}
+            return self._round()
+        except UnreachableError as e:
+            # The API may be unreachable for a moment, such as when the VIP moves: do not undo a partial drain for that.
+            self._unreached = e.message
+            return False
+
+    def _round(self) -> bool:
+        here = pods.on_node(self._kube, self._name)
+        all_of_them = self._classify(here)
+        self._pods = {pod.metadata.uid: pod for pod in here}
+        self._not_ready |= {uid for uid, pod in self._pods.items() if not pod.ready and pod.metadata.deleted is None}
+        self._rest = [pod for pod in all_of_them if not pod.stays and pod.uid not in self._returned]
+        if self._controllers is None:
+            self._controllers = replacements.controllers(self._kube, self._replaced())
+        self._attached = self._still_attached(here)
+        ending = [pod for pod in self._rest if self._pods[pod.uid].metadata.deleted is not None]
+        if self._broken:
+            self._broken.terminate([self._pods[pod.uid] for pod in ending])
+        turn = self._turns.whose(self._name, self._rest, ending, self._is_back)
+        self._waiting = turn.waiting
+        others = [pod for pod in self._rest if pod.fate is not fates.Fate.ordered]
+        self._evict([pod for pod in (*others, *turn.pods) if pod not in ending])
+        awaited = self._turns.awaited(self._name)
+        if self._rest or awaited:
+            self._context.say(f"{self._name}: {len(self._rest)} pods to go")
+        if self._rest or awaited or self._attached:
+            return False
+        self._short = self._controllers = replacements.short(
+            self._kube, self._controllers, self._context.warn, allow_pending=self._drain.allow_pending
+        )
+        if self._short:
+            owners = ", ".join(f"{each.namespace}/{each.owner.name}" for each in self._short)
+            self._context.say(f"{self._name}: waiting until the pods of {owners} are Ready on other nodes")
+        return not self._short
+
+    def _classify(self, here: list[Pod]) -> tuple[Leaving, ...]:
+        """Return what happens to the pods; raises StepError if the options do not allow that for a new one."""
+        new = {pod.metadata.uid for pod in here} - self._seen
+        if new:
+            self._jobs = pods.jobs(self._kube, here)
+            self._volumes = pods.persistent_volumes(self._kube)
+            self._local = self._local_claims(here)
+        found = leaving(here, self._local, self._jobs)
+        self._seen |= new
+        self._returned |= {pod.uid for pod in found if pod.uid in new and (pod.namespace, pod.owner) in self._evicted}
+        # There may be pods that are newer than the plan, and the operator chose the options for those in the plan.
+        unchecked = [pod for pod in found if pod.uid in new - self._returned]
+        if refused := [*pod_obstacles(unchecked, {pod.key: pod for pod in here}, self._drain)]:
+            options = obstacles.options(refused)
+            lines = [*(each.display_name for each in refused), options and f"to accept this, use {options}"]
+            raise StepError("; ".join(filter(None, lines)))
+        return found
+
+    def _local_claims(self, here: list[Pod]) -> set[str]:
+        """Return the claims of the pods ``here`` whose data is lost with the nodes that the plan removes."""
+        claims, plan = {claim for pod in here for claim in pod.claims}, self._context.plan
+        volumes = [volume for volume in self._volumes if volume.claim in claims and volume.spec.nodes]
+        if not volumes:
+            return set()
+        workload = Workload(nodes(self._kube), {}, volumes)
+        names = {self._name, *(host.name for host in plan.hosts if host.name not in plan.joins)}
+        return local_claims(workload, stranded(workload, names & workload.by_name.keys()))
+
+    def _replaced(self) -> list[Pod]:
+        """Return the pods that their controllers create again on other nodes, except StatefulSet pods (see Turns)."""
+        going = [pod for pod in self._rest if pod.fate is fates.Fate.moves]
+        expected = [self._pods[pod.uid] for pod in going if (pod.namespace, pod.owner) not in self._pending]
+        return [pod for pod in expected if not pod.placeholder]
+
+    def _evict(self, turn: list[Leaving]) -> None:
+        def evict(pod: Leaving) -> str:
+            version = self._context.api_version
+            return pods.evict(self._kube, pod.namespace, pod.name, pod.uid, version)
+
+        # Before the requests, since one may take effect although its response is lost.
+        self._evicted |= {(pod.namespace, pod.owner) for pod in turn if pod.owner}
+        with Threads(_AT_ONCE) as pool:
+            result = dict(zip((pod.key for pod in turn), pool.map(evict, turn), strict=True))
+        self._blocked = {key: why for key, why in result.items() if why}
+        self._turns.went(pod for pod in turn if pod.key not in self._blocked)
+
+    def _is_back(self, old: Leaving) -> bool:
+        """Return whether a StatefulSet's pod runs again, or is no longer needed."""
+        new = pods.named(self._kube, old.namespace, old.name)
+        if (old.namespace, old.owner) in self._pending:
+            return new is None or new.metadata.uid != old.uid
+        if new is None:
+            return not pods.wanted(self._kube, old.namespace, old.owner.partition("/")[2], old.ordinal)
+        if new.metadata.uid == old.uid or not new.spec.node:
+            return new.unschedulable and self._drain.allow_pending
+        # A pod that was not Ready before the drain does not have to be Ready now.
+        return new.ready or old.uid in self._not_ready
+
+    def _still_attached(self, here: list[Pod]) -> list[str]:
+        """Return the volumes that are attached to the node for pods that leave it."""
+        attached = {each.spec.source.volume for each in pods.attachments(self._kube, self._name)}
+        going = {pod.uid for pod in self._rest}
+        kept = {claim for pod in here if pod.metadata.uid not in going and not pod.finished for claim in pod.claims}
+        return sorted(attached - {volume.metadata.name for volume in self._volumes if volume.claim in kept})
+
+    def _why(self) -> list[str]:
+        """Return the reasons why the node is not drained yet, pod by pod."""
+        if self._unreached:
+            return [self._unreached]
+        result = [self._why_not(pod) for pod in self._rest if pod.key in self._blocked]
+        ending = [pod.key for pod in self._rest if self._pods[pod.uid].metadata.deleted is not None]
+        if ending:
+            result.append(f"still ending: {', '.join(ending)}")
+        listed = {pod.uid for pod in self._rest}
+        result += [
+            f"{pod.key} is not Ready on another node yet{replacements.cause(self._kube, pod)}"
+            for pod in self._turns.awaited(self._name)
+            if pod.uid not in listed
+        ]
+        result += [f"{key} waits for {ahead}" for key, ahead in self._waiting.items()]
+        if self._attached and not self._rest:
+            result.append(f"volumes are still attached: {', '.join(self._attached)}")
+        result += [replacements.why(self._kube, each) for each in self._short]
+        return result or [f"pods are left: {', '.join(pod.key for pod in self._rest)}"]
+
+    def _why_not(self, pod: Leaving) -> str:
+        why = self._blocked[pod.key]
+        guards = [b.display_name for b in pods.budgets(self._kube) if b.guards(self._pods[pod.uid])]
+        if _TOO_MANY not in why and len(guards) <= 1:
+            return f"{pod.key}: {why}"
+        return f"{' and '.join(guards) or 'the API'} does not let {pod.key} go"
+
+
+DRAIN_NODES = NodesDrained()

@@ -1,0 +1,110 @@
+"""Check that evicted pods run again: their controllers need as many Ready pods as before the drain."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import TYPE_CHECKING, NamedTuple
+
+from scaler.errors import ScalerError
+from scaler.gateways.kube import pods
+from scaler.gateways.parallel import Threads
+from scaler.plan.pods import failure, wanted
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Sequence
+
+    from scaler.gateways.kube import Kube
+    from scaler.model.pods import Owner, Pod
+    from scaler.plan.pods import Leaving
+
+_AT_ONCE = 8
+
+
+class Controller(NamedTuple):
+    """Hold the owner of ``evicted`` pods, and how many of its pods worked before the drain."""
+
+    namespace: str
+    owner: Owner
+    working: int
+    evicted: tuple[str, ...]
+
+
+def controllers(kube: Kube, leaving: Iterable[Pod]) -> list[Controller]:
+    """Return the controllers that replace the ``leaving`` pods; call this before the pods are evicted.
+
+    The drain does not wait for replacements of pods that are not Ready.
+    """
+    evicted: dict[tuple[str, str], list[Pod]] = {}
+    for pod in leaving:
+        if pod.owner and pod.working:
+            evicted.setdefault((pod.metadata.namespace, pod.owner.uid), []).append(pod)
+    there = _pods(kube, {namespace for namespace, _ in evicted})
+    return [
+        Controller(
+            namespace,
+            owner,
+            sum(pod.working for pod in _owned(there[namespace], uid)),
+            tuple(pod.metadata.name for pod in theirs),
+        )
+        for (namespace, uid), theirs in evicted.items()
+        if (owner := theirs[0].owner)
+    ]
+
+
+def short(
+    kube: Kube, expected: Sequence[Controller], warn: Callable[[str], None], *, allow_pending: bool
+) -> list[Controller]:
+    """Return the controllers that have fewer working pods than before, and fewer than they want now.
+
+    With ``allow_pending``, a pod for which the scheduler finds no node counts as working.
+    """
+    there, result = _pods(kube, {each.namespace for each in expected}), []
+    for each in expected:
+        theirs = _owned(there[each.namespace], each.owner.uid)
+        now = sum(pod.working or (allow_pending and pod.unschedulable) for pod in theirs)
+        if now >= each.working:
+            continue
+        controller = pods.controller(kube, each.namespace, each.owner)
+        if now < wanted(controller, each.working):
+            result.append(each)
+        elif reason := failure(controller):
+            warn(f"{each.owner.kind} {each.namespace}/{each.owner.name} has failed after the eviction: {reason}")
+    return result
+
+
+def why(kube: Kube, controller: Controller) -> str:
+    """Return the names of the pods that did not start, with the newest Warning event about them or their controller."""
+    namespace, owner = controller.namespace, controller.owner
+    waiting: list[str] = []
+    with suppress(ScalerError):
+        theirs = _owned(pods.in_namespace(kube, namespace), owner.uid)
+        waiting = [pod.metadata.name for pod in theirs if not pod.working and not pod.finished]
+    names = ", ".join(f"{namespace}/{name}" for name in waiting or controller.evicted)
+    if waiting:
+        return f"{names}: not Ready on another node{_warning(kube, namespace, waiting[0])}"
+    return f"{names}: evicted, and {owner.kind} {owner.name} started no other{_warning(kube, namespace, owner.name)}"
+
+
+def cause(kube: Kube, pod: Leaving) -> str:
+    """Return the newest Warning event about a StatefulSet's pod, or about the StatefulSet if the pod does not exist."""
+    with suppress(ScalerError):
+        there = pods.named(kube, pod.namespace, pod.name)
+        return _warning(kube, pod.namespace, pod.name if there else pod.owner.partition("/")[2])
+    return ""
+
+
+def _warning(kube: Kube, namespace: str, name: str) -> str:
+    with suppress(ScalerError):
+        result = pods.last_warning(kube, namespace, name)
+        return f": {result}" if result else ""
+    return ""
+
+
+def _pods(kube: Kube, namespaces: Iterable[str]) -> dict[str, list[Pod]]:
+    names = list(namespaces)
+    with Threads(_AT_ONCE) as pool:
+        return dict(zip(names, pool.map(lambda name: pods.in_namespace(kube, name), names), strict=True))
+
+
+def _owned(among: Iterable[Pod], uid: str) -> list[Pod]:
+    return [pod for pod in among if pod.owner and pod.owner.uid == uid]

@@ -1,0 +1,1 @@
+"""The steps that change the members of etcd."""

@@ -1,0 +1,276 @@
+"""Check that etcd is stable enough for a membership change, and wait until it is."""
+
+from __future__ import annotations
+
+from enum import Enum, auto
+from typing import TYPE_CHECKING, NamedTuple
+
+from scaler.errors import GuardError, ScalerError
+from scaler.gateways.ssh import HostKeyError, LoginError, SudoError
+from scaler.model.endpoints import join_host_port
+from scaler.plan import quorum
+from scaler.steps.base import Irreversible
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterable, Sequence
+
+    from scaler.gateways.clock import Clock
+    from scaler.gateways.etcd import Etcd
+    from scaler.model.etcd import EtcdState, Member
+    from scaler.model.inventory import Host, Settings
+    from scaler.plan.plan import Plan
+    from scaler.steps.base import Failures, StepContext
+
+
+# etcd itself refuses a change of members within 5 s (HealthInterval) of an unhealthy moment.
+HOLD_SECONDS = 6.0
+TIMEOUT_SECONDS = 30.0
+# How many log entries a voting member may lag behind: one or two writes of every active client.
+CLOSE = 1000
+QUOTA_BYTES = 2 << 30
+FULL = 0.8
+
+
+class Reason(Enum):
+    """List the reasons why the members of etcd cannot be changed now."""
+
+    UNKNOWN = auto()
+    NO_QUORUM = auto()
+    LEARNER = auto()
+    ALARM = auto()
+    UNHEALTHY = auto()
+
+
+# Waiting does not help against these.
+_LASTING = {Reason.LEARNER, Reason.ALARM}
+_HINTS = {
+    Reason.UNKNOWN: "no member was changed; see the state of each member: scaler status",
+    Reason.NO_QUORUM: "start the members that are down; see the state of each member: scaler status",
+    Reason.LEARNER: "finish or remove it first: etcdctl member list, etcdctl member remove ID",
+    Reason.ALARM: "etcdctl alarm list; after making room: etcdctl defrag, etcdctl alarm disarm",
+    Reason.UNHEALTHY: "bring the unhealthy member back, or remove that one first",
+}
+
+
+class Refusal(NamedTuple):
+    """Explain why no member can be changed, for programs and for people; ``hint`` is the next step."""
+
+    reason: Reason
+    text: str
+    hint: str = ""
+
+
+class UnstableError(GuardError):
+    """Report that the members of etcd cannot be changed now, for ``reason``."""
+
+    def __init__(self, message: str, *, reason: Reason, hint: str) -> None:
+        super().__init__(message, hint=hint)
+        self.reason = reason
+
+
+def peer_url(host: Host) -> str:
+    """Return the peer URL of the member on ``host``."""
+    return f"https://{join_host_port(host.address, 2380)}"
+
+
+def client_url(host: Host) -> str:
+    """Return the client URL of the member on ``host``."""
+    return f"https://{join_host_port(host.address, 2379)}"
+
+
+def seen(state: EtcdState, ours: Collection[int]) -> list[quorum.Seen]:
+    """Return the members in the form that the quorum calculation needs."""
+    return [
+        quorum.Seen(m.called, voter=not m.learner, healthy=m.id in state.healthy, ours=m.id in ours)
+        for m in state.members
+    ]
+
+
+def refuse_add(state: EtcdState, ours: Collection[int]) -> Refusal | None:
+    """Return why no member may be added now, with the quorum calculation; None if one may be added."""
+    members = seen(state, ours)
+    result = quorum.refusal(members, quorum.Request("add", "new"))
+    refused = _refusal(members, result) or _unhealthy(state, state.voting_members)
+    if refused:
+        return refused
+    size = max(state.status[m.id].db_size for m in state.voting_members)
+    for member in state.voting_members:
+        if is_full(size, quota := quota_of(state, member)):
+            whose = (
+                "etcd's default quota" if quota == QUOTA_BYTES else f"the quota of {member.called} ({quota >> 20} MiB)"
+            )
+            text = f"the database has {size >> 20} MiB, more than {FULL:.0%} of {whose}"
+            hint = "raise quota-backend-bytes, or compact and defragment it: etcdctl compact, etcdctl defrag"
+            return Refusal(Reason.UNHEALTHY, text, hint)
+    return None
+
+
+def quota_of(state: EtcdState, member: Member) -> int:
+    """Return a member's quota in bytes: as it reports it, else as the inventory has it. A negative one is no limit."""
+    return state.status[member.id].quota or state.quota or QUOTA_BYTES
+
+
+def is_full(size: int, quota: int) -> bool:
+    """Return whether a database of ``size`` bytes is too close to ``quota`` for a new member."""
+    return quota > 0 and size > FULL * quota
+
+
+def largest(quotas: Iterable[int]) -> int:
+    """Return the quota that allows the most."""
+    return max(quotas, key=lambda quota: (quota < 0, quota), default=QUOTA_BYTES)
+
+
+def with_quotas(etcd: Etcd, state: EtcdState) -> EtcdState:
+    """Return ``state`` with the quotas of members before etcd 3.6, whose status has none."""
+    old = [m for m in state.members if m.id in state.status and not state.status[m.id].quota]
+    read = {m.id: state.status[m.id].model_copy(update={"quota": etcd.quota(m)}) for m in old}
+    return state.model_copy(update={"status": state.status | read})
+
+
+def quotas(etcd: Etcd) -> dict[str, int]:
+    """Return the quota of each voting member that answers, by its name."""
+    state = with_quotas(etcd, etcd.inspect())
+    return {m.called: quota_of(state, m) for m in state.voting_members if m.id in state.status}
+
+
+def refuse_removal(state: EtcdState, ours: Collection[int], going: Collection[str]) -> Refusal | None:
+    """Return why the members with the peer URLs ``going`` may not be removed now; None if they may.
+
+    Errors of these members alone do not count.
+    """
+    members = seen(state, ours)
+    leaving = [m.called for m in state.members if set(going) & set(m.peer_urls)]
+    refusal = quorum.leaving(members, leaving)[1] if leaving else quorum.lost(members)
+    staying = [m for m in state.voting_members if m.called not in leaving and m.id in state.healthy]
+    return _refusal(members, refusal) or _unhealthy(state, staying)
+
+
+def _refusal(members: Collection[quorum.Seen], text: str) -> Refusal | None:
+    if not text:
+        return None
+    if quorum.lost(members):
+        return Refusal(Reason.NO_QUORUM, text)
+    return Refusal(Reason.LEARNER if quorum.foreign(members) else Reason.UNHEALTHY, text)
+
+
+def _unhealthy(state: EtcdState, voters: Sequence[Member]) -> Refusal | None:
+    """Return which of ``voters`` has an alarm or lags behind, or that there is no leader; None if all is healthy."""
+    by_id = {m.id: m.called for m in voters}
+    others = {m.id for m in state.members} - set(by_id)
+    alarms = [alarm for alarm in state.alarms if alarm.member not in others]
+    if alarms:
+        raised = ", ".join(f"{alarm.called} of {by_id.get(alarm.member, alarm.member)}" for alarm in alarms)
+        return Refusal(Reason.ALARM, f"etcd has an alarm: {raised}")
+    if state.leader is None:
+        return Refusal(Reason.UNHEALTHY, "the voting members do not agree on a leader")
+    applied = [state.status[m.id].applied for m in voters]
+    if max(applied) - min(applied) > CLOSE:
+        return Refusal(Reason.UNHEALTHY, f"a voting member lags {max(applied) - min(applied)} entries behind")
+    return None
+
+
+def wait_until_stable(
+    etcd: Etcd,
+    clock: Clock,
+    ours: Collection[int],
+    *,
+    hold: float = HOLD_SECONDS,
+    going: Collection[str] | None = None,
+) -> EtcdState:
+    """Poll etcd until its members could be changed for ``hold`` seconds without a break or a new term.
+
+    Returns the last state. For a removal, ``going`` are the peer URLs of the leaving members; errors of these members
+    alone do not count. Raises UnstableError if etcd is not stable within half a minute, or at once if waiting cannot
+    help. If a host refuses the login, that error is raised.
+    """
+    end = clock.monotonic() + TIMEOUT_SECONDS
+    since: float | None = None
+    term = -1
+    while True:
+        state, refused = _inspect(etcd, ours, going)
+        now = clock.monotonic()
+        current = max((s.header.raft_term for s in state.status.values()), default=-1) if state else -1
+        if refused or since is None or current != term:
+            since, term = None if refused else now, current
+        if state and since is not None and now - since >= hold:
+            return state
+        if (refused and (refused.reason in _LASTING or now >= end)) or now >= end + hold:
+            raise _unstable(refused or Refusal(Reason.UNHEALTHY, "its term keeps changing"), going)
+        clock.sleep(min(1.0, hold))
+
+
+def _unstable(refused: Refusal, going: Collection[str] | None) -> UnstableError:
+    state = "the state of etcd is unknown" if refused.reason is Reason.UNKNOWN else "etcd is unhealthy"
+    change = "add" if going is None else "remove"
+    return UnstableError(
+        f"{state}, cannot {change} a member: {refused.text}",
+        reason=refused.reason,
+        hint=refused.hint or _HINTS[refused.reason],
+    )
+
+
+def _inspect(
+    etcd: Etcd, ours: Collection[int], going: Collection[str] | None
+) -> tuple[EtcdState | None, Refusal | None]:
+    """Return the state of etcd, and why no member may be changed now."""
+    try:
+        state = etcd.inspect()
+    except (HostKeyError, LoginError, SudoError):
+        raise
+    except ScalerError as e:
+        return None, Refusal(Reason.UNKNOWN, e.message, e.hint)
+    return state, refuse_add(with_quotas(etcd, state), ours) if going is None else refuse_removal(state, ours, going)
+
+
+def client_urls(members: Sequence[Member], first: Host | None = None) -> list[str]:
+    """Return the client URLs of all voting members, beginning with the one on ``first``."""
+    urls = sorted(m.client_urls[0] for m in members if not m.learner and m.client_urls)
+    mine = client_url(first) if first else ""
+    return [url for url in urls if url == mine] + [url for url in urls if url != mine]
+
+
+def same_data(etcd: Etcd, state: EtcdState) -> str:
+    """Return how the data of the healthy voting members differs at one revision; empty if it does not."""
+    healthy = [m for m in state.voting_members if m.id in state.healthy]
+    revision = min(state.status[m.id].header.revision for m in healthy)
+    hashes = etcd.hashes(healthy, revision)
+    compacted = max((item.compact_revision for item in hashes.values()), default=0)
+    # Members compact at different times; their digests are comparable only at the same compact revision.
+    comparable = {m.called: hashes[m.id].hash for m in healthy if m.id in hashes}
+    level = all(item.compact_revision == compacted for item in hashes.values())
+    if level and len(set(comparable.values())) > 1:
+        item = ", ".join(f"{name} {value:x}" for name, value in comparable.items())
+        return f"the members' data differs at revision {revision}: {item}"
+    return ""
+
+
+FRESH_SECONDS = 30.0
+
+
+class EtcdStable(Irreversible):
+    """Ensure that all voting members are healthy and in sync, with one leader, no alarm and no learner of others."""
+
+    title = "Wait for etcd to be stable"
+
+    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
+        """Describe what the step will do."""
+        del plan, settings
+        hold = f"{HOLD_SECONDS:g} s"
+        return [f"wait until every voting member has been healthy for {hold}, without a new leader or an alarm"]
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Wait until etcd is stable; one second is enough if this was checked just before the plan."""
+        fresh = context.clock.monotonic() - context.steady_at < FRESH_SECONDS
+        leaving = context.plan.leaving(hosts)
+        wait_until_stable(
+            context.etcd,
+            context.clock,
+            context.own_members,
+            hold=1.0 if fresh else HOLD_SECONDS,
+            going=[peer_url(host) for host in leaving] if leaving else None,
+        )
+        context.steady_at = float("-inf")
+        return {}
+
+
+WAIT_FOR_ETCD = EtcdStable()

@@ -1,0 +1,181 @@
+"""Move etcd's leadership to another member before the leader leaves: otherwise writes wait for an election.
+
+During the change, the leader drops the writes that other members forward to it, without an error (etcd's raft,
+``leadTransferee``): clients notice only after 7 s. An API server that is paused for this moment, a quarter of a second,
+sends its writes a little later instead. Other clients of etcd are not paused.
+"""
+
+from __future__ import annotations
+
+from contextlib import contextmanager
+from typing import TYPE_CHECKING
+
+from scaler.errors import ScalerError, StepError
+from scaler.gateways.clock import wait_until
+from scaler.gateways.parallel import Threads
+from scaler.gateways.ssh import on_each
+from scaler.steps.base import Irreversible
+from scaler.steps.etcd.health import peer_url
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from scaler.gateways.ssh import SshResult
+    from scaler.model.etcd import EtcdState, Member
+    from scaler.model.inventory import Host, Settings
+    from scaler.plan.plan import Plan
+    from scaler.steps.base import Failures, StepContext
+
+
+# No API server is paused for longer, even if scaler is killed or loses the connection.
+PAUSE_SECONDS = 0.4
+WAIT_SECONDS = 10.0
+PLACE = "/run/scaler-hold"
+# The script starts first and then waits, so that all API servers are paused at almost the same time. If the script is
+# killed, its child process resumes the API server.
+HOLD = f"""
+import os, shutil, signal, subprocess, sys, time
+place, seconds, patience = "{PLACE}", {PAUSE_SECONDS}, {WAIT_SECONDS}
+def there(name):
+    return os.path.exists(os.path.join(place, name))
+def mark(name):
+    open(os.path.join(place, name), "w").close()
+def until(condition, seconds):
+    end = time.monotonic() + seconds
+    while not condition() and time.monotonic() < end:
+        time.sleep(0.005)
+    return condition()
+for each in (signal.SIGHUP, signal.SIGTERM, signal.SIGINT):
+    signal.signal(each, signal.SIG_IGN)
+show = ["systemctl", "show", "--property=MainPID", "kube-apiserver.service"]
+pid = int(subprocess.run(show, stdout=subprocess.PIPE, check=True).stdout.split(b"=")[-1] or 0)
+shutil.rmtree(place, ignore_errors=True)
+os.mkdir(place, 0o700)
+mark("ready")
+until(lambda: there("hold") or not there("ready"), patience)
+if there("hold"):
+    if pid and os.fork() == 0:
+        os.setsid()
+        for open_file in (0, 1, 2):
+            os.close(open_file)
+        time.sleep(seconds + 0.1)
+        os.kill(pid, signal.SIGCONT)
+        os._exit(0)
+    try:
+        if pid:
+            os.kill(pid, signal.SIGSTOP)
+        mark("held")
+        print("freed" if until(lambda: not there("hold"), seconds) else "late")
+    finally:
+        if pid:
+            os.kill(pid, signal.SIGCONT)
+shutil.rmtree(place, ignore_errors=True)
+"""
+AWAIT = f"""
+end=$(( $(date +%s) + {WAIT_SECONDS:.0f} ))
+until [ -e {PLACE}/$1 ]; do [ "$(date +%s)" -lt $end ] || exit 1; sleep 0.01; done
+"""
+HOLD_NOW = f": > {PLACE}/hold && {AWAIT}"
+
+
+@contextmanager
+def api_servers_held(context: StepContext, hosts: Sequence[Host]) -> Iterator[None]:
+    """Pause the API servers of ``hosts`` while the block runs, for at most SECONDS; report hosts where this fails."""
+    with Threads(len(hosts) or 1) as pool:
+        holding = {host.name: pool.submit(_hold, context, host) for host in hosts}
+        try:
+            failures = _on_all(context, hosts, AWAIT, "ready") or _on_all(context, hosts, HOLD_NOW, "held")
+            if failures:
+                context.say(f"writes that meet the change of etcd's leader may fail: {failures}")
+            yield
+        finally:
+            on_each(hosts, lambda host: context.ssh.run(host, ["rm", "-f", f"{PLACE}/hold", f"{PLACE}/ready"]))
+        late = [name for name, item in holding.items() if item.result() == "late"]
+    if late:
+        context.say(
+            f"API servers were held for {PAUSE_SECONDS:g} s only, and the leader changed later: {', '.join(late)}"
+        )
+
+
+def _hold(context: StepContext, host: Host) -> str:
+    try:
+        return context.ssh.run(host, [host.connection.python, "-c", HOLD], timeout=WAIT_SECONDS + 10).out.strip()
+    except ScalerError as e:
+        return e.message
+
+
+def _on_all(context: StepContext, hosts: Sequence[Host], script: str, name: str) -> str:
+    def run(host: Host) -> SshResult:
+        return context.ssh.run(host, ["sh", "-c", script, "hold", name], timeout=WAIT_SECONDS + 10)
+
+    results = on_each(hosts, run)
+    reasons = {
+        host: item.message if isinstance(item, ScalerError) else item.err.strip() or "it is not held in time"
+        for host, item in results.items()
+        if isinstance(item, ScalerError) or item.status != 0
+    }
+    return "; ".join(f"{host}: {why}" for host, why in reasons.items())
+
+
+SECONDS = 30.0
+
+
+class LeaderMoved(Irreversible):
+    """Ensure that the leader is a healthy voting member that stays."""
+
+    title = "Move etcd's leader"
+
+    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
+        """Describe what the step will do."""
+        del plan, settings
+        return [
+            "if it leads: move-leader to the healthy member that has applied most",
+            "the API servers are paused for a quarter of a second, so that no write is dropped",
+        ]
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Move the leadership, and verify that the leader has changed."""
+        for host in hosts:
+            self._move(context, host)
+        return {}
+
+    def _move(self, context: StepContext, host: Host) -> None:
+        why = ""
+
+        def stays() -> bool:
+            nonlocal why
+            try:
+                state = context.etcd.inspect()
+                own, leader = state.at(peer_url(host)), state.leader
+                if own is None or (leader is not None and leader.id != own.id):
+                    return True
+                if leader is None:
+                    why = "the voting members do not agree on a leader"
+                    return False
+                successor = _successor(context, state, own)
+                why = f"{successor.called} did not take over"
+                context.say(f"{own.called} leads; {successor.called} takes over")
+                context.note({"intent": "move leader", "from": own.hex, "to": successor.hex})
+                with api_servers_held(context, context.plan.reachable(context.masters)):
+                    context.etcd.move_leader(own, successor)
+            except StepError:
+                raise
+            except ScalerError as e:
+                # The response may be lost: the next read of etcd's state shows the result.
+                why = e.message
+            return False
+
+        if not wait_until(context.clock, stays, timeout=SECONDS, every=0.5):
+            raise StepError(f"{host.name} still leads etcd, or no member does, after {SECONDS:g} s: {why}")
+
+
+def _successor(context: StepContext, state: EtcdState, own: Member) -> Member:
+    """Return the healthy voting member with the highest applied index, preferably one that stays."""
+    leaving = {peer_url(host) for host in context.plan.leaving(context.plan.hosts)}
+    candidates = [m for m in state.voting_members if m.id != own.id and m.id in state.healthy]
+    if not candidates:
+        raise StepError(f"{own.called} leads etcd and no other voting member is healthy")
+    return max(candidates, key=lambda m: (not leaving & set(m.peer_urls), state.status[m.id].applied))
+
+
+MOVE_ETCD_LEADER = LeaderMoved()

@@ -1,0 +1,255 @@
+"""Enable and disable masters in load balancers, and wait until each load balancer serves its masters."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any
+
+from scaler.drivers import lb
+from scaler.errors import ScalerError, StepError, UnreachableError
+from scaler.gateways.clock import wait_until
+from scaler.gateways.kube import kubeconfig
+from scaler.gateways.ssh import each
+from scaler.gateways.ssh.addresses import interfaces
+from scaler.steps.base import played
+from scaler.steps.control_plane.api_servers import is_ready
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Sequence
+
+    from scaler.drivers.lb import Backend, Balancer, Clients, LoadBalancer, Play
+    from scaler.model.inventory import Cluster, Host, Settings
+    from scaler.plan.plan import Plan
+    from scaler.steps.base import StepContext
+
+UP_SECONDS = 30.0
+FORKS = 50
+
+
+def ca_of(context: StepContext) -> str:
+    """Return the cluster's CA in PEM."""
+    return kubeconfig.read(context.cluster.settings.admin_kubeconfig).ca.decode()
+
+
+def driver_of(context: StepContext) -> LoadBalancer:
+    """Return the driver of the cluster's load balancers."""
+    return lb.of(context.cluster.settings.loadbalancer)
+
+
+def clients(context: StepContext) -> Clients:
+    """Return the clients that a load balancer driver may use."""
+    return lb.Clients(_with_new_masters(context), context.ssh, player(context), ca_of(context))
+
+
+def player(context: StepContext) -> Play:
+    """Return the function with which a driver runs playbooks."""
+
+    def play(
+        playbook: str, group: str, hosts: Sequence[Host], variables: dict[str, dict[str, Any]], *, check: bool
+    ) -> dict[str, str]:
+        return played(context, playbook, group, hosts, variables, check=check)
+
+    return play
+
+
+def _with_new_masters(context: StepContext) -> Cluster:
+    """Return the cluster with the masters that serve already, but are not in the inventory yet."""
+    masters = {host.name: host for host in (*context.cluster.masters, *context.masters)}
+    return context.cluster.model_copy(update={"masters": tuple(masters.values())})
+
+
+def reachable(context: StepContext, away: Collection[str] = ()) -> list[Balancer]:
+    """Return the load balancers that may be contacted: not those on hosts in ``away`` or on permanently lost hosts."""
+    excluded = {*away, *context.plan.dead}
+    return [
+        balancer
+        for balancer in driver_of(context).balancers(_with_new_masters(context))
+        if balancer.name not in excluded
+    ]
+
+
+def backends_of(context: StepContext, away: Collection[str] = ()) -> dict[str, tuple[Backend, ...]]:
+    """Return the backends of each load balancer; if every worker has one, unreachable ones are reported for later."""
+    driver, open_clients = driver_of(context), clients(context)
+    queried = {balancer.name: balancer for balancer in reachable(context, {*context.later, *away})}
+    found = {}
+    for name, result in each(queried, lambda name: driver.serving(open_clients, queried[name])).items():
+        if not isinstance(result, ScalerError):
+            found[name] = result
+        elif driver.everywhere and isinstance(result, UnreachableError):
+            context.postpone(name, result.message)
+        else:
+            raise result
+    return found
+
+
+def describe_update(plan: Plan, settings: Settings, result: str) -> list[str]:
+    """Describe where and in which files the backends are changed, and the ``result`` that is waited for."""
+    last = ", the holder of the VIP last" if settings.vip else ""
+    where = f"one after another{last}"
+    if settings.balancer_on_each_node:
+        masters = " and each master" if settings.loadbalancer == "existing-local" and settings.masters_are_nodes else ""
+        where = f"on each worker{masters}, one first and then in batches"
+    files = ", ".join(plan.balancer_files) or lb.of(settings.loadbalancer).configuration
+    edit = [f"set the lines that name masters in {files}; what was changed by hand is kept"] if files else []
+    return [f"{where}: validate, reload, {result}", *edit]
+
+
+def in_order(context: StepContext, balancers: Sequence[Balancer]) -> list[Balancer]:
+    """Return the load balancers, the holder of the VIP last: errors in a change then show on a standby first."""
+    vip = context.cluster.settings.vip
+    if not vip:
+        return list(balancers)
+    return sorted(balancers, key=lambda b: b.host is not None and vip in interfaces(context.ssh, b.host))
+
+
+def must_serve(context: StepContext, balancer: Balancer, masters: Sequence[Host]) -> None:
+    """Wait until the load balancer's backends are exactly ``masters``, all up, and the API answers through it."""
+    driver, open_clients = driver_of(context), clients(context)
+    wanted, why = {master.address for master in masters}, ""
+
+    def serves() -> bool:
+        nonlocal why
+        try:
+            result = driver.serving(open_clients, balancer)
+            down = [f"{b.address} ({b.told})" if b.told else b.address for b in result if not b.up]
+            others = {b.address for b in result} ^ wanted
+            why = f"down: {', '.join(down)}" if down else f"differs in {', '.join(sorted(others))}" if others else ""
+            why = why or driver.probe(open_clients, balancer)
+        except ScalerError as e:
+            why = e.message
+        return not why
+
+    if not wait_until(context.clock, serves, timeout=UP_SECONDS, every=0.5):
+        raise StepError(f"{balancer.name} does not serve {', '.join(m.name for m in masters)}: {why}")
+
+
+def set_aside(context: StepContext, master: Host) -> list[Balancer]:
+    """Disable ``master`` in each load balancer that has it as a backend; return these, for ``enable``.
+
+    A disabled master gets no new connections. The result is empty if no load balancer has another backend. If only some
+    have another one, if no other backend is up, or if a load balancer cannot be changed, ``master`` is enabled again
+    and StepError is raised. If every worker has a load balancer, an unreachable one is skipped: its own health checks
+    notice when the master is down.
+    """
+    driver = driver_of(context)
+    balancers = {balancer.name: balancer for balancer in reachable(context)}
+    results = each(balancers, lambda name: _set_aside(context, balancers[name], master), at_once=_at_once(driver))
+    aside = [balancers[name] for name, result in results.items() if result is True]
+    if driver.everywhere:
+        lost = {name: e.message for name, e in results.items() if isinstance(e, UnreachableError)}
+        context.later |= lost
+        results = {name: result for name, result in results.items() if name not in lost}
+    refusals = [result.message for result in results.values() if isinstance(result, ScalerError)]
+    refusals += [f"{name} sends to {master.name} alone" for name, result in results.items() if result is None and aside]
+    if refusals:
+        enable(context, aside, master)
+        raise StepError("; ".join(refusals))
+    return aside
+
+
+def _set_aside(context: StepContext, balancer: Balancer, master: Host) -> bool | None:
+    """Disable ``master`` in one load balancer; return whether it was a backend, None if it is the only one."""
+    driver, open_clients = driver_of(context), clients(context)
+    served = driver.serving(open_clients, balancer)
+    if master.address not in {backend.address for backend in served}:
+        return False
+    if not _others_up(served, master) and not _enable_others(context, balancer, master):
+        if len(served) == 1:
+            return None
+        raise StepError(f"{balancer.name} has no master up but {master.name}, which stays in it")
+    driver.set_aside(open_clients, balancer, context.masters, master)
+    return True
+
+
+def _others_up(served: Sequence[Backend], master: Host) -> bool:
+    return any(backend.up for backend in served if backend.address != master.address)
+
+
+def _enable_others(context: StepContext, balancer: Balancer, master: Host) -> bool:
+    """Enable the other ready masters, which an earlier run may have left disabled; return whether one is up."""
+    driver, open_clients = driver_of(context), clients(context)
+    ready = [other for other in context.masters if other.name != master.name and is_ready(context, other)]
+    for other in ready:
+        # A master that is not a backend of this load balancer was not disabled there.
+        with suppress(StepError):
+            driver.enable(open_clients, balancer, [*ready, master], other)
+    return bool(ready) and wait_until(
+        context.clock,
+        lambda: _others_up(driver.serving(open_clients, balancer), master),
+        timeout=UP_SECONDS,
+        every=0.5,
+    )
+
+
+def enable(context: StepContext, balancers: Sequence[Balancer], master: Host) -> None:
+    """Enable ``master`` in ``balancers`` again; raises the error of the first one that cannot be changed."""
+    by_name = {balancer.name: balancer for balancer in balancers}
+    driver, open_clients = driver_of(context), clients(context)
+
+    def back(name: str) -> None:
+        driver.enable(open_clients, by_name[name], context.masters, master)
+
+    results = each(by_name, back, at_once=_at_once(driver))
+    for result in results.values():
+        if isinstance(result, ScalerError):
+            raise result
+
+
+def enable_if_ready(context: StepContext, leaving: Sequence[Host]) -> None:
+    """Enable the ready masters that an earlier run left disabled in load balancers, except those ``leaving``.
+
+    Load balancers that do not answer, and masters that are not their backends, are skipped: if a later step needs them,
+    it reports the error.
+    """
+    driver, open_clients = driver_of(context), clients(context)
+    away = {host.name for host in leaving}
+    ready = [m for m in context.masters if m.name not in away and is_ready(context, m)]
+    balancers = {balancer.name: balancer for balancer in reachable(context, away)}
+
+    def back(name: str) -> None:
+        result = driver.serving(open_clients, balancers[name])
+        there = [m for m in context.masters if m.address in {backend.address for backend in result}]
+        up = {backend.address for backend in result if backend.up}
+        for master in ready:
+            if master.address not in up:
+                there = [*(m for m in there if m.name != master.name), master]
+                with suppress(StepError):
+                    driver.enable(open_clients, balancers[name], there, master)
+
+    each(balancers, back, at_once=_at_once(driver))
+
+
+def forget_removed(context: StepContext, leaving: Sequence[Host]) -> None:
+    """Remove the ``leaving`` masters from ``context.masters`` that an earlier run removed from all load balancers."""
+    driver, open_clients = driver_of(context), clients(context)
+    away = {host.name for host in leaving}
+    balancers = {balancer.name: balancer for balancer in reachable(context, away)}
+    if not away or not balancers:
+        return
+    results = each(balancers, lambda name: driver.serving(open_clients, balancers[name]))
+    if any(isinstance(serving, ScalerError) for serving in results.values()):
+        return
+    known = {backend.address for serving in results.values() for backend in serving}  # type: ignore[union-attr]
+    context.masters[:] = [master for master in context.masters if master.name not in away or master.address in known]
+
+
+def _at_once(driver: LoadBalancer) -> int:
+    """Return how many load balancers are changed at once: only one if all clients share them."""
+    return FORKS if driver.everywhere else 1
+
+
+def must_answer(context: StepContext) -> None:
+    """Wait until the API answers through ``api_endpoint``, which is at the VIP if there is one."""
+    why = ""
+
+    def answers() -> bool:
+        nonlocal why
+        try:
+            why = "" if context.kube.call(["get", "--raw", "/readyz"]).strip() == "ok" else "not ok"
+        except ScalerError as e:
+            why = e.message
+        return not why
+
+    if not wait_until(context.clock, answers, timeout=UP_SECONDS, every=0.5):
+        raise StepError(f"the API does not answer through {context.cluster.settings.api_endpoint}: {why}")

@@ -1,0 +1,192 @@
+"""Validate and update the load balancer backends, one load balancer at a time.
+
+Each configuration is validated and reloaded, and the load balancer must serve before the next one is updated.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING
+
+from scaler.drivers.lb import must_put
+from scaler.errors import ScalerError, StepError
+from scaler.gateways.ansible.playbooks import lost
+from scaler.gateways.parallel import Threads
+from scaler.steps.base import Irreversible
+from scaler.steps.load_balancers.backends import (
+    backends_of,
+    clients,
+    describe_update,
+    driver_of,
+    in_order,
+    must_answer,
+    must_serve,
+    reachable,
+)
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.drivers.lb import Balancer
+    from scaler.model.inventory import Host, Settings
+    from scaler.plan.plan import Plan
+    from scaler.steps.base import Failures, StepContext
+
+
+class BalancersValidated(Irreversible):
+    """Ensure that each load balancer is reachable, and its program accepts the configuration with the new master."""
+
+    title = "Validate load balancer configurations"
+
+    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
+        """Describe what the step will do."""
+        del plan
+        return [f"have each ({settings.loadbalancer}) validate the configuration it will get; nothing is changed"]
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Validate on each one; if every worker has one, only on the first reachable, since all get the same."""
+        driver = driver_of(context)
+        balancers = reachable(context)
+        failures: Failures = {}
+        for batch in [[one] for one in balancers] if driver.everywhere else [balancers]:
+            failures = driver.validate(clients(context), batch, [*context.masters, *hosts])
+            if not any(lost(why) for why in failures.values()) or not driver.everywhere:
+                break
+        if failures and not (driver.everywhere and all(lost(why) for why in failures.values())):
+            raise StepError("\n".join(f"{name}: {why}" for name, why in failures.items()))
+        return {}
+
+
+VALIDATE_LOAD_BALANCERS = BalancersValidated()
+
+
+# If every worker has a load balancer, one is updated first, then batches of this fraction of them.
+BATCH = 0.1
+LATER = "its local load balancer was not updated"
+
+
+class BalancersUpdated(Irreversible):
+    """Ensure that all masters are backends of each load balancer, all up, and that the API answers through it."""
+
+    title = "Update load balancer backends"
+    commits = "the load balancers send to it"
+
+    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
+        """Describe what the step will do."""
+        return describe_update(plan, settings, "backend up, API answers through it")
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Update each load balancer; if one fails, restore the backends of those that were already updated."""
+        if not context.plan.makes:
+            # A repair adds no host, so there is nothing to restore.
+            set_backends(context, _differing(context), context.masters, [])
+            return {}
+        former = [master for master in context.masters if master.name not in {host.name for host in hosts}]
+        set_backends(context, reachable(context), context.masters, former)
+        return {}
+
+
+def _differing(context: StepContext) -> list[Balancer]:
+    """Return the load balancers that do not send to exactly the masters."""
+    wanted = {(master.address, True) for master in context.masters}
+    names = {name for name, found in backends_of(context).items() if {(b.address, b.up) for b in found} != wanted}
+    return [balancer for balancer in reachable(context) if balancer.name in names]
+
+
+def set_backends(
+    context: StepContext, balancers: Sequence[Balancer], masters: Sequence[Host], former: Sequence[Host]
+) -> None:
+    """Make ``masters`` the only backends of ``balancers``; if one fails, those already updated get ``former`` again."""
+    driver, items = driver_of(context), []
+    if driver.everywhere:
+        _everywhere(context, balancers, masters, former)
+        return
+    try:
+        for balancer in in_order(context, balancers):
+            context.say(f"{balancer.name}: sends to {', '.join(m.name for m in masters)}")
+            items.append(balancer)
+            must_put(driver, clients(context), balancer, masters)
+            must_serve(context, balancer, masters)
+            must_answer(context)
+    except ScalerError as e:
+        raise StepError(e.message + _restore(context, items, former), hint=e.hint) from e
+
+
+def _restore(context: StepContext, items: Sequence[Balancer], former: Sequence[Host]) -> str:
+    """Restore the former backends; return the load balancers where that failed, one per line."""
+    left = []
+    for balancer in reversed(items) if former else ():
+        try:
+            must_put(driver_of(context), clients(context), balancer, former)
+        except ScalerError as e:
+            left.append(f"{balancer.name} keeps the new configuration: {e.message}")
+    return "".join(f"\n{line}" for line in left)
+
+
+def _everywhere(
+    context: StepContext, balancers: Sequence[Balancer], masters: Sequence[Host], former: Sequence[Host]
+) -> None:
+    """Update one, then batches; report unreachable ones for later, and stop after a batch with any other failure."""
+    driver = driver_of(context)
+    size = max(1, round(len(balancers) * BATCH))
+    starts = [0, *range(1, len(balancers), size)] if balancers else []
+    batches = [balancers[i : i + (size if i else 1)] for i in starts]
+    reached: list[Balancer] = []
+    for batch in batches:
+        context.say(f"{', '.join(b.name for b in batch)}: send to {', '.join(m.name for m in masters)}")
+        failures = driver.put(clients(context), batch, masters)
+        away = {name: f"{LATER}: {why}" for name, why in failures.items() if lost(why)}
+        for name, why in away.items():
+            context.postpone(name, why)
+        result = [balancer for balancer in batch if balancer.name not in failures]
+        with Threads(size) as pool:
+            failures |= {
+                b.name: why
+                for b, why in zip(result, pool.map(partial(_why_not, context, masters), result), strict=True)
+                if why
+            }
+        wrong = [f"{name}: {why}" for name, why in failures.items() if name not in away]
+        reached += [balancer for balancer in batch if balancer.name not in away]
+        if wrong:
+            left = driver.put(clients(context), reached, former) if former else {}
+            wrong += [f"{name} keeps the new configuration: {why}" for name, why in left.items()]
+            raise StepError("\n".join(wrong))
+
+
+def _why_not(context: StepContext, masters: Sequence[Host], balancer: Balancer) -> str:
+    try:
+        must_serve(context, balancer, masters)
+    except ScalerError as e:
+        return e.message
+    return ""
+
+
+UPDATE_LOAD_BALANCERS = BalancersUpdated()
+
+
+class BalancersWithout:
+    """Ensure that each load balancer's backends are exactly the masters that stay, and the API answers through it."""
+
+    title = "Remove the host from load balancers"
+    commits = ""
+
+    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
+        """Describe what the step will do."""
+        return describe_update(plan, settings, "the masters that stay are up, the API answers through it")
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Update each load balancer; if one fails, restore the backends of those that were already updated."""
+        away = {host.name for host in hosts}
+        staying = [master for master in context.masters if master.name not in away]
+        set_backends(context, reachable(context, away), staying, context.masters)
+        return {}
+
+    def undo(self, context: StepContext, host: Host) -> None:
+        """Add the host to the backends again, unless it is permanently lost."""
+        if host.name in context.plan.dead:
+            return
+        masters = [*(master for master in context.masters if master.name != host.name), host]
+        set_backends(context, reachable(context, {host.name}), masters, [])
+
+
+REMOVE_FROM_LOAD_BALANCERS = BalancersWithout()

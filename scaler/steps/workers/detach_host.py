@@ -1,0 +1,162 @@
+"""Find what to stop and delete on a node that another installer set up, and report what stays there."""
+
+from __future__ import annotations
+
+from pathlib import Path, PurePosixPath
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from scaler.errors import PreflightError, ScalerError
+from scaler.facts import credentials, local_balancer, node_parts
+from scaler.facts.credentials import ClusterIdentity
+from scaler.gateways.kube import kubeconfig
+from scaler.gateways.ssh import on_each
+from scaler.install.reference import stored
+from scaler.model.worker_model import NodeValues
+from scaler.preflight import probe
+from scaler.preflight.leftovers import OF_WORKERS
+from scaler.preflight.routes import overlapping
+from scaler.steps import units
+from scaler.steps.host_identity import seen
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+
+    from scaler.facts.credentials import Credentials
+    from scaler.facts.node_parts import Parts
+    from scaler.gateways.ansible.playbooks import HostRun
+    from scaler.gateways.ssh import Ssh
+    from scaler.model.inventory import Cluster, Host
+    from scaler.plan.plan import Plan, Seen
+    from scaler.steps.base import StepContext
+
+# Prints those of its arguments that are files, or directories with something in them.
+_LEFT = 'for path in "$@"; do [ -z "$(ls -A "$path" 2>/dev/null)" ] || echo "$path"; done'
+
+
+class Detached(NamedTuple):
+    """Hold a node's units and directories, and the credentials on its host.
+
+    ``leftovers`` are the paths that a new host must not have, ``services`` the node's units that stay.
+    """
+
+    parts: Parts
+    credentials: Credentials
+    leftovers: tuple[str, ...] = ()
+    services: tuple[str, ...] = ()
+
+    @property
+    def variables(self) -> dict[str, Any]:
+        """Return the playbook's variables."""
+        return {
+            "programs": list(self.parts.programs),
+            "runtime": self.parts.runtime,
+            "directory": self.parts.directory,
+            "credentials": list(self.credentials.own),
+            "leftovers": list(self.leftovers),
+        }
+
+
+def with_credentials(
+    ssh: Ssh, cluster: Cluster, hosts: Sequence[Host], known: Mapping[str, Seen], group: str
+) -> dict[str, Seen]:
+    """Return ``known`` with the credentials that will be deleted on each of ``hosts``, which leave ``group``."""
+    adopted = cluster.settings.worker_model or cluster.settings.masters_from_reference
+    applies = group == "workers" or (group == "masters" and adopted)
+    stopping = node_parts.CONTROL_PLANE - ({"etcd"} if not cluster.own_etcd else set()) if group == "masters" else ()
+    foreign = [host for host in hosts if applies and not known[host.name].receipt]
+    result = dict(known)
+    for name, found in on_each(foreign, lambda host: _inspect(ssh, cluster, host, known[host.name], stopping)).items():
+        if isinstance(found, ScalerError):
+            raise PreflightError(found.message, hint=f"{found.hint or 'repair it first'}; nothing was changed")
+        result[name] = known[name].model_copy(update={"credentials": found.credentials.own if found else ()})
+    return result
+
+
+def describe(plan: Plan, names: Sequence[str]) -> Iterator[str]:
+    """Yield what is done on the hosts called ``names``."""
+    yield f"{', '.join(names)}: set up by another installer"
+    yield "verify that it is the same machine; stop Kubernetes' containers; unmount the kubelet's volumes"
+    yield "delete kube-proxy's rules; stop and disable its local load balancer, unless that serves something else"
+    for name in names:
+        if paths := seen(plan, name).credentials:
+            yield f"on {name}, delete these kubeconfigs and keys: {', '.join(paths)}"
+    yield "its other files stay; what is left of the node, and what to remove before it can join again, is reported"
+
+
+def prepare(context: StepContext, host: Host) -> Detached | None:
+    """Stop the local load balancer of ``host``, and return what else it has; None if it may not be the cluster's."""
+    known, directory = seen(context.plan, host.name), context.cluster.settings.worker_model
+    found = _inspect(context.ssh, context.cluster, host, known)
+    if found is None:
+        return None
+    model = stored.read(directory) if directory else None
+    services = list(model.units if model else ())
+    if balancer := local_balancer.find(context.ssh, host, found.parts.server):
+        services.append(balancer.unit)
+        if balancer.dedicated and not (found.parts.control_plane or _is_here(known)):
+            units.stop(context, host, balancer.unit)
+    leftovers = [
+        *OF_WORKERS,
+        *map(NodeValues(host.name, host.address).fill, probe.leftovers_of(model) if model else ()),
+        *((*probe.OF_MEMBERS, *found.parts.stopped) if context.plan.leaves == "masters" else ()),
+    ]
+    if found.parts.control_plane:
+        leftovers = [path for path in leftovers if path not in probe.OF_MEMBERS]
+    active = units.active(context, host, *dict.fromkeys(services))
+    return found._replace(leftovers=_outermost(leftovers), services=tuple(active))
+
+
+def _inspect(ssh: Ssh, cluster: Cluster, host: Host, known: Seen, stopping: Collection[str] = ()) -> Detached | None:
+    """Read the node's parts on ``host``; return None if neither a Node nor a kubeconfig shows that it is ours.
+
+    The components in ``stopping`` will not run any more when its credentials are deleted.
+    """
+    config = cluster.settings.admin_kubeconfig
+    admin = kubeconfig.read(config)
+    parts = node_parts.inspect(ssh, host)
+    parts = parts._replace(control_plane=tuple(name for name in parts.control_plane if name not in stopping))
+    identity = ClusterIdentity(admin.ca.decode(), admin.server)
+    found = credentials.inspect(ssh, host, parts, identity, spared=str(config) if _is_here(known) else "")
+    return Detached(parts, found) if known.uid or found.proven else None
+
+
+def _is_here(known: Seen) -> bool:
+    """Return whether scaler runs on that host, where it needs its own kubeconfig and the way to the API to finish."""
+    return Path("/etc/machine-id").is_file() and Path("/etc/machine-id").read_text().strip() == known.machine_id
+
+
+def _outermost(paths: Iterable[str]) -> tuple[str, ...]:
+    """Return ``paths`` without those that are below another one."""
+    every = dict.fromkeys(paths)
+    return tuple(path for path in every if every.keys().isdisjoint(map(str, PurePosixPath(path).parents)))
+
+
+def report_leftovers(context: StepContext, name: str, found: Detached, done: HostRun) -> None:
+    """Report the credentials and services that stay on host ``name``, and what prevents it from joining again."""
+    context.later.pop(name, None)
+    left = found.credentials.others
+    reported = [result for result in done.results.values() if "leftovers" in result]
+    value: Mapping[str, Any] = reported[0] if reported else {"leftovers": [], "routes": []}
+    routes = dict.fromkeys(text for text, _ in overlapping(value["routes"], context.cluster.settings))
+    leftovers = [*value["leftovers"], *(f"route {text}" for text in routes)]
+    if not (found.parts.units or left or leftovers or found.services):
+        return
+    lines = ["another installer set it up, so its other files stay"]
+    if left:
+        lines.append(f"delete these credentials: {', '.join(f'{each.path} ({each.gives})' for each in left)}")
+        context.measures.setdefault("credentials_left", {})[name] = [each._asdict() for each in left]
+    if found.services:
+        lines.append(f"stop and disable these services, unless something else needs them: {', '.join(found.services)}")
+    if leftovers:
+        lines.append(f"before you add {name} again, remove: {', '.join(leftovers)}; then restart its container runtime")
+    context.postpone(name, "; ".join(lines))
+
+
+def report_member(context: StepContext, host: Host) -> None:
+    """Report what prevents a removed etcd member from joining again, unless the host has another role."""
+    cluster = context.cluster
+    if host.name in {each.name for each in (*cluster.masters, *cluster.workers)}:
+        return
+    paths = _outermost([*OF_WORKERS, *probe.OF_MEMBERS, *node_parts.inspect(context.ssh, host).stopped])
+    if left := context.ssh.run(host, ["sh", "-c", _LEFT, "left", *paths]).out.splitlines():
+        context.postpone(host.name, f"before you add {host.name} again, remove: {', '.join(left)}")

@@ -1,0 +1,144 @@
+"""Add and delete the lines about nodes on existing hosts: names in /etc/hosts, and routes to their pods."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.errors import StepError
+from scaler.gateways.ssh import each, host_files
+from scaler.model import entry_lines
+from scaler.model.entry_lines import node_line
+from scaler.model.worker_model import NodeValues, filled
+from scaler.plan.plan import Entries
+from scaler.steps.base import Irreversible
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Mapping, Sequence
+
+    from scaler.model.inventory import Host, Settings
+    from scaler.plan.plan import Plan
+    from scaler.steps.base import Failures, StepContext
+
+
+_HOSTS = "/etc/hosts"
+
+
+def removed(context: StepContext, hosts: Sequence[Host]) -> Failures:
+    """Delete the entries of ``hosts`` everywhere; return the hosts on which that failed."""
+    plan, entries = context.plan, context.plan.entries or Entries()
+    # The other hosts of the plan are nodes too, already or still.
+    planned, blocks = [host.name for host in plan.reachable(plan.hosts)], {host.name: "" for host in hosts}
+    routes_on = {*entries.routes_on, *planned} - blocks.keys() if entries.file else ()
+    names = dict.fromkeys((*entries.names_on, *planned), blocks)
+    return written(context, names, routes_on, {host.address: "" for host in hosts})
+
+
+def written(
+    context: StepContext, names: Mapping[str, Mapping[str, str]], routes_on: Collection[str], routes: Mapping[str, str]
+) -> Failures:
+    """Give each host in ``names`` its blocks by node, and set ``routes``: pod CIDRs by address. Empty ones go."""
+    known = context.cluster.hosts() | {host.name: host for host in context.plan.hosts}
+
+    def write(name: str) -> None:
+        if name in names:
+            _write_names(context, known[name], names[name])
+        if name in routes_on:
+            _write_routes(context, known[name], routes)
+
+    return {name: e.message for name, e in each(known.keys() & {*names, *routes_on}, write).items() if e}
+
+
+def _write_names(context: StepContext, host: Host, blocks: Mapping[str, str]) -> None:
+    old = new = host_files.read(context.ssh, host, _HOSTS)
+    for node, block in blocks.items():
+        new = entry_lines.with_block(new, node, block)
+    if new != old:
+        host_files.replace(context.ssh, host, host_files.Change(_HOSTS, old, new), then="true")
+
+
+def _write_routes(context: StepContext, host: Host, routes: Mapping[str, str]) -> None:
+    entries, pods = context.plan.entries or Entries(), context.cluster.settings.pod_cidr
+    old = new = host_files.read(context.ssh, host, entries.file)
+    for address, cidr in routes.items():
+        line = filled(
+            NodeValues(host.name, host.address).fill(entries.route), {"peer_ip": address, "peer_pod_cidr": cidr}
+        )
+        try:
+            new = entry_lines.with_route(new, pods, address, cidr and line, entries.after)
+        except ValueError:
+            raise StepError(f"{entries.file} has no routes to pods, unlike that of the reference node") from None
+        result = context.ssh.run(
+            host, ["ip", "route", *(["replace", cidr] if cidr else ["flush", "root", pods]), "via", address]
+        )
+        if result.status != 0:
+            raise StepError(f"the route via {address} cannot be changed: {result.err.strip()}")
+    if new != old:
+        host_files.replace(context.ssh, host, host_files.Change(entries.file, old, new), then="systemctl daemon-reload")
+
+
+class EntriesAdded:
+    """Ensure that the API servers resolve the new names, and that the existing nodes reach the new pods."""
+
+    title = "Add host names and routes"
+    commits = ""
+
+    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
+        """Describe what the step will do."""
+        del settings
+        entries = plan.entries or Entries()
+        lines = ["add its own name and the entries of the reference node to its /etc/hosts, with the present nodes"]
+        if entries.names_on:
+            lines.append(f"on {', '.join(entries.names_on)}: add its name to /etc/hosts")
+        if entries.routes_on:
+            lines.append(f"on {', '.join(entries.routes_on)}: set the route to its pods, and add it to {entries.file}")
+        return lines
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Change all hosts in parallel; if an existing one fails, no new node would work."""
+        entries, known = context.plan.entries or Entries(), context.cluster.hosts()
+        # Masters join one after the other, so the earlier ones of this run are existing hosts by now.
+        earlier = [each.name for each in context.masters if each in context.plan.hosts and each not in hosts]
+        shared = dict.fromkeys([*entries.hosts, *(node_line(name, known[name].address) for name in earlier)])
+        names_on, routes_on = (on and (*on, *earlier) for on in (entries.names_on, entries.routes_on))
+        names = {name: {h.name: f"{h.address} {h.name}" for h in hosts} for name in names_on}
+        for host in hosts:
+            others = [line for line in shared if line.split()[1:2] != [host.name]]
+            names[host.name] = {host.name: "\n".join([f"{host.address} {host.name}", *others])}
+        routes = {host.address: context.pod_cidrs.get(host.name, "") for host in hosts}
+        failures, new = written(context, names, routes_on, routes), [host.name for host in hosts]
+        existing = "; ".join(f"on {name}: {why}" for name, why in failures.items() if name not in new)
+        return dict.fromkeys(new, existing) if existing else failures
+
+    def undo(self, context: StepContext, host: Host) -> None:
+        """Delete the entries; another new host that has failed too needs no change."""
+        failures = removed(context, [host])
+        new = {each.name for each in context.plan.hosts} - {host.name}
+        if left := [f"{name}: {why}" for name, why in failures.items() if name not in new]:
+            raise StepError(f"the name or the route of {host.name} is left on {'; '.join(left)}")
+
+
+ADD_ENTRIES = EntriesAdded()
+
+
+class EntriesRemoved(Irreversible):
+    """Ensure that no node routes a pod CIDR to a host that has left: the next node may get it."""
+
+    title = "Remove host names and routes"
+
+    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
+        """Describe what the step will do."""
+        del settings
+        entries = plan.entries or Entries()
+        lines = [f"on {', '.join(('it', *entries.names_on))}: delete what scaler added for it to /etc/hosts"]
+        if entries.routes_on:
+            lines.append(f"on {', '.join(entries.routes_on)}: delete the route to its pods, also in {entries.file}")
+        return lines
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Change all hosts in parallel; one that fails does not keep the nodes from leaving."""
+        for name, why in removed(context, hosts).items():
+            context.postpone(name, f"delete the name or route of {', '.join(h.name for h in hosts)} there: {why}")
+        return {}
+
+
+REMOVE_ENTRIES = EntriesRemoved()

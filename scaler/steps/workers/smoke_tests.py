@@ -1,0 +1,98 @@
+"""Run smoke tests on new nodes: pods start, logs and exec work, Services and other nodes are reachable."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.errors import ScalerError
+from scaler.gateways.kube import nodes
+from scaler.steps.units import failing_units
+from scaler.verify import checks
+from scaler.verify.checks import Facts
+from scaler.verify.namespace import ScratchNamespace
+from scaler.verify.peers import peers_of
+from scaler.verify.verification import Verification, reasons
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Mapping, Sequence
+
+    from scaler.model.inventory import Host, Settings
+    from scaler.model.state import Node
+    from scaler.model.verify_pods import VerifyPods
+    from scaler.plan.plan import Plan
+    from scaler.steps.base import StepContext
+    from scaler.steps.context import Failures, RunContext
+
+
+def where_to(site: VerifyPods) -> str:
+    """Describe the namespace of the test pods."""
+    return f"in namespace {site.namespace}" if site.namespace else "in a namespace of the run's own"
+
+
+def described(image: str, site: VerifyPods) -> str:
+    """Describe what the smoke tests will do on each node."""
+    names = ", ".join(check.name for check in checks.checks() if isinstance(check, checks.JoinCheck))
+    return f"start a pod of {image} on it {where_to(site)}; check logs, {names}"
+
+
+def run_smoke_tests(context: RunContext, names: Sequence[str], peers: Sequence[str], image: str) -> Failures:
+    """Start one pod on each of ``names`` and ``peers``, run all checks, and always clean up."""
+    where = ScratchNamespace(context.kube, context.clock, context.run, context.verify_pods)
+    verification = Verification(where, Facts(), checks.checks(), image=image, quick=True)
+    try:
+        verification.begin()
+        results = verification.verify(names, peers, lambda _: None)
+        return {result.node: reasons(result) for result in results if result.failed}
+    finally:
+        clean_up(context)
+
+
+def clean_up(context: RunContext) -> None:
+    """Delete the test objects of this run and of the runs that it resumes, if they exist."""
+    for run in context.runs:
+        context.warn(ScratchNamespace(context.kube, context.clock, run, context.verify_pods).clean_up())
+
+
+def peers_for(
+    context: RunContext, names: Sequence[str], there: Iterable[Node], last: Iterable[str], hosts: Mapping[str, Host]
+) -> list[str]:
+    """Return existing nodes to test ``names`` with; warn about those that cannot be used."""
+    peers = peers_of(context.kube, names, there, last, hosts)
+    for fault in peers.faulty.values():
+        context.warn(fault)
+    if peers.faulty and not peers.names:
+        raise ScalerError(
+            f"the network cannot be verified with any other node: {'; '.join(peers.faulty.values())}",
+            hint=f"repair {', '.join(peers.faulty)} first; {', '.join(names)} need not be the cause",
+        )
+    return peers.names
+
+
+class JoinVerified:
+    """Ensure that each node has run a pod that passed every check."""
+
+    title = "Run smoke tests"
+    commits = ""
+
+    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
+        """Describe what the step will do."""
+        del plan
+        return [described(settings.verify_image, settings.verify_pods)]
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Start one pod on each node and some on existing nodes, workers before masters, and run all checks."""
+        names = [host.name for host in hosts]
+        masters = [master.name for master in context.cluster.masters]
+        peers = peers_for(context, names, nodes(context.kube), last=masters, hosts=context.cluster.hosts())
+        failures = run_smoke_tests(context, names, peers, context.cluster.settings.verify_image)
+        return {
+            host.name: failures[host.name] + failing_units(context, host) for host in hosts if host.name in failures
+        }
+
+    def undo(self, context: StepContext, host: Host) -> None:
+        """Delete the run's namespace, if a killed run left it."""
+        del host
+        clean_up(context)
+
+
+RUN_SMOKE_TESTS = JoinVerified()

@@ -1,0 +1,54 @@
+"""Stop and disable the kubelets before their Nodes are deleted: a running kubelet would register its Node again."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.errors import ScalerError
+from scaler.facts import node_parts
+from scaler.gateways.ssh import on_each
+from scaler.steps import units
+from scaler.steps.host_identity import is_foreign
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.model.inventory import Host, Settings
+    from scaler.plan.plan import Plan
+    from scaler.steps.base import Failures, StepContext
+
+UNITS = ("kubelet.service", "kube-proxy.service")
+
+
+class KubeletStopped:
+    """Ensure that kubelet and kube-proxy are stopped, and do not start after a reboot."""
+
+    title = "Stop the kubelets"
+    commits = ""
+
+    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
+        """Describe what the step will do."""
+        del plan, settings
+        return ["stop and disable kubelet and kube-proxy, so that the node does not register itself again"]
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Stop the units on all hosts in parallel, except permanently lost ones."""
+        done = on_each(context.plan.reachable(hosts), lambda host: units.stop(context, host, *units_of(context, host)))
+        return {name: item.message for name, item in done.items() if isinstance(item, ScalerError)}
+
+    def undo(self, context: StepContext, host: Host) -> None:
+        """Start the units that this run stopped; both, if an earlier run may have stopped them."""
+        if host.name in context.plan.dead:
+            return
+        names = units_of(context, host)
+        known = names if context.earlier.get(host.name) else context.stopped.get(host.name, names)
+        if stopped := [unit for unit in known if unit in names]:
+            units.start(context, host, *stopped)
+
+
+def units_of(context: StepContext, host: Host) -> tuple[str, ...]:
+    """Return the units of kubelet and kube-proxy, which may have other names if another installer set up the host."""
+    return (node_parts.inspect(context.ssh, host).units if is_foreign(context.plan, host.name) else ()) or UNITS
+
+
+STOP_KUBELETS = KubeletStopped()

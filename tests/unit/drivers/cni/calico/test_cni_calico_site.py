@@ -1,0 +1,92 @@
+"""Pools and policies of a site in Calico: what keeps a new node's pods from an address, or from talking, is named."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from scaler.drivers.cni import calico
+from scaler.drivers.cni.calico.objects import InApi
+from scaler.drivers.cni.calico.site import denying
+from scaler.model.inventory import Connection, Host
+from tests.fakes.networks import ObjectsApi, clients
+from tests.unit import calico as manifests
+from tests.unit.examples import facts
+
+JsonObject = dict[str, Any]
+DRIVER = calico.DRIVER
+N1 = Host(name="n1", connection=Connection(address="192.0.2.31"))
+SMALL = "10.244.0.0/25"
+
+
+def read(*objects: JsonObject) -> Any:
+    known = clients(ObjectsApi([manifests.daemonset(), manifests.config(), *objects]))
+    return DRIVER.examine(known, DRIVER.read(known))
+
+
+def unfit(*objects: JsonObject) -> list[str]:
+    return [said.message for said in DRIVER.violations(read(*objects), N1, facts(), ())]
+
+
+def test_a_node_that_no_pool_selects_is_refused_with_the_pools() -> None:
+    racked = manifests.pool(nodeSelector="rack == 'a'")
+    assert unfit(racked) == [
+        "no IPPool selects this node, so its pods would get no address (10.244.0.0/16: rack == 'a')"
+    ]
+    assert unfit(racked, manifests.pool("10.9.0.0/16", nodeSelector="kubernetes.io/hostname == 'n1'")) == []
+
+
+def test_a_pool_that_gives_pods_nothing_by_itself_is_none_for_them() -> None:
+    for more in ({"allowedUses": ["LoadBalancer"]}, {"assignmentMode": "Manual"}):
+        racked = manifests.pool(nodeSelector="rack == 'a'")
+        assert len(unfit(racked, manifests.pool("10.9.0.0/16", **more))) == 1
+
+
+@pytest.mark.parametrize(
+    ("blocks", "strict", "full"),
+    [
+        (["10.244.0.0/26"], True, False),
+        (["10.244.0.0/26", "10.244.0.64/26"], True, True),
+        # A node without a block of its own borrows from others.
+        (["10.244.0.0/26", "10.244.0.64/26"], False, False),
+    ],
+)
+def test_a_pool_without_a_block_is_full_where_addresses_are_not_borrowed(
+    blocks: list[str], *, strict: bool, full: bool
+) -> None:
+    config = manifests.made("IPAMConfig", "default", {"strictAffinity": strict, "autoAllocateBlocks": True})
+    taken = [each for at, cidr in enumerate(blocks) for each in manifests.block(f"w{at}", cidr, f"w{at}")]
+    said = unfit(manifests.pool(SMALL), config, *taken)
+    assert said == ([f"IPPool {SMALL} has no address left for a new node"] if full else [])
+
+
+def policy(**spec: Any) -> JsonObject:
+    return manifests.made("GlobalNetworkPolicy", "default.site", {"types": ["Ingress", "Egress"], **spec})
+
+
+DENY = {"action": "Deny", "source": {}, "destination": {}}
+
+
+@pytest.mark.parametrize(
+    ("spec", "named"),
+    [
+        # Of these a NetworkPolicy comes first, by which a verification's pods may talk.
+        ({"selector": "all()"}, False),
+        ({"selector": "all()", "ingress": [DENY], "egress": [DENY]}, False),
+        ({"selector": "all()", "order": 10, "ingress": [DENY]}, True),
+        ({"tier": "security", "order": 2000, "egress": [DENY]}, True),
+        ({"order": 10, "egress": [{"action": "Deny", "protocol": "UDP"}]}, False),
+        ({"order": 10, "egress": [DENY], "selector": "app == 'web'"}, False),
+        ({"order": 10, "egress": [DENY], "namespaceSelector": "app != 'scaler-verify'"}, False),
+        ({"order": 10, "egress": [DENY], "namespaceSelector": "global()"}, False),
+    ],
+)
+def test_a_policy_that_denies_before_any_other_allows_is_named(spec: JsonObject, *, named: bool) -> None:
+    said = read(manifests.pool(), policy(**spec)).refusals
+    assert [each.partition(" denies")[0] for each in said] == (["GlobalNetworkPolicy default.site"] if named else [])
+
+
+def test_a_policy_that_leaves_out_the_labels_of_the_test_namespace_is_not_named() -> None:
+    objects = InApi(clients(ObjectsApi([policy(order=10, egress=[DENY], namespaceSelector="team != 'ops'")])).kube)
+    assert (denying(objects, {}, {}), denying(objects, {}, {"team": "ops"})) == (("default.site",), ())

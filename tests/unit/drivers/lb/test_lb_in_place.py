@@ -1,0 +1,92 @@
+"""The driver for other people's load balancers, with its shell script on files of this machine."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+from typing import TYPE_CHECKING, Any, cast
+
+import pytest
+
+from scaler.drivers import lb
+from scaler.gateways.ssh import SshResult
+from tests.fakes import context
+from tests.fakes.context import host
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+    from pathlib import Path
+
+    from scaler.model.inventory import Host
+
+M1, M2, W1 = host("m1", 1), host("m2", 2), host("w1", 41)
+KUBE_LB = b"# \xe8\x8a\x82 \xff\r\nupstream backend {\r\n\tserver 10.0.0.1:6443   max_fails=2;\r\n}\r\n"
+
+
+class Node:
+    """A node whose load balancer has one file, and notes each reload."""
+
+    def __init__(self, directory: Path) -> None:
+        self.file, self.reloads = directory / "kube-lb.conf", directory / "reloads"
+        self.file.write_bytes(KUBE_LB)
+        self.file.chmod(0o640)
+        self.reload = f"echo >> {self.reloads}"
+        self.edit_after_reading = b""
+        cluster = context.cluster(directory, loadbalancer="existing-local", masters=(M1, M2), workers=(W1,))
+        self.clients = lb.Clients(cluster, cast("Any", self), cast("Any", None), context.CA)
+        self.driver, self.balancer = lb.of("existing-local"), lb.Balancer("w1", W1)
+
+    def run(self, host: Host, argv: Sequence[str], *, stdin: str = "", timeout: float = 60) -> SshResult:
+        del host
+        if argv[0] == "sh":
+            done = subprocess.run(argv, input=stdin, capture_output=True, text=True, timeout=timeout, check=False)
+            return SshResult(done.returncode, done.stdout, done.stderr)
+        files = {str(self.file): self.file.read_bytes().decode("latin-1")}
+        self.file.write_bytes(self.file.read_bytes() + self.edit_after_reading)
+        program = {"unit": "kube-lb.service", "files": files, "check": [], "reload": self.reload}
+        return SshResult(0, json.dumps({"running": [program]}), "")
+
+    def put(self, *masters: Host) -> dict[str, str]:
+        return self.driver.put(self.clients, [self.balancer], masters)
+
+
+@pytest.fixture
+def node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Node:
+    monkeypatch.setattr("scaler.drivers.lb.in_place.SAVED", str(tmp_path / "saved"), raising=False)
+    return Node(tmp_path)
+
+
+def test_a_master_is_added_drained_and_removed_without_a_trace(node: Node) -> None:
+    assert node.put(M1, M2) == {}
+    assert node.file.read_bytes() == KUBE_LB.replace(b"}", b"\tserver 10.0.0.2:6443   max_fails=2;\r\n}")
+    node.driver.set_aside(node.clients, node.balancer, [M1, M2], M1)
+    assert b"# set aside by scaler: \tserver 10.0.0.1" in node.file.read_bytes()
+    assert node.put(M1) == {}
+    assert (node.file.read_bytes(), node.file.stat().st_mode & 0o777) == (KUBE_LB, 0o640)
+    assert node.reloads.read_text() == "\n" * 3
+    assert list(node.file.parent.glob(".scaler*")) == []
+    assert not (node.file.parent / "saved").exists()
+
+
+def test_a_masters_own_line_returns_when_its_removal_is_rolled_back(node: Node) -> None:
+    text = KUBE_LB.replace(b"\tserver", b" server 10.0.0.2:6443 backup; # far away\r\n\tserver")
+    node.file.write_bytes(text)
+    assert (node.put(M1), node.file.read_bytes()) == ({}, KUBE_LB)
+    assert (node.put(M1, M2), node.file.read_bytes()) == ({}, text)
+
+
+def test_a_validation_changes_nothing(node: Node) -> None:
+    assert node.driver.validate(node.clients, [node.balancer], [M1, M2]) == {}
+    assert (node.file.read_bytes(), node.reloads.exists()) == (KUBE_LB, False)
+
+
+def test_the_old_file_returns_if_the_reload_fails(node: Node) -> None:
+    node.reload = "echo no new workers; exit 1"
+    assert "no new workers" in node.put(M1, M2)["w1"]
+    assert node.file.read_bytes() == KUBE_LB
+
+
+def test_an_edit_between_reading_and_writing_is_not_overwritten(node: Node) -> None:
+    node.edit_after_reading = b"# mine\n"
+    assert "somebody else has just changed it" in node.put(M1, M2)["w1"]
+    assert node.file.read_bytes() == KUBE_LB + b"# mine\n"

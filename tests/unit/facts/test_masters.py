@@ -1,0 +1,94 @@
+from __future__ import annotations
+
+import json
+import subprocess
+from typing import TYPE_CHECKING
+
+import pytest
+
+from scaler.errors import ScalerError
+from scaler.facts import running as masters
+from scaler.gateways.ssh import SshResult
+from tests.fakes.context import host
+from tests.pythons import HOST_PYTHON
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+    from pathlib import Path
+
+    from scaler.model.inventory import Host
+
+
+class Printing:
+    """A host whose Python prints what it is told to."""
+
+    def __init__(self, said: SshResult) -> None:
+        self._said = said
+
+    def run(self, host: Host, argv: Sequence[str], *, stdin: str = "", timeout: float = 60) -> SshResult:
+        del host, timeout
+        assert argv[-1] == "-"
+        assert "glob" in stdin
+        return self._said
+
+
+class Here:
+    """A host that is this machine with one process, since a lab's masters may run here too."""
+
+    def __init__(self, pid: int) -> None:
+        self._pid = pid
+
+    def run(self, host: Host, argv: Sequence[str], *, stdin: str = "", timeout: float = 60) -> SshResult:
+        del host, argv
+        assert "/proc/[0-9]*/cmdline" in stdin
+        stdin = stdin.replace("/proc/[0-9]*/cmdline", f"/proc/{self._pid}/cmdline")
+        done = subprocess.run(
+            [HOST_PYTHON, "-"], input=stdin, capture_output=True, text=True, timeout=timeout, check=False
+        )
+        return SshResult(done.returncode, done.stdout, done.stderr)
+
+
+@pytest.fixture
+def running(tmp_path: Path) -> Iterator[int]:
+    """Run a program that is called as an API server is, on this machine, and return its process' number."""
+    program = tmp_path / "kube-apiserver"
+    words = [
+        "--etcd-servers=https://10.0.0.1:2379,https://10.0.0.2:2379",
+        f"--client-ca-file={tmp_path}/ca.crt",
+        "--allow-privileged",
+        "--v",
+        "2",
+        "--feature-gates=A=true",
+        "--feature-gates=B=true",
+    ]
+    process = subprocess.Popen([str(program), "-c", "read line", *words], executable="/bin/sh", stdin=subprocess.PIPE)
+    yield process.pid
+    process.communicate(b"\n")
+
+
+def test_reads_the_flags_of_a_running_component(running: int) -> None:
+    told = masters.read_flags(Here(running), host("m1", 1))
+    flags = told.components["kube-apiserver"]
+    assert flags["allow-privileged"] == "true"
+    assert flags["v"] == "2"
+    assert flags["feature-gates"] == "A=true,B=true"
+    assert told.etcd_servers == ("https://10.0.0.1:2379", "https://10.0.0.2:2379")
+
+
+def test_a_machine_without_a_control_plane_runs_nothing() -> None:
+    assert masters.read_flags(Printing(SshResult(0, '{"components": {}}', "")), host("m1", 1)).etcd_servers == ()
+
+
+@pytest.mark.parametrize(
+    ("said", "told"),
+    [
+        (SshResult(127, "", "sh: 1: python3: not found\n"), "m1: its components could not be read: sh: 1: python3"),
+        (SshResult(1, "", ""), "m1: its components could not be read: no output"),
+        (SshResult(0, "Welcome!", ""), "m1: unexpected output from the component probe"),
+        (SshResult(0, json.dumps({"components": []}), ""), "m1: unexpected output from the component probe"),
+    ],
+)
+def test_a_host_that_cannot_tell_is_named(said: SshResult, told: str) -> None:
+    with pytest.raises(ScalerError) as caught:
+        masters.read_flags(Printing(said), host("m1", 1))
+    assert caught.value.message.startswith(told)

@@ -1,0 +1,74 @@
+"""A host with passwords for SSH and sudo, reached by scaler's own SSH and by Ansible."""
+
+from __future__ import annotations
+
+import sys
+from typing import TYPE_CHECKING, Any
+
+import pytest
+from pydantic import SecretStr
+
+from scaler.gateways.ansible.playbooks import NO_RESULT, RunnerPlaybooks
+from scaler.gateways.ssh import LoginError, ParamikoSsh, SudoError
+from tests.servers.sshd import PASSWORD, ROOT_PASSWORD, sshd
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+    from pathlib import Path
+
+    from scaler.model.inventory import Host
+
+
+@pytest.fixture
+def host(tmp_path: Path) -> Iterator[Host]:
+    with sshd(tmp_path) as served:
+        yield served
+
+
+def changed(host: Host, **more: Any) -> Host:
+    return host.model_copy(update={"connection": host.connection.model_copy(update=more)})
+
+
+@pytest.mark.parametrize("needs_password", [True, False])
+def test_a_command_gets_its_input_and_not_the_password(tmp_path: Path, host: Host, *, needs_password: bool) -> None:
+    if needs_password:
+        (tmp_path / "bin" / "needs-password").touch()
+    ssh = ParamikoSsh(tmp_path / "known_hosts")
+    assert ssh.run(host, ["cat"], stdin="one\ntwo").out == "one\ntwo"
+    ssh.fetch(host, str(tmp_path / "known_hosts"), tmp_path / "copy")
+    assert (tmp_path / "copy").read_bytes() == (tmp_path / "known_hosts").read_bytes()
+    ssh.close()
+
+
+def test_a_wrong_password_for_sudo_is_tried_once(tmp_path: Path, host: Host) -> None:
+    (tmp_path / "bin" / "needs-password").touch()
+    with pytest.raises(SudoError, match="w1: ops cannot become root: sudo: 1 incorrect password attempt") as caught:
+        ParamikoSsh(tmp_path / "known_hosts").run(changed(host, sudo_password=SecretStr("wrong")), ["true"])
+    assert "ansible_become_password" in caught.value.hint
+    assert (tmp_path / "bin" / "attempts").read_text() == "wrong\n"
+
+
+def test_a_wrong_password_for_ssh_is_told_without_it(tmp_path: Path, host: Host) -> None:
+    with pytest.raises(LoginError, match="the password is not accepted") as caught:
+        ParamikoSsh(tmp_path / "known_hosts").run(changed(host, password=SecretStr("wrong one")), ["true"])
+    assert caught.value.hint == "correct ansible_password"
+    assert "wrong one" not in caught.value.message
+
+
+@pytest.mark.ansible
+def test_a_playbook_logs_in_and_becomes_root_with_the_passwords_below_a_long_directory(
+    tmp_path: Path, host: Host
+) -> None:
+    (tmp_path / "bin" / "needs-password").touch()
+    playbook = tmp_path / "play.yml"
+    task = f"ansible.builtin.command: touch {tmp_path / 'done'}"
+    playbook.write_text(f"- hosts: workers\n  tasks:\n    - name: Touch\n      {task}\n")
+    private = tmp_path / ("too-long-for-a-socket" * 4)
+    private.mkdir()
+    host = changed(host, python=sys.executable)
+    run = RunnerPlaybooks(tmp_path / "known_hosts", private).run(str(playbook), [host], {}, group="workers")["w1"]
+    # ansible-runner can lose the event with a result, but not what the task did.
+    assert run.failure in {"", NO_RESULT}
+    assert (tmp_path / "done").exists()
+    assert (tmp_path / "bin" / "attempts").read_text() == f"{ROOT_PASSWORD}\n"
+    assert PASSWORD not in str(run.results)

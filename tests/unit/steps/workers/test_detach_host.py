@@ -1,0 +1,209 @@
+"""A worker that another installer set up leaves: its own units stop, and what it may still log in with is reported."""
+
+from __future__ import annotations
+
+import json
+from types import SimpleNamespace
+from typing import TYPE_CHECKING, Any, cast
+
+import pytest
+
+from scaler.app import leaving_hosts
+from scaler.gateways import kube
+from scaler.gateways.ansible.playbooks import HostRun
+from scaler.gateways.ssh import SshResult
+from scaler.install.reference import stored
+from scaler.plan.plan import Entries
+from scaler.steps.workers import reset_hosts, stop_kubelets
+from tests.fakes.leaving import leaving
+from tests.unit.install.reference.workers import model_of, worker
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+    from pathlib import Path
+
+    from scaler.model.inventory import Host
+    from tests.fakes.context import Fakes
+
+KUBECONFIG = "/etc/kubernetes/kubelet.kubeconfig"
+LEFT = "/etc/kubernetes/ssl/ca-key.pem"
+BALANCER = "127.0.0.1:6443 nginx 0::/system.slice/kube-lb.service"
+ETCD = "[Service]\nExecStart=/opt/bin/etcd --data-dir=/data --cert-file=/opt/ssl/etcd.pem\n"
+
+
+def foreign(directory: Path, *, uid: str = "known", listeners: str = "", etcd: tuple[str, ...] | None = None) -> Fakes:
+    """Return a context in which n1 leaves, whose kubelet is another installer's; without ``uid`` its Node is gone.
+
+    ``etcd`` is the command of an etcd there; it is empty if that has stopped.
+    """
+    fakes = leaving(directory, "n1")
+    del fakes.ssh.machines["n1"].files["/var/lib/scaler/worker.json"]
+    known = fakes.context.plan.seen["n1"]
+    seen = known.model_copy(update={"receipt": False, "uid": uid and known.uid})
+    fakes.context.plan = fakes.context.plan.model_copy(update={"seen": {"n1": seen}})
+    fakes.ssh.machines["n1"].running = {"k8s-node.service"}
+    text = f"[Service]\nExecStart=/opt/bin/kubelet --kubeconfig={KUBECONFIG}\n"
+    unit = {"component": "kubelet", "files": [{"path": "/etc/systemd/system/k8s-node.service", "text": text}]}
+    cluster = {"server": "https://127.0.0.1:6443"}
+    units: list[dict[str, Any]] = [{**unit, "api": {"path": KUBECONFIG, "line": 1, **cluster}}]
+    if etcd is not None:
+        units.append({"component": "etcd", "argv": etcd, "files": [{"path": "/usr/lib/etcd.service", "text": ETCD}]})
+    config = {"kind": "Config", "clusters": [{"cluster": cluster}], "users": [{"user": {"token": "hidden"}}]}
+    files = {LEFT: "-----BEGIN PRIVATE KEY-----", KUBECONFIG: json.dumps(config)}
+
+    def scripts(_host: Host, argv: list[str], stdin: str) -> SshResult | None:
+        if "ss -ltnp" in argv[-1]:
+            return SshResult(0, listeners, "")
+        if "SECRET = " in stdin:
+            assert argv[1] == "-"
+            return SshResult(0, json.dumps({"files": files}), "")
+        return SshResult(0, json.dumps({"units": units, "machine": {}}), "") if "PLACES = " in stdin else None
+
+    fakes.ssh.programs.append(scripts)
+    return fakes
+
+
+def played(fakes: Fakes, monkeypatch: pytest.MonkeyPatch, *leftovers: str) -> list[dict[str, Any]]:
+    """Let the playbook report ``leftovers``; return the list of what each host's run was given."""
+    given: list[dict[str, Any]] = []
+
+    def run(_playbook: str, hosts: Iterable[Host], _variables: object, **more: Any) -> dict[str, HostRun]:
+        given.extend(more["host_variables"][host.name] for host in hosts)
+        return {
+            host.name: HostRun(results={"x": {"leftovers": [*leftovers], "routes": ["default", "10.244.3.0/24"]}})
+            for host in hosts
+        }
+
+    monkeypatch.setattr(fakes.playbooks, "run", run)
+    return given
+
+
+def test_its_own_units_stop_and_start_again(tmp_path: Path) -> None:
+    fakes = foreign(tmp_path)
+    assert stop_kubelets.STOP_KUBELETS.apply(fakes.context, fakes.hosts) == {}
+    assert fakes.ssh.machines["n1"].running == set()
+    stop_kubelets.STOP_KUBELETS.undo(fakes.context, fakes.hosts[0])
+    assert fakes.ssh.machines["n1"].running == {"k8s-node.service"}
+
+
+def test_what_is_left_is_reported_with_the_next_step(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    fakes = foreign(tmp_path)
+    given = played(fakes, monkeypatch, "/etc/kubernetes")
+    assert reset_hosts.RESET_HOSTS.apply(fakes.context, fakes.hosts) == {}
+    assert given[0]["scaler_detach"]["credentials"] == [KUBECONFIG]
+    assert fakes.context.measures["credentials_left"] == {"n1": [{"path": LEFT, "gives": "a private key"}]}
+    told = fakes.context.later["n1"]
+    assert f"delete these credentials: {LEFT} (a private key)" in told
+    assert "before you add n1 again, remove: /etc/kubernetes, route 10.244.3.0/24" in told
+
+
+def test_a_host_that_nothing_proves_to_be_the_clusters_keeps_its_files(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    fakes = foreign(tmp_path, uid="")
+    given = played(fakes, monkeypatch)
+    assert reset_hosts.RESET_HOSTS.apply(fakes.context, fakes.hosts) == {}
+    assert "scaler_detach" not in given[0]
+    assert "did not install it" in fakes.context.later["n1"]
+
+
+def test_the_plan_promises_only_what_is_done(tmp_path: Path) -> None:
+    fakes = foreign(tmp_path)
+    settings = fakes.context.cluster.settings
+    told = "\n".join(reset_hosts.RESET_HOSTS.describe(fakes.context.plan, settings))
+    assert "n1: set up by another installer" in told
+    assert "restore its files" not in told
+    assert "joins again in seconds" not in told
+    both = leaving(tmp_path, "n1", "n2").context.plan
+    both = both.model_copy(update={"seen": {**both.seen, **fakes.context.plan.seen}})
+    told = "\n".join(reset_hosts.RESET_HOSTS.describe(both, settings))
+    assert "n1: set up by another installer" in told
+    assert "restore its files" in told
+
+
+@pytest.mark.parametrize(
+    ("listeners", "etcd", "stopped"),
+    [
+        (BALANCER, None, True),
+        (f"{BALANCER}\n[::1]:6443 nginx 0::/system.slice/kube-lb.service\n*:22 sshd 0::/ssh.service", None, True),
+        ("127.0.0.1:6443 haproxy 3:cpu:/ 1:name=systemd:/system.slice/kube-lb.service", None, True),
+        (f"{BALANCER}\n0.0.0.0:80 nginx 0::/system.slice/kube-lb.service", None, False),
+        (BALANCER.replace("127.0.0.1", "0.0.0.0"), None, False),
+        (BALANCER.replace("nginx", "docker-proxy"), None, False),
+        (BALANCER, ("etcd",), False),
+    ],
+)
+def test_the_local_load_balancer_is_stopped_or_listed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, listeners: str, etcd: tuple[str, ...] | None, *, stopped: bool
+) -> None:
+    fakes = foreign(tmp_path, listeners=listeners, etcd=etcd)
+    fakes.ssh.machines["n1"].running = {"kube-lb.service", "ssh.service"}
+    played(fakes, monkeypatch)
+    assert reset_hosts.RESET_HOSTS.apply(fakes.context, fakes.hosts) == {}
+    assert fakes.ssh.machines["n1"].running == ({"ssh.service"} if stopped else {"kube-lb.service", "ssh.service"})
+    assert ("kube-lb.service" in fakes.context.later["n1"]) is not stopped
+
+
+def adopted(fakes: Fakes, directory: Path, **plan: object) -> None:
+    """Give the cluster a worker model whose kubelet reads an optional file."""
+    model = model_of(worker(1, "EnvironmentFile=-/etc/default/kubelet"))
+    units = ("containerd.service", "flanneld.service", "routes.service", "kubelet.service")
+    stored.write(directory / "model", model.model_copy(update={"units": units}))
+    cluster = fakes.context.cluster
+    settings = cluster.settings.model_copy(update={"worker_model": directory / "model"})
+    fakes.context.cluster = cluster.model_copy(update={"settings": settings})
+    fakes.context.plan = fakes.context.plan.model_copy(update=plan)
+
+
+def test_the_other_services_of_the_node_are_listed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    fakes = foreign(tmp_path)
+    adopted(fakes, tmp_path)
+    fakes.ssh.machines["n1"].running = {"containerd.service", "flanneld.service", "ssh.service"}
+    played(fakes, monkeypatch)
+    assert reset_hosts.RESET_HOSTS.apply(fakes.context, fakes.hosts) == {}
+    assert "needs them: containerd.service, flanneld.service;" in fakes.context.later["n1"]
+
+
+def test_all_paths_that_keep_a_master_from_joining_again_are_searched(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    fakes = foreign(tmp_path, etcd=())
+    adopted(fakes, tmp_path, leaves="masters", entries=Entries())
+    given = played(fakes, monkeypatch)
+    assert reset_hosts.RESET_HOSTS.apply(fakes.context, fakes.hosts) == {}
+    searched = set(given[0]["scaler_detach"]["leftovers"])
+    assert {"/usr/lib/etcd.service", "/opt/ssl/etcd.pem", "/data/member", "/etc/default/kubelet"} <= searched
+    assert "/data" not in searched
+
+
+@pytest.mark.parametrize(
+    ("group", "etcd", "named"), [("workers", None, True), ("workers", ("etcd",), False), ("masters", ("etcd",), True)]
+)
+def test_the_plan_names_the_credentials_that_are_deleted(
+    tmp_path: Path, group: str, etcd: tuple[str, ...] | None, *, named: bool
+) -> None:
+    fakes = foreign(tmp_path, etcd=etcd)
+    adopted(fakes, tmp_path, leaves=group, entries=Entries())
+    cluster = fakes.context.cluster.model_copy(update={"etcd": fakes.context.cluster.masters})
+    session = cast("Any", SimpleNamespace(ssh=fakes.ssh, cluster=cluster))
+    seen = leaving_hosts.must_be_same(session, kube.inspect(fakes.kube), fakes.hosts, group=group)
+    lines = "\n".join(
+        reset_hosts.RESET_HOSTS.describe(fakes.context.plan.model_copy(update={"seen": seen}), cluster.settings)
+    )
+    assert (KUBECONFIG in lines, LEFT in lines) == (named, False)
+
+
+def test_what_keeps_an_etcd_member_from_joining_again_is_listed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    fakes, there = foreign(tmp_path, etcd=()), {"/etc/etcd", "/opt/ssl/etcd.pem", "/data/member", "/data"}
+    cluster = fakes.context.cluster
+    settings = cluster.settings.model_copy(update={"masters_from_reference": True})
+    fakes.context.cluster = cluster.model_copy(update={"settings": settings, "workers": (), "etcd": fakes.hosts})
+    fakes.context.plan = fakes.context.plan.model_copy(update={"leaves": "etcd"})
+    fakes.ssh.programs.append(
+        lambda _host, argv, _: SshResult(0, "\n".join(sorted(there & {*argv})), "") if "left" in argv else None
+    )
+    played(fakes, monkeypatch)
+    assert reset_hosts.RESET_HOSTS.apply(fakes.context, fakes.hosts) == {}
+    assert fakes.context.later["n1"].endswith("add n1 again, remove: /data/member, /etc/etcd, /opt/ssl/etcd.pem")

@@ -1,0 +1,108 @@
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+import pytest
+
+from scaler.errors import StepError
+from scaler.gateways.ansible.playbooks import UNREACHABLE, Lost
+from scaler.gateways.local.files import sha256
+from scaler.steps.workers import issue_credentials
+from scaler.steps.workers.install_worker import INSTALL_WORKER as STEP
+from scaler.steps.workers.install_worker import PLAYBOOK, REMOVAL
+from tests.fakes.context import RUN, Fakes, host, hosts
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+LOST = Lost(f"{UNREACHABLE}: place the files: Failed to connect")
+
+
+@pytest.fixture
+def fakes(tmp_path: Path) -> Fakes:
+    made = Fakes(tmp_path, hosts("n1", "n2"))
+    issue_credentials.ISSUE_CREDENTIALS.apply(made.context, made.hosts)
+    made.context.pod_cidrs.update({"n1": "10.244.1.0/24", "n2": "10.244.2.0/24"})
+    return made
+
+
+def once(fakes: Fakes, name: str, why: str) -> list[str]:
+    """Let the host's first installation fail; return the list of its tries."""
+    tries: list[str] = []
+
+    def tell(playbook: str, at: str) -> str:
+        if (playbook, at) != (PLAYBOOK, name):
+            return ""
+        tries.append(at)
+        return why if len(tries) == 1 else ""
+
+    fakes.playbooks.fail = tell
+    return tries
+
+
+def test_every_host_has_its_own_files_and_variables(fakes: Fakes) -> None:
+    assert STEP.apply(fakes.context, fakes.hosts) == {}
+    for each in fakes.hosts:
+        placed = fakes.playbooks.hosts[each.name]
+        assert fakes.context.tokens[each.name] in placed.files["kubelet_bootstrap_kubeconfig"]
+        variables = placed.variables
+        assert variables["node_name"] == each.name
+        assert variables["node_ip"] == each.address
+        assert variables["node_pod_cidr"] == fakes.context.pod_cidrs[each.name]
+        assert variables["kubernetes_version"] == "1.20.2"
+
+
+def test_a_host_is_claimed_for_its_node_by_run_and_ca(fakes: Fakes) -> None:
+    STEP.apply(fakes.context, fakes.hosts)
+    assert fakes.playbooks.hosts["n1"].variables["scaler_claim"] == {
+        "cluster": "prod",
+        "node": "n1",
+        "run": RUN,
+        "ca": sha256(fakes.context.secrets("n1") / "ca.crt"),
+    }
+
+
+def test_no_secret_is_a_variable(fakes: Fakes) -> None:
+    STEP.apply(fakes.context, fakes.hosts)
+    told = repr(fakes.playbooks.hosts["n1"].variables)
+    secrets = [each["stringData"]["token-secret"] for each in fakes.kube.of("Secret").values()]
+    assert not [secret for secret in secrets if secret in told]
+
+
+@pytest.mark.parametrize("own", [{}, {"kubelet_max_pods": 50}])
+def test_a_host_of_the_command_line_has_the_variables_that_all_hosts_have(tmp_path: Path, own: dict[str, Any]) -> None:
+    master = host("m1", 1).model_copy(update={"variables": {"kubelet_max_pods": 200}})
+    new = host("n1", 11).model_copy(update={"variables": own})
+    fakes = Fakes(tmp_path, [new], masters=(master,))
+    issue_credentials.ISSUE_CREDENTIALS.apply(fakes.context, [new])
+    STEP.apply(fakes.context, [new])
+    assert fakes.playbooks.hosts["n1"].variables["kubelet_max_pods"] == own.get("kubelet_max_pods", 200)
+
+
+def test_a_host_that_fails_does_not_keep_the_other_from_its_files(fakes: Fakes) -> None:
+    tries = once(fakes, "n1", "place the files: No space left on device")
+    assert STEP.apply(fakes.context, fakes.hosts) == {"n1": "place the files: No space left on device"}
+    assert tries == ["n1"]
+    assert set(fakes.playbooks.hosts) == {"n2"}
+
+
+def test_undo_gives_the_host_back(fakes: Fakes) -> None:
+    STEP.apply(fakes.context, fakes.hosts)
+    STEP.undo(fakes.context, fakes.hosts[0])
+    assert set(fakes.playbooks.hosts) == {"n2"}
+
+
+def test_an_undo_that_cannot_reach_the_host_says_so(fakes: Fakes) -> None:
+    STEP.apply(fakes.context, fakes.hosts)
+    fakes.playbooks.fails[REMOVAL, "n1"] = LOST
+    with pytest.raises(StepError, match="n1 could not be cleaned: the host was lost"):
+        STEP.undo(fakes.context, fakes.hosts[0])
+
+
+def test_what_the_step_says_it_does_leaves_out_what_it_does_not_do(fakes: Fakes) -> None:
+    binaries, roles = STEP.describe(fakes.context.plan, fakes.context.cluster.settings)
+    assert "kubelet 1.20.2" in binaries
+    assert "containerd" not in binaries
+    assert "cni_plugins" not in roles
+    assert "images" not in roles
+    assert "routed" in roles
