@@ -6,6 +6,7 @@ import shlex
 import shutil
 from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass, field
+from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -29,9 +30,11 @@ from scaler.gateways.local.files import private_directory
 from scaler.gateways.local.store import Store, cache_dir
 from scaler.gateways.routes import Routes
 from scaler.gateways.ssh import ParamikoSsh, RetryingSsh
+from scaler.install.binaries import kubectl_binary
+from scaler.install.installer import Installer, choose
 from scaler.model.clouds import CloudCluster
 from scaler.plan.plan import Plan
-from scaler.steps.base import StepContext, kubectl_binary
+from scaler.steps.base import StepContext
 from scaler.steps.cluster import inventory as remove_from_inventory
 
 if TYPE_CHECKING:
@@ -77,6 +80,11 @@ class Session(Runner):
                 self.cluster = addresses.from_nodes(cluster, self.kube)
             self.routes.add(self.cluster.hosts().values())
         self.warnings = tuple(addresses.warnings(cluster, self.cluster))
+
+    @cached_property
+    def installer(self) -> Installer:
+        """Return what builds the hosts of this cluster; the plan and its steps use the same one."""
+        return choose(self.cluster.settings)
 
     @property
     def kube(self) -> Kubectl:
@@ -157,6 +165,7 @@ class Session(Runner):
             kube=self.kube,
             ssh=RetryingSsh(self.ssh, self.clock, self.cluster.settings.reconnect_seconds),
             playbooks=self.playbooks,
+            installer=self.installer,
             store=self.store,
             clock=self.clock,
             scratch=self.scratch,

@@ -1,34 +1,38 @@
-"""Provide what all steps on hosts share: their context, the playbook runner and the lists of binaries."""
+"""Provide what all steps on hosts share: their context and the playbook runner."""
 
 from __future__ import annotations
 
-import itertools
-import platform
 import secrets
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from scaler import assets
-from scaler.drivers import cni
 from scaler.errors import ScalerError, UnreachableError
 from scaler.gateways.clock import difference
-from scaler.gateways.local.store import Binary
+from scaler.gateways.local import safe_yaml
 from scaler.gateways.ssh import HostKeyError, on_each
-from scaler.model.names import ARCHITECTURES
-from scaler.plan import etcd_versions
+from scaler.install.binaries import (
+    binaries_for,
+    etcd_binaries,
+    kubectl_binary,
+    master_binaries,
+    needed_binaries,
+    worker_binaries,
+)
 from scaler.steps.context import Failures, Irreversible, RunContext, Step
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
+    from collections.abc import Iterable
     from pathlib import Path
 
     from scaler.gateways.ansible.playbooks import HostRun, Playbooks
     from scaler.gateways.etcd import Etcd
     from scaler.gateways.local.store import Store
     from scaler.gateways.ssh import Ssh
+    from scaler.install.installer import Installer
     from scaler.install.reference.master_bundle import Reference
-    from scaler.model.inventory import Cluster, Host, Settings
+    from scaler.model.inventory import Cluster, Host
     from scaler.model.verify_pods import VerifyPods
     from scaler.plan.plan import Plan
 
@@ -47,7 +51,7 @@ __all__ = [
     "worker_binaries",
 ]
 
-CONTAINERD = ("containerd", "containerd-shim-runc-v2", "ctr")
+_IMPORT_ROLE = "ansible.builtin.import_role"
 # How often a playbook runs on a host that is lost: one that is shutting down may respond once more and be lost again.
 PLAYS = 3
 
@@ -68,6 +72,7 @@ class StepContext(RunContext):
     plan: Plan
     ssh: Ssh
     playbooks: Playbooks
+    installer: Installer
     store: Store
     scratch: Path
     snapshots: Path
@@ -201,67 +206,8 @@ def _report_notices(context: StepContext, done: dict[str, HostRun]) -> None:
                 context.warn(f"{name}: {notice}")
 
 
-def binaries_for(
-    settings: Settings, hosts: Iterable[Host], *kinds: Callable[[Settings], Iterable[Binary]]
-) -> tuple[Binary, ...]:
-    """Return the store's files of all ``kinds``, like worker_binaries, for each architecture among ``hosts``."""
-    one_each = {host.arch: host for host in hosts}.values()
-    return tuple(dict.fromkeys(file for host in one_each for kind in kinds for file in kind(settings.for_host(host))))
-
-
-def kubectl_binary(settings: Settings) -> Binary:
-    """Return the kubectl that runs on this machine, whose architecture may be that of no host."""
-    arch = ARCHITECTURES.get(platform.machine(), settings.kubernetes_arch)
-    return Binary("kubernetes", settings.kubernetes_version, arch, "kubectl")
-
-
-def needed_binaries(cluster: Cluster) -> tuple[Binary, ...]:
-    """Return all files of the store that a change of ``cluster`` may need; a host on standby can get any role."""
-    settings = cluster.settings
-    needed = (
-        *binaries_for(settings, (*cluster.masters, *cluster.standby), master_binaries, worker_binaries),
-        *binaries_for(settings, cluster.workers, worker_binaries),
-        *binaries_for(settings, cluster.etcd, etcd_binaries),
-        kubectl_binary(settings),
-    )
-    return tuple(dict.fromkeys(needed))
-
-
-def worker_binaries(settings: Settings) -> tuple[Binary, ...]:
-    """Return the store's files that a worker gets."""
-    arch, kubernetes = settings.kubernetes_arch, settings.kubernetes_version
-    names = ("kubelet",) if settings.kube_proxy_mode == "none" else ("kubelet", "kube-proxy")
-    files = [Binary("kubernetes", kubernetes, arch, name) for name in names]
-    if settings.runtime_source == "store":
-        containerd = "containerd-static" if settings.containerd_static else "containerd"
-        files += [Binary(containerd, settings.containerd_version or "", arch, name) for name in CONTAINERD]
-        files.append(Binary("runc", settings.runc_version or "", arch, "runc"))
-    if settings.cni_plugins_version:
-        files += [Binary("cni-plugins", settings.cni_plugins_version, arch, name) for name in cni.PLUGINS]
-    for image in settings.images:
-        component, version, _, name = image.split("/")
-        files.append(Binary(component, version.removeprefix("v"), arch, name))
-    return tuple(files)
-
-
-def master_binaries(settings: Settings) -> tuple[Binary, ...]:
-    """Return the store's files that a master gets."""
-    arch = settings.kubernetes_arch
-    names = ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubectl")
-    files = [Binary("kubernetes", settings.kubernetes_version, arch, name) for name in names]
-    return (*files, *etcd_binaries(settings))
-
-
-def etcd_binaries(settings: Settings) -> tuple[Binary, ...]:
-    """Return the store's files that an etcd member gets."""
-    # From 3.6 on only etcdutl can verify a snapshot.
-    names = ("etcd", "etcdctl", *(("etcdutl",) if etcd_versions.parsed(settings.etcd_version) >= (3, 6, 0) else ()))
-    return tuple(Binary("etcd", settings.etcd_version, settings.kubernetes_arch, name) for name in names)
-
-
 def roles_of(playbook: str) -> list[str]:
     """Return the roles whose files and units ``playbook`` installs, as listed in the playbook itself."""
-    lines = (assets.PLAYBOOKS / playbook).read_text(encoding="utf-8").splitlines()
-    following = itertools.pairwise(lines)
-    named = [after.split("name:", 1)[1].strip() for line, after in following if "ansible.builtin.import_role:" in line]
-    return [role for role in named if role != "cluster"]
+    tasks = (task for play in safe_yaml.read(assets.PLAYBOOKS / playbook) for task in play["tasks"])
+    roles = (task[_IMPORT_ROLE]["name"] for task in tasks if _IMPORT_ROLE in task)
+    return [role for role in roles if role != "cluster"]

@@ -4,6 +4,7 @@ import base64
 from typing import TYPE_CHECKING, Any, cast
 
 from scaler.gateways.ssh import RetryingSsh
+from scaler.install.installer import choose
 from scaler.model.inventory import Cluster, Connection, Host, Settings
 from scaler.plan.plan import Plan, StepSpec
 from scaler.steps.base import StepContext
@@ -111,6 +112,7 @@ class Fakes:
             kube=self.kube,
             ssh=RetryingSsh(self.ssh, self.clock, known.settings.reconnect_seconds),
             playbooks=self.playbooks,
+            installer=choose(known.settings),
             store=cast("Store", FakeStore(directory)),
             clock=self.clock,
             scratch=scratch,
