@@ -9,8 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from scaler.errors import InputError
-from scaler.gateways.inventory import cloud_inventory
-from scaler.gateways.local import places
+from scaler.gateways.local import cloud_inventory, places
 
 if TYPE_CHECKING:
     from scaler.model.clouds import CloudCluster

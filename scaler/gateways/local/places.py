@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 import platformdirs
 
 from scaler.errors import InputError
-from scaler.gateways.inventory import cloud_inventory
+from scaler.gateways.local import cloud_inventory
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -51,21 +51,21 @@ def find(cluster: str, extra: Iterable[Path] = ()) -> Path:
     is_path = "/" in cluster or cluster in {".", ".."}
     places = [here] if is_path else [*(root / cluster for root in roots()), *extra]
     for place in places:
-        if _is_one(place):
+        if _has_inventory(place):
             return place.resolve()
     if here.is_file():
         # Keep a symbolic link: group_vars are next to it.
         return here.parent.resolve() / here.name
     searched = ", ".join(str(place / HOSTS_FILE) for place in places)
-    hint = f"did you mean --cluster ./{cluster}?" if here not in places and _is_one(here) else ""
+    hint = f"did you mean --cluster ./{cluster}?" if here not in places and _has_inventory(here) else ""
     raise InputError(
         f"no inventory for cluster {cluster!r}: searched {searched}",
         hint=hint or "name its directory with --cluster PATH, or set SCALER_INVENTORIES",
     )
 
 
-def _is_one(directory: Path) -> bool:
-    return directory.is_dir() and (bool(inventory_files(directory)) or cloud_inventory.is_one(directory))
+def _has_inventory(directory: Path) -> bool:
+    return directory.is_dir() and (bool(inventory_files(directory)) or cloud_inventory.is_managed(directory))
 
 
 def playbook_directory() -> Path | None:
@@ -75,7 +75,7 @@ def playbook_directory() -> Path | None:
     """
     try:
         here = Path.cwd()
-        return None if any((here / name).is_file() for name in _NAMES) or cloud_inventory.is_one(here) else here
+        return None if any((here / name).is_file() for name in _NAMES) or cloud_inventory.is_managed(here) else here
     except OSError:
         # After sudo -u, the user may not be allowed to read it.
         return None

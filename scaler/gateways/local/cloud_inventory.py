@@ -34,8 +34,8 @@ def read(directory: Path) -> CloudCluster | None:
     Raises InputError with every mistake and its path.
     """
     file = _file(directory)
-    result = _variables(file)
-    kind = result.get("kind", BINARY)
+    variables = _variables(file)
+    kind = variables.get("kind", BINARY)
     if kind == BINARY:
         return None
     if kind not in KINDS:
@@ -43,16 +43,16 @@ def read(directory: Path) -> CloudCluster | None:
     if (directory / "hosts.yml").exists():
         raise InputError(
             f"{directory}: a cluster of kind {kind} has no hosts.yml: its machines are the cloud's",
-            hint="keep the inventories of binary and managed clusters in directories of their own",
+            hint="keep the inventories of self-managed and managed clusters in separate directories",
         )
-    result["admin_kubeconfig"] = str(directory / str(result.get("admin_kubeconfig", "admin.kubeconfig")))
+    variables["admin_kubeconfig"] = str(directory / str(variables.get("admin_kubeconfig", "admin.kubeconfig")))
     try:
-        return CloudCluster(directory=directory, settings=MANAGED.validate_python(result))
+        return CloudCluster(directory=directory, settings=MANAGED.validate_python(variables))
     except ValidationError as e:
         raise input_error(str(file), e, names={kind: ""}) from e
 
 
-def is_one(directory: Path) -> bool:
+def is_managed(directory: Path) -> bool:
     """Return whether ``directory`` has the inventory of a managed cluster."""
     return _variables(_file(directory)).get("kind", BINARY) != BINARY
 

@@ -6,7 +6,7 @@ import pytest
 
 from scaler import assets
 from scaler.errors import InputError
-from scaler.gateways.inventory import cloud_inventory
+from scaler.gateways.local import cloud_inventory
 from scaler.model.clouds import KINDS, MANAGED, Aks, Eks, Gke, Managed
 
 if TYPE_CHECKING:
@@ -31,7 +31,7 @@ def test_a_managed_cluster_needs_few_words(tmp_path: Path) -> None:
 @pytest.mark.parametrize("text", ["cluster_name: prod\n", "kind: binary\n", "", "# kind: tke\n"])
 def test_a_cluster_is_binary_unless_it_says_otherwise(tmp_path: Path, text: str) -> None:
     assert cloud_inventory.read(written(tmp_path, text)) is None
-    assert not cloud_inventory.is_one(tmp_path)
+    assert not cloud_inventory.is_managed(tmp_path)
 
 
 def test_an_unknown_kind_is_told_with_all_there_are(tmp_path: Path) -> None:
