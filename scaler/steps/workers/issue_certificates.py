@@ -5,63 +5,27 @@ from __future__ import annotations
 import base64
 import re
 import secrets
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
-from scaler.errors import ScalerError, StepError
-from scaler.gateways.clock import wait_until
+from scaler.errors import ScalerError
 from scaler.gateways.kube import kubeconfig
 from scaler.gateways.local.files import write_atomically
 from scaler.gateways.ssh import on_each
 from scaler.install.reference.bundle import current_certificate
-from scaler.model.state import Csr
 from scaler.pki.approval import CLIENT_SIGNER, SERVING_SIGNER
 from scaler.pki.certificates import Pair, Subject, new_key, pem, request
 from scaler.steps.base import Irreversible
 from scaler.steps.cluster.objects import renewal_binding
 from scaler.steps.workers.install_model import model_of, values_of
+from scaler.steps.workers.issue_credentials import ANY_CLIENT, request_object, signed
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator, Sequence
+    from collections.abc import Iterator, Sequence
 
     from scaler.model.inventory import Host, Settings
     from scaler.model.worker_model import NodeValues, WorkerModel
     from scaler.plan.plan import Plan
     from scaler.steps.base import Failures, StepContext
-
-
-SIGN_SECONDS = 20.0
-ANY_CLIENT = "kubernetes.io/kube-apiserver-client"
-_CSR = "certificatesigningrequests.v1.certificates.k8s.io"
-
-
-def request_object(name: str, request: bytes, signer: str, usages: Sequence[str]) -> dict[str, Any]:
-    """Return a CertificateSigningRequest."""
-    return {
-        "apiVersion": "certificates.k8s.io/v1",
-        "kind": "CertificateSigningRequest",
-        "metadata": {"name": name},
-        "spec": {"request": base64.b64encode(request).decode(), "signerName": signer, "usages": list(usages)},
-    }
-
-
-def signed(context: StepContext, names: Collection[str], what: str) -> dict[str, str]:
-    """Approve the requests called ``names``, and delete them at the end; return their certificates in base64."""
-    found: list[Csr] = []
-
-    def all_signed() -> bool:
-        found[:] = map(Csr.model_validate, context.kube.get(_CSR, names))
-        return sum(bool(each.status.certificate) for each in found) == len(names)
-
-    context.kube.call(["certificate", "approve", *names])
-    complete = wait_until(context.clock, all_signed, timeout=SIGN_SECONDS, every=0.05)
-    context.kube.delete(_CSR, names)
-    if not complete:
-        why = {f": {c.message}" for each in found for c in each.status.conditions if c.type == "Failed"}
-        raise StepError(
-            f"the cluster did not sign {what} in {SIGN_SECONDS:g} s{''.join(sorted(why))}",
-            hint="the controller manager needs --cluster-signing-cert-file and --cluster-signing-key-file",
-        )
-    return {each.metadata.name: each.status.certificate for each in found}
 
 
 _ADDRESS = re.compile(r"[\d.]+$|.*:")

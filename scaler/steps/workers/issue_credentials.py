@@ -12,16 +12,17 @@ import string
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any
 
-from scaler.errors import ScalerError
+from scaler.errors import ScalerError, StepError
 from scaler.gateways.ansible.templates import render
+from scaler.gateways.clock import wait_until
 from scaler.gateways.local.files import write_atomically
 from scaler.gateways.parallel import Threads
+from scaler.model.state import Csr
 from scaler.pki.certificates import Subject, new_key, pem, request
 from scaler.steps.cluster import pki as cluster_ca
-from scaler.steps.workers import issue_certificates
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Collection, Sequence
 
     from scaler.model.inventory import Host, Settings
     from scaler.plan.plan import Plan
@@ -31,6 +32,39 @@ TOKEN_LIFE = timedelta(minutes=15)
 GROUP = "system:bootstrappers:scaler"
 BINDING = "scaler:node-bootstrapper"
 _LETTERS = string.ascii_lowercase + string.digits
+SIGN_SECONDS = 20.0
+ANY_CLIENT = "kubernetes.io/kube-apiserver-client"
+_CSR = "certificatesigningrequests.v1.certificates.k8s.io"
+
+
+def request_object(name: str, request: bytes, signer: str, usages: Sequence[str]) -> dict[str, Any]:
+    """Return a CertificateSigningRequest."""
+    return {
+        "apiVersion": "certificates.k8s.io/v1",
+        "kind": "CertificateSigningRequest",
+        "metadata": {"name": name},
+        "spec": {"request": base64.b64encode(request).decode(), "signerName": signer, "usages": list(usages)},
+    }
+
+
+def signed(context: StepContext, names: Collection[str], what: str) -> dict[str, str]:
+    """Approve the requests called ``names``, and delete them at the end; return their certificates in base64."""
+    found: list[Csr] = []
+
+    def all_signed() -> bool:
+        found[:] = map(Csr.model_validate, context.kube.get(_CSR, names))
+        return sum(bool(each.status.certificate) for each in found) == len(names)
+
+    context.kube.call(["certificate", "approve", *names])
+    complete = wait_until(context.clock, all_signed, timeout=SIGN_SECONDS, every=0.05)
+    context.kube.delete(_CSR, names)
+    if not complete:
+        why = {f": {c.message}" for each in found for c in each.status.conditions if c.type == "Failed"}
+        raise StepError(
+            f"the cluster did not sign {what} in {SIGN_SECONDS:g} s{''.join(sorted(why))}",
+            hint="the controller manager needs --cluster-signing-cert-file and --cluster-signing-key-file",
+        )
+    return {each.metadata.name: each.status.certificate for each in found}
 
 
 class CredentialsIssued:
@@ -64,7 +98,7 @@ class CredentialsIssued:
         with Threads(1) as pool:
             bound = pool.submit(context.kube.create, [binding()], apply=True)
             context.kube.create(objects)
-            signed = issue_certificates.signed(context, requests.values(), "kube-proxy's certificate")
+            certificates = signed(context, requests.values(), "kube-proxy's certificate")
             bound.result()
         cas = {master: cluster_ca.for_node(context.cluster.settings, master=master) for master in (False, True)}
         for host in hosts:
@@ -83,7 +117,7 @@ class CredentialsIssued:
                 server=api,
                 user="kube-proxy",
                 token="",
-                certificate=signed[requests[name]],
+                certificate=certificates[requests[name]],
                 key=base64.b64encode(pem(private)).decode(),
                 **common,
             )
@@ -148,9 +182,7 @@ def _token(context: StepContext, identity: str, secret: str) -> dict[str, Any]:
 
 
 def _request(name: str, pem_request: bytes) -> dict[str, Any]:
-    return issue_certificates.request_object(
-        name, pem_request, issue_certificates.ANY_CLIENT, ["digital signature", "client auth"]
-    )
+    return request_object(name, pem_request, ANY_CLIENT, ["digital signature", "client auth"])
 
 
 ISSUE_CREDENTIALS = CredentialsIssued()
