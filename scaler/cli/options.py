@@ -2,15 +2,20 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Literal
 
 import typer
 
+from scaler import assets
 from scaler.cli import names
 from scaler.cli.output.report import Output
+from scaler.errors import InputError
 
 if TYPE_CHECKING:
+    from collections.abc import Sequence
+
     from scaler.plan.plan import Drain
 
 Cluster = Annotated[
@@ -43,6 +48,7 @@ NodeIp = Annotated[
 ]
 Format = Annotated[Output, typer.Option("--output", "-o", help="text for people, json or jsonl for programs.")]
 Yes = Annotated[bool, typer.Option("--yes", "-y", help="Do not prompt for confirmation; required without a terminal.")]
+Verbose = Annotated[bool, typer.Option("--verbose", "-v", help="Show each step of the plan, and all progress.")]
 PlanOnly = Annotated[bool, typer.Option("--plan", help="Show what would be done, change nothing.")]
 Nodes = Annotated[list[str], typer.Argument(metavar="NODE...", help="Names of the nodes.", autocompletion=names.hosts)]
 Timeout = Annotated[str, typer.Option(metavar="DURATION", help="Timeout for draining one node: 300, 5m, 1h30m.")]
@@ -103,3 +109,16 @@ def drain_of(
         keep_cordon=keep_cordon,
         allow_pending=allow_pending,
     )
+
+
+def assignments(words: Sequence[str]) -> dict[str, str]:
+    """Return the variables of --set, each given as NAME=VALUE."""
+    found = {}
+    for word in words:
+        name, equals, value = word.partition("=")
+        if not equals or not re.fullmatch(r"[a-z_]+", name):
+            raise InputError(
+                f"--set {word}: not NAME=VALUE", hint=f"{assets.page('reference/inventory.md')} has the variables"
+            )
+        found[name] = value
+    return found
