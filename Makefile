@@ -63,7 +63,7 @@ long: PACKAGES += $(OLD) buildah
 long: $(BIN)/.installed packages
 	$(BIN)/python -m pytest $(if $(PART),$(filter $(PART:%=\%/test_%.py),$(LONG)),$(LONG)) -m long --durations=15
 
-## make versions  nodes and masters come and go on Kubernetes 1.20, 1.30, 1.34 and the newest (takes root)
+## make versions  the main flows on Kubernetes 1.20, 1.30, 1.34 and the newest, or on RELEASES="1.33 1.35.2" (takes root)
 versions: PACKAGES += $(OLD)
 versions: $(BIN)/.installed packages
 	$(BIN)/python -m pytest tests/lab/test_versions.py -m long --durations=0

@@ -3,35 +3,36 @@
 from __future__ import annotations
 
 import json
+import os
 
 import pytest
 
 from scaler.lab import lab
-from scaler.model.versions import LAST
-from tests.lab.conftest import made
+from scaler.model import versions
+from tests.lab.conftest import create_cluster
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
-RELEASES = ("1.20", "1.30", "1.34", ".".join(map(str, LAST)))
+RELEASES = os.environ.get("RELEASES", "").split() or ["1.20", "1.30", "1.34", ".".join(map(str, versions.LAST))]
 
 
 @pytest.mark.parametrize("release", RELEASES)
-def test_nodes_and_masters_come_and_go(release: str, tmp_path_factory: pytest.TempPathFactory) -> None:
+def test_nodes_and_masters_are_added_and_removed(release: str, tmp_path_factory: pytest.TempPathFactory) -> None:
     name = f"k{release.replace('.', '-')}"
     up = ("--kubernetes", release, "--masters", "3", "--workers", "2")
     try:
-        cluster = made(name, tmp_path_factory.mktemp("state"), keep=False, up=up)
+        cluster = create_cluster(name, tmp_path_factory.mktemp("state"), keep=False, up=up)
         for verb, *argv in (("add-node", "n1", "n2"), ("add-master", "m2", "m3")):
-            code, told = cluster.change(verb, *argv)
-            assert code == 0, told
+            code, envelope = cluster.change(verb, *argv)
+            assert code == 0, envelope
         assert {
             node["status"]["nodeInfo"]["kubeletVersion"].rpartition(".")[0] for node in cluster.nodes().values()
-        } == {f"v{release}"}
-        proof = cluster.scaler("verify", "n1", "--cluster", name, "--output", "json")
-        assert proof.status == 0, json.loads(proof.out)["error"]
+        } == {f"v{versions.release(release)}"}
+        verified = cluster.scaler("verify", "n1", "--cluster", name, "--output", "json")
+        assert verified.status == 0, json.loads(verified.out)["error"]
         for verb, *argv in (("remove-node", "n1"), ("remove-master", "m3", "--allow-even")):
-            code, told = cluster.change(verb, *argv)
-            assert code == 0, told
+            code, envelope = cluster.change(verb, *argv)
+            assert code == 0, envelope
         assert sorted(cluster.nodes()) == ["m1", "m2", "n2"]
     finally:
         lab.down(name)

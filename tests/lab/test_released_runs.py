@@ -1,0 +1,97 @@
+"""Runs that the release 6564a39 left unfinished are rolled back and resumed, on hosts that it installed."""
+
+from __future__ import annotations
+
+import json
+import os
+import signal
+import subprocess
+import sys
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import pytest
+
+from scaler.gateways.local.process import run
+from scaler.lab import lab
+from tests.lab.conftest import Cluster, create_hosts
+from tests.lab.masters import members, read_until, voters
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+pytestmark = [pytest.mark.lab, pytest.mark.long]
+
+NAME = os.environ.get("SCALER_TEST_LAB", "") + "released"
+RELEASE = "6564a39"
+
+
+@pytest.fixture(scope="module")
+def release(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """The files of the release, from the repository's history."""
+    directory = tmp_path_factory.mktemp(RELEASE)
+    archive = str(directory / "release.tar")
+    run(["git", "-C", str(Path(__file__).parents[2]), "archive", "--output", archive, RELEASE])
+    run(["tar", "-xf", archive, "-C", str(directory)])
+    return directory
+
+
+@pytest.fixture(scope="module")
+def cluster(release: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    lab.down(NAME)
+    try:
+        cluster = create_hosts(NAME, tmp_path_factory.mktemp("state"), "--masters", "2", "--workers", "1")
+        with start(cluster, release, "init") as process:
+            output, _ = process.communicate()
+        assert process.returncode == 0, output
+        yield cluster
+    finally:
+        lab.down(NAME)
+
+
+def start(cluster: Cluster, release: Path, *argv: str) -> subprocess.Popen[str]:
+    """Start a change with the release."""
+    main = "from scaler.cli.main import main; main()"
+    return subprocess.Popen(
+        [sys.executable, "-c", main, *argv, "--cluster", NAME, "--yes", "--output", "jsonl"],
+        cwd=release,
+        stdout=subprocess.PIPE,
+        text=True,
+        env={**os.environ, **cluster.environment, "PYTHONPATH": str(release)},
+    )
+
+
+def kill_after(step: str, cluster: Cluster, release: Path, *argv: str) -> str:
+    """Kill a change of the release when ``step`` is done; return the name of its run."""
+    with start(cluster, release, *argv) as process:
+        read_until(process, "step-done", step)
+        process.send_signal(signal.SIGKILL)
+    (name,) = unfinished(cluster)
+    return name
+
+
+def unfinished(cluster: Cluster) -> list[str]:
+    output = cluster.scaler("runs", "list", "--unfinished", "--cluster", NAME, "--output", "json")
+    return [each["run"] for each in json.loads(output.out)["data"]["runs"]]
+
+
+def test_a_learner_of_the_release_is_rolled_back(cluster: Cluster, release: Path) -> None:
+    name = kill_after("learner_started", cluster, release, "add-master", "m2", "--allow-even")
+    assert (len(members(cluster)), voters(cluster)) == (2, {"m1"})
+    code, envelope = cluster.change("runs", "rollback", name)
+    assert code == 0, envelope
+    assert (list(members(cluster)), cluster.processes("m2"), unfinished(cluster)) == (["m1"], {}, [])
+
+
+@pytest.mark.parametrize(
+    ("step", "argv"),
+    [("worker_installed", ("add-node", "n1")), ("member_promoted", ("add-master", "m2", "--allow-even"))],
+)
+def test_a_run_of_the_release_is_resumed(cluster: Cluster, release: Path, step: str, argv: tuple[str, ...]) -> None:
+    name = kill_after(step, cluster, release, *argv)
+    code, envelope = cluster.change("runs", "resume", name)
+    assert code == 0, envelope
+    assert not cluster.nodes()[argv[1]]["spec"].get("unschedulable")
+    assert unfinished(cluster) == []
+    status = cluster.scaler("status", "--cluster", NAME)
+    assert status.status == 0, status.out + status.err
