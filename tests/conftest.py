@@ -1,4 +1,4 @@
-"""What holds for all tests: the same examples each time, and what the writers came to at the end."""
+"""What holds for all tests: the same examples each time, and the writers' figures at the end."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def pytest_xdist_make_scheduler(config: pytest.Config, log: Any) -> LoadScopeSch
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Let the writers of all processes of this session tell what they came to in one file."""
+    """Let the writers of all processes of this session write their figures to one file."""
     if not hasattr(config, "workerinput"):
         os.environ[FIGURES] = str(Path(tempfile.mkdtemp(prefix="scaler-test-")) / "figures")
 
@@ -60,8 +60,8 @@ def pytest_unconfigure(config: pytest.Config) -> None:
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
-    """Tell what the writers came to while clusters changed."""
-    told = Path(os.environ[FIGURES])
-    if told.exists():
+    """Print the figures of the writers that ran while clusters changed."""
+    figures = Path(os.environ[FIGURES])
+    if figures.exists():
         terminalreporter.section("writers")
-        terminalreporter.write(told.read_text())
+        terminalreporter.write(figures.read_text())

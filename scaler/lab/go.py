@@ -54,10 +54,10 @@ class Go(NamedTuple):
             raise LabError(f"{module} {version} cannot be downloaded: {result[1] if result else e.message}") from e
         return parsed
 
-    def build(self, arguments: list[str], heard: Callable[[str], None], *, cwd: Path, cgo: bool = False) -> None:
-        """Run ``go build`` with ``arguments``; ``heard`` is called with each package as it is compiled."""
+    def build(self, arguments: list[str], on_line: Callable[[str], None], *, cwd: Path, cgo: bool = False) -> None:
+        """Run ``go build`` with ``arguments``; ``on_line`` is called with each package as it is compiled."""
         argv = [self.program, "build", "-v", "-trimpath", "-buildvcs=false", *arguments]
-        stream(argv, heard, timeout=BUILD_SECONDS, env=self.environment(cgo=cgo), cwd=cwd)
+        stream(argv, on_line, timeout=BUILD_SECONDS, env=self.environment(cgo=cgo), cwd=cwd)
 
 
 def find(needed: str, cache: Path) -> Go:

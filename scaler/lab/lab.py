@@ -5,13 +5,13 @@ from __future__ import annotations
 import contextlib
 import os
 import shutil
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, TypeVar
 
 from filelock import FileLock, Timeout
 
 from scaler.errors import LabError
+from scaler.gateways.parallel import Threads
 from scaler.lab import cgroups, network, record
 from scaler.lab.base import RELEASES, ensure_base
 from scaler.lab.disk import Disk, loops_on, mounts_below, share, unmount_below
@@ -195,7 +195,7 @@ def _write_known_hosts(lab: Lab, hosts: Sequence[Host]) -> None:
 
 
 def _all_at_once(verb: Callable[[Host], T], hosts: Sequence[Host]) -> list[T]:
-    with ThreadPoolExecutor(max_workers=max(1, len(hosts))) as pool:
+    with Threads(len(hosts)) as pool:
         return list(pool.map(verb, hosts))
 
 

@@ -21,26 +21,26 @@ TAIL = 20
 EVERY = 100
 
 
-def counted(report: Callable[[int, str], None]) -> Callable[[str], None]:
+def count_packages(report: Callable[[int, str], None]) -> Callable[[str], None]:
     """Return a callback for ``stream`` that reports every hundredth line with its number."""
     numbers = count(1)
 
-    def heard(line: str) -> None:
+    def on_line(line: str) -> None:
         if (number := next(numbers)) % EVERY == 0:
             report(number, line)
 
-    return heard
+    return on_line
 
 
 def stream(
     argv: Sequence[str],
-    heard: Callable[[str], None],
+    on_line: Callable[[str], None],
     *,
     timeout: float,
     env: Mapping[str, str] | None = None,
     cwd: Path | None = None,
 ) -> None:
-    """Run ``argv`` and call ``heard`` with each line of its output. A LabError has the last lines."""
+    """Run ``argv`` and call ``on_line`` with each line of its output. A LabError has the last lines."""
     name = " ".join(argv[:2])
     tail: deque[str] = deque(maxlen=TAIL)
     overran = threading.Event()
@@ -75,7 +75,7 @@ def stream(
         for raw in process.stdout or ():
             line = raw.rstrip("\n")
             tail.append(line)
-            heard(line)
+            on_line(line)
         process.wait()
     except BaseException:
         end()

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import time
 from typing import TYPE_CHECKING
 
 from scaler.errors import LabError
+from scaler.gateways.clock import SystemClock, wait_while
 from scaler.gateways.local.process import Completed, ProcessError, run
 
 if TYPE_CHECKING:
@@ -30,12 +30,7 @@ def do(
 
 def within(seconds: float, condition: Callable[[], bool], *, every: float = 0.03) -> bool:
     """Wait at most ``seconds`` until ``condition`` holds; return whether it does."""
-    deadline = time.monotonic() + seconds
-    while not condition():
-        if time.monotonic() > deadline:
-            return False
-        time.sleep(every)
-    return True
+    return not wait_while(SystemClock(), lambda: not condition(), timeout=seconds, every=every)
 
 
 def wait_until(condition: Callable[[], bool], what: str, *, timeout: float) -> None:

@@ -46,10 +46,10 @@ for top in ("/etc", "/usr/local", "/var/lib/scaler", "/var/cache/scaler", "/var/
             if os.path.islink(path):
                 found[path] = os.readlink(path)
             elif os.path.isfile(path):
-                told = os.stat(path)
+                info = os.stat(path)
                 with open(path, "rb") as file:
-                    sums = "%d bytes, CRC %08x" % (told.st_size, zlib.crc32(file.read()))
-                found[path] = [sums, oct(told.st_mode), told.st_uid]
+                    sums = "%d bytes, CRC %08x" % (info.st_size, zlib.crc32(file.read()))
+                found[path] = [sums, oct(info.st_mode), info.st_uid]
 json.dump(found, sys.stdout)
 """
 PROCESSES = """
@@ -138,11 +138,11 @@ class Cluster:
             self.kubectl("delete", "node", name)
             there.remove(name)
         if there - set(names):
-            code, told = self.change("remove-node", *sorted(there - set(names)), *leaving)
-            assert code == 0, told
+            code, envelope = self.change("remove-node", *sorted(there - set(names)), *leaving)
+            assert code == 0, envelope
         if set(names) - there:
-            code, told = self.add(*sorted(set(names) - there))
-            assert code == 0, told
+            code, envelope = self.add(*sorted(set(names) - there))
+            assert code == 0, envelope
 
     def _has_kubelet(self, name: str) -> bool:
         return self.hosts[name].exec(["test", "-e", "/usr/local/bin/kubelet"], check=False).status == 0
@@ -177,14 +177,14 @@ class Cluster:
 
     def tree(self, host: str) -> dict[str, Any]:
         """Return every file of ``host`` that scaler could have written."""
-        told: dict[str, Any] = json.loads(self.hosts[host].exec(["python3", "-c", TREE]).out)
-        return told
+        output: dict[str, Any] = json.loads(self.hosts[host].exec(["python3", "-c", TREE]).out)
+        return output
 
     def processes(self, host: str) -> dict[str, str]:
         """Return the components' processes on ``host`` with their start times."""
         script = PROCESSES.replace("{UNITS}", repr(sorted(UNITS)))
-        told: dict[str, str] = json.loads(self.hosts[host].exec(["python3", "-c", script]).out)
-        return told
+        output: dict[str, str] = json.loads(self.hosts[host].exec(["python3", "-c", script]).out)
+        return output
 
     def pristine(self) -> None:
         """Bring everything back to one master and empty hosts on standby."""
@@ -205,16 +205,16 @@ class Cluster:
 
     def _fresh(self, name: str) -> None:
         if not (self.hosts[name].running and self._traces(name) == self.untouched[name]):
-            self.anew(name)
+            self.reset_host(name)
             self.untouched[name] = self._traces(name)
 
-    def anew(self, name: str) -> None:
+    def reset_host(self, name: str) -> None:
         """Make ``name`` an empty host again, with its address and host key, whatever was done to it."""
         self.hosts[name].reset()
         self.hosts[name].power_on()
 
     def _traces(self, name: str) -> dict[str, Any]:
-        """Return what tells whether scaler has left anything on a host since it was made."""
+        """Return the state that shows whether scaler has left anything on a host."""
         host = self.hosts[name]
         rules, links = (host.exec(argv).out for argv in (["iptables", "-S"], ["ls", "/sys/class/net"]))
         gigabytes = round(host.disk.free() / 1e9, 1)
@@ -227,7 +227,7 @@ class Cluster:
         }
 
 
-def only_hosts(name: str, state: Path, *up: str) -> Cluster:
+def create_hosts(name: str, state: Path, *up: str) -> Cluster:
     """Make the lab ``name``, or what is missing of it, and no cluster in it."""
     if os.geteuid() != 0:
         pytest.fail("the lab takes root")
@@ -236,11 +236,11 @@ def only_hosts(name: str, state: Path, *up: str) -> Cluster:
     return Cluster(Lab(name), state, hosts, environment={"SCALER_STATE_DIR": str(state)})
 
 
-def made(name: str, state: Path, *, keep: bool, up: tuple[str, ...] = ()) -> Cluster:
+def create_cluster(name: str, state: Path, *, keep: bool, up: tuple[str, ...] = ()) -> Cluster:
     """Make the lab ``name`` and the cluster in it, or take those that are there where ``keep`` says so."""
     if not keep:
         lab.down(name)
-    cluster = only_hosts(name, state, *up)
+    cluster = create_hosts(name, state, *up)
     baseline, fresh = cluster.where.root / "baseline.yml", cluster.where.root / "fresh.json"
     if not baseline.exists():
         fresh.write_text(json.dumps({host: cluster._traces(host) for host in cluster.hosts}))
@@ -266,8 +266,8 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     items.sort(key=place)
 
 
-def kept() -> bool:
-    """Tell whether labs stay up between runs, as who writes tests wants it."""
+def keep_labs() -> bool:
+    """Return whether labs stay up between runs."""
     return bool(os.environ.get("SCALER_TEST_KEEP_LAB"))
 
 
@@ -276,9 +276,9 @@ def fronted(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     """A cluster behind two HAProxies with a VIP, for tests that add masters; with as many of them as the last left."""
     up = ("--vip", "--loadbalancers", "2", "--masters", "4", "--workers", "0")
     try:
-        yield made(FRONTED, tmp_path_factory.mktemp("state"), keep=kept(), up=up)
+        yield create_cluster(FRONTED, tmp_path_factory.mktemp("state"), keep=keep_labs(), up=up)
     finally:
-        if not kept():
+        if not keep_labs():
             lab.down(FRONTED)
 
 
@@ -286,7 +286,7 @@ def fronted(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     up = ("--workers", str(len(WORKERS)), *(("--python", f"n2={OLDEST_PYTHON}") if OLDEST_PYTHON else ()))
     try:
-        yield made(NAME, tmp_path_factory.mktemp("state"), keep=kept(), up=up)
+        yield create_cluster(NAME, tmp_path_factory.mktemp("state"), keep=keep_labs(), up=up)
     finally:
-        if not kept():
+        if not keep_labs():
             lab.down(NAME)

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from scaler.gateways.local.process import Completed, run
 from scaler.lab import lab
 from scaler.lab.layout import Lab
-from tests.lab.conftest import SCALER, kept
+from tests.lab.conftest import SCALER, keep_labs
 from tests.released.shape import assert_keeps
 
 if TYPE_CHECKING:
@@ -138,5 +138,5 @@ def adopted(layout: LabLayout, home: Path, first: list[str], then: list[str]) ->
         assert found.files() == before
         yield found
     finally:
-        if not kept():
+        if not keep_labs():
             lab.down(NAME)

@@ -1,6 +1,6 @@
 """Asks a web server again and again, each time over a connection of its own, and counts who answered and who did not.
 
-Runs on any host (standard library only). Told by JSON on the first line of standard input; ends when that is closed,
+Runs on any host (standard library only). Report by JSON on the first line of standard input; ends when that is closed,
 and prints what came of it.
 """
 
@@ -17,14 +17,14 @@ TIMEOUT = 5
 
 
 def main() -> None:
-    told = json.loads(sys.stdin.readline())
+    data = json.loads(sys.stdin.readline())
     answered: Counter[str] = Counter()
     failures: list[str] = []
     until = threading.Event()
 
     def ask() -> None:
-        while not until.wait(told["every"]):
-            connection = http.client.HTTPConnection(told["host"], told["port"], timeout=TIMEOUT)
+        while not until.wait(data["every"]):
+            connection = http.client.HTTPConnection(data["host"], data["port"], timeout=TIMEOUT)
             try:
                 connection.request("GET", "/")
                 answer = connection.getresponse()

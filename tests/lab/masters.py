@@ -44,7 +44,7 @@ def members(cluster: Cluster, *, on: str = "m1") -> dict[str, dict[str, Any]]:
 
 
 def voters(cluster: Cluster, *, on: str = "m1") -> set[str]:
-    """Return the names of the voters, as the member ``on`` says."""
+    """Return the names of the voting members, as the member ``on`` reports them."""
     return {name for name, member in members(cluster, on=on).items() if not member.get("isLearner")}
 
 
@@ -63,7 +63,7 @@ def lead(cluster: Cluster, name: str) -> None:
 
 
 def holds_vip(cluster: Cluster, name: str) -> bool:
-    """Tell whether the host has the cluster's VIP."""
+    """Return whether the host has the cluster's VIP."""
     (vip,) = re.findall(r"^vip: (\S+)", cluster.variables.read_text(), re.MULTILINE)
     return f" {vip}/" in cluster.hosts[name].exec(["ip", "-o", "address", "show"]).out
 
@@ -78,7 +78,7 @@ class Masters:
         if not place.exists():
             place.write_text(json.dumps(self._changing()))
         self._kept: dict[str, dict[str, str | None]] = json.loads(place.read_text())
-        # Whose member is asked.
+        # The host whose member is queried.
         self.on = "m1"
 
     def _changing(self) -> dict[str, dict[str, str | None]]:
@@ -124,7 +124,7 @@ class Masters:
             etcdctl(self.cluster, "member", "remove", member, check=False)
             return member not in {f"{m['ID']:x}" for m in members(self.cluster).values()}
 
-        wait_until(removed, f"member {member} is gone", timeout=60)
+        wait_until(removed, f"member {member} is removed", timeout=60)
 
     def _answers(self) -> bool:
         done = self.cluster.scaler("kubectl", "--cluster", self.cluster.where.name, "--", "get", "--raw", "/readyz")
@@ -138,8 +138,8 @@ class Masters:
                 self.shrink()
             missing = sorted(wanted - self._listed())
             if missing:
-                code, told = self.cluster.change("add-master", *missing, "--allow-even")
-                assert code == 0, told
+                code, envelope = self.cluster.change("add-master", *missing, "--allow-even")
+                assert code == 0, envelope
         self.cluster.fresh(*(name for name in self.cluster.hosts if name.startswith("m") and name not in wanted))
 
     def _listed(self) -> set[str]:
@@ -152,8 +152,8 @@ class Masters:
         """Hold that what is done inside leaves files, processes, members and inventory as they were."""
         before = self._seen(but)
         yield
-        told = differences(before, self._seen(but))
-        assert not told, "\n".join(told)
+        changes = differences(before, self._seen(but))
+        assert not changes, "\n".join(changes)
 
     def _seen(self, but: tuple[str, ...]) -> dict[str, Any]:
         hosts = [name for name, host in self.cluster.hosts.items() if name not in but and host.running]
@@ -170,11 +170,11 @@ class Masters:
 
     def _tree(self, host: str) -> dict[str, Any]:
         # shadow-utils keep a copy of the account files beside them.
-        return {path: told for path, told in self.cluster.tree(host).items() if not path.endswith("-")}
+        return {path: state for path, state in self.cluster.tree(host).items() if not path.endswith("-")}
 
     def _endpoints(self) -> list[str]:
-        told = json.loads(self.cluster.kubectl("get", "endpoints", "kubernetes", "-o", "json"))
-        return sorted(a["ip"] for subset in told.get("subsets", ()) for a in subset["addresses"])
+        data = json.loads(self.cluster.kubectl("get", "endpoints", "kubernetes", "-o", "json"))
+        return sorted(a["ip"] for subset in data.get("subsets", ()) for a in subset["addresses"])
 
 
 def differences(before: Any, after: Any, where: str = "") -> list[str]:
@@ -186,13 +186,13 @@ def differences(before: Any, after: Any, where: str = "") -> list[str]:
 
 
 def equal(envelope: dict[str, Any]) -> bool:
-    """Tell whether the sets that a run compared are one and the same for each kind, and no learner is there."""
+    """Return whether a run found control-plane membership consistent, and no learner."""
     table = envelope["data"]["measures"]["sets"]
     kinds = [{tuple(row["hosts"]) for row in table["rows"] if row["of_etcd"] is of_etcd} for of_etcd in (True, False)]
     return table["learners"] == 0 and all(len(kind) == 1 for kind in kinds)
 
 
-def heard(process: Any, kind: str, step: str) -> None:
+def read_until(process: Any, kind: str, step: str) -> None:
     """Read a run's JSON lines until one of ``kind`` about ``step``."""
     for line in process.stdout:
         event = json.loads(line)

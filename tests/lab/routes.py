@@ -14,8 +14,8 @@ BIRD, STATIC = "12", "197"
 
 def routes(cluster: Cluster, host: str, protocol: str = BIRD) -> dict[str, str]:
     """Return what is in the kernel of ``host``: pod CIDR to gateway."""
-    told = json.loads(cluster.hosts[host].exec(["ip", "-json", "route", "show", "proto", protocol]).out or "[]")
-    return {route["dst"]: route["gateway"] for route in told}
+    output = json.loads(cluster.hosts[host].exec(["ip", "-json", "route", "show", "proto", protocol]).out or "[]")
+    return {route["dst"]: route["gateway"] for route in output}
 
 
 def wanted(cluster: Cluster, host: str) -> dict[str, str]:
@@ -29,5 +29,5 @@ def wanted(cluster: Cluster, host: str) -> dict[str, str]:
 
 
 def right(cluster: Cluster, *hosts: str, protocol: str = BIRD) -> bool:
-    """Tell whether each of ``hosts`` has the routes to the pods of all other nodes, and no other."""
+    """Return whether each of ``hosts`` has the routes to the pods of all other nodes, and no other."""
     return all(routes(cluster, host, protocol) == wanted(cluster, host) for host in hosts)

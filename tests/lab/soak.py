@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any
 
 from scaler.lab import lab
 from scaler.lab.tools import wait_until
-from tests.lab.conftest import Cluster, kept, made
+from tests.lab.conftest import Cluster, create_cluster, keep_labs
 from tests.lab.masters import Masters, members
 from tests.lab.writing import SELDOM, writing
 
@@ -76,7 +76,7 @@ def fault(cluster: Cluster, chance: random.Random, process: Popen[str], busy: st
 
 
 def _masters(cluster: Cluster) -> set[str]:
-    return {name for name, told in cluster.nodes().items() if name.startswith("m") and told}
+    return {name for name, node in cluster.nodes().items() if name.startswith("m") and node}
 
 
 def _standing(cluster: Cluster) -> set[str]:
@@ -124,31 +124,31 @@ def struck(cluster: Cluster, chance: random.Random, argv: tuple[str, ...], kind:
 
 def finished(cluster: Cluster, argv: tuple[str, ...]) -> None:
     """Resume what did not end until it has; the same command then finds nothing to do."""
-    told: dict[str, Any] = {}
+    found: dict[str, Any] = {}
     for _ in range(TRIES):
-        code, told = cluster.change(*argv)
+        code, found = cluster.change(*argv)
         if code == 0:
             break
     else:
-        raise AssertionError(f"{' '.join(argv)} does not end: {json.dumps(told.get('error'))}")
-    code, told = cluster.change(*argv)
-    assert (code, told["data"]["changed"]) == (0, False), f"a second run changed something: {told}"
+        raise AssertionError(f"{' '.join(argv)} does not end: {json.dumps(found.get('error'))}")
+    code, found = cluster.change(*argv)
+    assert (code, found["data"]["changed"]) == (0, False), f"a second run changed something: {found}"
 
 
 def must_hold(cluster: Cluster) -> None:
     """Look at what must hold after each change: no learner, every set equal, every node Ready, no run unfinished."""
     last = ""
 
-    def well() -> bool:
+    def healthy() -> bool:
         nonlocal last
         last = cluster.scaler("status", "--cluster", NAME, "--output", "json").out
         return bool(last) and bool(json.loads(last)["ok"])
 
     try:
-        wait_until(well, "status finds nothing wrong", timeout=90)
+        wait_until(healthy, "status finds nothing wrong", timeout=90)
     except Exception as e:
-        raise AssertionError(f"the cluster is not well: {last}") from e
-    assert not any(told.get("isLearner") for told in members(cluster, on=min(_masters(cluster))).values())
+        raise AssertionError(f"the cluster is not healthy: {last}") from e
+    assert not any(listing.get("isLearner") for listing in members(cluster, on=min(_masters(cluster))).values())
     nodes, text = set(cluster.nodes()), cluster.inventory.read_text().split("standby:")[0]
     listed = {name for name in (*MASTERS, *WORKERS) if f" {name}:" in text}
     assert nodes == listed, f"nodes {sorted(nodes)}, inventory {sorted(listed)}"
@@ -165,10 +165,10 @@ def soak(cluster: Cluster, chance: random.Random, seconds: float) -> int:
             met = struck(cluster, chance, argv, next(kinds))
             finished(cluster, argv)
         must_hold(cluster)
-        assert not written.told["lost"], written.told
-        assert len(written.told["failures"]) <= MAY_FAIL.get(met, 0), written.told
-        figures = {key: written.told[key] for key in ("written", "gap")}
-        print(f"    all holds: {json.dumps(figures)}, {len(written.told['failures'])} failed", flush=True)  # noqa: T201
+        assert not written.figures["lost"], written.figures
+        assert len(written.figures["failures"]) <= MAY_FAIL.get(met, 0), written.figures
+        figures = {key: written.figures[key] for key in ("written", "gap")}
+        print(f"    all holds: {json.dumps(figures)}, {len(written.figures['failures'])} failed", flush=True)  # noqa: T201
         if argv[0].startswith("remove"):
             cluster.fresh(argv[1])
     return rounds
@@ -184,11 +184,11 @@ def main() -> None:
     print(f"seed {seed} (again: make soak SEED={seed})", flush=True)  # noqa: T201
     try:
         with tempfile.TemporaryDirectory() as state:
-            cluster = made(NAME, Path(state), keep=kept(), up=UP)
+            cluster = create_cluster(NAME, Path(state), keep=keep_labs(), up=UP)
             Masters(cluster).at(3)
             rounds = soak(cluster, random.Random(seed), options.minutes * 60)  # noqa: S311 - replays, no secret
     finally:
-        if not kept():
+        if not keep_labs():
             lab.down(NAME)
     print(f"{rounds} changes, seed {seed}: all held")  # noqa: T201
 

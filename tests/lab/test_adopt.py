@@ -164,8 +164,8 @@ def test_a_master_is_added_and_the_installers_master_is_removed(cluster: Foreign
         add_the_second_master(cluster)
         repair_a_missing_backend(cluster)
         remove_the_first_master(cluster)
-    assert (writer.told["failures"], writer.told["lost"]) == ([], []), writer.told
-    assert writer.told["written"] > writer.told["seconds"], writer.told
+    assert (writer.figures["failures"], writer.figures["lost"]) == ([], []), writer.figures
+    assert writer.figures["written"] > writer.figures["seconds"], writer.figures
     status = cluster.does("status")
     assert ([member["name"] for member in status["etcd"]["members"]], status["problems"]) == (["m2"], [])
     entries = cluster.does("add-node", "n4", "--plan")["plan"]["entries"]

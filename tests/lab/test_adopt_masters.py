@@ -51,8 +51,8 @@ def no_write_lost(cluster: Foreign, what: str) -> Iterator[None]:
         Lab(NAME), prefix, on=on, endpoint=local, pace=Pace(0.02, 1, 10), inventory=cluster.home / "prod"
     ) as done:
         yield
-    assert (done.told["failures"], done.told["lost"]) == ([], []), done.told
-    assert done.told["written"] > 40 * done.told["seconds"], done.told
+    assert (done.figures["failures"], done.figures["lost"]) == ([], []), done.figures
+    assert done.figures["written"] > 40 * done.figures["seconds"], done.figures
 
 
 def other_lines(before: Files, after: Files, *changing: str) -> list[tuple[str, str, str]]:

@@ -23,7 +23,7 @@ LEAVES = ("remove-master", "m2", "--allow-even", "--plan")
 WORKER = "m4"
 
 
-def told(cluster: Cluster, *argv: str) -> dict[str, Any]:
+def read(cluster: Cluster, *argv: str) -> dict[str, Any]:
     """Run scaler and return its envelope."""
     done = cluster.scaler(*argv, "--cluster", cluster.where.name, "--output", "json")
     assert done.out, done.err
@@ -47,7 +47,7 @@ def test_a_master_that_a_worker_uses_directly_leaves_only_once_the_worker_is_mov
     worker, m2 = two.hosts[WORKER], two.hosts["m2"].address
 
     def direct() -> list[tuple[str, str]]:
-        clients = told(two, "status")["data"]["api_clients"]
+        clients = read(two, "status")["data"]["api_clients"]
         return sorted((each["host"], each["component"]) for each in clients if each["master"] == "m2")
 
     assert direct() == []
@@ -55,15 +55,15 @@ def test_a_master_that_a_worker_uses_directly_leaves_only_once_the_worker_is_mov
     worker.exec(["systemctl", "restart", "kubelet", "kube-proxy"])
     both = [(WORKER, "kube-proxy"), (WORKER, "kubelet")]
     wait_until(lambda: direct() == both, "both are connected to m2", timeout=60)
-    findings = told(two, "lint", WORKER)["data"]["findings"]
+    findings = read(two, "lint", WORKER)["data"]["findings"]
     assert {each["file"] for each in findings if each["check"] == "endpoint"} == set(FILES)
-    refused = told(two, *LEAVES)
+    refused = read(two, *LEAVES)
     assert refused["exit_code"] == 5, refused
     assert all(f"of {WORKER}: {file} has server: https://{m2}:6443" in refused["error"]["message"] for file in FILES)
     # What it says to do is what helps.
     command = refused["error"]["hint"].partition(f"on {WORKER}: ")[2].partition("; then")[0]
     worker.exec(["sh", "-c", command])
-    assert told(two, *LEAVES)["exit_code"] == 0
+    assert read(two, *LEAVES)["exit_code"] == 0
 
 
 @pytest.mark.long
@@ -72,7 +72,7 @@ def test_without_etcdctl_etcd_is_unknown_and_without_quorum_it_is_lost(two: Clus
     for host in masters:
         host.exec(["mv", "/usr/local/bin/etcdctl", "/usr/local/bin/etcdctl.away"])
     try:
-        seen, refused = told(two, "status")["data"], told(two, *LEAVES)
+        seen, refused = read(two, "status")["data"], read(two, *LEAVES)
     finally:
         for host in masters:
             host.exec(["mv", "/usr/local/bin/etcdctl.away", "/usr/local/bin/etcdctl"])
@@ -83,7 +83,7 @@ def test_without_etcdctl_etcd_is_unknown_and_without_quorum_it_is_lost(two: Clus
     assert (refused["exit_code"], "force-new-cluster" in refused["error"]["hint"]) == (5, False), refused
     two.hosts["m2"].exec(["systemctl", "stop", "etcd"])
     try:
-        seen, refused = told(two, "status")["data"], told(two, *LEAVES)
+        seen, refused = read(two, "status")["data"], read(two, *LEAVES)
     finally:
         two.hosts["m2"].exec(["systemctl", "start", "etcd"])
     assert [member["state"] for member in seen["etcd"]["members"]] == ["no-leader", "stopped"]

@@ -58,8 +58,8 @@ class Driven:
 
     def page(self, path: str) -> tuple[int, str]:
         try:
-            with urllib.request.urlopen(f"http://{METRICS}{path}", timeout=5) as told:
-                return told.status, told.read().decode()
+            with urllib.request.urlopen(f"http://{METRICS}{path}", timeout=5) as output:
+                return output.status, output.read().decode()
         except urllib.error.HTTPError as e:
             return e.code, e.read().decode()
         except OSError:
@@ -73,9 +73,9 @@ class Driven:
 
     def machines(self) -> dict[str, int]:
         """Return each machine's state by its host: 1 running, 2 creating, 3 deleting."""
-        told = self.call("NodeGroupNodes", id="web").instances
-        assert [each.status.errorInfo for each in told if each.status.errorInfo.errorCode] == []
-        return {each.id.rpartition("/")[2]: each.status.instanceState for each in told}
+        output = self.call("NodeGroupNodes", id="web").instances
+        assert [each.status.errorInfo for each in output if each.status.errorInfo.errorCode] == []
+        return {each.id.rpartition("/")[2]: each.status.instanceState for each in output}
 
     def serves(self) -> None:
         """Let the server run."""
@@ -88,8 +88,8 @@ class Driven:
         running = sorted(self.machines())
         if len(running) > count:
             leave = ("remove-node", *running[count:], "--to-standby")
-            code, told = self.cluster.change(*leave)
-            assert code == 0, told
+            code, envelope = self.cluster.change(*leave)
+            assert code == 0, envelope
             self.call("Refresh")
         elif len(running) < count:
             self.call("NodeGroupIncreaseSize", id="web", delta=count - len(running))
@@ -97,21 +97,21 @@ class Driven:
         return sorted(self.machines())
 
     def ledger(self) -> dict[str, Any]:
-        told: dict[str, Any] = json.loads((self.state / "autoscaler.json").read_text())
-        return told
+        data: dict[str, Any] = json.loads((self.state / "autoscaler.json").read_text())
+        return data
 
     @property
     def state(self) -> Path:
         return self.cluster.state / self.cluster.where.name
 
     def has_begun(self, change: str, step: str) -> bool:
-        """Tell whether a run of that change goes on, and has begun that step."""
+        """Return whether a run of that change is running, and has begun that step."""
         on = [run for run in history.runs(self.cluster.where.name) if run.going]
         return any(run.change == change and step in steps for run in on for steps in run.begun.values())
 
     def group(self, name: str) -> list[str]:
-        told = YAML(typ="safe").load(self.cluster.inventory.read_text())
-        groups = told.get("all", {}).get("children") or told
+        document = YAML(typ="safe").load(self.cluster.inventory.read_text())
+        groups = document.get("all", {}).get("children") or document
         return sorted((groups.get(name) or {}).get("hosts") or {})
 
 
@@ -128,20 +128,20 @@ def _driven(cluster: Cluster, tmp_path_factory: pytest.TempPathFactory) -> Itera
     variables = cluster.variables.read_text()
     pki = tmp_path_factory.mktemp("pki")
     certificates.make(pki, ["127.0.0.1"], datetime.now(UTC))
-    made = Driven(cluster, pki)
+    server = Driven(cluster, pki)
     yaml = YAML()
-    told = yaml.load(cluster.inventory.read_text())
+    document = yaml.load(cluster.inventory.read_text())
     for name in WORKERS[:3]:
-        told["all"]["children"]["standby"]["hosts"][name]["pool"] = "web"
+        document["all"]["children"]["standby"]["hosts"][name]["pool"] = "web"
     try:
         cluster.variables.write_text(f"{variables}\npools: {json.dumps(POOLS)}\n")
         with cluster.inventory.open("w") as file:
-            yaml.dump(told, file)
-        made.start()
-        yield made
+            yaml.dump(document, file)
+        server.start()
+        yield server
     finally:
-        if made.process and made.process.poll() is None:
-            made.end(signal.SIGTERM)
+        if server.process and server.process.poll() is None:
+            server.end(signal.SIGTERM)
         cluster.inventory.write_bytes(cluster.baseline)
         cluster.variables.write_text(variables)
         cluster.pristine()
@@ -151,12 +151,12 @@ def node(name: str, driven: Driven) -> Any:
     return message("ExternalGrpcNode")(name=name, providerID=f"scaler://{driven.cluster.where.name}/{name}")
 
 
-def test_a_pool_that_has_no_node_yet_is_told_whole(driven: Driven) -> None:
+def test_a_pool_without_nodes_has_a_complete_template(driven: Driven) -> None:
     driven.begins_with(0)
     call = driven.call
     assert [(group.id, group.minSize, group.maxSize) for group in call("NodeGroups").nodeGroups] == [("web", 1, 3)]
-    made = message("Node", "scaler.kubernetes").FromString(call("NodeGroupTemplateNodeInfo", id="web").nodeBytes)
-    assert (made.status.allocatable["memory"].string, made.metadata.labels["disk"]) == ("1Gi", "ssd")
+    template = message("Node", "scaler.kubernetes").FromString(call("NodeGroupTemplateNodeInfo", id="web").nodeBytes)
+    assert (template.status.allocatable["memory"].string, template.metadata.labels["disk"]) == ("1Gi", "ssd")
     assert call("NodeGroupTargetSize", id="web").targetSize == 0
     assert call("NodeGroupForNode", node=message("ExternalGrpcNode")(name="m1")).nodeGroup.id == ""
     assert not call("NodeGroupGetOptions", id="web").HasField("nodeGroupAutoscalingOptions")
@@ -198,7 +198,7 @@ def test_increases_at_once_survive_a_server_that_is_killed_and_nothing_comes_twi
         assert driven.call("NodeGroupForNode", node=node(name, driven)).nodeGroup.id == "web"
 
 
-def test_what_is_there_is_never_taken_back_nor_goes_below_min(driven: Driven) -> None:
+def test_existing_nodes_are_never_cancelled_and_min_is_kept(driven: Driven) -> None:
     coming = driven.begins_with(2)
     assert driven.call.refused("NodeGroupDecreaseTargetSize", id="web", delta=-1)[0] == "FAILED_PRECONDITION"
     both = [node(name, driven) for name in coming]
@@ -219,7 +219,7 @@ def test_a_machine_that_is_deleted_waits_on_standby_again(driven: Driven) -> Non
     assert 'scaler_autoscaler_group_ready{group="web"} 1.0\n' in driven.page("/metrics")[1]
 
 
-def test_a_server_that_is_told_to_end_ends_well(driven: Driven) -> None:
+def test_the_server_stops_cleanly_on_a_signal(driven: Driven) -> None:
     driven.begins_with(1)
     assert driven.end(signal.SIGTERM) == 0
     assert driven.ledger()["wishes"] == []

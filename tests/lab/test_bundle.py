@@ -30,8 +30,8 @@ def play(cluster: Cluster, playbook: Path, *more: str, **environment: str) -> st
     return run([ansible, "-i", str(cluster.inventory), str(playbook), *more], timeout=120, check=False, env=env).out
 
 
-def recap(told: str, host: str) -> dict[str, int]:
-    line = next(line for line in told.splitlines() if re.match(rf"{host} +: ok=", line))
+def recap(output: str, host: str) -> dict[str, int]:
+    line = next(line for line in output.splitlines() if re.match(rf"{host} +: ok=", line))
     return {name: int(count) for name, count in re.findall(r"(\w+)=(\d+)", line)}
 
 
@@ -49,20 +49,20 @@ def test_a_wrong_byte_on_the_way_changes_nothing(cluster: Cluster, tmp_path: Pat
     packed.parent.mkdir()
     packed.write_bytes(gzip.compress(b"not the kubelet"))
     before = cluster.tree("n1")
-    told = play(cluster, assets.PLAYBOOKS / "worker_install.yml", "--limit", "n1", SCALER_CACHE_DIR=str(tmp_path))
-    assert recap(told, "n1")["failed"] == 1
-    assert "nothing was changed" in told
+    output = play(cluster, assets.PLAYBOOKS / "worker_install.yml", "--limit", "n1", SCALER_CACHE_DIR=str(tmp_path))
+    assert recap(output, "n1")["failed"] == 1
+    assert "nothing was changed" in output
     assert cluster.tree("n1") == before
 
 
 @pytest.mark.long
 def test_a_file_that_its_program_refuses_leaves_the_old_one(cluster: Cluster) -> None:
     before = cluster.tree("lb1"), cluster.processes("lb1")
-    told = play(
+    output = play(
         cluster, assets.PLAYBOOKS / "loadbalancer_install.yml", "-e", '{"lb_masters": [], "lb_bind": "nonsense"}'
     )
-    assert recap(told, "lb1")["failed"] == 1
-    assert "is refused by /usr/sbin/haproxy, the old one stays" in told
+    assert recap(output, "lb1")["failed"] == 1
+    assert "is refused by /usr/sbin/haproxy, the old one stays" in output
     assert (cluster.tree("lb1"), cluster.processes("lb1")) == before
     assert cluster.kubectl("get", "--raw", "/readyz") == "ok"
 
@@ -71,13 +71,13 @@ def test_a_file_that_its_program_refuses_leaves_the_old_one(cluster: Cluster) ->
 def test_check_mode_refuses_what_a_real_run_would(cluster: Cluster) -> None:
     before = cluster.tree("lb1"), cluster.processes("lb1")
     nonsense = ["-e", '{"lb_masters": [], "lb_bind": "nonsense"}']
-    told = play(cluster, assets.PLAYBOOKS / "loadbalancer_install.yml", "--check", *nonsense)
-    assert recap(told, "lb1")["failed"] == 1
-    assert "is refused by /usr/sbin/haproxy, the old one stays" in told
+    output = play(cluster, assets.PLAYBOOKS / "loadbalancer_install.yml", "--check", *nonsense)
+    assert recap(output, "lb1")["failed"] == 1
+    assert "is refused by /usr/sbin/haproxy, the old one stays" in output
     assert (cluster.tree("lb1"), cluster.processes("lb1")) == before
 
 
-def test_what_was_there_before_is_put_back(cluster: Cluster, tmp_path: Path) -> None:
+def test_replaced_files_are_restored(cluster: Cluster, tmp_path: Path) -> None:
     host = cluster.hosts["n1"]
     host.exec(["sh", "-c", "echo before > /etc/scaler-test && chmod 640 /etc/scaler-test"])
     before = cluster.tree("n1")
@@ -106,10 +106,10 @@ def test_a_unit_that_does_not_start_shows_its_log(cluster: Cluster, tmp_path: Pa
         f"          - {{dest: /etc/systemd/system/broken.service, content: {unit}, units: [broken.service]}}\n"
         "        units:\n          - {name: broken.service, enabled: false}\n"
     )
-    told = play(cluster, own_playbook(tmp_path / "broken.yml", task), "--limit", "n1")
-    assert recap(told, "n1")["failed"] == 1
-    assert "broken.service does not start" in told
-    assert "the reason" in told
+    output = play(cluster, own_playbook(tmp_path / "broken.yml", task), "--limit", "n1")
+    assert recap(output, "n1")["failed"] == 1
+    assert "broken.service does not start" in output
+    assert "the reason" in output
 
 
 @pytest.mark.long
@@ -124,7 +124,7 @@ def test_a_unit_that_does_not_start_shows_its_log(cluster: Cluster, tmp_path: Pa
         ),
     ],
 )
-def test_a_unit_that_is_long_at_its_start_goes_on_by_itself(
+def test_a_unit_that_starts_slowly_is_left_to_finish(
     cluster: Cluster, tmp_path: Path, lines: list[str], says: str
 ) -> None:
     unit = "\\n".join(["[Service]", "ExecStart=/bin/sleep infinity", *lines, ""])
@@ -136,9 +136,9 @@ def test_a_unit_that_is_long_at_its_start_goes_on_by_itself(
     )
     there = own_playbook(tmp_path / "there.yml", task)
     try:
-        told = play(cluster, there, "--limit", "n1")
-        assert recap(told, "n1")["failed"] == bool(says)
-        assert says in told
+        output = play(cluster, there, "--limit", "n1")
+        assert recap(output, "n1")["failed"] == bool(says)
+        assert says in output
         state = ["systemctl", "show", "--property=SubState", "--value", "slow.service"]
         if not says:
             assert cluster.hosts["n1"].exec(state).out.strip() == "start"
@@ -149,6 +149,6 @@ def test_a_unit_that_is_long_at_its_start_goes_on_by_itself(
 @pytest.mark.parametrize(("playbook", "host"), [("master_install.yml", "m1")])
 def test_a_playbook_by_hand_finds_nothing_to_change(cluster: Cluster, playbook: str, host: str) -> None:
     before = cluster.processes(host)
-    told = play(cluster, assets.PLAYBOOKS / playbook, "--limit", host, "--check")
-    assert recap(told, host) == {**recap(told, host), "changed": 0, "failed": 0}
+    output = play(cluster, assets.PLAYBOOKS / playbook, "--limit", host, "--check")
+    assert recap(output, host) == {**recap(output, host), "changed": 0, "failed": 0}
     assert cluster.processes(host) == before

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler.lab import lab
-from tests.lab.conftest import kept, made
+from tests.lab.conftest import create_cluster, keep_labs
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -56,9 +56,9 @@ def networked(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathF
     network = request.param
     up = ("--workers", "3", "--loadbalancers", "0", "--network", network, *NETWORKS[network])
     try:
-        yield made(network, tmp_path_factory.mktemp("state"), keep=kept(), up=up)
+        yield create_cluster(network, tmp_path_factory.mktemp("state"), keep=keep_labs(), up=up)
     finally:
-        if not kept():
+        if not keep_labs():
             lab.down(network)
 
 
@@ -77,19 +77,19 @@ def verified(cluster: Cluster, *names: str) -> dict[str, str]:
 def test_a_host_that_left_is_as_it_was_and_joins_again(networked: Cluster) -> None:
     far = "n3" if networked.where.name == "flannel-host-gw" else "n2"
     before = left(networked, far)
-    code, told = networked.add("n1", far)
-    assert (code, told["data"]["added"]) == (0, ["n1", far]), told
+    code, envelope = networked.add("n1", far)
+    assert (code, envelope["data"]["added"]) == (0, ["n1", far]), envelope
     outcomes = verified(networked, "n1", far)
     assert outcomes["dns-service"] == "passed"
     has_policies = networked.where.name.startswith("calico")
     assert outcomes["network-policy"] == ("passed" if has_policies else "not there")
     if has_policies:
         networked.kubectl("apply", "--server-side", "--force-conflicts", "-f", "-", stdin=SITE)
-    code, told = networked.change("remove-node", far)
-    assert code == 0, told
+    code, envelope = networked.change("remove-node", far)
+    assert code == 0, envelope
     assert left(networked, far) == before
-    code, told = networked.add(far)
-    assert (code, told["data"]["added"]) == (0, [far]), told
+    code, envelope = networked.add(far)
+    assert (code, envelope["data"]["added"]) == (0, [far]), envelope
 
 
 def test_what_the_site_or_the_network_forbids_is_refused_before_anything_changes(networked: Cluster) -> None:
@@ -102,9 +102,9 @@ def test_what_the_site_or_the_network_forbids_is_refused_before_anything_changes
 
 
 def _with_a_host_behind_a_router(cluster: Cluster) -> None:
-    code, told = cluster.add("n2")
-    assert code == 4, told
-    assert "10.213" in told["error"]["message"]
+    code, envelope = cluster.add("n2")
+    assert code == 4, envelope
+    assert "10.213" in envelope["error"]["message"]
 
 
 def _with_the_last_reflector(cluster: Cluster) -> None:
@@ -113,12 +113,12 @@ def _with_the_last_reflector(cluster: Cluster) -> None:
     for verb, mark in marks.items():
         cluster.kubectl(verb, "node", "m1", f"{mark}-")
     try:
-        code, told = cluster.change("remove-node", "n1")
+        code, envelope = cluster.change("remove-node", "n1")
     finally:
         for verb, mark in marks.items():
             cluster.kubectl(verb, "node", "m1", f"{mark}={was[verb]}")
-    assert code == 5, told
-    assert "n1 is the last route reflector" in told["error"]["message"]
+    assert code == 5, envelope
+    assert "n1 is the last route reflector" in envelope["error"]["message"]
 
 
 def _mark(metadata: dict[str, dict[str, str]], verb: str, name: str) -> str:
@@ -132,8 +132,8 @@ def _with_a_pool_for_others(cluster: Cluster) -> None:
 
     select("rack == 'a'")
     try:
-        code, told = cluster.add("n3")
+        code, envelope = cluster.add("n3")
     finally:
         select("all()")
-    assert code == 4, told
-    assert "no IPPool selects this node" in told["error"]["message"]
+    assert code == 4, envelope
+    assert "no IPPool selects this node" in envelope["error"]["message"]

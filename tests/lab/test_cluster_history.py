@@ -13,7 +13,7 @@ import yaml
 from scaler.app.session import read_cluster
 from scaler.lab.tools import wait_until
 from scaler.pki.certificates import CLIENT, Pair, Subject, issue
-from tests.lab.conftest import NAME, made
+from tests.lab.conftest import NAME, create_cluster
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -106,7 +106,7 @@ def test_a_broken_worker_leaves_and_returns_with_its_labels(cluster: Cluster) ->
 
 @pytest.mark.long
 def test_a_master_whose_kubelet_has_stopped_is_replaced(tmp_path: Path) -> None:
-    cluster = made("broken", tmp_path, keep=False, up=("--masters", "2", "--workers", "0"))
+    cluster = create_cluster("broken", tmp_path, keep=False, up=("--masters", "2", "--workers", "0"))
     try:
         run_pod_on(cluster, "m1")
         cluster.hosts["m1"].exec(["systemctl", "stop", "kubelet"])

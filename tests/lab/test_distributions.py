@@ -10,7 +10,7 @@ import pytest
 from scaler.gateways.local.process import run
 from scaler.lab import lab
 from scaler.lab.tools import wait_until
-from tests.lab.conftest import NAME, only_hosts
+from tests.lab.conftest import NAME, create_hosts
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -42,7 +42,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     name = f"{NAME}-others"
     try:
         up = ("--debian", "13", "--set", "coredns_forward=/etc/resolv.conf")
-        cluster = only_hosts(name, tmp_path_factory.mktemp("state"), *up)
+        cluster = create_hosts(name, tmp_path_factory.mktemp("state"), *up)
         pki = cluster.where.inventory / "pki"
         pki.mkdir(mode=0o700)
         # Without key usage, which Python 3.13 wants of a CA by default.
@@ -58,39 +58,39 @@ def test_the_first_master_comes_up_behind_a_confined_haproxy(cluster: Cluster) -
     for host in cluster.hosts.values():
         host.exec(["sh", "-ec", STUB, "sh", str(balancer.address)])
     balancer.exec(["sh", "-ec", RHEL])
-    code, told = cluster.change("init")
+    code, envelope = cluster.change("init")
     assert code != 0
-    assert "setsebool -P haproxy_connect_any on" in json.dumps(told["error"])
+    assert "setsebool -P haproxy_connect_any on" in json.dumps(envelope["error"])
     balancer.exec(["sed", "-i", "s/off/on/", "/usr/local/bin/getsebool"])
-    code, told = cluster.change("init")
-    assert code == 0, told["error"]
+    code, envelope = cluster.change("init")
+    assert code == 0, envelope["error"]
 
 
-def test_haproxy_comes_back_after_a_reboot(cluster: Cluster) -> None:
+def test_haproxy_starts_after_a_reboot(cluster: Cluster) -> None:
     cluster.hosts["lb1"].reboot()
     wait_until(lambda: "m1" in cluster.kubectl("get", "nodes"), "the API answers through lb1", timeout=60)
 
 
 def test_no_pod_gets_the_stub_as_its_name_server(cluster: Cluster) -> None:
-    code, told = cluster.add("n1")
-    assert code == 0, told["error"]
+    code, envelope = cluster.add("n1")
+    assert code == 0, envelope["error"]
     # CoreDNS ends where it is its own name server.
     cluster.kubectl("rollout", "restart", "deployment/coredns", "-n", "kube-system")
     cluster.kubectl("rollout", "status", "deployment/coredns", "-n", "kube-system", "--timeout=90s")
 
 
-def test_a_worker_with_its_distributions_runtime_is_told_where_its_plugins_are(cluster: Cluster) -> None:
+def test_a_distributions_runtime_is_configured_with_the_directory_of_its_plugins(cluster: Cluster) -> None:
     lines = [line for line in cluster.variables.read_text().splitlines() if not line.startswith(("cni_", "runc_"))]
     text = "\n".join(line for line in lines if not line.startswith(("containerd_version", "runtime_source"))) + "\n"
     cluster.variables.write_text(text)
     before = cluster.tree("n2")
-    code, told = cluster.add("n2")
-    assert code == 4, told
-    assert "cni_bin_dir: /usr/lib/cni" in json.dumps(told["error"])
+    code, envelope = cluster.add("n2")
+    assert code == 4, envelope
+    assert "cni_bin_dir: /usr/lib/cni" in json.dumps(envelope["error"])
     assert cluster.tree("n2") == before
     cluster.variables.write_text(text + "cni_bin_dir: /usr/lib/cni\n")
-    code, told = cluster.add("n2")
-    assert (code, told["data"]["added"]) == (0, ["n2"]), told["error"]
+    code, envelope = cluster.add("n2")
+    assert (code, envelope["data"]["added"]) == (0, ["n2"]), envelope["error"]
 
 
 @pytest.mark.parametrize(

@@ -48,14 +48,14 @@ def create(cluster: Cluster, *objects: dict[str, Any]) -> None:
 
 
 def ready(cluster: Cluster) -> int:
-    told = json.loads(cluster.kubectl("get", "deployment", "web", "-o", "json"))
-    return int(told["status"].get("readyReplicas", 0))
+    data = json.loads(cluster.kubectl("get", "deployment", "web", "-o", "json"))
+    return int(data["status"].get("readyReplicas", 0))
 
 
 def evicted(cluster: Cluster) -> bool:
-    """Tell whether the removal has evicted a pod of the Deployment."""
-    told = json.loads(cluster.kubectl("get", "pods", "-l", "app=web", "-o", "json"))["items"]
-    return len(told) < REPLICAS or any("deletionTimestamp" in pod["metadata"] for pod in told)
+    """Return whether the removal has evicted a pod of the Deployment."""
+    pods = json.loads(cluster.kubectl("get", "pods", "-l", "app=web", "-o", "json"))["items"]
+    return len(pods) < REPLICAS or any("deletionTimestamp" in pod["metadata"] for pod in pods)
 
 
 @pytest.fixture(scope="module")
@@ -90,18 +90,18 @@ def served(cluster: Cluster) -> Iterator[Cluster]:
 
 def test_where_no_pod_can_start_none_is_evicted(served: Cluster) -> None:
     create(served, webhook({}))
-    code, told = served.change("remove-node", "n2", "--timeout", "10s")
-    assert code == 9, told
-    assert WEBHOOK in told["data"]["failed"]["n2"]
+    code, envelope = served.change("remove-node", "n2", "--timeout", "10s")
+    assert code == 9, envelope
+    assert WEBHOOK in envelope["data"]["failed"]["n2"]
     assert not evicted(served)
     assert "unschedulable" not in served.nodes()["n2"]["spec"]
 
 
 def test_pods_that_do_not_start_elsewhere_fail_the_removal_and_the_node_is_uncordoned(served: Cluster) -> None:
     create(served, webhook({"matchExpressions": [{"key": "app", "operator": "NotIn", "values": ["scaler-verify"]}]}))
-    code, told = served.change("remove-node", "n2", "--timeout", "10s")
-    assert code == 9, told
-    why = told["data"]["failed"]["n2"]
+    code, envelope = served.change("remove-node", "n2", "--timeout", "10s")
+    assert code == 9, envelope
+    why = envelope["data"]["failed"]["n2"]
     assert "default/web-" in why
     assert WEBHOOK in why
     assert "unschedulable" not in served.nodes()["n2"]["spec"]
@@ -112,6 +112,6 @@ def test_once_the_webhook_is_deleted_the_same_command_removes_the_node(served: C
     # The controller's next try may be minutes away.
     served.kubectl("rollout", "restart", "deployment/web")
     wait_until(lambda: ready(served) == REPLICAS, "the Deployment runs again", timeout=60)
-    code, told = served.change("remove-node", "n2")
-    assert (code, told["data"]["removed"]) == (0, ["n2"]), told
+    code, envelope = served.change("remove-node", "n2")
+    assert (code, envelope["data"]["removed"]) == (0, ["n2"]), envelope
     assert ready(served) == REPLICAS

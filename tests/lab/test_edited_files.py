@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler.lab import lab
-from tests.lab.conftest import NAME, kept, made
+from tests.lab.conftest import NAME, create_cluster, keep_labs
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -33,7 +33,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     """Return a cluster whose second master was added after files of lb1 and m1 had been edited."""
     name, up = f"{NAME}-edit", ("--vip", "--loadbalancers", "2", "--masters", "2", "--workers", "0")
     try:
-        cluster = made(name, tmp_path_factory.mktemp("state"), keep=kept(), up=up)
+        cluster = create_cluster(name, tmp_path_factory.mktemp("state"), keep=keep_labs(), up=up)
         append(cluster, "lb1", HAPROXY, INGRESS)
         append(cluster, "lb1", KEEPALIVED, "# ask the network team\n")
         append(cluster, "m1", ENVIRONMENT, "GOGC=90\n")

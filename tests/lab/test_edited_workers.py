@@ -10,7 +10,7 @@ import pytest
 
 from scaler import assets
 from scaler.lab import lab
-from tests.lab.conftest import NAME, made
+from tests.lab.conftest import NAME, create_cluster
 from tests.lab.test_bundle import play, recap
 from tests.lab.test_edited_files import INGRESS, append, read
 
@@ -33,7 +33,7 @@ def copy_of(cluster: Cluster, path: str, warnings: list[str]) -> str:
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     name, up = f"{NAME}-worker", ("--loadbalancer", "local", "--loadbalancers", "0", "--workers", "1")
     try:
-        yield made(name, tmp_path_factory.mktemp("state"), keep=False, up=up)
+        yield create_cluster(name, tmp_path_factory.mktemp("state"), keep=False, up=up)
     finally:
         lab.down(name)
 

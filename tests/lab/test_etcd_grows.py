@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import pytest
 
 from scaler.lab import lab
-from tests.lab.conftest import Cluster, kept, made
+from tests.lab.conftest import Cluster, create_cluster, keep_labs
 from tests.lab.masters import equal, members
 from tests.lab.writing import Written, writing
 
@@ -33,14 +33,14 @@ class Grown(NamedTuple):
 def grown(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Grown]:
     up = ("--masters", "2", "--etcd", "3", "--workers", "0")
     try:
-        cluster = made(NAME, tmp_path_factory.mktemp("state"), keep=False, up=up)
+        cluster = create_cluster(NAME, tmp_path_factory.mktemp("state"), keep=False, up=up)
         before = cluster.processes("e1")
         with writing(cluster.where, f"etcd-{secrets.token_hex(3)}") as written:
             masters = cluster.change("add-master", "m2")
             etcd = cluster.change("add-etcd", "e2", "e3")
         yield Grown(cluster, masters, etcd, written, before)
     finally:
-        if not kept():
+        if not keep_labs():
             lab.down(NAME)
 
 
@@ -53,16 +53,16 @@ def test_a_second_master_needs_no_member_of_its_own(grown: Grown) -> None:
 def test_three_members_vote(grown: Grown) -> None:
     code, envelope = grown.etcd
     assert (code, envelope["data"]["added"]) == (0, ["e2", "e3"]), envelope
-    told = members(grown.cluster, on="e1")
-    assert set(told) == {"e1", "e2", "e3"}
-    assert not any(member.get("isLearner") for member in told.values())
+    listing = members(grown.cluster, on="e1")
+    assert set(listing) == {"e1", "e2", "e3"}
+    assert not any(member.get("isLearner") for member in listing.values())
 
 
 def test_every_write_was_answered_within_a_second_and_is_readable(grown: Grown) -> None:
-    assert grown.written.clean, grown.written.told
+    assert grown.written.clean, grown.written.figures
 
 
-def test_every_api_server_knows_every_member_and_all_sets_are_equal(grown: Grown) -> None:
+def test_every_api_server_lists_every_member_and_membership_is_consistent(grown: Grown) -> None:
     assert equal(grown.etcd[1]), grown.etcd[1]["data"]["measures"]["sets"]
     for master in ("m1", "m2"):
         text = grown.cluster.hosts[master].exec(["cat", "/etc/kubernetes/kube-apiserver.env"]).out
@@ -89,7 +89,7 @@ def test_adding_them_again_changes_nothing(grown: Grown) -> None:
     assert {name: (cluster.tree(name), cluster.processes(name)) for name in cluster.hosts} == before
 
 
-def test_a_host_of_etcd_has_no_key_of_the_clusters_authority(grown: Grown) -> None:
+def test_a_host_of_etcd_has_no_key_of_the_clusters_ca(grown: Grown) -> None:
     pki = grown.cluster.where.inventory / "pki"
     line = (pki / "ca.key").read_text().splitlines()[1]
     found = grown.cluster.hosts["e2"].exec(["grep", "-rlF", f"-e{line}", "/etc", "/var/lib", "/root"], check=False)

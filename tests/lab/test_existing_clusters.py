@@ -29,7 +29,7 @@ def n1(cluster: Cluster) -> Iterator[str]:
     """An empty host, and an empty one again afterwards."""
     cluster.fresh("n1")
     yield "n1"
-    cluster.anew("n1")
+    cluster.reset_host("n1")
 
 
 def inventory(cluster: Cluster, directory: Path, master: str) -> Path:
@@ -77,8 +77,8 @@ def test_every_sign_of_another_cluster_refuses(cluster: Cluster, n1: str, tmp_pa
     listening = lambda: all(f":{port} " in host.exec(["ss", "-tln"]).out for port in (2379, 2380, 6443))  # noqa: E731
     wait_until(listening, "etcd and socat listen", timeout=20)
     code, message = planned(cluster, other)
-    told = re.sub(r"process \d+", "process N", message).splitlines()
-    assert (code, told) == (
+    text = re.sub(r"process \d+", "process N", message).splitlines()
+    assert (code, text) == (
         4,
         [
             "n1: etcd is running (process N)",

@@ -33,7 +33,7 @@ class Driven(NamedTuple):
     server: Server
 
     def nodes(self) -> list[KubeNode]:
-        """Return the Nodes as an autoscaler tells of them."""
+        """Return the Nodes as an autoscaler reports them."""
         return [
             KubeNode(name, one["spec"].get("providerID", ""), one["metadata"]["labels"])
             for name, one in self.cluster.nodes().items()
@@ -69,8 +69,8 @@ def driven(cluster: Cluster, tmp_path_factory: pytest.TempPathFactory) -> Iterat
 
 @pytest.fixture(scope="module")
 def autoscaler(driven: Driven) -> Iterator[Autoscaler]:
-    with driven.server.autoscaler() as made:
-        yield made
+    with driven.server.autoscaler() as client:
+        yield client
 
 
 def machines(autoscaler: Autoscaler) -> dict[str, str]:
@@ -122,15 +122,15 @@ def a_template_is_what_came(driven: Driven, autoscaler: Autoscaler) -> None:
 
 
 def a_node_goes_and_its_host_waits_again(driven: Driven, autoscaler: Autoscaler) -> None:
-    gone, kept = sorted((one for one in driven.nodes() if one.provider_id), key=lambda one: one.name)
-    driven.cluster.kubectl("taint", "nodes", gone.name, LEAVING)
-    autoscaler.delete("web", [gone])
+    leaving, kept = sorted((one for one in driven.nodes() if one.provider_id), key=lambda one: one.name)
+    driven.cluster.kubectl("taint", "nodes", leaving.name, LEAVING)
+    autoscaler.delete("web", [leaving])
     assert autoscaler.target("web") == 1
-    assert machines(autoscaler) == {gone.provider_id: "deleting", kept.provider_id: "running"}
+    assert machines(autoscaler) == {leaving.provider_id: "deleting", kept.provider_id: "running"}
     driven.server.until(lambda: machines(autoscaler) == {kept.provider_id: "running"}, SECONDS)
     assert set(driven.cluster.nodes()) == {"m1", kept.name}
     assert driven.group("workers") == {kept.name}
-    assert gone.name in driven.group("standby")
+    assert leaving.name in driven.group("standby")
 
 
 def every_other_call_is_answered(driven: Driven, autoscaler: Autoscaler) -> None:

@@ -8,7 +8,7 @@ import pytest
 
 from scaler.lab import lab
 from scaler.lab.tools import wait_until
-from tests.lab.conftest import NAME, only_hosts
+from tests.lab.conftest import NAME, create_hosts
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -20,7 +20,7 @@ def test_init_names_a_failing_kube_proxy_and_applies_its_corrected_setting(tmp_p
     name = f"{NAME}units"
     lab.down(name)
     try:
-        cluster = only_hosts(name, tmp_path, "--workers", "1", "--loadbalancers", "0")
+        cluster = create_hosts(name, tmp_path, "--workers", "1", "--loadbalancers", "0")
         right = cluster.variables.read_text()
         cluster.variables.write_text(f"{right}kube_proxy_config: {{nodePortAddresses: [nonsense]}}\n")
         code, result = cluster.change("init")

@@ -68,7 +68,7 @@ class Left(NamedTuple):
     """Two workers that have left, and how they were before."""
 
     cluster: Cluster
-    told: dict[str, Any]
+    data: dict[str, Any]
     trees: dict[str, dict[str, Any]]
     directories: str
 
@@ -87,17 +87,17 @@ def left(cluster: Cluster) -> Iterator[Left]:
     shell(one, PREPARE)
     trees, directories = {"n1": cluster.tree("n1")}, shell(one, DIRECTORIES)
     try:
-        code, told = cluster.add("n1", "n2")
-        assert code == 0, told
+        code, envelope = cluster.add("n1", "n2")
+        assert code == 0, envelope
         cluster.kubectl("create", "-f", "-", stdin=json.dumps(daemon_set()))
         wait_until(lambda: "sleep 12345" in shell(two, "ps -ef"), "the DaemonSet's pod runs", timeout=60)
         shell(two, ANOTHER_INSTALLER, (cluster.where.inventory / "admin.kubeconfig").read_text())
         trees["n2"] = cluster.tree("n2")
         shell(one, f"touch /run/adding; ({ADD_RULES}) > /dev/null 2>&1 &")
-        code, told = cluster.change("remove-node", "n1", "n2", "--max-unavailable", "2")
+        code, envelope = cluster.change("remove-node", "n1", "n2", "--max-unavailable", "2")
         shell(one, "rm /run/adding")
-        assert code == 0, told
-        yield Left(cluster, told["data"], trees, directories)
+        assert code == 0, envelope
+        yield Left(cluster, envelope["data"], trees, directories)
     finally:
         cluster.kubectl("delete", "--ignore-not-found", "--wait=false", "daemonset/returned")
         cluster.pristine()
@@ -149,25 +149,25 @@ def test_nothing_runs_of_a_node_that_another_installer_set_up(left: Left) -> Non
 
 def test_its_credentials_are_deleted_or_named_and_all_else_stays(left: Left) -> None:
     before, after = left.trees["n2"], left.cluster.tree("n2")
-    gone = {path for path in before if path not in after and "/pods/" not in path}
-    assert {"/opt/kubernetes/cfg/kubelet.kubeconfig", "/etc/kubernetes/kube-proxy.kubeconfig"} <= gone
-    named = {path for path in gone if path.startswith("/opt/kubernetes/ssl/kubelet") or path.endswith(".kubeconfig")}
+    deleted = {path for path in before if path not in after and "/pods/" not in path}
+    assert {"/opt/kubernetes/cfg/kubelet.kubeconfig", "/etc/kubernetes/kube-proxy.kubeconfig"} <= deleted
+    named = {path for path in deleted if path.startswith("/opt/kubernetes/ssl/kubelet") or path.endswith(".kubeconfig")}
     # The network of its pod goes with the pod.
-    assert {path for path in gone - named if "systemd" not in path and not path.startswith("/var/lib/cni/")} == set()
+    assert {path for path in deleted - named if "systemd" not in path and not path.startswith("/var/lib/cni/")} == set()
     assert left.host("n2").exec(["test", "-e", "/root/.kube/config"], check=False).status == 1
-    (spare,) = left.told["measures"]["credentials_left"]["n2"]
+    (spare,) = left.data["measures"]["credentials_left"]["n2"]
     assert spare["path"] == "/etc/kubernetes/ssl/spare-key.pem"
     assert spare["gives"].startswith("user system:node:n2, group system:nodes, until ")
-    assert "n1" not in left.told["later"]
+    assert "n1" not in left.data["later"]
 
 
 def test_both_can_be_added_again_once_the_named_leftovers_are_removed(left: Left) -> None:
     for name in FILES:
-        assert name in left.told["later"]["n2"]
+        assert name in left.data["later"]["n2"]
     shell(
         left.host("n2"),
         f"systemctl disable --now pod-routes; /usr/local/bin/pod-routes --clean; "
         f"rm -r {' '.join(FILES)}; systemctl restart containerd",
     )
-    code, told = left.cluster.add("n1", "n2")
-    assert (code, told["data"]["added"]) == (0, ["n1", "n2"]), told
+    code, envelope = left.cluster.add("n1", "n2")
+    assert (code, envelope["data"]["added"]) == (0, ["n1", "n2"]), envelope

@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.gateways.clock import SystemClock, wait_until
 from scaler.gateways.local.process import run
+from scaler.lab.tools import within
 from tests.lab.conftest import NAME
 
 if TYPE_CHECKING:
@@ -50,7 +50,7 @@ def watch(
 ) -> tuple[int, dict[str, Any]]:
     """Add ``names``; when step ``at`` begins, ``do`` something; return the exit code and the envelope.
 
-    What is told meanwhile goes into ``seen``.
+    Its events are appended to ``seen``.
     """
     argv = ["add-node", *names, "--cluster", NAME, "--yes", "--output", "jsonl"]
     with cluster.start(*argv) as process:
@@ -63,8 +63,8 @@ def watch(
                 seen.append(event)
             if (event.get("kind"), event.get("step")) == ("step-intent", at):
                 do()
-    told = json.loads(last) if last else {}
-    return process.returncode, told
+    data = json.loads(last) if last else {}
+    return process.returncode, data
 
 
 def is_cordoned(cluster: Cluster, name: str) -> bool:
@@ -73,17 +73,17 @@ def is_cordoned(cluster: Cluster, name: str) -> bool:
 
 @pytest.mark.long
 def test_a_host_that_dies_fails_alone_and_a_second_run_finishes_it(cluster: Cluster) -> None:
-    code, told = watch(cluster, ("n1", "n2"), "kubelet_joined", cluster.hosts["n2"].kill)
-    assert (code, told["data"]["added"]) == (2, ["n1"]), told
-    assert "SSH does not answer" in told["data"]["failed"]["n2"]
-    assert "stays cordoned" in told["data"]["left"]["n2"]
+    code, envelope = watch(cluster, ("n1", "n2"), "kubelet_joined", cluster.hosts["n2"].kill)
+    assert (code, envelope["data"]["added"]) == (2, ["n1"]), envelope
+    assert "SSH does not answer" in envelope["data"]["failed"]["n2"]
+    assert "stays cordoned" in envelope["data"]["left"]["n2"]
     assert is_cordoned(cluster, "n2")
     assert not is_cordoned(cluster, "n1")
     assert "n2:" not in cluster.inventory.read_text().split("standby:")[0]
     cluster.hosts["n2"].power_on()
     assert is_cordoned(cluster, "n2")
-    code, told = cluster.add("n1", "n2")
-    assert (code, told["data"]["added"], told["data"]["present"]) == (0, ["n2"], ["n1"]), told
+    code, envelope = cluster.add("n1", "n2")
+    assert (code, envelope["data"]["added"], envelope["data"]["present"]) == (0, ["n2"], ["n1"]), envelope
     assert not is_cordoned(cluster, "n2")
     assert "n2:" in cluster.inventory.read_text().split("standby:")[0]
 
@@ -91,8 +91,8 @@ def test_a_host_that_dies_fails_alone_and_a_second_run_finishes_it(cluster: Clus
 @pytest.mark.long
 @pytest.mark.parametrize("step", ["worker_installed", "kubelet_joined"])
 def test_a_host_that_reboots_is_waited_for(cluster: Cluster, step: str) -> None:
-    code, told = watch(cluster, ("n1",), step, cluster.hosts["n1"].reboot)
-    assert (code, told["data"]["added"]) == (0, ["n1"]), told
+    code, envelope = watch(cluster, ("n1",), step, cluster.hosts["n1"].reboot)
+    assert (code, envelope["data"]["added"]) == (0, ["n1"]), envelope
     assert not is_cordoned(cluster, "n1")
 
 
@@ -112,25 +112,25 @@ def test_a_host_that_shows_another_key_on_the_way_is_left_alone(cluster: Cluster
         trees.append(cluster.tree("n1"))
 
     try:
-        code, told = watch(cluster, ("n1",), "worker_installed", reinstalled)
+        code, envelope = watch(cluster, ("n1",), "worker_installed", reinstalled)
         trees.append(cluster.tree("n1"))
     finally:
         host.exec(["sh", "-c", "rm -f /etc/ssh/ssh_host_*; mv /root/former/* /etc/ssh/; rmdir /root/former"])
         host.exec(["systemctl", "restart", "ssh"])
-    assert code == 9, told
-    assert "key" in told["data"]["failed"]["n1"].lower(), told
-    assert "n1" in told["data"]["left"], told
+    assert code == 9, envelope
+    assert "key" in envelope["data"]["failed"]["n1"].lower(), envelope
+    assert "n1" in envelope["data"]["left"], envelope
     assert trees[0] == trees[1]
     assert is_cordoned(cluster, "n1")
 
 
 @pytest.mark.long
-def test_a_node_whose_network_is_not_there_says_so_and_is_taken_back(cluster: Cluster) -> None:
+def test_a_node_without_its_network_is_reported_and_rolled_back(cluster: Cluster) -> None:
     before = cluster.tree("n1")
     remove = lambda: cluster.hosts["n1"].exec(["sh", "-c", "rm /etc/cni/net.d/*"])  # noqa: E731
-    code, told = watch(cluster, ("n1",), "kubelet_joined", remove)
-    assert code == 9, told
-    assert "cni" in told["data"]["failed"]["n1"].lower(), told
+    code, envelope = watch(cluster, ("n1",), "kubelet_joined", remove)
+    assert code == 9, envelope
+    assert "cni" in envelope["data"]["failed"]["n1"].lower(), envelope
     assert cluster.tree("n1") == before
     assert sorted(cluster.nodes()) == ["m1"]
 
@@ -140,36 +140,36 @@ def test_a_run_that_loses_its_lease_stops_before_its_next_step(cluster: Cluster)
     cluster.variables.write_text(f"{cluster.variables.read_text()}lease_seconds: 30\n")
     delete = lambda: cluster.kubectl("-n", "kube-system", "delete", "lease", "scaler")  # noqa: E731
     seen: list[dict[str, Any]] = []
-    code, told = watch(cluster, ("n1",), "worker_installed", delete, seen)
-    assert (code, told["error"]["kind"]) == (6, "locked"), told
+    code, envelope = watch(cluster, ("n1",), "worker_installed", delete, seen)
+    assert (code, envelope["error"]["kind"]) == (6, "locked"), envelope
     assert [e["step"] for e in seen if e.get("kind") == "step-intent"][-1] == "worker_installed"
     assert is_cordoned(cluster, "n1")
-    code, told = cluster.add("n1")
-    assert (code, told["data"]["added"]) == (0, ["n1"]), told
+    code, envelope = cluster.add("n1")
+    assert (code, envelope["data"]["added"]) == (0, ["n1"]), envelope
 
 
 @pytest.mark.long
 def test_a_disk_that_fills_up_fails_its_host_alone_and_leaves_nothing_there(cluster: Cluster) -> None:
     before = cluster.tree("n2")
     full = lambda: cluster.hosts["n2"].fill(leave_bytes=60 * MIB)  # noqa: E731
-    code, told = watch(cluster, ("n1", "n2"), "worker_installed", full)
-    assert (code, told["data"]["added"]) == (2, ["n1"]), told
-    assert "No space left on device" in told["data"]["failed"]["n2"]
+    code, envelope = watch(cluster, ("n1", "n2"), "worker_installed", full)
+    assert (code, envelope["data"]["added"]) == (2, ["n1"]), envelope
+    assert "No space left on device" in envelope["data"]["failed"]["n2"]
     cluster.hosts["n2"].unfill()
     assert cluster.tree("n2") == before
     assert sorted(cluster.nodes()) == ["m1", "n1"]
 
 
-def test_a_node_that_work_does_not_run_on_is_taken_back(cluster: Cluster) -> None:
+def test_a_node_that_fails_the_smoke_tests_is_rolled_back(cluster: Cluster) -> None:
     before = cluster.tree("n2")
     # A firewall one way: packets to n2's pods are lost, those from them are not.
     cluster.hosts["n2"].exec(
         ["iptables", "-I", "FORWARD", "-o", "cni0", "-m", "conntrack", "--ctstate", "NEW", "-j", "DROP"]
     )
-    code, told = cluster.add("n1", "n2")
-    assert (code, told["data"]["added"]) == (2, ["n1"]), told
-    assert "reached-from-old-node" in told["data"]["failed"]["n2"]
-    assert told["data"]["left"] == {}
+    code, envelope = cluster.add("n1", "n2")
+    assert (code, envelope["data"]["added"]) == (2, ["n1"]), envelope
+    assert "reached-from-old-node" in envelope["data"]["failed"]["n2"]
+    assert envelope["data"]["left"] == {}
     assert cluster.tree("n2") == before
     assert cluster.processes("n2") == {}
     assert sorted(cluster.nodes()) == ["m1", "n1"]
@@ -180,14 +180,14 @@ def test_a_node_that_work_does_not_run_on_is_taken_back(cluster: Cluster) -> Non
 
 
 @pytest.mark.long
-def test_a_dead_worker_elsewhere_is_not_contacted_and_blocks_nothing(cluster: Cluster) -> None:
-    code, told = cluster.add("n1")
-    assert code == 0, told
+def test_a_lost_worker_is_not_contacted_and_blocks_nothing(cluster: Cluster) -> None:
+    code, envelope = cluster.add("n1")
+    assert code == 0, envelope
     cluster.hosts["n1"].kill()
     with packets_to(cluster.hosts["n1"].address) as count:
-        code, told = cluster.add("n2")
+        code, envelope = cluster.add("n2")
         assert count() == 0
-    assert (code, told["data"]["added"]) == (0, ["n2"]), told
+    assert (code, envelope["data"]["added"]) == (0, ["n2"]), envelope
 
 
 @contextmanager
@@ -206,13 +206,13 @@ def packets_to(address: IPv4Address) -> Iterator[Callable[[], int]]:
 
 
 @pytest.mark.long
-def test_a_second_operator_is_told_who_is_at_work(cluster: Cluster) -> None:
+def test_a_second_operator_sees_who_holds_the_lock(cluster: Cluster) -> None:
     seen: list[tuple[int, dict[str, Any]]] = []
     code, _ = watch(cluster, ("n1",), "worker_installed", lambda: seen.append(cluster.add("n2")))
     assert code == 0
-    second, told = seen[0]
-    assert (second, told["error"]["kind"]) == (6, "locked")
-    assert "add-node n1" in told["error"]["message"]
+    second, envelope = seen[0]
+    assert (second, envelope["error"]["kind"]) == (6, "locked")
+    assert "add-node n1" in envelope["error"]["message"]
     assert sorted(cluster.nodes()) == ["m1", "n1"]
 
 
@@ -239,9 +239,9 @@ def runs(cluster: Cluster, *argv: str) -> tuple[int, dict[str, Any]]:
 
 def unfinished(cluster: Cluster) -> list[dict[str, Any]]:
     """Return the unfinished runs, the newest first; tests before this one leave theirs."""
-    code, told = runs(cluster, "list", "--unfinished")
-    assert code == 0, told
-    found: list[dict[str, Any]] = told["data"]["runs"]
+    code, envelope = runs(cluster, "list", "--unfinished")
+    assert code == 0, envelope
+    found: list[dict[str, Any]] = envelope["data"]["runs"]
     return found
 
 
@@ -253,13 +253,13 @@ def unfinished(cluster: Cluster) -> list[dict[str, Any]]:
         pytest.param("join_verified", marks=pytest.mark.long),
     ],
 )
-def test_a_killed_run_is_gone_on_with_by_what_its_journal_intended(cluster: Cluster, step: str) -> None:
+def test_a_killed_run_is_resumed_from_its_journal(cluster: Cluster, step: str) -> None:
     kill_at(cluster, step)
     newest = unfinished(cluster)[0]
     assert (newest["status"], newest["half_way"]) == ("interrupted", ["n1"])
-    code, told = runs(cluster, "resume", newest["run"], "--yes")
+    code, envelope = runs(cluster, "resume", newest["run"], "--yes")
     assert newest["run"] not in {each["run"] for each in unfinished(cluster)}
-    assert (code, told["data"]["added"]) == (0, ["n1"]), told
+    assert (code, envelope["data"]["added"]) == (0, ["n1"]), envelope
     assert not is_cordoned(cluster, "n1")
     assert "n1:" in cluster.inventory.read_text().split("standby:")[0]
 
@@ -279,10 +279,10 @@ def test_a_controller_that_died_locks_another_one_out_until_it_is_unlocked(clust
                 process.send_signal(signal.SIGKILL)
                 break
     refusals.append(cluster.add("n2", **other))
-    for code, told in refusals:
-        assert (code, told["error"]["kind"]) == (6, "locked"), told
-        assert f" on {socket.gethostname()} (process " in told["error"]["message"]
-        assert "add-node n1, run 2" in told["error"]["message"]
+    for code, envelope in refusals:
+        assert (code, envelope["error"]["kind"]) == (6, "locked"), envelope
+        assert f" on {socket.gethostname()} (process " in envelope["error"]["message"]
+        assert "add-node n1, run 2" in envelope["error"]["message"]
     unlock = ["unlock", "--i-checked", "--cluster", NAME, "--output", "json"]
     first = cluster.scaler(*unlock, **other)
     assert first.status == 6, first
@@ -293,19 +293,19 @@ def test_a_controller_that_died_locks_another_one_out_until_it_is_unlocked(clust
         done.append(cluster.scaler(*unlock, **other))
         return done[-1].status == 0
 
-    assert wait_until(SystemClock(), unlocked, timeout=60, every=1), done
+    assert within(60, unlocked, every=1), done
     assert json.loads(done[-1].out)["data"]["removed"] is True
-    code, told = cluster.add("n2", **other)
-    assert (code, told["data"]["added"]) == (0, ["n2"]), told
+    code, envelope = cluster.add("n2", **other)
+    assert (code, envelope["data"]["added"]) == (0, ["n2"]), envelope
     free = json.loads(cluster.scaler("unlock", "--cluster", NAME, "--output", "json", **other).out)
     assert (free["data"]["lock"], free["data"]["lease"]) == (None, None)
     # The one that was killed is finished by its own next command, once nobody holds the cluster.
-    code, told = cluster.add("n1")
-    assert (code, told["data"]["added"]) == (0, ["n1"]), told
+    code, envelope = cluster.add("n1")
+    assert (code, envelope["data"]["added"]) == (0, ["n1"]), envelope
 
 
 @pytest.mark.long
-def test_a_run_that_is_terminated_stops_in_order_and_gives_its_lease_back(cluster: Cluster, tmp_path: Path) -> None:
+def test_a_terminated_run_stops_cleanly_and_releases_its_lease(cluster: Cluster, tmp_path: Path) -> None:
     with cluster.start("add-node", "n1", "--cluster", NAME, "--yes", "--output", "jsonl") as process:
         assert process.stdout is not None
         for line in process.stdout:
@@ -313,12 +313,12 @@ def test_a_run_that_is_terminated_stops_in_order_and_gives_its_lease_back(cluste
             if (event.get("kind"), event.get("step")) == ("step-intent", "worker_installed"):
                 process.send_signal(signal.SIGTERM)
     assert (process.returncode, event["error"]["kind"]) == (10, "aborted")
-    code, told = cluster.add("n1", SCALER_STATE_DIR=str(tmp_path))
-    assert (code, told["data"]["added"]) == (0, ["n1"]), told
+    code, envelope = cluster.add("n1", SCALER_STATE_DIR=str(tmp_path))
+    assert (code, envelope["data"]["added"]) == (0, ["n1"]), envelope
 
 
 @pytest.mark.long
-def test_a_second_interruption_ends_the_run_at_once_and_gives_its_lease_back(cluster: Cluster, tmp_path: Path) -> None:
+def test_a_second_interruption_aborts_the_run_and_releases_its_lease(cluster: Cluster, tmp_path: Path) -> None:
     began = 0.0
     with cluster.start("add-node", "n1", "--cluster", NAME, "--yes", "--output", "jsonl") as process:
         assert process.stdout is not None
@@ -332,18 +332,18 @@ def test_a_second_interruption_ends_the_run_at_once_and_gives_its_lease_back(clu
     assert time.monotonic() - began < ABORT_SECONDS
     assert (process.returncode, event["error"]["kind"]) == (10, "aborted")
     assert "aborted in the middle" in event["error"]["message"]
-    code, told = cluster.add("n1", SCALER_STATE_DIR=str(tmp_path))
-    assert (code, told["data"]["added"]) == (0, ["n1"]), told
+    code, envelope = cluster.add("n1", SCALER_STATE_DIR=str(tmp_path))
+    assert (code, envelope["data"]["added"]) == (0, ["n1"]), envelope
 
 
 @pytest.mark.long
-def test_a_killed_run_is_taken_back_and_its_host_is_as_before(cluster: Cluster) -> None:
+def test_a_killed_run_is_rolled_back_and_its_host_is_as_before(cluster: Cluster) -> None:
     before = cluster.tree("n1")
     kill_at(cluster, "join_verified")
     newest = unfinished(cluster)[0]
     assert newest["half_way"] == ["n1"]
-    code, told = runs(cluster, "rollback", newest["run"], "--yes")
-    assert (code, told["data"]["taken_back"]) == (0, ["n1"]), told
+    code, envelope = runs(cluster, "rollback", newest["run"], "--yes")
+    assert (code, envelope["data"]["taken_back"]) == (0, ["n1"]), envelope
     assert cluster.tree("n1") == before
     assert cluster.processes("n1") == {}
     assert sorted(cluster.nodes()) == ["m1"]
@@ -365,8 +365,8 @@ def test_an_interrupted_run_ends_its_step_stops_and_is_finished_by_the_next(clus
     assert ("step-done", "worker_installed") in seen
     assert ("step-intent", "kubelet_joined") not in seen
     assert is_cordoned(cluster, "n1")
-    code, told = cluster.add("n1")
-    assert (code, told["data"]["added"]) == (0, ["n1"]), told
+    code, envelope = cluster.add("n1")
+    assert (code, envelope["data"]["added"]) == (0, ["n1"]), envelope
 
 
 @pytest.mark.long
@@ -374,24 +374,24 @@ def test_an_inventory_edited_meanwhile_is_not_overwritten(cluster: Cluster) -> N
     def edit() -> None:
         cluster.inventory.write_text(cluster.inventory.read_text() + "# by hand\n")
 
-    code, told = watch(cluster, ("n1",), "join_verified", edit)
-    assert code == 9, told
-    assert "was changed while this run went on" in told["error"]["message"]
+    code, envelope = watch(cluster, ("n1",), "join_verified", edit)
+    assert code == 9, envelope
+    assert "was changed while this run went on" in envelope["error"]["message"]
     text = cluster.inventory.read_text()
     assert text == cluster.baseline.decode() + "# by hand\n"
     assert not is_cordoned(cluster, "n1")
-    code, told = cluster.add("n1")
-    assert (code, told["data"]["added"]) == (0, ["n1"]), told
+    code, envelope = cluster.add("n1")
+    assert (code, envelope["data"]["added"]) == (0, ["n1"]), envelope
     assert "# by hand" in cluster.inventory.read_text()
 
 
 @pytest.mark.long
-def test_the_operators_proxy_is_asked_for_nothing_and_known_to_no_host(cluster: Cluster) -> None:
+def test_the_operators_proxy_gets_no_request_and_reaches_no_host(cluster: Cluster) -> None:
     # Nobody listens there, so whatever went by it would fail.
     proxy = "http://proxy-of-the-operator.invalid:9"
     names = ("http_proxy", "https_proxy", "all_proxy", "no_proxy")
-    told = {spelled: proxy for name in names for spelled in (name, name.upper())}
-    code, envelope = cluster.add("n1", **told)
+    proxies = {spelled: proxy for name in names for spelled in (name, name.upper())}
+    code, envelope = cluster.add("n1", **proxies)
     assert (code, envelope["data"]["added"]) == (0, ["n1"]), envelope
     for name in ("n1", "m1"):
         places = "/proc/[0-9]*/environ /etc /var/lib/kubelet /var/lib/scaler /run/systemd"
@@ -405,8 +405,8 @@ def test_a_host_given_by_address_joins_and_is_written_with_its_connection(cluste
     text = cluster.inventory.read_text()
     cluster.inventory.write_text("".join(line for line in text.splitlines(keepends=True) if "n4:" not in line))
     key, address = str(cluster.where.client_key), str(cluster.hosts["n4"].address)
-    code, told = cluster.add(address, "--name", "web-1", "--user", "ops", "--key", key)
-    assert (code, told["data"]["added"]) == (0, ["web-1"]), told
+    code, envelope = cluster.add(address, "--name", "web-1", "--user", "ops", "--key", key)
+    assert (code, envelope["data"]["added"]) == (0, ["web-1"]), envelope
     workers = cluster.inventory.read_text().split("standby:")[0]
     assert f"ansible_host: {address}" in workers
     assert "ansible_user: ops" in workers

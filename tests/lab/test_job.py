@@ -33,7 +33,7 @@ def test_a_job_scales_the_cluster_and_its_guard_refuses_more(cluster: Cluster) -
         code, record = run("run", "more")
         assert (code, record["added"], record["removed"]) == (5, [], []), record
         assert set(cluster.nodes()) == {"m1", "n1"}
-        code, told = run("history")
-        assert (code, [each["job"] for each in told["records"]]) == (0, ["more", "grow"]), told
+        code, envelope = run("history")
+        assert (code, [each["job"] for each in envelope["records"]]) == (0, ["more", "grow"]), envelope
     finally:
         jobs.unlink()

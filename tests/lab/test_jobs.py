@@ -21,12 +21,12 @@ from ruamel.yaml import YAML
 
 import scaler
 from scaler.engine import history
-from scaler.gateways.clock import SystemClock, wait_until
 from scaler.gateways.local.places import cache_dir
 from scaler.gateways.local.process import run
 from scaler.lab import lab
 from scaler.lab.disk import mounts_below
-from tests.lab.conftest import SCALER, Cluster, kept, made
+from scaler.lab.tools import within
+from tests.lab.conftest import SCALER, Cluster, create_cluster, keep_labs
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -44,7 +44,7 @@ WORKERS = {"n1", "n2", "n3", "n4"}
 
 @dataclass
 class Controller:
-    """The host that runs the jobs, and who is told of them."""
+    """The host that runs the jobs, and the receiver of their notifications."""
 
     cluster: Cluster
     host: Host
@@ -71,14 +71,14 @@ class Controller:
     def install(self, **jobs: dict[str, Any]) -> None:
         """Write the jobs, and let the controller's systemd have them."""
         url = {"file": f"{SHARED}/url"}
-        told = {
+        found = {
             "cluster": NAME,
             "metrics": f"{SHARED}/metrics",
             "notify": [{"webhook": "generic", "url": url, "when": ["always"]}],
             "jobs": jobs,
         }
         with (self.cluster.where.inventory / "jobs.yaml").open("w") as file:
-            YAML().dump(told, file)
+            YAML().dump(found, file)
         code, done = self.scaler("job", "install")
         assert code == 0, done
 
@@ -89,14 +89,13 @@ class Controller:
             self.install()
             return not self.host.exec(["sh", "-c", "ls /etc/systemd/system | grep scaler-job"], check=False).out
 
-        gone = wait_until(SystemClock(), none_left, timeout=180, every=1)
-        assert gone, self.host.exec(["systemctl", "list-jobs"]).out
+        assert within(180, none_left, every=1), self.host.exec(["systemctl", "list-jobs"]).out
 
     def records(self, job: str) -> list[dict[str, Any]]:
         """Return the job's records that are not of a run that goes on, oldest first."""
-        code, told = self.scaler("job", "history", job)
-        assert code == 0, told
-        found: list[dict[str, Any]] = told["data"]["records"][::-1]
+        code, envelope = self.scaler("job", "history", job)
+        assert code == 0, envelope
+        found: list[dict[str, Any]] = envelope["data"]["records"][::-1]
         return [record for record in found if record["result"] != "running"]
 
     def ended(self, job: str, count: int, *, timeout: float) -> list[dict[str, Any]]:
@@ -104,10 +103,10 @@ class Controller:
         place = self.shared / "state" / NAME / "jobs" / job
 
         def there() -> bool:
-            told = [json.loads(path.read_text()) for path in place.glob("*.json")]
-            return len([each for each in told if each["result"] != "running" and each["ended"]]) >= count
+            data = [json.loads(path.read_text()) for path in place.glob("*.json")]
+            return len([each for each in data if each["result"] != "running" and each["ended"]]) >= count
 
-        if not wait_until(SystemClock(), there, timeout=timeout, every=0.5):
+        if not within(timeout, there, every=0.5):
             raise AssertionError(self.host.exec(["journalctl", "--no-pager", "-n", "80"]).out)
         return self.records(job)
 
@@ -123,14 +122,14 @@ class Controller:
         def ended() -> bool:
             return self.host.exec(["sh", "-c", look]).out.strip() != "deactivating"
 
-        assert wait_until(SystemClock(), ended, timeout=60, every=0.5), self.log(job)
+        assert within(60, ended, every=0.5), self.log(job)
 
     def log(self, job: str) -> str:
         """Return what the job's service printed."""
         return self.host.exec(["journalctl", "--no-pager", "-u", f"scaler-job-{NAME}_{job}.service"]).out
 
-    def told(self, job: str) -> list[dict[str, Any]]:
-        """Return what the receiver was told of the job, in order."""
+    def notifications(self, job: str) -> list[dict[str, Any]]:
+        """Return the notifications about the job, in order."""
         posted = [json.loads(request.data) for request, _ in self.receiver.log]
         return [each for each in posted if each["job"] == job]
 
@@ -147,16 +146,16 @@ class Controller:
         """Return the workers that are Ready and take pods."""
         return {
             name
-            for name, told in self.cluster.nodes().items()
+            for name, node in self.cluster.nodes().items()
             if name in WORKERS
-            and not told["spec"].get("unschedulable")
-            and any(c["type"] == "Ready" and c["status"] == "True" for c in told["status"]["conditions"])
+            and not node["spec"].get("unschedulable")
+            and any(c["type"] == "Ready" and c["status"] == "True" for c in node["status"]["conditions"])
         }
 
     def in_inventory(self) -> set[str]:
         """Return the workers that the inventory has."""
-        told = YAML(typ="safe", pure=True).load(self.cluster.inventory.read_text())
-        return set(told["all"]["children"]["workers"]["hosts"] or {})
+        document = YAML(typ="safe", pure=True).load(self.cluster.inventory.read_text())
+        return set(document["all"]["children"]["workers"]["hosts"] or {})
 
     @contextmanager
     def operator(self, *argv: str) -> Iterator[None]:
@@ -194,7 +193,9 @@ class Controller:
 
 @pytest.fixture(scope="module")
 def controller(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Controller]:
-    cluster = made(NAME, tmp_path_factory.mktemp("state"), keep=kept(), up=("--workers", str(len(WORKERS))))
+    cluster = create_cluster(
+        NAME, tmp_path_factory.mktemp("state"), keep=keep_labs(), up=("--workers", str(len(WORKERS)))
+    )
     try:
         (host,) = lab.up(NAME, [CONTROLLER], cache=cache_dir())
         with HTTPServer(host=str(host.subnet[1]), port=0) as receiver:
@@ -204,7 +205,7 @@ def controller(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Controller]
             yield seat
             seat.scaler("job", "uninstall")
     finally:
-        if not kept():
+        if not keep_labs():
             lab.down(NAME)
 
 
@@ -239,8 +240,8 @@ def scale(workers: int, schedule: str, **more: Any) -> dict[str, Any]:
 def test_timers_scale_up_before_a_boundary_of_the_clock_and_down_behind_it_and_all_agree(
     controller: Controller,
 ) -> None:
-    code, told = controller.scaler("scale", "--workers", "2", "--yes")
-    assert (code, len(controller.workers())) == (0, 2), told
+    code, envelope = controller.scaler("scale", "--workers", "2", "--yes")
+    assert (code, len(controller.workers())) == (0, 2), envelope
     first = controller.workers()
     began = time.monotonic()
     controller.install()
@@ -267,7 +268,7 @@ def test_timers_scale_up_before_a_boundary_of_the_clock_and_down_behind_it_and_a
     assert controller.workers() == left
     assert controller.in_inventory() == left
     for job, record in (("up", up), ("down", down)):
-        (posted,) = controller.told(job)
+        (posted,) = controller.notifications(job)
         assert {key: posted[key] for key in ("id", "result", "added", "removed", "health")} == {
             key: record[key] for key in ("id", "result", "added", "removed", "health")
         }
@@ -290,8 +291,8 @@ def _runs(controller: Controller) -> list[history.Run]:
 
 
 def test_what_was_killed_in_the_middle_is_finished_by_the_next_timer(controller: Controller) -> None:
-    code, told = controller.scaler("scale", "--workers", "2", "--yes")
-    assert code == 0, told
+    code, envelope = controller.scaler("scale", "--workers", "2", "--yes")
+    assert code == 0, envelope
     before = {found.name for found in _runs(controller)}
     controller.install(kill=scale(3, "*:*:0/15"))
     killed: list[history.Run] = []
@@ -301,7 +302,7 @@ def test_what_was_killed_in_the_middle_is_finished_by_the_next_timer(controller:
         killed[:] = [found for found in new if any("kubelet_joined" in steps for steps in found.begun.values())]
         return bool(killed)
 
-    assert wait_until(SystemClock(), in_the_middle, timeout=300, every=0.05), controller.log("kill")
+    assert within(300, in_the_middle, every=0.05), controller.log("kill")
     controller.kill("kill")
     ran = controller.ended("kill", 1, timeout=300)
     assert [record["result"] for record in ran[:2]] == ["interrupted", "done"], (ran, controller.log("kill"))
@@ -310,7 +311,7 @@ def test_what_was_killed_in_the_middle_is_finished_by_the_next_timer(controller:
     assert ran[1]["added"] == list(killed[0].hosts)
     assert len(controller.workers()) == 3
     assert controller.in_inventory() == controller.workers()
-    assert [each["result"] for each in controller.told("kill")][:2] == ["interrupted", "done"]
+    assert [each["result"] for each in controller.notifications("kill")][:2] == ["interrupted", "done"]
     controller.without()
     code, left = controller.scaler("runs", "list", "--unfinished")
     assert (code, left["data"]["runs"]) == (0, [])
@@ -319,8 +320,8 @@ def test_what_was_killed_in_the_middle_is_finished_by_the_next_timer(controller:
 def test_a_lock_that_an_operator_holds_is_waited_for_and_then_left_with_a_code_of_its_own(
     controller: Controller,
 ) -> None:
-    code, told = controller.scaler("scale", "--workers", "3", "--yes")
-    assert code == 0, told
+    code, envelope = controller.scaler("scale", "--workers", "3", "--yes")
+    assert code == 0, envelope
     here = controller.workers()
     with controller.operator("remove-node", min(here)):
         controller.install(busy=scale(2, "*:*:0/10", wait_lock="6s"))
@@ -330,5 +331,5 @@ def test_a_lock_that_an_operator_holds_is_waited_for_and_then_left_with_a_code_o
     assert "remove-node" in busy["message"]
     assert datetime.fromisoformat(busy["ended"]) - datetime.fromisoformat(busy["began"]) >= timedelta(seconds=6)
     assert "Main process exited, code=exited, status=30" in controller.log("busy")
-    assert controller.told("busy")[0]["exit_code"] == 30
+    assert controller.notifications("busy")[0]["exit_code"] == 30
     assert controller.workers() == here

@@ -98,7 +98,7 @@ def test_no_process_of_the_master_was_restarted(joined: Joined) -> None:
     assert joined.cluster.processes("m1") == joined.master_before
 
 
-def test_the_bootstrap_tokens_are_gone(joined: Joined) -> None:
+def test_the_bootstrap_tokens_are_deleted(joined: Joined) -> None:
     kind = "--field-selector=type=bootstrap.kubernetes.io/token"
     secrets = json.loads(joined.cluster.kubectl("get", "secrets", "-n", "kube-system", kind, "-o", "json"))["items"]
     of_runs = [base64.b64decode(secret["data"]["description"]).decode() for secret in secrets]
@@ -124,7 +124,7 @@ def test_no_verification_is_left(joined: Joined) -> None:
 
 
 @pytest.mark.parametrize("host", ["n1", "n2"])
-def test_no_authority_and_no_administrator_is_on_a_worker(joined: Joined, host: str) -> None:
+def test_a_worker_has_no_ca_key_and_no_administrators_credential(joined: Joined, host: str) -> None:
     pki = joined.cluster.where.inventory / "pki"
     secrets = [line for key in pki.glob("*.key") for line in key.read_text().splitlines()[1:2]]
     admin = (joined.cluster.where.inventory / "admin.kubeconfig").read_text()
@@ -157,7 +157,7 @@ def test_private_files_are_private(joined: Joined, host: str) -> None:
         assert tree[path][1:] == ["0o100600", 0]
 
 
-def test_the_journal_tells_intent_and_outcome_and_no_secret(joined: Joined) -> None:
+def test_the_journal_has_intents_and_outcomes_and_no_secret(joined: Joined) -> None:
     path = joined.cluster.state / NAME / "runs" / f"{joined.envelope['data']['run']}.jsonl"
     events = [json.loads(line) for line in path.read_text().splitlines()]
     assert (events[0]["kind"], events[-1]["kind"]) == ("run-started", "run-ended")
@@ -175,9 +175,9 @@ def test_no_private_directory_is_left(joined: Joined) -> None:
 
 def test_verify_passes_on_them(joined: Joined) -> None:
     done = joined.cluster.scaler("verify", "n1", "--cluster", NAME, "--output", "json")
-    told = json.loads(done.out)
-    assert done.status == 0, told["error"]
-    (node,) = told["data"]["nodes"]
+    envelope = json.loads(done.out)
+    assert done.status == 0, envelope["error"]
+    (node,) = envelope["data"]["nodes"]
     assert "passed" in {each["outcome"] for each in node["checks"]}
 
 
@@ -200,15 +200,15 @@ def test_adding_them_again_changes_nothing(joined: Joined) -> None:
 
 
 def test_a_playbook_by_hand_finds_nothing_to_change(joined: Joined) -> None:
-    told = _by_hand(joined.cluster, "n1,n2")
-    assert re.findall(r"(n\d) +: ok=\d+ +changed=0 +unreachable=0 +failed=0", told) == ["n1", "n2"], told
+    output = _by_hand(joined.cluster, "n1,n2")
+    assert re.findall(r"(n\d) +: ok=\d+ +changed=0 +unreachable=0 +failed=0", output) == ["n1", "n2"], output
 
 
 def test_a_playbook_by_hand_shows_what_it_would_do_and_does_not(joined: Joined) -> None:
     before = joined.cluster.tree("n3")
-    told = _by_hand(joined.cluster, "n3", "--check", "--diff")
-    assert "+KIND: KubeletConfiguration".lower() in told.lower()
-    assert re.search(r"n3 +: ok=\d+ +changed=1 ", told), told
+    output = _by_hand(joined.cluster, "n3", "--check", "--diff")
+    assert "+KIND: KubeletConfiguration".lower() in output.lower()
+    assert re.search(r"n3 +: ok=\d+ +changed=1 ", output), output
     assert joined.cluster.tree("n3") == before
 
 

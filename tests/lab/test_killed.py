@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import pytest
 
 from scaler.lab import lab
-from tests.lab.conftest import Cluster, kept, made
+from tests.lab.conftest import Cluster, create_cluster, keep_labs
 from tests.lab.masters import Masters, differences, members
 from tests.lab.writing import SELDOM, Written, writing
 
@@ -23,9 +23,9 @@ pytestmark = pytest.mark.long
 NAME = "killed"
 UP = ("--vip", "--loadbalancers", "2", "--masters", "3", "--workers", "1")
 JOURNALLED = {"run-started", "step-intent", "step-fact", "step-done", "run-ended"}
-# Keys and what is signed with them are made anew each time; receipts and the claim name their run.
-MADE_ANEW = (".key", ".crt", ".kubeconfig", ".pem")
-# It names the network of the host's pods, and a Node that is made anew gets another.
+# Keys and what is signed with them are created again each time; receipts and the claim name their run.
+REISSUED = (".key", ".crt", ".kubeconfig", ".pem")
+# It names the network of the host's pods, and a Node that is created again gets another.
 NETWORK = "/etc/cni/net.d/10-routed.conflist"
 # As kubelet names its certificates: by when it got them.
 DATED = re.compile(r"-\d{4}(-\d\d){5}(?=\.pem$)")
@@ -43,7 +43,7 @@ INVERSE = {
 }
 
 
-class Seen(NamedTuple):
+class Endings(NamedTuple):
     """How a change ended, once uninterrupted and once killed all the way, and at which events it was killed."""
 
     whole: dict[str, Any]
@@ -56,45 +56,45 @@ def end_state(cluster: Cluster) -> dict[str, Any]:
     """Return what a change leaves: hosts' files, members, nodes, endpoints, inventory."""
     return {
         "files": {name: _files(cluster, name) for name in cluster.hosts},
-        "members": {name: bool(told.get("isLearner")) for name, told in members(cluster).items()},
-        "nodes": {name: _node(told) for name, told in cluster.nodes().items()},
+        "members": {name: bool(listing.get("isLearner")) for name, listing in members(cluster).items()},
+        "nodes": {name: _node(listing) for name, listing in cluster.nodes().items()},
         "endpoints": _endpoints(cluster),
         "inventory": cluster.inventory.read_text(),
     }
 
 
 def _files(cluster: Cluster, name: str) -> dict[str, Any]:
-    told = {}
+    found = {}
     for path, seen in cluster.tree(name).items():
         if path.endswith("-") or path.startswith(OF_A_RUN):
             continue
-        kept = seen[1:] if path.endswith(MADE_ANEW) and isinstance(seen, list) else seen
-        told[DATED.sub("", path)] = DATED.sub("", kept) if isinstance(kept, str) else kept
-    if NETWORK in told:
+        kept = seen[1:] if path.endswith(REISSUED) and isinstance(seen, list) else seen
+        found[DATED.sub("", path)] = DATED.sub("", kept) if isinstance(kept, str) else kept
+    if NETWORK in found:
         text = cluster.hosts[name].exec(["cat", NETWORK]).out
-        told[NETWORK] = text.replace(cluster.nodes()[name]["spec"]["podCIDR"], "the Node's own")
-    return told
+        found[NETWORK] = text.replace(cluster.nodes()[name]["spec"]["podCIDR"], "the Node's own")
+    return found
 
 
-def _node(told: dict[str, Any]) -> dict[str, Any]:
+def _node(node: dict[str, Any]) -> dict[str, Any]:
     return {
-        "labels": told["metadata"]["labels"],
-        "marks": sorted(key for key in told["metadata"].get("annotations", {}) if "scaler" in key),
-        "taints": [taint["key"] for taint in told["spec"].get("taints", ()) if "scaler" not in taint["key"]],
-        "closed": told["spec"].get("unschedulable", False),
-        "ready": [c["status"] for c in told["status"]["conditions"] if c["type"] == "Ready"],
+        "labels": node["metadata"]["labels"],
+        "marks": sorted(key for key in node["metadata"].get("annotations", {}) if "scaler" in key),
+        "taints": [taint["key"] for taint in node["spec"].get("taints", ()) if "scaler" not in taint["key"]],
+        "closed": node["spec"].get("unschedulable", False),
+        "ready": [c["status"] for c in node["status"]["conditions"] if c["type"] == "Ready"],
     }
 
 
 def _endpoints(cluster: Cluster) -> list[str]:
-    told = json.loads(cluster.kubectl("get", "endpoints", "kubernetes", "-o", "json"))
-    return sorted(a["ip"] for subset in told.get("subsets", ()) for a in subset["addresses"])
+    data = json.loads(cluster.kubectl("get", "endpoints", "kubernetes", "-o", "json"))
+    return sorted(a["ip"] for subset in data.get("subsets", ()) for a in subset["addresses"])
 
 
 def through(cluster: Cluster, verb: str, *more: str) -> dict[str, Any]:
     """Make a change that nobody interrupts; return how it ends."""
-    code, told = cluster.change(verb, *more)
-    assert code == 0, told
+    code, envelope = cluster.change(verb, *more)
+    assert code == 0, envelope
     return end_state(cluster)
 
 
@@ -123,24 +123,24 @@ def killed(cluster: Cluster, verb: str) -> tuple[dict[str, Any], list[tuple[str,
 
 def unfinished(cluster: Cluster) -> list[Any]:
     """Return the runs that left something half-way; one that is killed behind its last step has not."""
-    told = cluster.scaler("runs", "list", "--unfinished", "--cluster", NAME, "--output", "json")
-    assert told.status == 0, told
-    return list(json.loads(told.out)["data"]["runs"])
+    output = cluster.scaler("runs", "list", "--unfinished", "--cluster", NAME, "--output", "json")
+    assert output.status == 0, output
+    return list(json.loads(output.out)["data"]["runs"])
 
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     try:
-        cluster = made(NAME, tmp_path_factory.mktemp("state"), keep=kept(), up=UP)
+        cluster = create_cluster(NAME, tmp_path_factory.mktemp("state"), keep=keep_labs(), up=UP)
         Masters(cluster).at(3)
         yield cluster
     finally:
-        if not kept():
+        if not keep_labs():
             lab.down(NAME)
 
 
 @pytest.fixture(scope="module", params=CHANGES)
-def seen(cluster: Cluster, request: pytest.FixtureRequest) -> Seen:
+def seen(cluster: Cluster, request: pytest.FixtureRequest) -> Endings:
     verb = request.param
     with writing(cluster.where, f"killed-{secrets.token_hex(3)}", pace=SELDOM) as written:
         # Changes nothing where nothing was changed before.
@@ -148,15 +148,15 @@ def seen(cluster: Cluster, request: pytest.FixtureRequest) -> Seen:
         whole = through(cluster, verb, *CHANGES[verb])
         through(cluster, *INVERSE[verb])
         ends, at = killed(cluster, verb)
-    return Seen(whole, ends, at, written)
+    return Endings(whole, ends, at, written)
 
 
-def test_it_ends_as_if_nobody_had_interrupted_it(seen: Seen) -> None:
-    told = differences(seen.whole, seen.killed)
-    assert not told, "\n".join(told)
+def test_it_ends_like_an_uninterrupted_run(seen: Endings) -> None:
+    changes = differences(seen.whole, seen.killed)
+    assert not changes, "\n".join(changes)
 
 
-def test_it_was_killed_before_and_after_every_step(seen: Seen) -> None:
+def test_it_was_killed_before_and_after_every_step(seen: Endings) -> None:
     intents = {step for kind, step, *_ in seen.at if kind == "step-intent"}
     # What was killed behind its own fact is seen to be done, and not done again.
     dones = {step for kind, step, *_ in seen.at if kind in {"step-done", "step-fact"}}
@@ -165,6 +165,6 @@ def test_it_was_killed_before_and_after_every_step(seen: Seen) -> None:
     assert intents == dones
 
 
-def test_no_write_failed_and_none_was_lost(seen: Seen) -> None:
-    assert not seen.written.told["failures"], seen.written.told
-    assert not seen.written.told["lost"], seen.written.told
+def test_no_write_failed_and_none_was_lost(seen: Endings) -> None:
+    assert not seen.written.figures["failures"], seen.written.figures
+    assert not seen.written.figures["lost"], seen.written.figures

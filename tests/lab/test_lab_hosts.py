@@ -132,7 +132,7 @@ def test_a_killed_host_comes_back_with_its_address_and_key(m1: Host) -> None:
     assert ssh(m1, "cat /root/file /etc/machine-id").out == "kept\n" + before
 
 
-def test_a_host_that_is_told_to_power_off_does_so_in_order(m1: Host) -> None:
+def test_a_host_powers_off_cleanly(m1: Host) -> None:
     m1.stop()
     assert not m1.running
     assert "Reached target" in m1.console.read_text()
@@ -253,7 +253,7 @@ def test_a_host_that_was_destroyed_comes_back_at_its_address(w1: Host) -> None:
     assert ssh(again, "hostname").out == "w1\n"
 
 
-def test_a_lab_that_goes_takes_no_cgroup_of_one_that_begins(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_removing_a_lab_keeps_the_cgroups_of_one_that_starts(monkeypatch: pytest.MonkeyPatch) -> None:
     name, root = "labtest-first", "scaler-lab-first"
     monkeypatch.setattr(layout, "CGROUP_ROOT", root)
     there: list[bool] = []
@@ -299,8 +299,8 @@ def test_down_leaves_nothing_behind_of_an_up_that_was_killed(after: float) -> No
 def test_down_leaves_nothing_behind() -> None:
     lab.down(NAME)
     before = machine()
-    made = lab.up(NAME, ["m1", "w1"], cache=CACHE)
-    made[0].kill()
+    started = lab.up(NAME, ["m1", "w1"], cache=CACHE)
+    started[0].kill()
     lab.down(NAME)
     assert machine() == before
     lab.down(NAME)

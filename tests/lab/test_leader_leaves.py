@@ -24,7 +24,7 @@ def test_it_leaves_and_every_write_is_answered_within_a_second(fronted: Cluster,
     with writing(fronted.where, f"leaves-{secrets.token_hex(3)}") as written:
         code, envelope = fronted.change("remove-master", leader, "--allow-even")
     assert (code, envelope["data"]["removed"]) == (0, [leader]), envelope
-    assert written.clean, written.told
+    assert written.clean, written.figures
     rest = {f"m{number}" for number in range(1, count)}
     assert voters(fronted) == rest
     assert equal(envelope), envelope["data"]["measures"]["sets"]

@@ -1,4 +1,4 @@
-"""What scaler lint tells of running hosts: nothing of what scaler set up, and each planted error with host and line."""
+"""scaler lint on running hosts: no finding in what scaler set up, and each planted error with host and line."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import pytest
 
 from scaler.lab import cgroups, lab
-from tests.lab.conftest import made
+from tests.lab.conftest import create_cluster
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -40,9 +40,9 @@ class Linted(NamedTuple):
 def lint(cluster: Cluster, *argv: str) -> Linted:
     done = cluster.scaler("lint", *argv, "--cluster", cluster.where.name, "--output", "json")
     assert done.out, done.err
-    told = json.loads(done.out)
-    assert told["exit_code"] == done.status
-    return Linted(done.status, told["data"])
+    envelope = json.loads(done.out)
+    assert envelope["exit_code"] == done.status
+    return Linted(done.status, envelope["data"])
 
 
 @pytest.fixture
@@ -80,8 +80,8 @@ def test_an_untouched_cluster_is_clean(cluster: Cluster) -> None:
     expected = [] if cgroups.unified() else ["the host has cgroup v1"]
     found = [each["message"].partition(",")[0] for each in linted.data["findings"]]
     assert (linted.code, found, linted.data["away"]) == (0, expected, {})
-    told = {(c["host"], c["component"]): (c["version"], c["running"]) for c in linted.data["components"]}
-    named = {component for host, component in told if host == HOST}
+    result = {(c["host"], c["component"]): (c["version"], c["running"]) for c in linted.data["components"]}
+    named = {component for host, component in result if host == HOST}
     assert named == {
         "etcd",
         "kube-apiserver",
@@ -91,7 +91,7 @@ def test_an_untouched_cluster_is_clean(cluster: Cluster) -> None:
         "kube-proxy",
         "containerd",
     }
-    assert all(version and version == running for version, running in told.values())
+    assert all(version and version == running for version, running in result.values())
 
 
 def test_what_is_planted_is_found_with_host_and_line_while_it_runs_on(cluster: Cluster, planted: int) -> None:
@@ -109,7 +109,7 @@ def test_what_is_planted_is_found_with_host_and_line_while_it_runs_on(cluster: C
 
 def test_what_a_later_version_breaks_is_found_before_it_comes(tmp_path: Path) -> None:
     try:
-        cluster = made("older", tmp_path, keep=False, up=("--kubernetes", "1.30", "--workers", "0"))
+        cluster = create_cluster("older", tmp_path, keep=False, up=("--kubernetes", "1.30", "--workers", "0"))
         cluster.hosts[HOST].exec(["sed", "-i", "/^kind:/a featureGates: {CPUManager: true}", CONFIG])
         line = int(cluster.hosts[HOST].exec(["sed", "-n", "/CPUManager/=", CONFIG]).out)
         linted = lint(cluster, HOST, "--for", "1.33")

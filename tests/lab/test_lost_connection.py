@@ -40,12 +40,12 @@ def state(host: Host, unit: str) -> str:
 
 
 def units_of_ours(host: Host) -> list[str]:
-    told = host.exec(["systemctl", "list-units", "--all", "--plain", "--no-legend", "scaler-*.scope"]).out
-    return [line.split()[0] for line in told.splitlines()]
+    output = host.exec(["systemctl", "list-units", "--all", "--plain", "--no-legend", "scaler-*.scope"]).out
+    return [line.split()[0] for line in output.splitlines()]
 
 
 @pytest.mark.long
-def test_a_change_goes_on_over_a_link_that_is_cut_and_is_done_once(cluster: Cluster, held: Host) -> None:
+def test_a_change_survives_a_cut_link_and_is_applied_once(cluster: Cluster, held: Host) -> None:
     argv = ["add-node", "n1", "--cluster", NAME, "--yes", "--output", "jsonl"]
     event: dict[str, Any] = {}
     during: dict[str, str] = {}

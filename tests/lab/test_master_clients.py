@@ -16,7 +16,7 @@ from scaler.lab.layouts import LabLayout
 from scaler.lab.tools import wait_until
 from tests.lab.conftest import SCALER
 from tests.lab.foreign import Foreign, adopted
-from tests.lab.masters import heard
+from tests.lab.masters import read_until
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -72,7 +72,7 @@ def test_a_rollback_moves_the_endpoint_back(cluster: Foreign) -> None:
     before = own_files(cluster)
     argv = [SCALER, *REMOVE, "--yes", "--cluster", "prod", "--output", "jsonl"]
     with subprocess.Popen(argv, env=os.environ | cluster.environment, stdout=subprocess.PIPE, text=True) as process:
-        heard(process, "step-done", "endpoint_moved")
+        read_until(process, "step-done", "endpoint_moved")
         process.send_signal(signal.SIGINT)
         process.communicate()
     assert all(f"{cluster.hosts['m2'].address}:6443" in text for text in own_files(cluster))

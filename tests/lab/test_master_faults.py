@@ -19,7 +19,7 @@ from scaler.gateways.local.process import run
 from scaler.lab.tools import wait_until
 from scaler.pki.certificates import SERVER, Pair, Subject, issue
 from tests.lab.conftest import FRONTED, Cluster
-from tests.lab.masters import ETCDCTL, Masters, equal, etcdctl, heard, holds_vip, members, voters
+from tests.lab.masters import ETCDCTL, Masters, equal, etcdctl, holds_vip, members, read_until, voters
 from tests.lab.writing import SELDOM, writing
 
 if TYPE_CHECKING:
@@ -67,8 +67,8 @@ def set_variable(cluster: Cluster, line: str) -> None:
 
 
 def must_have_written(written: Any) -> None:
-    assert not written.told["failures"], written.told
-    assert not written.told["lost"], written.told
+    assert not written.figures["failures"], written.figures
+    assert not written.figures["lost"], written.figures
 
 
 def refused(
@@ -133,7 +133,7 @@ def settled(cluster: Cluster) -> None:
 
 @contextmanager
 def stopped(cluster: Cluster, name: str) -> Iterator[None]:
-    """Let a voter be down, once the cluster has got over it."""
+    """Stop a voting member, and wait until the cluster is stable."""
     cluster.hosts[name].exec(["systemctl", "stop", "etcd.service"])
     try:
         settled(cluster)
@@ -146,7 +146,7 @@ def stopped(cluster: Cluster, name: str) -> Iterator[None]:
 
 
 @pytest.mark.long
-def test_with_one_voter_down_an_add_is_refused_with_the_arithmetic(masters: Masters) -> None:
+def test_with_a_voting_member_down_an_addition_is_refused_with_the_quorum(masters: Masters) -> None:
     masters.at(3)
     cluster = masters.cluster
     prefix = f"down-{secrets.token_hex(3)}"
@@ -158,14 +158,14 @@ def test_with_one_voter_down_an_add_is_refused_with_the_arithmetic(masters: Mast
 
 
 @pytest.mark.long
-def test_the_voter_that_is_down_may_leave_and_no_other(masters: Masters) -> None:
+def test_only_the_voting_member_that_is_down_may_be_removed(masters: Masters) -> None:
     masters.at(3)
     cluster = masters.cluster
     leaves = ("--cluster", FRONTED, "--allow-even", "--plan", "--output", "json")
     with stopped(cluster, "m3"):
-        well, sick = (cluster.scaler("remove-master", name, *leaves) for name in ("m2", "m3"))
-    assert (well.status, sick.status) == (5, 0), (well, sick)
-    assert "1 of 2 voting members are healthy, quorum is 2: no quorum" in json.loads(well.out)["error"]["message"]
+        healthy, down = (cluster.scaler("remove-master", name, *leaves) for name in ("m2", "m3"))
+    assert (healthy.status, down.status) == (5, 0), (healthy, down)
+    assert "1 of 2 voting members are healthy, quorum is 2: no quorum" in json.loads(healthy.out)["error"]["message"]
 
 
 @pytest.mark.long
@@ -196,7 +196,7 @@ def test_a_leader_that_dies_during_the_sync_does_not_stop_it(masters: Masters) -
     with writing(cluster.where, f"leader-{secrets.token_hex(3)}", pace=SELDOM) as written:
         argv = ("add-master", "m4", "--allow-even", "--cluster", FRONTED, "--yes", "--output", "jsonl")
         process = cluster.start(*argv)
-        heard(process, "step-intent", "learner_caught_up")
+        read_until(process, "step-intent", "learner_caught_up")
         new.exec(["systemctl", "kill", "--signal=STOP", "etcd.service"])
         leader = etcdctl(cluster, "endpoint", "status")[0]["Status"]["leader"]
         name = next(name for name, member in members(cluster).items() if member["ID"] == leader)
@@ -207,8 +207,8 @@ def test_a_leader_that_dies_during_the_sync_does_not_stop_it(masters: Masters) -
         assert process.wait(timeout=300) == 0, ended[-1]
     assert voters(cluster) == {"m1", "m2", "m3", "m4"}
     # The writes that were under way through the dead leader may fail: that is the fault's own doing.
-    assert not written.told["lost"], written.told
-    assert len(written.told["failures"]) <= 2, written.told
+    assert not written.figures["lost"], written.figures
+    assert len(written.figures["failures"]) <= 2, written.figures
 
 
 @pytest.mark.long
@@ -221,7 +221,7 @@ def test_a_master_that_dies_between_its_promotion_and_its_api_server_is_finished
     with writing(cluster.where, f"dies-{secrets.token_hex(3)}", pace=SELDOM) as written:
         argv = ("add-master", "m4", "--allow-even", "--cluster", FRONTED, "--yes", "--output", "jsonl")
         process = cluster.start(*argv)
-        heard(process, "step-intent", "control_plane_started")
+        read_until(process, "step-intent", "control_plane_started")
         cluster.hosts["m4"].kill()
         ended = [json.loads(line) for line in process.stdout or ()][-1]
         assert process.wait(timeout=300) == 9, ended
@@ -238,7 +238,7 @@ def test_a_master_that_dies_between_its_promotion_and_its_api_server_is_finished
 
 
 @pytest.mark.long
-def test_an_even_end_needs_to_be_wanted(masters: Masters) -> None:
+def test_an_even_number_of_members_needs_allow_even(masters: Masters) -> None:
     masters.at(1)
     with masters.unchanged():
         code, envelope = masters.cluster.change("add-master", "m2")
@@ -247,17 +247,17 @@ def test_an_even_end_needs_to_be_wanted(masters: Masters) -> None:
 
 
 @pytest.mark.long
-def test_the_second_of_two_voters_that_dies_before_its_api_server_is_there_is_finished_by_the_same_command(
+def test_a_second_voting_member_that_fails_before_its_api_server_starts_is_finished_by_the_same_command(
     masters: Masters,
 ) -> None:
     masters.at(1)
     cluster = masters.cluster
     process = cluster.start("add-master", "m2", "--allow-even", "--cluster", FRONTED, "--yes", "--output", "jsonl")
-    heard(process, "step-intent", "control_plane_started")
+    read_until(process, "step-intent", "control_plane_started")
     cluster.hosts["m2"].kill()
     ended = [json.loads(line) for line in process.stdout or ()][-1]
     assert process.wait(timeout=600) == 9, ended
-    # Of two voters both must live: nothing is written until it is back, and nobody takes a voter out.
+    # Two voting members need each other: no write succeeds until it is back, and none can be removed.
     assert "which is never removed automatically" in ended["data"]["left"]["m2"], ended
     cluster.hosts["m2"].power_on()
     settled(cluster)
@@ -281,15 +281,15 @@ def stale_data(cluster: Cluster) -> Callable[[], None]:
 
 def foreign_learner(cluster: Cluster) -> Callable[[], None]:
     nobody = cluster.hosts["m1"].subnet[250]
-    told = etcdctl(cluster, "member", "add", "stranger", "--learner", f"--peer-urls=https://{nobody}:2380")
-    return lambda: _none(etcdctl(cluster, "member", "remove", f"{told['member']['ID']:x}"))
+    listing = etcdctl(cluster, "member", "add", "stranger", "--learner", f"--peer-urls=https://{nobody}:2380")
+    return lambda: _none(etcdctl(cluster, "member", "remove", f"{listing['member']['ID']:x}"))
 
 
 def missing_name(cluster: Cluster) -> Callable[[], None]:
     pki = cluster.where.inventory / "pki"
-    authority = Pair((pki / "ca.crt").read_bytes(), (pki / "ca.key").read_bytes())
+    ca = Pair((pki / "ca.crt").read_bytes(), (pki / "ca.key").read_bytes())
     only = Subject("kube-apiserver", dns=("m2",), addresses=(str(cluster.hosts["m2"].address),))
-    pair = issue(authority, only, [SERVER], datetime.now(UTC))
+    pair = issue(ca, only, [SERVER], datetime.now(UTC))
     ready = pki / "hosts" / "m2"
     ready.mkdir(parents=True)
     (ready / "apiserver.crt").write_bytes(pair.certificate)
@@ -391,9 +391,9 @@ def test_an_alarm_of_etcd_refuses_the_change(masters: Masters) -> None:
 
 def _raise_corrupt(cluster: Cluster) -> None:
     member = str(members(cluster)["m1"]["ID"])
-    asked = {"action": "ACTIVATE", "memberID": member, "alarm": "CORRUPT"}
+    alarm = {"action": "ACTIVATE", "memberID": member, "alarm": "CORRUPT"}
     with etcd_configured(cluster.hosts["m1"], "enable-grpc-gateway: true"):
-        raised = lambda: cluster.hosts["m1"].exec(["python3", "-c", ALARM, json.dumps(asked)], check=False).status == 0  # noqa: E731
+        raised = lambda: cluster.hosts["m1"].exec(["python3", "-c", ALARM, json.dumps(alarm)], check=False).status == 0  # noqa: E731
         wait_until(raised, "the alarm is raised", timeout=30)
 
 
@@ -469,7 +469,7 @@ def test_a_load_balancer_that_refuses_its_configuration_keeps_the_old_one(master
 
 
 @pytest.mark.long
-def test_a_load_balancer_that_is_lost_on_the_way_stops_before_the_other_is_told(masters: Masters) -> None:
+def test_a_lost_load_balancer_stops_the_run_before_the_other_is_updated(masters: Masters) -> None:
     masters.at(1)
     cluster = masters.cluster
     (holder,) = (name for name in ("lb1", "lb2") if holds_vip(cluster, name))
@@ -478,7 +478,7 @@ def test_a_load_balancer_that_is_lost_on_the_way_stops_before_the_other_is_told(
     with writing(cluster.where, f"lost-{secrets.token_hex(3)}", pace=SELDOM) as written:
         argv = ("add-master", "m2", "--allow-even", "--cluster", FRONTED, "--yes", "--output", "jsonl")
         process = cluster.start(*argv)
-        heard(process, "step-intent", "balancers_updated")
+        read_until(process, "step-intent", "balancers_updated")
         cluster.hosts[other].kill()
         ended = [json.loads(line) for line in process.stdout or ()][-1]
         assert process.wait(timeout=300) == 9, ended
@@ -500,7 +500,7 @@ def test_a_learner_that_makes_no_progress_is_removed_again(masters: Masters) -> 
         with masters.unchanged():
             argv = ("add-master", "m2", "--allow-even", "--cluster", FRONTED, "--yes", "--output", "jsonl")
             process = cluster.start(*argv)
-            heard(process, "step-intent", "learner_caught_up")
+            read_until(process, "step-intent", "learner_caught_up")
             cluster.hosts["m2"].exec(["systemctl", "kill", "--signal=STOP", "etcd.service"])
             ended = [json.loads(line) for line in process.stdout or ()]
             assert process.wait(timeout=300) == 9
@@ -549,11 +549,11 @@ def test_a_slow_learner_is_waited_for_beyond_the_stall_for_as_long_as_it_makes_p
     set_variable(cluster, f"etcd_stall_seconds: {stall}")
     with much(cluster), writing(cluster.where, f"tbf-{secrets.token_hex(3)}", pace=SELDOM) as written:
         process = cluster.start("add-master", "m3", "--cluster", FRONTED, "--yes", "--output", "jsonl")
-        heard(process, "step-intent", "learner_added")
+        read_until(process, "step-intent", "learner_added")
         # Sixteen MiB at ten Mbit/s take thirteen seconds at least; etcd sends some of them several times, until it has
         # heard that they arrived.
         with slow(cluster.hosts["m3"], "10mbit"):
-            heard(process, "step-intent", "member_promoted")
+            read_until(process, "step-intent", "member_promoted")
         ended = [json.loads(line) for line in process.stdout or ()][-1]
         assert process.wait(timeout=300) == 0, ended
     seconds = ended["data"]["seconds"]
@@ -568,9 +568,9 @@ def test_a_run_that_is_killed_while_a_learner_catches_up_is_resumed_with_that_le
     cluster = masters.cluster
     with much(cluster), writing(cluster.where, f"kill-{secrets.token_hex(3)}", pace=SELDOM) as written:
         process = cluster.start("add-master", "m3", "--cluster", FRONTED, "--yes", "--output", "jsonl")
-        heard(process, "step-intent", "learner_added")
+        read_until(process, "step-intent", "learner_added")
         with slow(cluster.hosts["m3"], "20mbit"):
-            heard(process, "step-intent", "learner_caught_up")
+            read_until(process, "step-intent", "learner_caught_up")
             process.kill()
             process.wait()
             etcd = [each for each in cluster.processes("m3").items() if each[0].startswith("etcd ")]
@@ -583,5 +583,5 @@ def test_a_run_that_is_killed_while_a_learner_catches_up_is_resumed_with_that_le
 
 def _leader(cluster: Cluster, dead: str) -> int:
     on = "m1" if dead != "m1" else "m2"
-    told = etcdctl(cluster, "endpoint", "status", on=on, check=False)
-    return int(told[0]["Status"].get("leader", 0)) if told else 0
+    listing = etcdctl(cluster, "endpoint", "status", on=on, check=False)
+    return int(listing[0]["Status"].get("leader", 0)) if listing else 0

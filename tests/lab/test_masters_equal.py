@@ -14,7 +14,7 @@ from scaler.lab import lab
 from scaler.lab.tools import wait_until
 from scaler.pki.certificates import SERVER, Pair, Subject, issue
 from scaler.pki.names import carried
-from tests.lab.conftest import NAME, only_hosts
+from tests.lab.conftest import NAME, create_hosts
 from tests.lab.masters import etcdctl
 
 if TYPE_CHECKING:
@@ -53,7 +53,7 @@ def set_variables(cluster: Cluster, variables: dict[str, Any]) -> None:
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     name = f"{NAME}-equal"
     try:
-        cluster = only_hosts(name, tmp_path_factory.mktemp("state"), "--masters", "2", "--workers", "0")
+        cluster = create_hosts(name, tmp_path_factory.mktemp("state"), "--masters", "2", "--workers", "0")
         for file, text in FILES.items():
             (cluster.where.inventory / file).write_text(text)
         flags = {"admission-control-config-file": "/etc/kubernetes/admission.yaml"}

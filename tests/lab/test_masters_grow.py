@@ -11,7 +11,7 @@ import pytest
 
 from scaler.lab import lab
 from scaler.lab.tools import wait_until
-from tests.lab.conftest import Cluster, kept, made
+from tests.lab.conftest import Cluster, create_cluster, keep_labs
 from tests.lab.masters import Masters, equal, holds_vip, members, voters
 from tests.lab.writing import Written, writing
 
@@ -57,20 +57,22 @@ def grown(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFacto
         if kind == "haproxy":
             cluster: Cluster = request.getfixturevalue("fronted")
         else:
-            cluster = made(name, tmp_path_factory.mktemp("state"), keep=kept(), up=(*KINDS[kind], *workers))
+            cluster = create_cluster(
+                name, tmp_path_factory.mktemp("state"), keep=keep_labs(), up=(*KINDS[kind], *workers)
+            )
         Masters(cluster).shrink()
         on, endpoint = None, ""
         if kind == "local":
             if "n1" not in cluster.nodes():
-                code, told = cluster.add("n1", "n2")
-                assert code == 0, told
+                code, found = cluster.add("n1", "n2")
+                assert code == 0, found
             on, endpoint = cluster.hosts["n1"], "127.0.0.1:6443"
         before = {host: cluster.processes(host) for host in cluster.hosts}
         with writing(cluster.where, f"grown-{secrets.token_hex(3)}", on=on, endpoint=endpoint) as written:
             code, envelope = add(cluster, new)
         yield Grown(kind, new, cluster, code, envelope, written, before)
     finally:
-        if not kept() and kind != "haproxy":
+        if not keep_labs() and kind != "haproxy":
             lab.down(name)
 
 
@@ -81,10 +83,10 @@ def test_all_masters_vote_and_serve(grown: Grown) -> None:
 
 
 def test_every_write_was_answered_within_a_second_and_is_readable(grown: Grown) -> None:
-    assert grown.written.clean, grown.written.told
+    assert grown.written.clean, grown.written.figures
 
 
-def test_every_set_is_equal(grown: Grown) -> None:
+def test_membership_is_consistent(grown: Grown) -> None:
     assert equal(grown.envelope), grown.envelope["data"]["measures"]["sets"]
 
 
@@ -128,7 +130,7 @@ def test_the_inventory_has_them_last_in_both_groups_and_its_comments(grown: Grow
     assert re.findall("#.*", text) == re.findall("#.*", grown.cluster.baseline.decode())
 
 
-def test_a_snapshot_was_taken_before_each_member_and_is_whole_and_private(grown: Grown) -> None:
+def test_a_complete_private_snapshot_was_taken_before_each_member(grown: Grown) -> None:
     place = grown.cluster.state / grown.cluster.where.name / "snapshots"
     snapshots = sorted(place.glob(f"etcd-{grown.envelope['data']['run']}-*.db"))
     assert [path.stem.rpartition("-")[2] for path in snapshots] == [*grown.new]

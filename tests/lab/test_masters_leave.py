@@ -14,7 +14,7 @@ import pytest
 from scaler.lab import lab
 from scaler.lab.images import PAUSE_TAG
 from scaler.lab.tools import wait_until
-from tests.lab.conftest import Cluster, kept, made
+from tests.lab.conftest import Cluster, create_cluster, keep_labs
 from tests.lab.masters import Masters, equal, holds_vip, lead, voters
 from tests.lab.writing import Written, writing
 
@@ -62,7 +62,7 @@ class Left(NamedTuple):
 def left(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Left]:
     """Let m1, which leads and has the highest priority for the VIP, leave a cluster of three."""
     try:
-        cluster = made(NAME, tmp_path_factory.mktemp("state"), keep=kept(), up=SHAPE)
+        cluster = create_cluster(NAME, tmp_path_factory.mktemp("state"), keep=keep_labs(), up=SHAPE)
         masters = Masters(cluster)
         code, envelope = cluster.change("add-master", "m2", "m3")
         assert code == 0, envelope
@@ -73,11 +73,11 @@ def left(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Left]:
         masters.on = "m2"
         yield Left(masters, cluster, code, envelope, written)
     finally:
-        if not kept():
+        if not keep_labs():
             lab.down(NAME)
 
 
-def test_the_leader_has_left_and_every_set_is_equal(left: Left) -> None:
+def test_the_leader_is_removed_and_membership_is_consistent(left: Left) -> None:
     assert (left.code, left.envelope["data"]["removed"]) == (0, ["m1"]), left.envelope
     assert voters(left.cluster, on="m2") == {"m2", "m3"}
     assert equal(left.envelope), left.envelope["data"]["measures"]["sets"]
@@ -85,7 +85,7 @@ def test_the_leader_has_left_and_every_set_is_equal(left: Left) -> None:
 
 
 def test_every_write_was_answered_within_a_second(left: Left) -> None:
-    assert left.written.clean, left.written.told
+    assert left.written.clean, left.written.figures
 
 
 def test_another_load_balancer_has_the_vip(left: Left) -> None:
@@ -99,7 +99,7 @@ def test_the_service_kubernetes_does_not_name_it(left: Left) -> None:
 def test_its_host_is_as_a_fresh_one(left: Left) -> None:
     now = left.masters._tree("m1")
     # shadow-utils keep a copy of the account files beside them.
-    fresh = {path: told for path, told in left.cluster.untouched["m1"]["tree"].items() if not path.endswith("-")}
+    fresh = {path: state for path, state in left.cluster.untouched["m1"]["tree"].items() if not path.endswith("-")}
     assert {path for path in {*fresh, *now} if fresh.get(path) != now.get(path)} == set()
     assert left.cluster.processes("m1") == {}
 
@@ -110,13 +110,13 @@ def test_removing_it_again_changes_nothing(left: Left) -> None:
     assert (code, envelope["data"]["present"]) == (0, ["m1"])
 
 
-def test_a_living_master_is_not_taken_for_dead(left: Left) -> None:
+def test_a_running_master_is_refused_with_dead(left: Left) -> None:
     code, envelope = left.cluster.change("remove-master", "m3", "--dead", "--allow-even")
     assert code == 4, envelope
     assert voters(left.cluster, on="m2") == {"m2", "m3"}
 
 
-def test_a_master_that_cannot_be_emptied_is_put_back_whole(left: Left) -> None:
+def test_a_master_that_cannot_be_drained_is_restored(left: Left) -> None:
     cluster = left.cluster
     cluster.kubectl("apply", "-f", "-", stdin=json.dumps({"apiVersion": "v1", "kind": "List", "items": GUARDED}))
     try:
@@ -132,23 +132,23 @@ def test_a_master_that_cannot_be_emptied_is_put_back_whole(left: Left) -> None:
         cluster.kubectl("delete", "poddisruptionbudget/guarded", "pod/guarded", "--grace-period=0", "--force")
     assert (code, envelope["data"]["left"]) == (9, {}), envelope
     assert "PodDisruptionBudget default/guarded" in envelope["error"]["message"], envelope["error"]
-    assert not written.told["failures"], written.told
+    assert not written.figures["failures"], written.figures
     assert voters(cluster, on="m2") == {"m2", "m3"}
     assert not cluster.nodes()["m3"]["spec"].get("unschedulable")
     assert str(cluster.hosts["m3"].address) in map(str, left.masters._endpoints())
 
 
-def test_a_dead_master_leaves_etcd_while_the_api_is_down_and_the_rest_once_it_answers(left: Left) -> None:
+def test_a_lost_master_leaves_etcd_while_the_api_is_down_and_the_rest_once_it_answers(left: Left) -> None:
     cluster = left.cluster
-    code, told = cluster.change("add-master", "m1")
-    assert code == 0, told
+    code, found = cluster.change("add-master", "m1")
+    assert code == 0, found
     cluster.hosts["m3"].kill()
     for name in ("m1", "m2"):
         cluster.hosts[name].exec(["systemctl", "stop", "kube-apiserver"])
     try:
-        refused, told = cluster.change("add-master", "m4", "--allow-even")
+        refused, found = cluster.change("add-master", "m4", "--allow-even")
         code, envelope = cluster.change("remove-master", "m3", "--dead", "--allow-even")
-        assert refused != 0, told
+        assert refused != 0, found
         assert (code, envelope["data"]["removed"]) == (9, []), envelope
         assert voters(cluster, on="m2") == {"m1", "m2"}
         assert "m3:" in cluster.inventory.read_text().split("standby:")[0]
@@ -162,14 +162,14 @@ def test_a_dead_master_leaves_etcd_while_the_api_is_down_and_the_rest_once_it_an
     assert equal(envelope), envelope["data"]["measures"]["sets"]
     assert set(cluster.nodes()) == {"m1", "m2"}
     # Erased while it is off, or its kubelet would register it again.
-    cluster.anew("m3")
+    cluster.reset_host("m3")
     # The inventory has forgotten the dead one.
     address, key = str(cluster.hosts["m3"].address), str(cluster.where.client_key)
-    code, told = cluster.change("add-master", address, "--name", "m3", "--user", "ops", "--key", key)
-    assert code == 0, json.dumps(told)
+    code, found = cluster.change("add-master", address, "--name", "m3", "--user", "ops", "--key", key)
+    assert code == 0, json.dumps(found)
 
 
-def test_a_dead_master_is_replaced_as_one_plan(left: Left) -> None:
+def test_a_lost_master_is_replaced_in_one_plan(left: Left) -> None:
     cluster = left.cluster
     assert voters(cluster) == {"m1", "m2", "m3"}
     cluster.hosts["m3"].kill()
@@ -177,7 +177,7 @@ def test_a_dead_master_is_replaced_as_one_plan(left: Left) -> None:
     with writing(cluster.where, f"healed-{secrets.token_hex(3)}") as written:
         code, envelope = cluster.change("replace-master", "m3", "m4", "--dead")
     assert (code, envelope["data"]["removed"], envelope["data"]["added"]) == (0, ["m3"], ["m4"]), envelope
-    assert written.clean, written.told
+    assert written.clean, written.figures
     assert voters(cluster) == {"m1", "m2", "m4"}
     assert equal(envelope), envelope["data"]["measures"]["sets"]
     assert set(cluster.nodes()) == {"m1", "m2", "m4"}

@@ -58,7 +58,7 @@ def test_a_worker_with_a_new_address_is_reported_removed_and_added_again(cluster
     cluster.kubectl("delete", "node", "n1", "--wait=false")
     follow(cluster, problem(cluster, "n1 is being deleted")["next"], "kubectl")
     assert "n1" not in cluster.nodes()
-    cluster.anew("n1")
+    cluster.reset_host("n1")
 
 
 def test_another_node_ip_among_the_kubelets_flags_is_refused_in_the_plan(cluster: Cluster) -> None:

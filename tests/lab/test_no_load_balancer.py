@@ -8,7 +8,7 @@ import pytest
 
 from scaler.app.session import read_cluster
 from scaler.lab import lab
-from tests.lab.conftest import made
+from tests.lab.conftest import create_cluster
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -22,7 +22,9 @@ HARDENED = "printf 'umask 027\\necho Welcome\\n' > /root/.bashrc; mkdir -p /var/
 
 def test_a_master_joins_and_leaves(tmp_path: Path) -> None:
     try:
-        cluster = made(NAME, tmp_path, keep=False, up=("--masters", "2", "--workers", "0", "--loadbalancers", "0"))
+        cluster = create_cluster(
+            NAME, tmp_path, keep=False, up=("--masters", "2", "--workers", "0", "--loadbalancers", "0")
+        )
         assert read_cluster(NAME).loadbalancers == ()
         cluster.hosts["m2"].exec(["sh", "-ec", HARDENED])
         code, result = cluster.change("add-master", "m2", "--allow-even")

@@ -9,7 +9,7 @@ import pytest
 
 from scaler.lab import lab, pythons
 from scaler.lab.layouts import LabLayout
-from tests.lab.conftest import NAME, only_hosts
+from tests.lab.conftest import NAME, create_hosts
 from tests.lab.foreign import adopted
 
 if TYPE_CHECKING:
@@ -32,7 +32,7 @@ def test_a_cluster_is_created_and_grows_and_shrinks(release: str, tmp_path: Path
     name = f"{NAME}py"
     lab.down(name)
     try:
-        cluster = only_hosts(name, tmp_path, "--python", release, "--masters", "3", "--workers", "2", "--vip")
+        cluster = create_hosts(name, tmp_path, "--python", release, "--masters", "3", "--workers", "2", "--vip")
         assert all(f" {release}." in host.exec(["python3", "-V"]).out for host in cluster.hosts.values())
         for host in ("lb1", "n2"):
             cluster.hosts[host].exec(ONLY_PLATFORM_PYTHON.split())

@@ -115,7 +115,7 @@ def _empty(cluster: Cluster) -> Iterator[None]:
     yield
     cluster.variables.write_bytes(variables)
     with ThreadPoolExecutor() as pool:
-        list(pool.map(cluster.anew, WORKERS))
+        list(pool.map(cluster.reset_host, WORKERS))
     cluster.pristine()
 
 

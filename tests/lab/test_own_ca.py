@@ -14,7 +14,7 @@ from scaler.lab import lab
 from scaler.pki.certificates import SERVER, issue
 from scaler.steps.control_plane.master_credentials import AUTHORITIES, apiserver_subject
 from tests.certificates import create_ca, saved_on_windows
-from tests.lab.conftest import NAME, only_hosts
+from tests.lab.conftest import NAME, create_hosts
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -31,7 +31,7 @@ ROOT = create_ca("company root")
 def cluster(tmp_path: Path) -> Iterator[Cluster]:
     name = f"{NAME}-ca"
     try:
-        yield only_hosts(name, tmp_path / "state", "--masters", "2", "--workers", "1")
+        yield create_hosts(name, tmp_path / "state", "--masters", "2", "--workers", "1")
     finally:
         lab.down(name)
 

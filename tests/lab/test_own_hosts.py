@@ -19,7 +19,7 @@ from scaler.gateways.local.process import run
 from scaler.gateways.local.store import CACHE_VARIABLE, cache_dir
 from scaler.lab import lab
 from scaler.lab.tools import wait_until
-from tests.lab.conftest import NAME, SCALER, only_hosts
+from tests.lab.conftest import NAME, SCALER, create_hosts
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -44,14 +44,18 @@ def hosts(tmp_path: Path) -> Iterator[Cluster]:
     lab.down(name)
     with subprocess.Popen(["ssh-agent", "-D", "-a", str(agent)], stdout=subprocess.DEVNULL) as process:
         try:
-            made = only_hosts(name, tmp_path / "state", "--masters", "3", "--workers", "1")
-            made.environment |= {"SSH_AUTH_SOCK": str(agent), "HOME": str(tmp_path), CACHE_VARIABLE: str(cache_dir())}
-            made.environment |= {"PATH": f"{Path(SCALER).parent}{os.pathsep}{os.environ['PATH']}"}
+            cluster = create_hosts(name, tmp_path / "state", "--masters", "3", "--workers", "1")
+            cluster.environment |= {
+                "SSH_AUTH_SOCK": str(agent),
+                "HOME": str(tmp_path),
+                CACHE_VARIABLE: str(cache_dir()),
+            }
+            cluster.environment |= {"PATH": f"{Path(SCALER).parent}{os.pathsep}{os.environ['PATH']}"}
             wait_until(agent.exists, "the SSH agent listens", timeout=10)
-            run(["ssh-add", str(made.where.client_key)], env=made.environment)
+            run(["ssh-add", str(cluster.where.client_key)], env=cluster.environment)
             (tmp_path / ".ssh").mkdir()
-            shutil.copy(made.where.known_hosts, tmp_path / ".ssh" / "known_hosts")
-            yield made
+            shutil.copy(cluster.where.known_hosts, tmp_path / ".ssh" / "known_hosts")
+            yield cluster
         finally:
             process.terminate()
             lab.down(name)

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler.lab import lab
-from tests.lab.conftest import NAME, only_hosts
+from tests.lab.conftest import NAME, create_hosts
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -40,7 +40,7 @@ kubelet_config:
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     name = f"{NAME}-own"
     try:
-        cluster = only_hosts(name, tmp_path_factory.mktemp("state"), "--masters", "2", "--workers", "0")
+        cluster = create_hosts(name, tmp_path_factory.mktemp("state"), "--masters", "2", "--workers", "0")
         files = cluster.where.inventory / "files"
         files.mkdir()
         (files / "authorization.yaml").write_text(AUTHORIZATION)
@@ -53,8 +53,8 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 def test_every_master_runs_with_the_settings_of_the_inventory(cluster: Cluster) -> None:
     for argv in (("init",), ("add-master", "m2", "--allow-even")):
-        code, told = cluster.change(*argv)
-        assert code == 0, told["error"]
+        code, envelope = cluster.change(*argv)
+        assert code == 0, envelope["error"]
     for name in ("m1", "m2"):
         command = cluster.hosts[name].exec(["sh", "-c", "tr '\\0' ' ' < /proc/$(pidof kube-apiserver)/cmdline"]).out
         assert "--authorization-config=/etc/kubernetes/authorization.yaml" in command

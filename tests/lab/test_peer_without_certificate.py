@@ -19,10 +19,10 @@ pytestmark = [pytest.mark.lab, pytest.mark.long]
 
 def requests(cluster: Cluster) -> list[str]:
     """Return the requests for a serving certificate of n1 that wait."""
-    told = json.loads(cluster.kubectl("get", "csr", "-o", "json"))["items"]
+    data = json.loads(cluster.kubectl("get", "csr", "-o", "json"))["items"]
     return [
         each["metadata"]["name"]
-        for each in told
+        for each in data
         if each["spec"]["username"] == "system:node:n1" and not each["status"].get("conditions")
     ]
 
@@ -67,9 +67,9 @@ def test_lint_names_the_request_and_how_to_approve_it(silent: Cluster) -> None:
 
 def test_a_node_joins_though_the_only_worker_cannot_be_its_peer(silent: Cluster) -> None:
     silent.kubectl("create", "-f", "-", stdin=json.dumps(SERVICE))
-    code, told = silent.add("n2")
-    assert (code, told["data"]["added"]) == (0, ["n2"]), told
-    (peer,) = told["data"]["warnings"]
+    code, envelope = silent.add("n2")
+    assert (code, envelope["data"]["added"]) == (0, ["n2"]), envelope
+    (peer,) = envelope["data"]["warnings"]
     assert "node n1" in peer
     assert " -- certificate approve" in peer
     assert "scaler-verify" not in silent.kubectl("get", "namespaces")
@@ -77,6 +77,6 @@ def test_a_node_joins_though_the_only_worker_cannot_be_its_peer(silent: Cluster)
 
 def test_verify_warns_of_the_same_node(silent: Cluster) -> None:
     done = silent.scaler("verify", "n2", "--checks", "join", "--cluster", silent.where.name, "--output", "json")
-    told = json.loads(done.out)
-    assert (done.status, told["data"]["passed"]) == (0, ["n2"]), told
-    assert "node n1" in told["data"]["warnings"][0]
+    envelope = json.loads(done.out)
+    assert (done.status, envelope["data"]["passed"]) == (0, ["n2"]), envelope
+    assert "node n1" in envelope["data"]["warnings"][0]

@@ -49,7 +49,7 @@ def spoiled(cluster: Cluster) -> Iterator[Cluster]:
     """The cluster, for a test that breaks hosts in ways that only a new disk mends."""
     yield cluster
     with ThreadPoolExecutor() as pool:
-        list(pool.map(cluster.anew, ALL))
+        list(pool.map(cluster.reset_host, ALL))
 
 
 def busy_port(cluster: Cluster, name: str) -> None:
@@ -99,7 +99,7 @@ def shell(line: str) -> Callable[[Cluster, str], object]:
 
 
 def cloned(cluster: Cluster, name: str) -> None:
-    """Make the host a clone of n1, as far as machine-id tells."""
+    """Make the host a clone of n1, by its machine-id."""
     identity = cluster.hosts["n1"].exec(["cat", "/etc/machine-id"]).out.strip()
     shell(f"umount /etc/machine-id 2>/dev/null; echo {identity} > /etc/machine-id")(cluster, name)
 
@@ -168,7 +168,7 @@ def state_of(cluster: Cluster) -> dict[str, Any]:
 
 
 def _tree(cluster: Cluster, name: str) -> object:
-    """Hash the host's files from outside, since a host without Python cannot tell."""
+    """Hash the host's files from outside, since a host may lack Python."""
     line = "find /etc /usr/local /var/lib/kubelet /var/lib/scaler -type f -exec sha256sum {} + 2>/dev/null | sort -k2"
     return cluster.hosts[name].exec(["sh", "-c", line]).out
 
@@ -180,30 +180,30 @@ def refusals(cluster: Cluster) -> dict[str, str]:
     assert (code, envelope["error"]["kind"]) == (4, "preflight"), envelope
     assert "nothing was changed" in envelope["error"]["hint"]
     assert state_of(cluster) == before
-    told: dict[str, str] = {}
+    found: dict[str, str] = {}
     for line in envelope["error"]["message"].splitlines():
         host, refused, reason = line.partition(": refused: ")
         if refused:
-            told[host] = f"{told.get(host, '')}{reason}\n"
-    return told
+            found[host] = f"{found.get(host, '')}{reason}\n"
+    return found
 
 
 @pytest.mark.parametrize("faults", [*ROUNDS[:2], pytest.param(ROUNDS[2], marks=pytest.mark.long)])
-def test_unfit_hosts_refuse_all_and_are_told_with_all_their_faults(
+def test_hosts_that_fail_preflight_stop_all_and_every_fault_is_reported(
     spoiled: Cluster, faults: dict[str, tuple[Fault, ...]]
 ) -> None:
     for name, planted in faults.items():
         for plant, _ in planted:
             plant(spoiled, name)
-    told = refusals(spoiled)
-    missing = [(name, why) for name, planted in faults.items() for _, why in planted if why not in told.get(name, "")]
-    assert missing == [], told
-    # Whose machine-id a clone has is told too.
-    assert set(told) <= {"n1", *faults}
+    errors = refusals(spoiled)
+    missing = [(name, why) for name, planted in faults.items() for _, why in planted if why not in errors.get(name, "")]
+    assert missing == [], errors
+    # The message also names the host whose machine-id the clone has.
+    assert set(errors) <= {"n1", *faults}
 
 
 @pytest.mark.long
-def test_with_keep_going_the_fit_hosts_join(cluster: Cluster) -> None:
+def test_with_keep_going_the_hosts_that_pass_preflight_join(cluster: Cluster) -> None:
     clock(3600)(cluster, "n2")
     try:
         code, envelope = cluster.add("n1", "n2", "n3", "--keep-going")

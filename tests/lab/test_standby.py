@@ -62,8 +62,8 @@ class Pool(NamedTuple):
         cluster.have_workers(*workers, leaving=("--to-standby",))
         cluster.fresh(*[name for name in WORKERS if name not in (*workers, *brought)])
         if brought:
-            code, told = cluster.change("prefetch", *brought)
-            assert code == 0, told
+            code, envelope = cluster.change("prefetch", *brought)
+            assert code == 0, envelope
 
 
 @pytest.fixture(scope="module")
@@ -127,8 +127,8 @@ def serve(cluster: Cluster, replicas: int) -> set[str]:
     cluster.kubectl("rollout", "status", "deployment/web", "--timeout=90s")
 
     def placed() -> list[str]:
-        told = json.loads(cluster.kubectl("get", "pods", "-l", "app=web", "-o", "json"))["items"]
-        return [pod["spec"]["nodeName"] for pod in told if "deletionTimestamp" not in pod["metadata"]]
+        pods = json.loads(cluster.kubectl("get", "pods", "-l", "app=web", "-o", "json"))["items"]
+        return [pod["spec"]["nodeName"] for pod in pods if "deletionTimestamp" not in pod["metadata"]]
 
     wait_until(lambda: len(placed()) == replicas, "all replicas are there", timeout=60)
     return set(placed())
@@ -158,8 +158,8 @@ def asking(cluster: Cluster) -> Iterator[Answers]:
     finally:
         out, _ = process.communicate(timeout=60)
         if out:
-            told = json.loads(out)
-            answers.answered, answers.failures = told["answered"], told["failures"]
+            data = json.loads(out)
+            answers.answered, answers.failures = data["answered"], data["failures"]
 
 
 BY_POOL, BY_WORKERS = ("--pool", "web", "--to"), ("--workers",)
@@ -178,9 +178,9 @@ def check(cluster: Cluster, host: str) -> str:
 @pytest.mark.long
 def test_a_host_that_nothing_was_brought_to_is_sent_everything_when_it_joins(pool: Pool) -> None:
     pool.begins_with()
-    code, told = sized(pool.cluster, "1")
-    assert (code, told["data"]["added"], told["data"]["before"]) == (0, ["n1"], 0), told
-    assert told["data"]["measures"]["payload_bytes"] > 10 * MEGABYTE
+    code, envelope = sized(pool.cluster, "1")
+    assert (code, envelope["data"]["added"], envelope["data"]["before"]) == (0, ["n1"], 0), envelope
+    assert envelope["data"]["measures"]["payload_bytes"] > 10 * MEGABYTE
     node = pool.cluster.nodes()["n1"]
     labels = node["metadata"]["labels"]
     assert (labels["scaler.dev/pool"], labels["disk"], labels["topology.kubernetes.io/zone"]) == (
@@ -195,8 +195,8 @@ def test_a_host_that_nothing_was_brought_to_is_sent_everything_when_it_joins(poo
 def test_what_would_be_brought_ahead_of_time_is_shown_and_not_done(pool: Pool) -> None:
     pool.begins_with("n1")
     before = pool.cluster.tree("n2")
-    told = check(pool.cluster, "n2")
-    assert re.search(r"n2 +: ok=\d+ +changed=1 +unreachable=0 +failed=0", told), told
+    result = check(pool.cluster, "n2")
+    assert re.search(r"n2 +: ok=\d+ +changed=1 +unreachable=0 +failed=0", result), result
     shown = pool.cluster.scaler("prefetch", "--cluster", pool.cluster.where.name, "--plan")
     assert shown.status == 0
     assert "Prefetch binaries and images: n2, n3, n4" in shown.out
@@ -207,12 +207,12 @@ def test_what_would_be_brought_ahead_of_time_is_shown_and_not_done(pool: Pool) -
 def test_everything_is_brought_to_all_on_standby_and_again_changes_nothing(pool: Pool) -> None:
     pool.begins_with("n1")
     cluster = pool.cluster
-    code, told = cluster.change("prefetch")
-    assert (code, told["data"]["prefetched"]) == (0, ["n2", "n3", "n4"]), told
-    assert told["data"]["measures"]["payload_bytes"] > 3 * 10 * MEGABYTE
+    code, envelope = cluster.change("prefetch")
+    assert (code, envelope["data"]["prefetched"]) == (0, ["n2", "n3", "n4"]), envelope
+    assert envelope["data"]["measures"]["payload_bytes"] > 3 * 10 * MEGABYTE
     before = {name: (cluster.tree(name), cluster.processes(name)) for name in ("n2", "n3", "n4")}
-    code, told = cluster.change("prefetch")
-    assert (code, told["data"]["changed"], told["data"]["present"]) == (0, False, ["n2", "n3", "n4"]), told
+    code, envelope = cluster.change("prefetch")
+    assert (code, envelope["data"]["changed"], envelope["data"]["present"]) == (0, False, ["n2", "n3", "n4"]), envelope
     assert re.search(r"n2 +: ok=\d+ +changed=0 +unreachable=0 +failed=0", check(cluster, "n2"))
     assert {name: (cluster.tree(name), cluster.processes(name)) for name in ("n2", "n3", "n4")} == before
 
@@ -220,9 +220,9 @@ def test_everything_is_brought_to_all_on_standby_and_again_changes_nothing(pool:
 @pytest.mark.long
 def test_a_worker_keeps_what_it_has_in_its_place_and_is_sent_nothing(pool: Pool) -> None:
     pool.begins_with("n1")
-    code, told = pool.cluster.change("prefetch", "n1")
-    assert (code, told["data"]["prefetched"]) == (0, ["n1"]), told
-    assert told["data"]["measures"]["payload_bytes"] == 0
+    code, envelope = pool.cluster.change("prefetch", "n1")
+    assert (code, envelope["data"]["prefetched"]) == (0, ["n1"]), envelope
+    assert envelope["data"]["measures"]["payload_bytes"] == 0
 
 
 def rounds(pool: Pool, count: int, by: tuple[str, ...] = BY_POOL) -> Answers:
@@ -234,19 +234,21 @@ def rounds(pool: Pool, count: int, by: tuple[str, ...] = BY_POOL) -> Answers:
     assert serve(cluster, 2) == {"n1"}
     with asking(cluster) as answers:
         for _ in range(count):
-            code, told = sized(cluster, "3", by=by)
+            code, envelope = sized(cluster, "3", by=by)
             # First from the rack that has nobody, then by name.
-            assert (code, told["data"]["added"]) == (0, ["n3", "n2"]), told
-            assert told["data"]["measures"]["payload_bytes"] == 0
+            assert (code, envelope["data"]["added"]) == (0, ["n3", "n2"]), envelope
+            assert envelope["data"]["measures"]["payload_bytes"] == 0
             assert serve(cluster, 4) == {"n1", "n2", "n3"}
-            code, told = sized(cluster, "1", by=by)
-            assert (code, set(told["data"]["removed"]), told["data"]["later"]) == (0, {"n2", "n3"}, {}), told
+            code, envelope = sized(cluster, "1", by=by)
+            assert (code, set(envelope["data"]["removed"]), envelope["data"]["later"]) == (0, {"n2", "n3"}, {}), (
+                envelope
+            )
             assert cluster.inventory.read_bytes() == before
             assert serve(cluster, 2) == {"n1"}
     return answers
 
 
-def test_machines_come_and_go_and_no_request_fails(pool: Pool) -> None:
+def test_machines_join_and_leave_and_no_request_fails(pool: Pool) -> None:
     pool.begins_with("n1", brought=("n2", "n3"))
     answers = rounds(pool, 1)
     assert answers.failures == []
@@ -256,7 +258,7 @@ def test_machines_come_and_go_and_no_request_fails(pool: Pool) -> None:
 
 
 @pytest.mark.long
-def test_a_host_that_went_back_has_nothing_of_the_cluster_but_its_cache(pool: Pool) -> None:
+def test_a_host_returned_to_standby_has_nothing_of_the_cluster_but_its_cache(pool: Pool) -> None:
     pool.begins_with("n1", "n3")
     pool.begins_with("n1", brought=("n3",))
     left = set(pool.cluster.tree("n3")) - set(pool.cluster.untouched["n3"]["tree"])
@@ -271,23 +273,23 @@ def test_more_than_is_there_is_refused_before_anything_is_touched_with_who_was_p
     cluster = pool.cluster
     before = cluster.inventory.read_bytes()
     cluster.hosts["n4"].kill()
-    code, told = sized(cluster, "4")
-    assert (code, told["error"]["kind"]) == (4, "preflight"), told
-    assert "n4: passed over: " in told["error"]["message"]
-    assert "--partial" in told["error"]["hint"]
-    code, told = sized(cluster, "5")
-    assert (code, told["error"]["kind"]) == (5, "guard"), told
+    code, envelope = sized(cluster, "4")
+    assert (code, envelope["error"]["kind"]) == (4, "preflight"), envelope
+    assert "n4: passed over: " in envelope["error"]["message"]
+    assert "--partial" in envelope["error"]["hint"]
+    code, envelope = sized(cluster, "5")
+    assert (code, envelope["error"]["kind"]) == (5, "guard"), envelope
     assert set(cluster.nodes()) == {"m1", "n1"}
     assert cluster.inventory.read_bytes() == before
 
 
 @pytest.mark.long
-def test_what_is_there_is_taken_where_that_will_do_and_the_exit_code_says_so(pool: Pool) -> None:
+def test_too_few_hosts_on_standby_are_added_if_allowed_and_the_exit_code_shows_it(pool: Pool) -> None:
     pool.begins_with("n1", brought=("n2", "n3"))
     pool.cluster.hosts["n4"].kill()
-    code, told = sized(pool.cluster, "4", "--partial")
-    assert (code, told["data"]["added"], told["data"]["short"]) == (2, ["n3", "n2"], 1), told
-    assert set(told["data"]["passed_over"]) == {"n4"}
+    code, envelope = sized(pool.cluster, "4", "--partial")
+    assert (code, envelope["data"]["added"], envelope["data"]["short"]) == (2, ["n3", "n2"], 1), envelope
+    assert set(envelope["data"]["passed_over"]) == {"n4"}
     listed = json.loads(
         pool.cluster.scaler("pool", "list", "--cluster", pool.cluster.where.name, "--output", "json").out
     )

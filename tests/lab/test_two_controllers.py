@@ -38,26 +38,24 @@ class Terminal:
 
     def read(self, until: str = "") -> str:
         """Return what is printed, up to and with ``until``, or to the end."""
-        told, end = b"", time.monotonic() + SECONDS
-        while not until or until.encode() not in told:
-            assert select.select([self._ours], [], [], max(0.0, end - time.monotonic()))[0], told.decode()
+        output, end = b"", time.monotonic() + SECONDS
+        while not until or until.encode() not in output:
+            assert select.select([self._ours], [], [], max(0.0, end - time.monotonic()))[0], output.decode()
             try:
-                told += os.read(self._ours, 65536)
+                output += os.read(self._ours, 65536)
             except OSError:
                 # A terminal that nobody has open any more.
-                assert not until, told.decode()
+                assert not until, output.decode()
                 break
-        return told.decode()
+        return output.decode()
 
 
-def test_what_another_controller_did_while_the_operator_was_asked_is_not_done_again(
-    cluster: Cluster, tmp_path: Path
-) -> None:
+def test_what_another_controller_did_during_the_prompt_is_not_repeated(cluster: Cluster, tmp_path: Path) -> None:
     cluster.pristine()
     terminal = Terminal(cluster, "add-node", "n1", "--cluster", NAME)
     terminal.read(QUESTION)
-    code, told = cluster.add("n1", SCALER_STATE_DIR=str(tmp_path))
-    assert (code, told["data"]["added"]) == (0, ["n1"]), told
+    code, envelope = cluster.add("n1", SCALER_STATE_DIR=str(tmp_path))
+    assert (code, envelope["data"]["added"]) == (0, ["n1"]), envelope
     before = cluster.processes("n1")
     terminal.answer("y\n")
     printed = terminal.read()

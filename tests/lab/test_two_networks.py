@@ -11,7 +11,7 @@ import pytest
 import yaml
 
 from scaler.lab import lab
-from tests.lab.conftest import Cluster, kept, only_hosts
+from tests.lab.conftest import Cluster, create_hosts, keep_labs
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -27,13 +27,13 @@ MOUNTS = 'mount --bind "$0/hosts" /etc/hosts && mount --bind "$0/nsswitch.conf" 
 def _own_lab() -> Iterator[None]:
     lab.down(NAME)
     yield
-    if not kept():
+    if not keep_labs():
         lab.down(NAME)
 
 
 def named_hosts(directory: Path, *up: str) -> Cluster:
     """Start the hosts; scaler gets a resolver that knows only their names on the network for SSH."""
-    cluster = only_hosts(NAME, directory, "--ssh-network", *up)
+    cluster = create_hosts(NAME, directory, "--ssh-network", *up)
     lines = [f"{host.ssh_address} {name}.{DOMAIN}\n" for name, host in cluster.hosts.items()]
     (directory / "hosts").write_text("".join(["127.0.0.1 localhost\n", *lines]))
     (directory / "nsswitch.conf").write_text("passwd: files\ngroup: files\nhosts: files\n")

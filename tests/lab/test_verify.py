@@ -1,4 +1,4 @@
-"""What scaler verify tells of real workers: of two that are well, and of one with something broken on purpose."""
+"""scaler verify on real workers: two healthy ones, and one with something broken on purpose."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ ABSENT = {
     "volume-claim",
 }
 CNI = "/etc/cni/net.d/10-routed.conflist"
-# A name outside of the cluster, told by CoreDNS itself: no name server is reached from a lab.
+# A name outside of the cluster, answered by CoreDNS itself: no name server is reached from a lab.
 OUTSIDE = "hosts {\n192.0.2.1 www.example.org\nfallthrough\n}\ncache 30"
 SYSTEM = ("-n", "kube-system")
 IDLE_ENGINE = {
@@ -73,7 +73,7 @@ VOLUME = {
 }
 
 
-class Told(NamedTuple):
+class Report(NamedTuple):
     code: int
     envelope: dict[str, Any]
     seconds: float
@@ -92,13 +92,13 @@ class Workers:
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
 
-    def verify(self, *argv: str) -> Told:
+    def verify(self, *argv: str) -> Report:
         began = time.monotonic()
         done = self.cluster.scaler("verify", *argv, "--cluster", self.cluster.where.name, "--output", "json")
         assert done.out, done.err
-        told = json.loads(done.out)
-        assert told["exit_code"] == done.status
-        return Told(done.status, told, time.monotonic() - began)
+        envelope = json.loads(done.out)
+        assert envelope["exit_code"] == done.status
+        return Report(done.status, envelope, time.monotonic() - began)
 
     def run(self, host: str, *argv: str) -> str:
         return self.cluster.hosts[host].exec(list(argv)).out
@@ -157,8 +157,8 @@ class Workers:
         names = self.cluster.kubectl("get", "namespaces", "-o", "name").split()
         return [name.partition("/")[2] for name in names if "scaler-verify" in name]
 
-    def are_gone(self) -> None:
-        wait_until(lambda: not self.namespaces(), "the namespaces of proofs are gone", timeout=180)
+    def are_deleted(self) -> None:
+        wait_until(lambda: not self.namespaces(), "the namespaces of verifications are deleted", timeout=180)
 
 
 @pytest.fixture(scope="module")
@@ -171,127 +171,127 @@ def workers(cluster: Cluster) -> Workers:
 
 
 @pytest.fixture(scope="module")
-def well(workers: Workers) -> Told:
+def healthy(workers: Workers) -> Report:
     return workers.verify("n1")
 
 
-def test_every_check_of_a_node_that_is_well_passes_or_is_not_there(well: Told) -> None:
-    assert well.outcomes("n1", "failed") == set(), well.envelope["error"]
-    assert well.outcomes("n1", "not there") == ABSENT
-    assert well.outcomes("n1", "passed") == {check.name for check in join.checks(full=True)} - ABSENT
-    assert well.code == 0
+def test_every_check_of_a_healthy_node_passes_or_does_not_apply(healthy: Report) -> None:
+    assert healthy.outcomes("n1", "failed") == set(), healthy.envelope["error"]
+    assert healthy.outcomes("n1", "not there") == ABSENT
+    assert healthy.outcomes("n1", "passed") == {check.name for check in join.checks(full=True)} - ABSENT
+    assert healthy.code == 0
 
 
-def test_a_node_is_proven_in_90_seconds(well: Told) -> None:
-    assert well.seconds <= 90
+def test_a_node_is_verified_in_90_seconds(healthy: Report) -> None:
+    assert healthy.seconds <= 90
 
 
-def test_each_check_and_each_stage_of_a_pods_life_has_its_time(well: Told) -> None:
-    (node,) = well.envelope["data"]["nodes"]
+def test_each_check_and_each_stage_of_a_pods_life_has_its_time(healthy: Report) -> None:
+    (node,) = healthy.envelope["data"]["nodes"]
     assert set(node["stages"]) == {"stored", "scheduled", "sandbox", "started", "ready", "deleted"}
     assert node["stages"]["scheduled"] <= node["stages"]["started"] <= node["stages"]["ready"]
     assert all(each["seconds"] > 0 for each in node["checks"] if each["check"] == "probe-liveness")
 
 
-@pytest.mark.usefixtures("well")
-def test_nothing_of_a_proof_stays(workers: Workers) -> None:
-    workers.are_gone()
+@pytest.mark.usefixtures("healthy")
+def test_a_verification_leaves_no_object(workers: Workers) -> None:
+    workers.are_deleted()
 
 
-def test_an_mtu_that_the_link_does_not_carry_is_told(workers: Workers) -> None:
+def test_an_mtu_that_the_link_does_not_carry_is_reported(workers: Workers) -> None:
     way = f"{workers.cluster.nodes()['n2']['spec']['podCIDR']} via {workers.cluster.hosts['n2'].address} proto 197"
     with workers.done("n1", f"ip route change {way} mtu lock 1400", f"ip route change {way}"):
-        told = workers.verify("n1", "--peer", "n2", "--checks", "join,full-mtu,full-mtu-back")
-    assert "full-mtu" in told.outcomes("n1", "failed")
-    assert "a packet of 1500 bytes, the MTU of eth0" in told.checks("n1")["full-mtu"]["reason"]
-    # Who is told to send smaller packets does: nothing else shows it.
-    assert told.outcomes("n1", "passed") >= {"reaches-old-node", "reached-from-old-node"}
+        report = workers.verify("n1", "--peer", "n2", "--checks", "join,full-mtu,full-mtu-back")
+    assert "full-mtu" in report.outcomes("n1", "failed")
+    assert "a packet of 1500 bytes, the MTU of eth0" in report.checks("n1")["full-mtu"]["reason"]
+    # A sender that gets the ICMP message sends smaller packets, which would hide the fault.
+    assert report.outcomes("n1", "passed") >= {"reaches-old-node", "reached-from-old-node"}
 
 
-def test_bridged_packets_that_go_past_the_rules_are_told(workers: Workers) -> None:
+def test_bridged_packets_that_bypass_the_rules_are_reported(workers: Workers) -> None:
     setting = "net.bridge.bridge-nf-call-iptables"
     # What a host is like on which nobody has loaded br_netfilter.
     with workers.done("n1", f"sysctl -qw {setting}=0", f"sysctl -qw {setting}=1"):
-        told = workers.verify("n1", "--checks", "service-answers,service-on-same-node")
-    assert told.outcomes("n1", "failed") == {"service-on-same-node"}
+        report = workers.verify("n1", "--checks", "service-answers,service-on-same-node")
+    assert report.outcomes("n1", "failed") == {"service-on-same-node"}
 
 
-def test_a_policy_engine_that_does_nothing_is_told(workers: Workers) -> None:
+def test_a_policy_engine_that_enforces_nothing_is_reported(workers: Workers) -> None:
     with workers.objects(IDLE_ENGINE):
-        told = workers.verify("n2", "--checks", "policy")
-    assert told.code == 4
-    assert "blocks no traffic, though calico-node is installed" in told.checks("n2")["network-policy"]["reason"]
+        report = workers.verify("n2", "--checks", "policy")
+    assert report.code == 4
+    assert "blocks no traffic, though calico-node is installed" in report.checks("n2")["network-policy"]["reason"]
 
 
-def test_a_dead_kube_proxy_is_told(workers: Workers) -> None:
+def test_a_stopped_kube_proxy_is_reported(workers: Workers) -> None:
     with workers.done("n1", "systemctl stop kube-proxy", "systemctl start kube-proxy"):
-        told = workers.verify("n1", "--checks", "services,network")
+        report = workers.verify("n1", "--checks", "services,network")
     # What is made meanwhile gets no rules on this node, and has them on the others.
-    assert told.outcomes("n1", "failed") == {
+    assert report.outcomes("n1", "failed") == {
         "node-port-here",
         "service-answers",
         "service-from-host",
         "service-on-same-node",
         "session-affinity",
     }
-    assert "service-reaches-node" in told.outcomes("n1", "passed")
+    assert "service-reaches-node" in report.outcomes("n1", "passed")
 
 
-def test_a_firewall_that_is_closed_one_way_is_told_as_that_way(workers: Workers) -> None:
+def test_a_firewall_that_blocks_one_direction_is_reported_with_it(workers: Workers) -> None:
     rule = "FORWARD -p tcp --syn -d {} -j DROP".format(workers.cluster.nodes()["n2"]["spec"]["podCIDR"])
     with workers.done("n1", f"iptables -w -I {rule}", f"iptables -w -D {rule}"):
-        told = workers.verify("n1", "--peer", "n2", "--checks", "network")
+        report = workers.verify("n1", "--peer", "n2", "--checks", "network")
     # The host itself does not forward what it sends.
-    assert told.outcomes("n1", "failed") == {"reaches-old-node"}
-    assert re.search("the pod on n2 at .* sent 0 of 65536 bytes", told.checks("n1")["reaches-old-node"]["reason"])
+    assert report.outcomes("n1", "failed") == {"reaches-old-node"}
+    assert re.search("the pod on n2 at .* sent 0 of 65536 bytes", report.checks("n1")["reaches-old-node"]["reason"])
 
 
-def test_a_network_plugin_that_is_not_there_is_told_by_the_pod_that_does_not_start(workers: Workers) -> None:
+def test_a_missing_network_plugin_is_reported_for_the_pod_that_does_not_start(workers: Workers) -> None:
     with workers.changed("n2", CNI, '"type": "bridge"', '"type": "no-bridge"'):
-        told = workers.verify("n2", "--checks", "pod,network", "--timeout", "30")
-    reason = told.checks("n2")["pod-life"]["reason"]
+        report = workers.verify("n2", "--checks", "pod,network", "--timeout", "30")
+    reason = report.checks("n2")["pod-life"]["reason"]
     assert "the pod does not run after 30 s" in reason
     assert 'failed to find plugin "no-bridge"' in reason
 
 
-def test_names_are_told_by_the_clusters_dns(workers: Workers) -> None:
+def test_names_are_resolved_by_the_clusters_dns(workers: Workers) -> None:
     with workers.dns("cache 30", OUTSIDE):
-        told = workers.verify("n1", "--checks", "dns,external-name", "--outside", "www.example.org")
-    assert told.outcomes("n1", "passed") == {
+        report = workers.verify("n1", "--checks", "dns,external-name", "--outside", "www.example.org")
+    assert report.outcomes("n1", "passed") == {
         "dns-headless",
         "dns-outside",
         "dns-service",
         "dns-statefulset",
         "external-name",
-    }, told.envelope
+    }, report.envelope
 
 
 def test_dns_that_does_not_answer_is_no_dns_that_is_not_there(workers: Workers) -> None:
     # Nobody listens where the Service leads.
     with workers.dns(".:53 {", ".:5353 {"):
-        told = workers.verify("n1", "--checks", "dns-service,external-name")
-    assert told.outcomes("n1", "failed") == {"dns-service", "external-name"}
+        report = workers.verify("n1", "--checks", "dns-service,external-name")
+    assert report.outcomes("n1", "failed") == {"dns-service", "external-name"}
 
 
-def test_a_claim_is_proven_where_there_is_a_default_class(workers: Workers) -> None:
+def test_a_claim_is_verified_where_there_is_a_default_class(workers: Workers) -> None:
     with workers.objects(STORAGE_CLASS, VOLUME):
-        told = workers.verify("n1", "--checks", "volume-claim")
+        report = workers.verify("n1", "--checks", "volume-claim")
         # There is one volume, and it is taken.
         again = workers.verify("n1", "--checks", "volume-claim", "--timeout", "30")
-    assert told.outcomes("n1", "passed") == {"volume-claim"}, told.envelope
+    assert report.outcomes("n1", "passed") == {"volume-claim"}, report.envelope
     assert again.outcomes("n1", "failed") == {"volume-claim"}
 
 
-def test_a_load_balancer_is_proven_where_something_gives_out_addresses(workers: Workers) -> None:
+def test_a_load_balancer_is_verified_where_a_controller_assigns_addresses(workers: Workers) -> None:
     cluster = workers.cluster
     address = str(cluster.hosts["n1"].subnet[-3])
 
     def give(namespace: str, name: str) -> None:
-        """Tell a Service its address, as a cloud's controller does; every kube-proxy then knows the way."""
-        told = json.loads(cluster.kubectl("get", "service", "-n", namespace, name, "-o", "json"))
-        told["status"] = {"loadBalancer": {"ingress": [{"ip": address}]}}
+        """Assign a Service its address, as a cloud's controller does; every kube-proxy then forwards it."""
+        data = json.loads(cluster.kubectl("get", "service", "-n", namespace, name, "-o", "json"))
+        data["status"] = {"loadBalancer": {"ingress": [{"ip": address}]}}
         path = f"/api/v1/namespaces/{namespace}/services/{name}/status"
-        cluster.kubectl("replace", "--raw", path, "-f", "-", stdin=json.dumps(told))
+        cluster.kubectl("replace", "--raw", path, "-f", "-", stdin=json.dumps(data))
 
     def waits(*, given: bool) -> bool:
         argv = ["get", "services", "-A", "--field-selector=metadata.name=balanced", "-o", "json"]
@@ -304,35 +304,35 @@ def test_a_load_balancer_is_proven_where_something_gives_out_addresses(workers: 
     front = {"apiVersion": "v1", "kind": "Service", "metadata": {"name": "front", "namespace": "default"}}
     with workers.objects({**front, "spec": {"type": "LoadBalancer", "ports": [{"port": 80}]}}):
         give("default", "front")
-        for asked, outcome in ((partial(waits, given=True), "passed"), (partial(waits, given=False), "failed")):
+        for requested, outcome in ((partial(waits, given=True), "passed"), (partial(waits, given=False), "failed")):
             with ThreadPoolExecutor() as pool:
-                proof = pool.submit(workers.verify, "n1", "--checks", "load-balancer")
-                wait_until(asked, "a load balancer is asked for", timeout=60)
-                assert proof.result().outcomes("n1", outcome) == {"load-balancer"}, proof.result().envelope
-            workers.are_gone()
+                run = pool.submit(workers.verify, "n1", "--checks", "load-balancer")
+                wait_until(requested, "a load balancer is requested", timeout=60)
+                assert run.result().outcomes("n1", outcome) == {"load-balancer"}, run.result().envelope
+            workers.are_deleted()
 
 
-def test_both_workers_are_proven_at_once_with_a_master(workers: Workers) -> None:
-    told = workers.verify()
-    assert told.envelope["data"]["passed"] == ["n1", "n2"], told.envelope["error"]
-    assert {tuple(node["peers"]) for node in told.envelope["data"]["nodes"]} == {("m1",)}
+def test_both_workers_and_a_master_are_verified_at_once(workers: Workers) -> None:
+    report = workers.verify()
+    assert report.envelope["data"]["passed"] == ["n1", "n2"], report.envelope["error"]
+    assert {tuple(node["peers"]) for node in report.envelope["data"]["nodes"]} == {("m1",)}
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
-def test_an_interrupted_proof_leaves_nothing(workers: Workers, number: signal.Signals) -> None:
-    workers.are_gone()
-    with workers.cluster.start("verify", "n1", "--cluster", workers.cluster.where.name, "--output", "json") as proof:
+def test_an_interrupted_verification_leaves_nothing(workers: Workers, number: signal.Signals) -> None:
+    workers.are_deleted()
+    with workers.cluster.start("verify", "n1", "--cluster", workers.cluster.where.name, "--output", "json") as run:
         wait_until(lambda: bool(workers.namespaces()), "it has begun", timeout=60)
-        proof.send_signal(number)
-        assert proof.wait(60) == 10
-    workers.are_gone()
+        run.send_signal(number)
+        assert run.wait(60) == 10
+    workers.are_deleted()
 
 
-def test_what_a_killed_proof_has_left_is_deleted_by_the_next(workers: Workers) -> None:
-    workers.are_gone()
-    with workers.cluster.start("verify", "n1", "--cluster", workers.cluster.where.name, "--output", "json") as proof:
+def test_what_a_killed_verification_left_is_deleted_by_the_next(workers: Workers) -> None:
+    workers.are_deleted()
+    with workers.cluster.start("verify", "n1", "--cluster", workers.cluster.where.name, "--output", "json") as run:
         wait_until(lambda: bool(workers.namespaces()), "it has begun", timeout=60)
-        os.kill(proof.pid, signal.SIGKILL)
+        os.kill(run.pid, signal.SIGKILL)
     (left,) = workers.namespaces()
     workers.verify("n1", "--checks", "exec-answers")
-    wait_until(lambda: left not in workers.namespaces(), f"{left} is gone", timeout=180)
+    wait_until(lambda: left not in workers.namespaces(), f"{left} is removed", timeout=180)

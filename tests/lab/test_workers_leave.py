@@ -43,8 +43,8 @@ class Inhabited(NamedTuple):
             yaml.dump(tree, cluster.inventory)
         away = sorted(set(NODES) - set(cluster.nodes()))
         if away:
-            code, told = cluster.add(*away)
-            assert code == 0, told
+            code, envelope = cluster.add(*away)
+            assert code == 0, envelope
         wait_until(lambda: ready(cluster) == {"db-0", "db-1"}, "the StatefulSet runs", timeout=60)
         return cluster
 
@@ -54,8 +54,8 @@ class Inhabited(NamedTuple):
         if len(away) != 1:
             self.whole()
             away = {where(self.cluster, "db-1")}
-            code, told = remove(self.cluster, *away)
-            assert code == 0, told
+            code, envelope = remove(self.cluster, *away)
+            assert code == 0, envelope
         return away.pop()
 
 
@@ -69,8 +69,8 @@ def inhabited(cluster: Cluster) -> Iterator[Inhabited]:
             path.unlink()
     (data / "agent" / "sub" / "kept").write_text("kept")
     fresh = {name: cluster.tree(name) for name in NODES}
-    code, told = cluster.add(*NODES)
-    assert (code, told["data"]["added"]) == (0, [*NODES]), told
+    code, envelope = cluster.add(*NODES)
+    assert (code, envelope["data"]["added"]) == (0, [*NODES]), envelope
     items = list(objects(BUSYBOX_TAG))
     cluster.kubectl("create", "-f", "-", stdin=json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
     try:
@@ -127,8 +127,8 @@ def template(app: str, image: str, volumes: list[dict[str, Any]]) -> dict[str, A
 
 
 def pods(cluster: Cluster) -> dict[str, dict[str, Any]]:
-    told = json.loads(cluster.kubectl("get", "pods", "-l", "app=db", "-o", "json"))["items"]
-    return {pod["metadata"]["name"]: pod for pod in told}
+    pods = json.loads(cluster.kubectl("get", "pods", "-l", "app=db", "-o", "json"))["items"]
+    return {pod["metadata"]["name"]: pod for pod in pods}
 
 
 def ready(cluster: Cluster) -> set[str]:
@@ -152,7 +152,7 @@ def groups(cluster: Cluster) -> dict[str, set[str]]:
     return {group: set((children[group] or {}).get("hosts") or {}) for group in ("workers", "standby")}
 
 
-def test_a_budget_that_allows_nothing_stops_the_removal_and_the_node_is_opened_again(inhabited: Inhabited) -> None:
+def test_a_budget_that_allows_nothing_stops_the_removal_and_the_node_is_uncordoned(inhabited: Inhabited) -> None:
     cluster = inhabited.whole()
     # The plan does not refuse a budget with an owner, which might change it.
     uid = cluster.kubectl("get", "statefulset", "db", "-o", "jsonpath={.metadata.uid}")
@@ -166,10 +166,10 @@ def test_a_budget_that_allows_nothing_stops_the_removal_and_the_node_is_opened_a
     )
     name = where(cluster, "db-0")
     before = cluster.processes(name)
-    code, told = remove(cluster, name, "--timeout", "8s")
+    code, envelope = remove(cluster, name, "--timeout", "8s")
     cluster.kubectl("patch", "pdb", "db", "-p", '{"spec": {"minAvailable": 1}}')
-    assert code == 9, told
-    why = told["data"]["failed"][name]
+    assert code == 9, envelope
+    why = envelope["data"]["failed"][name]
     assert "PodDisruptionBudget default/db (2 healthy, 2 wanted) does not let default/db-0 go" in why
     node = cluster.nodes()[name]
     assert "unschedulable" not in node["spec"]
@@ -182,8 +182,8 @@ def test_a_statefulsets_pod_keeps_its_name_and_its_data_on_its_new_node(inhabite
     name = where(cluster, "db-1")
     born = inhabited.data / "db-1" / "sub" / "born"
     before = born.read_text()
-    code, told = remove(cluster, name)
-    assert (code, told["data"]["removed"], told["data"]["later"]) == (0, [name], {}), told
+    code, envelope = remove(cluster, name)
+    assert (code, envelope["data"]["removed"], envelope["data"]["later"]) == (0, [name], {}), envelope
     assert ready(cluster) == {"db-0", "db-1"}
     assert where(cluster, "db-1") != name
     assert born.read_text().startswith(before)
@@ -214,30 +214,30 @@ def test_its_host_is_as_a_fresh_one_and_nothing_was_removed_through_a_mount(inha
 
 def test_what_is_absent_already_is_no_error(inhabited: Inhabited) -> None:
     name = inhabited.without_one()
-    code, told = remove(inhabited.cluster, name)
-    assert (code, told["data"]["present"], told["data"]["changed"]) == (0, [name], False), told
+    code, envelope = remove(inhabited.cluster, name)
+    assert (code, envelope["data"]["present"], envelope["data"]["changed"]) == (0, [name], False), envelope
 
 
 def test_it_can_join_again(inhabited: Inhabited) -> None:
     name = inhabited.without_one()
-    code, told = inhabited.cluster.add(name)
-    assert (code, told["data"]["added"]) == (0, [name]), told
+    code, envelope = inhabited.cluster.add(name)
+    assert (code, envelope["data"]["added"]) == (0, [name]), envelope
 
 
-def test_a_host_that_is_switched_off_goes_with_dead_only(inhabited: Inhabited) -> None:
+def test_a_host_that_is_switched_off_is_removed_only_with_dead(inhabited: Inhabited) -> None:
     cluster = inhabited.whole()
     name = where(cluster, "db-1")
-    code, told = remove(cluster, name, "--dead")
-    assert (code, told["error"]["kind"]) == (4, "preflight"), told
-    assert "SSH answers there" in told["error"]["message"]
+    code, envelope = remove(cluster, name, "--dead")
+    assert (code, envelope["error"]["kind"]) == (4, "preflight"), envelope
+    assert "SSH answers there" in envelope["error"]["message"]
     cluster.hosts[name].kill()
-    code, told = remove(cluster, name)
-    assert (code, told["error"]["kind"]) == (4, "preflight"), told
-    assert "--dead" in told["error"]["hint"]
+    code, envelope = remove(cluster, name)
+    assert (code, envelope["error"]["kind"]) == (4, "preflight"), envelope
+    assert "--dead" in envelope["error"]["hint"]
     wait_until(lambda: not is_ready(cluster, name), "the cluster notices", timeout=90)
-    code, told = remove(cluster, name, "--dead")
-    assert (code, told["data"]["removed"]) == (0, [name]), told
-    assert "client certificate" in told["data"]["later"][name]
+    code, envelope = remove(cluster, name, "--dead")
+    assert (code, envelope["data"]["removed"]) == (0, [name]), envelope
+    assert "client certificate" in envelope["data"]["later"][name]
     assert name not in cluster.nodes()
     assert name not in cluster.inventory.read_text()
     wait_until(lambda: ready(cluster) == {"db-0", "db-1"}, "its pod runs elsewhere", timeout=60)

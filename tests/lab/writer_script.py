@@ -2,7 +2,7 @@
 
 There are few of them, so that the cluster's controllers are not kept busy by what only a test needs; each write names
 the version that the one before it was answered with, so that a write that was lost later is a conflict. One that fails
-is tried again for a second. Runs on any host (standard library only). Told by JSON on the first line of standard input;
+is tried again for a second. Runs on any host (standard library only). Reads its settings as JSON from standard input,
 ends when that is closed, and prints what came of it.
 """
 
@@ -24,17 +24,17 @@ AGAIN_SECONDS = 1
 CONNECT_SECONDS = 0.3
 # ConfigMaps that are written in turn.
 MAPS = 20
-# Seconds without an answered write from which on it is told when that was.
+# Seconds without an answered write from which on the time is reported.
 NOTED = 0.1
 
 
 class Writer:
-    def __init__(self, told: dict[str, Any]) -> None:
-        self.told = told
+    def __init__(self, settings: dict[str, Any]) -> None:
+        self.settings = settings
         directory = tempfile.mkdtemp()
         pair = Path(directory) / "pair.pem"
-        pair.write_text(told["certificate"] + told["key"])
-        self.tls = ssl.create_default_context(cadata=told["ca"])
+        pair.write_text(settings["certificate"] + settings["key"])
+        self.tls = ssl.create_default_context(cadata=settings["ca"])
         self.tls.load_cert_chain(pair)
         pair.unlink()
         Path(directory).rmdir()
@@ -54,11 +54,11 @@ class Writer:
 
     def ask(self, method: str, path: str, body: object = None, seconds: float = 10) -> Any:
         connection = self.open or http.client.HTTPSConnection(
-            self.told["host"], self.told["port"], timeout=seconds, context=self.tls
+            self.settings["host"], self.settings["port"], timeout=seconds, context=self.tls
         )
         self.open = None
         try:
-            if connection.sock is None and self.told["per_connection"] > 1:
+            if connection.sock is None and self.settings["per_connection"] > 1:
                 connection.timeout = min(seconds, CONNECT_SECONDS)
                 connection.connect()
             if connection.sock is not None:
@@ -69,14 +69,14 @@ class Writer:
             said = answer.read()
             if answer.status >= 300:
                 raise OSError(f"HTTP {answer.status}: {said[:200].decode(errors='replace')}")
-            self.open = connection if self.written % self.told["per_connection"] else None
+            self.open = connection if self.written % self.settings["per_connection"] else None
             return json.loads(said)
         finally:
             if self.open is None:
                 connection.close()
 
     def path(self, name: str = "") -> str:
-        return f"/api/v1/namespaces/{self.told['namespace']}/configmaps" + (f"/{name}" if name else "")
+        return f"/api/v1/namespaces/{self.settings['namespace']}/configmaps" + (f"/{name}" if name else "")
 
     def put(self, name: str, number: int, seconds: float) -> None:
         """Create the map, or replace it if it is as the last answered write left it."""
@@ -89,20 +89,20 @@ class Writer:
         self.numbers[name], self.versions[name] = number, answer["metadata"]["resourceVersion"]
 
     def inspect(self, name: str, seconds: float = 10) -> bool:
-        """Tell whether the map is there, and what is in it; a write that was answered must not be gone."""
+        """Return whether the map is there, and what is in it; a write that was answered must not be lost."""
         found = {item["metadata"]["name"]: item for item in self.ask("GET", self.path(), seconds=seconds)["items"]}
-        number = int(found[name]["data"]["number"]) if name in found else -1
+        number = int(settings[name]["data"]["number"]) if name in found else -1
         if number < self.numbers.get(name, -1):
             self.lost.append(f"{name}: {self.numbers[name]} was answered, {number} is there")
         if name in found:
-            self.numbers[name], self.versions[name] = number, found[name]["metadata"]["resourceVersion"]
+            self.numbers[name], self.versions[name] = number, settings[name]["metadata"]["resourceVersion"]
         return name in found
 
     def write(self, until: threading.Event) -> None:
         number, last = 0, time.monotonic()
         due = last
         while not until.is_set():
-            name = f"{self.told['prefix']}-{number % MAPS}"
+            name = f"{self.settings['prefix']}-{number % MAPS}"
             number += 1
             began = time.monotonic()
             if self.answered(name, number, began):
@@ -111,14 +111,14 @@ class Writer:
                 if now - last > NOTED:
                     self.gaps.append((round(now - last, 3), time.strftime("%H:%M:%S")))
                 self.slowest, last = max(self.slowest, now - began), now
-            due = max(due + self.told["every"], time.monotonic() - 1)
+            due = max(due + self.settings["every"], time.monotonic() - 1)
             until.wait(max(0.0, due - time.monotonic()))
 
     def answered(self, name: str, number: int, began: float) -> bool:
-        """Write until it is answered; tell whether it was, in its time."""
+        """Write until it is answered; return whether it was, within the timeout."""
         failed = ""
         while not failed or time.monotonic() < began + AGAIN_SECONDS:
-            left = max(0.05, began + self.told["patience"] - time.monotonic())
+            left = max(0.05, began + self.settings["patience"] - time.monotonic())
             try:
                 if name in self.unsure:
                     self.inspect(name, left)

@@ -38,7 +38,7 @@ class Pace(NamedTuple):
 OFTEN = Pace(0.04, 1)
 # Where how long a write took does not count: leaves the processors to what is tried.
 SELDOM = Pace(0.1, 10)
-# The file with what each writer came to, told at the end of the tests: a passing test shows nothing else.
+# The file with each writer's figures, printed at the end of the tests: a passing test shows nothing else.
 FIGURES = "SCALER_TEST_FIGURES"
 
 
@@ -46,14 +46,14 @@ FIGURES = "SCALER_TEST_FIGURES"
 class Written:
     """What a writer did."""
 
-    told: dict[str, Any] = field(default_factory=dict)
+    figures: dict[str, Any] = field(default_factory=dict)
 
     @property
     def clean(self) -> bool:
-        """Tell whether every write was answered within a second, none was lost, and there were really many."""
-        told = self.told
-        enough = told["written"] >= 12 * told["seconds"]
-        return not told["failures"] and not told["lost"] and told["slowest"] <= OFTEN.patience and enough
+        """Return whether every write was answered within a second, none was lost, and there were really many."""
+        found = self.figures
+        enough = found["written"] >= 12 * found["seconds"]
+        return not found["failures"] and not found["lost"] and found["slowest"] <= OFTEN.patience and enough
 
 
 @contextmanager
@@ -70,7 +70,7 @@ def writing(
     yaml = YAML(typ="safe", pure=True).load(((inventory or lab.inventory) / "admin.kubeconfig").read_text())
     server, user = yaml["clusters"][0]["cluster"], yaml["users"][0]["user"]
     host, _, port = (endpoint or server["server"].removeprefix("https://")).rpartition(":")
-    asked = {
+    settings = {
         "host": host,
         "port": int(port),
         "ca": base64.b64decode(server["certificate-authority-data"]).decode(),
@@ -91,7 +91,7 @@ def writing(
     cgroup = lab.host_cgroup(prefix)
     for entry in cgroups.make(cgroup):
         entry.write_text(str(process.pid))
-    process.stdin.write(json.dumps(asked) + "\n")
+    process.stdin.write(json.dumps(settings) + "\n")
     process.stdin.flush()
     written = Written()
     try:
@@ -100,7 +100,10 @@ def writing(
         out, _ = process.communicate(timeout=120)
         cgroups.remove(cgroup)
         if out:
-            written.told = json.loads(out)
-            told = {**written.told, **{name: len(written.told[name]) for name in ("retried", "failures", "lost")}}
+            written.figures = json.loads(out)
+            found = {
+                **written.figures,
+                **{name: len(written.figures[name]) for name in ("retried", "failures", "lost")},
+            }
             with Path(os.environ.get(FIGURES, os.devnull)).open("a") as file:
-                file.write(f"{lab.name} {prefix}: {json.dumps(told)}\n")
+                file.write(f"{lab.name} {prefix}: {json.dumps(found)}\n")

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from scaler.errors import LabError
 from scaler.lab import go
 from scaler.lab.images import PARTS
-from scaler.lab.streaming import counted
+from scaler.lab.streaming import count_packages
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
@@ -47,12 +47,12 @@ def _build(module: Module, version: str, cache: Path, into: Path, progress: Call
             shutil.copyfile(PARTS / module.main, where / "main.go")
         packages = ["."] if module.main else [f"{module.path}/{each}".rstrip("/") for each in module.programs.values()]
         total = len(tool.call("list", "-mod=mod", "-deps", *packages, cwd=where).splitlines())
-        heard = counted(lambda number, _: progress(f"{module.path}: {number} of {total} packages compiled"))
+        on_line = count_packages(lambda number, _: progress(f"{module.path}: {number} of {total} packages compiled"))
         progress(f"{module.path}: compiling {version}")
         flags = ["-mod=mod", "-tags", module.tags, "-ldflags", linker_flags(module, version)]
         # If there are several packages, Go itself names each program after its package.
         out = f"{into}/" if len(packages) > 1 else str(into / next(iter(module.programs)))
-        tool.build([*flags, "-o", out, *packages], heard, cwd=where, cgo=module.cgo)
+        tool.build([*flags, "-o", out, *packages], on_line, cwd=where, cgo=module.cgo)
 
 
 def _require(module: Module, version: str, source: Mapping[str, str], tool: go.Go, where: Path) -> None:

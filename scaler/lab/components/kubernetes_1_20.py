@@ -12,7 +12,7 @@ from scaler.errors import LabError
 from scaler.gateways.local.process import run
 from scaler.lab.apt import RELEASE, Apt, upstream
 from scaler.lab.components import KUBERNETES
-from scaler.lab.streaming import counted, stream
+from scaler.lab.streaming import count_packages, stream
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -65,10 +65,10 @@ class Workshop(NamedTuple):
             **dict.fromkeys(("GOFLAGS", "GOOS", "GOARCH", "GOEXPERIMENT"), ""),
         }
 
-    def build(self, arguments: list[str], heard: Callable[[str], None]) -> None:
-        """Run ``go build`` in the tree; ``heard`` is called with each package as it is compiled."""
+    def build(self, arguments: list[str], on_line: Callable[[str], None]) -> None:
+        """Run ``go build`` in the tree; ``on_line`` is called with each package as it is compiled."""
         argv = [str(GO), "build", "-v", "-trimpath", *arguments]
-        stream(argv, heard, timeout=BUILD_SECONDS, env=self.env, cwd=self.tree)
+        stream(argv, on_line, timeout=BUILD_SECONDS, env=self.env, cwd=self.tree)
 
 
 def check_packages() -> None:
@@ -166,7 +166,7 @@ def build(apt: Apt, cache: Path, into: Path, *, progress: Callable[[str], None])
 
     plan = workshop.root / "overlay.json"
     plan.write_text(json.dumps(overlay(workshop.tree, DEBIAN_GOPATH / REFLECT2)))
-    heard = counted(lambda number, line: progress(f"kubernetes: {number} packages compiled, now {line}"))
+    on_line = count_packages(lambda number, line: progress(f"kubernetes: {number} packages compiled, now {line}"))
     progress(f"kubernetes: compiling {version}, several minutes where nothing is cached")
     flags = ["-overlay", str(plan), "-ldflags", linker_flags(version), "-o", f"{into}/"]
-    workshop.build([*flags, *(f"./cmd/{name}" for name in KUBERNETES)], heard)
+    workshop.build([*flags, *(f"./cmd/{name}" for name in KUBERNETES)], on_line)

@@ -38,7 +38,7 @@ def architecture_here() -> str:
             "this machine has no dpkg: the lab's hosts are made of Debian's packages", hint=f"use a Debian {RELEASE}"
         ) from e
     if found not in ARCHITECTURES:
-        raise LabError(f"the lab is made for {' and '.join(ARCHITECTURES)}, this machine is {found}")
+        raise LabError(f"the lab supports {' and '.join(ARCHITECTURES)}, this machine is {found}")
     return found
 
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import secrets
 import shlex
 import shutil
-from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
@@ -160,7 +159,7 @@ def _traditional(ca: Pair) -> Pair:
 
 
 def _each(hosts: Sequence[Host], work: Callable[[Host], None]) -> None:
-    with ThreadPoolExecutor() as pool:
+    with Threads(len(hosts)) as pool:
         list(pool.map(work, hosts))
 
 

@@ -115,10 +115,10 @@ def _set_up(pod: dict[str, Any], way: str, pod_cidr: str) -> None:
 def _reflectors() -> list[JsonObject]:
     """Return the objects that make nodes peer only with the route reflectors: the nodes with label route-reflector."""
 
-    def made(kind: str, name: str, **spec: Any) -> JsonObject:  # noqa: ANN401 - any of an object's fields
+    def build_object(kind: str, name: str, **spec: Any) -> JsonObject:  # noqa: ANN401 - any of an object's fields
         return {"apiVersion": "crd.projectcalico.org/v1", "kind": kind, "metadata": {"name": name}, "spec": spec}
 
     return [
-        made("BGPConfiguration", "default", nodeToNodeMeshEnabled=False),
-        made("BGPPeer", "to-reflectors", nodeSelector="all()", peerSelector="has(route-reflector)"),
+        build_object("BGPConfiguration", "default", nodeToNodeMeshEnabled=False),
+        build_object("BGPPeer", "to-reflectors", nodeSelector="all()", peerSelector="has(route-reflector)"),
     ]

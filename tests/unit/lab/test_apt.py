@@ -16,5 +16,5 @@ from scaler.lab.apt import upstream
         ("2.0", "v2.0"),
     ],
 )
-def test_a_debian_version_tells_the_tag_of_upstream(debian: str, tag: str) -> None:
+def test_the_upstream_tag_is_read_from_a_debian_version(debian: str, tag: str) -> None:
     assert upstream(debian) == tag

@@ -87,7 +87,7 @@ def test_another_release_of_the_machine_is_replaced(machine: Path) -> None:
     assert sources(machine)[0].suites == ("bookworm-updates",)
 
 
-def test_a_machine_without_a_debian_mirror_is_told_so(machine: Path) -> None:
+def test_a_machine_without_a_debian_mirror_is_refused(machine: Path) -> None:
     with pytest.raises(LabError, match="no Debian mirror"):
         sources(machine)
 

@@ -31,38 +31,38 @@ def test_the_newest_minor_that_scaler_knows_is_what_a_lab_runs() -> None:
 
 
 @pytest.mark.parametrize(
-    ("asked", "chosen"),
+    ("requested", "chosen"),
     [
         ({"kubernetes": "1.34"}, {"kubernetes": "1.34.4", "etcd": "3.6.17", "containerd": "2.1.9", "runc": "1.3.7"}),
         ({"kubernetes": "v1.30.4", "etcd": "3.6"}, {"kubernetes": "1.30.4", "etcd": "3.6.17", "containerd": "1.7.36"}),
         ({"kubernetes": "1.34", "containerd": "1.7.2"}, {"containerd": "1.7.2", "runc": "1.3.7"}),
     ],
 )
-def test_beside_a_kubernetes_is_what_goes_with_it_or_what_is_asked_for(
-    asked: dict[str, str], chosen: dict[str, str]
+def test_components_match_kubernetes_unless_others_are_requested(
+    requested: dict[str, str], chosen: dict[str, str]
 ) -> None:
-    assert chosen.items() <= choose(asked).items()
+    assert chosen.items() <= choose(requested).items()
 
 
-@pytest.mark.parametrize("asked", [{"kubernetes": "1.20"}, {"kubernetes": "1.34", "containerd": "distribution"}])
-def test_a_runtime_of_the_hosts_image_is_not_in_the_store(asked: dict[str, str]) -> None:
-    assert set(choose(asked)) == {"kubernetes", "etcd", "coredns"}
+@pytest.mark.parametrize("requested", [{"kubernetes": "1.20"}, {"kubernetes": "1.34", "containerd": "distribution"}])
+def test_a_runtime_of_the_hosts_image_is_not_in_the_store(requested: dict[str, str]) -> None:
+    assert set(choose(requested)) == {"kubernetes", "etcd", "coredns"}
 
 
 @pytest.mark.parametrize(
-    ("asked", "said"),
+    ("requested", "message"),
     [
         ({"kubernetes": "1.19"}, "unknown kubernetes release 1.19"),
         ({"kubernetes": "latest"}, "unknown kubernetes release latest"),
         ({"docker": "27"}, "unknown component docker"),
     ],
 )
-def test_what_the_lab_does_not_know_is_told(asked: dict[str, str], said: str) -> None:
-    with pytest.raises(InputError, match=said):
-        choose(asked)
+def test_an_unknown_component_or_release_is_refused(requested: dict[str, str], message: str) -> None:
+    with pytest.raises(InputError, match=message):
+        choose(requested)
 
 
-def test_every_release_in_the_table_goes_with_the_rest_of_it() -> None:
+def test_the_releases_in_the_table_are_compatible() -> None:
     for kubernetes in versions.table().newest["kubernetes"]:
         assert choose({"kubernetes": kubernetes})["etcd"]
 
@@ -121,13 +121,15 @@ def test_where_a_project_is_not_reached_the_next_source_is_tried(
     if why == "the name does not resolve":
         monkeypatch.setenv("SCALER_GITHUB_MIRROR", "http://no-such-host.invalid")
         monkeypatch.setattr(socket, "getaddrinfo", unknown)
-    said: list[str] = []
-    monkeypatch.setattr(go_modules, "build", lambda *_, **__: said.append("built"))
-    store._fill(BY_NAME["runc"], "1.4.4", "amd64", tmp_path, tmp_path, said.append)
-    assert said[-1] == "built"
+    message: list[str] = []
+    monkeypatch.setattr(go_modules, "build", lambda *_, **__: message.append("built"))
+    store._fill(BY_NAME["runc"], "1.4.4", "amd64", tmp_path, tmp_path, message.append)
+    assert message[-1] == "built"
 
 
-def test_what_is_to_be_had_nowhere_is_told_with_all_reasons(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_component_without_a_source_is_reported_with_all_reasons(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setenv(releases.OFFLINE, "1")
     monkeypatch.setenv("PATH", str(tmp_path))
     with pytest.raises(LabError, match=r"runc 1\.4\.4 is not available from any source") as failed:
@@ -153,6 +155,6 @@ def test_the_reference_names_the_versions_that_a_lab_takes() -> None:
     rows = re.findall(r"^\| (\d[\d.]+) \| (.*) \|$", text, re.MULTILINE)
     assert [release(kubernetes) for kubernetes, _ in rows] == ["1.37", "1.34", "1.30", "1.20"]
     for kubernetes, others in rows:
-        told = choose({"kubernetes": release(kubernetes)})
-        assert told.pop("kubernetes") == kubernetes
-        assert set(told.values()) <= set(others.split(" | "))
+        chosen = choose({"kubernetes": release(kubernetes)})
+        assert chosen.pop("kubernetes") == kubernetes
+        assert set(chosen.values()) <= set(others.split(" | "))

@@ -25,7 +25,7 @@ def test_equal_entries_are_equal_bytes_in_any_order() -> None:
     assert tarred(entries) == tarred(entries[::-1])
 
 
-def test_no_member_tells_when_or_by_whom_it_was_written() -> None:
+def test_no_member_has_a_time_or_an_owner() -> None:
     for member in opened(docker_archive(PAUSE_TAG, PAUSE, ["/pause"], "amd64")).getmembers():
         assert (member.mtime, member.uid, member.gid, member.uname, member.gname) == (0, 0, 0, "", "")
 
@@ -37,9 +37,9 @@ def test_the_manifest_names_the_tag_the_config_and_the_layer() -> None:
     config = read(tar, manifest["Config"])
     assert manifest["Config"] == f"{hashlib.sha256(config).hexdigest()}.json"
     (layer,) = manifest["Layers"]
-    told = json.loads(config)
-    assert told["rootfs"]["diff_ids"] == [f"sha256:{hashlib.sha256(read(tar, layer)).hexdigest()}"]
-    assert (told["architecture"], told["os"], told["config"]["Cmd"]) == ("arm64", "linux", ["/pause"])
+    data = json.loads(config)
+    assert data["rootfs"]["diff_ids"] == [f"sha256:{hashlib.sha256(read(tar, layer)).hexdigest()}"]
+    assert (data["architecture"], data["os"], data["config"]["Cmd"]) == ("arm64", "linux", ["/pause"])
 
 
 def test_a_program_in_an_image_can_be_executed() -> None:

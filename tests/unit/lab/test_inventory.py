@@ -25,7 +25,7 @@ VERSIONS = choose({"kubernetes": "1.20"})
 
 
 @dataclass
-class Made:
+class LabInventory:
     """A lab's inventory, as files."""
 
     lab: Lab
@@ -49,57 +49,57 @@ class Made:
 
     def _read(self, name: str) -> dict[str, Any]:
         text = (self.lab.inventory / name).read_text(encoding="utf-8")
-        told: dict[str, Any] = YAML(typ="safe", pure=True).load(text)
-        return told
+        document: dict[str, Any] = YAML(typ="safe", pure=True).load(text)
+        return document
 
 
 @pytest.fixture
-def made(tmp_path: Path) -> Made:
+def written(tmp_path: Path) -> LabInventory:
     store = tmp_path / "store"
     image = store / "images" / IMAGES_VERSION / "linux-amd64" / "pause.tar"
     image.parent.mkdir(parents=True)
     image.touch()
-    return Made(Lab("dev", tmp_path), store)
+    return LabInventory(Lab("dev", tmp_path), store)
 
 
-def test_a_master_alone_has_etcd_and_the_others_wait(made: Made) -> None:
-    made.write(Shape(masters=2, workers=1))
-    assert made.groups == {
+def test_a_master_alone_has_etcd_and_the_others_wait(written: LabInventory) -> None:
+    written.write(Shape(masters=2, workers=1))
+    assert written.groups == {
         "masters": ["m1"],
         "etcd": ["m1"],
         "loadbalancers": ["lb1"],
         "workers": [],
         "standby": ["m2", "n1"],
     }
-    assert made.variables["api_endpoint"] == "10.213.4.2:6443"
-    assert made.variables["loadbalancer"] == "haproxy"
-    assert "vip" not in made.variables
+    assert written.variables["api_endpoint"] == "10.213.4.2:6443"
+    assert written.variables["loadbalancer"] == "haproxy"
+    assert "vip" not in written.variables
 
 
-def test_the_first_of_the_etcd_hosts_has_etcd(made: Made) -> None:
-    made.write(Shape(workers=0, etcd=3))
-    assert made.groups["masters"] == ["m1"]
-    assert made.groups["etcd"] == ["e1"]
-    assert made.groups["standby"] == ["e2", "e3"]
+def test_the_first_of_the_etcd_hosts_has_etcd(written: LabInventory) -> None:
+    written.write(Shape(workers=0, etcd=3))
+    assert written.groups["masters"] == ["m1"]
+    assert written.groups["etcd"] == ["e1"]
+    assert written.groups["standby"] == ["e2", "e3"]
 
 
-def test_with_a_vip_and_no_hosts_for_them_the_masters_are_the_load_balancers(made: Made) -> None:
-    made.write(Shape(masters=2, loadbalancers=0, vip=True))
-    assert (made.groups["loadbalancers"], made.groups["masters"]) == (["m1", "m2"], ["m1"])
-    assert made.variables["api_endpoint"] == "10.213.4.254:8443"
+def test_with_a_vip_and_no_hosts_for_them_the_masters_are_the_load_balancers(written: LabInventory) -> None:
+    written.write(Shape(masters=2, loadbalancers=0, vip=True))
+    assert (written.groups["loadbalancers"], written.groups["masters"]) == (["m1", "m2"], ["m1"])
+    assert written.variables["api_endpoint"] == "10.213.4.254:8443"
 
 
-def test_a_vip_is_the_apis_address_and_no_hosts(made: Made) -> None:
-    made.write(Shape(loadbalancers=2, balancer=Balancer.nginx, vip=True))
-    assert made.variables["vip"] == "10.213.4.254"
-    assert made.variables["api_endpoint"] == "10.213.4.254:6443"
-    assert made.variables["loadbalancer"] == "nginx"
+def test_a_vip_is_the_apis_address_and_no_hosts(written: LabInventory) -> None:
+    written.write(Shape(loadbalancers=2, balancer=Balancer.nginx, vip=True))
+    assert written.variables["vip"] == "10.213.4.254"
+    assert written.variables["api_endpoint"] == "10.213.4.254:6443"
+    assert written.variables["loadbalancer"] == "nginx"
 
 
 @pytest.mark.parametrize("loadbalancers", [0, 1])
-def test_with_local_balancers_the_apis_address_is_the_masters(made: Made, loadbalancers: int) -> None:
-    made.write(Shape(loadbalancers=loadbalancers, balancer=Balancer.local))
-    assert made.variables["api_endpoint"] == f"10.213.4.{2 + loadbalancers}:6443"
+def test_with_local_balancers_the_apis_address_is_the_masters(written: LabInventory, loadbalancers: int) -> None:
+    written.write(Shape(loadbalancers=loadbalancers, balancer=Balancer.local))
+    assert written.variables["api_endpoint"] == f"10.213.4.{2 + loadbalancers}:6443"
 
 
 @pytest.mark.ansible
@@ -112,19 +112,19 @@ def test_with_local_balancers_the_apis_address_is_the_masters(made: Made, loadba
         Shape(masters=2, loadbalancers=0, vip=True),
     ],
 )
-def test_scaler_reads_what_was_written(made: Made, shape: Shape) -> None:
-    made.write(shape)
-    cluster = gateway.read(made.lab.inventory)
+def test_scaler_reads_what_was_written(written: LabInventory, shape: Shape) -> None:
+    written.write(shape)
+    cluster = gateway.read(written.lab.inventory)
     assert sorted(cluster.hosts()) == sorted(shape.names())
     assert cluster.settings.loadbalancer == shape.balancer
     assert cluster.settings.vip == ("10.213.4.254" if shape.vip else None)
 
 
-def test_hosts_that_come_later_wait_on_standby(made: Made) -> None:
-    made.write(Shape(workers=1))
-    made.write(Shape(workers=1, etcd=1))
-    assert made.groups["etcd"] == ["m1"]
-    assert made.groups["standby"] == ["n1", "e1"]
+def test_hosts_that_come_later_wait_on_standby(written: LabInventory) -> None:
+    written.write(Shape(workers=1))
+    written.write(Shape(workers=1, etcd=1))
+    assert written.groups["etcd"] == ["m1"]
+    assert written.groups["standby"] == ["n1", "e1"]
 
 
 @pytest.mark.parametrize(
@@ -136,31 +136,35 @@ def test_hosts_that_come_later_wait_on_standby(made: Made) -> None:
         (None, True, False),
     ],
 )
-def test_what_an_inventory_has_not_is_not_asked_of_it(
-    made: Made, *, balancer: Balancer | None, vip: bool, agrees: bool
+def test_an_inventory_may_lack_optional_parts(
+    written: LabInventory, *, balancer: Balancer | None, vip: bool, agrees: bool
 ) -> None:
-    inventory.must_agree(made.lab, balancer=balancer, vip=vip)
-    made.write(Shape(balancer=Balancer.nginx))
+    inventory.must_agree(written.lab, balancer=balancer, vip=vip)
+    written.write(Shape(balancer=Balancer.nginx))
     if agrees:
-        inventory.must_agree(made.lab, balancer=balancer, vip=vip)
+        inventory.must_agree(written.lab, balancer=balancer, vip=vip)
     else:
         with pytest.raises(InputError, match="lab dev is there already, with loadbalancer nginx, no vip"):
-            inventory.must_agree(made.lab, balancer=balancer, vip=vip)
+            inventory.must_agree(written.lab, balancer=balancer, vip=vip)
 
 
-def test_variables_that_are_given_come_in_place_of_the_labs_own_or_beside_them(made: Made) -> None:
-    made.write(
+def test_variables_that_are_given_come_in_place_of_the_labs_own_or_beside_them(written: LabInventory) -> None:
+    written.write(
         Shape(), **inventory.variables(["cni_routing=bgp-mesh", "cgroup_driver=systemd", "host_modules=[ip_vs]"])
     )
-    told = made.variables
-    assert (told["cni_routing"], told["cgroup_driver"], told["host_modules"]) == ("bgp-mesh", "systemd", ["ip_vs"])
+    document = written.variables
+    assert (document["cni_routing"], document["cgroup_driver"], document["host_modules"]) == (
+        "bgp-mesh",
+        "systemd",
+        ["ip_vs"],
+    )
 
 
-def test_variables_of_another_inventory_are_refused(made: Made) -> None:
-    made.write(Shape(), cni_routing="bgp-mesh")
-    inventory.must_agree(made.lab, balancer=None, vip=False, given={"cni_routing": "bgp-mesh"})
+def test_variables_of_another_inventory_are_refused(written: LabInventory) -> None:
+    written.write(Shape(), cni_routing="bgp-mesh")
+    inventory.must_agree(written.lab, balancer=None, vip=False, given={"cni_routing": "bgp-mesh"})
     with pytest.raises(InputError, match="cni_routing: bgp-mesh"):
-        inventory.must_agree(made.lab, balancer=None, vip=False, given={"cni_routing": "static"})
+        inventory.must_agree(written.lab, balancer=None, vip=False, given={"cni_routing": "static"})
 
 
 @pytest.mark.parametrize("word", ["cni_routing", "=x", "CNI=x", "a b=x"])

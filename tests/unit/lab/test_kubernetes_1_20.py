@@ -43,7 +43,7 @@ def test_every_vendored_file_of_reflect2_is_replaced_or_hidden(tmp_path: Path) -
     }
 
 
-def test_the_version_is_stamped_into_all_packages_that_tell_it() -> None:
+def test_the_version_is_stamped_into_all_packages_that_report_it() -> None:
     flags = linker_flags("v1.20.2")
     assert flags.startswith("-s -w -X ")
     assert flags.count(".gitVersion=v1.20.2") == 3

@@ -36,7 +36,7 @@ def test_the_directory_can_be_chosen(monkeypatch: pytest.MonkeyPatch, tmp_path: 
     assert Lab("dev").root == Path("/var/lib/scaler-lab/dev")
 
 
-def test_the_first_host_stands_beside_the_bridge() -> None:
+def test_the_first_host_has_the_address_after_the_bridges() -> None:
     host = place("m1", SUBNET, 0)
     assert (host.address, host.mac) == (IPv4Address("10.213.4.2"), "02:5c:0a:d5:04:02")
 

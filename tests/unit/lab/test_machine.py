@@ -41,7 +41,7 @@ def test_routes_are_networks_and_the_default_route_is_none() -> None:
     assert parse_routes("") == []
 
 
-def test_the_first_subnet_that_nobody_uses_is_picked() -> None:
+def test_the_first_unused_subnet_is_picked() -> None:
     assert pick_subnet([]) == IPv4Network("10.213.0.0/24")
     assert pick_subnet([IPv4Network("10.213.0.0/23")]) == IPv4Network("10.213.2.0/24")
     assert pick_subnet([IPv4Network("10.213.0.5/32")]) == IPv4Network("10.213.1.0/24")
@@ -52,7 +52,7 @@ def test_no_subnet_is_picked_where_all_are_used() -> None:
         pick_subnet([SUBNETS])
 
 
-def test_a_key_is_made_once(tmp_path: Path) -> None:
+def test_a_key_is_created_once(tmp_path: Path) -> None:
     path = tmp_path / "ssh" / "id_ed25519"
     first = ensure_key(path, "lab dev")
     assert first == ensure_key(path, "lab dev")
@@ -60,7 +60,7 @@ def test_a_key_is_made_once(tmp_path: Path) -> None:
     assert path.stat().st_mode & 0o777 == 0o600
 
 
-def test_a_key_that_was_cut_short_is_made_anew(tmp_path: Path) -> None:
+def test_a_truncated_key_is_created_again(tmp_path: Path) -> None:
     path = tmp_path / "id_ed25519"
     path.write_text("half")
     ensure_key(path, "lab dev")

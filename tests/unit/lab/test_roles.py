@@ -32,7 +32,7 @@ def test_a_lab_may_have_no_load_balancer(balancer: Balancer) -> None:
         ({"vip": True, "workers": 251}, "with --vip a lab has at most 252 hosts"),
     ],
 )
-def test_what_does_not_go_together_is_refused(shape: dict[str, Any], why: str) -> None:
+def test_incompatible_options_are_refused(shape: dict[str, Any], why: str) -> None:
     with pytest.raises(InputError, match=why):
         Shape(**shape)
 

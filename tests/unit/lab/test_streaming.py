@@ -17,11 +17,11 @@ def ignore(_line: str) -> None:
     pass
 
 
-def test_each_line_is_heard_in_order_from_both_outputs() -> None:
-    heard: list[str] = []
+def test_each_line_of_both_outputs_arrives_in_order() -> None:
+    lines: list[str] = []
     code = "import sys; print('one', flush=True); print('two', file=sys.stderr)"
-    stream([sys.executable, "-c", code], heard.append, timeout=30)
-    assert heard == ["one", "two"]
+    stream([sys.executable, "-c", code], lines.append, timeout=30)
+    assert lines == ["one", "two"]
 
 
 def test_a_failure_shows_the_last_lines_only() -> None:
