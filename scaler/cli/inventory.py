@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from scaler.cli.options import Cluster, Format, PlanOnly, Yes
+from scaler.cli.options import Cluster, Format, PlanOnly, Yes, assignments
 from scaler.cli.output.report import Output, reporting
 from scaler.cli.run_change import confirm
 from scaler.errors import InputError, all_mistakes
@@ -153,10 +153,9 @@ def _prompt_for_endpoint() -> dict[str, object]:
 def _variables(words: list[str]) -> dict[str, object]:
     """Return the variables of --set: lists, maps, integers and booleans as in YAML, everything else as text."""
     from scaler.gateways.local import safe_yaml
-    from scaler.lab.inventory import variables
 
     found = dict[str, object]()
-    for name, text in variables(words).items():
+    for name, text in assignments(words).items():
         try:
             value = safe_yaml.load(f"--set {name}", text)
         except InputError:
@@ -172,8 +171,7 @@ def _variables(words: list[str]) -> dict[str, object]:
 
 def _versions(known: Mapping[str, object], *, dns: bool) -> dict[str, object]:
     """Return the versions of all components: the ``known`` ones, and others that match them; with ``dns``, CoreDNS."""
-    from scaler.lab.components.versions import choose
-    from scaler.lab.inventory import VARIABLES
+    from scaler.model.component_versions import VARIABLES, choose
     from scaler.model.versions import facts, newest_row
 
     given = {name: str(known[variable]) for name, variable in VARIABLES.items() if variable in known}

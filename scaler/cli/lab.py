@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from scaler.cli import names
-from scaler.cli.options import Format
+from scaler.cli.options import Format, assignments
 from scaler.cli.output.report import Output, reporting
 from scaler.lab.layouts import LabLayout
 from scaler.lab.networks import LabNetwork
@@ -36,7 +36,7 @@ def _verbs() -> list[str]:
 
 def _kubernetes_versions() -> list[str]:
     """Return the releases that a lab can run, for shell completion."""
-    from scaler.lab.components.versions import table
+    from scaler.model.component_versions import table
 
     return [version.rpartition(".")[0] for version in table().newest["kubernetes"]]
 
@@ -160,7 +160,7 @@ def up(
             raise InputError("--ssh-network and --subnets 2 do not go together", hint="make a lab for each")
         wanted = shape.names()
         interpreters = pythons.requested(python or (), wanted)
-        given = network.variables() | inventory.variables(variables or ())
+        given = network.variables() | assignments(variables or ())
         inventory.must_agree(Lab(name), balancer=loadbalancer, vip=vip, given=given)
         store = cache_dir() / "store"
         requested = {network.component: ""} if network.component else {}

@@ -17,11 +17,11 @@ from scaler.errors import InputError
 from scaler.gateways.local.files import write_atomically
 from scaler.lab import cgroups
 from scaler.lab.components.store import IMAGES_VERSION
-from scaler.lab.components.versions import DISTRIBUTION, choose, newest
 from scaler.lab.leaf import SUMS
 from scaler.lab.network import POD_NETWORK
 from scaler.lab.networks import LabNetwork, manifest
 from scaler.lab.roles import ETCD, LOADBALANCER, MASTER, Balancer, Shape, role_of
+from scaler.model.component_versions import DISTRIBUTION, VARIABLES, choose, newest
 from scaler.model.versions import has_field
 
 if TYPE_CHECKING:
@@ -32,14 +32,6 @@ if TYPE_CHECKING:
     from scaler.lab.layout import Lab
 
 NOTHING: Mapping[str, str] = MappingProxyType({})
-# The inventory's variable with the version of each component.
-VARIABLES = {
-    "kubernetes": "kubernetes_version",
-    "etcd": "etcd_version",
-    "containerd": "containerd_version",
-    "runc": "runc_version",
-    "cni-plugins": "cni_plugins_version",
-}
 _ON_CGROUP_V1 = ("KubeletConfiguration", "failCgroupV1")
 API_PORT = 6443
 # The port of load balancers that run on the masters, where the API servers already use API_PORT.
@@ -132,19 +124,6 @@ def _variables(lab: Lab) -> dict[str, Any]:
     text = (lab.inventory / "group_vars" / "all.yml").read_text(encoding="utf-8")
     parsed: dict[str, Any] = YAML(typ="safe", pure=True).load(text)
     return parsed
-
-
-def variables(words: Sequence[str]) -> dict[str, str]:
-    """Return the variables that an operator gave, each as NAME=VALUE."""
-    found = {}
-    for word in words:
-        name, equals, value = word.partition("=")
-        if not equals or not re.fullmatch(r"[a-z_]+", name):
-            raise InputError(
-                f"--set {word}: not NAME=VALUE", hint=f"{assets.page('reference/inventory.md')} has the variables"
-            )
-        found[name] = value
-    return found
 
 
 def components(words: Sequence[str]) -> dict[str, str]:

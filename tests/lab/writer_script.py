@@ -91,11 +91,11 @@ class Writer:
     def inspect(self, name: str, seconds: float = 10) -> bool:
         """Return whether the map is there, and what is in it; a write that was answered must not be lost."""
         found = {item["metadata"]["name"]: item for item in self.ask("GET", self.path(), seconds=seconds)["items"]}
-        number = int(settings[name]["data"]["number"]) if name in found else -1
+        number = int(found[name]["data"]["number"]) if name in found else -1
         if number < self.numbers.get(name, -1):
             self.lost.append(f"{name}: {self.numbers[name]} was answered, {number} is there")
         if name in found:
-            self.numbers[name], self.versions[name] = number, settings[name]["metadata"]["resourceVersion"]
+            self.numbers[name], self.versions[name] = number, found[name]["metadata"]["resourceVersion"]
         return name in found
 
     def write(self, until: threading.Event) -> None:

@@ -16,6 +16,7 @@ from cryptography.hazmat.primitives import serialization
 from scaler.errors import InputError, LabError
 from scaler.gateways.ansible.templates import render
 from scaler.gateways.local.files import write_atomically
+from scaler.gateways.parallel import Threads
 from scaler.lab import cgroups, images, inventory
 from scaler.lab.components.store import COREDNS, architecture_here
 from scaler.lab.disk import REAL

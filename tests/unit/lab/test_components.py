@@ -13,9 +13,9 @@ import pytest
 from scaler.errors import InputError, IntegrityError, LabError
 from scaler.gateways.local import releases
 from scaler.lab import components
-from scaler.lab.components import COMPONENTS, go_modules, store, versions
-from scaler.lab.components.versions import choose
+from scaler.lab.components import COMPONENTS, go_modules, store
 from scaler.lab.leaf import publish
+from scaler.model.component_versions import choose, table
 from scaler.model.versions import LAST, release
 from tests.unit.releases import archive, serve, stand_in
 
@@ -63,7 +63,7 @@ def test_an_unknown_component_or_release_is_refused(requested: dict[str, str], m
 
 
 def test_the_releases_in_the_table_are_compatible() -> None:
-    for kubernetes in versions.table().newest["kubernetes"]:
+    for kubernetes in table().newest["kubernetes"]:
         assert choose({"kubernetes": kubernetes})["etcd"]
 
 

@@ -7,15 +7,16 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from ruamel.yaml import YAML
 
+from scaler.cli.options import assignments
 from scaler.errors import InputError
 from scaler.gateways import inventory as gateway
 from scaler.lab import inventory
 from scaler.lab.components.store import IMAGES_VERSION
-from scaler.lab.components.versions import choose
 from scaler.lab.disk import Disk
 from scaler.lab.host import Host
 from scaler.lab.layout import Lab, place
 from scaler.lab.roles import Balancer, Shape
+from scaler.model.component_versions import choose
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -149,9 +150,7 @@ def test_an_inventory_may_lack_optional_parts(
 
 
 def test_variables_that_are_given_come_in_place_of_the_labs_own_or_beside_them(written: LabInventory) -> None:
-    written.write(
-        Shape(), **inventory.variables(["cni_routing=bgp-mesh", "cgroup_driver=systemd", "host_modules=[ip_vs]"])
-    )
+    written.write(Shape(), **assignments(["cni_routing=bgp-mesh", "cgroup_driver=systemd", "host_modules=[ip_vs]"]))
     document = written.variables
     assert (document["cni_routing"], document["cgroup_driver"], document["host_modules"]) == (
         "bgp-mesh",
@@ -170,4 +169,4 @@ def test_variables_of_another_inventory_are_refused(written: LabInventory) -> No
 @pytest.mark.parametrize("word", ["cni_routing", "=x", "CNI=x", "a b=x"])
 def test_what_is_no_variable_is_refused(word: str) -> None:
     with pytest.raises(InputError, match="not NAME=VALUE"):
-        inventory.variables([word])
+        assignments([word])

@@ -1,5 +1,5 @@
 ---
-# The newest patch that a lab takes of each release. Sources: the Go module proxy's lists.
+# The newest patch of each release, for new inventories and labs. Sources: the Go module proxy's lists.
 newest:
   kubernetes: [1.37.3, 1.36.8, 1.35.12, 1.34.4, 1.33.13, 1.32.13, 1.31.14, 1.30.14, 1.29.6, 1.20.2]
   etcd: [3.7.4, 3.6.17, 3.5.36, 3.4.23]

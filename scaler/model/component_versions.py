@@ -1,4 +1,4 @@
-"""Which versions a lab runs: the requested ones, and those that match its Kubernetes."""
+"""Choose the versions for a new inventory or a lab: the requested ones, and those that match its Kubernetes."""
 
 from __future__ import annotations
 
@@ -15,14 +15,22 @@ from scaler.model.base import Value
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-# The hosts' image has containerd, runc and CNI plugins as packages.
+# The inventory's variable with the version of each component.
+VARIABLES = {
+    "kubernetes": "kubernetes_version",
+    "etcd": "etcd_version",
+    "containerd": "containerd_version",
+    "runc": "runc_version",
+    "cni-plugins": "cni_plugins_version",
+}
+# The hosts' distribution has containerd, runc and CNI plugins as packages.
 DISTRIBUTION = "distribution"
-_OF_THE_IMAGE = ("runc", "cni-plugins")
+_PACKAGED = ("runc", "cni-plugins")
 # These are installed only if they are requested.
 _NETWORKS = {"calico", "flannel"}
 
 
-class Table(Value):
+class Releases(Value):
     """The newest patch of each release, and the component versions that match each minor version of Kubernetes."""
 
     newest: dict[str, tuple[str, ...]]
@@ -30,16 +38,16 @@ class Table(Value):
 
 
 @cache
-def table() -> Table:
-    """Read versions.yaml."""
-    text = files("scaler.lab.components").joinpath("versions.yaml").read_text(encoding="utf-8")
-    return Table.model_validate(yaml.safe_load(text))
+def table() -> Releases:
+    """Read component_versions.yaml."""
+    text = files("scaler.model").joinpath("component_versions.yaml").read_text(encoding="utf-8")
+    return Releases.model_validate(yaml.safe_load(text))
 
 
 def choose(requested: Mapping[str, str]) -> dict[str, str]:
     """Return a version for each component from the store. ``requested`` has the user's ("1.37", "3.6.17").
 
-    Raises InputError for a component or a release that the lab does not know.
+    Raises InputError for a component or a release that the table does not have.
     """
     known = table().newest
     for name in requested:
@@ -48,11 +56,11 @@ def choose(requested: Mapping[str, str]) -> dict[str, str]:
     kubernetes = newest("kubernetes", requested.get("kubernetes", ""))
     beside = versions.newest_row(table().beside, kubernetes)
     if beside is None:
-        raise InputError(f"the lab has no Kubernetes before {next(iter(table().beside))}")
+        raise InputError(f"Kubernetes before {next(iter(table().beside))} is not supported")
     wanted = {**beside, **requested, "kubernetes": kubernetes}
     without = _NETWORKS - set(requested)
     if wanted["containerd"] == DISTRIBUTION:
-        without |= {"containerd", *_OF_THE_IMAGE}
+        without |= {"containerd", *_PACKAGED}
     return {name: newest(name, wanted.get(name, "")) for name in known if name not in without}
 
 
