@@ -1,3 +1,5 @@
+"""A cluster in memory behind the real client of the API."""
+
 from __future__ import annotations
 
 import base64
@@ -5,115 +7,101 @@ import copy
 import json
 import re
 import threading
-from contextlib import contextmanager
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any
 
+import httpx2 as httpx
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 
-from scaler.gateways.kube import KubeError, SilentServerError, refusal
-from scaler.gateways.kube.lease import LEASES
+from scaler.gateways.kube import Kube, NoAnswerError, SilentServerError, resources
+from scaler.gateways.kube.resources import Resource
+from scaler.model.versions import minor
 from scaler.pki.certificates import new_key
+from tests.fakes import kube_server
+from tests.fakes.kube_server import Loopback, Request, Status, StatusError
+from tests.fakes.kubectl_shim import Shim
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Sequence
+    from collections.abc import Callable, Iterator, Sequence
 
     from tests.fakes.clock import FakeClock
 
-JsonObject = dict[str, Any]
+__all__ = ["TIMEOUT", "FakeKube", "JsonObject", "Request", "Status", "all_well", "node"]
 
-_KINDS = {
-    "node": "Node",
-    "nodes": "Node",
-    "secrets": "Secret",
-    "namespaces": "Namespace",
-    "services": "Service",
-    "pods": "Pod",
-    "configmaps": "ConfigMap",
-    "endpoints": "Endpoints",
-    "certificatesigningrequests.v1.certificates.k8s.io": "CertificateSigningRequest",
-    "poddisruptionbudgets": "PodDisruptionBudget",
-    "persistentvolumes": "PersistentVolume",
-    "volumeattachments.storage.k8s.io": "VolumeAttachment",
-    "statefulsets": "StatefulSet",
-    "deployments.apps": "Deployment",
-    "daemonsets.apps": "DaemonSet",
-    "leases.coordination.k8s.io": "Lease",
-    "endpointslices.discovery.k8s.io": "EndpointSlice",
-    "storageclasses": "StorageClass",
-    "serviceaccounts": "ServiceAccount",
-    "apiservices.apiregistration.k8s.io": "APIService",
-    "events": "Event",
-    "limitranges": "LimitRange",
-    "resourcequotas": "ResourceQuota",
-    "networkpolicies": "NetworkPolicy",
-    "deployments": "Deployment",
-    "persistentvolumeclaims": "PersistentVolumeClaim",
-    "ReplicaSet": "ReplicaSet",
-    "Job": "Job",
-    "jobs.batch": "Job",
-}
-_NAMESPACED = {"Secret", "Service", "Pod", "ConfigMap", "PodDisruptionBudget", "StatefulSet", "Deployment"}
-_NAMESPACED |= {"NetworkPolicy", "PersistentVolumeClaim"}
+JsonObject = dict[str, Any]
+TIMEOUT = "no answer within 20 s"
 _NAME = re.compile(r"[a-z0-9]([-.:a-z0-9]*[a-z0-9])?")
 _TOKEN = re.compile(r"bootstrap-token-([a-z0-9]{6})")
-_KUBE_PROXY_SIGNER = "kubernetes.io/kube-apiserver-client"
+_GROUPS = {"ReplicaSet": "apps/v1", "StatefulSet": "apps/v1", "DaemonSet": "apps/v1", "Job": "batch/v1"}
 
 
-class FakeKube:
-    """An API server in memory: it keeps objects, allocates pod CIDRs, signs what was approved, refuses as the real one.
+class FakeKube(Kube, Shim):
+    """The real client, without retries, and its API server, which allocates pod CIDRs, starts pods and signs CSRs.
 
-    ``cidrs`` are the ranges it has left. ``down`` makes every request fail until it is taken off; ``unreached`` tells
-    for a server, "" for the load balancer, why it does not answer. ``on_approved`` hears of each approved request,
-    ``on_lease`` of each written Lease; ``pod_answers`` decides what a command in a pod prints. What is evicted ends at
-    once, unless ``pod_ends`` says no; its controller then starts it anew on the first node that is open. ``evicted``
-    are those that went, in order. ``kubelet_fails`` tells why the API servers get no answer from a node's kubelet.
-    ``policy`` returns why admission denies an object.
+    ========================  =====================================================================================
+    ``cidrs``                 the ranges that it can still allocate
+    ``down``                  why no request is answered; TIMEOUT makes them time out
+    ``unreached``             the same for one server, "" for the load balancer
+    ``failed_checks``         the checks of /readyz that fail on a server
+    ``refuse``                a Status for a request, or the message of a 403
+    ``policy``                why admission denies an object
+    ``custom``                the resources of CRDs; that of a stored object with an ``apiVersion`` is added
+    ``before_get``            called before objects are read; ``on_approved`` and ``on_lease`` after those writes
+    ``pod_answers``           the output of a script in a pod on a node; ``pod_log`` its log
+    ``pod_ends``              whether a deleted pod ends at once; its controller creates another on an uncordoned node
+    ``kubelet_fails``         why the API servers get no answer from a node's kubelet
+    ``requests``, ``evicted``   the requests, and the pods that it evicted, in order
+    ========================  =====================================================================================
     """
 
     def __init__(self, clock: FakeClock, *, version: str = "1.20.2", cidrs: Sequence[str] = ()) -> None:
+        super().__init__(Loopback(self.handle), clock, attempts=1)
         self.clock = clock
-        self.version = version
+        self.kubernetes = version
         self.cidrs = list(cidrs)
         self.cidr_delay = 0.0
         self.down = ""
         self.unreached: Callable[[str], str] = lambda _: ""
+        self.failed_checks: Callable[[str], Sequence[str]] = lambda _: ()
+        self.custom: list[Resource] = []
+        self.requests: list[Request] = []
         self.signs = True
         self.objects: dict[tuple[str, str, str], JsonObject] = {}
         self.ever: list[JsonObject] = []
         self.on_approved: list[Callable[[JsonObject], None]] = []
         self.on_lease: list[Callable[[JsonObject], None]] = []
         self.before_get: list[Callable[[], None]] = []
-        self.refuse: Callable[[Sequence[str]], str | None] = lambda _: None
+        self.refuse: Callable[[Request], Status | str | None] = lambda _: None
         self.pod_log: Callable[[str], str] = lambda _: "scaler-verify-runs\n"
         self.pod_answers: Callable[[str, str], str] = all_well
         self.pod_starts: Callable[[str], bool] = lambda _: True
         self.pod_ends: Callable[[str], bool] = lambda _: True
         self.kubelet_fails: Callable[[str], str] = lambda _: ""
         self.policy: Callable[[JsonObject], str] = lambda _: ""
+        self.authorizes: Callable[[JsonObject], bool] = lambda _: True
         self.evicted: list[str] = []
         self._key = new_key()
         self._guard = threading.RLock()
         self._serial = 0
-        self._asked = threading.local()
         for namespace in ("default", "kube-system"):
             self._store({"kind": "Namespace", "metadata": {"name": namespace}})
 
     # What tests read and set.
 
     def of(self, kind: str) -> dict[str, JsonObject]:
-        return {name: told for (k, _, name), told in self.objects.items() if k == kind}
+        return {name: item for (k, _, name), item in self.objects.items() if k == kind}
 
     def add_node(self, name: str, **changes: Any) -> JsonObject:
-        told = node(name, **changes)
-        self._store(told)
-        return told
+        item = node(name, **changes)
+        self._store(item)
+        return item
 
     def add_pod(self, name: str, node: str, owner: str = "", **more: Any) -> JsonObject:
-        """Take a pod on ``node``; ``owner`` is its controller as KIND/NAME."""
+        """Add a pod on ``node``; ``owner`` is its controller as KIND/NAME."""
         kind, _, parent = owner.partition("/")
-        owners = [{"kind": kind, "name": parent, "controller": True, "uid": f"uid-{parent}"}] if owner else []
+        reference = {"apiVersion": _GROUPS.get(kind, "v1"), "kind": kind, "name": parent, "uid": f"uid-{parent}"}
+        owners = [{**reference, "controller": True}] if owner else []
         metadata = {
             "name": name,
             "namespace": more.pop("namespace", "default"),
@@ -122,272 +110,220 @@ class FakeKube:
             "ownerReferences": owners,
         }
         status = {"phase": more.pop("phase", "Running")}
-        told = {"kind": "Pod", "metadata": metadata, "spec": {"nodeName": node, **more}, "status": status}
-        self._store(told)
-        return told
+        item = {"kind": "Pod", "metadata": metadata, "spec": {"nodeName": node, **more}, "status": status}
+        self._store(item)
+        return item
 
     def add(self, kind: str, name: str, namespace: str = "", **more: Any) -> JsonObject:
-        """Take any other object."""
+        """Add any other object."""
         meta = {"name": name, **({"namespace": namespace} if namespace else {})}
-        told = {"kind": kind, "metadata": meta, **more}
-        self._store(told)
-        return told
+        item = {"kind": kind, "metadata": meta, **more}
+        self._store(item)
+        return item
 
     def submit(self, name: str, **spec: object) -> None:
-        """Take a CertificateSigningRequest as a kubelet would make it; the API fills in who asks."""
-        told = {"kind": "CertificateSigningRequest", "metadata": {"name": name}, "spec": dict(spec), "status": {}}
+        """Add a CertificateSigningRequest, as a kubelet would."""
+        item = {"kind": "CertificateSigningRequest", "metadata": {"name": name}, "spec": dict(spec), "status": {}}
         with self._guard:
-            self._store(told)
+            self._store(item)
 
     def approved(self) -> set[str]:
         found = self.of("CertificateSigningRequest").items()
         return {n for n, csr in found if csr["status"].get("conditions")}
 
-    # The protocol.
+    # The server.
 
-    def at(self, server: str) -> FakeServer:
-        """Return the store as one server gives it."""
-        return FakeServer(self, server)
-
-    @contextmanager
-    def asked_at(self, server: str) -> Iterator[None]:
-        """Let this thread's requests go to ``server`` meanwhile."""
-        self._asked.server = server
-        try:
-            yield
-        finally:
-            self._asked.server = ""
-
-    def call(self, argv: Sequence[str], *, stdin: str = "", timeout: float = 30) -> str:
-        del timeout
-        words = [word for word in argv if not word.startswith("--request-timeout=")]
+    def handle(self, server: str, http: httpx.Request) -> httpx.Response:
+        """Answer a request to ``server``."""
         with self._guard:
-            self._answer(words)
-            if any(LEASES in word for word in words):
-                return self._lease(words[0], next(word for word in words if LEASES in word), stdin)
-            if words[:2] == ["create", "--raw"] and words[2].endswith("/eviction"):
-                self._evict(json.loads(stdin))
-                return ""
-            if words[:2] == ["create", "--dry-run=server"]:
-                for each in json.loads(stdin)["items"]:
-                    self._admit(each, apply=True)
-                return ""
-            return self._call(words)
+            request, resource = kube_server.parse(http, self._resources)
+            if request.verb in {"get", "list"} and resource and resource.kind != "Lease" and not request.subresource:
+                for hook in self.before_get:
+                    hook()
+            if why := self.down or self.unreached(server):
+                raise (NoAnswerError if why == TIMEOUT else SilentServerError)(why)
+            if resource is None and request.name.startswith("/api"):
+                eviction = "v1" if minor(self.kubernetes) >= (1, 22) else "v1beta1"
+                return httpx.Response(200, json=kube_server.discovery(request.name, self._resources(), eviction))
+            self.requests.append(request)
+            if refusal := self.refuse(request):
+                raise StatusError(*(Status(403, "Forbidden", refusal) if isinstance(refusal, str) else refusal))
+            if resource is None:
+                return self._answer_path(server, request.name)
+            answer = self._answer(request, http)
+            if isinstance(answer, httpx.Response):
+                return answer
+            typed = answer if request.verb == "list" else {"apiVersion": resource.api_version, **answer}
+            return httpx.Response(200, content=json.dumps(typed))
 
-    def get(self, kind: str, names: Iterable[str] = (), *, namespace: str = "") -> list[JsonObject]:
-        wanted = list(names)
-        with self._guard:
-            for inspect in self.before_get:
-                inspect()
-            self._answer(["get", kind, *wanted])
+    def _resources(self) -> Iterator[Resource]:
+        yield from resources.STABLE
+        version = "v1" if minor(self.kubernetes) >= (1, 21) else "v1beta1"
+        yield Resource("policy", "poddisruptionbudgets", version, "PodDisruptionBudget", namespaced=True)
+        yield Resource("discovery.k8s.io", "endpointslices", version, "EndpointSlice", namespaced=True)
+        yield from self.custom
+
+    def _answer_path(self, server: str, path: str) -> httpx.Response:
+        if path == "/version":
+            return httpx.Response(200, json={"gitVersion": f"v{self.kubernetes}"})
+        assert path == "/readyz", path
+        failed = "".join(f"[-]{name} failed: reason withheld\n" for name in self.failed_checks(server))
+        return httpx.Response(
+            500 if failed else 200, text=f"[+]ping ok\n{failed}readyz check failed" if failed else "ok"
+        )
+
+    def _answer(self, request: Request, http: httpx.Request) -> JsonObject | httpx.Response:  # noqa: C901, PLR0911, PLR0912 - one case a verb
+        verb, kind, name, namespace, subresource, body = request
+        if verb in {"get", "list"}:
             self._allocate()
             self._start_pods()
-            found = [
-                told
-                for (k, space, name), told in self.objects.items()
-                if k in {_KINDS[each] for each in kind.split(",")}
-                and (not wanted or name in wanted)
-                and (not namespace or space == namespace)
-            ]
-            return copy.deepcopy(found)
+        if verb == "list":
+            items = [x for (k, s, _), x in self.objects.items() if k == kind and namespace in {"", s}]
+            items = [each for each in items if kube_server.matches(each, http.url.params)]
+            if "watch" in http.url.params:
+                return httpx.Response(
+                    200, text="".join(f"{json.dumps({'type': 'ADDED', 'object': x})}\n" for x in items)
+                )
+            return kube_server.page(items, http)
+        if verb == "create" and not subresource:
+            return self._create(request, dry_run="dryRun" in http.url.params)
+        if verb == "update" and kind == "Lease" and (kind, namespace, name) not in self.objects:
+            # An update creates a missing Lease, unless it names the UID of the one that it replaces.
+            self._must_match({"uid": ""}, {"uid": body["metadata"].get("uid", "")})
+            return self._create(request, dry_run=False)
+        stored = self._existing(kind, name, namespace)
+        if verb == "get":
+            return self._answer_kubelet(stored, subresource, http.url.params) if subresource else stored
+        if subresource == "eviction":
+            self._evict(stored, body)
+            return {"kind": "Status", "status": "Success"}
+        if verb == "delete":
+            return self._delete(stored, body)
+        self._must_match(stored["metadata"], body.get("metadata", {}))
+        if verb == "patch":
+            changed = copy.deepcopy(stored)
+            kube_server.merge(changed, body, strategic="strategic" in http.headers["Content-Type"])
+            if "kind" in body:
+                self._admit(changed)
+            kube_server.merge(stored, body, strategic="strategic" in http.headers["Content-Type"])
+        else:
+            kept = {key: value for key, value in stored["metadata"].items() if key in {"uid", "creationTimestamp"}}
+            stored.clear()
+            stored.update(body, metadata=body["metadata"] | kept)
+        self._written(stored)
+        if subresource == "approval":
+            self._approve(stored)
+        if subresource == "finalize" and not stored["metadata"].get("finalizers"):
+            del self.objects[kind, namespace, name]
+        return stored
 
-    def create(self, objects: Iterable[JsonObject], *, apply: bool = False) -> None:
-        with self._guard:
-            for told in objects:
-                self._answer(["apply" if apply else "create", told["kind"], told["metadata"]["name"]])
-                self._admit(told, apply=apply)
-                self._store(copy.deepcopy(told))
+    def _create(self, request: Request, *, dry_run: bool) -> JsonObject:
+        body: JsonObject = copy.deepcopy(request.body)
+        if request.kind == "SubjectAccessReview":
+            return {**body, "status": {"allowed": self.authorizes(body["spec"])}}
+        if request.namespace:
+            body["metadata"].setdefault("namespace", request.namespace)
+        self._admit(body)
+        if (request.kind, request.namespace, request.name) in self.objects:
+            raise StatusError(409, "AlreadyExists", f'{request.kind} "{request.name}" already exists')
+        if not dry_run:
+            self._store(body)
+            self._written(body)
+        return body
 
-    def fetch_forwarded(self, namespace: str, pod: str, port: int, path: str) -> bytes:
-        del port, path
-        with self._guard:
-            self._answer(["port-forward", pod])
-            return f"{self._existing('Pod', pod, namespace)['metadata']['name']}\n".encode()
-
-    def delete(self, kind: str, names: Iterable[str], *, namespace: str = "", wait: bool = False) -> None:
-        del wait
-        with self._guard:
-            for name in names:
-                self._answer(["delete", kind, name])
-                meta = self.objects.get((_KINDS[kind], namespace, name), {}).get("metadata", {})
-                if _KINDS[kind] == "Node" and meta.get("finalizers"):
-                    meta.setdefault("deletionTimestamp", self.clock.now().isoformat())
-                    continue
-                self.objects.pop((_KINDS[kind], namespace, name), None)
-                if _KINDS[kind] == "Namespace":
-                    for key in [k for k in self.objects if k[1] == name]:
-                        del self.objects[key]
-
-    # The inside.
-
-    def _answer(self, argv: Sequence[str]) -> None:
-        if self.down:
-            raise SilentServerError(self.down)
-        why = self.unreached(getattr(self._asked, "server", ""))
-        if why:
-            raise SilentServerError(why)
-        said = self.refuse(argv)
-        if said:
-            raise refusal(argv, said)
-
-    def _store(self, told: JsonObject) -> None:
+    def _written(self, stored: JsonObject) -> None:
         self._serial += 1
-        meta = told["metadata"]
-        meta.setdefault("uid", f"uid-{self._serial}")
-        meta.setdefault("creationTimestamp", self.clock.now().isoformat())
-        if told["kind"] == "Service":
-            told["spec"].setdefault("clusterIP", "10.96.0.77")
-            for port in told["spec"].get("ports", []) if told["spec"].get("type") == "NodePort" else []:
-                port.setdefault("nodePort", 30000 + self._serial)
-        if told["kind"] == "CertificateSigningRequest":
-            told.setdefault("status", {})
-            told["spec"].setdefault("username", "kubernetes-admin")
-            told["spec"].setdefault("groups", ["system:masters"])
-        self.objects[told["kind"], meta.get("namespace", ""), meta["name"]] = told
-        self.ever.append(copy.deepcopy(told))
+        stored["metadata"]["resourceVersion"] = str(self._serial)
+        for hook in self.on_lease if stored["kind"] == "Lease" else ():
+            hook(copy.deepcopy(stored))
 
-    def _admit(self, told: JsonObject, *, apply: bool) -> None:
-        kind, name, space = told["kind"], told["metadata"]["name"], told["metadata"].get("namespace", "")
+    @staticmethod
+    def _must_match(meta: JsonObject, wanted: JsonObject) -> None:
+        if any(key in wanted and wanted[key] != meta.get(key) for key in ("uid", "resourceVersion")):
+            raise StatusError(409, "Conflict", "Precondition failed: the object has been modified")
+
+    def _delete(self, stored: JsonObject, options: JsonObject) -> JsonObject:
+        kind, meta = stored["kind"], stored["metadata"]
+        self._must_match(meta, options.get("preconditions") or {})
+        slow = kind == "Pod" and options.get("gracePeriodSeconds") != 0 and not self.pod_ends(meta["name"])
+        if slow or (kind == "Node" and meta.get("finalizers")):
+            meta.setdefault("deletionTimestamp", self.clock.now().isoformat())
+            return stored
+        if kind == "Pod":
+            self._ended(stored)
+        else:
+            del self.objects[kind, meta.get("namespace", ""), meta["name"]]
+        for key in [key for key in self.objects if kind == "Namespace" and key[1] == meta["name"]]:
+            del self.objects[key]
+        return {"kind": "Status", "status": "Success", "metadata": {}}
+
+    def _answer_kubelet(self, stored: JsonObject, subresource: str, query: httpx.QueryParams) -> httpx.Response:
+        name = stored["metadata"]["name"]
+        if subresource == "proxy/healthz":
+            if why := self.kubelet_fails(name):
+                raise StatusError(503, "ServiceUnavailable", why)
+            return httpx.Response(200, text="ok")
+        if subresource == "log":
+            return httpx.Response(200, text=self.pod_log(stored["spec"]["nodeName"]))
+        if subresource == "portforward":
+            port = int(query["ports"]).to_bytes(2, "little")
+            return kube_server.upgraded((0, port), (1, port), (0, f"HTTP/1.0 200 OK\r\n\r\n{name}\n".encode()))
+        assert subresource == "exec", subresource
+        output = self.pod_answers(stored["spec"]["nodeName"], query.get_list("command")[-1])
+        return kube_server.upgraded((1, b""), (1, output.encode()), (3, b'{"status": "Success"}'))
+
+    def _store(self, item: JsonObject) -> None:
+        self._serial += 1
+        meta = item["metadata"]
+        meta.setdefault("uid", f"uid-{self._serial}")
+        meta.setdefault("resourceVersion", str(self._serial))
+        group, _, version = item.get("apiVersion", "").rpartition("/")
+        if group and not any(each.kind == item["kind"] for each in self._resources()):
+            plural = re.sub("y$", "ie", item["kind"].lower()) + "s"
+            self.custom.append(Resource(group, plural, version, item["kind"], "namespace" in meta))
+        meta.setdefault("creationTimestamp", self.clock.now().isoformat())
+        if item["kind"] == "Service":
+            item["spec"].setdefault("clusterIP", "10.96.0.77")
+            for port in item["spec"].get("ports", []) if item["spec"].get("type") == "NodePort" else []:
+                port.setdefault("nodePort", 30000 + self._serial)
+        if item["kind"] == "CertificateSigningRequest":
+            item.setdefault("status", {})
+            item["spec"].setdefault("username", "kubernetes-admin")
+            item["spec"].setdefault("groups", ["system:masters"])
+        self.objects[item["kind"], meta.get("namespace", ""), meta["name"]] = item
+        self.ever.append(copy.deepcopy(item))
+
+    def _admit(self, body: JsonObject) -> None:
+        kind, name, space = body["kind"], body["metadata"]["name"], body["metadata"].get("namespace", "")
         if not _NAME.fullmatch(name):
-            raise KubeError(f'The {kind} "{name}" is invalid: metadata.name: Invalid value: "{name}"')
-        if not apply and (kind, space, name) in self.objects:
-            raise KubeError(f'Error from server (AlreadyExists): {kind} "{name}" already exists')
-        if kind in _NAMESPACED and ("Namespace", "", space) not in self.objects:
-            raise KubeError(f'Error from server (NotFound): namespaces "{space}" not found')
+            raise StatusError(422, "Invalid", f'{kind} "{name}" is invalid: metadata.name: Invalid value: "{name}"')
+        if space:
+            self._existing("Namespace", space)
         if kind == "CertificateSigningRequest":
-            x509.load_pem_x509_csr(base64.b64decode(told["spec"]["request"]))
-        if told.get("type") == "bootstrap.kubernetes.io/token":
-            data = told["stringData"]
+            x509.load_pem_x509_csr(base64.b64decode(body["spec"]["request"]))
+        if body.get("type") == "bootstrap.kubernetes.io/token":
+            data = body["stringData"]
             match = _TOKEN.fullmatch(name)
             if not match or match[1] != data["token-id"] or not re.fullmatch("[a-z0-9]{16}", data["token-secret"]):
-                raise KubeError(f'Secret "{name}" is invalid')
-        if why := self.policy(told):
-            raise KubeError(f'kubectl create: Error from server (Forbidden): {kind} "{name}" is forbidden: {why}')
-
-    def _call(self, argv: list[str]) -> str:  # noqa: C901, PLR0911, PLR0912 - one case a verb
-        match argv:
-            case ["get", "--raw", "/readyz"]:
-                return "ok"
-            case ["get", "--raw", "/readyz?verbose"]:
-                return "[+]ping ok\n[+]etcd ok\nreadyz check passed\n"
-            case ["get", "--raw", path] if path.endswith("/proxy/healthz"):
-                if why := self.kubelet_fails(path.split("/")[4]):
-                    raise KubeError(f"kubectl get --raw: {why}")
-                return "ok"
-            case ["get", "--raw", "/version"]:
-                return json.dumps({"gitVersion": f"v{self.version}"})
-            case ["version", "-o", "json"]:
-                return json.dumps({"serverVersion": {"gitVersion": f"v{self.version}"}})
-            case ["certificate", "approve", *names]:
-                for name in names:
-                    self._approve(name)
-            case ["annotate", "nodes", *rest]:
-                names = [word for word in rest if "=" not in word and not word.startswith("--") and word[-1] != "-"]
-                for name in names:
-                    self._annotate(name, [word for word in rest if word not in names and not word.startswith("--")])
-            case ["cordon" | "uncordon" as verb, *names]:
-                for name in names:
-                    self._existing("Node", name)["spec"]["unschedulable"] = verb == "cordon"
-            case ["get", "pods", "--all-namespaces", selector, "-o", "json"]:
-                self._start_pods()
-                on = selector.removeprefix("--field-selector=spec.nodeName=")
-                return json.dumps({"items": [p for p in self._all("Pod") if p["spec"]["nodeName"] == on]})
-            case ["get", "poddisruptionbudgets", "--all-namespaces", "-o", "json"]:
-                return json.dumps({"items": self._all("PodDisruptionBudget")})
-            case ["get", "nodes", "-l", selector, "-o", "json"]:
-                label = tuple(selector.split("="))
-                nodes = [told for told in self._all("Node") if label in told["metadata"].get("labels", {}).items()]
-                return json.dumps({"items": nodes})
-            case ["get", "namespaces", "-l", selector, "-o", "json"]:
-                label = tuple(selector.split("="))
-                spaces = [
-                    told for told in self._all("Namespace") if label in told["metadata"].get("labels", {}).items()
-                ]
-                return json.dumps({"items": spaces})
-            case ["get", kinds, "-A", "-o", "json"]:
-                wanted = {_KINDS[kind] for kind in kinds.split(",")}
-                return json.dumps({"items": [told for (k, _, _), told in self.objects.items() if k in wanted]})
-            case ["delete", "-n", space, "pod", name, "--wait=false"]:
-                self._existing("Pod", name, space)
-                if self.pod_ends(name):
-                    del self.objects["Pod", space, name]
-            case ["delete", "-n", space, _, "-l", selector, *_]:
-                labels = dict(word.split("=") for word in selector.split(","))
-                for key in [k for k, told in self.objects.items() if k[1] == space and _has(told, labels)]:
-                    del self.objects[key]
-            case ["get", kinds, "-n", space, "-l", selector, "-o", "json"]:
-                wanted, labels = {_KINDS[kind] for kind in kinds.split(",")}, dict([selector.split("=")])
-                found = [each for (k, s, _), each in self.objects.items() if k in wanted and s == space]
-                return json.dumps({"items": [each for each in found if _has(each, labels)]})
-            case ["get", kinds, *rest, "-o", "json"]:
-                wanted = {_KINDS[kind] for kind in kinds.split(",")}
-                space = rest[1] if rest[:1] == ["-n"] else ""
-                items = [told for (k, s, _), told in self.objects.items() if k in wanted and s == space]
-                return json.dumps({"kind": "List", "items": items})
-            case ["delete", "pods", *names, "-n", space, "--ignore-not-found", "--force", "--grace-period=0", _]:
-                for name in names:
-                    self._ended(self.objects["Pod", space, name])
-            case ["delete", "pods", "--all", "-n", space, *_]:
-                for key in [k for k in self.objects if k[:2] == ("Pod", space)]:
-                    del self.objects[key]
-            case ["get", "-n", _, "events", *_]:
-                return "Warning Failed: no such image\nNormal Pulling: pulling image\n"
-            case ["logs", "-n", space, name]:
-                return self.pod_log(self._existing("Pod", name, space)["spec"]["nodeName"])
-            case ["exec", "-n", space, name, *_, "--", "sh", "-c", script]:
-                return self.pod_answers(self._existing("Pod", name, space)["spec"]["nodeName"], script)
-            case _:
-                raise KubeError(f"error: unknown command {argv}")
-        return ""
-
-    def _lease(self, verb: str, path: str, stdin: str) -> str:
-        """Answer as the API does to ``--raw``; each write makes a version, and an old version is refused."""
-        key = ("Lease", "kube-system", "scaler")
-        there, wanted = self.objects.get(key), json.loads(stdin or "{}")
-        named = path.removeprefix(f"--raw={LEASES}")
-        assert named == ("" if verb == "create" else "/scaler")
-        if verb == "create" and there:
-            raise KubeError('Error from server (AlreadyExists): leases.coordination.k8s.io "scaler" already exists')
-        if verb == "get" and not there:
-            raise KubeError('Error from server (NotFound): leases.coordination.k8s.io "scaler" not found')
-        if verb != "get":
-            meta = wanted["metadata"]
-            # A Lease that is not there is made by a replacement too, unless it names the one that it replaces.
-            known = there["metadata"] if there else {"uid": "", "resourceVersion": meta.get("resourceVersion")}
-            if any(meta.get(name, known[name]) != known[name] for name in ("uid", "resourceVersion")):
-                raise KubeError("Error from server (Conflict): the object has been modified; please apply your changes")
-            meta["uid"] = known["uid"] or f"uid-lease-{self._serial}"
-            self._serial += 1
-            wanted["metadata"]["resourceVersion"] = str(self._serial)
-            self.objects[key] = wanted
-            for hear in self.on_lease:
-                hear(copy.deepcopy(wanted))
-        return json.dumps(self.objects[key])
+                raise StatusError(422, "Invalid", f'Secret "{name}" is invalid')
+        if why := self.policy(body):
+            raise StatusError(403, "Forbidden", f'{kind} "{name}" is forbidden: {why}')
 
     def _all(self, kind: str) -> list[JsonObject]:
-        return [told for (k, _, _), told in self.objects.items() if k == kind]
+        return [item for (k, _, _), item in self.objects.items() if k == kind]
 
-    def _evict(self, eviction: JsonObject) -> None:
-        meta = eviction["metadata"]
-        pod = self._existing("Pod", meta["name"], meta["namespace"])
-        wanted = "policy/v1" if self.version >= "1.22" else "policy/v1beta1"
-        if eviction["apiVersion"] != wanted:
-            raise KubeError(f"kubectl create --raw: Error from server (BadRequest): no {eviction['apiVersion']}")
-        if eviction["deleteOptions"]["preconditions"]["uid"] != pod["metadata"]["uid"]:
-            raise KubeError("kubectl create --raw: Error from server (Conflict): Precondition failed: UID")
+    def _evict(self, pod: JsonObject, eviction: JsonObject) -> None:
+        if eviction["apiVersion"] != ("policy/v1" if minor(self.kubernetes) >= (1, 22) else "policy/v1beta1"):
+            raise StatusError(400, "BadRequest", f"no {eviction['apiVersion']}")
+        self._must_match(pod["metadata"], eviction["deleteOptions"]["preconditions"])
         if any(self._allowed(budget) < 1 for budget in self._all("PodDisruptionBudget") if _guards(budget, pod)):
-            raise KubeError(
-                "kubectl create --raw: Error from server (TooManyRequests): "
-                "Cannot evict pod as it would violate the pod's disruption budget."
-            )
-        self.evicted.append(meta["name"])
-        if self.pod_ends(meta["name"]):
-            self._ended(pod)
-        else:
-            pod["metadata"]["deletionTimestamp"] = self.clock.now().isoformat()
+            message = "Cannot evict pod as it would violate the pod's disruption budget."
+            raise StatusError(429, "TooManyRequests", message, {"causes": [{"reason": "DisruptionBudget"}]})
+        self.evicted.append(pod["metadata"]["name"])
+        self._delete(pod, {})
 
     def _allowed(self, budget: JsonObject) -> int:
-        """Count as the API does how many of a budget's pods may go, and write it into its status."""
+        """Count as the API does how many of a budget's pods may be evicted, and write it into its status."""
         self._start_pods()
         conditions = [pod["status"]["conditions"][0]["status"] for pod in self._all("Pod") if _guards(budget, pod)]
         healthy, wanted = conditions.count("True"), int(budget["spec"]["minAvailable"])
@@ -399,70 +335,57 @@ class FakeKube:
         return max(0, healthy - wanted)
 
     def _ended(self, pod: JsonObject) -> None:
-        """Take a pod away and let its controller make another one."""
+        """Remove a pod, and let its controller create another."""
         meta = pod["metadata"]
         del self.objects["Pod", meta["namespace"], meta["name"]]
-        owner = next(iter(meta["ownerReferences"]), None)
+        owner = next(iter(meta.get("ownerReferences", ())), None)
         if owner is None or owner["kind"] not in {"StatefulSet", "ReplicaSet"}:
             return
-        opened = [n["metadata"]["name"] for n in self._all("Node") if not n["spec"].get("unschedulable")]
+        uncordoned = [n["metadata"]["name"] for n in self._all("Node") if not n["spec"].get("unschedulable")]
         if {"operator": "Exists"} in pod["spec"].get("tolerations", ()) and pod["spec"]["nodeName"] in self.of("Node"):
-            opened = [pod["spec"]["nodeName"]]  # it tolerates the cordon, and the scheduler prefers the empty node
+            uncordoned = [pod["spec"]["nodeName"]]  # it tolerates the cordon, and the scheduler prefers the empty node
         name = meta["name"] if owner["kind"] == "StatefulSet" else f"{meta['name']}x"
         kept = {k: v for k, v in meta.items() if k in {"namespace", "labels", "annotations", "ownerReferences"}}
-        spec = {**pod["spec"], "nodeName": next(iter(opened), "")}
+        spec = {**pod["spec"], "nodeName": next(iter(uncordoned), "")}
         self._store({"kind": "Pod", "metadata": {**kept, "name": name}, "spec": spec, "status": {}})
 
     def _existing(self, kind: str, name: str, space: str = "") -> JsonObject:
         try:
             return self.objects[kind, space, name]
         except KeyError:
-            raise KubeError(f'Error from server (NotFound): {kind} "{name}" not found') from None
+            raise StatusError(404, "NotFound", f'{kind} "{name}" not found', {"name": name}) from None
 
-    def _annotate(self, name: str, words: list[str]) -> None:
-        annotations = self._existing("Node", name)["metadata"].setdefault("annotations", {})
-        for word in words:
-            key, equals, value = word.partition("=")
-            if equals:
-                annotations[key] = value
-            else:
-                annotations.pop(key.removesuffix("-"), None)
-
-    def _approve(self, name: str) -> None:
-        csr = self._existing("CertificateSigningRequest", name)
-        csr["status"]["conditions"] = [{"type": "Approved", "status": "True"}]
+    def _approve(self, csr: JsonObject) -> None:
         if self.signs:
             csr["status"]["certificate"] = self._sign(csr)
-        for hear in self.on_approved:
-            hear(csr)
+        for hook in self.on_approved:
+            hook(csr)
 
     def _sign(self, csr: JsonObject) -> str:
-        asked = x509.load_pem_x509_csr(base64.b64decode(csr["spec"]["request"]))
+        request = x509.load_pem_x509_csr(base64.b64decode(csr["spec"]["request"]))
         now = self.clock.now()
-        builder = x509.CertificateBuilder().subject_name(asked.subject).issuer_name(asked.subject)
-        builder = builder.public_key(asked.public_key()).serial_number(x509.random_serial_number())
+        builder = x509.CertificateBuilder().subject_name(request.subject).issuer_name(request.subject)
+        builder = builder.public_key(request.public_key()).serial_number(x509.random_serial_number())
         builder = builder.not_valid_before(now).not_valid_after(now + timedelta(days=365))
-        made = builder.sign(self._key, hashes.SHA256()).public_bytes(serialization.Encoding.PEM)
-        return base64.b64encode(made).decode()
+        signed = builder.sign(self._key, hashes.SHA256()).public_bytes(serialization.Encoding.PEM)
+        return base64.b64encode(signed).decode()
 
     def _allocate(self) -> None:
-        for told in self.of("Node").values():
-            age = self.clock.now().isoformat() >= self._plus(told["metadata"]["creationTimestamp"])
-            if not told.setdefault("spec", {}).get("podCIDR") and self.cidrs and age:
-                told["spec"]["podCIDR"] = self.cidrs.pop(0)
+        for item in self.of("Node").values():
+            age = self.clock.now().isoformat() >= self._plus(item["metadata"]["creationTimestamp"])
+            if not item.setdefault("spec", {}).get("podCIDR") and self.cidrs and age:
+                item["spec"]["podCIDR"] = self.cidrs.pop(0)
 
     def _plus(self, created: str) -> str:
-        from datetime import datetime  # noqa: PLC0415
-
         return (datetime.fromisoformat(created) + timedelta(seconds=self.cidr_delay)).isoformat()
 
     def _scheduled(self, fields: list[JsonObject]) -> str:
-        """Return the node that a pod is bound to, or the first open one that it may be on."""
+        """Return the node that a pod is bound to, or the first uncordoned one that it may be on."""
         names = [name for each in fields for name in each["values"]]
         if fields[0]["operator"] == "In":
             return str(names[0])
-        opened = [name for name, told in self.of("Node").items() if not told["spec"].get("unschedulable")]
-        return next((name for name in opened if name not in names), "")
+        uncordoned = [name for name, item in self.of("Node").items() if not item["spec"].get("unschedulable")]
+        return next((name for name in uncordoned if name not in names), "")
 
     def _start_pods(self) -> None:
         for number, pod in enumerate(self._all("Pod")):
@@ -471,46 +394,12 @@ class FakeKube:
             if wanted := pod["spec"].get("affinity"):
                 terms = wanted["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"]["nodeSelectorTerms"]
                 pod["spec"]["nodeName"] = self._scheduled(terms[0]["matchFields"])
-            runs = bool(pod["spec"]["nodeName"]) and self.pod_starts(pod["spec"]["nodeName"])
+            runs = bool(pod["spec"].get("nodeName")) and self.pod_starts(pod["spec"]["nodeName"])
             pod["status"] = {
                 "phase": "Running" if runs else "Pending",
                 **({"podIP": f"10.244.9.{number + 1}"} if runs else {}),
                 "conditions": [{"type": "Ready", "status": "True" if runs else "False"}],
             }
-
-
-class FakeServer:
-    """One API server of the cluster: the same store, and its own way to it."""
-
-    def __init__(self, kube: FakeKube, server: str) -> None:
-        self._kube, self._server = kube, server
-
-    def at(self, server: str) -> FakeServer:
-        return FakeServer(self._kube, server)
-
-    def call(self, argv: Sequence[str], *, stdin: str = "", timeout: float = 30) -> str:
-        with self._kube.asked_at(self._server):
-            return self._kube.call(argv, stdin=stdin, timeout=timeout)
-
-    def get(self, kind: str, names: Iterable[str] = (), *, namespace: str = "") -> list[JsonObject]:
-        with self._kube.asked_at(self._server):
-            return self._kube.get(kind, names, namespace=namespace)
-
-    def create(self, objects: Iterable[JsonObject], *, apply: bool = False) -> None:
-        with self._kube.asked_at(self._server):
-            self._kube.create(objects, apply=apply)
-
-    def fetch_forwarded(self, namespace: str, pod: str, port: int, path: str) -> bytes:
-        with self._kube.asked_at(self._server):
-            return self._kube.fetch_forwarded(namespace, pod, port, path)
-
-    def delete(self, kind: str, names: Iterable[str], *, namespace: str = "", wait: bool = False) -> None:
-        with self._kube.asked_at(self._server):
-            self._kube.delete(kind, names, namespace=namespace, wait=wait)
-
-
-def _has(told: JsonObject, labels: dict[str, str]) -> bool:
-    return bool(labels.items() <= told["metadata"].get("labels", {}).items())
 
 
 def _guards(budget: JsonObject, pod: JsonObject) -> bool:
@@ -525,7 +414,7 @@ def all_well(_node: str, script: str) -> str:
 
 
 def node(name: str, *, ready: bool = True, address: str = "", cidr: str = "", **more: Any) -> JsonObject:
-    """Return a Node as the API tells it."""
+    """Return a Node as the API returns it."""
     info = {"machineID": more.pop("machine_id", f"machine-{name}"), "systemUUID": more.pop("uuid", f"UUID-{name}")}
     info["kubeletVersion"] = "v1.20.2"
     condition = {"type": "Ready", "status": "True" if ready else "False", "message": more.pop("why", "it is well")}

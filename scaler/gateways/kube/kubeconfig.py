@@ -16,6 +16,9 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
     from pathlib import Path
 
+# The environment of kubectl for a self-managed cluster, whose network is not behind the operator's proxy.
+WITHOUT_PROXY = dict.fromkeys(("HTTPS_PROXY", "https_proxy", "HTTP_PROXY", "http_proxy", "ALL_PROXY", "KUBECONFIG"), "")
+
 
 class Kubeconfig(NamedTuple):
     """The parts of a kubeconfig that scaler uses."""
@@ -82,6 +85,14 @@ def embedded(certificate: bytes, key: bytes) -> dict[str, str]:
         "client-certificate-data": base64.b64encode(certificate).decode(),
         "client-key-data": base64.b64encode(key).decode(),
     }
+
+
+def content(path: Path) -> bytes:
+    """Return the bytes of the kubeconfig; raises InputError if it cannot be read."""
+    try:
+        return path.read_bytes()
+    except OSError as e:
+        raise _missing(path, e.strerror or "cannot be read") from e
 
 
 def must_exist(path: Path) -> None:

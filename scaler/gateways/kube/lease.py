@@ -6,14 +6,13 @@ holder is free.
 
 from __future__ import annotations
 
-import json
 from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any
 
 from pydantic import ValidationError
 
 from scaler.errors import LockedError
-from scaler.gateways.kube import KubeError
+from scaler.gateways.kube import AlreadyExistsError, KubeError, NotFoundError, ObjectChangedError, resources
 from scaler.model.base import Value
 from scaler.model.holder import Holder
 from scaler.model.status import LeaseSeen
@@ -24,13 +23,10 @@ if TYPE_CHECKING:
     from scaler.gateways.kube import Kube
 
 NAME, NAMESPACE = "scaler", "kube-system"
-LEASES = f"/apis/coordination.k8s.io/v1/namespaces/{NAMESPACE}/leases"
-_PATH = f"{LEASES}/{NAME}"
 # Annotations for people without scaler: kubectl -n kube-system describe lease scaler.
 _RUN, _CHANGE, _SINCE, _FROM = (f"scaler.dev/{word}" for word in ("run", "change", "since", "from"))
 # The timeout of one write. It allows several attempts to renew a Lease before it expires.
 _REQUEST_SECONDS = 8
-_TIMEOUT = f"--request-timeout={_REQUEST_SECONDS}s"
 
 
 class Held(Value):
@@ -70,13 +66,8 @@ def inspect(kube: Kube) -> Held | None:
 
 def read(kube: Kube) -> Seen:
     """Return a snapshot of the Lease, with or without a holder."""
-    try:
-        parsed = json.loads(kube.call(["get", f"--raw={_PATH}", _TIMEOUT], timeout=_REQUEST_SECONDS + 2))
-    except KubeError as e:
-        if "(NotFound)" in e.message:
-            return Seen()
-        raise
-    return Seen(version=_version(parsed), held=_held(parsed))
+    lease = kube.within(_REQUEST_SECONDS).find(resources.LEASES, NAME, namespace=NAMESPACE)
+    return Seen(version=_version(lease), held=_held(lease)) if lease else Seen()
 
 
 def write(kube: Kube, holder: Holder, seconds: int, now: datetime, version: str) -> Held:
@@ -127,19 +118,15 @@ def _put(kube: Kube, version: str, annotations: dict[str, str], spec: dict[str, 
         "metadata": {"name": NAME, "namespace": NAMESPACE, "annotations": annotations},
         "spec": spec,
     }
-    verb = ["create", f"--raw={LEASES}"]
-    if version:
+    client = kube.within(_REQUEST_SECONDS)
+    try:
+        if not version:
+            return client.create([lease])[0]
         # Without the UID, the API server would create a deleted Lease again, without an error.
         lease["metadata"]["uid"], lease["metadata"]["resourceVersion"] = version.split("/")
-        verb = ["replace", f"--raw={_PATH}"]
-    argv = [*verb, "-f", "-", _TIMEOUT]
-    try:
-        parsed: dict[str, Any] = json.loads(kube.call(argv, stdin=json.dumps(lease), timeout=_REQUEST_SECONDS + 2))
-    except KubeError as e:
-        if any(sign in e.message for sign in ("(Conflict)", "(AlreadyExists)", "(NotFound)")):
-            raise LeaseChangedError(f"the lease was changed in between: {e.message}") from e
-        raise
-    return parsed
+        return client.replace(lease)
+    except (ObjectChangedError, AlreadyExistsError, NotFoundError) as e:
+        raise LeaseChangedError(f"the lease was changed in between: {e.detail}") from e
 
 
 def _version(lease: dict[str, Any]) -> str:

@@ -1,17 +1,22 @@
-"""Read Kubernetes manifests: files in YAML or JSON with one or more objects."""
+"""Read and apply users' own manifests: files in YAML or JSON with one or more objects."""
 
 from __future__ import annotations
 
+import json
 from typing import TYPE_CHECKING, Any
 
 from scaler.errors import InputError
+from scaler.gateways.kube import KubeError
+from scaler.gateways.kube.kubeconfig import WITHOUT_PROXY
 from scaler.gateways.local import safe_yaml, text
+from scaler.gateways.local.process import run
+from scaler.gateways.local.store import cache_dir
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterator, Sequence
     from pathlib import Path
 
-    from scaler.gateways.kube import JsonObject
+    from scaler.gateways.kube import JsonObject, Kube
 
 
 def read(path: Path) -> list[JsonObject]:
@@ -29,6 +34,18 @@ def read(path: Path) -> list[JsonObject]:
     if not found:
         raise InputError(f"{path}: no object of Kubernetes is in it", hint="nothing was changed")
     return found
+
+
+def apply(kubectl: Path, kube: Kube, objects: Sequence[JsonObject]) -> None:
+    """Apply ``objects`` server-side with kubectl, exactly as their authors expect; raises KubeError."""
+    url, name = kube.connection.locate(kube.server)
+    where = [f"--kubeconfig={kube.connection.path}", f"--server={url}", f"--tls-server-name={name}"]
+    how = ["--server-side", "--force-conflicts", "--request-timeout=20s", f"--cache-dir={cache_dir() / 'kubectl'}"]
+    document = json.dumps({"apiVersion": "v1", "kind": "List", "items": objects})
+    argv = [str(kubectl), "apply", *where, *how, "-f", "-"]
+    done = run(argv, stdin=document, timeout=120, env=WITHOUT_PROXY, check=False)
+    if done.status:
+        raise KubeError(f"kubectl apply: {done.err.strip() or f'exit status {done.status}'}")
 
 
 def _objects(document: Any) -> Iterator[Any]:  # noqa: ANN401 - any content of a file

@@ -1,0 +1,453 @@
+"""The client of the Kubernetes API. Objects are JSON, as the API has them."""
+
+from __future__ import annotations
+
+import copy
+import json
+import re
+from contextlib import contextmanager, suppress
+from functools import partial
+from http import HTTPStatus
+from typing import TYPE_CHECKING, Any, Self, TypeVar
+
+import httpx2 as httpx
+
+from scaler.errors import ScalerError, UnreachableError
+from scaler.gateways.clock import SystemClock, retry, wait_while
+from scaler.gateways.kube import errors, resources, streams
+from scaler.gateways.kube.connection import Connection
+from scaler.gateways.kube.errors import KubeError, NotFoundError, UnknownResourceError
+from scaler.gateways.kube.resources import CSRS, NODES, PODS, Resource
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+    from pathlib import Path
+
+    from scaler.gateways.clock import Clock
+    from scaler.gateways.routes import Routes
+
+JsonObject = dict[str, Any]
+T = TypeVar("T")
+R = TypeVar("R")
+
+PAGE_SIZE = 500
+_JSON = "application/json"
+_METADATA = f"{_JSON};as=PartialObjectMetadataList;g=meta.k8s.io;v=v1,{_JSON}"
+_TABLE = f"{_JSON};as=Table;g=meta.k8s.io;v=v1"
+_FAILED_CHECK = re.compile(r"^\[-\](\S+)", re.MULTILINE)
+_FROM_KUBELET = re.compile(r"/(pods/[^/]+/(log|exec|portforward)|nodes/[^/]+/proxy/.*)$")
+
+
+class Kube:
+    """A client for one API server, or for the load balancer before them; threads may share it.
+
+    Reads are retried, so that a failover of the load balancer does not cause a rollback. A write is repeated only if
+    the server throttled it. A method for several objects tries all of them, and then raises the first refusal.
+    """
+
+    def __init__(self, connection: Connection, clock: Clock, *, server: str = "", attempts: int = 4) -> None:
+        self.connection, self.server, self._clock = connection, server, clock
+        self._timeout, self._attempts = 20.0, attempts
+        self._discovered: dict[str, JsonObject] = {}
+
+    @staticmethod
+    def connect(
+        kubeconfig: Path, *, server: str = "", routes: Routes | None = None, proxy_variables: bool = False
+    ) -> Kube:
+        """Return a client for the cluster of ``kubeconfig``, which is read at the first request."""
+        return Kube(Connection(kubeconfig, routes, proxy_variables=proxy_variables), SystemClock(), server=server)
+
+    def at(self, server: str) -> Self:
+        """Return a client for the API server at HOST:PORT, without a load balancer."""
+        client = copy.copy(self)
+        client.server = server
+        return client
+
+    def within(self, seconds: float) -> Self:
+        """Return a client that tries each request once, with this timeout."""
+        client = copy.copy(self)
+        client._timeout, client._attempts = seconds, 1  # noqa: SLF001
+        return client
+
+    def must_be_ready(self) -> None:
+        """Probe /readyz once; raises NotReadyError if the server answers that it is not ready."""
+        try:
+            with self._open("GET", "/readyz", "/readyz", accept="*/*") as response:
+                body = response.read().strip()
+        except KubeError as e:
+            if failed := _FAILED_CHECK.findall(e.detail):
+                raise errors.NotReadyError(tuple(failed)) from e
+            raise
+        if body != b"ok":
+            raise KubeError("/readyz: the response is not that of an API server")
+
+    def why_not_ready(self) -> str:
+        """Probe /readyz once; return why that fails, or an empty text."""
+        try:
+            self.must_be_ready()
+        except ScalerError as e:
+            return e.message
+        return ""
+
+    def version(self) -> str:
+        """Return the server's version, such as 1.30.0 or 1.29.1-gke.1589020."""
+        return str(self._json("GET", "/version", "/version")["gitVersion"]).removeprefix("v")
+
+    def get(
+        self,
+        resource: Resource | tuple[Resource, ...],
+        names: Iterable[str] = (),
+        *,
+        namespace: str = "",
+        labels: str = "",
+        fields: str = "",
+        metadata_only: bool = False,
+    ) -> list[JsonObject]:
+        """Return the objects called ``names`` that exist; without names, all that match the selectors.
+
+        Without ``namespace``, a list covers all namespaces.
+        """
+        wanted, objects = list(names), list[JsonObject]()
+        for each in map(self._resolve, _several(resource)):
+            if wanted:
+                objects += filter(None, (self.find(each, name, namespace=namespace) for name in wanted))
+                continue
+            for page in self._pages(each, namespace, labels, fields, _METADATA if metadata_only else _JSON):
+                objects += ({**item, "apiVersion": each.api_version, "kind": each.kind} for item in page["items"] or ())
+        return objects
+
+    def find(self, resource: Resource, name: str, *, namespace: str = "") -> JsonObject | None:
+        """Return one object, None if it does not exist."""
+        with suppress(NotFoundError):
+            return self._json("GET", self._path(resource, namespace, name), f"get {resource} {name}")
+        return None
+
+    def table(self, resource: Resource, *, namespace: str = "", labels: str = "", fields: str = "") -> list[JsonObject]:
+        """Return the rows that kubectl would print, each with its cells by the name of their column."""
+        pages = list(self._pages(self._resolve(resource), namespace, labels, fields, _TABLE))
+        columns = [column["name"] for column in pages[0]["columnDefinitions"]]
+        return [dict(zip(columns, row["cells"], strict=False)) for page in pages for row in page["rows"] or ()]
+
+    def watch(
+        self, resource: Resource, *, seconds: int, namespace: str = "", labels: str = "", fields: str = ""
+    ) -> Iterator[tuple[str, JsonObject]]:
+        """Yield each existing object as ADDED, then for ``seconds`` each that is ADDED, MODIFIED or DELETED."""
+        query = {"watch": "true", "timeoutSeconds": max(1, seconds), "labelSelector": labels, "fieldSelector": fields}
+        path, action = self._resolve(resource).path(namespace), f"watch {resource}"
+        with self.within(seconds + self._timeout)._open("GET", path, action, query=query) as response:  # noqa: SLF001
+            pending = b""
+            for chunk in response.iter_bytes():
+                *lines, pending = (pending + chunk).split(b"\n")
+                for event in map(json.loads, lines):
+                    if event["type"] == "ERROR":
+                        raise errors.from_response(action, event["object"]["code"], json.dumps(event["object"]))
+                    yield event["type"], event["object"]
+
+    def create(
+        self, objects: Iterable[JsonObject], *, dry_run: bool = False, strict: bool = False, apply: bool = False
+    ) -> list[JsonObject]:
+        """Create ``objects``, and return them as stored. With ``strict``, Kubernetes 1.25+ refuses unknown fields."""
+        if apply:  # SHIM
+            self.apply(objects)  # SHIM
+            return []  # SHIM
+        query = {"dryRun": "All" if dry_run else "", "fieldValidation": "Strict" if strict else ""}
+
+        def create_one(body: JsonObject) -> JsonObject:
+            resource, namespace, name = self._identify(body)
+            return self._json("POST", self._path(resource, namespace), f"create {resource} {name}", body, query=query)
+
+        return _try_each(create_one, objects)
+
+    def apply(self, objects: Iterable[JsonObject]) -> None:
+        """Create ``objects``, or patch those that exist; a key that an object leaves out is not removed."""
+
+        # Not server-side: Kubernetes 1.20 refuses it for a Service whose ports leave out the protocol.
+        def apply_one(body: JsonObject) -> None:
+            resource, namespace, name = self._identify(body)
+            if self.find(resource, name, namespace=namespace) is None:
+                with suppress(errors.AlreadyExistsError):
+                    self.create([body])
+                    return
+            self.patch(resource, name, body, namespace=namespace, strategic=resource in resources.STABLE)
+
+        _try_each(apply_one, objects)
+
+    def replace(self, body: JsonObject, *, subresource: str = "") -> JsonObject:
+        """Replace an object; raises ObjectChangedError if it no longer has the ``resourceVersion`` in ``body``."""
+        resource, namespace, name = self._identify(body)
+        return self._json("PUT", self._path(resource, namespace, name, subresource), f"update {resource} {name}", body)
+
+    def patch(
+        self, resource: Resource, name: str, changes: JsonObject, *, namespace: str = "", strategic: bool = False
+    ) -> JsonObject:
+        """Merge ``changes`` into an object: None removes a key, and only a ``strategic`` patch merges lists."""
+        media = f"application/{'strategic-' if strategic else ''}merge-patch+json"
+        path = self._path(resource, namespace, name)
+        return self._json("PATCH", path, f"patch {resource} {name}", changes, media=media)
+
+    def label(self, nodes: Iterable[str], labels: Mapping[str, str | None]) -> None:
+        """Set labels of Nodes; None removes one."""
+        self._patch_nodes(nodes, {"metadata": {"labels": dict(labels)}})
+
+    def annotate(self, nodes: Iterable[str], annotations: Mapping[str, str | None]) -> None:
+        """Set annotations of Nodes; None removes one."""
+        self._patch_nodes(nodes, {"metadata": {"annotations": dict(annotations)}})
+
+    def cordon(self, nodes: Iterable[str]) -> None:
+        """Mark Nodes as unschedulable."""
+        self._patch_nodes(nodes, {"spec": {"unschedulable": True}})
+
+    def uncordon(self, nodes: Iterable[str]) -> None:
+        """Mark Nodes as schedulable."""
+        self._patch_nodes(nodes, {"spec": {"unschedulable": False}})
+
+    def delete(
+        self,
+        resource: Resource,
+        names: Iterable[str],
+        *,
+        namespace: str = "",
+        wait: bool = False,
+        grace_seconds: int | None = None,
+        preconditions: Mapping[str, str] | None = None,
+    ) -> None:
+        """Delete objects, and their dependents in the background; a missing one is no error."""
+        options = {
+            "propagationPolicy": "Background",
+            "gracePeriodSeconds": grace_seconds,
+            "preconditions": preconditions and dict(preconditions),
+        }
+        uids: dict[str, str] = {}
+
+        def delete_one(name: str) -> None:
+            with suppress(NotFoundError):
+                left = self._json("DELETE", self._path(resource, namespace, name), f"delete {resource} {name}", options)
+                uids[name] = left["metadata"].get("uid", "")
+
+        def remaining() -> list[str]:
+            # A controller may have created another object of the same name.
+            found = (each["metadata"] for each in self.get(resource, uids, namespace=namespace))
+            return [each["name"] for each in found if each["uid"] == uids[each["name"]]]
+
+        _try_each(delete_one, names)
+        if wait and uids and (left := wait_while(self._clock, remaining, timeout=self._timeout, every=0.2)):
+            raise errors.NoAnswerError(f"{resource} {', '.join(left)} not deleted within {self._timeout:g} s")
+
+    def delete_all(
+        self,
+        resource: Resource | tuple[Resource, ...],
+        *,
+        namespace: str,
+        labels: str = "",
+        wait: bool = False,
+        grace_seconds: int | None = None,
+    ) -> None:
+        """Delete the objects in ``namespace`` that match ``labels``."""
+        if not namespace:
+            raise ValueError("delete_all needs a namespace")
+
+        # By name: Services have no deletecollection before Kubernetes 1.23, and few roles allow that verb.
+        def delete_listed(each: Resource, *, wait: bool) -> None:
+            listed = self.get(each, namespace=namespace, labels=labels, metadata_only=True)
+            names = [item["metadata"]["name"] for item in listed]
+            self.delete(each, names, namespace=namespace, wait=wait, grace_seconds=grace_seconds)
+
+        _try_each(partial(delete_listed, wait=False), _several(resource))
+        if wait:
+            _try_each(partial(delete_listed, wait=True), _several(resource))
+
+    def evict(self, namespace: str, name: str, uid: str) -> None:
+        """Evict the pod with ``uid``; raises TooManyRequestsError if a PodDisruptionBudget forbids that now."""
+        served = next(each for each in self._discover("/api/v1")["resources"] if each["name"] == "pods/eviction")
+        eviction = {
+            "apiVersion": f"policy/{served['version']}",
+            "kind": "Eviction",
+            "metadata": {"name": name, "namespace": namespace},
+            "deleteOptions": {"preconditions": {"uid": uid}},
+        }
+        with self._open("POST", PODS.path(namespace, name, "eviction"), f"evict pod {name}", eviction):
+            pass
+
+    def approve(self, names: Iterable[str]) -> None:
+        """Approve CertificateSigningRequests."""
+        approval = {"type": "Approved", "status": "True", "reason": "ScalerApprove", "message": "Approved by scaler."}
+
+        def approve_one(name: str) -> None:
+            csr = self._json("GET", CSRS.path(name=name), f"get {CSRS} {name}")
+            conditions = csr.setdefault("status", {}).get("conditions") or []
+            if not any(each["type"] == "Approved" for each in conditions):
+                csr["status"]["conditions"] = [*conditions, approval]
+                self.replace(csr, subresource="approval")
+
+        def changed(error: ScalerError) -> bool:
+            return isinstance(error, errors.ObjectChangedError)
+
+        # kube-controller-manager may approve the same request at the same time.
+        _try_each(lambda name: retry(self._clock, partial(approve_one, name), when=changed, attempts=5), names)
+
+    def allows(self, user: str, groups: Iterable[str], **attributes: str) -> bool:
+        """Return whether ``user`` is authorized for a request with these ``resourceAttributes``."""
+        spec = {"user": user, "groups": list(groups), "resourceAttributes": attributes}
+        review = resources.ACCESS_REVIEWS
+        (result,) = self.create([{"apiVersion": review.api_version, "kind": review.kind, "metadata": {}, "spec": spec}])
+        return bool(result["status"]["allowed"])
+
+    def logs(
+        self, namespace: str, pod: str, *, container: str = "", previous: bool = False, tail: int | None = None
+    ) -> str:
+        """Return the log of a container, or its last ``tail`` lines; ``previous``: before its last restart."""
+        query = {"container": container or self._default_container(namespace, pod), "previous": previous}
+        path = PODS.path(namespace, pod, "log")
+        with self._open(
+            "GET", path, f"logs of pod {pod}", query={**query, "tailLines": tail}, accept="*/*"
+        ) as response:
+            return response.read().decode(errors="replace")
+
+    def execute(self, namespace: str, pod: str, argv: Sequence[str], *, container: str = "") -> str:
+        """Run a command in a pod and return its standard output; raises CommandError if it fails."""
+        container = container or self._default_container(namespace, pod)
+        query = {"command": list(argv), "container": container, "stdout": True, "stderr": True}
+        with self._channels(PODS.path(namespace, pod, "exec"), f"exec in pod {pod}", query) as channels:
+            return channels.read_output()
+
+    def fetch_forwarded(self, namespace: str, pod: str, port: int, path: str) -> bytes:
+        """Return the response of an HTTP server in a pod, through a forwarded port."""
+        action = f"port-forward to pod {pod}"
+        with self._channels(PODS.path(namespace, pod, "portforward"), action, {"ports": port}) as channels:
+            return channels.fetch(path)
+
+    def probe_kubelet(self, node: str) -> None:
+        """Probe a kubelet's /healthz once, over the API server's connection for logs and exec."""
+        with self._open("GET", NODES.path(name=node, subresource="proxy/healthz"), f"kubelet of {node}", accept="*/*"):
+            pass
+
+    def resource_of(self, api_version: str, kind: str) -> Resource:
+        """Return the resource of objects with this ``apiVersion`` and ``kind``; raises UnknownResourceError."""
+        stable = (each for each in resources.STABLE if (each.api_version, each.kind) == (api_version, kind))
+        found = next(stable, None) or next((each for each in self._served(api_version) if each.kind == kind), None)
+        if found is None:
+            self._discovered.clear()
+            raise UnknownResourceError(f"the API server has no kind {kind} in {api_version}")
+        return found
+
+    def _resolve(self, resource: Resource) -> Resource:
+        """Return ``resource`` in the version that the server prefers."""
+        if isinstance(resource, str):  # SHIM
+            resource = _spelled(resource)  # SHIM
+        if resource.version:
+            return resource
+        for version in self._discover(f"/apis/{resource.group}").get("versions", ()):
+            for each in self._served(version["groupVersion"]):
+                if each.plural == resource.plural:
+                    return each
+        # It may be installed later.
+        self._discovered.clear()
+        raise UnknownResourceError(f"the API server has no resource {resource}")
+
+    def _served(self, api_version: str) -> list[Resource]:
+        group, _, version = api_version.rpartition("/")
+        listed = self._discover(f"/{'apis' if group else 'api'}/{api_version}").get("resources", ())
+        return [Resource(group, x["name"], version, x["kind"], x["namespaced"]) for x in listed if "/" not in x["name"]]
+
+    def _discover(self, path: str) -> JsonObject:
+        with suppress(UnknownResourceError, NotFoundError):
+            return self._discovered.get(path) or self._discovered.setdefault(path, self._json("GET", path, path))
+        return {}
+
+    def _identify(self, body: JsonObject) -> tuple[Resource, str, str]:
+        meta = body["metadata"]
+        return self.resource_of(body["apiVersion"], body["kind"]), meta.get("namespace", ""), meta.get("name", "")
+
+    def _path(self, resource: Resource, namespace: str, name: str | None = None, subresource: str = "") -> str:
+        if name == "":
+            # The request would go to all objects of the resource.
+            raise KubeError(f"an object of {resource} has no name")
+        return self._resolve(resource).path(namespace or "default", name or "", subresource)
+
+    def _patch_nodes(self, names: Iterable[str], changes: JsonObject) -> None:
+        _try_each(lambda name: self.patch(NODES, name, changes), names)
+
+    def _default_container(self, namespace: str, name: str) -> str:
+        """Return the container that kubectl would choose; the API server refuses to choose among several."""
+        pod = self._json("GET", PODS.path(namespace, name), f"get {PODS} {name}")
+        names: list[str] = [each["name"] for each in pod["spec"].get("containers", ())]
+        wanted = pod["metadata"].get("annotations", {}).get("kubectl.kubernetes.io/default-container")
+        return str(wanted) if wanted in names else next(iter(names), "")
+
+    def _pages(self, resource: Resource, namespace: str, labels: str, fields: str, accept: str) -> Iterator[JsonObject]:
+        query = {"limit": PAGE_SIZE, "labelSelector": labels, "fieldSelector": fields}
+        while True:
+            page = self._json("GET", resource.path(namespace), f"list {resource}", query=query, accept=accept)
+            yield page
+            query["continue"] = page["metadata"].get("continue")
+            if not query["continue"]:
+                return
+
+    @contextmanager
+    def _channels(self, path: str, action: str, query: JsonObject) -> Iterator[streams.Channels]:
+        with self._open("GET", path, action, query=query, accept="*/*", upgrade=True) as response:
+            yield streams.Channels(response.extensions["network_stream"], action, self._timeout)
+
+    def _json(self, method: str, path: str, action: str, body: JsonObject | None = None, **how: Any) -> JsonObject:  # noqa: ANN401
+        def request() -> JsonObject:
+            with self._open(method, path, action, body, **how) as response:
+                try:
+                    return dict(json.loads(response.read()))
+                except (TypeError, ValueError) as e:
+                    raise KubeError(f"{action}: the response is not that of an API server") from e
+
+        repeated = (errors.TooManyRequestsError, UnreachableError) if method == "GET" else errors.TooManyRequestsError
+        return retry(self._clock, request, when=lambda e: isinstance(e, repeated), attempts=self._attempts)
+
+    @contextmanager
+    def _open(
+        self,
+        method: str,
+        path: str,
+        action: str,
+        body: JsonObject | None = None,
+        *,
+        query: JsonObject | None = None,
+        accept: str = _JSON,
+        media: str = _JSON,
+        upgrade: bool = False,
+    ) -> Iterator[httpx.Response]:
+        """Send one request and yield its response if it succeeded; ``action`` names the request in errors."""
+        # The API server names the manager of fields after the user agent.
+        headers = {"Accept": accept, "Accept-Encoding": "gzip", "Content-Type": media, "User-Agent": "scaler"}
+        headers |= streams.upgrade_headers() if upgrade else {}
+        params = {key: value for key, value in (query or {}).items() if value not in (None, "")}
+        content = None if body is None else json.dumps(body)
+        request = httpx.Request(method, path, params=params, headers=headers, content=content)
+        with self.connection.open(self.server, request, self._timeout) as response:
+            if not (response.status_code == HTTPStatus.SWITCHING_PROTOCOLS if upgrade else response.is_success):
+                text, from_kubelet = response.read().decode(errors="replace"), bool(_FROM_KUBELET.search(path))
+                raise errors.from_response(action, response.status_code, text, from_kubelet=from_kubelet)
+            yield response
+
+
+def _several(resource: Resource | tuple[Resource, ...]) -> tuple[Resource, ...]:
+    if isinstance(resource, str):  # SHIM
+        return tuple(map(_spelled, resource.split(",")))  # SHIM
+    return (resource,) if isinstance(resource, Resource) else resource
+
+
+def _try_each(request: Callable[[T], R], subjects: Iterable[T]) -> list[R]:
+    """Send ``request`` for each subject, also after one was refused; then raise the first refusal."""
+    results, refusals = [], []
+    for subject in subjects:
+        try:
+            results.append(request(subject))
+        except errors.UnauthorizedError:
+            raise
+        except KubeError as e:
+            refusals.append(e)
+    if refusals:
+        raise refusals[0]
+    return results
+
+
+def _spelled(word: str) -> Resource:  # SHIM
+    plural, _, group = word.replace(".v1.", ".").partition(".")  # SHIM
+    known = (each for each in vars(resources).values() if isinstance(each, Resource))  # SHIM
+    return next((each for each in known if each.plural == plural), Resource(group, plural))  # SHIM

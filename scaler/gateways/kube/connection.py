@@ -1,0 +1,235 @@
+"""Connect to the API server of a kubeconfig: TLS, credentials, credential plugins and proxies.
+
+Each request has its own connection. A pooled one would stay with its backend after a load balancer has changed, so a
+probe would not test the change; and a write that fails on a stale connection cannot safely be repeated.
+"""
+
+from __future__ import annotations
+
+import base64
+import ipaddress
+import json
+import ssl
+import tempfile
+import threading
+import time
+import urllib.request
+from contextlib import contextmanager, suppress
+from datetime import datetime
+from functools import cache, lru_cache
+from http import HTTPStatus
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+import httpx2 as httpx
+
+from scaler import assets
+from scaler.errors import InputError
+from scaler.gateways.kube import kubeconfig
+from scaler.gateways.kube.errors import ExpiredError, NoAnswerError, PluginError, SilentServerError
+from scaler.gateways.kube.kubeconfig_export import Exported, export
+from scaler.gateways.local.process import NotStartedError, ProcessError, run
+from scaler.model.endpoints import is_loopback
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+    from pathlib import Path
+
+    from scaler.gateways.routes import Routes
+
+PLUGIN_SECONDS = 60.0
+_CONNECT_SECONDS = 10.0
+# The files that a kubeconfig refers to are read again this often, since tokens and certificates are rotated.
+_REREAD_SECONDS = 60
+_EXPIRY_MARGIN_SECONDS = 10
+
+
+class Credentials(NamedTuple):
+    """A bearer token, or a client certificate with its key in PEM; ``expires`` is a Unix time."""
+
+    token: str = ""
+    key_pair: bytes = b""
+    expires: float = float("inf")
+
+
+class Plugin:
+    """A credential plugin. All threads share its credentials until they expire or are rejected."""
+
+    def __init__(self, spec: dict[str, Any], cluster: dict[str, Any]) -> None:
+        self._spec, self._cluster = spec, cluster
+        self._guard = threading.Lock()
+        self._credentials = Credentials(expires=0)
+
+    def credentials(self, rejected: Credentials | None) -> Credentials:
+        """Return valid credentials, other than ``rejected`` if the plugin has any."""
+        with self._guard:
+            if self._credentials is rejected or self._credentials.expires < time.time() + _EXPIRY_MARGIN_SECONDS:
+                self._credentials = self._run()
+            return self._credentials
+
+    def _run(self) -> Credentials:
+        spec, command = self._spec, str(self._spec.get("command"))
+        request: dict[str, Any] = {"interactive": False}
+        if spec.get("provideClusterInfo"):
+            extensions = {each["name"]: each["extension"] for each in self._cluster.get("extensions") or ()}
+            request["cluster"] = {**self._cluster, "config": extensions.get("client.authentication.k8s.io/exec")}
+        info = {"apiVersion": spec.get("apiVersion"), "kind": "ExecCredential", "spec": request}
+        failed, hint = f"the credential plugin {command} failed", "log in to the cluster's provider again"
+        try:
+            env = {each["name"]: str(each["value"]) for each in spec.get("env") or ()}
+            env["KUBERNETES_EXEC_INFO"] = json.dumps(info)
+            done = run([command, *map(str, spec.get("args") or ())], timeout=PLUGIN_SECONDS, env=env, check=False)
+            if done.status:
+                # Never its standard output, which may have credentials.
+                raise PluginError(f"{failed}: {done.err.strip() or f'exit status {done.status}'}", hint=hint)
+            status = json.loads(done.out)["status"]
+            credentials = Credentials(token=status.get("token") or "")
+            if status.get("clientCertificateData") or not credentials.token:
+                key_pair = f"{status['clientCertificateData']}\n{status['clientKeyData']}"
+                credentials = credentials._replace(key_pair=key_pair.encode())
+            if expires := status.get("expirationTimestamp"):
+                credentials = credentials._replace(expires=datetime.fromisoformat(expires).timestamp())
+        except NotStartedError as e:
+            hint = spec.get("installHint") or "install it, or correct the kubeconfig"
+            raise PluginError(f"the credential plugin {command} cannot be run on this machine", hint=hint) from e
+        except ProcessError as e:
+            raise PluginError(f"{failed}: no answer within {PLUGIN_SECONDS:g} s", hint=hint) from e
+        except (AttributeError, KeyError, TypeError, ValueError) as e:
+            raise PluginError(f"{failed}: it printed no ExecCredential with credentials", hint=hint) from e
+        return credentials
+
+
+class Connection:
+    """The way to the API server of the kubeconfig ``path``, which is read again when it changes.
+
+    ``routes`` choose the address of a host that has two. HTTPS_PROXY and NO_PROXY count only with ``proxy_variables``.
+    """
+
+    def __init__(self, path: Path, routes: Routes | None = None, *, proxy_variables: bool = False) -> None:
+        self.path, self._routes, self._proxy_variables = path, routes, proxy_variables
+
+    def locate(self, server: str) -> tuple[httpx.URL, str]:
+        """Return the URL of ``server`` (HOST:PORT, or the kubeconfig's), and the name that its certificate has."""
+        cluster = self._context().cluster
+        address = server or str(cluster.get("server") or "")
+        try:
+            url = httpx.URL(address if "://" in address else f"https://{address}")
+        except httpx.InvalidURL as e:
+            raise InputError(f"{self.path}: the server {address!r} is not a URL") from e
+        name = cluster.get("tls-server-name") or url.host
+        return (url.copy_with(host=self._routes.to(url.host, url.port or 443)) if self._routes else url), name
+
+    @contextmanager
+    def open(self, server: str, request: httpx.Request, timeout: float) -> Iterator[httpx.Response]:
+        """Send ``request``, whose URL is a path, and yield the response before its body is read."""
+        url, name = self.locate(server)
+        request.url = url.copy_with(raw_path=url.raw_path.rstrip(b"/") + request.url.raw_path)
+        request.headers["Host"] = address = url.netloc.decode()
+        timeouts = httpx.Timeout(timeout, connect=min(timeout, _CONNECT_SECONDS))
+        request.extensions = {"timeout": timeouts.as_dict(), "sni_hostname": name}
+        try:
+            with self._send(request) as response:
+                yield response
+        except httpx.TimeoutException as e:
+            seconds = timeouts.connect if isinstance(e, httpx.ConnectTimeout) else timeout
+            raise NoAnswerError(f"no answer from {address} within {seconds:g} s") from e
+        except httpx.RequestError as e:
+            cause = f"the proxy answered {e}" if isinstance(e, httpx.ProxyError) else str(e).split("] ", 1)[-1]
+            raise SilentServerError(f"{address}: {cause or 'the connection was closed'}") from e
+
+    @contextmanager
+    def _send(self, request: httpx.Request) -> Iterator[httpx.Response]:
+        context, rejected = self._context(), None
+        user = context.user
+        if user.get("as"):
+            groups = [("Impersonate-Group", group) for group in user.get("as-groups") or ()]
+            request.headers.update([("Impersonate-User", user["as"]), *groups])
+        while True:
+            with self._transport(context, request, rejected) as (transport, credentials):
+                response = transport.handle_request(request)
+                if response.status_code == HTTPStatus.UNAUTHORIZED and context.plugin and rejected is None:
+                    # The server has done nothing, so even a write is safe to repeat.
+                    rejected = credentials
+                    continue
+                denied = response.status_code in {HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN}
+                if denied and (why := kubeconfig.expired(self.path)):
+                    raise ExpiredError(why, hint=f"renew it: {assets.page('how-to/renew-certificates.md')}")
+                yield response
+                return
+
+    @contextmanager
+    def _transport(
+        self, context: Exported, request: httpx.Request, rejected: Credentials | None
+    ) -> Iterator[tuple[httpx.BaseTransport, Credentials]]:
+        cluster = context.cluster
+        try:
+            credentials = _credentials(context, rejected)
+            ca = base64.b64decode(cluster.get("certificate-authority-data") or "")
+            tls = _tls(ca, credentials.key_pair, verify=not cluster.get("insecure-skip-tls-verify"))
+            proxy = cluster.get("proxy-url") or (_proxy_for(request.url) if self._proxy_variables else None)
+            transport = httpx.HTTPTransport(verify=tls, proxy=proxy, trust_env=False)
+        except (ssl.SSLError, ValueError, httpx.InvalidURL) as e:
+            raise InputError(f"{self.path}: its CA, client certificate, key or proxy cannot be used: {e}") from e
+        if credentials.token and request.url.scheme == "https":
+            request.headers["Authorization"] = f"Bearer {credentials.token}"
+        with transport:
+            yield transport, credentials
+
+    def _context(self) -> Exported:
+        return _parse(self.path, kubeconfig.content(self.path), int(time.monotonic() / _REREAD_SECONDS))
+
+
+@lru_cache(maxsize=16)
+def _parse(path: Path, _content: bytes, _period: int) -> Exported:
+    return export(path, "scaler")
+
+
+def _credentials(context: Exported, rejected: Credentials | None) -> Credentials:
+    user = context.user
+    provider = (user.get("auth-provider") or {}).get("config") or {}
+    token = str(user.get("token") or provider.get("id-token") or provider.get("access-token") or "").strip()
+    pems = [base64.b64decode(user.get(f"client-{part}-data") or "") for part in ("certificate", "key")]
+    if context.plugin and not token and not any(pems):
+        with _PLUGINS_GUARD:
+            plugin = _plugin(json.dumps([user["exec"], context.cluster], default=str))
+        return plugin.credentials(rejected)
+    return Credentials(token, b"\n".join(pems).strip())
+
+
+_PLUGINS_GUARD = threading.Lock()
+
+
+@cache
+def _plugin(spec_and_cluster: str) -> Plugin:
+    return Plugin(*json.loads(spec_and_cluster))
+
+
+@lru_cache(maxsize=16)
+def _tls(ca: bytes, key_pair: bytes, *, verify: bool) -> ssl.SSLContext:
+    # Python's ssl takes only ASCII; anything else is in comments.
+    context = ssl.create_default_context(cadata=ca.decode("ascii", "ignore") or None)
+    # As Go does: accept CAs without the extensions that RFC 5280 demands, and an intermediate CA without its root.
+    context.verify_flags = context.verify_flags & ~ssl.VERIFY_X509_STRICT | ssl.VERIFY_X509_PARTIAL_CHAIN
+    if not verify:
+        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    if key_pair:
+        # ssl reads keys only from files. This one has mode 0600.
+        with tempfile.NamedTemporaryFile(buffering=0) as file:
+            file.write(key_pair + b"\n")
+            context.load_cert_chain(file.name, password="")
+    return context
+
+
+def _proxy_for(url: httpx.URL) -> str | None:
+    """Return the proxy that the environment sets for ``url``; NO_PROXY may have networks, as for kubectl."""
+    proxies = urllib.request.getproxies_environment()
+    proxy = proxies.get(url.scheme)
+    if not proxy or is_loopback(url.host):
+        return None
+    for entry in (each.strip().lower() for each in proxies.get("no", "").split(",")):
+        name = entry.removesuffix(f":{url.port or 443}").lstrip("*.").strip("[]")
+        if entry == "*" or (name and f".{url.host}".endswith(f".{name}")):
+            return None
+        with suppress(ValueError):
+            if ipaddress.ip_address(url.host) in ipaddress.ip_network(entry, strict=False):
+                return None
+    return proxy if "://" in proxy else f"http://{proxy}"
