@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from scaler.steps.base import Failures, StepContext
 
 
-class RestLeft(Irreversible):
+class DeferRest(Irreversible):
     """End the run as incomplete, because only etcd has removed the host so far."""
 
     title = "Defer remaining steps until the API is reachable"
@@ -22,13 +22,13 @@ class RestLeft(Irreversible):
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
         del plan, settings
-        return ["end here, unfinished: all else that knows it is changed by the same command once the API answers"]
+        return ["End the run as unfinished. Once the API answers, the same command does the remaining steps."]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Return for each host what is done and what is not."""
         del context
-        why = "its member is out of etcd; all else that knows it stays as it is until the API answers"
+        why = "its member was removed from etcd; the remaining steps wait until the API answers"
         return {host.name: why for host in hosts}
 
 
-DEFER_REST = RestLeft()
+DEFER_REST = DeferRest()

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.errors import ScalerError
-from scaler.gateways.clock import wait_until
 from scaler.steps.base import Irreversible, etcd_binaries, master_binaries, roles_of
 from scaler.steps.control_plane.place_files import place
 from scaler.steps.etcd.health import client_url
+from scaler.steps.load_balancers.backends import wait_for_api
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -17,8 +16,11 @@ if TYPE_CHECKING:
     from scaler.plan.plan import Plan
     from scaler.steps.base import Failures, StepContext
 
+PLAYBOOK = "master_install.yml"
+SECONDS = 60.0
 
-class EtcdInstalled(Irreversible):
+
+class InstallEtcd(Irreversible):
     """Ensure that etcd runs on its own host."""
 
     title = "Install etcd on its own host"
@@ -26,9 +28,8 @@ class EtcdInstalled(Irreversible):
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
         del plan
-        return [
-            f"write {', '.join(f'{b.name} {b.version}' for b in etcd_binaries(settings))}, its certificates, its unit"
-        ]
+        binaries = ", ".join(f"{b.name} {b.version}" for b in etcd_binaries(settings))
+        return [f"Install {binaries}, with etcd's certificates and unit."]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Install and start etcd."""
@@ -37,13 +38,10 @@ class EtcdInstalled(Irreversible):
         return {}
 
 
-INSTALL_ETCD = EtcdInstalled()
+INSTALL_ETCD = InstallEtcd()
 
 
-PLAYBOOK = "master_install.yml"
-
-
-class MasterInstalled(Irreversible):
+class InstallMaster(Irreversible):
     """Ensure that etcd and the control plane run on the host."""
 
     title = "Install etcd and the control plane"
@@ -53,8 +51,8 @@ class MasterInstalled(Irreversible):
         del plan
         binaries = ", ".join(f"{b.name} {b.version}" for b in master_binaries(settings))
         return [
-            f"write {binaries}",
-            f"write certificates of its own, units and configuration of: {', '.join(roles_of(PLAYBOOK))}",
+            f"Install {binaries}.",
+            f"Write the certificates, units and configuration of {', '.join(roles_of(PLAYBOOK))}.",
         ]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
@@ -66,13 +64,10 @@ class MasterInstalled(Irreversible):
         return {}
 
 
-INSTALL_MASTER = MasterInstalled()
+INSTALL_MASTER = InstallMaster()
 
 
-SECONDS = 60.0
-
-
-class ApiAnswers(Irreversible):
+class WaitForApi(Irreversible):
     """Ensure that /readyz is ok through the load balancer."""
 
     title = "Wait for the API"
@@ -80,23 +75,12 @@ class ApiAnswers(Irreversible):
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
         del plan
-        return [f"wait until https://{settings.api_endpoint}/readyz answers"]
+        return [f"Wait until https://{settings.api_endpoint}/readyz answers."]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Query /readyz until it is ok."""
-        text = ""
-
-        def answers() -> bool:
-            nonlocal text
-            try:
-                text = context.kube.call(["get", "--raw", "/readyz"])
-            except ScalerError as e:
-                text = e.message
-            return text.strip() == "ok"
-
-        if wait_until(context.clock, answers, timeout=SECONDS, every=0.5):
-            return {}
-        return {host.name: f"the API is not ready after {SECONDS:g} s: {text}" for host in hosts}
+        why = wait_for_api(context, SECONDS)
+        return {host.name: f"the API does not answer after {SECONDS:g} s: {why}" for host in hosts if why}
 
 
-WAIT_FOR_API = ApiAnswers()
+WAIT_FOR_API = WaitForApi()

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from scaler.steps.base import Failures, StepContext
 
 
-class InventoryWritten(Irreversible):
+class WriteInventory(Irreversible):
     """Ensure that the inventory has the hosts in their group."""
 
     title = "Write the inventory"
@@ -25,7 +25,7 @@ class InventoryWritten(Irreversible):
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
         del settings
-        return [f"put it under '{plan.makes}' in the inventory"]
+        return [f"Add the host to the group '{plan.makes}' of the inventory."]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Write the file."""
@@ -64,10 +64,10 @@ def _move(cluster: Cluster, hosts: Sequence[Host], group: str, *, write: bool) -
     )
 
 
-WRITE_INVENTORY = InventoryWritten()
+WRITE_INVENTORY = WriteInventory()
 
 
-class InventoryPruned(Irreversible):
+class RemoveFromInventory(Irreversible):
     """Ensure that the inventory does not list the hosts in the groups that they left."""
 
     title = "Remove hosts from the inventory"
@@ -76,8 +76,8 @@ class InventoryPruned(Irreversible):
         """Describe what the step will do."""
         del settings
         if plan.dead:
-            return ["delete it from the inventory"]
-        return [f"move it from '{plan.leaves}' to 'standby' in the inventory"]
+            return ["Delete the host from the inventory."]
+        return [f"Move the host from '{plan.leaves}' to 'standby' in the inventory."]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Write the file."""
@@ -114,4 +114,4 @@ def left_groups(plan: Plan, cluster: Cluster) -> tuple[str, ...]:
     return (plan.leaves or "workers",)
 
 
-REMOVE_FROM_INVENTORY = InventoryPruned()
+REMOVE_FROM_INVENTORY = RemoveFromInventory()

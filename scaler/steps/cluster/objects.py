@@ -9,7 +9,7 @@ import yaml
 
 from scaler.errors import ScalerError
 from scaler.gateways.ansible.templates import render
-from scaler.gateways.clock import wait_until
+from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import manifests
 from scaler.steps.base import Irreversible
 from scaler.steps.workers.issue_credentials import binding
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from scaler.steps.base import Failures, StepContext
 
 
-class ClusterObjects(Irreversible):
+class CreateClusterObjects(Irreversible):
     """Allow kubelets to request and renew certificates, and API servers to connect to kubelets."""
 
     title = "Create cluster-wide objects"
@@ -30,9 +30,9 @@ class ClusterObjects(Irreversible):
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
         del plan
-        lines = ["bind the roles for bootstrap, for kubelet certificate renewal, and for API server to kubelet"]
+        lines = ["Bind the roles that let kubelets request and renew certificates, and API servers reach kubelets."]
         if settings.coredns_image:
-            lines.append(f"deploy CoreDNS ({settings.coredns_image}) as Service kube-dns at {settings.cluster_dns}")
+            lines.append(f"Deploy CoreDNS ({settings.coredns_image}) as Service kube-dns at {settings.cluster_dns}.")
         return lines
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
@@ -69,7 +69,7 @@ def _bind(name: str, role: str, kind: str, subject: str) -> dict[str, Any]:
     }
 
 
-CREATE_CLUSTER_OBJECTS = ClusterObjects()
+CREATE_CLUSTER_OBJECTS = CreateClusterObjects()
 
 
 # The API needs a moment for a kind that was just defined.
@@ -77,7 +77,7 @@ KINDS_SECONDS = 60.0
 _APPLY = ("apply", "--server-side", "--force-conflicts", "-f", "-", "-o", "name")
 
 
-class NetworkApplied(Irreversible):
+class InstallNetwork(Irreversible):
     """Ensure that the objects of the inventory's ``network_manifests`` are in the API."""
 
     title = "Install the network"
@@ -85,26 +85,22 @@ class NetworkApplied(Irreversible):
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Return the files that will be applied."""
         del plan
-        return [f"apply {', '.join(map(str, settings.network_manifests))}"]
+        return [f"Apply {', '.join(map(str, settings.network_manifests))}."]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Apply all files; retry while the API does not know a kind that they define."""
         objects = [each for path in context.cluster.settings.network_manifests for each in manifests.read(path)]
         document = json.dumps({"apiVersion": "v1", "kind": "List", "items": objects})
-        error: ScalerError | None = None
 
-        def applied() -> bool:
-            nonlocal error
+        def apply() -> ScalerError | None:
             try:
                 context.kube.call(_APPLY, stdin=document, timeout=120)
             except ScalerError as e:
-                error = e
-                return False
-            error = None
-            return True
+                return e
+            return None
 
-        wait_until(context.clock, applied, timeout=KINDS_SECONDS, every=2)
+        error = wait_while(context.clock, apply, timeout=KINDS_SECONDS, every=2)
         return {host.name: error.message for host in hosts} if error else {}
 
 
-INSTALL_NETWORK = NetworkApplied()
+INSTALL_NETWORK = InstallNetwork()

@@ -56,8 +56,9 @@ def must_be_trusted(settings: Settings, masters: Iterable[Host]) -> None:
     signer = signing_certificate(read_pair(pki, "ca"))
     trusted = bundles.certificates(kubeconfig.read(settings.admin_kubeconfig).ca)
     if trusted and not any(ca.public_key() == signer.public_key() for ca in trusted):
+        subject = signer.subject.rfc4514_string()
         raise InputError(
-            f"{pki}/ca.key is of {signer.subject.rfc4514_string()}, which {settings.admin_kubeconfig} does not trust",
+            f"{pki}/ca.key belongs to {subject}, which {settings.admin_kubeconfig} does not trust",
             hint=f"give that kubeconfig and all nodes the certificates in {pki}/ca.crt first, or put the key of the CA "
             "that they trust into ca.key; nothing was changed",
         )
@@ -75,7 +76,7 @@ def warnings(settings: Settings) -> Iterator[str]:
             )
 
 
-class PkiMade(Irreversible):
+class CreatePki(Irreversible):
     """Ensure that ``pki_dir`` has CAs, service-account keys and encryption key, and that an admin kubeconfig exists."""
 
     title = "Create the cluster's CAs"
@@ -84,8 +85,8 @@ class PkiMade(Irreversible):
         """Describe what the step will do."""
         del plan
         return [
-            f"make, or keep, CAs, service-account keys and the encryption key in {settings.pki_dir} (keys 0600)",
-            f"write an administrator's kubeconfig to {settings.admin_kubeconfig}",
+            f"Create the CAs, service-account keys and encryption key that are missing in {settings.pki_dir}.",
+            f"Write an administrator's kubeconfig to {settings.admin_kubeconfig}.",
         ]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
@@ -96,14 +97,14 @@ class PkiMade(Irreversible):
         pki.mkdir(parents=True, exist_ok=True, mode=0o700)
         for name in AUTHORITIES:
             if not (pki / f"{name}.crt").exists() and not (pki / f"{name}.key").exists():
-                _put(pki, f"{name}.crt", f"{name}.key", new_ca(f"{context.cluster.name}-{name}", now))
-            for half in (f"{name}.crt", f"{name}.key"):
-                _must_be_there(pki / half)
+                _write_pair(pki, f"{name}.crt", f"{name}.key", new_ca(f"{context.cluster.name}-{name}", now))
+            for file in (f"{name}.crt", f"{name}.key"):
+                _must_exist(pki / file)
             must_be_private(pki / f"{name}.key")
             check_ca(str(pki / name), read_pair(pki, name), now)
         if not (pki / "sa.key").exists() and not (pki / "sa.pub").exists():
-            _put(pki, "sa.pub", "sa.key", new_service_account_key())
-        _must_be_there(pki / "sa.key")
+            _write_pair(pki, "sa.pub", "sa.key", new_service_account_key())
+        _must_exist(pki / "sa.key")
         if not (pki / "sa.pub").exists():
             # An earlier run ended between the two files.
             write_atomically(pki / "sa.pub", public_key((pki / "sa.key").read_bytes()))
@@ -127,15 +128,15 @@ def must_be_private(path: Path) -> None:
         )
 
 
-def _must_be_there(path: Path) -> None:
+def _must_exist(path: Path) -> None:
     """Refuse a CA that lacks its certificate or its key: a new one would belong to a different CA."""
     if not path.is_file():
-        raise InputError(f"{path} is missing", hint="bring it back from a backup; it cannot be made again")
+        raise InputError(f"{path} is missing", hint="restore it from a backup; it cannot be created again")
 
 
-def _put(directory: Path, public: str, private: str, pair: Pair) -> None:
+def _write_pair(directory: Path, public: str, private: str, pair: Pair) -> None:
     write_atomically(directory / private, pair.key, mode=0o600)
     write_atomically(directory / public, pair.certificate)
 
 
-CREATE_PKI = PkiMade()
+CREATE_PKI = CreatePki()

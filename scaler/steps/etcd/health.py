@@ -5,14 +5,15 @@ from __future__ import annotations
 from enum import Enum, auto
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.errors import GuardError, ScalerError
+from scaler.errors import GuardError, ScalerError, StepError
+from scaler.gateways.clock import wait_while
 from scaler.gateways.ssh import HostKeyError, LoginError, SudoError
 from scaler.model.endpoints import join_host_port
 from scaler.plan import quorum
 from scaler.steps.base import Irreversible
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Sequence
+    from collections.abc import Callable, Collection, Iterable, Sequence
 
     from scaler.gateways.clock import Clock
     from scaler.gateways.etcd import Etcd
@@ -25,10 +26,12 @@ if TYPE_CHECKING:
 # etcd itself refuses a change of members within 5 s (HealthInterval) of an unhealthy moment.
 HOLD_SECONDS = 6.0
 TIMEOUT_SECONDS = 30.0
+# For this long after the check before the plan, one second of stability is enough.
+FRESH_SECONDS = 30.0
 # How many log entries a voting member may lag behind: one or two writes of every active client.
-CLOSE = 1000
+MAX_LAG = 1000
 QUOTA_BYTES = 2 << 30
-FULL = 0.8
+MAX_FILL = 0.8
 
 
 class Reason(Enum):
@@ -42,13 +45,13 @@ class Reason(Enum):
 
 
 # Waiting does not help against these.
-_LASTING = {Reason.LEARNER, Reason.ALARM}
+_PERMANENT = {Reason.LEARNER, Reason.ALARM}
 _HINTS = {
     Reason.UNKNOWN: "no member was changed; see the state of each member: scaler status",
     Reason.NO_QUORUM: "start the members that are down; see the state of each member: scaler status",
-    Reason.LEARNER: "finish or remove it first: etcdctl member list, etcdctl member remove ID",
-    Reason.ALARM: "etcdctl alarm list; after making room: etcdctl defrag, etcdctl alarm disarm",
-    Reason.UNHEALTHY: "bring the unhealthy member back, or remove that one first",
+    Reason.LEARNER: "promote or remove it first: etcdctl member list, etcdctl member remove ID",
+    Reason.ALARM: "etcdctl alarm list; after freeing space: etcdctl defrag, etcdctl alarm disarm",
+    Reason.UNHEALTHY: "repair or remove the unhealthy member first",
 }
 
 
@@ -89,8 +92,8 @@ def seen(state: EtcdState, ours: Collection[int]) -> list[quorum.Seen]:
 def refuse_add(state: EtcdState, ours: Collection[int]) -> Refusal | None:
     """Return why no member may be added now, with the quorum calculation; None if one may be added."""
     members = seen(state, ours)
-    result = quorum.refusal(members, quorum.Request("add", "new"))
-    refused = _refusal(members, result) or _unhealthy(state, state.voting_members)
+    why = quorum.refusal(members, quorum.Request("add", "new"))
+    refused = _quorum_refusal(members, why) or _health_refusal(state, state.voting_members)
     if refused:
         return refused
     size = max(state.status[m.id].db_size for m in state.voting_members)
@@ -99,7 +102,7 @@ def refuse_add(state: EtcdState, ours: Collection[int]) -> Refusal | None:
             whose = (
                 "etcd's default quota" if quota == QUOTA_BYTES else f"the quota of {member.called} ({quota >> 20} MiB)"
             )
-            text = f"the database has {size >> 20} MiB, more than {FULL:.0%} of {whose}"
+            text = f"the database has {size >> 20} MiB, more than {MAX_FILL:.0%} of {whose}"
             hint = "raise quota-backend-bytes, or compact and defragment it: etcdctl compact, etcdctl defrag"
             return Refusal(Reason.UNHEALTHY, text, hint)
     return None
@@ -112,7 +115,7 @@ def quota_of(state: EtcdState, member: Member) -> int:
 
 def is_full(size: int, quota: int) -> bool:
     """Return whether a database of ``size`` bytes is too close to ``quota`` for a new member."""
-    return quota > 0 and size > FULL * quota
+    return quota > 0 and size > MAX_FILL * quota
 
 
 def largest(quotas: Iterable[int]) -> int:
@@ -142,10 +145,10 @@ def refuse_removal(state: EtcdState, ours: Collection[int], going: Collection[st
     leaving = [m.called for m in state.members if set(going) & set(m.peer_urls)]
     refusal = quorum.leaving(members, leaving)[1] if leaving else quorum.lost(members)
     staying = [m for m in state.voting_members if m.called not in leaving and m.id in state.healthy]
-    return _refusal(members, refusal) or _unhealthy(state, staying)
+    return _quorum_refusal(members, refusal) or _health_refusal(state, staying)
 
 
-def _refusal(members: Collection[quorum.Seen], text: str) -> Refusal | None:
+def _quorum_refusal(members: Collection[quorum.Seen], text: str) -> Refusal | None:
     if not text:
         return None
     if quorum.lost(members):
@@ -153,7 +156,7 @@ def _refusal(members: Collection[quorum.Seen], text: str) -> Refusal | None:
     return Refusal(Reason.LEARNER if quorum.foreign(members) else Reason.UNHEALTHY, text)
 
 
-def _unhealthy(state: EtcdState, voters: Sequence[Member]) -> Refusal | None:
+def _health_refusal(state: EtcdState, voters: Sequence[Member]) -> Refusal | None:
     """Return which of ``voters`` has an alarm or lags behind, or that there is no leader; None if all is healthy."""
     by_id = {m.id: m.called for m in voters}
     others = {m.id for m in state.members} - set(by_id)
@@ -164,7 +167,7 @@ def _unhealthy(state: EtcdState, voters: Sequence[Member]) -> Refusal | None:
     if state.leader is None:
         return Refusal(Reason.UNHEALTHY, "the voting members do not agree on a leader")
     applied = [state.status[m.id].applied for m in voters]
-    if max(applied) - min(applied) > CLOSE:
+    if max(applied) - min(applied) > MAX_LAG:
         return Refusal(Reason.UNHEALTHY, f"a voting member lags {max(applied) - min(applied)} entries behind")
     return None
 
@@ -184,22 +187,30 @@ def wait_until_stable(
     help. If a host refuses the login, that error is raised.
     """
     end = clock.monotonic() + TIMEOUT_SECONDS
-    since: float | None = None
-    term = -1
-    while True:
-        state, refused = _inspect(etcd, ours, going)
-        now = clock.monotonic()
-        current = max((s.header.raft_term for s in state.status.values()), default=-1) if state else -1
-        if refused or since is None or current != term:
-            since, term = None if refused else now, current
-        if state and since is not None and now - since >= hold:
-            return state
-        if (refused and (refused.reason in _LASTING or now >= end)) or now >= end + hold:
-            raise _unstable(refused or Refusal(Reason.UNHEALTHY, "its term keeps changing"), going)
-        clock.sleep(min(1.0, hold))
+    stable: list[tuple[float, EtcdState]] = []  # The samples since the last refusal or election, with their times.
+
+    def refusal() -> Refusal | None:
+        sample, now = _inspect(etcd, ours, going), clock.monotonic()
+        if isinstance(sample, Refusal):
+            if sample.reason in _PERMANENT or now >= end:
+                raise _unstable_error(sample, going)
+            stable.clear()
+            return sample
+        if stable and _term(stable[-1][1]) != _term(sample):
+            stable.clear()
+        stable.append((now, sample))
+        return None if now - stable[0][0] >= hold else Refusal(Reason.UNHEALTHY, "its term keeps changing")
+
+    if refused := wait_while(clock, refusal, timeout=TIMEOUT_SECONDS + hold, every=min(1.0, hold)):
+        raise _unstable_error(refused, going)
+    return stable[-1][1]
 
 
-def _unstable(refused: Refusal, going: Collection[str] | None) -> UnstableError:
+def _term(state: EtcdState) -> int:
+    return max((status.header.raft_term for status in state.status.values()), default=-1)
+
+
+def _unstable_error(refused: Refusal, going: Collection[str] | None) -> UnstableError:
     state = "the state of etcd is unknown" if refused.reason is Reason.UNKNOWN else "etcd is unhealthy"
     change = "add" if going is None else "remove"
     return UnstableError(
@@ -209,17 +220,41 @@ def _unstable(refused: Refusal, going: Collection[str] | None) -> UnstableError:
     )
 
 
-def _inspect(
-    etcd: Etcd, ours: Collection[int], going: Collection[str] | None
-) -> tuple[EtcdState | None, Refusal | None]:
-    """Return the state of etcd, and why no member may be changed now."""
+def _inspect(etcd: Etcd, ours: Collection[int], going: Collection[str] | None) -> EtcdState | Refusal:
+    """Return why no member may be changed now, or else the state of etcd."""
     try:
         state = etcd.inspect()
     except (HostKeyError, LoginError, SudoError):
         raise
     except ScalerError as e:
-        return None, Refusal(Reason.UNKNOWN, e.message, e.hint)
-    return state, refuse_add(with_quotas(etcd, state), ours) if going is None else refuse_removal(state, ours, going)
+        return Refusal(Reason.UNKNOWN, e.message, e.hint)
+    refusal = refuse_add(with_quotas(etcd, state), ours) if going is None else refuse_removal(state, ours, going)
+    return refusal or state
+
+
+def converge(clock: Clock, attempt: Callable[[], str], *, timeout: float, every: float = 1.0) -> str:
+    """Repeat ``attempt`` until it returns no reason; return the last reason, which is empty on success.
+
+    Only a StepError ends it early. After any other error, a request was refused for now or its response was lost: each
+    attempt must read from etcd what is still to do.
+    """
+
+    def reason() -> str:
+        try:
+            return attempt()
+        except StepError:
+            raise
+        except ScalerError as e:
+            return e.message or e.kind
+
+    return wait_while(clock, reason, timeout=timeout, every=every)
+
+
+def report_quorum(context: StepContext, state: EtcdState, fact: dict[str, str]) -> None:
+    """Record ``fact`` in the journal with the size of etcd after a change, and report that size."""
+    count = len(state.voting_members)
+    context.note({**fact, "voters": count, "quorum": quorum.quorum(count)})
+    context.say(f"{count} voting members, quorum {quorum.quorum(count)}: {quorum.tolerance(count)} may fail")
 
 
 def client_urls(members: Sequence[Member], first: Host | None = None) -> list[str]:
@@ -234,20 +269,17 @@ def same_data(etcd: Etcd, state: EtcdState) -> str:
     healthy = [m for m in state.voting_members if m.id in state.healthy]
     revision = min(state.status[m.id].header.revision for m in healthy)
     hashes = etcd.hashes(healthy, revision)
-    compacted = max((item.compact_revision for item in hashes.values()), default=0)
+    compacted = max((each.compact_revision for each in hashes.values()), default=0)
     # Members compact at different times; their digests are comparable only at the same compact revision.
     comparable = {m.called: hashes[m.id].hash for m in healthy if m.id in hashes}
-    level = all(item.compact_revision == compacted for item in hashes.values())
-    if level and len(set(comparable.values())) > 1:
-        item = ", ".join(f"{name} {value:x}" for name, value in comparable.items())
-        return f"the members' data differs at revision {revision}: {item}"
+    same_revision = all(each.compact_revision == compacted for each in hashes.values())
+    if same_revision and len(set(comparable.values())) > 1:
+        digests = ", ".join(f"{name} {digest:x}" for name, digest in comparable.items())
+        return f"the members' data differs at revision {revision}: {digests}"
     return ""
 
 
-FRESH_SECONDS = 30.0
-
-
-class EtcdStable(Irreversible):
+class WaitForEtcd(Irreversible):
     """Ensure that all voting members are healthy and in sync, with one leader, no alarm and no learner of others."""
 
     title = "Wait for etcd to be stable"
@@ -255,8 +287,7 @@ class EtcdStable(Irreversible):
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
         del plan, settings
-        hold = f"{HOLD_SECONDS:g} s"
-        return [f"wait until every voting member has been healthy for {hold}, without a new leader or an alarm"]
+        return [f"Wait until all voting members have been healthy for {HOLD_SECONDS:g} s without an election."]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Wait until etcd is stable; one second is enough if this was checked just before the plan."""
@@ -273,4 +304,4 @@ class EtcdStable(Irreversible):
         return {}
 
 
-WAIT_FOR_ETCD = EtcdStable()
+WAIT_FOR_ETCD = WaitForEtcd()

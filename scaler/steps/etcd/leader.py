@@ -8,14 +8,14 @@ sends its writes a little later instead. Other clients of etcd are not paused.
 from __future__ import annotations
 
 from contextlib import contextmanager
+from functools import partial
 from typing import TYPE_CHECKING
 
 from scaler.errors import ScalerError, StepError
-from scaler.gateways.clock import wait_until
 from scaler.gateways.parallel import Threads
 from scaler.gateways.ssh import on_each
 from scaler.steps.base import Irreversible
-from scaler.steps.etcd.health import peer_url
+from scaler.steps.etcd.health import converge, peer_url
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -30,13 +30,14 @@ if TYPE_CHECKING:
 # No API server is paused for longer, even if scaler is killed or loses the connection.
 PAUSE_SECONDS = 0.4
 WAIT_SECONDS = 10.0
+MOVE_SECONDS = 30.0
 PLACE = "/run/scaler-hold"
 # The script starts first and then waits, so that all API servers are paused at almost the same time. If the script is
 # killed, its child process resumes the API server.
 HOLD = f"""
 import os, shutil, signal, subprocess, sys, time
-place, seconds, patience = "{PLACE}", {PAUSE_SECONDS}, {WAIT_SECONDS}
-def there(name):
+place, seconds, timeout = "{PLACE}", {PAUSE_SECONDS}, {WAIT_SECONDS}
+def exists(name):
     return os.path.exists(os.path.join(place, name))
 def mark(name):
     open(os.path.join(place, name), "w").close()
@@ -52,8 +53,8 @@ pid = int(subprocess.run(show, stdout=subprocess.PIPE, check=True).stdout.split(
 shutil.rmtree(place, ignore_errors=True)
 os.mkdir(place, 0o700)
 mark("ready")
-until(lambda: there("hold") or not there("ready"), patience)
-if there("hold"):
+until(lambda: exists("hold") or not exists("ready"), timeout)
+if exists("hold"):
     if pid and os.fork() == 0:
         os.setsid()
         for open_file in (0, 1, 2):
@@ -65,7 +66,7 @@ if there("hold"):
         if pid:
             os.kill(pid, signal.SIGSTOP)
         mark("held")
-        print("freed" if until(lambda: not there("hold"), seconds) else "late")
+        print("freed" if until(lambda: not exists("hold"), seconds) else "late")
     finally:
         if pid:
             os.kill(pid, signal.SIGCONT)
@@ -79,48 +80,45 @@ HOLD_NOW = f": > {PLACE}/hold && {AWAIT}"
 
 
 @contextmanager
-def api_servers_held(context: StepContext, hosts: Sequence[Host]) -> Iterator[None]:
-    """Pause the API servers of ``hosts`` while the block runs, for at most SECONDS; report hosts where this fails."""
+def pause_api_servers(context: StepContext, hosts: Sequence[Host]) -> Iterator[None]:
+    """Pause the API servers of ``hosts`` during the block, for at most PAUSE_SECONDS; report where this fails."""
     with Threads(len(hosts) or 1) as pool:
-        holding = {host.name: pool.submit(_hold, context, host) for host in hosts}
+        holding = {host.name: pool.submit(_pause, context, host) for host in hosts}
         try:
-            failures = _on_all(context, hosts, AWAIT, "ready") or _on_all(context, hosts, HOLD_NOW, "held")
+            failures = _run_on_all(context, hosts, AWAIT, "ready") or _run_on_all(context, hosts, HOLD_NOW, "held")
             if failures:
-                context.say(f"writes that meet the change of etcd's leader may fail: {failures}")
+                context.say(f"writes may fail while etcd's leader changes: {failures}")
             yield
         finally:
             on_each(hosts, lambda host: context.ssh.run(host, ["rm", "-f", f"{PLACE}/hold", f"{PLACE}/ready"]))
-        late = [name for name, item in holding.items() if item.result() == "late"]
+        late = [name for name, future in holding.items() if future.result() == "late"]
     if late:
         context.say(
-            f"API servers were held for {PAUSE_SECONDS:g} s only, and the leader changed later: {', '.join(late)}"
+            f"the leader changed after the API servers' pause of {PAUSE_SECONDS:g} s had ended: {', '.join(late)}"
         )
 
 
-def _hold(context: StepContext, host: Host) -> str:
+def _pause(context: StepContext, host: Host) -> str:
     try:
         return context.ssh.run(host, [host.connection.python, "-c", HOLD], timeout=WAIT_SECONDS + 10).out.strip()
     except ScalerError as e:
         return e.message
 
 
-def _on_all(context: StepContext, hosts: Sequence[Host], script: str, name: str) -> str:
+def _run_on_all(context: StepContext, hosts: Sequence[Host], script: str, name: str) -> str:
     def run(host: Host) -> SshResult:
         return context.ssh.run(host, ["sh", "-c", script, "hold", name], timeout=WAIT_SECONDS + 10)
 
     results = on_each(hosts, run)
     reasons = {
-        host: item.message if isinstance(item, ScalerError) else item.err.strip() or "it is not held in time"
-        for host, item in results.items()
-        if isinstance(item, ScalerError) or item.status != 0
+        host: result.message if isinstance(result, ScalerError) else result.err.strip() or "not paused in time"
+        for host, result in results.items()
+        if isinstance(result, ScalerError) or result.status != 0
     }
     return "; ".join(f"{host}: {why}" for host, why in reasons.items())
 
 
-SECONDS = 30.0
-
-
-class LeaderMoved(Irreversible):
+class MoveEtcdLeader(Irreversible):
     """Ensure that the leader is a healthy voting member that stays."""
 
     title = "Move etcd's leader"
@@ -129,44 +127,32 @@ class LeaderMoved(Irreversible):
         """Describe what the step will do."""
         del plan, settings
         return [
-            "if it leads: move-leader to the healthy member that has applied most",
-            "the API servers are paused for a quarter of a second, so that no write is dropped",
+            "If the host is etcd's leader, move the leadership to the most up-to-date healthy member.",
+            "Pause the API servers for a quarter of a second meanwhile, so that no write is dropped.",
         ]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Move the leadership, and verify that the leader has changed."""
         for host in hosts:
-            self._move(context, host)
+            if why := converge(context.clock, partial(_move, context, host), timeout=MOVE_SECONDS, every=0.5):
+                raise StepError(f"{host.name} still leads etcd, or no member does, after {MOVE_SECONDS:g} s: {why}")
         return {}
 
-    def _move(self, context: StepContext, host: Host) -> None:
-        why = ""
 
-        def stays() -> bool:
-            nonlocal why
-            try:
-                state = context.etcd.inspect()
-                own, leader = state.at(peer_url(host)), state.leader
-                if own is None or (leader is not None and leader.id != own.id):
-                    return True
-                if leader is None:
-                    why = "the voting members do not agree on a leader"
-                    return False
-                successor = _successor(context, state, own)
-                why = f"{successor.called} did not take over"
-                context.say(f"{own.called} leads; {successor.called} takes over")
-                context.note({"intent": "move leader", "from": own.hex, "to": successor.hex})
-                with api_servers_held(context, context.plan.reachable(context.masters)):
-                    context.etcd.move_leader(own, successor)
-            except StepError:
-                raise
-            except ScalerError as e:
-                # The response may be lost: the next read of etcd's state shows the result.
-                why = e.message
-            return False
-
-        if not wait_until(context.clock, stays, timeout=SECONDS, every=0.5):
-            raise StepError(f"{host.name} still leads etcd, or no member does, after {SECONDS:g} s: {why}")
+def _move(context: StepContext, host: Host) -> str:
+    """Request the move if ``host`` is the leader; return an empty string once etcd reports another leader."""
+    state = context.etcd.inspect()
+    own, leader = state.at(peer_url(host)), state.leader
+    if own is None or (leader is not None and leader.id != own.id):
+        return ""
+    if leader is None:
+        return "the voting members do not agree on a leader"
+    successor = _successor(context, state, own)
+    context.say(f"{own.called} leads; {successor.called} takes over")
+    context.note({"intent": "move leader", "from": own.hex, "to": successor.hex})
+    with pause_api_servers(context, context.plan.reachable(context.masters)):
+        context.etcd.move_leader(own, successor)
+    return f"{successor.called} did not take over"
 
 
 def _successor(context: StepContext, state: EtcdState, own: Member) -> Member:
@@ -178,4 +164,4 @@ def _successor(context: StepContext, state: EtcdState, own: Member) -> Member:
     return max(candidates, key=lambda m: (not leaving & set(m.peer_urls), state.status[m.id].applied))
 
 
-MOVE_ETCD_LEADER = LeaderMoved()
+MOVE_ETCD_LEADER = MoveEtcdLeader()

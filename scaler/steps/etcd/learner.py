@@ -8,13 +8,13 @@ A learner does not count for quorum, so writes continue whether it starts or not
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING
 
 from scaler.errors import GuardError, ScalerError, StepError
-from scaler.gateways.clock import wait_until
 from scaler.steps.base import Irreversible
 from scaler.steps.control_plane.place_files import ETCD_UNIT, place
-from scaler.steps.etcd.health import peer_url
+from scaler.steps.etcd.health import converge, peer_url
 from scaler.steps.units import log
 
 if TYPE_CHECKING:
@@ -26,39 +26,36 @@ if TYPE_CHECKING:
     from scaler.steps.base import Failures, StepContext
 
 
+# etcd refuses a membership change for 5 s after a member was restarted. After each refusal scaler reads the member list
+# and tries again; it never bypasses a refusal.
+ADD_SECONDS = 20.0
+REMOVE_SECONDS = 30.0
+START_SECONDS = 30.0
+# How many seconds scaler waits for the unit; after that the start continues by itself.
+UNIT_SECONDS = 5
+
 _DIRECTORY = "/run/systemd/system/etcd.service.d"
+_FILE = f"{_DIRECTORY}/scaler-learner.conf"
 _UNLIMITED = f"""
-mkdir -p {_DIRECTORY} && printf '[Service]\\nTimeoutStartSec=0\\n' > {_DIRECTORY}/scaler-learner.conf &&
+mkdir -p {_DIRECTORY} && printf '[Service]\\nTimeoutStartSec=0\\n' > {_FILE} &&
 systemctl daemon-reload
 """
 # daemon-reload would restore the timeout of a start in progress, so run this only after the start has ended.
-_FILE = f"{_DIRECTORY}/scaler-learner.conf"
 _LIMITED = f"[ ! -e {_FILE} ] || {{ rm {_FILE} && systemctl daemon-reload; }}"
 
 
-def unlimited(context: StepContext, host: Host) -> None:
-    """Disable the timeout of etcd's next start on ``host``; raises StepError if that fails."""
-    _run(context, host, _UNLIMITED)
-
-
-def limited(context: StepContext, host: Host) -> None:
+def restore_start_timeout(context: StepContext, host: Host) -> None:
     """Restore the timeout of etcd's starts on ``host``; raises StepError if that fails."""
-    _run(context, host, _LIMITED)
+    _set_start_timeout(context, host, _LIMITED)
 
 
-def _run(context: StepContext, host: Host, script: str) -> None:
+def _set_start_timeout(context: StepContext, host: Host, script: str) -> None:
     result = context.ssh.run(host, ["sh", "-c", script], timeout=60)
     if result.status != 0:
-        raise StepError(f"{host.name}: the limit of etcd's start cannot be set: {result.err.strip()}")
+        raise StepError(f"{host.name}: cannot set the start timeout of {ETCD_UNIT}: {result.err.strip()}")
 
 
-# etcd refuses a membership change for 5 s after a member was restarted. After each refusal scaler reads the member list
-# and tries again; it never bypasses a refusal.
-TIMEOUT_SECONDS = 20.0
-REMOVE_SECONDS = 30.0
-
-
-class LearnerAdded:
+class AddLearner:
     """Ensure that the member list has exactly one learner, with the host's peer URL, and the journal has its ID."""
 
     title = "Add the member to etcd as a learner"
@@ -67,19 +64,19 @@ class LearnerAdded:
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
         del plan, settings
-        return ["member add --learner, its ID into the journal; what it starts with is taken from the answer"]
+        return ["Add the host to etcd as a learner, and record its ID in the journal."]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Add the learner, unless a run of scaler already did; after an error, the member list shows the result."""
         for host in hosts:
             url = peer_url(host)
-            member = _found(context, url)
+            member = _find_member(context, url)
             if member is None:
                 context.note({"intent": "member add --learner", "peer_url": url})
                 context.asked_for.add(url)
-                member = _added(context, url)
+                member = _add_learner(context, url)
             elif member.learner and member.id not in context.own_members:
-                raise GuardError(f"{host.name}: a learner that no run of scaler added has its peer URL {url}")
+                raise GuardError(f"{host.name}: etcd has a learner that scaler did not add: {member.hex} at {url}")
             context.asked_for.add(url)
             context.own_members.add(member.id)
             context.note({"member": member.hex, "peer_url": url})
@@ -92,13 +89,14 @@ class LearnerAdded:
         url = peer_url(host)
         if url not in context.asked_for:
             return
-        _must_not_vote(_found(context, url))
+        _must_not_vote(_find_member(context, url))
         try:
             context.ssh.run(host, ["systemctl", "disable", "--now", "etcd.service"], timeout=120)
-            limited(context, host)
+            restore_start_timeout(context, host)
         except ScalerError as e:
-            context.say(f"{host.name} is not reached ({e.message}); its learner is removed all the same")
-        _removed(context, url)
+            context.say(f"{host.name} is unreachable ({e.message}); removing its learner anyway")
+        if why := converge(context.clock, partial(_remove_learner, context, url), timeout=REMOVE_SECONDS):
+            raise StepError(f"the learner at {url} is still in etcd's list: {why}; etcdctl member remove removes it")
 
 
 def initial_cluster(members: tuple[Member, ...], name: str, peer_url: str) -> str:
@@ -116,66 +114,42 @@ def _must_not_vote(member: Member | None) -> None:
         raise StepError(f"{member.called} is a voting member; no change of etcd is rolled back")
 
 
-def _removed(context: StepContext, url: str) -> None:
-    """Remove our learner with ``url``; check the member list after every attempt."""
-    last = ""
-
-    def is_removed() -> bool:
-        nonlocal last
-        try:
-            member = _found(context, url)
-            if member is None:
-                return True
-            if member.learner:
-                context.note({"intent": "member remove", "removed": member.hex})
-                context.etcd.remove(member)
-                return False
-        except ScalerError as e:
-            last = e.message
-            return False
-        _must_not_vote(member)
-        return False
-
-    if not wait_until(context.clock, is_removed, timeout=REMOVE_SECONDS, every=1.0):
-        raise StepError(f"the learner at {url} is still in etcd's list: {last}; etcdctl member remove takes it out")
+def _remove_learner(context: StepContext, url: str) -> str:
+    """Request the removal of our learner at ``url``; return an empty string once the member list lacks it."""
+    member = _find_member(context, url)
+    if member is None:
+        return ""
+    _must_not_vote(member)
+    context.note({"intent": "member remove", "removed": member.hex})
+    context.etcd.remove(member)
+    return "etcd accepted the request"
 
 
-def _found(context: StepContext, url: str) -> Member | None:
+def _find_member(context: StepContext, url: str) -> Member | None:
     return next((m for m in context.etcd.members() if url in m.peer_urls), None)
 
 
-def _added(context: StepContext, url: str) -> Member:
-    last = ""
-
-    def added() -> bool:
-        nonlocal last
+def _add_learner(context: StepContext, url: str) -> Member:
+    def attempt() -> str:
+        why = "etcd accepted the request, but does not list it"
         try:
             context.etcd.add_learner(url)
         except ScalerError as e:
-            last = e.message
-        try:
-            return _found(context, url) is not None
-        except ScalerError as e:
-            last = e.message
-            return False
+            why = e.message or e.kind
+        return "" if _find_member(context, url) else why
 
-    if not wait_until(context.clock, added, timeout=TIMEOUT_SECONDS, every=1.0):
-        raise StepError(f"etcd does not take the learner: {last}")
-    member = _found(context, url)
+    if why := converge(context.clock, attempt, timeout=ADD_SECONDS):
+        raise StepError(f"cannot add the learner to etcd: {why}")
+    member = _find_member(context, url)
     if member is None or not member.learner:
-        raise StepError(f"etcd's list has no learner at {url} though it was added: {last}")
+        raise StepError(f"etcd's list has no learner at {url}, although it was added")
     return member
 
 
-ADD_LEARNER = LearnerAdded()
+ADD_LEARNER = AddLearner()
 
 
-START_SECONDS = 30.0
-# How many seconds scaler waits for the unit; after that the start continues by itself.
-UNIT_SECONDS = 5
-
-
-class LearnerStarted(Irreversible):
+class StartLearner(Irreversible):
     """Ensure that the member list has the member's name, which etcd gets from the member itself.
 
     The member answers only when it has caught up; the next step waits for that.
@@ -186,39 +160,26 @@ class LearnerStarted(Irreversible):
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
         del plan, settings
-        return [f"start etcd with what the cluster answered; its name in the list within {START_SECONDS:g} s"]
+        return [f"Start etcd, and wait up to {START_SECONDS:g} s until the member list has its name."]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Write etcd's configuration, start the unit, and wait for the member's name."""
         for host in hosts:
-            unlimited(context, host)
+            _set_start_timeout(context, host, _UNLIMITED)
             place(context, host, [ETCD_UNIT], start_seconds=UNIT_SECONDS)
-            self._wait_for_name(context, host)
+            if why := converge(context.clock, partial(_why_unstarted, context, host), timeout=START_SECONDS, every=0.5):
+                raise StepError(
+                    f"{host.name}: its etcd member has not started after {START_SECONDS:g} s: {why}"
+                    + log(context, host, ETCD_UNIT)
+                )
         return {}
 
-    def _wait_for_name(self, context: StepContext, host: Host) -> None:
-        why = ""
 
-        def started() -> bool:
-            nonlocal why
-            try:
-                why = _what_is_missing(context, peer_url(host))
-            except ScalerError as e:
-                why = e.message
-            return not why
-
-        if not wait_until(context.clock, started, timeout=START_SECONDS, every=0.5):
-            raise StepError(
-                f"{host.name}: its member of etcd has not started after {START_SECONDS:g} s: {why}"
-                + log(context, host, ETCD_UNIT)
-            )
-
-
-def _what_is_missing(context: StepContext, url: str) -> str:
-    found = [m for m in context.etcd.members() if url in m.peer_urls]
-    if not found:
+def _why_unstarted(context: StepContext, host: Host) -> str:
+    member = _find_member(context, peer_url(host))
+    if member is None:
         return "it is no longer in etcd's list"
-    return "" if found[0].name else "the list has no name for it"
+    return "" if member.name else "the list has no name for it"
 
 
-START_LEARNER = LearnerStarted()
+START_LEARNER = StartLearner()

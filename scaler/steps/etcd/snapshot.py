@@ -23,8 +23,7 @@ class EtcdSnapshot(Irreversible):
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
         del plan
-        kept = settings.etcd_snapshots
-        return [f"save a snapshot from a voting member, verify it, copy it here (0600); keep the newest {kept}"]
+        return [f"Save a verified snapshot of etcd on this machine, and keep the newest {settings.etcd_snapshots}."]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Save, verify and copy a snapshot; keep only the newest ones."""
@@ -32,11 +31,11 @@ class EtcdSnapshot(Irreversible):
         directory = context.snapshots
         directory.mkdir(parents=True, exist_ok=True, mode=0o700)
         target = directory / f"etcd-{context.run}-{hosts[0].name}.db"
-        result = context.etcd.snapshot(target)
-        if result.revision < before:
+        saved = context.etcd.snapshot(target)
+        if saved.revision < before:
             target.unlink()
-            raise StepError(f"the snapshot has revision {result.revision}, etcd was at {before} before it")
-        context.note({"snapshot": str(target), "revision": result.revision, "hash": result.hash})
+            raise StepError(f"the snapshot has revision {saved.revision}, etcd was at {before} before it")
+        context.note({"snapshot": str(target), "revision": saved.revision, "hash": saved.hash})
         # The names begin with the time of their run, so the oldest ones are first.
         for old in sorted(directory.glob("etcd-*.db"))[: -context.cluster.settings.etcd_snapshots]:
             old.unlink()

@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING, Any
 
 from scaler.drivers import lb
 from scaler.errors import ScalerError, StepError, UnreachableError
-from scaler.gateways.clock import wait_until
+from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import kubeconfig
-from scaler.gateways.ssh import each
+from scaler.gateways.parallel import run_each
 from scaler.gateways.ssh.addresses import interfaces
 from scaler.steps.base import played
 from scaler.steps.control_plane.api_servers import is_ready
@@ -70,10 +70,10 @@ def reachable(context: StepContext, away: Collection[str] = ()) -> list[Balancer
 
 def backends_of(context: StepContext, away: Collection[str] = ()) -> dict[str, tuple[Backend, ...]]:
     """Return the backends of each load balancer; if every worker has one, unreachable ones are reported for later."""
-    driver, open_clients = driver_of(context), clients(context)
+    driver, lb_clients = driver_of(context), clients(context)
     queried = {balancer.name: balancer for balancer in reachable(context, {*context.later, *away})}
     found = {}
-    for name, result in each(queried, lambda name: driver.serving(open_clients, queried[name])).items():
+    for name, result in run_each(queried, lambda name: driver.serving(lb_clients, queried[name])).items():
         if not isinstance(result, ScalerError):
             found[name] = result
         elif driver.everywhere and isinstance(result, UnreachableError):
@@ -83,19 +83,19 @@ def backends_of(context: StepContext, away: Collection[str] = ()) -> dict[str, t
     return found
 
 
-def describe_update(plan: Plan, settings: Settings, result: str) -> list[str]:
-    """Describe where and in which files the backends are changed, and the ``result`` that is waited for."""
+def describe_update(plan: Plan, settings: Settings, masters_up: str) -> list[str]:
+    """Describe where and in which files the backends are changed, and what is waited for."""
     last = ", the holder of the VIP last" if settings.vip else ""
-    where = f"one after another{last}"
+    where = f"one load balancer after another{last}"
     if settings.balancer_on_each_node:
         masters = " and each master" if settings.loadbalancer == "existing-local" and settings.masters_are_nodes else ""
-        where = f"on each worker{masters}, one first and then in batches"
+        where = f"the load balancer on each worker{masters}, one first and then in batches"
     files = ", ".join(plan.balancer_files) or lb.of(settings.loadbalancer).configuration
-    edit = [f"set the lines that name masters in {files}; what was changed by hand is kept"] if files else []
-    return [f"{where}: validate, reload, {result}", *edit]
+    edit = [f"Change only the lines that name masters in {files}; changes made by hand are kept."] if files else []
+    return [f"Validate and reload {where}.", f"Wait until {masters_up} and the API answers through it.", *edit]
 
 
-def in_order(context: StepContext, balancers: Sequence[Balancer]) -> list[Balancer]:
+def vip_holder_last(context: StepContext, balancers: Sequence[Balancer]) -> list[Balancer]:
     """Return the load balancers, the holder of the VIP last: errors in a change then show on a standby first."""
     vip = context.cluster.settings.vip
     if not vip:
@@ -105,22 +105,21 @@ def in_order(context: StepContext, balancers: Sequence[Balancer]) -> list[Balanc
 
 def must_serve(context: StepContext, balancer: Balancer, masters: Sequence[Host]) -> None:
     """Wait until the load balancer's backends are exactly ``masters``, all up, and the API answers through it."""
-    driver, open_clients = driver_of(context), clients(context)
-    wanted, why = {master.address for master in masters}, ""
+    driver, lb_clients = driver_of(context), clients(context)
+    wanted = {master.address for master in masters}
 
-    def serves() -> bool:
-        nonlocal why
+    def problem() -> str:
         try:
-            result = driver.serving(open_clients, balancer)
-            down = [f"{b.address} ({b.told})" if b.told else b.address for b in result if not b.up]
-            others = {b.address for b in result} ^ wanted
-            why = f"down: {', '.join(down)}" if down else f"differs in {', '.join(sorted(others))}" if others else ""
-            why = why or driver.probe(open_clients, balancer)
+            backends = driver.serving(lb_clients, balancer)
+            if down := [f"{b.address} ({b.told})" if b.told else b.address for b in backends if not b.up]:
+                return f"down: {', '.join(down)}"
+            if others := {backend.address for backend in backends} ^ wanted:
+                return f"differs in {', '.join(sorted(others))}"
+            return driver.probe(lb_clients, balancer)
         except ScalerError as e:
-            why = e.message
-        return not why
+            return e.message or e.kind
 
-    if not wait_until(context.clock, serves, timeout=UP_SECONDS, every=0.5):
+    if why := wait_while(context.clock, problem, timeout=UP_SECONDS, every=0.5):
         raise StepError(f"{balancer.name} does not serve {', '.join(m.name for m in masters)}: {why}")
 
 
@@ -134,31 +133,35 @@ def set_aside(context: StepContext, master: Host) -> list[Balancer]:
     """
     driver = driver_of(context)
     balancers = {balancer.name: balancer for balancer in reachable(context)}
-    results = each(balancers, lambda name: _set_aside(context, balancers[name], master), at_once=_at_once(driver))
-    aside = [balancers[name] for name, result in results.items() if result is True]
+    results = run_each(balancers, lambda name: _disable(context, balancers[name], master), at_once=_at_once(driver))
+    disabled = [balancers[name] for name, result in results.items() if result is True]
     if driver.everywhere:
         lost = {name: e.message for name, e in results.items() if isinstance(e, UnreachableError)}
         context.later |= lost
         results = {name: result for name, result in results.items() if name not in lost}
     refusals = [result.message for result in results.values() if isinstance(result, ScalerError)]
-    refusals += [f"{name} sends to {master.name} alone" for name, result in results.items() if result is None and aside]
+    refusals += [
+        f"{master.name} is the only backend of {name}"
+        for name, result in results.items()
+        if result is None and disabled
+    ]
     if refusals:
-        enable(context, aside, master)
+        enable(context, disabled, master)
         raise StepError("; ".join(refusals))
-    return aside
+    return disabled
 
 
-def _set_aside(context: StepContext, balancer: Balancer, master: Host) -> bool | None:
+def _disable(context: StepContext, balancer: Balancer, master: Host) -> bool | None:
     """Disable ``master`` in one load balancer; return whether it was a backend, None if it is the only one."""
-    driver, open_clients = driver_of(context), clients(context)
-    served = driver.serving(open_clients, balancer)
+    driver, lb_clients = driver_of(context), clients(context)
+    served = driver.serving(lb_clients, balancer)
     if master.address not in {backend.address for backend in served}:
         return False
     if not _others_up(served, master) and not _enable_others(context, balancer, master):
         if len(served) == 1:
             return None
         raise StepError(f"{balancer.name} has no master up but {master.name}, which stays in it")
-    driver.set_aside(open_clients, balancer, context.masters, master)
+    driver.set_aside(lb_clients, balancer, context.masters, master)
     return True
 
 
@@ -168,15 +171,15 @@ def _others_up(served: Sequence[Backend], master: Host) -> bool:
 
 def _enable_others(context: StepContext, balancer: Balancer, master: Host) -> bool:
     """Enable the other ready masters, which an earlier run may have left disabled; return whether one is up."""
-    driver, open_clients = driver_of(context), clients(context)
+    driver, lb_clients = driver_of(context), clients(context)
     ready = [other for other in context.masters if other.name != master.name and is_ready(context, other)]
     for other in ready:
-        # A master that is not a backend of this load balancer was not disabled there.
+        # A master that is not a backend of this load balancer was not disabled listed.
         with suppress(StepError):
-            driver.enable(open_clients, balancer, [*ready, master], other)
-    return bool(ready) and wait_until(
+            driver.enable(lb_clients, balancer, [*ready, master], other)
+    return bool(ready) and not wait_while(
         context.clock,
-        lambda: _others_up(driver.serving(open_clients, balancer), master),
+        lambda: not _others_up(driver.serving(lb_clients, balancer), master),
         timeout=UP_SECONDS,
         every=0.5,
     )
@@ -185,12 +188,12 @@ def _enable_others(context: StepContext, balancer: Balancer, master: Host) -> bo
 def enable(context: StepContext, balancers: Sequence[Balancer], master: Host) -> None:
     """Enable ``master`` in ``balancers`` again; raises the error of the first one that cannot be changed."""
     by_name = {balancer.name: balancer for balancer in balancers}
-    driver, open_clients = driver_of(context), clients(context)
+    driver, lb_clients = driver_of(context), clients(context)
 
-    def back(name: str) -> None:
-        driver.enable(open_clients, by_name[name], context.masters, master)
+    def enable_in(name: str) -> None:
+        driver.enable(lb_clients, by_name[name], context.masters, master)
 
-    results = each(by_name, back, at_once=_at_once(driver))
+    results = run_each(by_name, enable_in, at_once=_at_once(driver))
     for result in results.values():
         if isinstance(result, ScalerError):
             raise result
@@ -202,32 +205,32 @@ def enable_if_ready(context: StepContext, leaving: Sequence[Host]) -> None:
     Load balancers that do not answer, and masters that are not their backends, are skipped: if a later step needs them,
     it reports the error.
     """
-    driver, open_clients = driver_of(context), clients(context)
+    driver, lb_clients = driver_of(context), clients(context)
     away = {host.name for host in leaving}
     ready = [m for m in context.masters if m.name not in away and is_ready(context, m)]
     balancers = {balancer.name: balancer for balancer in reachable(context, away)}
 
-    def back(name: str) -> None:
-        result = driver.serving(open_clients, balancers[name])
-        there = [m for m in context.masters if m.address in {backend.address for backend in result}]
-        up = {backend.address for backend in result if backend.up}
+    def enable_in(name: str) -> None:
+        backends = driver.serving(lb_clients, balancers[name])
+        listed = [m for m in context.masters if m.address in {backend.address for backend in backends}]
+        up = {backend.address for backend in backends if backend.up}
         for master in ready:
             if master.address not in up:
-                there = [*(m for m in there if m.name != master.name), master]
+                listed = [*(m for m in listed if m.name != master.name), master]
                 with suppress(StepError):
-                    driver.enable(open_clients, balancers[name], there, master)
+                    driver.enable(lb_clients, balancers[name], listed, master)
 
-    each(balancers, back, at_once=_at_once(driver))
+    run_each(balancers, enable_in, at_once=_at_once(driver))
 
 
 def forget_removed(context: StepContext, leaving: Sequence[Host]) -> None:
     """Remove the ``leaving`` masters from ``context.masters`` that an earlier run removed from all load balancers."""
-    driver, open_clients = driver_of(context), clients(context)
+    driver, lb_clients = driver_of(context), clients(context)
     away = {host.name for host in leaving}
     balancers = {balancer.name: balancer for balancer in reachable(context, away)}
     if not away or not balancers:
         return
-    results = each(balancers, lambda name: driver.serving(open_clients, balancers[name]))
+    results = run_each(balancers, lambda name: driver.serving(lb_clients, balancers[name]))
     if any(isinstance(serving, ScalerError) for serving in results.values()):
         return
     known = {backend.address for serving in results.values() for backend in serving}  # type: ignore[union-attr]
@@ -239,17 +242,19 @@ def _at_once(driver: LoadBalancer) -> int:
     return FORKS if driver.everywhere else 1
 
 
+def wait_for_api(context: StepContext, timeout: float) -> str:
+    """Wait until the API is ready at ``api_endpoint``; return why it is not, or an empty string."""
+
+    def problem() -> str:
+        try:
+            return "" if context.kube.call(["get", "--raw", "/readyz"]).strip() == "ok" else "not ok"
+        except ScalerError as e:
+            return e.message or e.kind
+
+    return wait_while(context.clock, problem, timeout=timeout, every=0.5)
+
+
 def must_answer(context: StepContext) -> None:
     """Wait until the API answers through ``api_endpoint``, which is at the VIP if there is one."""
-    why = ""
-
-    def answers() -> bool:
-        nonlocal why
-        try:
-            why = "" if context.kube.call(["get", "--raw", "/readyz"]).strip() == "ok" else "not ok"
-        except ScalerError as e:
-            why = e.message
-        return not why
-
-    if not wait_until(context.clock, answers, timeout=UP_SECONDS, every=0.5):
+    if why := wait_for_api(context, UP_SECONDS):
         raise StepError(f"the API does not answer through {context.cluster.settings.api_endpoint}: {why}")

@@ -5,23 +5,22 @@ Each configuration is validated and reloaded, and the load balancer must serve b
 
 from __future__ import annotations
 
-from functools import partial
 from typing import TYPE_CHECKING
 
 from scaler.drivers.lb import must_put
 from scaler.errors import ScalerError, StepError
 from scaler.gateways.ansible.playbooks import lost
-from scaler.gateways.parallel import Threads
+from scaler.gateways.parallel import run_each
 from scaler.steps.base import Irreversible
 from scaler.steps.load_balancers.backends import (
     backends_of,
     clients,
     describe_update,
     driver_of,
-    in_order,
     must_answer,
     must_serve,
     reachable,
+    vip_holder_last,
 )
 
 if TYPE_CHECKING:
@@ -32,8 +31,12 @@ if TYPE_CHECKING:
     from scaler.plan.plan import Plan
     from scaler.steps.base import Failures, StepContext
 
+# If every worker has a load balancer, one is updated first, then batches of this fraction of them.
+BATCH = 0.1
+LATER = "its local load balancer was not updated"
 
-class BalancersValidated(Irreversible):
+
+class ValidateLoadBalancers(Irreversible):
     """Ensure that each load balancer is reachable, and its program accepts the configuration with the new master."""
 
     title = "Validate load balancer configurations"
@@ -41,7 +44,7 @@ class BalancersValidated(Irreversible):
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
         del plan
-        return [f"have each ({settings.loadbalancer}) validate the configuration it will get; nothing is changed"]
+        return [f"Let each load balancer ({settings.loadbalancer}) validate its new configuration; nothing is changed."]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Validate on each one; if every worker has one, only on the first reachable, since all get the same."""
@@ -57,36 +60,31 @@ class BalancersValidated(Irreversible):
         return {}
 
 
-VALIDATE_LOAD_BALANCERS = BalancersValidated()
+VALIDATE_LOAD_BALANCERS = ValidateLoadBalancers()
 
 
-# If every worker has a load balancer, one is updated first, then batches of this fraction of them.
-BATCH = 0.1
-LATER = "its local load balancer was not updated"
-
-
-class BalancersUpdated(Irreversible):
+class UpdateLoadBalancers(Irreversible):
     """Ensure that all masters are backends of each load balancer, all up, and that the API answers through it."""
 
     title = "Update load balancer backends"
-    commits = "the load balancers send to it"
+    commits = "it is a backend of the load balancers"
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
-        return describe_update(plan, settings, "backend up, API answers through it")
+        return describe_update(plan, settings, "the new backend is up")
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Update each load balancer; if one fails, restore the backends of those that were already updated."""
         if not context.plan.makes:
             # A repair adds no host, so there is nothing to restore.
-            set_backends(context, _differing(context), context.masters, [])
+            set_backends(context, _outdated(context), context.masters, [])
             return {}
         former = [master for master in context.masters if master.name not in {host.name for host in hosts}]
         set_backends(context, reachable(context), context.masters, former)
         return {}
 
 
-def _differing(context: StepContext) -> list[Balancer]:
+def _outdated(context: StepContext) -> list[Balancer]:
     """Return the load balancers that do not send to exactly the masters."""
     wanted = {(master.address, True) for master in context.masters}
     names = {name for name, found in backends_of(context).items() if {(b.address, b.up) for b in found} != wanted}
@@ -97,25 +95,25 @@ def set_backends(
     context: StepContext, balancers: Sequence[Balancer], masters: Sequence[Host], former: Sequence[Host]
 ) -> None:
     """Make ``masters`` the only backends of ``balancers``; if one fails, those already updated get ``former`` again."""
-    driver, items = driver_of(context), []
+    driver, updated = driver_of(context), []
     if driver.everywhere:
-        _everywhere(context, balancers, masters, former)
+        _set_in_batches(context, balancers, masters, former)
         return
     try:
-        for balancer in in_order(context, balancers):
-            context.say(f"{balancer.name}: sends to {', '.join(m.name for m in masters)}")
-            items.append(balancer)
+        for balancer in vip_holder_last(context, balancers):
+            context.say(f"{balancer.name}: setting the backends to {', '.join(m.name for m in masters)}")
+            updated.append(balancer)
             must_put(driver, clients(context), balancer, masters)
             must_serve(context, balancer, masters)
             must_answer(context)
     except ScalerError as e:
-        raise StepError(e.message + _restore(context, items, former), hint=e.hint) from e
+        raise StepError(e.message + _restore(context, updated, former), hint=e.hint) from e
 
 
-def _restore(context: StepContext, items: Sequence[Balancer], former: Sequence[Host]) -> str:
+def _restore(context: StepContext, updated: Sequence[Balancer], former: Sequence[Host]) -> str:
     """Restore the former backends; return the load balancers where that failed, one per line."""
     left = []
-    for balancer in reversed(items) if former else ():
+    for balancer in reversed(updated) if former else ():
         try:
             must_put(driver_of(context), clients(context), balancer, former)
         except ScalerError as e:
@@ -123,7 +121,7 @@ def _restore(context: StepContext, items: Sequence[Balancer], former: Sequence[H
     return "".join(f"\n{line}" for line in left)
 
 
-def _everywhere(
+def _set_in_batches(
     context: StepContext, balancers: Sequence[Balancer], masters: Sequence[Host], former: Sequence[Host]
 ) -> None:
     """Update one, then batches; report unreachable ones for later, and stop after a batch with any other failure."""
@@ -133,38 +131,30 @@ def _everywhere(
     batches = [balancers[i : i + (size if i else 1)] for i in starts]
     reached: list[Balancer] = []
     for batch in batches:
-        context.say(f"{', '.join(b.name for b in batch)}: send to {', '.join(m.name for m in masters)}")
+        context.say(f"{', '.join(b.name for b in batch)}: setting the backends to {', '.join(m.name for m in masters)}")
         failures = driver.put(clients(context), batch, masters)
         away = {name: f"{LATER}: {why}" for name, why in failures.items() if lost(why)}
         for name, why in away.items():
             context.postpone(name, why)
-        result = [balancer for balancer in batch if balancer.name not in failures]
-        with Threads(size) as pool:
-            failures |= {
-                b.name: why
-                for b, why in zip(result, pool.map(partial(_why_not, context, masters), result), strict=True)
-                if why
-            }
-        wrong = [f"{name}: {why}" for name, why in failures.items() if name not in away]
+        reloaded = {balancer.name: balancer for balancer in batch if balancer.name not in failures}
+        failures |= _not_serving(context, reloaded, masters)
+        errors = [f"{name}: {why}" for name, why in failures.items() if name not in away]
         reached += [balancer for balancer in batch if balancer.name not in away]
-        if wrong:
+        if errors:
             left = driver.put(clients(context), reached, former) if former else {}
-            wrong += [f"{name} keeps the new configuration: {why}" for name, why in left.items()]
-            raise StepError("\n".join(wrong))
+            errors += [f"{name} keeps the new configuration: {why}" for name, why in left.items()]
+            raise StepError("\n".join(errors))
 
 
-def _why_not(context: StepContext, masters: Sequence[Host], balancer: Balancer) -> str:
-    try:
-        must_serve(context, balancer, masters)
-    except ScalerError as e:
-        return e.message
-    return ""
+def _not_serving(context: StepContext, balancers: dict[str, Balancer], masters: Sequence[Host]) -> Failures:
+    results = run_each(balancers, lambda name: must_serve(context, balancers[name], masters), at_once=len(balancers))
+    return {name: error.message for name, error in results.items() if error}
 
 
-UPDATE_LOAD_BALANCERS = BalancersUpdated()
+UPDATE_LOAD_BALANCERS = UpdateLoadBalancers()
 
 
-class BalancersWithout:
+class RemoveFromLoadBalancers:
     """Ensure that each load balancer's backends are exactly the masters that stay, and the API answers through it."""
 
     title = "Remove the host from load balancers"
@@ -172,7 +162,7 @@ class BalancersWithout:
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
-        return describe_update(plan, settings, "the masters that stay are up, the API answers through it")
+        return describe_update(plan, settings, "the remaining masters are up")
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Update each load balancer; if one fails, restore the backends of those that were already updated."""
@@ -189,4 +179,4 @@ class BalancersWithout:
         set_backends(context, reachable(context, {host.name}), masters, [])
 
 
-REMOVE_FROM_LOAD_BALANCERS = BalancersWithout()
+REMOVE_FROM_LOAD_BALANCERS = RemoveFromLoadBalancers()

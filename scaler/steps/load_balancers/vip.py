@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from scaler.drivers import lb
 from scaler.errors import ScalerError, StepError
-from scaler.gateways.clock import wait_until
+from scaler.gateways.clock import wait_while
 from scaler.gateways.ssh import on_each
 from scaler.gateways.ssh.addresses import interface_of, interfaces
 from scaler.steps.base import Irreversible
@@ -26,6 +26,11 @@ if TYPE_CHECKING:
     from scaler.plan.plan import Plan
     from scaler.steps.base import Failures, StepContext
 
+KEEPALIVED = "keepalived.service"
+# Keepalived notifies the others when it stops, so they do not wait for missing advertisements.
+SECONDS = 15.0
+LOOPBACK = "lo"
+NO_VIP = "There is nothing to do: the cluster has no VIP."
 
 # The host neither answers ARP requests for the VIP nor sends them from it (Linux, Documentation/networking/ip-sysctl).
 # The previous ARP settings are saved in a file that the reset of a host does not delete.
@@ -63,44 +68,44 @@ $table -F SCALER-VIP && $table -X SCALER-VIP
 """
 
 
-def begin(context: StepContext, host: Host, others: Sequence[Host]) -> str:
+def _start_forwarding(context: StepContext, host: Host, others: Sequence[Host]) -> str:
     """Keep open connections through ``host`` when the VIP moves to one of ``others``; return why not if it fails.
 
     Then the VIP still moves, by Keepalived alone, and open connections may break.
     """
     vip = context.cluster.settings.vip or ""
     if ipaddress.ip_address(vip).version != 4:  # noqa: PLR2004 - IPv4
-        return "this is done for IPv4 only"
+        return "connections are forwarded for IPv4 only"
     argv = [vip, str(context.cluster.settings.api_port), host.address]
-    data = {
-        host.name: _at_its_interface(context, host, HOLD),
-        **on_each(others, lambda other: _why_not(context, other, SEND_ON, argv)),
+    errors = {
+        host.name: _run_for_interface(context, host, HOLD),
+        **on_each(others, lambda other: _run_script(context, other, SEND_ON, argv)),
     }
-    return "; ".join(f"{name}: {why}" for name, why in data.items() if why)
+    return "; ".join(f"{name}: {why}" for name, why in errors.items() if why)
 
 
-def end(context: StepContext, host: Host, others: Sequence[Host]) -> None:
-    """Undo what ``begin`` did, if anything; the run reports what could not be undone."""
+def _stop_forwarding(context: StepContext, host: Host, others: Sequence[Host]) -> None:
+    """Undo what ``_start_forwarding`` did, if anything; the run reports what could not be undone."""
     vip = context.cluster.settings.vip or ""
     argv = [vip, str(context.cluster.settings.api_port)]
-    data = {
-        host.name: _at_its_interface(context, host, LET_GO),
-        **on_each(others, lambda other: _why_not(context, other, SEND_NOTHING_ON, argv)),
+    errors = {
+        host.name: _run_for_interface(context, host, LET_GO),
+        **on_each(others, lambda other: _run_script(context, other, SEND_NOTHING_ON, argv)),
     }
-    left = "; ".join(f"{name}: {why}" for name, why in data.items() if why)
+    left = "; ".join(f"{name}: {why}" for name, why in errors.items() if why)
     if left:
-        context.postpone(host.name, f"packets for the VIP may still be sent on to it: {left}")
+        context.postpone(host.name, f"packets for the VIP may still be forwarded to it: {left}")
 
 
-def _at_its_interface(context: StepContext, host: Host, script: str) -> str:
+def _run_for_interface(context: StepContext, host: Host, script: str) -> str:
     try:
         interface = interface_of(context.ssh, host, host.address)
     except ScalerError as e:
         return e.message
-    return _why_not(context, host, script, [context.cluster.settings.vip or "", interface])
+    return _run_script(context, host, script, [context.cluster.settings.vip or "", interface])
 
 
-def _why_not(context: StepContext, host: Host, script: str, argv: Sequence[str]) -> str:
+def _run_script(context: StepContext, host: Host, script: str, argv: Sequence[str]) -> str:
     try:
         result = context.ssh.run(host, ["sh", "-c", script, "vip", *argv])
     except ScalerError as e:
@@ -108,14 +113,7 @@ def _why_not(context: StepContext, host: Host, script: str, argv: Sequence[str])
     return "" if result.status == 0 else result.err.strip() or f"exit status {result.status}"
 
 
-KEEPALIVED = "keepalived.service"
-# Keepalived notifies the others when it stops, so they do not wait for missing advertisements.
-SECONDS = 15.0
-LOOPBACK = "lo"
-NO_VIP = "nothing to do: the cluster has no VIP"
-
-
-class VipMoved:
+class MoveVip:
     """Ensure that Keepalived is stopped on the host, another load balancer has the VIP, and the API answers there."""
 
     title = "Move the VIP"
@@ -127,16 +125,16 @@ class VipMoved:
         if not settings.vip:
             return [NO_VIP]
         return [
-            f"stop Keepalived there, see {settings.vip} at another load balancer and the API answer through it",
-            "open connections continue through this one until it is reset",
+            f"Stop Keepalived on the host, and wait until the API answers at {settings.vip} on another load balancer.",
+            "Open connections continue through the host until it is reset.",
         ]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Stop Keepalived, and verify that another load balancer has the VIP."""
         for host in hosts:
-            if not holds_vip_with_others(context.cluster, host):
+            if not shares_vip(context.cluster, host):
                 continue
-            why = begin(context, host, other_fronts(context, host))
+            why = _start_forwarding(context, host, _other_balancers(context, host))
             if why:
                 context.say(f"connections through {host.name} may break when the VIP moves: {why}")
             stop(context, host, KEEPALIVED)
@@ -146,50 +144,47 @@ class VipMoved:
 
     def undo(self, context: StepContext, host: Host) -> None:
         """Start Keepalived again; its priority decides whether the VIP returns to this host."""
-        if holds_vip_with_others(context.cluster, host):
+        if shares_vip(context.cluster, host):
             start(context, host, KEEPALIVED)
-            end(context, host, other_fronts(context, host))
+            _stop_forwarding(context, host, _other_balancers(context, host))
             must_answer(context)
 
 
-def holds_vip_with_others(cluster: Cluster, host: Host) -> bool:
+def shares_vip(cluster: Cluster, host: Host) -> bool:
     """Return whether ``host`` is one of the load balancers between which Keepalived moves a VIP."""
-    fronts = {balancer.name for balancer in lb.of(cluster.settings.loadbalancer).balancers(cluster) if balancer.host}
-    return bool(cluster.settings.vip) and host.name in fronts & {each.name for each in cluster.loadbalancers}
+    balancers = {balancer.name for balancer in lb.of(cluster.settings.loadbalancer).balancers(cluster) if balancer.host}
+    return bool(cluster.settings.vip) and host.name in balancers & {each.name for each in cluster.loadbalancers}
 
 
-def other_fronts(context: StepContext, host: Host) -> list[Host]:
+def _other_balancers(context: StepContext, host: Host) -> list[Host]:
     """Return the load balancers that the VIP may move to from ``host``, except permanently lost ones."""
     return [each for each in context.plan.reachable(context.cluster.loadbalancers) if each.name != host.name]
 
 
 def _must_have_moved(context: StepContext, host: Host) -> None:
-    vip, why = context.cluster.settings.vip or "", ""
-    others = other_fronts(context, host)
+    vip = context.cluster.settings.vip or ""
+    others = _other_balancers(context, host)
 
-    def moved() -> bool:
-        nonlocal why
+    def problem() -> str:
         try:
             if interfaces(context.ssh, host).get(vip, LOOPBACK) != LOOPBACK:
-                why = f"{host.name} still has it"
-            else:
-                holders = [each.name for each in others if vip in interfaces(context.ssh, each)]
-                why = "" if len(holders) == 1 else f"{', '.join(holders) or 'no load balancer'} has it"
+                return f"{host.name} still has it"
+            holders = [each.name for each in others if vip in interfaces(context.ssh, each)]
         except ScalerError as e:
-            why = e.message
-        return not why
+            return e.message or e.kind
+        return "" if len(holders) == 1 else f"{', '.join(holders) or 'no load balancer'} has it"
 
-    if not wait_until(context.clock, moved, timeout=SECONDS, every=0.2):
+    if why := wait_while(context.clock, problem, timeout=SECONDS, every=0.2):
         raise StepError(
             f"the VIP {vip} did not move from {host.name}: {why}",
             hint=f"systemctl status {KEEPALIVED} on {', '.join(each.name for each in others) or 'another balancer'}",
         )
 
 
-MOVE_VIP = VipMoved()
+MOVE_VIP = MoveVip()
 
 
-class VipLetGo(Irreversible):
+class ReleaseVip(Irreversible):
     """Ensure that the former holder no longer has the VIP, and that no load balancer forwards connections to it."""
 
     title = "Release the VIP"
@@ -197,14 +192,14 @@ class VipLetGo(Irreversible):
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
         del plan
-        return [f"stop forwarding connections for {settings.vip} from the former holder"] if settings.vip else [NO_VIP]
+        return [f"Stop forwarding connections for {settings.vip} to its former holder."] if settings.vip else [NO_VIP]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Undo the settings that kept open connections working."""
         for host in hosts:
-            if holds_vip_with_others(context.cluster, host):
-                end(context, host, other_fronts(context, host))
+            if shares_vip(context.cluster, host):
+                _stop_forwarding(context, host, _other_balancers(context, host))
         return {}
 
 
-RELEASE_VIP = VipLetGo()
+RELEASE_VIP = ReleaseVip()

@@ -82,7 +82,7 @@ def test_a_file_that_was_edited_during_the_run_is_left_as_it_is(tmp_path: Path) 
     fakes = written(tmp_path, Fakes(tmp_path, hosts("n1")))
     edited = TEXT + "# by hand\n"
     (tmp_path / "hosts.yml").write_text(edited, encoding="utf-8")
-    with pytest.raises(InputError, match="was changed while this run went on"):
+    with pytest.raises(InputError, match="was changed during this run"):
         STEP.apply(fakes.context, fakes.hosts)
     assert (tmp_path / "hosts.yml").read_text() == edited
 

@@ -98,7 +98,7 @@ def test_a_refusal_that_stays_is_told_in_etcds_words(there: FakeControlPlane) ->
 def test_a_foreign_learner_at_its_url_is_refused_and_stays(there: FakeControlPlane) -> None:
     there.etcd.add_learner(URL)
     there.machines["m2"].units.add(ETCD)
-    with pytest.raises(GuardError, match=f"m2: a learner that no run of scaler added has its peer URL {URL}"):
+    with pytest.raises(GuardError, match=f"m2: etcd has a learner that scaler did not add: .* at {URL}"):
         STEP.apply(there.context, [M2])
     STEP.undo(there.context, M2)
     assert there.etcd.learners == [URL]
@@ -130,7 +130,7 @@ def test_a_list_that_does_not_answer_for_a_while_is_asked_again(there: FakeContr
 def test_undo_removes_a_learner_that_was_added_though_the_step_never_heard_of_it(there: FakeControlPlane) -> None:
     there.etcd.lost_answers = 1
     there.etcd.changed.append(lambda: setattr(there.etcd, "deaf", 99))
-    with pytest.raises(StepError, match="etcd does not take the learner: context deadline exceeded"):
+    with pytest.raises(StepError, match="cannot add the learner to etcd: context deadline exceeded"):
         STEP.apply(there.context, [M2])
     assert there.etcd.learners == [URL]
     there.etcd.deaf, there.etcd.changed = 0, []

@@ -60,7 +60,7 @@ def test_a_voter_that_is_down_is_refused_with_the_arithmetic_after_half_a_minute
         "2 of 3 voting members are healthy, quorum is 2 (m2 is not): with one more it would be 4 "
         "voting members" in told.message
     )
-    assert told.hint.startswith("bring the unhealthy member back")
+    assert told.hint.startswith("repair or remove the unhealthy member")
     assert clock.monotonic() == etcd_health.TIMEOUT_SECONDS
 
 
@@ -140,7 +140,7 @@ def test_a_foreign_learner_is_refused_at_once(etcd: FakeEtcd) -> None:
     etcd.all.append(FakeMember(9, "https://10.0.0.9:2380", learner=True, runs=False))
     clock = FakeClock()
     told = refused(etcd, clock)
-    assert "a learner that no run of scaler's added is there: the member at https://10.0.0.9:2380" in told.message
+    assert "a learner that scaler did not add: the member at https://10.0.0.9:2380" in told.message
     assert "etcdctl member remove" in told.hint
     assert clock.monotonic() == 0
 
@@ -150,7 +150,7 @@ def test_a_learner_of_ours_is_no_reason_to_stop(etcd: FakeEtcd) -> None:
     assert len(steady(etcd, ours={9}).learners) == 1
 
 
-@pytest.mark.parametrize("behind", [etcd_health.CLOSE + 1, 1_000_000])
+@pytest.mark.parametrize("behind", [etcd_health.MAX_LAG + 1, 1_000_000])
 def test_a_voter_that_lags_is_refused_with_how_far(etcd: FakeEtcd, behind: int) -> None:
     etcd.index = 2_000_000
     for member in etcd.all:

@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from scaler.errors import StepError
-from scaler.steps.etcd.promote import CLOSE
+from scaler.steps.etcd.promote import MAX_LAG
 from scaler.steps.etcd.promote import WAIT_FOR_LEARNER as STEP
 from tests.fakes.control_plane import FakeControlPlane
 
@@ -51,7 +51,7 @@ def goes_on(there: FakeControlPlane, entries: int, *, writes: int = 0) -> None:
 
 
 def test_a_learner_that_is_close_in_three_samples_has_caught_up(there: FakeControlPlane) -> None:
-    learner(there).applied = there.etcd.index - CLOSE
+    learner(there).applied = there.etcd.index - MAX_LAG
     assert STEP.apply(there.context, [M2]) == {}
     assert there.fakes.clock.monotonic() == 1.5
 

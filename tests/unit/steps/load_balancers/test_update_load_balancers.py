@@ -154,13 +154,13 @@ def test_of_balancers_on_every_worker_one_is_rehearsed_for_all(local: FakeContro
 @pytest.mark.parametrize(
     ("driver", "vip", "told"),
     [
-        ("haproxy", "10.0.0.100", "one after another, the holder of the VIP last: validate"),
-        ("haproxy", None, "one after another: validate"),
-        ("local", None, "on each worker, one first and then in batches"),
+        ("haproxy", "10.0.0.100", "one load balancer after another, the holder of the VIP last."),
+        ("haproxy", None, "one load balancer after another."),
+        ("local", None, "on each worker, one first and then in batches."),
     ],
 )
 def test_what_the_step_says_it_does_is_its_order(
     there: FakeControlPlane, driver: str, vip: str | None, told: str
 ) -> None:
     settings = there.settings.model_copy(update={"loadbalancer": driver, "vip": vip})
-    assert STEP.describe(there.context.plan, settings)[0].startswith(told)
+    assert STEP.describe(there.context.plan, settings)[0].endswith(told)
