@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from functools import cache
 from typing import Any
 
 import jinja2
@@ -14,8 +15,9 @@ from scaler.model import runtime, versions
 _NO_TEXT = re.compile(r"y|n|yes|no|on|off|true|false|null|\d+(\.\d*)?(e-?\d+)?|0[box][\da-f]+")
 
 
+@cache
 def environment() -> jinja2.Environment:
-    """Return the Jinja environment of scaler's templates: an undefined name is an error, trailing newlines stay."""
+    """Return the shared Jinja environment, which compiles each template once; an undefined name is an error."""
     env = jinja2.Environment(
         loader=jinja2.FileSystemLoader(assets.TEMPLATES),
         undefined=jinja2.StrictUndefined,
