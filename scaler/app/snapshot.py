@@ -41,22 +41,22 @@ def take(session: Session, directory: Path | None, *, keep: int, progress: Calla
     try:
         place.mkdir(parents=True, exist_ok=True, mode=0o700)
     except OSError as e:
-        raise InputError(f"{place} cannot be made: {e.strerror}") from e
-    progress("asking etcd how far it is")
+        raise InputError(f"{place} cannot be created: {e.strerror}") from e
+    progress("reading etcd's revision")
     before = max((each.header.revision for each in session.etcd.status(session.etcd.members()).values()), default=0)
     target = place / f"{_NAME}-{session.name}-{new_run_id(session.clock.now())}.db"
     progress(f"saving a snapshot to {target}")
     try:
-        result = session.etcd.snapshot(target)
+        saved = session.etcd.snapshot(target)
     except BaseException:
         target.unlink(missing_ok=True)
         raise
-    if result.revision < before:
+    if saved.revision < before:
         target.unlink()
-        raise StepError(f"the snapshot has revision {result.revision}, etcd was at {before} before it")
+        raise StepError(f"the snapshot has revision {saved.revision}, etcd was at {before} before it")
     # The names end with the time, so the oldest come first. Other clusters may share the directory.
     ours = re.compile(rf"{_NAME}-{re.escape(session.name)}-\d{{8}}-\d{{6}}-[0-9a-f]{{4}}\.db")
     old = sorted(path for path in place.iterdir() if ours.fullmatch(path.name))[:-keep]
     for path in old:
         path.unlink()
-    return SavedSnapshot(target, result.revision, result.total_key, target.stat().st_size, sha256(target), tuple(old))
+    return SavedSnapshot(target, saved.revision, saved.total_key, target.stat().st_size, sha256(target), tuple(old))

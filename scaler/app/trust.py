@@ -10,7 +10,8 @@ from paramiko.hostkeys import HostKeyEntry, InvalidHostKey
 
 from scaler.errors import InputError, IntegrityError, PartialError, ScalerError, UnreachableError
 from scaler.gateways.local.files import write_atomically
-from scaler.gateways.ssh import SSH_PORT, ParamikoSsh, each, fingerprint, host_key
+from scaler.gateways.parallel import run_each
+from scaler.gateways.ssh import SSH_PORT, ParamikoSsh, fingerprint, host_key
 from scaler.model import logins
 from scaler.model.endpoints import split_host_port
 from scaler.model.inventory import Connection, Host
@@ -64,7 +65,7 @@ def targets(cluster: Cluster, names: Sequence[str], port: int | None) -> tuple[T
     """Return the hosts called ``names``, in the inventory or by address; without names, all of the inventory."""
     known, found = cluster.hosts(), list[Target]()
     for name in dict.fromkeys(names or known):
-        host = known.get(name) or cluster.host_named(name) or _at(cluster, canonical(name), port)
+        host = known.get(name) or cluster.host_named(name) or _host_at(cluster, canonical(name), port)
         if host and port not in {None, SSH_PORT, host.connection.port}:
             raise InputError(f"{name} has port {host.connection.port} in {cluster.hosts_file}, not {port}")
         if host:
@@ -75,7 +76,7 @@ def targets(cluster: Cluster, names: Sequence[str], port: int | None) -> tuple[T
     return tuple(found)
 
 
-def _at(cluster: Cluster, address: str, port: int | None) -> Host | None:
+def _host_at(cluster: Cluster, address: str, port: int | None) -> Host | None:
     """Return the only host of the inventory with this address for SSH, unless it is also a jump host's."""
     hosts = cluster.hosts().values()
     found = [host for host in hosts if host.connection.address == address and port in {None, host.connection.port}]
@@ -96,7 +97,7 @@ def unknown(cluster: Cluster) -> tuple[str, ...]:
 
 def show(cluster: Cluster, hosts: Sequence[Target]) -> Keys:
     """Return the fingerprint of the key that each host presents; nothing is changed."""
-    found, missing = _presented(cluster, hosts)
+    found, missing = _fetch_keys(cluster, hosts)
     return Keys({name: (fingerprint(key),) for name, key in found.items()}, trusted=False, missing=missing)
 
 
@@ -110,8 +111,8 @@ def trust(cluster: Cluster, hosts: Sequence[Target], expected: Sequence[str]) ->
         raise InputError(
             f"{len(hosts)} hosts, but {len(expected)} fingerprints", hint="give one for each host, in the same order"
         )
-    found, missing = _presented(cluster, hosts)
-    wanted = {host.name: value for host, value in zip(hosts, expected, strict=True)}
+    found, missing = _fetch_keys(cluster, hosts)
+    wanted = {host.name: digest for host, digest in zip(hosts, expected, strict=True)}
     shown = {name: fingerprint(key) for name, key in found.items()}
     others = [f"{n} shows {key}, not {wanted[n]}; it is not trusted" for n, key in shown.items() if key != wanted[n]]
     if others:
@@ -156,7 +157,7 @@ def _read(source: Path) -> paramiko.HostKeys:
     return found
 
 
-def _presented(cluster: Cluster, hosts: Sequence[Target]) -> tuple[dict[str, paramiko.PKey], dict[str, str]]:
+def _fetch_keys(cluster: Cluster, hosts: Sequence[Target]) -> tuple[dict[str, paramiko.PKey], dict[str, str]]:
     """Return the key of each host, and why others have none; raises an error if all have none."""
     by_name = {host.name: host for host in hosts}
     usual = logins.usual(list(cluster.hosts().values()))
@@ -172,7 +173,7 @@ def _presented(cluster: Cluster, hosts: Sequence[Target]) -> tuple[dict[str, par
             connection = Connection.model_construct(**usual | {"address": target.address, "port": target.port})
             return ssh.host_key(Host.model_construct(name=name, connection=connection))
 
-        results = each(by_name, key)
+        results = run_each(by_name, key)
     errors = {name: result for name, result in results.items() if isinstance(result, ScalerError)}
     if len(errors) == len(hosts):
         first = next(iter(errors.values()))

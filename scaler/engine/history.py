@@ -1,4 +1,7 @@
-"""Read the journals: which runs exist, how each one ended, and which hosts it left incomplete."""
+"""Read the journals: which runs exist, how each one ended, and which hosts it left incomplete.
+
+The runs that left one host incomplete form a chain. Its last run is responsible for the steps of all runs before it.
+"""
 
 from __future__ import annotations
 
@@ -6,13 +9,13 @@ import os
 import shlex
 from collections import defaultdict
 from dataclasses import dataclass, field
-from functools import cache, cached_property
+from functools import cached_property
+from itertools import takewhile
 from typing import TYPE_CHECKING, Any
 
 from pydantic import ValidationError
 
 from scaler import steps
-from scaler.engine.chains import Before, chains, same_aim
 from scaler.engine.journal import Reader, is_open, runs_dir
 from scaler.engine.undo import committed, has_undo
 from scaler.errors import InputError
@@ -21,19 +24,17 @@ from scaler.plan.plan import AnyPlan, Plan
 from scaler.plan.pool_plan import PoolPlan
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Collection, Iterable, Mapping, Sequence
     from datetime import datetime
     from pathlib import Path
 
     from scaler.engine.events import Event
+    from scaler.steps.context import RunContext
 
 # The journal format that this scaler writes and can resume.
 VERSION = 1
-
 ROLLBACK = "rollback"
-
-
-_AGAIN = "run the original command again: it continues from the cluster's state"
+_RUN_AGAIN = "run the original command again: it continues from the cluster's state"
 
 
 @dataclass
@@ -43,13 +44,13 @@ class Run:
     ``first``, ``last`` and ``end`` are its first event without the plan, its last one, and the one with its result.
     ``begun``, ``completed`` and ``undoing`` are the steps that were started, that succeeded, and whose undo was
     started, by host. ``failed`` are the hosts that failed, ``left`` those on which a step was not undone, both with the
-    reason. A journal is ``blank`` if its process ended before the run started.
+    reason. ``is_blank`` means that the process ended before the run started.
     """
 
     path: Path
-    going: bool = False
+    running: bool = False
     problem: str = ""
-    blank: bool = False
+    is_blank: bool = False
     change: str = "?"
     plan: AnyPlan | None = None
     first: Event | None = None
@@ -90,7 +91,7 @@ class Run:
             plan = (PoolPlan if "wants" in event.data else Plan).model_validate(event.data)
         except ValidationError as e:
             where = ".".join(str(part) for part in e.errors()[0]["loc"])
-            self.problem = f"{self.path}: its plan is of another scaler ({where})"
+            self.problem = f"{self.path}: its plan was written by another version of scaler ({where})"
         else:
             if set(event.hosts) <= {host.name for host in plan.hosts}:
                 self.plan = plan
@@ -136,7 +137,7 @@ class Run:
     @property
     def status(self) -> str:
         """Return running, done, failed, stopped, aborted, interrupted (killed), or unreadable."""
-        if self.going:
+        if self.running:
             return "running"
         if self.end is None:
             return "interrupted" if self.first else "unreadable"
@@ -166,13 +167,13 @@ class Run:
         return {name for name in self.hosts if self.completed.get(name, []) == wanted[name]}
 
     @cached_property
-    def half_way(self) -> set[str]:
+    def incomplete(self) -> set[str]:
         """Return the hosts that the run left incomplete: not all steps succeeded, and not all were undone.
 
         For a failed run, hosts on which no step was started are left out, if its journal is complete. Only the steps of
         this run count; for those of the earlier runs that it continued, see ``chains``.
         """
-        if self.plan is None or self.going or self.change == ROLLBACK:
+        if self.plan is None or self.running or self.change == ROLLBACK:
             return set()
         hosts = set(self.hosts) - self.finished - self.undone
         if self.status != "failed" or self.problem:
@@ -182,45 +183,42 @@ class Run:
     def _needs_no_undo(self, name: str) -> bool:
         """Return whether the host failed, and none of the steps that were started there needs an undo."""
         undoes = self.plan is not None and self.plan.on_failure != "stop"
-        needs_undo = has_undo([step for step in self.begun[name] if step in known_steps()])
+        needs_undo = has_undo([step for step in self.begun[name] if step in steps.MODULES])
         return undoes and name in self.failed and name not in self.left and not needs_undo
 
     def steps_to_undo(self, host: str) -> set[str]:
         """Return the steps started on ``host`` that may need an undo."""
-        known = known_steps()
-        return {step for step in self.begun.get(host, ()) if step not in known or has_undo([step])}
+        return {step for step in self.begun.get(host, ()) if step not in steps.MODULES or has_undo([step])}
 
     def undo_started(self, host: str) -> set[str]:
         """Return the steps on ``host`` whose undo was started."""
         return set(self.undoing.get(host, ()))
 
     @property
-    def repair(self) -> str:
+    def repair_hint(self) -> str:
         """Return what to do about the run if it can be neither resumed nor rolled back."""
-        if not self.problem or self.blank or self.status == "done":
-            return _AGAIN
+        if not self.problem or self.is_blank or self.status == "done":
+            return _RUN_AGAIN
         away = shlex.join(["mv", str(self.path), f"{self.path}.checked"])
-        first = _AGAIN if self.hosts else "check the cluster: scaler status"
+        first = _RUN_AGAIN if self.hosts else "check the cluster: scaler status"
         return f"{first}; if nothing is missing, set the journal aside: {away}"
 
     def must_be_understood(self) -> AnyPlan:
         """Return the plan; raises InputError if this version of scaler cannot resume or roll back the run."""
-        again = self.repair
         if self.plan is None or self.first is None or self.problem:
-            raise InputError(f"run {self.name}: {self.problem or 'its journal has no plan'}", hint=again)
+            raise InputError(f"run {self.name}: {self.problem or 'its journal has no plan'}", hint=self.repair_hint)
         version = self.first.version
         if version != VERSION:
             raise InputError(
                 f"run {self.name}: its journal has format {version}, this scaler resumes format {VERSION} only",
-                hint=again,
+                hint=self.repair_hint,
             )
-        unknown = sorted({spec.step for spec in self.plan.steps} - known_steps())
+        unknown = sorted({spec.step for spec in self.plan.steps} - steps.MODULES.keys())
         if unknown:
-            raise InputError(f"run {self.name}: this scaler has no step {', '.join(unknown)}", hint=again)
+            raise InputError(f"run {self.name}: this scaler has no step {', '.join(unknown)}", hint=self.repair_hint)
         return self.plan
 
 
-@cache
 def known_steps() -> frozenset[str]:
     """Return the names of all steps."""
     return frozenset(steps.MODULES)
@@ -237,11 +235,11 @@ def runs(cluster: str) -> list[Run]:
 
 def read(path: Path) -> Run:
     """Read one journal."""
-    run, reader = Run(path, going=is_open(path)), Reader(path)
+    run, reader = Run(path, running=is_open(path)), Reader(path)
     for event in reader:
         run.add(event)
-    run.blank = run.first is None and not reader.problem
-    run.problem = f"{path} has no beginning" if run.blank else reader.problem or run.problem
+    run.is_blank = run.first is None and not reader.problem
+    run.problem = f"{path} has no beginning" if run.is_blank else reader.problem or run.problem
     return run
 
 
@@ -253,6 +251,146 @@ def find(all_runs: Sequence[Run], name: str) -> Run:
     if matching:
         raise InputError(f"several runs begin with {name}: {', '.join(run.name for run in matching)}")
     raise InputError(f"there is no run {name}", hint="list the runs: scaler runs list")
+
+
+class Chains:
+    """Follow the runs of a cluster, oldest first; ``by_host`` has the runs that left each host incomplete so far."""
+
+    def __init__(self) -> None:
+        self.by_host: dict[str, list[Run]] = {}
+        self._hosts_of: dict[str, Collection[str]] = {}
+
+    def add(self, run: Run) -> set[str]:
+        """Add the next run, and return the earlier runs whose chain it extends, shortens or ends."""
+        changed: set[str] = set()
+        if run.plan is None:
+            return changed
+        self._hosts_of[run.name] = own = set(run.hosts)
+        # The plan of a run that resumes another or rolls it back has only the hosts that still need a change.
+        target = run.plan.resumes or run.plan.rolls_back
+        for host in dict.fromkeys((*run.hosts, *self._hosts_of.get(target, ()))):
+            chain = self.by_host.pop(host, [])
+            last, length = chain[-1].name if chain else "", len(chain)
+            if host in own or last == target:
+                _update_chain(chain, run, run.plan, host, planned=host in own)
+            if chain:
+                self.by_host[host] = chain
+            if last and len(chain) != length:
+                changed.add(last)
+        return changed
+
+
+def chains(all_runs: Iterable[Run]) -> Mapping[str, Sequence[Run]]:
+    """Return, by host, the runs that left it incomplete, oldest first; a host without such runs is left out."""
+    found = Chains()
+    for run in all_runs:
+        found.add(run)
+    return found.by_host
+
+
+def _update_chain(chain: list[Run], run: Run, plan: AnyPlan, host: str, *, planned: bool) -> None:
+    """Update the ``chain`` of ``host`` with ``run``, which has ended or is still running."""
+    if plan.rolls_back:
+        if chain and chain[-1].name == plan.rolls_back and (run.status == "done" or host in run.undone):
+            own_runs = (*_continued_runs(chain[-1], host, chain[:-1]), chain[-1])
+            if _all_undone(own_runs, host, run):
+                del chain[-len(own_runs) :]
+    elif plan.goes_nowhere(host):
+        return
+    elif not planned or host in run.finished:
+        chain.clear()
+    elif run.running or host in run.incomplete:
+        chain.append(run)
+    else:
+        # A run that undid only its own steps, or failed before its first one, leaves the earlier runs incomplete.
+        earlier = _continued_runs(run, host, chain)
+        if _all_undone((*earlier, run), host, run):
+            del chain[len(chain) - len(earlier) :]
+        else:
+            chain.append(run)
+
+
+def _continued_runs(run: Run, host: str, chain: Sequence[Run]) -> Sequence[Run]:
+    """Return the runs of the ``chain`` before ``run`` that it continued on ``host``."""
+    if run.continues is None:
+        return _with_same_goal(run.plan, host, chain)
+    names = set(run.continues.get(host, ()))
+    return tuple(earlier for earlier in chain if earlier.name in names) if names else ()
+
+
+def _with_same_goal(plan: AnyPlan | None, host: str, chain: Sequence[Run]) -> Sequence[Run]:
+    """Return the last runs of ``chain`` with the same goal for ``host`` as ``plan``, like adding it as a worker."""
+    wanted = plan and plan.aim(host)
+    last = list(takewhile(lambda run: run.plan and run.plan.aim(host) == wanted, reversed(chain)))
+    return tuple(reversed(last))
+
+
+def _all_undone(own_runs: Sequence[Run], host: str, by: Run) -> bool:
+    """Return whether ``by``, which undid the steps of the last of ``own_runs`` on ``host``, undid those of all.
+
+    An older scaler, which did not know chains, undid only the steps of the last run.
+    """
+    known = {*own_runs[-1].begun.get(host, ()), *by.undo_started(host)}
+    return all(run.steps_to_undo(host) <= known for run in own_runs[:-1])
+
+
+@dataclass(frozen=True)
+class EarlierRuns:
+    """Hold the runs that a new run continues, by host, and the steps that the new run has ``planned`` there."""
+
+    runs: Mapping[str, Sequence[Run]] = field(default_factory=dict)
+    planned: Mapping[str, Collection[str]] = field(default_factory=dict)
+
+    def begun(self, host: str) -> tuple[str, ...]:
+        """Return the steps that these runs started on ``host``, in order."""
+        return merge_steps(*(run.begun.get(host, ()) for run in self.runs.get(host, ())))
+
+    def completed(self, host: str) -> tuple[str, ...]:
+        """Return the steps that any of these runs completed on ``host``."""
+        return merge_steps(*(run.completed.get(host, ()) for run in self.runs.get(host, ())))
+
+    def all_runs(self) -> list[Run]:
+        """Return all these runs, oldest first."""
+        return sorted({run.name: run for chain in self.runs.values() for run in chain}.values(), key=lambda r: r.order)
+
+    def committed(self) -> dict[str, str]:
+        """Return the hosts, with the reason, on which nothing may be undone before the cluster's state is checked."""
+        return {host: why for host in self.runs if (why := self._commit_reason(host))}
+
+    def _commit_reason(self, host: str) -> str:
+        for run in self.runs[host]:
+            try:
+                run.must_be_understood()
+            except InputError as e:
+                return e.message
+        for step in self.begun(host):
+            found = steps.find(step)
+            if found.commits:
+                done = step in self.completed(host)
+                return found.commits if done else f"it may be done: {found.title}; the next run finds out"
+        # If the new plan lacks steps that these runs started, another machine may have resumed and completed them.
+        further = set().union(*(run.steps_to_undo(host) for run in self.runs[host])) - set(self.planned[host])
+        return "its state is ahead of this machine's runs; runs rollback checks it first" if further else ""
+
+    def restore_into(self, context: RunContext) -> None:
+        """Add these runs to ``context``, since their changes now belong to its run, and the facts they recorded."""
+        context.earlier = {host: tuple(run.name for run in chain) for host, chain in self.runs.items()}
+        for run in self.all_runs():
+            for fact in run.facts:
+                context.recall(fact)
+
+
+def earlier_runs(plan: AnyPlan, earlier: Iterable[Run]) -> EarlierRuns:
+    """Return the ``earlier`` runs that a run of ``plan`` continues."""
+    names = {host.name for host in plan.hosts}
+    found = {host: _with_same_goal(plan, host, chain) for host, chain in chains(earlier).items() if host in names}
+    planned = {host: [spec.step for spec in plan.steps if host in spec.hosts] for host in found}
+    return EarlierRuns({host: chain for host, chain in found.items() if chain}, planned)
+
+
+def merge_steps(*step_lists: Iterable[str]) -> tuple[str, ...]:
+    """Merge the steps of several runs without duplicates: a run that continues another repeats its first steps."""
+    return tuple(dict.fromkeys(step for each in step_lists for step in each))
 
 
 class History:
@@ -299,7 +437,7 @@ class History:
 
     def left_half_way(self, run: Run) -> set[str]:
         """Return the hosts that are incomplete now, and that ``run`` is responsible for."""
-        if run.going:
+        if run.running:
             return set()
         if run.plan is None:
             return set() if run.status == "done" else set(run.hosts) - self.finished_later(run).keys()
@@ -307,7 +445,7 @@ class History:
 
     def is_unfinished(self, run: Run) -> bool:
         """Return whether ``run`` left hosts incomplete, or may have: its journal has neither its hosts nor success."""
-        unknown = run.plan is None and not run.hosts and not run.blank and run.status not in {"done", "running"}
+        unknown = run.plan is None and not run.hosts and not run.is_blank and run.status not in {"done", "running"}
         return unknown or bool(self.left_half_way(run))
 
     def unfinished(self) -> list[Run]:
@@ -316,7 +454,7 @@ class History:
 
     def next_step(self, run: Run) -> str:
         """Return the hint for what to do after ``run``; empty if nothing. It has no command that refuses the run."""
-        if run.going:
+        if run.running:
             return "it is still running; wait for its end"
         if run.status == "done":
             return ""
@@ -331,21 +469,21 @@ class History:
         return plan.next_moves(run.name, undoable=undoable) if unfinished else ""
 
     def _after_rollback(self, rollback: Run, name: str) -> str:
-        of = self.runs.get(name)
-        if of is None or of.order >= rollback.order:
+        target = self.runs.get(name)
+        if target is None or target.order >= rollback.order:
             return ""
-        return self.next_step(of) if rollback.status == "failed" else f"to continue: scaler runs rollback {name}"
+        return self.next_step(target) if rollback.status == "failed" else f"to continue: scaler runs rollback {name}"
 
     def _is_undoable(self, run: Run, plan: AnyPlan, host: str) -> bool:
         """Return whether the journals allow a rollback of ``run`` on ``host``; the cluster's state may forbid it."""
-        chain = (*same_aim(plan, host, self._chains[host][:-1]), run)
+        chain = (*_with_same_goal(plan, host, self._chains[host][:-1]), run)
         try:
             for each in chain:
                 each.must_be_understood()
         except InputError:
             return False
-        all_of = Before({host: chain})
-        return not committed(plan, all_of.begun(host), all_of.completed(host))
+        whole_chain = EarlierRuns({host: chain})
+        return not committed(plan, whole_chain.begun(host), whole_chain.completed(host))
 
 
 def changed_later(run: Run, all_runs: Sequence[Run]) -> dict[str, str]:
@@ -367,9 +505,9 @@ def summaries(cluster: str) -> tuple[RunSeen, ...]:
             change=run.change,
             hosts=run.hosts,
             began=run.began,
-            running=run.going,
+            running=run.running,
             next=known.next_step(run),
         )
         for run in known.runs.values()
-        if run.going or known.is_unfinished(run)
+        if run.running or known.is_unfinished(run)
     )

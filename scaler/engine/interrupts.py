@@ -39,9 +39,9 @@ class Interrupts:
                 signal.signal(number, before[number])
 
     @contextmanager
-    def abortable(self, hear: Callable[[], None]) -> Iterator[None]:
-        """Call ``hear`` for the first signal, and raise KeyboardInterrupt for the second one, inside this context."""
-        self._on_first, self._abortable = hear, True
+    def abortable(self, on_first: Callable[[], None]) -> Iterator[None]:
+        """Call ``on_first`` for the first signal, and raise KeyboardInterrupt for the second, in this context."""
+        self._on_first, self._abortable = on_first, True
         try:
             yield
         finally:

@@ -78,7 +78,7 @@ class Reader:
             return
         lines = io.BytesIO(content)
         for number, line in enumerate(lines, 1):
-            if event := _event(line):
+            if event := _parse_event(line):
                 yield event
             elif number == 1 or lines.tell() < len(content) or line.rstrip().endswith(b"}"):
                 self.problem = self.problem or f"{self._path}: line {number} is not understood"
@@ -94,7 +94,7 @@ class Reader:
         return first + b"\n" + file.read(2 * RESERVED_BYTES).rstrip(b"\0\n").rpartition(b"\n")[2]
 
 
-def _event(line: bytes) -> Event | None:
+def _parse_event(line: bytes) -> Event | None:
     try:
         event = Event.model_validate_json(line.decode(errors="replace"))
     except ValueError:
@@ -162,7 +162,7 @@ class Journal:
                 os.lseek(self._descriptor, self._length, os.SEEK_SET)
             raise ScalerError(
                 f"the journal {self.path} cannot be written: {e.strerror}",
-                hint="the run stops before its next step; make room, then run the same command again",
+                hint="the run stops before its next step; free some space, then run the same command again",
             ) from e
 
     def _reserve(self) -> None:

@@ -11,6 +11,7 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 from scaler.errors import LockedError, ScalerError, UnreachableError
+from scaler.gateways.clock import retry
 from scaler.gateways.kube import lease
 from scaler.gateways.kube.lease import LeaseChangedError
 
@@ -26,8 +27,7 @@ if TYPE_CHECKING:
 RENEWALS = 6
 _ATTEMPTS = 4
 _RELEASES = 3
-_RETRY_SECONDS = 1.0
-UNLOCK = "see that nothing works on this cluster any more, then: scaler unlock --i-checked"
+UNLOCK = "check that no run is changing this cluster, then: scaler unlock --i-checked"
 
 
 class StalePlanError(LockedError):
@@ -43,11 +43,11 @@ class Lease:
         self._kube, self._clock = kube, clock
         self._cluster, self._holder, self._seconds = cluster, holder, seconds
         self._planned_at = planned_at
-        self._guard = threading.Lock()
+        self._mutex = threading.Lock()
         self._held: Held | None = None
         self._written = False
         self._lost = ""
-        self._at = (0.0, 0.0)
+        self._renewed_at = (0.0, 0.0)
 
     def take(self, may_follow: Callable[[Held], bool]) -> None:
         """Acquire the Lease if it is free, or if ``may_follow`` confirms that the run which holds it has ended.
@@ -55,33 +55,29 @@ class Lease:
         Raises LockedError with the holder, and StalePlanError if another run has held the Lease since planning started.
         If a response was lost, the Lease is read again to find out who holds it.
         """
-        failure: ScalerError = LockedError(f"the lease of cluster {self._cluster} cannot be taken")
-        for attempt in range(_ATTEMPTS):
-            if attempt:
-                self._clock.sleep(_RETRY_SECONDS)
-            try:
-                seen = lease.read(self._kube)
-                ours = seen.held is not None and self._is_ours(seen.held)
-                if seen.held and not ours and not may_follow(seen.held):
-                    raise self._refusal(seen.held)
-                if not ours and self._planned_at not in {None, seen.version}:
-                    raise StalePlanError(
-                        f"another run changed cluster {self._cluster} after this one was planned",
-                        hint="run the same command again; nothing was changed",
-                    )
-                self._write(seen.version)
-            except (LeaseChangedError, UnreachableError) as e:
-                failure = e
-            else:
-                return
-        raise failure
+
+        def attempt() -> None:
+            seen = lease.read(self._kube)
+            ours = seen.held is not None and self._is_ours(seen.held)
+            if seen.held and not ours and not may_follow(seen.held):
+                raise self._refusal(seen.held)
+            if not ours and self._planned_at not in {None, seen.version}:
+                raise StalePlanError(
+                    f"another run changed cluster {self._cluster} after this one was planned",
+                    hint="run the same command again; nothing was changed",
+                )
+            self._write(seen.version)
+
+        retry(
+            self._clock, attempt, when=lambda e: isinstance(e, LeaseChangedError | UnreachableError), attempts=_ATTEMPTS
+        )
 
     def renew(self) -> None:
         """Renew the Lease; if another run holds it, ``must_hold`` raises an error from then on.
 
         Raises ScalerError if the Lease could not be written.
         """
-        with self._guard:
+        with self._mutex:
             if self._held is None or self._lost:
                 return
             try:
@@ -106,18 +102,18 @@ class Lease:
         if self._lost:
             raise LockedError(
                 f"{self._lost}; aborting the run",
-                hint="see what the other one did, then run the same command again",
+                hint="check what the other run did, then run the same command again",
             )
         if self._age() >= self._seconds:
             raise LockedError(
-                f"the lease of cluster {self._cluster} could not be renewed for {self._age():.0f} s and has run out"
+                f"the lease of cluster {self._cluster} could not be renewed for {self._age():.0f} s and has expired"
                 f"{why}; aborting the run",
-                hint="see that the API answers, then run the same command again",
+                hint="check that the API answers, then run the same command again",
             )
 
     def release(self) -> None:
         """Release the Lease if this run still holds it; raises UnreachableError if the API does not answer."""
-        with self._guard:
+        with self._mutex:
             if not self._written or self._lost:
                 return
             for attempt in reversed(range(_RELEASES)):
@@ -138,23 +134,23 @@ class Lease:
         return found.holder.identity == self._holder.identity
 
     def _write(self, version: str) -> None:
-        now = self._moment()
+        now = self._read_clocks()
         self._written = True
         self._held = lease.write(self._kube, self._holder, self._seconds, self._clock.now(), version)
-        self._at = now
+        self._renewed_at = now
 
-    def _moment(self) -> tuple[float, float]:
+    def _read_clocks(self) -> tuple[float, float]:
         return self._clock.monotonic(), self._clock.now().timestamp()
 
     def _age(self) -> float:
         """Return the seconds since the last renewal, by both clocks: the monotonic one stops during a suspend."""
-        return max(now - then for now, then in zip(self._moment(), self._at, strict=True))
+        return max(now - then for now, then in zip(self._read_clocks(), self._renewed_at, strict=True))
 
     def _refusal(self, found: Held) -> LockedError:
         now = self._clock.now()
-        hint = "it was killed, or is cut off"
+        hint = "that run was killed or has lost its connection"
         if found.ends_in(now) > 0:
-            hint = "wait until that run has ended, then try again; if its process is gone"
+            hint = "wait until that run has ended, then try again; if its process has ended"
         return LockedError(f"cluster {self._cluster} is being changed: {found.describe(now)}", hint=f"{hint}: {UNLOCK}")
 
 
@@ -184,4 +180,4 @@ def held(lease: Lease, seconds: int, may_follow: Callable[[Held], bool], warn: C
         try:
             lease.release()
         except ScalerError as e:
-            warn(f"the lease could not be released ({e.message}); it runs out within {seconds} s, then: {UNLOCK}")
+            warn(f"the lease could not be released ({e.message}); it expires within {seconds} s, then: {UNLOCK}")

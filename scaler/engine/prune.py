@@ -6,8 +6,7 @@ from collections import defaultdict
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.engine.chains import Chains
-from scaler.engine.history import History
+from scaler.engine.history import Chains, History
 from scaler.errors import ScalerError
 from scaler.gateways.local.files import fsync_directory
 
@@ -27,7 +26,7 @@ class Pruning(NamedTuple):
 def choose(all_runs: Sequence[Run], *, ended_before: datetime | None, keep: int) -> Pruning:
     """Return the runs that ended before a time and are not among the newest ``keep``, unless they are still needed."""
     beyond = all_runs[: max(0, len(all_runs) - keep)]
-    old = {run.name: run for run in beyond if ended_before is None or _ended(run) < ended_before}
+    old = {run.name: run for run in beyond if ended_before is None or _end_time(run) < ended_before}
     known = History(all_runs)
     reasons = {run.name: why for run in all_runs if (why := _reason_to_keep(run, known))}
     if all_runs:
@@ -47,12 +46,12 @@ def choose(all_runs: Sequence[Run], *, ended_before: datetime | None, keep: int)
     )
 
 
-def _ended(run: Run) -> datetime:
+def _end_time(run: Run) -> datetime:
     return run.last.at if run.last else datetime.fromtimestamp(run.path.lstat().st_mtime, UTC)
 
 
 def _reason_to_keep(run: Run, known: History) -> str:
-    if run.going:
+    if run.running:
         return "it is running"
     if known.is_unfinished(run):
         return "it is unfinished"

@@ -8,9 +8,8 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from scaler import steps
-from scaler.engine.chains import Before, in_order
 from scaler.engine.events import Event
-from scaler.engine.history import VERSION
+from scaler.engine.history import VERSION, EarlierRuns, merge_steps
 from scaler.engine.interrupts import Interrupts
 from scaler.engine.undo import committed, has_undo, undo
 from scaler.errors import AbortedError, ScalerError
@@ -66,7 +65,7 @@ class Engine:
         interrupts: Interrupts | None = None,
         *,
         run: str = "",
-        before: Before | None = None,
+        before: EarlierRuns | None = None,
     ) -> None:
         self._context = context
         # A rollback uses the context of the run that it rolls back, but has its own name and journal.
@@ -79,10 +78,10 @@ class Engine:
         self._left: dict[str, str] = {}
         self._causes: dict[str, ScalerError] = {}
         self._begun: list[StepSpec] = []
-        self._before = before or Before()
+        self._before = before or EarlierRuns()
         self._committed = self._before.committed()
         self._seconds: dict[str, float] = {}
-        self._clock = self._offset()
+        self._offset = self._clock_offset()
         self._events_in_progress = 0
         self._delayed_notice = ""
 
@@ -92,26 +91,26 @@ class Engine:
         with self._reporting(plan, self._next_moves):
             for spec in plan.steps:
                 if self.interrupts.count:
-                    raise AbortedError(f"stopped in order before step {spec.step} of run {self._run}")
-                if not self._step(plan, spec):
+                    raise AbortedError(f"stopped before step {spec.step} of run {self._run}")
+                if not self._run_step(plan, spec):
                     break
-        return self._ended(self._succeeded())
+        return self._finish(self._succeeded())
 
     def roll_back(self, plan: AnyPlan, begun: Mapping[str, Sequence[str]], keeps: Mapping[str, str]) -> Outcome:
         """Undo the steps that an earlier run has ``begun`` on each host, except on the hosts in ``keeps``.
 
         In the outcome, ``made`` are the hosts on which all steps of the earlier run were undone.
         """
-        self._begun = [StepSpec(step=step, hosts=(name,)) for name, item in begun.items() for step in item]
+        self._begun = [StepSpec(step=step, hosts=(name,)) for name, names in begun.items() for step in names]
         self._committed = dict(keeps)
         with self._reporting(plan, lambda: f"to continue: scaler runs rollback {plan.rolls_back}"):
             for host in plan.hosts:
                 if self.interrupts.count:
-                    raise AbortedError(f"stopped in order before {host.name}, in run {self._run}")
-                self._clock_must_be_right()
+                    raise AbortedError(f"stopped before {host.name}, in run {self._run}")
+                self._check_clock()
                 self._undo(host)
         self._failed = dict(self._left)
-        return self._ended(tuple(host.name for host in plan.hosts if host.name not in self._left))
+        return self._finish(tuple(host.name for host in plan.hosts if host.name not in self._left))
 
     @contextmanager
     def _reporting(self, plan: AnyPlan, hint: Callable[[], str]) -> Iterator[None]:
@@ -120,7 +119,7 @@ class Engine:
         continues = {host: tuple(run.name for run in chain) for host, chain in self._before.runs.items()}
         self._send("run-started", hosts=names, data=plan.to_json(), version=VERSION, continues=continues)
         try:
-            with self.interrupts.listening(), self.interrupts.abortable(self._interrupted):
+            with self.interrupts.listening(), self.interrupts.abortable(self._announce_stop):
                 yield
         except ScalerError as e:
             status = "stopped" if isinstance(e, AbortedError) else "failed"
@@ -137,10 +136,10 @@ class Engine:
         undoable = any(name not in self._committed and not committed(plan, own, ()) for name, own in begun.items())
         return plan.next_moves(self._run, undoable=undoable)
 
-    def _ended(self, made: tuple[str, ...]) -> Outcome:
+    def _finish(self, succeeded: tuple[str, ...]) -> Outcome:
         outcome = Outcome(
             run=self._run,
-            made=made,
+            made=succeeded,
             failed=self._failed,
             left=self._left,
             seconds=self._seconds,
@@ -169,21 +168,21 @@ class Engine:
         ahead = {name for spec in self._context.plan.steps if spec not in self._begun for name in spec.hosts}
         return tuple(host.name for host in self._context.plan.hosts if host.name in ahead - set(self._failed))
 
-    def _step(self, plan: AnyPlan, spec: StepSpec) -> bool:
+    def _run_step(self, plan: AnyPlan, spec: StepSpec) -> bool:
         """Run one step on the hosts that have not failed; return whether the run continues."""
         hosts = [plan.named(name) for name in spec.hosts if name not in self._failed]
         if not hosts:
             return bool(not spec.hosts or set(self._failed) < {host.name for host in plan.hosts})
         names = [host.name for host in hosts]
-        self._clock_must_be_right()
+        self._check_clock()
         self._context.fence()
         self._send("step-intent", spec.step, names)
         self._report_for(spec.step, names)
         self._begun.append(spec)
         began = self._context.clock.monotonic()
         failures = self._apply(spec, hosts)
-        took = self._context.clock.monotonic() - began
-        self._seconds[spec.step] = self._seconds.get(spec.step, 0.0) + took
+        seconds = self._context.clock.monotonic() - began
+        self._seconds[spec.step] = self._seconds.get(spec.step, 0.0) + seconds
         for name, reason in failures.items():
             self._failed[name] = reason
             self._send("host-failed", spec.step, [name], reason)
@@ -202,23 +201,23 @@ class Engine:
             return [host.name for host in plan.hosts]
         return [] if plan.on_failure == "stop" else failed
 
-    def _interrupted(self) -> None:
+    def _announce_stop(self) -> None:
         """Send a notice that the run stops before its next step; an event that is being sent is completed first."""
-        message = "interrupted: the step that runs is finished first; interrupt again to abort at once"
+        message = "interrupted: finishing the current step; interrupt again to abort at once"
         if self._events_in_progress:
             self._delayed_notice = message
         else:
             self._send("notice", message=message)
 
-    def _offset(self) -> float:
+    def _clock_offset(self) -> float:
         return self._context.clock.now().timestamp() - self._context.clock.monotonic()
 
-    def _clock_must_be_right(self) -> None:
+    def _check_clock(self) -> None:
         """Raise ScalerError if this machine's clock jumped and is wrong now: certificates and tokens would be, too.
 
         After a suspend, or a migration to another hypervisor, the clock has jumped and is right: the run continues.
         """
-        jump = self._offset() - self._clock
+        jump = self._clock_offset() - self._offset
         if abs(jump) <= JUMP_SECONDS:
             return
         jumped = f"this machine's clock jumped by {jump:+.0f} s during the run"
@@ -226,10 +225,10 @@ class Engine:
         if difference > JUMP_SECONDS:
             raise ScalerError(
                 f"{jumped} and differs from the cluster's by {difference:.0f} s; aborting the run",
-                hint="let time settle (chronyc tracking), then run the same command again",
+                hint="wait until the clock is synchronized (chronyc tracking), then run the same command again",
             )
-        self._clock = self._offset()
-        self._send("notice", message=f"{jumped} and agrees with the cluster's: the run goes on")
+        self._offset = self._clock_offset()
+        self._send("notice", message=f"{jumped} and agrees with the cluster's: the run continues")
 
     def _apply(self, spec: StepSpec, hosts: Sequence[Subject]) -> Failures:
         try:
@@ -246,18 +245,18 @@ class Engine:
             self._send("host-left", hosts=[host.name], message=self._left[host.name])
             return
         own = (spec.step for spec in self._begun if host.name in spec.hosts)
-        begun = in_order(self._before.begun(host.name), own)
+        begun = merge_steps(self._before.begun(host.name), own)
         if not has_undo(begun):
             return
         self._context.fence()
 
-        def begins(step: str) -> None:
+        def announce(step: str) -> None:
             self._send("undo-intent", step, [host.name])
             self._report_for(step, [host.name])
 
-        step, why = undo(self._context, host, begun, begins)
+        step, why = undo(self._context, host, begun, announce)
         if step:
-            self._left[host.name] = f"{why}; its node, if it has one, stays cordoned; the next run goes on"
+            self._left[host.name] = f"{why}; its node, if it has one, stays cordoned; the next run continues"
             self._send("host-left", step, [host.name], self._left[host.name])
         else:
             self._send("host-undone", hosts=[host.name])

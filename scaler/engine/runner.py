@@ -8,7 +8,7 @@ from contextlib import closing, contextmanager, suppress
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, Protocol
 
-from scaler.engine import chains, history, lock, pod_admission
+from scaler.engine import history, lock, pod_admission
 from scaler.engine.events import Event
 from scaler.engine.interrupts import Interrupts
 from scaler.engine.journal import Journal, journalled
@@ -21,8 +21,8 @@ from scaler.gateways.local.process import alive
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
 
-    from scaler.engine.chains import Before
     from scaler.engine.events import Observer
+    from scaler.engine.history import EarlierRuns
     from scaler.gateways.clock import Clock
     from scaler.gateways.kube import Kube
     from scaler.gateways.kube.lease import Held
@@ -81,8 +81,8 @@ class Runner(Protocol):
         run = new_run_id(self.clock.now())
         context = self.context(plan, run)
         context.warn(pod_admission.must_admit(self, plan, run))
-        before = chains.before(plan, history.runs(self.name) if plan.can_roll_back else ())
-        before.remind(context)
+        before = history.earlier_runs(plan, history.runs(self.name) if plan.can_roll_back else ())
+        before.restore_into(context)
         return self.journalled(plan, run, context, observers, Engine.run, before)
 
     def journalled(
@@ -92,7 +92,7 @@ class Runner(Protocol):
         context: RunContext,
         observers: Iterable[Observer],
         act: Callable[[Engine], Outcome],
-        before: Before | None = None,
+        before: EarlierRuns | None = None,
     ) -> Outcome:
         """Call ``act`` with an engine for ``context``, with a journal and the cluster's Lease."""
         observers, interrupts = tuple(observers), Interrupts()

@@ -35,14 +35,14 @@ def committed(plan: AnyPlan, begun: Sequence[str], completed: Sequence[str]) -> 
     return ""
 
 
-def undo(context: RunContext, host: Subject, begun: Sequence[str], begins: Callable[[str], None]) -> tuple[str, str]:
-    """Undo the ``begun`` steps on ``host``, last one first; call ``begins`` before each one that has changes to undo.
+def undo(context: RunContext, host: Subject, begun: Sequence[str], announce: Callable[[str], None]) -> tuple[str, str]:
+    """Undo the ``begun`` steps on ``host``, last one first; call ``announce`` before each one that has changes to undo.
 
     Returns the step that could not be undone and the reason; both are empty if all steps were undone.
     """
     for step in reversed(begun):
         if not isinstance(steps.find(step), Irreversible):
-            begins(step)
+            announce(step)
         try:
             steps.find(step).undo(context, host)
         except ScalerError as e:

@@ -9,8 +9,7 @@ from ipaddress import ip_address
 from typing import TYPE_CHECKING
 
 from scaler.errors import InputError
-from scaler.gateways.clock import SystemClock
-from scaler.gateways.parallel import at_once
+from scaler.gateways.parallel import run_each
 from scaler.model.names import node_address
 
 if TYPE_CHECKING:
@@ -39,18 +38,18 @@ def resolve(hosts: Iterable[Host], settings: Settings) -> list[Host]:
     """
     hosts = list(hosts)
     waiting = deque(host for host in hosts if host.by_dns and not host.unresolved)
-    found = {host.name: _without(host, f"DNS has no answer within {SECONDS:g} s") for host in waiting}
+    found = {host.name: _unresolved(host, f"DNS has no answer within {SECONDS:g} s") for host in waiting}
     version = ip_address(settings.cluster_dns).version
 
-    def work() -> None:
+    def work(_: str) -> None:
         with suppress(IndexError):
             while True:
                 host = waiting.popleft()
-                found[host.name] = _resolved(host, version)
+                found[host.name] = _resolve(host, version)
 
-    at_once(SystemClock(), {str(n): work for n in range(min(len(waiting), _AT_ONCE))}, seconds=SECONDS)
+    run_each(map(str, range(min(len(waiting), _AT_ONCE))), work, seconds=SECONDS)
     waiting.clear()
-    return _each_address_once([found.get(host.name, host) for host in hosts])
+    return _reject_shared_addresses([found.get(host.name, host) for host in hosts])
 
 
 def resolve_all(cluster: Cluster) -> Cluster:
@@ -58,37 +57,37 @@ def resolve_all(cluster: Cluster) -> Cluster:
     return cluster.with_hosts(resolve(cluster.hosts().values(), cluster.settings))
 
 
-def _resolved(host: Host, version: int) -> Host:
+def _resolve(host: Host, version: int) -> Host:
     name = host.connection.address
     try:
         answers = lookup(name)
     except InputError as e:
-        return _without(host, e.message)
+        return _unresolved(host, e.message)
     usable = [answer for answer in answers if ip_address(answer).version == version]
     if not usable:
-        return _without(host, f"{name} has no IPv{version} address, only {', '.join(answers)}")
+        return _unresolved(host, f"{name} has no IPv{version} address, only {', '.join(answers)}")
     if len(usable) > 1:
-        return _without(host, f"{name} has several addresses: {', '.join(sorted(usable))}")
+        return _unresolved(host, f"{name} has several addresses: {', '.join(sorted(usable))}")
     try:
         return host.at(node_address(usable[0]))
     except ValueError as e:
-        return _without(host, f"{name} resolves to {usable[0]}, which {e}")
+        return _unresolved(host, f"{name} resolves to {usable[0]}, which {e}")
 
 
-def _each_address_once(hosts: list[Host]) -> list[Host]:
+def _reject_shared_addresses(hosts: list[Host]) -> list[Host]:
     """Reject an answer that is another host's address, as from a wildcard or a stale record."""
     owners = dict[str, list[str]]()
     for host in hosts:
         owners.setdefault(host.address, []).append(host.name)
 
-    def checked(host: Host) -> Host:
+    def check(host: Host) -> Host:
         other = next((name for name in owners[host.address] if name != host.name), None)
         if not (other and host.resolved_ip):
             return host
-        return _without(host, f"{host.connection.address} resolves to {host.address}, which {other} has too")
+        return _unresolved(host, f"{host.connection.address} resolves to {host.address}, which {other} has too")
 
-    return list(map(checked, hosts))
+    return list(map(check, hosts))
 
 
-def _without(host: Host, why: str) -> Host:
+def _unresolved(host: Host, why: str) -> Host:
     return host.model_copy(update={"resolved_ip": None, "unresolved": why})

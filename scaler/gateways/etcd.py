@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Protocol, TypeVar
 from pydantic import TypeAdapter, ValidationError
 
 from scaler.errors import ScalerError, UnreachableError
-from scaler.gateways.clock import retried
+from scaler.gateways.clock import retry
 from scaler.gateways.ssh import LostError, is_away
 from scaler.model.etcd import (
     Alarms,
@@ -75,7 +75,7 @@ _HASHES = TypeAdapter(tuple[EndpointHash, ...])
 # Errors of etcd if authentication is enabled and the client has no user, or not the required role.
 _UNAUTHORIZED = ("permission denied", "user name is empty", "invalid auth token", "authentication failed")
 _AUTH_HINT = (
-    f"etcd has authentication on: its user that is called as the common name of {PKI}/server.crt needs the role root"
+    f"etcd's authentication is enabled: grant the role root to the user with the common name of {PKI}/server.crt"
 )
 T = TypeVar("T")
 
@@ -180,7 +180,7 @@ class Etcdctl:
         if not urls:
             return {}
         # If an endpoint is down, etcdctl prints the status of the others and exits with 1.
-        result = self._checked(_STATUS, self._call(["endpoint", "status"], urls, partial=True))
+        result = self._validate(_STATUS, self._call(["endpoint", "status"], urls, partial=True))
         return {each.status.header.member_id: each.status for each in result}
 
     def inspect(self) -> EtcdState:
@@ -188,7 +188,7 @@ class Etcdctl:
         members = self.members()
         voters = [m for m in members if not m.learner and m.client_urls]
         owner = {m.client_urls[0]: m.id for m in voters}
-        health = self._checked(_HEALTH, self._call(["endpoint", "health"], list(owner), partial=True))
+        health = self._validate(_HEALTH, self._call(["endpoint", "health"], list(owner), partial=True))
         status = self.status(members)
         healthy = frozenset(owner[h.endpoint] for h in health if h.reads and owner[h.endpoint] in status)
         alarms = self._parse(Alarms, self._call(["alarm", "list"])).alarms if healthy else ()
@@ -212,7 +212,7 @@ class Etcdctl:
         urls = [m.client_urls[0] for m in members if m.client_urls]
         if not urls:
             return {}
-        result = self._checked(_HASHES, self._call(["endpoint", "hashkv", f"--rev={revision}"], urls, partial=True))
+        result = self._validate(_HASHES, self._call(["endpoint", "hashkv", f"--rev={revision}"], urls, partial=True))
         return {each.hashed.header.member_id: each.hashed for each in result}
 
     def add_learner(self, peer_url: str) -> Members:
@@ -250,7 +250,7 @@ class Etcdctl:
         names = {host.name for host in hosts}
         rest = [host for host in self._hosts if host.name not in names]
         other = copy.copy(self)
-        other._hosts = tuple(rest)  # noqa: SLF001 - a copy of this very object
+        other._hosts = tuple(rest)  # noqa: SLF001 - a copy of this object
         return other
 
     def including(self, hosts: Iterable[Host]) -> Etcdctl:
@@ -261,22 +261,22 @@ class Etcdctl:
 
     def snapshot(self, target: Path) -> SnapshotStatus:
         """Save a snapshot on a member, verify its digest there, copy it to ``target`` and verify the copy."""
-        host = self._first()
-        made = self._ssh.run(host, ["mktemp", "-d", "/var/tmp/scaler-snapshot.XXXXXX"])  # noqa: S108 - made by mktemp
-        if made.status != 0:
-            raise EtcdError(f"{host.name}: no directory for the snapshot: {made.err.strip()}")
-        remote = made.out.strip()
+        host = self._first_answering()
+        created = self._ssh.run(host, ["mktemp", "-d", "/var/tmp/scaler-snapshot.XXXXXX"])  # noqa: S108 - by mktemp
+        if created.status != 0:
+            raise EtcdError(f"{host.name}: cannot create a directory for the snapshot: {created.err.strip()}")
+        remote = created.out.strip()
         path = f"{remote}/etcd.db"
         try:
-            (before,) = self._checked(_STATUS, self._on(host, ["endpoint", "status"], [LOCAL]))
-            self._on(host, ["snapshot", "save", path], [LOCAL], timeout=600)
-            result = self._verified(host, path, before.status.header.revision)
+            (before,) = self._validate(_STATUS, self._run_on(host, ["endpoint", "status"], [LOCAL]))
+            self._run_on(host, ["snapshot", "save", path], [LOCAL], timeout=600)
+            result = self._verify_snapshot(host, path, before.status.header.revision)
             self._ssh.fetch(host, path, target)
             return result
         finally:
             self._ssh.run(host, ["rm", "-rf", remote])
 
-    def _verified(self, host: Host, path: str, reached: int) -> SnapshotStatus:
+    def _verify_snapshot(self, host: Host, path: str, reached: int) -> SnapshotStatus:
         """Return the status of a snapshot; raises EtcdError if it is damaged.
 
         Since 3.6 etcdutl has this subcommand instead of etcdctl, and not every member has etcdutl. Without it, the
@@ -289,18 +289,18 @@ class Etcdctl:
         if result.status == 0:
             return self._parse(SnapshotStatus, result.out)
         if result.status != _NO_PROGRAM:
-            raise EtcdError(f"{host.name}: the snapshot is damaged: {_words(result.err)}")
+            raise EtcdError(f"{host.name}: the snapshot is damaged: {_reason(result.err)}")
         digests = self._ssh.run(host, ["sh", "-c", _DIGESTS, "sh", path], timeout=600).out.split()
         if len(digests) != 2 or digests[0] != digests[1]:  # noqa: PLR2004 - of the data, and at its end
-            raise EtcdError(f"{host.name}: the snapshot is damaged: its digest is not that of its data")
+            raise EtcdError(f"{host.name}: the snapshot is damaged: its digest does not match its data")
         return SnapshotStatus(hash=int(digests[0][:8], 16), revision=reached)
 
-    def _first(self) -> Host:
+    def _first_answering(self) -> Host:
         """Return the first host whose member answers; raises the error of the last one if none does."""
         error: ScalerError = EtcdError("the inventory has no etcd member")
         for host in self._hosts:
             try:
-                self._on(host, ["endpoint", "status"], [LOCAL])
+                self._run_on(host, ["endpoint", "status"], [LOCAL])
             except ScalerError as e:
                 error = e
             else:
@@ -313,34 +313,38 @@ class Etcdctl:
 
         Raises LostError if it is unknown whether it ran; the member list then shows it.
         """
-        return self._call(argv, endpoints, twice=False)
+        return self._call(argv, endpoints, repeatable=False)
 
     def _call(
-        self, argv: Sequence[str], endpoints: Sequence[str] = (), *, partial: bool = False, twice: bool = True
+        self, argv: Sequence[str], endpoints: Sequence[str] = (), *, partial: bool = False, repeatable: bool = True
     ) -> str:
         """Run etcdctl on a member's host; try the next one only if a host or its etcd does not answer at all."""
 
-        def passes(error: ScalerError) -> bool:
-            return is_away(error) and not isinstance(error, SilentError) and (twice or not isinstance(error, LostError))
+        def is_transient(error: ScalerError) -> bool:
+            return (
+                is_away(error)
+                and not isinstance(error, SilentError)
+                and (repeatable or not isinstance(error, LostError))
+            )
 
         def call() -> str:
-            return self._try_hosts(argv, endpoints, partial=partial, twice=twice)
+            return self._try_hosts(argv, endpoints, partial=partial, repeatable=repeatable)
 
         if self._clock is None or not self._answered:
             return call()
         try:
-            return retried(self._clock, call, passes, seconds=self._retry_seconds)
+            return retry(self._clock, call, when=is_transient, seconds=self._retry_seconds)
         except ScalerError as e:
-            self._answered = not passes(e)
+            self._answered = not is_transient(e)
             raise
 
-    def _try_hosts(self, argv: Sequence[str], endpoints: Sequence[str], *, partial: bool, twice: bool) -> str:
+    def _try_hosts(self, argv: Sequence[str], endpoints: Sequence[str], *, partial: bool, repeatable: bool) -> str:
         unreachable: ScalerError = EtcdError("the inventory has no etcd member")
         for host in self._hosts:
             try:
-                result = self._on(host, argv, endpoints or [LOCAL], partial=partial)
+                result = self._run_on(host, argv, endpoints or [LOCAL], partial=partial)
             except LostError as e:
-                if not twice:
+                if not repeatable:
                     raise
                 unreachable = e
             except UnreachableError as e:
@@ -357,7 +361,7 @@ class Etcdctl:
         """Try ``host`` first from now on, so that the timeout of an unreachable host is spent only once."""
         self._hosts = (host, *(other for other in self._hosts if other is not host))
 
-    def _on(
+    def _run_on(
         self,
         host: Host,
         argv: Sequence[str],
@@ -374,10 +378,10 @@ class Etcdctl:
         result = self._ssh.run(host, command, timeout=timeout)
         if result.status != 0 and not (partial and result.out.strip().startswith("[")):
             if endpoints == [LOCAL] and any(sign in result.err for sign in _SILENT):
-                raise SilentError(f"{host.name}: etcd does not answer there: {_words(result.err)}")
-            words = _words(result.err)
-            hint = _AUTH_HINT if any(refusal in words for refusal in _UNAUTHORIZED) else ""
-            raise EtcdError(f"etcdctl {shlex.join(argv[:2])} on {host.name}: {words}", hint=hint)
+                raise SilentError(f"{host.name}: etcd does not answer there: {_reason(result.err)}")
+            reason = _reason(result.err)
+            hint = _AUTH_HINT if any(refusal in reason for refusal in _UNAUTHORIZED) else ""
+            raise EtcdError(f"etcdctl {shlex.join(argv[:2])} on {host.name}: {reason}", hint=hint)
         return result.out
 
     def _program(self, host: Host, name: str) -> list[str]:
@@ -386,16 +390,16 @@ class Etcdctl:
         return [*_CLEAN, *(["sh", "-c", _IN_POD, listener] if self._client.in_pod else []), path]
 
     def _parse(self, model: type[T], text: str) -> T:
-        return self._checked(TypeAdapter(model), text)
+        return self._validate(TypeAdapter(model), text)
 
-    def _checked(self, adapter: TypeAdapter[T], text: str) -> T:
+    def _validate(self, adapter: TypeAdapter[T], text: str) -> T:
         try:
             return adapter.validate_json(text.strip() or "{}")
         except ValidationError as e:
-            raise EtcdError(f"etcdctl answered what is not its JSON: {e.errors(include_url=False)[0]['msg']}") from e
+            raise EtcdError(f"cannot parse the output of etcdctl: {e.errors(include_url=False)[0]['msg']}") from e
 
 
-def _words(err: str) -> str:
+def _reason(err: str) -> str:
     """Return the reason in ``err``: a fatal log line, else the last line that is no log line, which are in JSON."""
     lines = [line for line in err.splitlines() if line.strip()]
     for line in lines:

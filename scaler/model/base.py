@@ -43,7 +43,7 @@ def message_of(finding: ErrorDetails) -> str:
     return (wants_text and needs_quotes(finding["input"])) or finding["msg"].removeprefix("Value error, ")
 
 
-def _shown(value: object) -> str:
+def _without_logins(value: object) -> str:
     return _LOGIN.sub("***@", _SHORT.repr(value))
 
 
@@ -66,8 +66,8 @@ def input_error(
         path = ".".join(filter(None, ((names or {}).get(str(part), str(part)) for part in finding["loc"])))
         value = finding["input"]
         # The input of a finding about a whole model is all its fields; the message names those that matter.
-        result = finding["type"] != "missing" and not (isinstance(value, dict) and finding["type"] == "value_error")
-        given = f" (given: {_shown(value)})" if result else ""
+        has_input = finding["type"] != "missing" and not (isinstance(value, dict) and finding["type"] == "value_error")
+        given = f" (given: {_without_logins(value)})" if has_input else ""
         message = message_of(finding)
         if value is None and finding["type"].endswith("_type"):
             message, given = "has no value", ""

@@ -51,22 +51,22 @@ def _walk(rules: str, chains: tuple[str, ...], packet: Packet) -> str | None:
 
 def _holds(name: str, value: str, packet: Packet, *, negated: bool) -> bool | None:
     """Return whether a condition holds; None if that is not known."""
-    result: bool | None = None
+    matches: bool | None = None
     if name in {"-s", "-d"}:
-        result = _within(packet.source if name == "-s" else packet.destination, value)
+        matches = _within(packet.source if name == "-s" else packet.destination, value)
     elif name == "-p":
-        result = value in {"tcp", "6", "all"}
+        matches = value in {"tcp", "6", "all"}
     elif name == "-i":
-        result = fnmatchcase(packet.interface, value.replace("+", "*"))
+        matches = fnmatchcase(packet.interface, value.replace("+", "*"))
     elif name == "-o" and value.startswith(_OF_OTHERS):
-        result = False
+        matches = False
     elif name in {"--state", "--ctstate"}:
-        result = "NEW" in value.split(",")
+        matches = "NEW" in value.split(",")
     elif name == "--dst-type" and packet.port:
-        result = "LOCAL" in value.split(",")
+        matches = "LOCAL" in value.split(",")
     elif name in {"--dport", "--dports"} and packet.port:
-        result = any(int(a) <= packet.port <= int(b or a) for a, b in re.findall(r"(\d{1,5})(?::(\d{1,5}))?", value))
-    return None if result is None else result != negated
+        matches = any(int(a) <= packet.port <= int(b or a) for a, b in re.findall(r"(\d{1,5})(?::(\d{1,5}))?", value))
+    return None if matches is None else matches != negated
 
 
 def _within(part: str, whole: str) -> bool | None:

@@ -96,10 +96,10 @@ class PoolTaint(Value):
 def _taint(value: object) -> object:
     if not isinstance(value, str):
         return value
-    result = _TAINT.fullmatch(value)
-    if not result:
+    match = _TAINT.fullmatch(value)
+    if not match:
         raise ValueError("is not a taint, like dedicated=web:NoSchedule")
-    return {"key": result["key"], "value": result["value"] or "", "effect": result["effect"]}
+    return {"key": match["key"], "value": match["value"] or "", "effect": match["effect"]}
 
 
 class MachinePool(Value):

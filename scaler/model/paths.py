@@ -17,7 +17,7 @@ def _absolute(path: Path) -> Path:
 
 def _plain(path: Path) -> Path:
     if not re.fullmatch(r"[-._/+@A-Za-z0-9]+", str(path)):
-        raise ValueError("has characters that do not belong into a unit file")
+        raise ValueError("has characters that are not allowed in a unit file")
     return path
 
 

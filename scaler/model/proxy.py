@@ -61,7 +61,7 @@ def refusal(mode: str, version: str) -> str:
     """Return why kube-proxy ``version`` does not have ``mode``, empty if it does."""
     row = _row(mode)
     if row and not version_facts.there(version, row):
-        return f"kube-proxy {version} has no mode {mode}, which came with {row.since}"
+        return f"kube-proxy {version} has no mode {mode}, which was added in {row.since}"
     return ""
 
 
@@ -79,9 +79,9 @@ def warning(mode: str, version: str) -> str:
     """Return a warning if ``mode`` is alpha or deprecated in ``version``, otherwise an empty text."""
     row = _row(mode)
     if mode == "nftables" and version_facts.needs_gate(version, "NFTablesProxyMode"):
-        return f"kube-proxy's mode nftables is alpha in {version}: its feature gate is switched on"
+        return f"kube-proxy's mode nftables is alpha in {version}: its feature gate is enabled"
     if row and version_facts.reached(version, row.deprecated):
-        return f"kube-proxy's mode {mode} is deprecated since {row.deprecated}: nftables is what follows it"
+        return f"kube-proxy's mode {mode} is deprecated since {row.deprecated}: nftables replaces it"
     return ""
 
 

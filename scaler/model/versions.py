@@ -189,10 +189,10 @@ def needs_gate(version: str, gate: str) -> bool:
 
 def knows_field(kind: str, field: str) -> bool:
     """Return whether any version has ``field``; always True for a ``kind`` whose fields the table does not list."""
-    result = facts().kinds[kind]
-    if not result.base:
+    row = facts().kinds[kind]
+    if not row.base:
         return True
-    known = {*result.base, *result.fields}
+    known = {*row.base, *row.fields}
     if field in known or any(path.startswith(f"{field}.") for path in known):
         return True
     # The keys in a map like evictionHard are free; a field with known subfields accepts no others.

@@ -88,7 +88,9 @@ def signing_certificate(ca: Pair, where: str = "the CA") -> x509.Certificate:
     try:
         found = bundles.signer(ca.certificate, ca.key)
     except TypeError as e:
-        raise InputError(f"{where}: the CA's key is encrypted", hint="scaler takes a plain key, mode 0600") from e
+        raise InputError(
+            f"{where}: the CA's key is encrypted", hint="scaler needs an unencrypted key with mode 0600"
+        ) from e
     except ValueError as e:
         raise InputError(f"{where}: not a PEM certificate and key: {e}") from e
     if not bundles.certificates(ca.certificate):
@@ -150,7 +152,7 @@ def check_ca(where: str, ca: Pair, now: datetime) -> None:
     except ValueError as e:
         raise InputError(f"{where}: not a PEM certificate and key: {e}") from e
     if not is_ca:
-        raise InputError(f"{where}: the certificate is not a CA's", hint="give the CA's own certificate and key")
+        raise InputError(f"{where}: not a CA certificate", hint="give the CA's own certificate and key")
     if not isinstance(certificate.public_key(), ec.EllipticCurvePublicKey | rsa.RSAPublicKey):
         raise InputError(f"{where}: the CA's key is neither ECDSA nor RSA")
     left = certificate.not_valid_after_utc - now

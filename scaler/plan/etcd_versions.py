@@ -23,8 +23,7 @@ def refusal(version: str) -> str:
     if parsed(version) < FIRST_WITH_LEARNERS:
         return (
             f"etcd {version} has no learners (3.4 has): a new voting member counts before it starts, "
-            "and the step from one "
-            "member to two stops every write until it does"
+            "and the step from one member to two stops every write until it does"
         )
     return ""
 
@@ -32,18 +31,17 @@ def refusal(version: str) -> str:
 def traps(version: str) -> tuple[str, ...]:
     """Return known errors of ``version`` after a change of members; none if the patch version is unknown."""
     found = parts(version)
-    items = []
     if len(found) < len(FIRST_WITH_LEARNERS):
         return ()
     if (3, 5, 1) <= found < (3, 5, 20):
-        items.append(
+        trap = (
             f"etcd {version} does not persist a promotion in its newer store: after an upgrade to 3.6 "
-            "voting members come back "
-            "as learners; go to 3.5.26 or newer before 3.6"
+            "voting members come back as learners; go to 3.5.26 or newer before 3.6"
         )
-    elif (3, 5, 20) <= found < (3, 5, 24) or (3, 6, 0) <= found < (3, 6, 4):
-        items.append(f"etcd {version} may carry an unpersisted promotion across an upgrade; newer patches fix it")
-    return tuple(items)
+        return (trap,)
+    if (3, 5, 20) <= found < (3, 5, 24) or (3, 6, 0) <= found < (3, 6, 4):
+        return (f"etcd {version} may carry an unpersisted promotion across an upgrade; newer patches fix it",)
+    return ()
 
 
 def beside(version: str, kubernetes: str) -> Iterator[str]:

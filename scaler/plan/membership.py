@@ -68,15 +68,15 @@ class Table(Value):
 
     def differences(self) -> list[str]:
         """Return a sentence for each difference from the first row of the same kind: etcd members or masters."""
-        result = [f"{self.learners} learners in etcd"] if self.learners else []
+        lines = [f"{self.learners} learners in etcd"] if self.learners else []
         for of_etcd in (True, False):
             rows = [row for row in self.rows if row.of_etcd is of_etcd]
             for row in rows[1:]:
                 lacks = _list(set(rows[0].hosts) - set(row.hosts))
                 more = _list(set(row.hosts) - set(rows[0].hosts))
-                result += [f"{row.title} lacks {lacks}, which {rows[0].title} has"] if lacks else []
-                result += [f"{row.title} has {more}, which {rows[0].title} has not"] if more else []
-        return result
+                lines += [f"{row.title} lacks {lacks}, which {rows[0].title} has"] if lacks else []
+                lines += [f"{row.title} has {more}, which {rows[0].title} lacks"] if more else []
+        return lines
 
 
 def table(

@@ -1,8 +1,8 @@
 """Decide which changes of etcd members are safe for quorum, and explain a refusal with the numbers.
 
 A change is allowed only if the healthy voting members are a quorum of the voting members at every moment of the change
-and after it. New members are added as learners, which never count (etcd's own check does not cover the step from one
-member to two, reliability.md R0.1).
+and after it. New members are added as learners, which never count: etcd's own check does not cover the step from one
+member to two.
 """
 
 from __future__ import annotations
@@ -43,17 +43,16 @@ def refusal(members: Collection[Seen], request: Request) -> str:
     """Return why ``request`` is unsafe among ``members``, with the arithmetic; empty where it is safe."""
     voters = [m for m in members if m.voter]
     healthy = [m for m in voters if m.healthy]
-    result = lost(members) or foreign(members)
-    if result:
-        return result
+    if why := lost(members) or foreign(members):
+        return why
     if request.verb == "add":
-        return _add(voters, healthy)
+        return _refuse_add(voters, healthy)
     if request.name not in {m.name for m in voters}:
         return f"{request.name} is not a voting member"
     after = [m for m in voters if m.name != request.name]
     if request.verb == "replace":
-        return _replace(request.name, healthy, after)
-    return _remove(request.name, healthy, after)
+        return _refuse_replacement(request.name, healthy, after)
+    return _refuse_removal(request.name, healthy, after)
 
 
 def lost(members: Collection[Seen]) -> str:
@@ -62,7 +61,7 @@ def lost(members: Collection[Seen]) -> str:
     healthy = [m for m in voters if m.healthy]
     if voters and len(healthy) >= quorum(len(voters)):
         return ""
-    return f"{_count(healthy, voters)}: no quorum, nothing can be changed"
+    return f"{_describe_health(healthy, voters)}: no quorum, nothing can be changed"
 
 
 def foreign(members: Collection[Seen]) -> str:
@@ -70,7 +69,7 @@ def foreign(members: Collection[Seen]) -> str:
     names = [m.name for m in members if not m.voter and not m.ours]
     if not names:
         return ""
-    return f"a learner that no run of scaler's added is there: {', '.join(names)}; etcd takes one at a time"
+    return f"etcd has a learner that scaler did not add: {', '.join(names)}; it allows only one at a time"
 
 
 def leaving(members: Collection[Seen], names: Collection[str]) -> tuple[tuple[str, ...], str]:
@@ -79,50 +78,45 @@ def leaving(members: Collection[Seen], names: Collection[str]) -> tuple[tuple[st
     broken = {m.name for m in members if not m.healthy}
     order = sorted(names, key=lambda name: name not in broken)
     for name in order:
-        result = refusal(left, Request("remove", name))
-        if result:
-            return tuple(order), result
+        if why := refusal(left, Request("remove", name)):
+            return tuple(order), why
         left = [m for m in left if m.name != name]
     return tuple(order), ""
 
 
 def even(final: int) -> str:
     """Return why ``final`` is a poor number of voting members; empty if it is odd."""
-    if final % 2:
-        return ""
-    more = final - 1
-    return f"{final} voting members tolerate no more failures than {more}"
+    return "" if final % 2 else f"{final} voting members tolerate no more failures than {final - 1}"
 
 
-def _add(voters: list[Seen], healthy: list[Seen]) -> str:
+def _refuse_add(voters: list[Seen], healthy: list[Seen]) -> str:
     if len(healthy) == len(voters):
         return ""
     down = ", ".join(m.name for m in voters if not m.healthy)
     new = len(voters) + 1
     return (
-        f"{_count(healthy, voters)} ({down} is not): with one more it would be {new} voting members, "
-        f"quorum {quorum(new)}, "
-        f"and {new - len(healthy) - 1} already down"
+        f"{_describe_health(healthy, voters)} ({down} is not): with one more it would be {new} voting members, "
+        f"quorum {quorum(new)}, and {new - len(healthy) - 1} already down"
     )
 
 
-def _remove(name: str, healthy: list[Seen], after: list[Seen]) -> str:
+def _refuse_removal(name: str, healthy: list[Seen], after: list[Seen]) -> str:
     if not after:
         return f"{name} is the last voting member"
     remaining = [m for m in after if m.healthy]
     if len(remaining) < quorum(len(after)):
-        return f"without {name}, {_count(remaining, after)}: no quorum"
+        return f"without {name}, {_describe_health(remaining, after)}: no quorum"
     broken = [m.name for m in after if not m.healthy]
     if broken and any(m.name == name for m in healthy):
-        return f"{', '.join(broken)} is down: that one goes first"
+        return f"{', '.join(broken)} is down: remove it first"
     return ""
 
 
-def _replace(name: str, healthy: list[Seen], after: list[Seen]) -> str:
+def _refuse_replacement(name: str, healthy: list[Seen], after: list[Seen]) -> str:
     if any(m.name == name for m in healthy):
         return f"{name} is healthy; a replacement is for a member that is permanently lost"
-    return _remove(name, healthy, after)
+    return _refuse_removal(name, healthy, after)
 
 
-def _count(healthy: list[Seen], voters: list[Seen]) -> str:
+def _describe_health(healthy: list[Seen], voters: list[Seen]) -> str:
     return f"{len(healthy)} of {len(voters)} voting members are healthy, quorum is {quorum(len(voters))}"

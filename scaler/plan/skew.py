@@ -17,8 +17,8 @@ def of_apiservers(versions: Sequence[str]) -> Iterator[str]:
     known = sorted({minor(version) for version in versions if minor(version)})
     if known and known[-1][1] - known[0][1] > 1:
         yield (
-            f"API servers run {_text(known[0])} and {_text(known[-1])}: they may be one minor apart, "
-            "and only while an upgrade goes on"
+            f"API servers run {_format(known[0])} and {_format(known[-1])}: they may be one minor apart, "
+            "and only during an upgrade"
         )
 
 
@@ -28,13 +28,13 @@ def beside_apiservers(component: str, version: str, apiservers: Sequence[str]) -
     A component may get its answers from any of ``apiservers``.
     """
     own = minor(version)
-    for server in _each_once(apiservers):
+    for server in _one_per_minor(apiservers):
         if not own:
             continue
         behind = minor(server)[1] - own[1]
         allowed = 1 if component in _ONE_MINOR_BEHIND else (newest_row(facts().skew, server) or 0)
         if behind < 0:
-            yield f"{component} {version} is newer than API server {server}: the API servers come first"
+            yield f"{component} {version} is newer than API server {server}: upgrade the API servers first"
         elif behind > allowed:
             yield f"{component} {version} is {behind} minors older than API server {server}; {allowed} are allowed"
 
@@ -49,10 +49,10 @@ def beside_kubelet(proxy: str, kubelet: str) -> Iterator[str]:
         yield f"kube-proxy {proxy} and kubelet {kubelet} are {apart} minors apart; {allowed} are allowed"
 
 
-def _each_once(versions: Iterable[str]) -> list[str]:
+def _one_per_minor(versions: Iterable[str]) -> list[str]:
     by_minor = {minor(version): version for version in versions if minor(version)}
     return [by_minor[each] for each in sorted(by_minor)]
 
 
-def _text(version: tuple[int, ...]) -> str:
+def _format(version: tuple[int, ...]) -> str:
     return ".".join(str(number) for number in version)

@@ -49,7 +49,7 @@ class Sizing(Value):
 
 
 class Candidate(NamedTuple):
-    """A host on standby and its preflight result: ``refusal`` is why it fails, ``doubts`` the number of its warnings.
+    """A host on standby and its preflight match: ``refusal`` is why it fails, ``doubts`` the number of its warnings.
 
     ``begun`` means that an earlier run began to add it: such a host is finished before another one is begun.
     """
@@ -75,11 +75,11 @@ def whose(pool: str | None) -> str:
 def size_of(wanted: str, before: int, pool: str | None) -> int:
     """Return the absolute size for ``10``, ``+3`` or ``-2``; raises InputError if ``wanted`` is no size."""
     option = "--to" if pool else "--workers"
-    result = re.fullmatch(r"([+-]?)([0-9]{1,6})", wanted)
-    if not result:
+    match = re.fullmatch(r"([+-]?)([0-9]{1,6})", wanted)
+    if not match:
         raise InputError(f"{option} {wanted}: not a size", hint="10, +3 or -2")
-    number = int(result[2])
-    size = {"+": before + number, "-": before - number}.get(result[1], number)
+    number = int(match[2])
+    size = {"+": before + number, "-": before - number}.get(match[1], number)
     if size < 0:
         raise InputError(f"{option} {wanted}: {whose(pool)} has {before} workers")
     return size
@@ -92,11 +92,11 @@ def may_have(pools: Mapping[str, MachinePool], pool: str | None, size: int, befo
     """
     if pool is None:
         return
-    of = pools[pool]
+    limits = pools[pool]
     # The size of a pool that is already beyond its limits may change towards them.
     for which, bound, over in (
-        ("max", of.max, size > max(before, of.max if of.max is not None else size)),
-        ("min", of.min, size < min(before, of.min)),
+        ("max", limits.max, size > max(before, limits.max if limits.max is not None else size)),
+        ("min", limits.min, size < min(before, limits.min)),
     ):
         if over:
             raise GuardError(
@@ -111,16 +111,16 @@ def present(cluster: Cluster, state: ClusterState, pool: str | None) -> tuple[Ho
 
 
 def pick(
-    candidates: Iterable[Candidate], there: Iterable[Host], pools: Mapping[str, MachinePool], count: int
+    candidates: Iterable[Candidate], workers: Iterable[Host], pools: Mapping[str, MachinePool], count: int
 ) -> Picked:
-    """Choose ``count`` of ``candidates``, or as many as pass preflight; ``there`` are the workers that the cluster has.
+    """Choose ``count`` of ``candidates``, or as many as pass preflight; ``workers`` are those that the cluster has.
 
     Hosts that an earlier run began to add come first. Then each host comes from the failure domain that has the fewest
     workers at that point; within one domain, the host with the fewest warnings comes first, then the order is by name.
     A pool gets no more workers than its max.
     """
-    there, candidates = tuple(there), tuple(candidates)
-    domains, sizes = Counter(h.failure_domain for h in there), Counter(h.pool for h in there)
+    workers, candidates = tuple(workers), tuple(candidates)
+    domains, sizes = Counter(h.failure_domain for h in workers), Counter(h.pool for h in workers)
     passed_over = {each.host.name: each.refusal for each in candidates if each.refusal}
     left = sorted((each for each in candidates if not each.refusal), key=lambda each: natural(each.host.name))
     chosen: list[Host] = []

@@ -66,13 +66,13 @@ def _surplus(pool: Pool, size: int, machines: Sequence[Instance]) -> list[Instan
     return found
 
 
-def fullest_first(leaving: Iterable[Instance], there: Iterable[Instance], count: int) -> list[Instance]:
+def fullest_first(leaving: Iterable[Instance], existing: Iterable[Instance], count: int) -> list[Instance]:
     """Return ``count`` of the machines ``leaving``, in an order that keeps the zones of the others balanced.
 
-    The next one is always from the zone with the most machines ``there``; within a zone, the order of ``leaving`` is
+    The next one is always from the zone with the most ``existing`` machines; within a zone, the order of ``leaving`` is
     kept.
     """
-    rest, left = list(leaving), Counter(each.zone for each in there)
+    rest, left = list(leaving), Counter(each.zone for each in existing)
     chosen: list[Instance] = []
     while len(chosen) < count:
         chosen.append(max(rest, key=lambda each: left[each.zone]))
@@ -81,9 +81,9 @@ def fullest_first(leaving: Iterable[Instance], there: Iterable[Instance], count:
     return chosen
 
 
-def unevenness(pool: Pool, there: Sequence[Instance], staying: Iterable[Instance]) -> str:
+def unevenness(pool: Pool, existing: Sequence[Instance], staying: Iterable[Instance]) -> str:
     """Return a warning if the zones of the remaining machines differ by two or more; empty if they do not."""
-    left = dict.fromkeys(sorted({*pool.zones, *(each.zone for each in there)} - {""}), 0)
+    left = dict.fromkeys(sorted({*pool.zones, *(each.zone for each in existing)} - {""}), 0)
     for each in staying:
         if each.zone:
             left[each.zone] += 1
@@ -91,5 +91,5 @@ def unevenness(pool: Pool, there: Sequence[Instance], staying: Iterable[Instance
         return ""
     counts = ", ".join(f"{count} in {zone}" for zone, count in left.items())
     return (
-        f"the zones of pool {pool.name} are uneven then ({counts}): the cloud may terminate other nodes to balance them"
+        f"the zones of pool {pool.name} will be uneven ({counts}): the cloud may terminate other nodes to balance them"
     )

@@ -8,7 +8,6 @@ import tarfile
 from typing import TYPE_CHECKING
 
 from scaler.gateways.local import releases
-from scaler.gateways.local.releases import download, read
 
 if TYPE_CHECKING:
     import pytest
@@ -18,8 +17,7 @@ if TYPE_CHECKING:
 def stand_in(httpserver: HTTPServer, monkeypatch: pytest.MonkeyPatch) -> HTTPServer:
     """Let ``httpserver``, which is empty at first, stand for the release sites."""
     monkeypatch.delenv(releases.OFFLINE, raising=False)
-    for retried in (download, read):
-        monkeypatch.setattr(retried.retry, "sleep", lambda _: None)
+    monkeypatch.setattr(releases, "PAUSES", (0, 0, 0))
     for variable in releases.MIRRORS.values():
         monkeypatch.setenv(variable, httpserver.url_for(""))
     return httpserver

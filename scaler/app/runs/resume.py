@@ -48,21 +48,21 @@ def to_resume(all_runs: Sequence[Run], name: str) -> Run:
     if name:
         run = history.find(all_runs, name)
     else:
-        open_runs = history.unfinished(all_runs)
-        open_runs = [run for run in open_runs if not run.problem] or open_runs
-        if not open_runs:
+        unfinished = history.unfinished(all_runs)
+        unfinished = [run for run in unfinished if not run.problem] or unfinished
+        if not unfinished:
             raise InputError("no run is unfinished", hint="list all runs: scaler runs list")
-        if len(open_runs) > 1:
-            text = "\n".join(f"{run.name}: {run.change} {' '.join(run.hosts)} ({run.status})" for run in open_runs)
-            raise InputError(f"several runs are unfinished:\n{text}", hint="name one: scaler runs resume RUN")
-        run = open_runs[0]
+        if len(unfinished) > 1:
+            listed = "\n".join(f"{run.name}: {run.change} {' '.join(run.hosts)} ({run.status})" for run in unfinished)
+            raise InputError(f"several runs are unfinished:\n{listed}", hint="name one: scaler runs resume RUN")
+        run = unfinished[0]
     plan = run.must_be_understood()
     if plan.rolls_back:
         raise InputError(
             f"run {run.name} is a rollback", hint=f"to continue it: scaler runs rollback {plan.rolls_back}"
         )
     if run.status == "done":
-        raise InputError(f"run {run.name} is done, nothing of it is missing")
+        raise InputError(f"run {run.name} is done: there is nothing to resume")
     return run
 
 
@@ -76,21 +76,21 @@ def resumed(session: Session, run: Run, all_runs: Sequence[Run], *, progress: Ca
     if not isinstance(intended, Plan):
         raise InputError(f"run {run.name} changed pools of a managed cluster")
     others = history.changed_later(run, all_runs)
-    hosts = [_as_it_is_now(session.cluster, host) for host in intended.hosts if host.name not in others]
+    hosts = [_current_host(session.cluster, host) for host in intended.hosts if host.name not in others]
     if not hosts and intended.hosts:
         later = sorted(set(others.values()))
         raise InputError(f"run {run.name} was taken over by {', '.join(later)}", hint=f"scaler runs show {later[-1]}")
-    again = _REPLAN.get(intended.change)
-    if again is None:
+    replan = _REPLAN.get(intended.change)
+    if replan is None:
         raise InputError(
             f"{intended.change} cannot be resumed",
             hint="run the same command again: it continues from the cluster's state",
         )
-    missing: Plan = again(session, intended.model_copy(update={"hosts": tuple(hosts)}), progress=progress)
+    missing: Plan = replan(session, intended.model_copy(update={"hosts": tuple(hosts)}), progress=progress)
     return missing.model_copy(update={"resumes": run.name})
 
 
-def _as_it_is_now(cluster: Cluster, host: Host) -> Host:
+def _current_host(cluster: Cluster, host: Host) -> Host:
     """Return ``host`` from the inventory, which may have a new SSH key or port, or else from the journal."""
     known = cluster.hosts().get(host.name)
     if known is not None and known.by_dns and host.resolved_ip and known.connection.address == host.connection.address:
@@ -99,6 +99,6 @@ def _as_it_is_now(cluster: Cluster, host: Host) -> Host:
     if known is not None and known.address != host.address:
         raise InputError(
             f"{host.name} had address {host.address} in that run, {cluster.hosts_file} says {known.address}",
-            hint="it is another host; run the command again for the one that you mean",
+            hint="these are different hosts; run the original command again for the one that you mean",
         )
     return known or host

@@ -9,7 +9,7 @@ import json
 from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.engine import chains, history
+from scaler.engine import history
 from scaler.engine.undo import committed
 from scaler.errors import InputError, PreflightError, ScalerError
 from scaler.gateways.kube import nodes
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from scaler.model.state import Node
     from scaler.steps.base import StepContext
 
-# Receipts on a host, one for each playbook that installs files there: they name the run that did so.
+# Receipts on a host, one for each playbook that installs files existing: they name the run that did so.
 RECEIPTS = tuple(f"/var/lib/scaler/{bundle}.json" for bundle in ("worker", "master", "etcd"))
 
 
@@ -44,7 +44,7 @@ class Prepared(NamedTuple):
     plan: Plan
     begun: Mapping[str, tuple[str, ...]]
     keeps: Mapping[str, str]
-    before: chains.Before
+    before: history.EarlierRuns
 
     @property
     def earlier(self) -> list[str]:
@@ -72,11 +72,11 @@ def prepare(session: Session, run: Run, all_runs: Sequence[Run], *, progress: Ca
             f"run {run.name} created the cluster and cannot be rolled back",
             hint=history.History(all_runs).next_step(run),
         )
-    before = chains.before(intended, (each for each in all_runs if each.order < run.order))
+    before = history.earlier_runs(intended, (each for each in all_runs if each.order < run.order))
     for each in before.all_runs():
         each.must_be_understood()
     begun, completed = (
-        {host.name: chains.in_order(earlier(host.name), own.get(host.name, ())) for host in intended.hosts}
+        {host.name: history.merge_steps(earlier(host.name), own.get(host.name, ())) for host in intended.hosts}
         for earlier, own in ((before.begun, run.begun), (before.completed, run.completed))
     )
     hosts = [host for host in intended.hosts if begun[host.name]]
@@ -115,10 +115,10 @@ def _rollbacks(all_runs: Sequence[Run]) -> set[str]:
     return {run.name for run in all_runs if run.change == history.ROLLBACK}
 
 
-def _context_of(session: Session, run: Run, before: chains.Before) -> StepContext:
+def _context_of(session: Session, run: Run, before: history.EarlierRuns) -> StepContext:
     """Return the context of ``run``, with the facts that it and the runs ``before`` it recorded."""
     context = session.context(run.must_be_understood(), run.name)
-    before.remind(context)
+    before.restore_into(context)
     for fact in run.facts:
         context.recall(fact)
     return context
@@ -133,14 +133,14 @@ def _in_use(context: StepContext, hosts: Sequence[Host]) -> dict[str, str]:
     """Return the hosts, with the reason, that belong to another run or that the cluster now depends on."""
     try:
         found = _depended_on(context) if context.plan.makes in {"masters", "etcd"} else {}
-        there = {node.name: node for node in nodes(context.kube, [host.name for host in hosts])}
+        existing = {node.name: node for node in nodes(context.kube, [host.name for host in hosts])}
     except ScalerError as e:
         raise PreflightError(
-            f"what depends on {', '.join(host.name for host in hosts)} cannot be seen: {e.message}",
+            f"cannot check what depends on {', '.join(host.name for host in hosts)}: {e.message}",
             hint=f"{e.hint or 'repair it first'}; nothing was changed",
         ) from e
     for host in hosts:
-        node = there.get(host.name) if context.plan.makes != "etcd" else None
+        node = existing.get(host.name) if context.plan.makes != "etcd" else None
         why = (_not_ours(context, node) if node else "") or _other_claim(context, host)
         if why:
             found.setdefault(host.name, why)
@@ -154,16 +154,16 @@ def _depended_on(context: StepContext) -> dict[str, str]:
         if row.kind is Kind.VOTERS:
             found |= dict.fromkeys(row.hosts, "it is a voting member of etcd, which is never removed automatically")
         elif row.kind is Kind.BACKENDS:
-            found |= {name: found.get(name, f"a load balancer knows it ({row.title})") for name in row.hosts}
+            found |= {name: found.get(name, f"it is a load balancer backend ({row.title})") for name in row.hosts}
     return found
 
 
 def _not_ours(context: StepContext, node: Node) -> str:
     """Return why the node may not be deleted; empty if it belongs to this run and is cordoned."""
-    mark = node.metadata.annotations.get(RUN_ANNOTATION, "")
-    if not context.is_ours(mark, node.name):
-        return f"its node is run {mark}'s" if mark else "its node was finished, or is not scaler's"
-    return "" if node.spec.unschedulable else f"its node takes pods; to remove it: scaler remove-node {node.name}"
+    owner = node.metadata.annotations.get(RUN_ANNOTATION, "")
+    if not context.is_ours(owner, node.name):
+        return f"its node belongs to run {owner}" if owner else "its node has joined, or scaler did not create it"
+    return "" if node.spec.unschedulable else f"its node is schedulable; to remove it: scaler remove-node {node.name}"
 
 
 def _other_claim(context: StepContext, host: Host) -> str:
@@ -174,5 +174,5 @@ def _other_claim(context: StepContext, host: Host) -> str:
             result = context.ssh.run(host, ["cat", path])
             run = json.loads(result.out).get("claim", {}).get("run", "") if result.status == 0 else ""
             if run and not context.is_ours(run, host.name):
-                return f"the files on it are run {run}'s"
+                return f"its files belong to run {run}"
     return ""

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.engine import lock
 from scaler.errors import LockedError
-from scaler.gateways.clock import wait_until
+from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import lease
 from scaler.gateways.kube.lease import LeaseChangedError
 
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from scaler.gateways.kube.lease import Held
     from scaler.model.holder import Holder
 
-_LOOK_SECONDS = 2.0
+_POLL_SECONDS = 2.0
 
 
 class Locks(NamedTuple):
@@ -42,27 +42,26 @@ def remove(session: Runner, found: Held, progress: Callable[[str], None]) -> Non
     # More than the whole duration is left only if the holder's clock is ahead: then the renewal time is useless.
     if 0 < left <= found.seconds:
         raise LockedError(
-            f"the lease of cluster {session.name} has not run out: {found.describe(now)}",
+            f"the lease of cluster {session.name} has not expired: {found.describe(now)}",
             hint=f"try again in {left:.0f} s; a running command renews it until it ends",
         )
     progress(f"watching for {found.seconds} s whether the lease is renewed: {found.holder.sentence}")
-    seen: Held | None = found
 
-    def changed() -> bool:
-        nonlocal seen
-        seen = lease.inspect(session.kube)
-        return seen is None or seen.version != found.version
+    def unchanged() -> bool:
+        current = lease.inspect(session.kube)
+        if current and current.version != found.version:
+            raise _in_use(session, current)
+        return current is not None
 
-    wait_until(session.clock, changed, timeout=found.seconds, every=_LOOK_SECONDS)
-    if seen is None:
-        return
-    try:
-        if seen.version == found.version:
+    if wait_while(session.clock, unchanged, timeout=found.seconds, every=_POLL_SECONDS):
+        try:
             lease.free(session.kube, found)
-            return
-    except LeaseChangedError:
-        seen = lease.inspect(session.kube) or found
-    raise LockedError(
-        f"the lease of cluster {session.name} lives: {seen.holder.sentence}",
+        except LeaseChangedError:
+            raise _in_use(session, lease.inspect(session.kube) or found) from None
+
+
+def _in_use(session: Runner, held: Held) -> LockedError:
+    return LockedError(
+        f"the lease of cluster {session.name} is still being renewed: {held.holder.sentence}",
         hint="wait until that run has ended, or interrupt it where it runs",
     )

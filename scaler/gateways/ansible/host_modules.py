@@ -88,7 +88,7 @@ class HostModule(ActionBase):  # type: ignore[misc]
             result: dict[str, Any] = json.loads([line for line in done["stdout_lines"] if line.startswith("{")][-1])
         except (IndexError, ValueError):
             why = done["stderr"].strip() or f"exit status {done['rc']}"
-            return {"failed": True, "msg": f"{self.module} did not run to its end: {why}"}
+            return {"failed": True, "msg": f"{self.module} did not finish: {why}"}
         for warning in result.pop("warnings", ()):
             Display().warning(str(warning))
         return result

@@ -12,18 +12,18 @@ import os
 import signal
 from pathlib import Path
 
-from scaler.gateways.clock import SystemClock, wait_until
+from scaler.gateways.clock import SystemClock, wait_while
 from scaler.gateways.local import process as signals
 
 VARIABLE = "SCALER_STARTED_BY"
 END_SECONDS = 5.0
-_BEGAN = 19
+_START_TIME = 19
 """Field 22 of /proc/PID/stat (starttime), counted after the program's name, which may contain spaces."""
 
 
 def mark() -> str:
     """Return the mark for the children of this process."""
-    return f"{os.getpid()}:{_began(os.getpid())}"
+    return f"{os.getpid()}:{_start_time(os.getpid())}"
 
 
 def end() -> list[int]:
@@ -33,16 +33,18 @@ def end() -> list[int]:
         if directory.name.isdigit() and int(directory.name) != os.getpid():
             # The process may have ended, or belong to another user.
             with contextlib.suppress(OSError):
-                if _ended(int(directory.name)):
+                if _kill_if_orphan(int(directory.name)):
                     ended.append(int(directory.name))
     return ended
 
 
-def _ended(process: int) -> bool:
+def _kill_if_orphan(process: int) -> bool:
     """Kill ``process`` if it is an orphan; return whether it ended."""
-    began = _began(process)
+    started = _start_time(process)
     killed = signals.send_if(process, signal.SIGKILL, lambda: _is_orphan(process))
-    return killed and wait_until(SystemClock(), lambda: _began(process) != began, timeout=END_SECONDS, every=0.01)
+    return killed and not wait_while(
+        SystemClock(), lambda: _start_time(process) == started, timeout=END_SECONDS, every=0.01
+    )
 
 
 def _is_orphan(process: int) -> bool:
@@ -50,9 +52,9 @@ def _is_orphan(process: int) -> bool:
         return False
     environment = Path(f"/proc/{process}/environ").read_bytes().split(b"\0")
     prefix = f"{VARIABLE}=".encode()
-    result = next((each.removeprefix(prefix).decode() for each in environment if each.startswith(prefix)), "")
-    parent, _, began = result.partition(":")
-    return parent.isdigit() and began.isdigit() and _began(int(parent)) != began
+    own_mark = next((each.removeprefix(prefix).decode() for each in environment if each.startswith(prefix)), "")
+    parent, _, started = own_mark.partition(":")
+    return parent.isdigit() and started.isdigit() and _start_time(int(parent)) != started
 
 
 def _namespace(process: int) -> str:
@@ -60,10 +62,10 @@ def _namespace(process: int) -> str:
     return str(Path(f"/proc/{process}/ns/pid").readlink())
 
 
-def _began(process: int) -> str:
+def _start_time(process: int) -> str:
     """Return the start time of ``process`` in the kernel's clock ticks, empty if it does not exist or is a zombie."""
     try:
         fields = Path(f"/proc/{process}/stat").read_text(encoding="utf-8", errors="replace").rpartition(")")[2].split()
     except OSError:
         return ""
-    return "" if fields[0] in {"Z", "X"} else fields[_BEGAN]
+    return "" if fields[0] in {"Z", "X"} else fields[_START_TIME]

@@ -107,7 +107,7 @@ class Document:
         self.root = safe_yaml.compose(path, content)
 
     def variables(self, node: Any, what: str = "variables") -> list[Variable]:  # noqa: ANN401 - any kind of node
-        """Return the variables in the map ``node``; a key that is there twice is refused only in those of scaler."""
+        """Return the variables in the map ``node``; a key that is defined twice is refused only in those of scaler."""
         self._must_be_a_map(node, what)
         own = [(key, value) for key, value in pairs(node) if str(key.value) in variables.all_names()]
         self._must_be_unique(own, deep=True)
@@ -146,12 +146,12 @@ class Document:
             raise text.not_yaml(self._path, self._content, node.start_mark.line, problem)
 
     def _must_be_unique(self, items: list[tuple[Any, Any]], *, deep: bool) -> None:
-        """Refuse a key that is there twice, of which Ansible only warns."""
+        """Refuse a key that is defined twice, of which Ansible only warns."""
         seen = set()
         for key, value in items:
             if isinstance(key, yaml.ScalarNode) and key.tag != _MERGE:
                 if key.value in seen:
-                    raise InputError(f"{self._place(key)}: {key.value} is there twice")
+                    raise InputError(f"{self._place(key)}: {key.value} is defined twice")
                 seen.add(key.value)
             for inner in _maps(value) if deep else ():
                 self._must_be_unique(pairs(inner), deep=True)

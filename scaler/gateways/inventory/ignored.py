@@ -58,7 +58,7 @@ def no_masters(path: object, inventory: Mapping[str, Any]) -> InputError:
         f"{path}: group 'masters' is empty; groups with hosts: {some(filled) or 'none'}",
         hint=f"if '{near}' has the masters, rename it to 'masters'"
         if near
-        else "a cluster has one master at least; to use the hosts of another group: masters: {children: {GROUP: }}",
+        else "a cluster needs at least one master; to use the hosts of another group: masters: {children: {GROUP: }}",
     )
 
 

@@ -68,7 +68,7 @@ class Inspected(NamedTuple):
         return [*self.mistakes, *filter(None, [self.incomplete])]
 
 
-class _Read(NamedTuple):
+class _RawInventory(NamedTuple):
     """An inventory's files, and the variables of each host in a known group."""
 
     path: Path
@@ -125,21 +125,23 @@ def _inspect(path: Path, directory: Path) -> Inspected:
     # Other tools have a few variables with the same names, like cluster_name.
     foreign = names["masters"] != "masters" or len(missing) > len(_REQUIRED) / 2
     missing = missing if foreign else []
-    found = _Read(path, directory, given, files)
-    found = found._replace(hosts=_known(found, mistakes, foreign=foreign, only_hosts=bool(missing)))
-    built, wrong = _hosts(found)
+    found = _RawInventory(path, directory, given, files)
+    found = found._replace(hosts=_used_variables(found, mistakes, foreign=foreign, only_hosts=bool(missing)))
+    built, wrong = _build_hosts(found)
     members = {group: tuple(built[name] for name in inside[group] if name in built) for group in GROUPS}
     warnings = [*ignored.warnings(output, names, inside), *files.warnings]
-    result = Inspected(path, directory, members, ignored.hosts(output, built), warnings, mistakes, missing)
+    inspected = Inspected(path, directory, members, ignored.hosts(output, built), warnings, mistakes, missing)
     if missing:
         # What scaler cannot use is no mistake in the inventory of another tool.
-        return result._replace(warnings=[*warnings, *(each.message for each in wrong)])
+        return inspected._replace(warnings=[*warnings, *(each.message for each in wrong)])
     mistakes += wrong
-    cluster = _cluster(found, members, names, inside["masters"][0], mistakes) if inside["masters"] else None
-    return result._replace(cluster=cluster, groups={g: getattr(cluster, g) for g in GROUPS}) if cluster else result
+    cluster = _build_cluster(found, members, names, inside["masters"][0], mistakes) if inside["masters"] else None
+    return (
+        inspected._replace(cluster=cluster, groups={g: getattr(cluster, g) for g in GROUPS}) if cluster else inspected
+    )
 
 
-def _known(found: _Read, mistakes: _Mistakes, *, foreign: bool, only_hosts: bool) -> Variables:
+def _used_variables(found: _RawInventory, mistakes: _Mistakes, *, foreign: bool, only_hosts: bool) -> Variables:
     """Return the variables of each host that scaler uses, decrypted.
 
     Unknown variables are ``mistakes``; among those of another tool, only typos of scaler's variables are.
@@ -160,7 +162,7 @@ def _known(found: _Read, mistakes: _Mistakes, *, foreign: bool, only_hosts: bool
     return ansible.plain(found.path, used)
 
 
-def _hosts(found: _Read) -> tuple[dict[str, Host], list[InputError]]:
+def _build_hosts(found: _RawInventory) -> tuple[dict[str, Host], list[InputError]]:
     """Return the hosts without a mistake, and the mistakes; one that several hosts share is reported once."""
     built, wrong, hints = dict[str, Host](), dict[str, list[str]](), dict[str, str]()
     for name, values in found.hosts.items():
@@ -174,7 +176,7 @@ def _hosts(found: _Read) -> tuple[dict[str, Host], list[InputError]]:
     return built, [InputError(_with_place(found, each, names), hint=hints[each]) for each, names in wrong.items()]
 
 
-def _with_place(found: _Read, problem: str, names: Sequence[str]) -> str:
+def _with_place(found: _RawInventory, problem: str, names: Sequence[str]) -> str:
     """Return ``problem`` with the line of a group's variable that causes it, or else with the hosts that have it."""
     variable = problem.split(maxsplit=1)[0].rstrip(":")
     if place := found.files.shared_place(variable, names[0]):
@@ -182,14 +184,18 @@ def _with_place(found: _Read, problem: str, names: Sequence[str]) -> str:
     return f"{found.path}: host{'s' * (len(names) > 1)} {ignored.some(names)}: {problem}"
 
 
-def _cluster(
-    found: _Read, members: Mapping[str, Collection[Host]], names: Mapping[str, str], master: str, mistakes: _Mistakes
+def _build_cluster(
+    found: _RawInventory,
+    members: Mapping[str, Collection[Host]],
+    names: Mapping[str, str],
+    master: str,
+    mistakes: _Mistakes,
 ) -> Cluster | None:
     """Return the cluster with the settings of its first ``master``, unless there are ``mistakes``."""
     with mistakes.collected():
         _must_agree(found)
     with mistakes.collected():
-        settings = _settings(found, master)
+        settings = _build_settings(found, master)
     if mistakes:
         return None
     fields = {
@@ -206,7 +212,7 @@ def _cluster(
         return None
 
 
-def _must_agree(found: _Read) -> None:
+def _must_agree(found: _RawInventory) -> None:
     """Refuse a variable of the whole cluster that differs between hosts: only one of its values would be used."""
     first: dict[str, tuple[str, Any]] = {}
     cluster_wide = Settings.model_fields.keys() - hosts.NAMES
@@ -221,7 +227,7 @@ def _must_agree(found: _Read) -> None:
                 )
 
 
-def _settings(found: _Read, master: str) -> Settings:
+def _build_settings(found: _RawInventory, master: str) -> Settings:
     directory, values = found.directory, found.hosts[master]
     known = {name: values[name] for name in Settings.model_fields if name in values}
     for name, default in _PATHS.items():

@@ -201,7 +201,7 @@ def _must_be_unambiguous(owner: str, written: Iterable[Variable]) -> None:
         other = first.setdefault(each.name, each)
         if other.text != each.text and each.name in variables.all_names():
             raise InputError(
-                f"{each.place}: {owner} is there twice, with another {each.name} than at {other.place}",
+                f"{each.place}: {owner} is defined twice, with a different {each.name} at {other.place}",
                 hint="delete the value that is wrong",
             )
 

@@ -116,7 +116,7 @@ def _edit(cluster: Cluster, change: Callable[[File], Wanted], by_hand: str, firs
     path = cluster.hosts_file
     if digest(path) != cluster.hosts_digest:
         raise InputError(
-            f"{path} was changed while this run went on; it is left as it is",
+            f"{path} was changed during this run; it is left as it is",
             hint=f"{by_hand}, or run the same command again",
         )
     kind = kind_of(path)
@@ -129,17 +129,17 @@ def _edit(cluster: Cluster, change: Callable[[File], Wanted], by_hand: str, firs
     try:
         wanted = change(new)
     except YAMLError as e:
-        raise _unsafe(path, by_hand) from e
+        raise _unsafe_edit_error(path, by_hand) from e
     if not others_are_equal(old, new, wanted):
-        raise _unsafe(path, by_hand)
+        raise _unsafe_edit_error(path, by_hand)
     for name, groups in wanted.items():
         known = old.variables(name)
         if new.groups_of(name) != groups or (groups and known and new.variables(name) != known):
-            raise _unsafe(path, by_hand)
-    result = str(new).encode()
+            raise _unsafe_edit_error(path, by_hand)
+    edited = str(new).encode()
     if write:
-        replace(path, result)
-    return hashlib.sha256(result).hexdigest()
+        replace(path, edited)
+    return hashlib.sha256(edited).hexdigest()
 
 
 def others_are_equal(old: File, new: File, names: Collection[str]) -> bool:
@@ -148,7 +148,7 @@ def others_are_equal(old: File, new: File, names: Collection[str]) -> bool:
     return {place: inside for place, inside in after.items() if inside or place in before} == before
 
 
-def _unsafe(path: object, by_hand: str) -> InputError:
+def _unsafe_edit_error(path: object, by_hand: str) -> InputError:
     return InputError(f"{path}: cannot be changed without changing other hosts; it is left as it is", hint=by_hand)
 
 

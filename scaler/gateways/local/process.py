@@ -88,7 +88,7 @@ def run(
     except OSError as e:
         raise NotStartedError(argv, f"cannot be run on this machine: {e.strerror}") from e
     except subprocess.TimeoutExpired as e:
-        raise ProcessError(argv, f"no end after {timeout:g} s") from e
+        raise ProcessError(argv, f"timed out after {timeout:g} s") from e
     completed = Completed(done.returncode, done.stdout, done.stderr)
     if check and completed.status != 0:
         why = (completed.err.strip() or completed.out.strip() or "no output").splitlines()

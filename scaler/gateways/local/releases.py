@@ -11,12 +11,12 @@ import tempfile
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from types import MappingProxyType
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
 import httpx2 as httpx
-from tenacity import retry, retry_if_exception, stop_after_attempt, wait_exponential
 
 from scaler.errors import InputError, IntegrityError, UnreachableError
+from scaler.gateways.clock import SystemClock, retry
 from scaler.gateways.local.files import BLOCK
 
 if TYPE_CHECKING:
@@ -25,27 +25,35 @@ if TYPE_CHECKING:
 
 _TIMEOUT = httpx.Timeout(30, connect=10)
 _MAX_TEXT = 1 << 20
+# The seconds to wait before each retry.
+PAUSES = (1, 2, 4)
+T = TypeVar("T")
 
 
 class UnknownHostError(UnreachableError):
     """The host name does not resolve; a retry would not help."""
 
 
-_with_retries = retry(
-    stop=stop_after_attempt(4),
-    wait=wait_exponential(multiplier=1, max=10),
-    retry=retry_if_exception(lambda e: isinstance(e, UnreachableError) and not isinstance(e, UnknownHostError)),
-    reraise=True,
-)
+def _with_retries(url: str, request: Callable[[], T]) -> T:
+    def attempt() -> T:
+        try:
+            return request()
+        except httpx.HTTPError as e:
+            raise _error(url, e) from e
+
+    return retry(
+        SystemClock(),
+        attempt,
+        when=lambda e: isinstance(e, UnreachableError) and not isinstance(e, UnknownHostError),
+        attempts=len(PAUSES) + 1,
+        pause=lambda number: PAUSES[number - 1],
+    )
 
 
-@_with_retries
 def download(url: str, path: Path, wanted: str) -> None:
     """Download ``url`` to ``path``; raises IntegrityError if its SHA-256 is not ``wanted``."""
     try:
-        _download(url, path, wanted)
-    except httpx.HTTPError as e:
-        raise _error(url, e) from e
+        _with_retries(url, lambda: _download(url, path, wanted))
     except OSError as e:
         raise InputError(f"{path} cannot be written: {e.strerror or e}") from e
 
@@ -57,11 +65,11 @@ def _download(url: str, path: Path, wanted: str) -> None:
     try:
         with (
             os.fdopen(descriptor, "wb") as file,
-            httpx.stream("GET", url, timeout=_TIMEOUT, follow_redirects=True) as answer,
+            httpx.stream("GET", url, timeout=_TIMEOUT, follow_redirects=True) as response,
         ):
             os.fchmod(file.fileno(), 0o755)  # kubectl runs from here
-            answer.raise_for_status()
-            for block in answer.iter_bytes(BLOCK):
+            response.raise_for_status()
+            for block in response.iter_bytes(BLOCK):
                 found.update(block)
                 file.write(block)
         if found.hexdigest() != wanted:
@@ -71,18 +79,18 @@ def _download(url: str, path: Path, wanted: str) -> None:
         Path(temporary).unlink(missing_ok=True)
 
 
-@_with_retries
 def read(url: str) -> str:
     """Return the text at ``url``; raises InputError if it is larger than 1 MiB."""
+    return _with_retries(url, lambda: _read(url))
+
+
+def _read(url: str) -> str:
     content = b""
-    try:
-        with httpx.stream("GET", url, timeout=_TIMEOUT, follow_redirects=True) as answer:
-            for block in answer.raise_for_status().iter_bytes():
-                content += block
-                if len(content) > _MAX_TEXT:
-                    raise InputError(f"{url}: larger than 1 MiB", hint="check the address of the mirror")
-    except httpx.HTTPError as e:
-        raise _error(url, e) from e
+    with httpx.stream("GET", url, timeout=_TIMEOUT, follow_redirects=True) as response:
+        for block in response.raise_for_status().iter_bytes():
+            content += block
+            if len(content) > _MAX_TEXT:
+                raise InputError(f"{url}: larger than 1 MiB", hint="check the address of the mirror")
     return content.decode(errors="replace")
 
 
@@ -186,18 +194,18 @@ def fetch(
         if file:
             download(url, into / file, published(url, release))
         else:
-            _take(url, release, files, into)
+            _extract(url, release, files, into)
 
 
-def _take(url: str, release: Release, files: Collection[str], into: Path) -> None:
+def _extract(url: str, release: Release, files: Collection[str], into: Path) -> None:
     """Extract the programs from an archive. A download that is no archive is the program itself."""
     with TemporaryDirectory(dir=into.parent) as temporary:
-        got = Path(temporary) / "download"
-        download(url, got, published(url, release))
-        if not tarfile.is_tarfile(got):
-            got.rename(into / next(iter(files)))
+        downloaded = Path(temporary) / "download"
+        download(url, downloaded, published(url, release))
+        if not tarfile.is_tarfile(downloaded):
+            downloaded.rename(into / next(iter(files)))
             return
-        with tarfile.open(got) as archive:
+        with tarfile.open(downloaded) as archive:
             members = {Path(member.name).name: member for member in archive if member.isfile()}
             for name in files:
                 if name not in members:

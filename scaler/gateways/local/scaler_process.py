@@ -108,7 +108,7 @@ class ScalerProcess:
             )
         except OSError as e:
             raise ScalerError(
-                f"scaler {' '.join(argv)} cannot be started: {e.strerror}", hint="see how scaler is installed"
+                f"scaler {' '.join(argv)} cannot be started: {e.strerror}", hint="check how scaler is installed"
             ) from e
 
     def wait(self, seconds: float | None = None) -> CommandResult:

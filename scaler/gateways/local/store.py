@@ -99,7 +99,7 @@ class Store:
         path = self.root / binary.path
         if not path.is_file():
             if self._remote is None:
-                raise InputError(f"{path} is not there", hint="fill the store, or set 'binaries' to a mirror")
+                raise InputError(f"{path} does not exist", hint="fill the store, or set 'binaries' to a mirror")
             download(f"{self._remote}/{binary.release_path}", path, wanted)
         found = digest_of(path, cache_dir() / "digests.json")
         if found != wanted:
@@ -140,7 +140,7 @@ def read_manifest(path: Path, *, hint: str = "") -> dict[str, str]:
         parts, digest = PurePosixPath(found["path"].replace("\\", "/")).parts, found["digest"].lower()
         if written.setdefault(parts, digest) != digest:
             raise InputError(
-                f"{path}:{number}: {'/'.join(parts)} is there twice, with different digests",
+                f"{path}:{number}: {'/'.join(parts)} is listed twice, with different digests",
                 hint="delete the line that is wrong",
             )
     return {"/".join(parts[-len(Binary._fields) :]): written[parts] for parts in sorted(written, key=len, reverse=True)}

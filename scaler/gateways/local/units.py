@@ -75,8 +75,8 @@ def of(cluster: str, directory: Path) -> list[Path]:
 
 def word(text: str) -> str:
     """Quote a path or an assignment for a unit file."""
-    result = text.replace("\\", "\\\\").replace('"', '\\"')
-    return escaped(f'"{result}"' if result != text or not result or any(c in result for c in " \t';") else result)
+    quoted = text.replace("\\", "\\\\").replace('"', '\\"')
+    return escaped(f'"{quoted}"' if quoted != text or not quoted or any(c in quoted for c in " \t';") else quoted)
 
 
 def argument(text: str) -> str:
@@ -107,7 +107,7 @@ def remove(path: Path) -> None:
 
 def _refused(path: Path) -> InputError:
     return InputError(
-        f"{path} may not be written by you", hint="run it as root; a job's timers may also be your own: --user"
+        f"{path} is not writable for this user", hint="run it as root; a job's timers may also be your own: --user"
     )
 
 
@@ -168,7 +168,7 @@ class Manager(NamedTuple):
         if result.status != 0:
             raise ScalerError(
                 f"systemctl {' '.join((*self._own, *argv))}: {result.err.strip() or f'exit status {result.status}'}",
-                hint="--print crontab does without systemd; --directory DIR only writes the files",
+                hint="--print crontab needs no systemd; --directory DIR only writes the files",
             )
 
     def _systemctl(self, *argv: str) -> Completed:

@@ -272,7 +272,7 @@ def test_files_of_a_run_that_was_given_back_are_not_the_next_ones(live: FakeSess
     second = killed(live, workers(live, "n1"), "credentials_issued", "n1")
     receipt = json.dumps({"claim": {"run": first.name}})
     live.fakes.ssh.machines["n1"].files["/var/lib/scaler/worker.json"] = receipt
-    assert rolled_back(live, second).left == {"n1": f"the files on it are run {first.name}'s"}
+    assert rolled_back(live, second).left == {"n1": f"its files belong to run {first.name}"}
 
 
 def test_tokens_and_namespaces_of_all_runs_are_gone(live: FakeSession) -> None:

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.engine import chains, history
+from scaler.engine import history
 from scaler.engine.journal import runs_dir
 from scaler.plan.plan import StepSpec
 from tests.fakes.context import host
@@ -102,7 +102,7 @@ def test_a_rollback_that_took_back_the_last_run_alone_has_not_settled_the_first(
 def test_what_all_of_a_chain_began_is_taken_back_in_one_order() -> None:
     written("2", plan("n1", resumes="1", **MASTER), *begun("etcd_steady"))
     written("3", plan("n1", resumes="2", **MASTER), *begun("etcd_steady", "master_staged"))
-    before = chains.before(plan("n1", **MASTER), history.runs("prod"))
+    before = history.earlier_runs(plan("n1", **MASTER), history.runs("prod"))
     assert [run.name for run in before.runs["n1"]] == ["1", "2", "3"]
     assert before.begun("n1") == STEPS
 
@@ -110,7 +110,7 @@ def test_what_all_of_a_chain_began_is_taken_back_in_one_order() -> None:
 @pytest.mark.usefixtures("first")
 def test_a_run_of_another_aim_does_not_go_on_with_it_and_leaves_it_when_it_gives_all_back() -> None:
     out = plan("n1", change="remove-master", makes="", leaves="masters", on_failure="undo", steps=MASTER["steps"])
-    assert chains.before(out, history.runs("prod")).runs == {}
+    assert history.earlier_runs(out, history.runs("prod")).runs == {}
     written("2", out, *begun("etcd_steady"))
     assert unfinished() == ["2"]
     written("3", rollback("2"), ended("done", "n1"))
@@ -121,41 +121,41 @@ def test_a_run_of_another_aim_does_not_go_on_with_it_and_leaves_it_when_it_gives
 @pytest.mark.usefixtures("first")
 def test_a_host_of_the_same_name_at_another_address_is_not_gone_on_with() -> None:
     other = plan("n1", **MASTER, hosts=(host("n1", 99),))
-    assert chains.before(other, history.runs("prod")).runs == {}
+    assert history.earlier_runs(other, history.runs("prod")).runs == {}
 
 
 def test_a_host_that_a_run_finished_is_nothing_to_go_on_with() -> None:
     written("1", plan("n1"), intent(0, "n1"))
     written("2", plan("n1"), intent(0, "n1"), done(0, "n1"), intent(1, "n1"), done(1, "n1"), ended("failed", "n1"))
-    assert chains.chains(history.runs("prod")) == {}
+    assert history.chains(history.runs("prod")) == {}
 
 
 def test_a_host_with_which_a_resume_had_nothing_to_do_is_settled_though_the_resume_failed() -> None:
     written("1", plan("n1", "n2"), intent(0, "n1", "n2"))
     written("2", plan("n2", resumes="1"), intent(0, "n2"), ended("failed"))
-    assert [(name, [run.name for run in chain]) for name, chain in chains.chains(history.runs("prod")).items()] == [
+    assert [(name, [run.name for run in chain]) for name, chain in history.chains(history.runs("prod")).items()] == [
         ("n2", ["1", "2"])
     ]
 
 
 def test_what_may_be_past_its_commitment_is_not_taken_back_without_a_look() -> None:
     written("1", plan("n1", "n2"), intent(0, "n1", "n2"), done(0, "n1", "n2"), intent(1, "n1"))
-    committed = chains.before(plan("n1", "n2"), history.runs("prod")).committed()
+    committed = history.earlier_runs(plan("n1", "n2"), history.runs("prod")).committed()
     assert committed == {"n1": "it may be done: Uncordon nodes; the next run finds out"}
 
 
 def test_a_step_that_is_not_known_is_not_taken_back_without_a_look() -> None:
     specs = (StepSpec(step="node_polished", hosts=("n1",)),)
     written("1", plan("n1", steps=specs), *begun("node_polished"))
-    assert "no step node_polished" in chains.before(plan("n1"), history.runs("prod")).committed()["n1"]
+    assert "no step node_polished" in history.earlier_runs(plan("n1"), history.runs("prod")).committed()["n1"]
 
 
 @pytest.mark.usefixtures("first")
 def test_a_host_that_is_further_than_its_runs_brought_it_is_not_taken_back_without_a_look() -> None:
     later = plan("n1", **{**MASTER, "steps": (StepSpec(step="control_plane_started", hosts=("n1",)),)})
-    committed = chains.before(later, history.runs("prod")).committed()
+    committed = history.earlier_runs(later, history.runs("prod")).committed()
     assert committed == {"n1": "its state is ahead of this machine's runs; runs rollback checks it first"}
-    assert chains.before(plan("n1", **MASTER), history.runs("prod")).committed() == {}
+    assert history.earlier_runs(plan("n1", **MASTER), history.runs("prod")).committed() == {}
 
 
 @pytest.mark.usefixtures("first")

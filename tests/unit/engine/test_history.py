@@ -74,7 +74,7 @@ def test_a_run_ended_as_it_says(status: str) -> None:
 
 def test_a_run_that_does_not_say_how_it_ended_was_killed() -> None:
     written("1", plan("n1"), intent(0, "n1"))
-    assert (only().status, only().half_way) == ("interrupted", {"n1"})
+    assert (only().status, only().incomplete) == ("interrupted", {"n1"})
 
 
 def test_a_run_whose_process_lives_goes_on_and_is_not_unfinished() -> None:
@@ -120,7 +120,7 @@ def test_a_plan_of_another_scaler_is_listed_and_not_gone_on_with() -> None:
     first["data"]["turbo"] = True
     path.write_text(json.dumps(first) + "\n")
     assert (only().change, only().hosts) == ("add-node", ("n1",))
-    with pytest.raises(InputError, match=r"another scaler \(turbo\)"):
+    with pytest.raises(InputError, match=r"another version of scaler \(turbo\)"):
         only().must_be_understood()
 
 
@@ -146,13 +146,13 @@ def test_a_journal_that_cannot_be_read_is_listed_with_the_reason() -> None:
 def test_of_a_failed_run_the_hosts_that_were_given_back_are_not_half_way() -> None:
     told = [intent(0, "n1", "n2"), ("host-failed", {"hosts": ("n1",)}), ("host-undone", {"hosts": ("n1",)})]
     written("1", plan("n1", "n2"), *told, done(0, "n2"), intent(1, "n2"), done(1, "n2"), ended("failed", "n2"))
-    assert (only().finished, only().undone, only().half_way) == ({"n2"}, {"n1"}, set())
+    assert (only().finished, only().undone, only().incomplete) == ({"n2"}, {"n1"}, set())
 
 
 def test_of_a_failed_run_a_host_that_could_not_be_given_back_is_half_way() -> None:
     told = [intent(0, "n1"), ("host-failed", {"hosts": ("n1",)}), ("host-left", {"hosts": ("n1",), "message": "stuck"})]
     written("1", plan("n1", "n2"), *told, ended("failed"))
-    assert (only().left, only().half_way) == ({"n1": "stuck"}, {"n1"})
+    assert (only().left, only().incomplete) == ({"n1": "stuck"}, {"n1"})
 
 
 def test_a_failed_host_that_had_only_what_leaves_no_trace_is_not_half_way() -> None:
@@ -160,13 +160,13 @@ def test_a_failed_host_that_had_only_what_leaves_no_trace_is_not_half_way() -> N
     steady: tuple[Kind, dict[str, Any]] = ("step-intent", {"step": "etcd_steady", "hosts": ("n1",)})
     failed: tuple[Kind, dict[str, Any]] = ("host-failed", {"hosts": ("n1",)})
     written("1", plan("n1", steps=specs, on_failure="undo"), steady, failed, ended("failed"))
-    assert only().half_way == set()
+    assert only().incomplete == set()
 
 
 def test_a_run_that_was_stopped_has_also_the_hosts_before_it_that_it_never_began() -> None:
     specs = tuple(StepSpec(step=step, hosts=(name,)) for name in ("n1", "n2") for step in STEPS)
     written("1", plan("n1", "n2", steps=specs), intent(0, "n1"), done(0, "n1"), ended("stopped"))
-    assert only().half_way == {"n1", "n2"}
+    assert only().incomplete == {"n1", "n2"}
 
 
 def test_what_a_later_run_began_is_the_later_runs() -> None:

@@ -183,7 +183,7 @@ def test_an_api_that_is_away_stops_nothing_until_the_lease_runs_out(kube: Deaf, 
     clock.sleep(SECONDS - 1)
     first.must_hold()
     clock.sleep(1)
-    with pytest.raises(LockedError, match=r"could not be renewed for 60 s and has run out: .*connection refused"):
+    with pytest.raises(LockedError, match=r"could not be renewed for 60 s and has expired: .*connection refused"):
         first.must_hold()
 
 
@@ -202,7 +202,7 @@ def test_a_machine_that_was_suspended_believes_its_wall_clock(kube: Deaf, clock:
     first.take(nobody)
     kube.down = "connection refused"
     clock.jump(SECONDS)
-    with pytest.raises(LockedError, match="has run out"):
+    with pytest.raises(LockedError, match="has expired"):
         first.must_hold()
 
 

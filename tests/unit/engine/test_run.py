@@ -257,7 +257,7 @@ def test_a_clock_that_jumps_with_those_of_the_hosts_stops_nothing(set_up: Callab
     hosts_show(setup, seconds)
     assert setup.run().made == ("n1",)
     assert [event.message for event in setup.ears.events if "clock" in event.message] == [
-        f"this machine's clock jumped by {seconds:+} s during the run and agrees with the cluster's: the run goes on"
+        f"this machine's clock jumped by {seconds:+} s during the run and agrees with the cluster's: the run continues"
     ]
 
 
@@ -289,7 +289,7 @@ def test_the_first_interruption_ends_the_step_and_stops_in_order(set_up: Callabl
     verbs = {"a": Small("a", trail), "b": Small("b", trail)}
     verbs["a"].meanwhile = lambda _: setup.engine.interrupts.come()
     setup = set_up(["n1"], trail, verbs)
-    with pytest.raises(AbortedError, match="stopped in order before step b"):
+    with pytest.raises(AbortedError, match="stopped before step b"):
         setup.run()
     assert trail.has == {"n1": ["a"]}
     assert [k for k in setup.ears.kinds() if k != "step-progress"] == [
@@ -517,6 +517,6 @@ def test_an_interruption_before_the_first_step_begins_none(set_up: Callable[...,
     trail = Trail()
     setup = set_up(["n1"], trail, {"a": Small("a", trail)})
     setup.engine.interrupts.come()
-    with pytest.raises(AbortedError, match="stopped in order before step a"):
+    with pytest.raises(AbortedError, match="stopped before step a"):
         setup.run()
     assert trail.lines == []

@@ -275,8 +275,8 @@ def test_an_etcd_that_does_not_let_scaler_in_is_told_with_what_it_needs(
     with pytest.raises(EtcdError) as caught:
         etcd.add_learner("https://10.213.0.6:2380")
     assert caught.value.message == f"etcdctl member add on m1: {words}"
-    assert "etcd has authentication on" in caught.value.hint
-    assert "/etc/etcd/pki/server.crt needs the role root" in caught.value.hint
+    assert "authentication is enabled" in caught.value.hint
+    assert "role root to the user with the common name of /etc/etcd/pki/server.crt" in caught.value.hint
 
 
 def test_a_refusal_is_told_in_etcds_words_without_its_log(etcd: Etcdctl, shells: Shells) -> None:
@@ -391,7 +391,7 @@ def test_hosts_that_stay_away_are_given_up_once(shells: Shells) -> None:
 
 def test_an_answer_that_is_no_json_of_etcds_is_told(etcd: Etcdctl, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Shells, "_member", lambda *_: SshResult(0, "Welcome!", ""))
-    with pytest.raises(EtcdError, match="etcdctl answered what is not its JSON"):
+    with pytest.raises(EtcdError, match="cannot parse the output of etcdctl"):
         etcd.members()
 
 
@@ -438,7 +438,7 @@ def test_without_etcdutl_a_snapshot_is_verified_by_the_digest_at_its_end(shells:
     told = etcd.snapshot(tmp_path / "etcd.db")
     assert (told.revision, told.total_key) == (419, None)
     shells.saves = b"?" + shells.saves
-    with pytest.raises(EtcdError, match="the snapshot is damaged: its digest is not that of its data"):
+    with pytest.raises(EtcdError, match="the snapshot is damaged: its digest does not match its data"):
         etcd.snapshot(tmp_path / "etcd.db")
 
 

@@ -93,7 +93,7 @@ def test_several_do_not_leave_where_one_of_them_may_not() -> None:
     _, told = leaving([Seen("a"), Seen("b"), Seen("c", healthy=False)], ["a", "b", "c"])
     assert told == "b is the last voting member"
     five = [Seen("a"), Seen("b"), Seen("c"), Seen("d"), Seen("e", healthy=False)]
-    assert leaving(five, ["a"])[1] == "e is down: that one goes first"
+    assert leaving(five, ["a"])[1] == "e is down: remove it first"
 
 
 def test_the_last_voter_stays() -> None:

@@ -107,7 +107,7 @@ def test_a_worker_that_joined_stays(live: FakeSession) -> None:
 def test_a_node_that_takes_pods_though_nobody_noted_it_stays(live: FakeSession) -> None:
     run = killed(live, 5, "n1")
     del live.fakes.kube.of("Node")["n1"]["spec"]["unschedulable"]
-    assert "takes pods" in rolled_back(live, run).left["n1"]
+    assert "is schedulable" in rolled_back(live, run).left["n1"]
     assert "n1" in live.fakes.playbooks.hosts
 
 
@@ -126,7 +126,7 @@ def test_a_host_whose_files_are_another_runs_stays(live: FakeSession) -> None:
     placed_by(live, "n1", "20260302-000000-ffff")
     placed_by(live, "n2", run.name)
     outcome = rolled_back(live, run)
-    assert outcome.left == {"n1": "the files on it are run 20260302-000000-ffff's"}
+    assert outcome.left == {"n1": "its files belong to run 20260302-000000-ffff"}
     assert (outcome.made, set(live.fakes.playbooks.hosts)) == (("n2",), {"n1"})
 
 
@@ -217,7 +217,7 @@ def test_a_master_is_given_back_whole_before_it_votes_and_stays_as_it_is_after(
 def test_nothing_of_a_master_is_taken_back_where_nobody_can_tell_who_depends_on_it(there: FakeControlPlane) -> None:
     run = broken(there, 4)
     there.fakes.ssh.machines["lb1"].unreachable = True
-    with pytest.raises(PreflightError, match="cannot be seen") as refused:
+    with pytest.raises(PreflightError, match="cannot check what depends on") as refused:
         prepared(there.session(), run)
     assert "nothing was changed" in refused.value.hint
     assert there.machines["m3"].files

@@ -80,7 +80,7 @@ def test_one_that_is_renewed_while_it_is_watched_lives_whatever_the_clocks_say(l
             alive.renew()
 
     live.fakes.kube.refuse = renew
-    with pytest.raises(LockedError, match="lives: ops on ctl2"):
+    with pytest.raises(LockedError, match="is still being renewed: ops on ctl2"):
         unlock.remove(live, seen, lambda _: None)
     assert unlock.inspect(live).lease
 

@@ -266,7 +266,7 @@ def test_a_file_that_was_edited_meanwhile_is_not_written(place: Path) -> None:
     cluster = inventory.read(place)
     change(place, "# The head.", "# By hand.")
     before = (place / "hosts.yml").read_bytes()
-    with pytest.raises(InputError, match="was changed while this run went on"):
+    with pytest.raises(InputError, match="was changed during this run"):
         inventory.move(cluster, [cluster.hosts()["n1"]], "workers")
     assert (place / "hosts.yml").read_bytes() == before
 
@@ -552,10 +552,16 @@ def as_ini(place: Path, more: str, encoding: str = "utf-8") -> Path:
 @pytest.mark.parametrize(
     ("lines", "message"),
     [
-        ("w2 ansible_host=192.0.2.22\nw2 ansible_host=192.0.2.99", "5: w2 is there twice, with another ansible_host"),
-        ("m1 ansible_host=192.0.2.99\n\n", "4: m1 is there twice, with another ansible_host"),
-        ("w2:22\n[etcd]\nw2:2222", "6: w2 is there twice, with another ansible_port"),
-        ("[all:vars]\nansible_user=a\nansible_user = b", "6: group all is there twice, with another ansible_user"),
+        (
+            "w2 ansible_host=192.0.2.22\nw2 ansible_host=192.0.2.99",
+            "5: w2 is defined twice, with a different ansible_host",
+        ),
+        ("m1 ansible_host=192.0.2.99\n\n", "4: m1 is defined twice, with a different ansible_host"),
+        ("w2:22\n[etcd]\nw2:2222", "6: w2 is defined twice, with a different ansible_port"),
+        (
+            "[all:vars]\nansible_user=a\nansible_user = b",
+            "6: group all is defined twice, with a different ansible_user",
+        ),
     ],
 )
 def test_two_values_in_an_ini_file_are_refused(place: Path, lines: str, message: str) -> None:
@@ -565,9 +571,9 @@ def test_two_values_in_an_ini_file_are_refused(place: Path, lines: str, message:
 def test_two_addresses_in_different_groups_or_files_are_refused(place: Path) -> None:
     (place / "hosts.yml").rename(place / "10.yml")
     (place / "20.ini").write_text("[rack]\nw1 ansible_host=192.0.2.99\n")
-    assert f"20.ini:2: w1 is there twice, with another ansible_host than at {place}/10.yml:12" in refused(place)
+    assert f"20.ini:2: w1 is defined twice, with a different ansible_host at {place}/10.yml:12" in refused(place)
     change(place, "        m1:\n", "        m1: {ansible_host: 192.0.2.12}\n", "10.yml")
-    assert "10.yml:9: m1 is there twice" in refused(place)
+    assert "10.yml:9: m1 is defined twice" in refused(place)
 
 
 @reads

@@ -43,7 +43,7 @@ def test_a_program_that_may_not_be_run_is_named(tmp_path: Path) -> None:
 
 
 def test_a_program_that_overruns_is_ended() -> None:
-    with pytest.raises(ProcessError, match=r"no end after 0\.05 s"):
+    with pytest.raises(ProcessError, match=r"timed out after 0\.05 s"):
         run(["sleep", "60"], timeout=0.05)
 
 

@@ -9,7 +9,6 @@ import pytest
 
 from scaler.errors import InputError, IntegrityError, UnreachableError
 from scaler.gateways.local import store
-from scaler.gateways.local.releases import download
 from scaler.gateways.local.store import Binary, Store, read_manifest
 from tests.unit.examples import settings
 
@@ -26,7 +25,7 @@ DIGEST = hashlib.sha256(CONTENT).hexdigest()
 @pytest.fixture(autouse=True)
 def _quick(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv(store.CACHE_VARIABLE, str(tmp_path / "cache"))
-    monkeypatch.setattr(download.retry, "sleep", lambda _: None)
+    monkeypatch.setattr("scaler.gateways.local.releases.PAUSES", (0, 0, 0))
 
 
 def opened(tmp_path: Path, binaries: str, digest: str = DIGEST) -> Store:
@@ -61,7 +60,7 @@ def test_a_binary_without_a_digest_is_refused(tmp_path: Path) -> None:
 
 
 def test_a_binary_that_is_not_there_is_refused(tmp_path: Path) -> None:
-    with pytest.raises(InputError, match="is not there"):
+    with pytest.raises(InputError, match="does not exist"):
         opened(tmp_path, str(tmp_path / "empty")).path(KUBELET)
 
 
@@ -163,7 +162,7 @@ def test_a_manifest_is_read_as_checksum_programs_write_it(tmp_path: Path, line: 
 
 def test_two_digests_of_one_file_are_refused(tmp_path: Path) -> None:
     (tmp_path / "sums").write_text(f"{DIGEST}  {KUBELET.path}\n{'0' * 64}  ./{KUBELET.path}\n")
-    with pytest.raises(InputError, match=f"sums:2: {KUBELET.path} is there twice, with different digests"):
+    with pytest.raises(InputError, match=f"sums:2: {KUBELET.path} is listed twice, with different digests"):
         read_manifest(tmp_path / "sums")
 
 
