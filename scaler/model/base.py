@@ -28,6 +28,12 @@ class Value(BaseModel):
     model_config = ConfigDict(frozen=True, extra="forbid", defer_build=True)
 
 
+class Detail(str):
+    """A progress message that text output has only with ``--verbose``."""
+
+    __slots__ = ()
+
+
 def needs_quotes(value: object) -> str:
     """Return the message for ``value`` where text is wanted, if YAML converted unquoted text to it; else "".
 

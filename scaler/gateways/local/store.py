@@ -19,6 +19,7 @@ from scaler.gateways.local.digests import digest_of
 from scaler.gateways.local.files import replace, write_atomically
 from scaler.gateways.local.places import CACHE_VARIABLE, cache_dir
 from scaler.gateways.local.releases import download
+from scaler.model.base import Detail
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping
@@ -114,7 +115,8 @@ class Store:
         """Ensure that all ``binaries`` are on this machine and match their digests."""
         new = [binary for binary in dict.fromkeys(binaries) if binary not in self._seen]
         if new:
-            progress(f"verifying {new[0].path}" if len(new) == 1 else f"verifying the digests of {len(new)} binaries")
+            what = new[0].path if len(new) == 1 else f"the digests of {len(new)} binaries"
+            progress(Detail(f"verifying {what}"))
         for binary in new:
             if self._remote and binary.path in self._manifest and not (self.root / binary.path).is_file():
                 progress(f"downloading {binary.path}")
