@@ -35,24 +35,26 @@ def check_drain(
     *,
     dead: bool = False,
     joining: bool = False,
+    workload: Workload | None = None,
 ) -> Forecast:
     """Return the forecast for those of ``names`` that have a Node; raises PreflightError if it has obstacles.
 
     The pods of ``dead`` nodes are lost already, so no budget holds them and nothing is refused. With ``joining`` a node
-    is added before.
+    is added before. A given ``workload`` has the pods of all nodes, so that none are read.
     """
     leaving = {name for name in names if state.node(name)}
     if not leaving:
         return Forecast()
-    workload = read_workload(session, state, leaving)
+    complete = workload is not None
+    workload = workload or read_workload(session, state, leaving)
     workload = replace(workload, budgets=()) if dead else workload
     result = forecast(workload, leaving, drain, joining=joining)
-    if not result.fits and len(state.nodes) > _MANY:
+    if not (result.fits or complete) and len(state.nodes) > _MANY:
         usable = [node for node in state.nodes if node.takes_pods and node.name not in leaving]
         newest = sorted(usable, key=lambda node: str(node.metadata.created))[-_NEWEST:]
         sample = pods.by_node(session.kube, state.nodes, [node.name for node in newest])
         result = forecast(replace(workload, pods={**workload.pods, **sample}), leaving, drain)
-    if not result.fits:
+    if not (result.fits or complete):
         result = forecast(replace(workload, pods=pods.by_node(session.kube, state.nodes)), leaving, drain)
     if not dead:
         obstacles.refuse(result.obstacles)
