@@ -6,9 +6,9 @@ from typing import TYPE_CHECKING
 
 import typer
 
-from scaler.cli.options import Cluster, Format, PlanOnly, Yes
+from scaler.cli.options import Cluster, Format, PlanOnly, Verbose, Yes
 from scaler.cli.output.report import Output, reporting
-from scaler.cli.run_change import agree, warn_of_unfinished
+from scaler.cli.run_change import present, show_plan, warn_of_unfinished
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -19,16 +19,17 @@ if TYPE_CHECKING:
 _EPILOG = """Example: scaler init --cluster prod"""
 
 
-def init(cluster: Cluster, plan: PlanOnly = False, yes: Yes = False, output: Format = Output.text) -> None:
+def init(
+    cluster: Cluster, plan: PlanOnly = False, yes: Yes = False, verbose: Verbose = False, output: Format = Output.text
+) -> None:
     """Create a cluster's first master from an inventory.
 
     Its etcd and load balancers are created too. What exists already is kept, so run the command again after a failure.
     """
-    with reporting("init", output) as report:
+    with reporting("init", output, plan=plan, yes=yes, verbose=verbose) as report:
         from scaler.app import init as use_case
         from scaler.app.session import opened, read_cluster
         from scaler.cli.output import outcome as ending
-        from scaler.cli.output import plan_view
         from scaler.cli.output.progress import Progress
         from scaler.engine.lock import locked
 
@@ -38,7 +39,7 @@ def init(cluster: Cluster, plan: PlanOnly = False, yes: Yes = False, output: For
             session.needs_known_hosts()
             warn_of_unfinished(report, known.name)
             wanted = use_case.prepare(session, progress=report.say)
-            agree(report, wanted, lambda: plan_view.show(wanted, known.settings), ask=not plan, yes=yes)
+            present(report, wanted, lambda: show_plan(report, wanted, session), ask=not plan)
             run = None
             if not plan:
                 if not yes:

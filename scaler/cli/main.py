@@ -1,4 +1,4 @@
-"""Define the command line: every module of this package with a ``register`` is a command."""
+"""Define the command line: every module of this package with a ``register`` has commands."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ import typer
 
 from scaler import assets
 from scaler.cli import usage
-from scaler.cli.version import version
+from scaler.cli.about import version
 from scaler.discovery import found
 
 app = typer.Typer(

@@ -17,12 +17,13 @@ from scaler.cli.options import (
     KeepCordon,
     PlanOnly,
     Timeout,
+    Verbose,
     Verify,
     Yes,
     drain_of,
 )
 from scaler.cli.output.report import Output, reporting
-from scaler.cli.run_change import change_pools, managed
+from scaler.cli.run_change import change_pools, require_managed
 
 if TYPE_CHECKING:
     from scaler.cli.output.report import Report
@@ -30,10 +31,7 @@ if TYPE_CHECKING:
 Pool = Annotated[str, typer.Argument(metavar="POOL", help="The pool: its name or ID.", autocompletion=names.pools)]
 
 commands = typer.Typer(
-    name="pool",
-    help="Manage the node pools of a cluster.",
-    no_args_is_help=True,
-    rich_markup_mode=None,
+    name="pool", help="Manage the node pools of a cluster.", no_args_is_help=True, rich_markup_mode=None
 )
 
 
@@ -111,23 +109,22 @@ def create(
     verify: Verify = False,
     plan: PlanOnly = False,
     yes: Yes = False,
+    verbose: Verbose = False,
     output: Format = Output.text,
 ) -> None:
     """Create a pool with the settings of another one.
 
     The command waits until its machines run and their nodes are Ready.
     """
-    with reporting("pool create", output) as report:
+    with reporting("pool create", output, plan=plan, yes=yes, verbose=verbose) as report:
         from scaler.cloud import pools as use_case
 
-        known = managed(cluster)
+        known = require_managed(cluster)
         change_pools(
             report,
             known,
             f"pool create {name}",
             lambda session: use_case.create(session, name, like=like, size=size, verify=verify),
-            plan=plan,
-            yes=yes,
         )
 
 
@@ -143,16 +140,17 @@ def delete(
     keep_cordon: KeepCordon = False,
     plan: PlanOnly = False,
     yes: Yes = False,
+    verbose: Verbose = False,
     output: Format = Output.text,
 ) -> None:
     """Delete a pool with its machines.
 
     All its nodes are cordoned and drained first.
     """
-    with reporting("pool delete", output) as report:
+    with reporting("pool delete", output, plan=plan, yes=yes, verbose=verbose) as report:
         from scaler.cloud import pools as use_case
 
-        known = managed(cluster)
+        known = require_managed(cluster)
         drain = drain_of(
             timeout,
             force=force,
@@ -161,14 +159,7 @@ def delete(
             keep_cordon=keep_cordon,
             allow_pending=allow_pending,
         )
-        change_pools(
-            report,
-            known,
-            f"pool delete {pool}",
-            lambda session: use_case.delete(session, pool, drain),
-            plan=plan,
-            yes=yes,
-        )
+        change_pools(report, known, f"pool delete {pool}", lambda session: use_case.delete(session, pool, drain))
 
 
 @commands.command(epilog="Example: scaler pool autoscale web --min 2 --max 20 --cluster prod-tke")
@@ -182,23 +173,22 @@ def autoscale(
     ] = False,
     plan: PlanOnly = False,
     yes: Yes = False,
+    verbose: Verbose = False,
     output: Format = Output.text,
 ) -> None:
     """Set the limits for autoscaling a pool, or disable it.
 
     Limits that would change the size now are refused.
     """
-    with reporting("pool autoscale", output) as report:
+    with reporting("pool autoscale", output, plan=plan, yes=yes, verbose=verbose) as report:
         from scaler.cloud import pools as use_case
 
-        known = managed(cluster)
+        known = require_managed(cluster)
         change_pools(
             report,
             known,
             f"pool autoscale {pool}",
             lambda session: use_case.autoscale(session, pool, low=least, high=most, off=off),
-            plan=plan,
-            yes=yes,
         )
 
 

@@ -18,8 +18,6 @@ from scaler.errors import AbortedError, InputError
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping
 
-    from tenacity import Retrying
-
     from scaler.app.installer import Tracker
     from scaler.app.session import Session
     from scaler.cli.output.report import Report
@@ -37,7 +35,7 @@ if TYPE_CHECKING:
 _ATTEMPTS = 5
 
 
-def read(report: Report, cluster: str) -> Cluster:
+def read_inventory(report: Report, cluster: str) -> Cluster:
     """Read the inventory of a self-managed cluster."""
     from scaler.app.session import read_cluster
 
@@ -61,24 +59,28 @@ def on_hosts(report: Report, known: Cluster, doing: str) -> Iterator[Session]:
         yield session
 
 
-def change_pools(
-    report: Report,
-    known: CloudCluster,
-    doing: str,
-    prepare: Callable[[CloudSession], PoolPlan],
-    *,
-    plan: bool,
-    yes: bool,
-) -> None:
-    """Plan a change of a managed cluster with ``prepare``, and carry it out."""
-    from scaler.cli.output import pool_outcome
+def change_hosts(report: Report, cluster: str, doing: str, prepare: Callable[[Session], Plan]) -> None:
+    """Plan a change of a self-managed cluster with ``prepare``, and carry it out."""
 
-    for attempt in attempts(report):
-        with attempt, in_cloud(report, known, doing) as session:
+    def change() -> None:
+        with on_hosts(report, read_inventory(report, cluster), doing) as session:
+            carry_out(report, session, prepare(session))
+
+    repeat_if_stale(report, change)
+
+
+def change_pools(report: Report, known: CloudCluster, doing: str, prepare: Callable[[CloudSession], PoolPlan]) -> None:
+    """Plan a change of a managed cluster with ``prepare``, and carry it out."""
+    from scaler.cli.output import outcome, pool_outcome
+
+    def change() -> None:
+        with in_cloud(report, known, doing) as session:
             wanted = prepare(session)
-            run = perform(report, session, wanted, plan=plan, yes=yes)
-            error = None if plan else pool_outcome.error_of(wanted, run)
-            report.result(pool_outcome.data(wanted, run), partial(pool_outcome.show, run), error)
+            run = perform(report, session, wanted)
+            error = None if report.plan_only else pool_outcome.error_of(wanted, run)
+            report.result(pool_outcome.data(wanted, run), partial(outcome.show, run), error)
+
+    repeat_if_stale(report, change)
 
 
 @contextmanager
@@ -95,7 +97,7 @@ def in_cloud(report: Report, known: CloudCluster, doing: str) -> Iterator[CloudS
         yield session
 
 
-def managed(cluster: str) -> CloudCluster:
+def require_managed(cluster: str) -> CloudCluster:
     """Return the managed cluster of that name; raises InputError where it is a self-managed one."""
     from scaler.app.inventories import read_managed
     from scaler.app.session import read_cluster
@@ -124,33 +126,28 @@ def warn_of_other(report: Report, session: Runner) -> None:
         report.warn(f"another run is changing cluster {session.name}: {session.other.describe(session.clock.now())}")
 
 
-def attempts(report: Report) -> Retrying:
-    """Return attempts to plan a change and run it, each after another run changed the cluster in between."""
-    from tenacity import Retrying, retry_if_exception_type, stop_after_attempt
-
+def repeat_if_stale(report: Report, change: Callable[[], None]) -> None:
+    """Call ``change``, and again if another run changed the cluster between its planning and its run."""
     from scaler.engine.lease import StalePlanError
+    from scaler.gateways.clock import SystemClock, retry
 
-    return Retrying(
-        retry=retry_if_exception_type(StalePlanError),
-        before_sleep=lambda _: report.say("another run changed the cluster meanwhile: planning again"),
-        stop=stop_after_attempt(_ATTEMPTS),
-        reraise=True,
-    )
+    def report_retry(_: int) -> float:
+        report.say("another run changed the cluster meanwhile: planning again")
+        return 0
+
+    retry(SystemClock(), change, when=lambda e: isinstance(e, StalePlanError), attempts=_ATTEMPTS, pause=report_retry)
 
 
-def agree(report: Report, wanted: object, show: Callable[[], None], *, ask: bool, yes: bool) -> None:
-    """Show what is ``wanted``, and prompt for confirmation if ``ask`` is set.
-
-    Do neither if the user has already confirmed the same plan.
-    """
-    if wanted == report.agreed:
+def present(report: Report, wanted: object, show: Callable[[], None], *, ask: bool) -> None:
+    """Show what is ``wanted``, and with ``ask`` prompt for confirmation, unless the user has confirmed it already."""
+    if wanted == report.confirmed_plan:
         return
     if report.output is Output.text:
         show()
     if ask:
         _must_be_possible(wanted)
-        confirm(report, yes=yes)
-        report.agreed = wanted
+        confirm(report, yes=report.yes)
+        report.confirmed_plan = wanted
 
 
 def _must_be_possible(wanted: object) -> None:
@@ -181,32 +178,21 @@ def confirm(report: Report, *, yes: bool) -> None:
         raise AbortedError("aborted")
 
 
-def carry_out(
-    report: Report,
-    session: Session,
-    wanted: Plan,
-    *,
-    plan: bool,
-    yes: bool,
-    refused: Mapping[str, str] | None = None,
-) -> None:
-    """Show the ``wanted`` plan, confirm and run it unless only the ``plan`` was requested, and report the outcome.
-
-    ``refused`` are hosts that are not in it, and why.
-    """
+def carry_out(report: Report, session: Session, wanted: Plan, refused: Mapping[str, str] | None = None) -> None:
+    """Perform the ``wanted`` plan, and report the outcome; ``refused`` are hosts that are not in it, and why."""
     from scaler.cli.output import outcome
 
-    run = perform(report, session, wanted, plan=plan, yes=yes)
+    run = perform(report, session, wanted)
     others = dict(refused or {})
-    error = None if plan else outcome.error(run, others)
+    error = None if report.plan_only else outcome.error(run, others)
     report.result(outcome.data(wanted, run, others), lambda: outcome.show(run), error)
 
 
-def perform(report: Report, session: Runner, wanted: AnyPlan, *, plan: bool, yes: bool) -> Outcome | None:
-    """Show the ``wanted`` plan, confirm and run it; None where it is empty, or only the ``plan`` was requested."""
+def perform(report: Report, session: Runner, wanted: AnyPlan) -> Outcome | None:
+    """Show the ``wanted`` plan, confirm and run it; None where it is empty, or only --plan was given."""
     from scaler.engine import pod_admission
 
-    runs, tracker, update = not plan and not wanted.empty, track_installer(session, wanted), None
+    runs, tracker, update = not report.plan_only and not wanted.empty, track_installer(session, wanted), None
     try:
         session.check(wanted)
         update = tracker.planned() if tracker and not wanted.empty else None
@@ -214,21 +200,21 @@ def perform(report: Report, session: Runner, wanted: AnyPlan, *, plan: bool, yes
         if runs:
             raise
         report.warn(e.message)
-    if plan and (warning := pod_admission.predict(session, wanted)):
+    if report.plan_only and (warning := pod_admission.predict(session, wanted)):
         report.warn(warning)
-    agree(report, wanted, partial(show_plan, wanted, session, update), ask=runs, yes=yes)
-    if plan:
+    present(report, wanted, partial(show_plan, report, wanted, session, update), ask=runs)
+    if report.plan_only:
         announce(report, update)
         return None
     with observing(report, tracker) as observers:
         return session.run(wanted, observers) if runs else None
 
 
-def show_plan(wanted: AnyPlan, session: Runner, update: Update | None) -> None:
+def show_plan(report: Report, wanted: AnyPlan, session: Runner, update: Update | None = None) -> None:
     """Print a plan, and what it means for the installer that built the cluster."""
     from scaler.cli.output import plan_view
 
-    plan_view.show(wanted, session.cluster.settings)
+    plan_view.show(wanted, session.cluster, verbose=report.verbose)
     if update:
         typer.secho(f"warning: {update.name}: {hints.for_cluster(update.text)}", fg="yellow")
 

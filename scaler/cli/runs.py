@@ -1,4 +1,4 @@
-"""``scaler runs``: show what was done to a cluster, and resume or roll back incomplete runs."""
+"""``scaler runs`` and ``scaler unlock``: show, resume and roll back runs, and release the lease of one that died."""
 
 from __future__ import annotations
 
@@ -10,15 +10,15 @@ from typing import TYPE_CHECKING, Annotated, TypeVar
 import typer
 
 from scaler.cli import names
-from scaler.cli.options import Cluster, Format, PlanOnly, Yes
+from scaler.cli.options import Cluster, Format, PlanOnly, Verbose, Yes
 from scaler.cli.output.report import Output, reporting
 from scaler.cli.run_change import (
-    agree,
     announce,
-    attempts,
     confirm,
     in_cloud,
     observing,
+    present,
+    repeat_if_stale,
     show_plan,
     track_installer,
     warn_of_other,
@@ -40,11 +40,14 @@ Run = Annotated[
     str, typer.Argument(metavar="RUN", help="A run's name, or a unique prefix of it.", autocompletion=names.runs)
 ]
 
+_UNLOCK = """Examples:
+
+scaler unlock --cluster prod
+
+scaler unlock --i-checked --cluster prod"""
+
 commands = typer.Typer(
-    name="runs",
-    help="List, resume, roll back and prune runs.",
-    no_args_is_help=True,
-    rich_markup_mode=None,
+    name="runs", help="List, resume, roll back and prune runs.", no_args_is_help=True, rich_markup_mode=None
 )
 
 
@@ -104,6 +107,7 @@ def resume(
     ] = "",
     plan: PlanOnly = False,
     yes: Yes = False,
+    verbose: Verbose = False,
     output: Format = Output.text,
 ) -> None:
     """Resume an incomplete run.
@@ -111,45 +115,41 @@ def resume(
     Read the cluster's state, plan what is missing, and do that as a new run. The exit codes are those of the
     original command.
     """
-    with reporting("runs resume", output) as report:
+    with reporting("runs resume", output, plan=plan, yes=yes, verbose=verbose) as report:
         from scaler.app.runs import resume as use_case
         from scaler.app.session import changing, read_any
         from scaler.cli.output import outcome as ending
         from scaler.model.clouds import CloudCluster
 
-        for attempt in attempts(report):
-            with attempt:
-                known = read_any(cluster)
-                if isinstance(known, CloudCluster):
-                    _resume_pools(report, known, run, plan=plan, yes=yes)
-                    return
-                with changing(known, f"runs resume {run}".rstrip()) as session:
-                    warn_of_other(report, session)
-                    inspect = partial(use_case.resumed, session, progress=report.say)
-                    wanted, outcome = _resume_run(report, session, run, inspect, plan=plan, yes=yes)
-                    error = ending.error(outcome, {})
-                    report.result(ending.data(wanted, outcome, {}), partial(ending.show, outcome), error)
+        def change() -> None:
+            known = read_any(cluster)
+            if isinstance(known, CloudCluster):
+                _resume_pools(report, known, run)
+                return
+            with changing(known, f"runs resume {run}".rstrip()) as session:
+                warn_of_other(report, session)
+                inspect = partial(use_case.resumed, session, progress=report.say)
+                wanted, outcome = _resume_run(report, session, run, inspect)
+                error = ending.error(outcome, {})
+                report.result(ending.data(wanted, outcome, {}), partial(ending.show, outcome), error)
+
+        repeat_if_stale(report, change)
 
 
-def _resume_pools(report: Report, known: CloudCluster, name: str, *, plan: bool, yes: bool) -> None:
+def _resume_pools(report: Report, known: CloudCluster, name: str) -> None:
+    from scaler.cli.output import outcome as ending
     from scaler.cli.output import pool_outcome
     from scaler.cloud import resume as cloud_runs
 
     with in_cloud(report, known, f"runs resume {name}".rstrip()) as session:
         inspect = partial(cloud_runs.resumed, session, progress=report.say)
-        wanted, outcome = _resume_run(report, session, name, inspect, plan=plan, yes=yes)
+        wanted, outcome = _resume_run(report, session, name, inspect)
         error = pool_outcome.error(outcome)
-        report.result(pool_outcome.data(wanted, outcome), lambda: pool_outcome.show(outcome), error)
+        report.result(pool_outcome.data(wanted, outcome), partial(ending.show, outcome), error)
 
 
 def _resume_run(
-    report: Report,
-    session: Runner,
-    name: str,
-    inspect: Callable[[history.Run, Sequence[history.Run]], P],
-    *,
-    plan: bool,
-    yes: bool,
+    report: Report, session: Runner, name: str, inspect: Callable[[history.Run, Sequence[history.Run]], P]
 ) -> tuple[P, Outcome | None]:
     """Plan what is missing of a run with ``inspect``, confirm it, and do it as a new run; return both."""
     from scaler.app.runs import resume as use_case
@@ -166,8 +166,9 @@ def _resume_run(
         # No reason to leave a change incomplete: the lines are printed at the end.
         report.warn(e.message)
     # If nothing is missing, the new run only records in its journal that the old one is complete.
-    agree(report, wanted, partial(show_plan, wanted, session, update), ask=not plan and not wanted.empty, yes=yes)
-    if plan:
+    asks = not report.plan_only and not wanted.empty
+    present(report, wanted, partial(show_plan, report, wanted, session, update), ask=asks)
+    if report.plan_only:
         announce(report, update)
     else:
         with observing(report, tracker) as observers:
@@ -183,6 +184,7 @@ def rollback(
     cluster: Cluster,
     plan: PlanOnly = False,
     yes: Yes = False,
+    verbose: Verbose = False,
     output: Format = Output.text,
 ) -> None:
     """Roll back what a run did, and nothing else.
@@ -191,29 +193,30 @@ def rollback(
 
     Exit code 0: everything is rolled back. 2: some hosts are not. 9: none is.
     """
-    with reporting("runs rollback", output) as report:
+    with reporting("runs rollback", output, plan=plan, yes=yes, verbose=verbose) as report:
         from scaler.app.runs import rollback as use_case
         from scaler.app.session import changing, read_cluster
-        from scaler.cli.output import runs_view
+        from scaler.cli.output import plan_view, runs_view
         from scaler.engine import history
 
-        for attempt in attempts(report):
-            with attempt:
-                known = read_cluster(cluster)
-                with changing(known, f"runs rollback {run}") as session:
-                    warn_of_other(report, session)
-                    all_runs = history.runs(known.name)
-                    found = history.find(all_runs, run)
-                    ready = use_case.prepare(session, found, all_runs, progress=report.say)
-                    asks = not plan and bool(ready.rolled_back)
-                    agree(report, ready, partial(runs_view.show_rollback, ready), ask=asks, yes=yes)
-                    outcome = None
-                    if not plan:
-                        with observing(report, track_installer(session, ready.plan)) as observers:
-                            outcome = use_case.roll_back(session, ready, observers)
-                    data = runs_view.rollback_data(ready, outcome)
-                    show = partial(runs_view.show_rolled_back, outcome)
-                    report.result(data, show, runs_view.rollback_error(outcome))
+        def change() -> None:
+            known = read_cluster(cluster)
+            with changing(known, f"runs rollback {run}") as session:
+                warn_of_other(report, session)
+                all_runs = history.runs(known.name)
+                found = history.find(all_runs, run)
+                ready = use_case.prepare(session, found, all_runs, progress=report.say)
+                asks = not plan and bool(ready.rolled_back)
+                present(report, ready, partial(plan_view.show_rollback, ready, known, verbose=verbose), ask=asks)
+                outcome = None
+                if not plan:
+                    with observing(report, track_installer(session, ready.plan)) as observers:
+                        outcome = use_case.roll_back(session, ready, observers)
+                data = runs_view.rollback_data(ready, outcome)
+                show = partial(runs_view.show_rolled_back, outcome)
+                report.result(data, show, runs_view.rollback_error(outcome))
+
+        repeat_if_stale(report, change)
 
 
 @commands.command(epilog="Example: scaler runs prune --cluster prod --older-than 90d --keep 100")
@@ -262,6 +265,47 @@ def prune(
         report.result(data, partial(runs_view.show_pruned, pruning, deleted=deleted))
 
 
+def unlock(
+    cluster: Cluster,
+    i_checked: Annotated[
+        bool,
+        typer.Option(
+            "--i-checked", help="Confirm that no command changes the cluster any more, and release the lease."
+        ),
+    ] = False,
+    output: Format = Output.text,
+) -> None:
+    """Show who holds a cluster's locks. With --i-checked, release the lease of a run that died.
+
+    A lease that is still renewed is never released. An expired one is watched for its whole duration first.
+    """
+    with reporting("unlock", output) as report:
+        from scaler.app.runs import unlock as use_case
+        from scaler.app.session import any_opened, read_any
+        from scaler.engine.journal import state_dir
+        from scaler.engine.lock import locked
+
+        known = read_any(cluster)
+        with any_opened(known) as session:
+            found = use_case.inspect(session)
+            removed = bool(i_checked and found.lease)
+            if i_checked and found.lease:
+                with locked(known.name, "unlock"):
+                    use_case.remove(session, found.lease, report.say)
+            now = session.clock.now()
+            lock = found.lock.sentence if found.lock else f"none in {state_dir() / known.name}"
+            lease = found.lease.describe(now) if found.lease else "none"
+            lines = [f"lock on this machine: {lock}", f"lease in the cluster: {lease}"]
+            lines += ["the lease was released"] if removed else []
+            data = {
+                "lock": found.lock.model_dump(mode="json") if found.lock else None,
+                "lease": found.lease.model_dump(mode="json", exclude={"version"}) if found.lease else None,
+                "removed": removed,
+            }
+            report.result(data, lambda: typer.echo("\n".join(lines)))
+
+
 def register(app: typer.Typer) -> None:
     """Add the commands."""
     app.add_typer(commands)
+    app.command("unlock", epilog=_UNLOCK)(unlock)

@@ -172,7 +172,7 @@ def _watch(report: Report, snapshots: Iterator[Snapshot]) -> None:
             _redraw(snapshots)
         for each in snapshots:
             _print(report, each)
-            if not report.heard:
+            if report.pipe_closed:
                 return
     except KeyboardInterrupt:
         return

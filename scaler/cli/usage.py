@@ -10,12 +10,11 @@ from typing import TYPE_CHECKING, Any
 import typer
 from typer.core import TyperArgument, TyperCommand, TyperGroup, TyperOption
 
-from scaler.cli.completion import rejoined
+from scaler.cli.about import rejoin_words
 from scaler.cli.output import hints
 
 if TYPE_CHECKING:
-    from typer._click import Command as AnyCommand
-    from typer._click import Context, HelpFormatter
+    from typer._click import Command, Context, HelpFormatter
 
 # Options of other tools, and the ones that do the same here.
 _SYNONYMS = {
@@ -24,12 +23,20 @@ _SYNONYMS = {
     **dict.fromkeys(("--inventory", "-i", "--context"), "--cluster"),
     **dict.fromkeys(("--json", "--format"), "--output"),
 }
+# The sections of scaler --help, in their order.
+SECTIONS = {
+    "Workers": ("add-node", "remove-node", "scale", "prefetch", "pool"),
+    "Control plane": ("add-master", "remove-master", "replace-master", "add-etcd", "remove-etcd", "snapshot"),
+    "Inspect": ("status", "verify", "lint", "runs", "unlock", "kubectl"),
+    "Automate": ("job", "autoscaler"),
+    "Set up": ("inventory", "adopt", "trust", "init", "kubeconfig", "lab", "completion", "help", "version"),
+}
 _NAME_WIDTH = 26
 # Users copy a line that has a command or a path.
 _COPIED = re.compile(r"\bscaler [a-z]|/")
 
 
-class Command(TyperCommand):
+class ScalerCommand(TyperCommand):
     """A command whose help has no notation of the parser, and whose hints name the user's cluster."""
 
     def collect_usage_pieces(self, ctx: Context) -> list[str]:
@@ -72,22 +79,24 @@ class Command(TyperCommand):
             return super().invoke(ctx)
 
 
-class Group(TyperGroup):
+class ScalerGroup(TyperGroup):
     """A group of commands whose summaries are wrapped, not cut off."""
 
     def main(self, *args: Any, **options: Any) -> Any:  # noqa: ANN401 - inherited
         """Run the command line, or complete it for a shell."""
         if os.environ.get("_SCALER_COMPLETE") == "complete_bash":
-            os.environ.update(rejoined(os.environ))
+            os.environ.update(rejoin_words(os.environ))
         return super().main(*args, **options)
 
-    def format_commands(self, ctx: Context, formatter: HelpFormatter) -> None:  # noqa: ARG002 - inherited
-        """Write each command with the first paragraph of its help."""
-        rows = [
-            (name, (each.help or "").partition("\n\n")[0]) for name, each in self.commands.items() if not each.hidden
-        ]
-        with formatter.section("Commands"):
-            _write_rows(formatter, rows)
+    def format_commands(self, ctx: Context, formatter: HelpFormatter) -> None:
+        """Write each command with the first paragraph of its help; those of scaler itself in sections."""
+        summaries = {
+            name: (each.help or "").partition("\n\n")[0] for name, each in self.commands.items() if not each.hidden
+        }
+        width = max(map(len, summaries))
+        for title, names in ({"Commands": tuple(summaries)} if ctx.parent else SECTIONS).items():
+            with formatter.section(title):
+                _write_rows(formatter, [(name.ljust(width), summaries[name]) for name in names])
 
     def format_epilog(self, ctx: Context, formatter: HelpFormatter) -> None:  # noqa: ARG002 - inherited
         """Write the examples."""
@@ -96,9 +105,9 @@ class Group(TyperGroup):
 
 def apply_to(app: typer.Typer) -> None:
     """Give these classes to ``app``, and to all its groups and commands."""
-    app.info.cls = Group
+    app.info.cls = ScalerGroup
     for command in app.registered_commands:
-        command.cls = Command
+        command.cls = ScalerCommand
     for group in app.registered_groups:
         if group.typer_instance:
             apply_to(group.typer_instance)
@@ -185,13 +194,13 @@ def _write_rows(formatter: HelpFormatter, rows: list[tuple[str, str]]) -> None:
         formatter.write("".join(f"{indent}{line}\n" for line in [head, *(" " * first + each for each in lines)]))
 
 
-def _write_description(command: AnyCommand, formatter: HelpFormatter) -> None:
+def _write_description(command: Command, formatter: HelpFormatter) -> None:
     for paragraph in inspect.cleandoc(command.help or "").split("\n\n"):
         formatter.write_paragraph()
         formatter.write("".join(f"  {line}\n" for line in _wrapped(paragraph, formatter.width - 2)))
 
 
-def _write_epilog(command: AnyCommand, formatter: HelpFormatter) -> None:
+def _write_epilog(command: Command, formatter: HelpFormatter) -> None:
     """Write each paragraph of the epilog; one that users copy stays on one line."""
     if command.epilog:
         formatter.write_paragraph()

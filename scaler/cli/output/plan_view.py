@@ -1,47 +1,355 @@
-"""Format a plan as text: what is done on each host, in order, and what is not changed."""
+"""Print a plan: its result, warnings, phases, the changes on existing hosts, and until when it is rolled back."""
 
 from __future__ import annotations
 
+from itertools import groupby
 from typing import TYPE_CHECKING
 
 from scaler import steps
 from scaler.cli.output.console import out, paragraph
+from scaler.engine.undo import has_undo
+from scaler.model.inventory import Cluster
+from scaler.plan import pods
+from scaler.plan.plan import Plan
+from scaler.plan.pool_plan import PoolPlan
 
 if TYPE_CHECKING:
-    from scaler.plan.plan import AnyPlan
+    from collections.abc import Iterable, Iterator, Mapping, Sequence
+
+    from scaler.app.runs.rollback import Prepared
+    from scaler.model.clouds import CloudCluster
+    from scaler.plan.plan import AnyPlan, StepSpec
     from scaler.plan.standby import Sizing
 
+# Each step by its name in journals, with its words in the line of its phase; without words it is not named there.
+# A step that changes an existing host also needs a line in _changes.
+PHASES = {
+    "Create": {
+        "pki_made": "CAs and keys",
+        "etcd_installed": "etcd",
+        "master_installed": "the control plane",
+        "pool_created": "the pool",
+        "cloud_masters_added": "the masters",
+    },
+    "Set up": {"api_answers": "wait for the API", "cluster_objects": "create RBAC and DNS", "network_applied": "CNI"},
+    "Prepare": {
+        "pods_start": "check that pods start elsewhere",
+        "etcd_steady": "check etcd",
+        "etcd_snapshot": "snapshot",
+        "master_staged": "install files",
+        "balancers_rehearsed": "validate load balancers",
+        "apiserver_rehearsed": "test-start the API server",
+        "hosts_prefetched": "copy binaries and images",
+    },
+    "Join etcd": {
+        "learner_added": "add as a learner",
+        "learner_started": "start",
+        "learner_caught_up": "catch up",
+        "member_promoted": "promote to voting member",
+    },
+    "Serve": {"control_plane_started": "start the control plane", "balancers_updated": "update load balancers"},
+    "Join the node": {
+        "nodes_registered": "register",
+        "credentials_issued": "issue credentials",
+        "certificates_issued": "issue certificates",
+        "entries_added": "add names and routes",
+        "worker_installed": "install",
+        "model_installed": "install",
+        "kubelet_joined": "wait until Ready",
+        "network_joined": "join the CNI",
+        "join_verified": "smoke test",
+        "nodes_opened": "uncordon",
+    },
+    "Reconfigure": {
+        "etcd_lists_rolled": "update --etcd-servers",
+        "endpoint_moved": "move scaler's API endpoint",
+        "vip_moved": "",
+        "balancers_without": "update load balancers",
+        "pool_autoscaling_set": "set autoscaling",
+    },
+    "Cordon": {"nodes_cordoned": "stop scheduling pods"},
+    "Drain": {"nodes_drained": "evict pods"},
+    "Stop": {"kubelet_stopped": "kubelet", "control_plane_stopped": "control plane"},
+    "Leave etcd": {
+        "leader_moved": "hand over if it leads",
+        "member_removed": "remove the member",
+        "member_stopped": "stop etcd",
+    },
+    "Remove": {
+        "nodes_deleted": "delete the Node",
+        "hosts_wiped": "reset the host",
+        "entries_removed": "delete names and routes",
+        "network_left": "leave the CNI",
+        "vip_let_go": "",
+        "pool_instances_removed": "terminate the instance",
+        "pool_deleted": "delete the pool with its machines",
+    },
+    "Scale": {
+        "pool_sized": "resize the pool",
+        "pool_nodes_ready": "wait until the nodes are Ready",
+        "pool_nodes_verified": "smoke test",
+    },
+    "Finish": {
+        "sets_equal": "verify control-plane membership",
+        "inventory_written": "write the inventory",
+        "inventory_pruned": "write the inventory",
+        "rest_left": "end unfinished; run the command again once the API answers",
+    },
+}
+_PHASE_OF = {step: phase for phase, words in PHASES.items() for step in words}
+# How many hosts of a list are named without --verbose.
+_NAMED = 8
 
-def show(plan: AnyPlan, settings: object) -> None:
-    """Print ``plan`` to standard output."""
-    console = out()
-    planned = {host.name for host in plan.hosts}
-    for name in plan.present:
-        console.print(f"{name} is {_there(plan)} already" + ("" if name in planned else ": nothing to do"))
-    for warning in plan.warnings:
-        paragraph(console, f"warning: {warning}", "yellow")
+
+def show(plan: AnyPlan, cluster: Cluster | CloudCluster, *, verbose: bool = False) -> None:
+    """Print ``plan`` to standard output; with ``verbose``, each step in place of the phases, and every host."""
+    console, planned = out(), {host.name for host in plan.hosts}
+    state = "absent" if plan.leaves else "prefetched" if plan.change == "prefetch" else "there"
+    for ending, names in groupby(plan.present, lambda name: "" if name in planned else ": nothing to do"):
+        present = list(names)
+        console.print(f"{_names(present, verbose=verbose)} {'are' if present[1:] else 'is'} {state} already{ending}")
+    if not plan.empty:
+        resumes = f", the rest of run {plan.resumes}" if plan.resumes else ""
+        console.print(f"Plan: {plan.change} on cluster {plan.cluster}{resumes}", style="bold")
+        result = ", ".join(_result(plan, cluster, "->" if console.options.ascii_only else "→"))
+        _print([f"Result: {result}"] if result else [], "bold")
+        _print(_hosts(plan, verbose=verbose))
+    _print((f"warning: {warning}" for warning in plan.warnings), "yellow")
     if plan.empty:
         return
-    console.print(f"Plan: {plan.change} on cluster {plan.cluster}", style="bold")
+    _print(_notes(plan), "yellow")
+    _print(_steps(plan, cluster) if verbose else _phases(plan))
+    if isinstance(plan, Plan) and isinstance(cluster, Cluster) and not plan.creates_cluster:
+        _section("Changes on existing hosts:", _changes(plan, plan.steps, cluster, verbose=verbose))
+    _print([f"Not changed: {plan.untouched}"] if plan.untouched else [])
+    _print(_rollback(plan))
+
+
+def show_rollback(prepared: Prepared, cluster: Cluster, *, verbose: bool = False) -> None:
+    """Print what a rollback will undo, in order, and which hosts it will not change."""
+    out().print(f"Plan: roll back run {prepared.of.name} on cluster {prepared.plan.cluster}", style="bold")
+    _print(f"  also roll back run {run}, which this run continued" for run in prepared.earlier)
+    hosts = dict[tuple[str, ...], list[str]]()
+    for host in prepared.rolled_back:
+        begun = [step for step in reversed(prepared.begun[host.name]) if verbose or has_undo([step])]
+        hosts.setdefault(tuple(begun), []).append(host.display_name)
+    for undone, names in hosts.items():
+        titles = "; ".join(steps.find(step).title for step in undone) or "nothing: no step changed it"
+        _print([f"  {_names(names, verbose=verbose)}: roll back {titles}"])
+    _print((f"  host {name} is not changed: {why}" for name, why in prepared.keeps.items()), "yellow")
+    if isinstance(plan := prepared.of.plan, Plan):
+        changed = {step for undone in hosts for step in undone} - {"etcd_lists_rolled"}
+        specs = [spec for spec in plan.steps if spec.step in changed and has_undo([spec.step])]
+        _section("Changes on existing hosts that are undone:", _changes(plan, specs, cluster, verbose=verbose))
+
+
+def _print(lines: Iterable[str], style: str = "") -> None:
+    console = out()
+    for line in lines:
+        paragraph(console, line, style)
+
+
+def _section(title: str, lines: Iterable[str]) -> None:
+    indented = [f"  {line}" for line in lines]
+    _print([title, *indented] if indented else [])
+
+
+def _names(names: Iterable[str], *, verbose: bool = False) -> str:
+    every = list(dict.fromkeys(names))
+    return ", ".join(every if verbose or len(every) <= _NAMED else [*every[:3], f"and {len(every) - 3} more"])
+
+
+def _leaves(plan: AnyPlan, *names: str) -> bool:
+    return bool(plan.leaves) and set(plan.joins).isdisjoint(names)
+
+
+def _result(plan: AnyPlan, cluster: Cluster | CloudCluster, arrow: str) -> Iterator[str]:
+    """Yield each number that the plan changes, before and after."""
+    if isinstance(plan, PoolPlan):
+        yield from _pool_result(plan, arrow)
+    elif isinstance(plan, Plan) and isinstance(cluster, Cluster):
+        leaving = {host.name for host in plan.leaving(plan.hosts)}
+        joining = {host.name for host in plan.hosts} - leaving
+        if plan.creates_cluster:
+            yield f"masters 0 {arrow} 1, etcd members 0 {arrow} 1"
+        elif plan.sizing:
+            pool = f" of pool {plan.sizing.pool}" if plan.sizing.pool else ""
+            yield f"workers{pool} {plan.sizing.before} {arrow} {plan.sizing.before + len(joining) - len(leaving)}"
+        elif group := plan.leaves or plan.makes:
+            groups = {"workers": cluster.working(), "masters": cluster.masters, "etcd": cluster.etcd}
+            # Without the API only etcd is changed.
+            changed = ["etcd"] if plan.without_api else [group, *["etcd"] * (group == "masters" and cluster.own_etcd)]
+            for name in changed:
+                before = {host.name for host in groups[name]} - joining | (leaving if name == group else set())
+                after = before - leaving | joining
+                yield f"{'etcd members' if name == 'etcd' else name} {len(before)} {arrow} {len(after)}"
+        else:
+            yield "no host joins or leaves"
+
+
+def _pool_result(plan: PoolPlan, arrow: str) -> Iterator[str]:
+    wants = plan.wants
+    if wants.masters is not None:
+        yield f"masters {wants.before} {arrow} {wants.masters}"
+    if wants.size is not None:
+        yield from (
+            f"nodes of pool {u.name} {wants.before} {arrow} {wants.size}" for u in plan.hosts if u.what == "pool"
+        )
+    for pool, size in wants.sizes.items():
+        terminated = sum(machine.pool == pool and bool(machine.instance) for machine in wants.machines.values())
+        yield f"nodes of pool {pool} {size + terminated} {arrow} {size}"
+    if limits := wants.autoscaling:
+        yield "autoscaling off" if wants.autoscaler == "disable" else f"autoscaling {limits.min} to {limits.max} nodes"
+
+
+def _hosts(plan: AnyPlan, *, verbose: bool) -> Iterator[str]:
+    """Yield the hosts, each with the reason why it was chosen, and those that were passed over."""
     sizing: Sizing | None = getattr(plan, "sizing", None)
     reasons = sizing.chosen if sizing else {}
-    for host in plan.hosts:
-        console.print(f"  {host.display_name}" + (f": {reasons[host.name]}" if host.name in reasons else ""))
+    if plan.joins:
+        reasons = {host.name: "leaves" if _leaves(plan, host.name) else "joins" for host in plan.hosts}
+    named = plan.hosts if verbose else plan.hosts[:_NAMED]
+    yield from (
+        f"  {host.display_name}" + (f": {reasons[host.name]}" if host.name in reasons else "") for host in named
+    )
+    if more := len(plan.hosts) - len(named):
+        yield f"  and {more} more; --verbose lists them"
     if sizing and reasons:
-        short = [f"{sizing.short} more should leave, and cannot"] if sizing.short else []
-        for line in (*short, *sizing.staying):
-            paragraph(console, f"  {line}", "yellow")
-    names = set()
+        yield from [f"  {sizing.short} more should leave, and cannot"] if sizing.short else []
+        yield from (f"  {line}" for line in sizing.staying)
+
+
+def _notes(plan: AnyPlan) -> Iterator[str]:
+    """Yield what is lost or may surprise; unlike lists of hosts, this is never shortened."""
+    at_risk = [pod for pod in plan.pods if not pod.stays and _is_at_risk(pod)]
+    if at_risk:
+        yield "Pods that are lost, lose data, or may not start again:"
+        yield from (f"  {line}" for line in pods.as_lines(at_risk))
+    if isinstance(plan, PoolPlan) and plan.wants.provider_picks:
+        yield "note: the cloud chooses which nodes it terminates, and scaler does not drain them"
+    if isinstance(plan, Plan) and (built := plan.from_model):
+        if built.model.kubelet.serving or built.model.kube_proxy:
+            yield f"note: kubelet serving or kube-proxy certificates expire on {built.expires} and are not renewed"
+        if built.cordoned:
+            yield f"note: new nodes stay cordoned, as {built.compared} is"
+
+
+def _is_at_risk(pod: pods.Leaving) -> bool:
+    doubts = (pod.loses, pod.on_host, pod.tight, pod.reason, pod.tolerates_cordon, pod.owner.startswith("Job/"))
+    return not pod.starts_elsewhere or any(doubts)
+
+
+def _steps(plan: AnyPlan, cluster: Cluster | CloudCluster) -> Iterator[str]:
+    described = set()
     for number, spec in enumerate(plan.steps, 1):
         step = steps.find(spec.step)
-        console.print(f"{number:3}. {step.title}: {', '.join(spec.hosts)}")
+        yield f"{number:3}. {step.title}: {', '.join(spec.hosts)}"
         # The second master has the same steps as the first one, so they are only described once.
-        for line in step.describe(plan, settings) if spec.step not in names else ():
-            paragraph(console, f"       {line}", "dim")
-        names.add(spec.step)
-    if plan.untouched:
-        console.print(f"Not touched: {plan.untouched}")
+        if spec.step not in described:
+            yield from (f"       {line}" for line in step.describe(plan, cluster.settings))
+        described.add(spec.step)
 
 
-def _there(plan: AnyPlan) -> str:
-    return "absent" if plan.leaves else "prefetched" if plan.change == "prefetch" else "there"
+def _phases(plan: AnyPlan) -> Iterator[str]:
+    """Yield a line for each phase; one that is repeated for other hosts appears once."""
+    phases = dict[tuple[bool, str, tuple[str, ...]], list[str]]()
+    for (leaves, phase), group in groupby(plan.steps, lambda s: (_leaves(plan, *s.hosts), _PHASE_OF[s.step])):
+        specs = list(group)
+        words = tuple(dict.fromkeys(filter(None, (_words(plan, phase, spec) for spec in specs))))
+        if words:
+            phases.setdefault((leaves, phase, words), []).extend(name for spec in specs for name in spec.hosts)
+    batches = {spec.hosts for spec in plan.steps if spec.step == plan.steps[-1].step}
+    yield f"Phases, {max(map(len, batches))} at a time:" if len(batches) > 1 and not plan.joins else "Phases:"
+    for number, ((_, phase, words), names) in enumerate(phases.items(), 1):
+        only = f" ({_names(names)})" if len(set(names)) < len(plan.hosts) else ""
+        yield f"{number:3}. {phase}{only}: {', '.join(words)}"
+
+
+def _words(plan: AnyPlan, phase: str, spec: StepSpec) -> str:
+    if spec.step == "nodes_drained":
+        return "delete pods" if set(spec.hosts) <= set(plan.dead) else _evictions(plan)
+    return "" if spec.step == "hosts_wiped" and set(spec.hosts) <= set(plan.dead) else PHASES[phase][spec.step]
+
+
+def _evictions(plan: AnyPlan) -> str:
+    count = sum(not pod.stays and pod.node not in plan.dead for pod in plan.pods)
+    return f"evict {count} pod{'s' * (count != 1)}" + (" in all" if plan.hosts[1:] else "")
+
+
+def _changes(plan: Plan, specs: Sequence[StepSpec], cluster: Cluster, *, verbose: bool) -> Iterator[str]:
+    """Yield what the steps ``specs`` change on hosts that are in the cluster already, and in scaler's own settings."""
+    hosts_of = dict[str, list[str]]()
+    for spec in specs:
+        hosts_of.setdefault(spec.step, []).extend(spec.hosts)
+    for names, change in (*_control_plane_changes(plan, hosts_of, cluster), *_node_changes(plan, hosts_of)):
+        if names:
+            yield f"{_names(names, verbose=verbose)}: {change}"
+
+
+def _control_plane_changes(
+    plan: Plan, hosts_of: Mapping[str, list[str]], cluster: Cluster
+) -> Iterator[tuple[Sequence[str], str]]:
+    from scaler.drivers import lb
+
+    settings, driver = cluster.settings, lb.of(cluster.settings.loadbalancer)
+    leaving = {host.name for host in plan.leaving(plan.hosts)}
+    staying = [master.name for master in cluster.masters if master.name not in leaving]
+    if "balancers_without" in hosts_of or ("balancers_updated" in hosts_of and plan.makes != "etcd"):
+        files = ", ".join(plan.balancer_files) or driver.configuration
+        change = f"set the backends in {files}, reload" if files else "set the load balancer's backends"
+        yield [each.name for each in driver.balancers(cluster) if each.name not in plan.dead], change
+    if "etcd_lists_rolled" in hosts_of:
+        changes_etcd = "etcd" in {plan.makes, plan.leaves} or (cluster.own_etcd and (plan.makes or plan.leaves))
+        why = "with the new --etcd-servers" if changes_etcd else "if its --etcd-servers is wrong"
+        yield staying, f"restart the API server {why}" + (", one at a time" if staying[1:] else "")
+    if "leader_moved" in hosts_of:
+        yield staying, "pause the API server for less than a second, if etcd's leader moves"
+    if settings.vip:
+        holders = [host.name for host in cluster.loadbalancers if host.name in hosts_of.get("vip_moved", ())]
+        yield holders, f"stop Keepalived; VIP {settings.vip} moves to another load balancer"
+    for move in plan.endpoint_moves if "endpoint_moved" in hosts_of else ():
+        yield ["this machine"], f"change {move.setting} from {move.old} to {move.new}"
+
+
+def _node_changes(plan: Plan, hosts_of: Mapping[str, list[str]]) -> Iterator[tuple[Sequence[str], str]]:
+    for step, verb in (("entries_added", "add"), ("entries_removed", "delete")):
+        if plan.entries and step in hosts_of:
+            nodes = _names(hosts_of[step])
+            yield plan.entries.names_on, f"{verb} {nodes} in /etc/hosts"
+            yield plan.entries.routes_on, f"{verb} the route to the pods of {nodes}, also in {plan.entries.file}"
+    resets = dict[str, list[str]]()
+    for name in hosts_of.get("hosts_wiped", ()):
+        resets.setdefault(_reset(plan, name), []).append(name)
+    yield from ((names, change) for change, names in resets.items())
+
+
+def _reset(plan: Plan, name: str) -> str:
+    from scaler.steps.host_identity import is_foreign
+
+    if name in plan.dead:
+        return "not contacted; its credentials stay valid, so keep it off the network or reinstall it"
+    if is_foreign(plan, name):
+        deleted = f"; delete {', '.join(paths)}" if (paths := plan.seen[name].credentials) else ""
+        return f"set up by another installer: stop Kubernetes' services and containers{deleted}; other files stay"
+    return "reset: stop services and containers, delete scaler's files and data" + (
+        "; binaries and images stay" if plan.to_standby else ""
+    )
+
+
+def _rollback(plan: AnyPlan) -> Iterator[str]:
+    """Yield until when a failure is rolled back; a plan that adds and removes hosts has a line for each direction."""
+    for leaves, hosts in groupby(plan.hosts, lambda host: _leaves(plan, host.name)):
+        names = {host.name: None for host in hosts}
+        own = list(dict.fromkeys(spec.step for spec in plan.steps if not names.keys().isdisjoint(spec.hosts)))
+        last = next((step for step in own if steps.find(step).commits), "")
+        before = own[: own.index(last)] if last else own
+        # A new master or member that needs no files was promoted by an earlier run.
+        promoted = isinstance(plan, Plan) and not leaves and plan.makes in {"masters", "etcd"}
+        promoted = promoted and "master_staged" not in own
+        stops = plan.on_failure == "stop"
+        if promoted or not has_undo(before) or (stops and not plan.can_roll_back):
+            how = "none; after a failure, run the same command again"
+        else:
+            how = "not automatic, use runs rollback" if stops else "automatic after a failure"
+            how += f'; none once "{steps.find(last).title}" {"has begun" if leaves else "is done"}' if last else ""
+        yield f"Rollback{f' of {_names(names)}' if plan.joins else ''}: {how}"

@@ -140,8 +140,3 @@ def _parts(status: CloudStatus, problems: Sequence[Problem]) -> Iterator[Rendera
         yield _line(f"  next: {for_cluster(problem.next)}")
     if not problems:
         yield _line("healthy", "bold green")
-
-
-def show(outcome: Outcome | None) -> None:
-    """Print what was done."""
-    ending.show(outcome)

@@ -40,15 +40,15 @@ class Output(StrEnum):
 
 
 class Report:
-    """The output of a command, while it runs and when it ends."""
+    """The output of a command, while it runs and when it ends; the flags are --plan, --yes and --verbose."""
 
-    def __init__(self, command: str, output: Output) -> None:
-        self.command = command
-        self.output = output
-        # False if the reader of standard output has closed the pipe.
-        self.heard = True
-        # The last plan that the user confirmed.
-        self.agreed: object = None
+    def __init__(
+        self, command: str, output: Output, *, plan: bool = False, yes: bool = False, verbose: bool = False
+    ) -> None:
+        self.command, self.output = command, output
+        self.plan_only, self.yes, self.verbose = plan, yes, verbose
+        self.pipe_closed = False
+        self.confirmed_plan: object = None
         self.warnings: list[str] = []
         # What the change means for the installer that built the cluster; any result ends with it, even an error.
         self.installer: Update | None = None
@@ -65,11 +65,12 @@ class Report:
 
     def say(self, message: str) -> None:
         """Report the progress."""
-        message = hints.for_cluster(message)
-        if self.output is Output.text:
-            self.err.print(message, style="dim")
+        from scaler.model.base import Detail
+
+        if self.output is Output.text and (self.verbose or not isinstance(message, Detail)):
+            self.err.print(hints.for_cluster(message), style="dim")
         elif self.output is Output.jsonl:
-            self.line({"kind": "progress", "message": message})
+            self.line({"kind": "progress", "message": hints.for_cluster(message)})
 
     def warn(self, message: str) -> None:
         """Report a warning at once, and for programs also in the result, if that has warnings."""
@@ -86,7 +87,7 @@ class Report:
 
     def _discard(self) -> None:
         """Discard the rest of the output: the reader has closed the pipe, as head does, which does not end a run."""
-        self.heard = False
+        self.pipe_closed = True
         null = os.open(os.devnull, os.O_WRONLY)
         os.dup2(null, sys.stdout.fileno())
         os.close(null)
@@ -149,9 +150,11 @@ class Report:
 
 
 @contextmanager
-def reporting(command: str, output: Output) -> Iterator[Report]:
+def reporting(
+    command: str, output: Output, *, plan: bool = False, yes: bool = False, verbose: bool = False
+) -> Iterator[Report]:
     """Provide the output of ``command``; an exception is printed and becomes the exit code."""
-    report = Report(command, output)
+    report = Report(command, output, plan=plan, yes=yes, verbose=verbose)
     try:
         yield report
     except ScalerError as e:
@@ -162,7 +165,7 @@ def reporting(command: str, output: Output) -> Iterator[Report]:
         report.fail(AbortedError("aborted: no answer"))
     except Exception as e:  # noqa: BLE001 - a program that reads JSON must not be left without an answer
         if isinstance(e, OSError) and e.filename and e.errno in _NOT_WRITABLE:
-            report.fail(ScalerError(f"{e.filename}: {e.strerror}", hint="see who may write there, and the free space"))
+            report.fail(ScalerError(f"{e.filename}: {e.strerror}", hint="check its permissions and the free space"))
         traceback.print_exc()
         report.fail(ScalerError(f"internal error: {type(e).__name__}: {e}", hint="please report it with the above"))
     except KeyboardInterrupt:

@@ -139,19 +139,6 @@ def _count(pruning: Pruning) -> str:
     return "1 run" if len(pruning.delete) == 1 else f"{len(pruning.delete)} runs"
 
 
-def show_rollback(prepared: Prepared) -> None:
-    """Print what a rollback will undo, in order, and which hosts it will not change."""
-    console = out()
-    console.print(f"Plan: roll back run {prepared.of.name} on cluster {prepared.plan.cluster}", style="bold")
-    for run in prepared.earlier:
-        console.print(f"  also roll back run {run}, which this run continued")
-    for host in prepared.rolled_back:
-        result = [_title(step) for step in reversed(prepared.begun[host.name])]
-        console.print(f"  host {host.name} ({host.address}): roll back {', '.join(result)}")
-    for name, why in prepared.keeps.items():
-        paragraph(console, f"  host {name} is not changed: {why}", "yellow")
-
-
 def rollback_data(prepared: Prepared, outcome: Outcome | None) -> dict[str, Any]:
     """Return the outcome of a rollback for programs; ``outcome`` is None if nothing was done."""
     return {

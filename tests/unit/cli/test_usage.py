@@ -11,6 +11,7 @@ from typer.testing import CliRunner
 
 from scaler import assets
 from scaler.cli.main import app
+from scaler.cli.usage import SECTIONS
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -51,6 +52,15 @@ def test_nothing_is_cut_off_and_examples_stay_on_one_line(path: str, columns: in
         assert " ".join(sentence.split()) in " ".join(text.split())
     for example in re.findall(r"scaler .*", command.epilog or ""):
         assert f"{example}\n" in text
+
+
+def test_help_has_each_command_in_one_section() -> None:
+    assert sorted(name for names in SECTIONS.values() for name in names) == sorted(
+        path for path in COMMANDS if path and " " not in path
+    )
+    titles = re.findall(r"^(\w[\w ]*):$", help_of(""), re.MULTILINE)
+    assert titles == ["Options", "Workers", "Control plane", "Inspect", "Automate", "Set up"]
+    assert "Commands:" in help_of("runs")
 
 
 def test_the_path_of_the_documentation_stays_on_one_line() -> None:

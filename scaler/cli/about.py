@@ -1,4 +1,4 @@
-"""``scaler completion``."""
+"""The commands about scaler itself: help, version and completion."""
 
 from __future__ import annotations
 
@@ -7,6 +7,8 @@ from enum import StrEnum
 from typing import TYPE_CHECKING, Annotated
 
 import typer
+
+from scaler import __version__
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -36,6 +38,26 @@ if [ "$funcstack[1]" = "_scaler" ]; then
 fi"""
 
 
+def _commands(ctx: typer.Context) -> list[str]:
+    return list(getattr(ctx.find_root().command, "commands", ()))
+
+
+def show_help(
+    context: typer.Context,
+    command: Annotated[
+        list[str] | None,
+        typer.Argument(metavar="[COMMAND]...", help="Like add-node, or job run.", autocompletion=_commands),
+    ] = None,
+) -> None:
+    """Show the help of a command, as its option --help does."""
+    context.find_root().command.main([*(command or ()), "--help"], prog_name="scaler")
+
+
+def version() -> None:
+    """Print the version of scaler."""
+    typer.echo(f"scaler {__version__}")
+
+
 def completion(shell: Annotated[Shell, typer.Argument(metavar="SHELL", help="bash, zsh or fish.")]) -> None:
     """Print the completion script for a shell.
 
@@ -47,7 +69,7 @@ def completion(shell: Annotated[Shell, typer.Argument(metavar="SHELL", help="bas
     typer.echo(script + (_AUTOLOADED if shell is Shell.zsh else ""))
 
 
-def rejoined(environment: Mapping[str, str]) -> dict[str, str]:
+def rejoin_words(environment: Mapping[str, str]) -> dict[str, str]:
     """Return bash's variables for completion with the words whole that it splits at = and :, like --cluster=prod."""
     try:
         words, cursor = shlex.split(environment["COMP_WORDS"]), int(environment["COMP_CWORD"])
@@ -69,5 +91,7 @@ def rejoined(environment: Mapping[str, str]) -> dict[str, str]:
 
 
 def register(app: typer.Typer) -> None:
-    """Add the command."""
+    """Add the commands."""
+    app.command("help", epilog="Example: scaler help job run")(show_help)
+    app.command("version")(version)
     app.command("completion", epilog=_EPILOG, no_args_is_help=True)(completion)

@@ -1,0 +1,347 @@
+"""The commands for masters and etcd."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from scaler.cli import names
+from scaler.cli.host_argument import host_by_address
+from scaler.cli.options import (
+    AllowEven,
+    AllowPending,
+    Cluster,
+    DaemonSets,
+    Dead,
+    EmptyDir,
+    Force,
+    Format,
+    Hosts,
+    KeepCordon,
+    Key,
+    Name,
+    NodeIp,
+    Nodes,
+    PlanOnly,
+    SshPort,
+    Timeout,
+    User,
+    Verbose,
+    Yes,
+    drain_of,
+)
+from scaler.cli.output.report import Output, reporting
+from scaler.cli.run_change import (
+    carry_out,
+    change_hosts,
+    change_pools,
+    on_hosts,
+    read_inventory,
+    repeat_if_stale,
+)
+
+if TYPE_CHECKING:
+    from scaler.app.session import Session
+    from scaler.plan.plan import Plan
+
+
+_ADD_MASTER = """Examples:
+
+scaler add-master m2 m3 --cluster prod --plan
+
+scaler add-master m2 m3 --cluster prod
+
+scaler add-master 10.0.0.12 --name m2 --cluster prod --allow-even --yes"""
+_REMOVE_MASTER = """Examples:
+
+scaler remove-master m3 --cluster prod --allow-even --plan
+
+scaler remove-master m2 m3 --cluster prod
+
+scaler remove-master m2 --cluster prod --dead --allow-even --yes"""
+_REPLACE_MASTER = """Examples:
+
+scaler replace-master m2 m4 --cluster prod --plan
+
+scaler replace-master m2 m4 --cluster prod --dead --yes"""
+_ADD_ETCD = """Examples:
+
+scaler add-etcd e2 e3 --cluster prod --plan
+
+scaler add-etcd e2 e3 --cluster prod"""
+_REMOVE_ETCD = """Examples:
+
+scaler remove-etcd e4 e5 --cluster prod --plan
+
+scaler remove-etcd e2 --cluster prod --dead --allow-even --yes"""
+_SNAPSHOT = """Examples:
+
+scaler snapshot --cluster prod
+
+scaler snapshot --cluster prod --keep 30 --directory /srv/backup/etcd"""
+
+
+def add_master(
+    hosts: Hosts,
+    cluster: Cluster,
+    name: Name = "",
+    user: User = "",
+    port: SshPort = None,
+    key: Key = None,
+    node_ip: NodeIp = "",
+    allow_even: AllowEven = False,
+    plan: PlanOnly = False,
+    yes: Yes = False,
+    verbose: Verbose = False,
+    output: Format = Output.text,
+) -> None:
+    """Add masters to a cluster, one at a time.
+
+    No write fails meanwhile. Everything that can fail is tried before the host becomes a voting member of etcd;
+    until then a failure is rolled back. Afterwards, run the same command again to continue. To go from one master
+    to three, give both hosts. For a host that is a master already, repair the load balancers' backends and the API
+    servers' --etcd-servers.
+
+    Exit code 0: all hosts are masters. 4: a host failed preflight. 5: the change is unsafe. 9: a step failed.
+    """
+    from scaler.app.inventories import read_managed
+
+    with reporting("add-master", output, plan=plan, yes=yes, verbose=verbose) as report:
+        managed = read_managed(cluster)
+        if managed is not None:
+            from scaler.cloud import pools
+
+            change_pools(
+                report,
+                managed,
+                f"add-master {' '.join(hosts)}",
+                lambda session: pools.add_masters(session, hosts, allow_even=allow_even),
+            )
+            return
+        # Code that connects to hosts is only imported if the cluster has hosts of its own.
+        from scaler.app.control_plane import add as use_case
+        from scaler.app.workers.add import choose
+
+        new = host_by_address(hosts, name=name, user=user, port=port, key=key, node_ip=node_ip)
+        doing = f"add-master {new.name if new else ' '.join(hosts)}"
+
+        def change() -> None:
+            known = read_inventory(report, cluster)
+            chosen = choose(known, hosts, new, to_be="master")
+            with on_hosts(report, known, doing) as session:
+                wanted = use_case.plan_masters(session, chosen, allow_even=allow_even, progress=report.say)
+                carry_out(report, session, wanted)
+
+        repeat_if_stale(report, change)
+
+
+def remove_master(
+    nodes: Nodes,
+    cluster: Cluster,
+    timeout: Timeout = "300",
+    force: Force = False,
+    delete_emptydir_data: EmptyDir = False,
+    allow_pending: AllowPending = False,
+    ignore_daemonsets: DaemonSets = True,
+    keep_cordon: KeepCordon = False,
+    allow_even: AllowEven = False,
+    dead: Dead = False,
+    plan: PlanOnly = False,
+    yes: Yes = False,
+    verbose: Verbose = False,
+    output: Format = Output.text,
+) -> None:
+    """Remove masters from a cluster, one at a time.
+
+    No write fails meanwhile. The last master is never removed, nor one that etcd needs for its quorum. Until its
+    member is removed, a failure is rolled back; afterwards, run the same command again to continue.
+
+    Exit code 0: all are removed. 4: a check failed, nothing was changed. 5: the change is unsafe. 9: a step failed.
+    """
+    from scaler.app.control_plane import remove as use_case
+
+    with reporting("remove-master", output, plan=plan, yes=yes, verbose=verbose) as report:
+        drain = drain_of(
+            timeout,
+            force=force,
+            delete_emptydir_data=delete_emptydir_data,
+            allow_pending=allow_pending,
+            ignore_daemonsets=ignore_daemonsets,
+            keep_cordon=keep_cordon,
+        )
+        change_hosts(
+            report,
+            cluster,
+            f"remove-master {' '.join(nodes)}",
+            lambda session: use_case.plan_masters(
+                session, nodes, drain=drain, allow_even=allow_even, dead=dead, progress=report.say
+            ),
+        )
+
+
+def replace_master(
+    old: Annotated[str, typer.Argument(metavar="OLD", help="The master to remove.", autocompletion=names.hosts)],
+    new: Annotated[
+        str,
+        typer.Argument(
+            metavar="HOST", help="The new master: a name in the inventory, or an address.", autocompletion=names.hosts
+        ),
+    ],
+    cluster: Cluster,
+    name: Name = "",
+    user: User = "",
+    port: SshPort = None,
+    key: Key = None,
+    node_ip: NodeIp = "",
+    timeout: Timeout = "300",
+    force: Force = False,
+    delete_emptydir_data: EmptyDir = False,
+    allow_pending: AllowPending = False,
+    ignore_daemonsets: DaemonSets = True,
+    keep_cordon: KeepCordon = False,
+    dead: Dead = False,
+    plan: PlanOnly = False,
+    yes: Yes = False,
+    verbose: Verbose = False,
+    output: Format = Output.text,
+) -> None:
+    """Replace a master, for example a permanently lost one.
+
+    With --dead the old master is removed first and never contacted. Without it the new master serves before the old one
+    is removed.
+
+    Exit code 0: done. 4: a host failed preflight. 5: the change is unsafe. 9: a step failed.
+    """
+    from scaler.app.control_plane import replace as use_case
+    from scaler.app.workers.add import choose
+
+    with reporting("replace-master", output, plan=plan, yes=yes, verbose=verbose) as report:
+        drain = drain_of(
+            timeout,
+            force=force,
+            delete_emptydir_data=delete_emptydir_data,
+            allow_pending=allow_pending,
+            ignore_daemonsets=ignore_daemonsets,
+            keep_cordon=keep_cordon,
+        )
+
+        def prepare(session: Session) -> Plan:
+            given = host_by_address([new], name=name, user=user, port=port, key=key, node_ip=node_ip)
+            chosen = choose(session.cluster, [new], given, to_be="master")
+            return use_case.prepare(session, old, chosen[0], drain=drain, dead=dead, progress=report.say)
+
+        change_hosts(report, cluster, f"replace-master {old} {new}", prepare)
+
+
+def add_etcd(
+    hosts: Hosts,
+    cluster: Cluster,
+    name: Name = "",
+    user: User = "",
+    port: SshPort = None,
+    key: Key = None,
+    node_ip: NodeIp = "",
+    allow_even: AllowEven = False,
+    plan: PlanOnly = False,
+    yes: Yes = False,
+    verbose: Verbose = False,
+    output: Format = Output.text,
+) -> None:
+    """Add members to an etcd cluster, one at a time.
+
+    Until the host becomes a voting member, a failure is rolled back; afterwards, run the same command again to
+    continue. Where etcd runs on the masters, use scaler add-master. For a host that is a member already, repair the
+    API servers' --etcd-servers.
+
+    Exit code 0: all hosts are members. 4: a host failed preflight. 5: the change is unsafe. 9: a step failed.
+    """
+    from scaler.app.control_plane import add as use_case
+    from scaler.app.workers.add import choose
+
+    with reporting("add-etcd", output, plan=plan, yes=yes, verbose=verbose) as report:
+        new = host_by_address(hosts, name=name, user=user, port=port, key=key, node_ip=node_ip)
+        doing = f"add-etcd {new.name if new else ' '.join(hosts)}"
+
+        def change() -> None:
+            known = read_inventory(report, cluster)
+            chosen = choose(known, hosts, new, to_be="etcd member")
+            with on_hosts(report, known, doing) as session:
+                wanted = use_case.plan_members(session, chosen, allow_even=allow_even, progress=report.say)
+                carry_out(report, session, wanted)
+
+        repeat_if_stale(report, change)
+
+
+def remove_etcd(
+    nodes: Nodes,
+    cluster: Cluster,
+    allow_even: AllowEven = False,
+    dead: Dead = False,
+    plan: PlanOnly = False,
+    yes: Yes = False,
+    verbose: Verbose = False,
+    output: Format = Output.text,
+) -> None:
+    """Remove members from an etcd cluster, one at a time.
+
+    The last member is never removed, nor one that etcd needs for its quorum. Where etcd runs on the masters, use scaler
+    remove-master.
+
+    Exit code 0: all are removed. 4: a check failed, nothing was changed. 5: the change is unsafe. 9: a step failed.
+    """
+    from scaler.app.control_plane import remove as use_case
+
+    with reporting("remove-etcd", output, plan=plan, yes=yes, verbose=verbose) as report:
+        change_hosts(
+            report,
+            cluster,
+            f"remove-etcd {' '.join(nodes)}",
+            lambda session: use_case.plan_members(
+                session, nodes, allow_even=allow_even, dead=dead, progress=report.say
+            ),
+        )
+
+
+def snapshot(
+    cluster: Cluster,
+    keep: Annotated[int, typer.Option(min=1, help="Number of this command's snapshots to keep.")] = 7,
+    directory: Annotated[
+        Path | None, typer.Option(help="Target directory; by default below the state directory.")
+    ] = None,
+    output: Format = Output.text,
+) -> None:
+    """Save a snapshot of etcd to this machine, and verify it.
+
+    Exit code 0: saved. 7: no member answers. 8: the copy does not match the original.
+    """
+    with reporting("snapshot", output) as report:
+        from scaler.app import snapshot as use_case
+        from scaler.app.session import opened, read_cluster
+
+        known = read_cluster(cluster)
+        with opened(known) as session:
+            session.needs_known_hosts()
+            taken = use_case.take(session, directory, keep=keep, progress=report.say)
+        data = {
+            "snapshot": str(taken.path),
+            "revision": taken.revision,
+            "keys": taken.keys,
+            "bytes": taken.size,
+            "sha256": taken.digest,
+            "removed": [str(path) for path in taken.removed],
+        }
+        keys = "" if taken.keys is None else f", {taken.keys} keys"
+        value = f"{taken.path}: revision {taken.revision}{keys}, {taken.size >> 10} KiB"
+        report.result(data, lambda: typer.echo(value))
+
+
+def register(app: typer.Typer) -> None:
+    """Add the commands."""
+    app.command("add-master", epilog=_ADD_MASTER, no_args_is_help=True)(add_master)
+    app.command("remove-master", epilog=_REMOVE_MASTER, no_args_is_help=True)(remove_master)
+    app.command("replace-master", epilog=_REPLACE_MASTER, no_args_is_help=True)(replace_master)
+    app.command("add-etcd", epilog=_ADD_ETCD, no_args_is_help=True)(add_etcd)
+    app.command("remove-etcd", epilog=_REMOVE_ETCD, no_args_is_help=True)(remove_etcd)
+    app.command("snapshot", epilog=_SNAPSHOT)(snapshot)

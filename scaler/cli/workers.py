@@ -1,0 +1,410 @@
+"""The commands for workers."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from scaler.cli import names
+from scaler.cli.host_argument import host_by_address
+from scaler.cli.options import (
+    AllowPending,
+    Autoscaler,
+    Cluster,
+    DaemonSets,
+    EmptyDir,
+    Force,
+    Format,
+    Hosts,
+    KeepCordon,
+    Key,
+    Name,
+    NodeIp,
+    Nodes,
+    PlanOnly,
+    Rollback,
+    SshPort,
+    Timeout,
+    User,
+    Verbose,
+    Verify,
+    Yes,
+    drain_of,
+)
+from scaler.cli.output.report import Output, reporting
+from scaler.cli.run_change import (
+    carry_out,
+    change_hosts,
+    change_pools,
+    on_hosts,
+    perform,
+    read_inventory,
+    repeat_if_stale,
+)
+from scaler.errors import InputError, PartialError
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from scaler.app.workers.scale import How
+    from scaler.cli.output.report import Report
+
+
+_ADD_NODE = """Examples:
+
+scaler add-node n2 n3 n4 --cluster prod
+
+scaler add-node n2 n3 --cluster prod --plan
+
+scaler add-node 10.0.0.17 --name n7 --user ops --key ~/.ssh/ops --cluster prod --yes
+
+scaler add-node n7.mgmt.example.com --name n7 --node-ip 10.0.0.17 --cluster prod
+
+scaler add-node --pool web --count 3 --cluster prod-tke"""
+_REMOVE_NODE = """Examples:
+
+scaler remove-node n2 n3 --cluster prod --plan
+
+scaler remove-node n2 n3 --cluster prod --timeout 10m --max-unavailable 2
+
+scaler remove-node n2 --cluster prod --to-standby
+
+scaler remove-node n4 --cluster prod --dead --yes"""
+_SCALE = """Examples:
+
+scaler scale --cluster prod-tke --pool web --to 10 --plan
+
+scaler scale --cluster prod-tke --pool web --to +3 --verify --rollback
+
+scaler scale --cluster prod-tke --pool web --to -2 --timeout 10m
+
+scaler scale --cluster prod --workers 10
+
+scaler scale --cluster prod --pool web --to +2 --partial"""
+_PREFETCH = """Examples:
+
+scaler prefetch --cluster prod
+
+scaler prefetch --pool web --cluster prod --plan
+
+scaler prefetch n2 n3 --cluster prod --yes"""
+
+
+def add_node(
+    cluster: Cluster,
+    hosts: Hosts = [],  # noqa: B006 - never changed
+    name: Name = "",
+    user: User = "",
+    port: SshPort = None,
+    key: Key = None,
+    node_ip: NodeIp = "",
+    keep_going: Annotated[
+        bool, typer.Option("--keep-going", help="Self-managed cluster: continue with the hosts that pass preflight.")
+    ] = False,
+    pool: Annotated[
+        str, typer.Option(help="Managed cluster: the pool to add nodes to.", autocompletion=names.pools)
+    ] = "",
+    count: Annotated[int, typer.Option(min=1, help="Managed cluster: number of nodes to add.")] = 1,
+    autoscaler: Autoscaler = None,
+    rollback: Rollback = False,
+    verify: Verify = False,
+    plan: PlanOnly = False,
+    yes: Yes = False,
+    verbose: Verbose = False,
+    output: Format = Output.text,
+) -> None:
+    """Add workers to a cluster.
+
+    Run preflight, join all hosts at once, run smoke tests, then write the inventory. On a managed cluster, add
+    nodes to a pool, as scale does.
+
+    Exit code 0: all nodes joined. 2: some did. 4: a host failed preflight, nothing was changed.
+    """
+    with reporting("add-node", output, plan=plan, yes=yes, verbose=verbose) as report:
+        from scaler.app.inventories import read_managed
+
+        found = read_managed(cluster)
+        if found is not None:
+            from scaler.cloud import scale as pools
+
+            if hosts or not pool:
+                raise InputError(
+                    f"cluster {found.name} is of kind {found.settings.kind}: the cloud creates its machines",
+                    hint="use --pool POOL --count N; list the pools: scaler pool list",
+                )
+            how = pools.How(autoscaler or "", rollback, verify=verify)
+            change_pools(
+                report,
+                found,
+                f"add-node --pool {pool} --count {count}",
+                lambda session: pools.prepare(session, pool, f"+{count}", how, progress=report.say),
+            )
+            return
+        if pool or not hosts:
+            raise InputError(
+                "name the hosts that become workers"
+                if not pool
+                else f"{cluster} is a binary cluster, --pool is not for it",
+                hint="scaler add-node HOST; or take any host on standby: scaler scale --workers +1",
+            )
+        # Code that connects to hosts is only imported if the cluster has hosts of its own.
+        from scaler.app.workers import add as use_case
+
+        new = host_by_address(hosts, name=name, user=user, port=port, key=key, node_ip=node_ip)
+
+        def change() -> None:
+            known = read_inventory(report, cluster)
+            chosen = use_case.choose(known, hosts, new)
+            with on_hosts(report, known, f"add-node {new.name if new else ' '.join(hosts)}") as session:
+                ready = use_case.prepare(session, chosen, keep_going=keep_going, progress=report.say)
+                carry_out(report, session, ready.plan, ready.refused)
+
+        repeat_if_stale(report, change)
+
+
+def remove_node(
+    nodes: Nodes,
+    cluster: Cluster,
+    timeout: Timeout = "300",
+    force: Force = False,
+    delete_emptydir_data: EmptyDir = False,
+    allow_pending: AllowPending = False,
+    respect_annotations: Annotated[
+        bool,
+        typer.Option(
+            "--respect-annotations",
+            help="Follow the annotations of the Cluster Autoscaler and Karpenter on pods and Nodes, as scale does.",
+        ),
+    ] = False,
+    ignore_daemonsets: DaemonSets = True,
+    keep_cordon: KeepCordon = False,
+    max_unavailable: Annotated[int, typer.Option(min=1, help="Maximum number of nodes to drain in parallel.")] = 1,
+    dead: Annotated[
+        bool, typer.Option("--dead", help="Self-managed cluster: the hosts are permanently lost; this is verified.")
+    ] = False,
+    to_standby: Annotated[
+        bool,
+        typer.Option(
+            "--to-standby", help="Self-managed cluster: return the hosts to standby, with their binaries and images."
+        ),
+    ] = False,
+    autoscaler: Autoscaler = None,
+    plan: PlanOnly = False,
+    yes: Yes = False,
+    verbose: Verbose = False,
+    output: Format = Output.text,
+) -> None:
+    """Remove workers from a cluster.
+
+    Drain them, delete their Nodes, and reset the hosts. On a managed cluster, terminate their instances and reduce
+    the pool's size.
+
+    Exit code 0: all are removed. 2: some are. 4: a check failed, nothing was changed.
+    """
+    from scaler.app.inventories import read_managed
+
+    with reporting("remove-node", output, plan=plan, yes=yes, verbose=verbose) as report:
+        drain = drain_of(
+            timeout,
+            force=force,
+            delete_emptydir_data=delete_emptydir_data,
+            ignore_daemonsets=ignore_daemonsets,
+            keep_cordon=keep_cordon,
+            allow_pending=allow_pending,
+        ).model_copy(update={"respect_annotations": respect_annotations})
+        known = read_managed(cluster)
+        if known is not None:
+            hosts_only = [option for option, given in (("--to-standby", to_standby), ("--dead", dead)) if given]
+            if hosts_only:
+                raise InputError(f"{hosts_only[0]} is for hosts of self-managed clusters", hint="leave it out")
+            from scaler.cloud import remove_nodes
+
+            change_pools(
+                report,
+                known,
+                f"remove-node {' '.join(nodes)}",
+                lambda session: remove_nodes.prepare(
+                    session,
+                    nodes,
+                    drain,
+                    max_unavailable=max_unavailable,
+                    autoscaler=autoscaler or "",
+                    progress=report.say,
+                ),
+            )
+            return
+        # Code that connects to hosts is only imported if the cluster has hosts of its own.
+        from scaler.app.workers import remove as use_case
+
+        change_hosts(
+            report,
+            cluster,
+            f"remove-node {' '.join(nodes)}",
+            lambda session: use_case.prepare(
+                session,
+                nodes,
+                drain=drain,
+                max_unavailable=max_unavailable,
+                dead=dead,
+                to_standby=to_standby,
+                progress=report.say,
+            ),
+        )
+
+
+def scale(
+    cluster: Cluster,
+    pool: Annotated[
+        str, typer.Option(help="The pool: its name, or on a managed cluster its ID.", autocompletion=names.pools)
+    ] = "",
+    to: Annotated[str, typer.Option(metavar="SIZE", help="Nodes of the whole pool: 10, or +3, or -2.")] = "",
+    workers: Annotated[
+        str, typer.Option(metavar="SIZE", help="Self-managed cluster: number of all workers: 10, or +3, or -2.")
+    ] = "",
+    partially: Annotated[
+        bool, typer.Option("--partial", help="Self-managed cluster: continue if too few hosts can be added or removed.")
+    ] = False,
+    partial_shrink: Annotated[
+        bool, typer.Option("--partial-shrink", help="Remove as many nodes as is safe if not all can be removed.")
+    ] = False,
+    autoscaler: Autoscaler = None,
+    rollback: Rollback = False,
+    verify: Verify = False,
+    provider_picks: Annotated[
+        bool, typer.Option("--provider-picks", help="Managed cluster: the provider chooses the instances; no drain.")
+    ] = False,
+    timeout: Timeout = "300",
+    force: Force = False,
+    delete_emptydir_data: EmptyDir = False,
+    allow_pending: AllowPending = False,
+    ignore_daemonsets: DaemonSets = True,
+    keep_cordon: KeepCordon = False,
+    max_unavailable: Annotated[int, typer.Option(min=1, help="Maximum number of nodes to drain in parallel.")] = 1,
+    plan: PlanOnly = False,
+    yes: Yes = False,
+    verbose: Verbose = False,
+    output: Format = Output.text,
+) -> None:
+    """Set the number of workers, or of nodes in a pool.
+
+    When it shrinks, unhealthy nodes are removed first, then those that are cheapest to drain, and zones stay balanced;
+    the annotations of autoscalers are respected. A self-managed cluster takes hosts from standby, and returns them
+    there after a reset.
+
+    Exit code 0: done. 2: some nodes arrived or left, or some failed their tests. 4: too few hosts pass preflight, or
+    too few nodes can be drained. 5: outside the limits, or autoscaled. 15 to 21: errors of the cloud.
+    """
+    with reporting("scale", output, plan=plan, yes=yes, verbose=verbose) as report:
+        from scaler.app.inventories import read_managed
+        from scaler.app.workers import scale as use_case
+        from scaler.cloud import scale as of_clouds
+
+        drain = drain_of(
+            timeout,
+            force=force,
+            delete_emptydir_data=delete_emptydir_data,
+            ignore_daemonsets=ignore_daemonsets,
+            keep_cordon=keep_cordon,
+            allow_pending=allow_pending,
+        )
+        known = read_managed(cluster)
+        if known is None:
+            clouds = {"--autoscaler": autoscaler, "--rollback": rollback, "--verify": verify}
+            _refuse({**clouds, "--provider-picks": provider_picks}, f"{cluster} is a binary cluster")
+            _require_one_size(pool, to, workers)
+            how = use_case.How(partially, drain, max_unavailable, partial_shrink or partially)
+            _scale_hosts(report, cluster, pool or None, to or workers, how)
+            return
+        _refuse(
+            {"--workers": workers, "--partial": partially}, f"cluster {known.name} is of kind {known.settings.kind}"
+        )
+        if not pool or not to:
+            raise InputError("no pool or no size given", hint="use --pool POOL --to SIZE")
+        of_pool = of_clouds.How(
+            autoscaler or "", rollback, provider_picks, drain, max_unavailable, verify, partial_shrink=partial_shrink
+        )
+        change_pools(
+            report,
+            known,
+            f"scale {pool} {to}",
+            lambda session: of_clouds.prepare(session, pool, to, of_pool, progress=report.say),
+        )
+
+
+def _refuse(options: Mapping[str, object], whose: str) -> None:
+    """Refuse options that are for the other kind of cluster."""
+    if given := [option for option, value in options.items() if value]:
+        raise InputError(f"{whose}, {' and '.join(given)} is not for it", hint="leave it out")
+
+
+def _require_one_size(pool: str, to: str, workers: str) -> None:
+    if bool(workers) == bool(pool or to) or bool(pool) != bool(to):
+        raise InputError(
+            "specify either --workers, or --pool with --to",
+            hint="--workers SIZE sets the number of all workers, --pool POOL --to SIZE that of a pool",
+        )
+
+
+def _scale_hosts(report: Report, cluster: str, pool: str | None, size: str, how: How) -> None:
+    from scaler.app.workers import scale as use_case
+    from scaler.cli.output import sizing
+
+    def change() -> None:
+        with on_hosts(report, read_inventory(report, cluster), f"scale {pool or 'workers'} {size}") as session:
+            wanted = use_case.prepare(session, pool, size, how, progress=report.say)
+            run = perform(report, session, wanted)
+            error = None if report.plan_only else sizing.error(wanted, run)
+            report.result(sizing.data(wanted, run), partial(sizing.show, wanted, run), error)
+
+    repeat_if_stale(report, change)
+
+
+def prefetch(
+    cluster: Cluster,
+    hosts: Annotated[
+        list[str],
+        typer.Argument(
+            metavar="HOST...",
+            help="Names in the inventory; all hosts on standby by default.",
+            autocompletion=names.hosts,
+        ),
+    ] = [],  # noqa: B006 - never changed
+    pool: Annotated[str, typer.Option(help="Only hosts of this pool.", autocompletion=names.pools)] = "",
+    plan: PlanOnly = False,
+    yes: Yes = False,
+    verbose: Verbose = False,
+    output: Format = Output.text,
+) -> None:
+    """Copy binaries and images to hosts on standby.
+
+    They join within seconds later.
+
+    Exit code 0: all hosts have them. 2: some do. 4: no host could be reached.
+    """
+    with reporting("prefetch", output, plan=plan, yes=yes, verbose=verbose) as report:
+        from scaler.app.workers import prefetch as use_case
+        from scaler.cli.output import outcome as ending
+
+        def change() -> None:
+            known = read_inventory(report, cluster)
+            chosen = use_case.choose(known, hosts, pool or None)
+            with on_hosts(report, known, " ".join(["prefetch", *hosts])) as session:
+                ready = use_case.prepare(session, chosen, progress=report.say)
+                run = perform(report, session, ready.plan)
+                error = None if plan else ending.error(run, ready.refused)
+                if error is not None and ready.plan.present:
+                    # Some hosts have everything already.
+                    error = PartialError(error.message, hint=error.hint)
+                report.result(ending.data(ready.plan, run, ready.refused), partial(ending.show, run), error)
+
+        repeat_if_stale(report, change)
+
+
+def register(app: typer.Typer) -> None:
+    """Add the commands."""
+    app.command("add-node", epilog=_ADD_NODE, no_args_is_help=True)(add_node)
+    app.command("remove-node", epilog=_REMOVE_NODE, no_args_is_help=True)(remove_node)
+    app.command("scale", epilog=_SCALE, no_args_is_help=True)(scale)
+    app.command("prefetch", epilog=_PREFETCH)(prefetch)

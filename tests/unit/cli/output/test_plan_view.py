@@ -1,0 +1,199 @@
+"""The plan that an operator reads before confirming a change."""
+
+from __future__ import annotations
+
+import io
+import json
+import sys
+from typing import TYPE_CHECKING, Any
+
+import pytest
+import typer.main
+
+from scaler import steps
+from scaler.cli.main import app
+from scaler.cli.output import plan_view
+from scaler.cli.output.report import Output, Report
+from scaler.cloud import recipes
+from scaler.model.base import Detail
+from scaler.model.clouds import MANAGED, CloudCluster
+from scaler.model.pools import Autoscaling, Pool, PoolSpec
+from scaler.plan.plan import Drain, Entries, Plan, StepSpec
+from scaler.plan.pods import Fate, Leaving
+from scaler.plan.pool_plan import Machine
+from tests.fakes.control_plane import FakeControlPlane
+from tests.unit.cli.test_add_master import invoked, opened
+from tests.unit.cli.test_usage import walk
+from tests.unit.examples import cluster, host
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from pathlib import Path
+
+    from scaler.plan.plan import AnyPlan
+
+    Show = Callable[..., str]
+
+
+@pytest.fixture
+def planned(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Show:
+    """Return a function that runs a command with --plan on a fake cluster, and returns its output."""
+
+    def run(command: str, *standby: str, **shape: Any) -> str:
+        opened(FakeControlPlane(tmp_path, *standby, **shape), monkeypatch, tmp_path)
+        result = invoked(*command.split(), "--plan")
+        assert result.exit_code == 0, result.output
+        sys.stdout.write(result.stdout)
+        return result.stdout
+
+    return run
+
+
+@pytest.fixture
+def shown(capsys: pytest.CaptureFixture[str]) -> Show:
+    def show(plan: AnyPlan, known: Any, *, verbose: bool = False) -> str:
+        plan_view.show(plan, known, verbose=verbose)
+        output = capsys.readouterr().out
+        open("/tmp/cli-plans.txt", "a").write(output + "\n")  # DEBUG
+        return output
+
+    return show
+
+
+def line_with(output: str, start: str) -> str:
+    (line,) = [line for line in output.splitlines() if line.strip().startswith(start)]
+    return line
+
+
+def test_every_step_is_in_one_phase() -> None:
+    assert sorted(step for phase in plan_view.PHASES.values() for step in phase) == sorted(steps.MODULES)
+
+
+def test_add_master_fits_on_one_screen(planned: Show) -> None:
+    output = planned("add-master m2 m3", "m2", "m3")
+    assert len(output.splitlines()) <= 20
+    assert line_with(output, "Result:") == "Result: masters 1 → 3, etcd members 1 → 3"
+    assert "tolerates no failure" in line_with(output, "warning:")
+    assert "/etc/haproxy/haproxy.cfg" in line_with(output, "lb1, lb2:")
+    assert "restart the API server" in line_with(output, "m1:")
+    assert steps.find("member_promoted").title in line_with(output, "Rollback:")
+
+
+def test_verbose_has_every_step_and_its_description(planned: Show) -> None:
+    output = planned("add-master m2 m3 --verbose", "m2", "m3")
+    plan = json.loads(invoked("add-master", "m2", "m3", "--plan", "--verbose", "-o", "json").stdout)["data"]["plan"]
+    for number, spec in enumerate(plan["steps"], 1):
+        assert f"{number}. {steps.find(spec['step']).title}: {spec['hosts'][0]}\n" in output
+    assert "learner" in output
+    assert line_with(output, "Result:")
+    assert line_with(output, "Rollback:")
+
+
+def test_remove_master_names_the_vip_and_the_reset(planned: Show) -> None:
+    output = planned("remove-master m3 --allow-even", masters=3, vip=True, on_masters=True)
+    assert "masters 3 → 2, etcd members 3 → 2" in output
+    assert "m3: stop Keepalived" in output
+    assert "m1, m2: restart the API server" in output
+    assert "m3: reset" in output
+    assert steps.find("member_removed").title in line_with(output, "Rollback:")
+
+
+def test_replace_master_has_a_point_of_no_rollback_for_each_host(planned: Show) -> None:
+    output = planned("replace-master m3 m4", "m4", masters=3)
+    assert "masters 3 → 3" in output
+    assert steps.find("member_promoted").title in line_with(output, "Rollback of m4:")
+    assert steps.find("member_removed").title in line_with(output, "Rollback of m3:")
+
+
+def test_add_etcd_edits_no_load_balancer(planned: Show) -> None:
+    output = planned("add-etcd e2 e3", "e2", "e3", etcd=1)
+    assert line_with(output, "Result:") == "Result: etcd members 1 → 3"
+    assert "haproxy.cfg" not in output
+
+
+def test_remove_etcd_is_not_rolled_back_automatically(planned: Show) -> None:
+    assert "not automatic" in line_with(planned("remove-etcd e3 --allow-even", masters=2, etcd=3), "Rollback:")
+
+
+def removal(count: int, **fields: Any) -> tuple[Plan, Any]:
+    workers = tuple(host(f"n{number}", 20 + number) for number in range(1, count + 1))
+    each = ("nodes_drained", "kubelet_stopped", "nodes_deleted", "hosts_wiped", "entries_removed", "inventory_pruned")
+    specs = [StepSpec(step="nodes_cordoned", hosts=tuple(worker.name for worker in workers))]
+    specs += [StepSpec(step=step, hosts=(worker.name,)) for worker in workers for step in each]
+    plan = Plan(change="remove-node", cluster="prod", hosts=workers, steps=tuple(specs), leaves="workers", **fields)
+    return plan, cluster(workers=workers, standby=())
+
+
+def pod(name: str, node: str, fate: Fate = Fate.moves, **fields: Any) -> Leaving:
+    return Leaving(node=node, namespace="shop", name=name, uid=name, fate=fate, **fields)
+
+
+def test_two_hundred_hosts_fit_on_one_screen_and_no_lost_pod_is_left_out(shown: Show) -> None:
+    pods = [pod(f"web-{number}", f"n{number}") for number in range(1, 201)]
+    pods += [pod("debug", "n200", Fate.bare), pod("cache", "n199", loses=("emptyDir tmp",))]
+    pods.append(pod("big", "n198", pending=True))
+    plan, known = removal(200, pods=tuple(pods))
+    output = shown(plan, known)
+    assert len(output.splitlines()) <= 30
+    assert max(map(len, output.splitlines())) <= 160
+    assert "workers 200 → 0" in output
+    assert all(f"shop/{name}" in output for name in ("debug", "cache", "big"))
+    assert "web-7" not in output
+    assert all(f"host n{number} " in shown(plan, known, verbose=True) for number in (1, 200))
+
+
+def test_names_routes_and_deleted_credentials_are_changes_on_existing_hosts(shown: Show) -> None:
+    entries = Entries(names_on=("m1",), routes_on=("m1", "w1"), file="/etc/routes")
+    plan, known = removal(1, entries=entries, seen={"n1": {"receipt": False, "credentials": ["/root/.kube/config"]}})
+    output = shown(plan, known)
+    assert "/etc/hosts" in line_with(output, "m1:")
+    assert "/etc/routes" in line_with(output, "m1, w1:")
+    assert "/root/.kube/config" in output
+
+
+def test_a_permanently_lost_host_is_not_reset(shown: Show) -> None:
+    output = shown(*removal(1, dead=("n1",)))
+    assert "n1: reset" not in output
+    assert "n1: not contacted" in output
+
+
+def test_the_arrow_is_ascii_where_the_encoding_lacks_it(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(sys, "stdout", io.TextIOWrapper(written := io.BytesIO(), encoding="ascii"))
+    plan_view.show(*removal(20))
+    sys.stdout.flush()
+    assert b"workers 20 -> 0" in written.getvalue()
+
+
+def test_plans_for_pools_have_their_sizes(shown: Show, tmp_path: Path) -> None:
+    fields = {"kind": "tke", "cluster_name": "prod", "cluster_id": "cls-1", "region": "r", "admin_kubeconfig": "k"}
+    known = CloudCluster(directory=tmp_path, settings=MANAGED.validate_python(fields))
+    pool = Pool(id="np-1", name="web", target=3, actual=3, state="ready")
+    grown = shown(recipes.grow("prod", pool, 5), known)
+    assert "nodes of pool web 3 → 5" in grown
+    assert "Rollback: none" in grown
+    assert "Rollback: automatic" in shown(recipes.grow("prod", pool, 5, rollback=True), known)
+    assert "0 → 2" in shown(recipes.create("prod", pool, PoolSpec(name="new", size=2), there=None), known)
+    assert "3 → 0" in shown(recipes.delete("prod", pool, seen={}, pods=(), drain=Drain()), known)
+    assert "2 to 9" in shown(recipes.autoscale("prod", pool, Autoscaling(on=True, min=2, max=9)), known)
+    assert "masters 1 → 3" in shown(recipes.add_masters("prod", ["a"], ["b", "c"]), known)
+    going = recipes.Removal({"n1": Machine(pool="web", instance="i-1")}, {"web": pool}, {}, ())
+    shrunk = shown(recipes.shrink("prod", going, Drain(), max_unavailable=1), known)
+    assert "nodes of pool web 3 → 2" in shrunk
+    assert "node n1 (i-1)" in shrunk
+
+
+@pytest.mark.parametrize(
+    ("output", "verbose", "printed"),
+    [(Output.text, False, False), (Output.text, True, True), (Output.jsonl, False, True)],
+)
+def test_details_of_the_progress_are_left_out_only_of_the_short_text(
+    capsys: pytest.CaptureFixture[str], output: Output, *, verbose: bool, printed: bool
+) -> None:
+    Report("add-node", output, verbose=verbose).say(Detail("verifying kubelet"))
+    assert ("verifying kubelet" in "".join(capsys.readouterr())) is printed
+
+
+def test_every_command_that_changes_a_cluster_has_verbose() -> None:
+    options = {path: {each.name for each in command.params} for path, command in walk(typer.main.get_group(app))}
+    local = {"runs prune", "inventory digests", "job install", "job uninstall", "autoscaler install"}
+    assert {path for path, names in options.items() if "plan" in names and "verbose" not in names} <= local
