@@ -5,7 +5,6 @@ from __future__ import annotations
 import math
 import os
 import sys
-from collections import deque
 from contextlib import contextmanager
 from functools import partial
 from typing import TYPE_CHECKING, Annotated, NamedTuple
@@ -38,7 +37,7 @@ scaler status --cluster prod --watch --every 10
 scaler status --cluster prod --wait 10m --output json"""
 
 
-class Snapshot(NamedTuple):
+class StatusView(NamedTuple):
     """The status of a cluster at one moment: a screen for people, data for programs, and the command's error."""
 
     screen: Callable[[], RenderableType]
@@ -50,7 +49,7 @@ class Snapshot(NamedTuple):
 class _Source(NamedTuple):
     """Where snapshots of a cluster come from."""
 
-    read: Callable[[], Snapshot]
+    read: Callable[[], StatusView]
     clock: Clock
 
 
@@ -68,7 +67,8 @@ def status(
 ) -> None:
     """Show the health of a cluster.
 
-    A check takes at most ten seconds, even if parts of the cluster are down. Nothing is changed.
+    A check takes about ten seconds if parts of the cluster are down, and at most 30 if they answer slowly. Nothing is
+    changed.
 
     Exit code 0: healthy, perhaps with warnings. 4: unhealthy, or partly unknown. 7: no answer.
     """
@@ -97,10 +97,10 @@ def _pools(known: CloudCluster) -> Iterator[_Source]:
 
     session = CloudSession(known)
 
-    def read() -> Snapshot:
+    def read() -> StatusView:
         seen = collect(session)
         found = problems(seen)
-        return Snapshot(partial(view, seen, found), _data(seen, found), error(seen, found), found)
+        return StatusView(partial(view, seen, found), _data(seen, found), error(seen, found), found)
 
     yield _Source(read, session.clock)
 
@@ -117,47 +117,46 @@ def _hosts(report: Report, cluster: str) -> Iterator[_Source]:
         for warning in session.warnings:
             report.warn(warning)
 
-        def read() -> Snapshot:
+        def read() -> StatusView:
             if changed(session.cluster):
                 session.use(read_cluster(cluster))
             seen = collect(session)
             found = problems(seen)
-            return Snapshot(partial(view, seen, found), _data(seen, found), error(seen, found), found)
+            return StatusView(partial(view, seen, found), _data(seen, found), error(seen, found), found)
 
         yield _Source(read, session.clock)
 
 
-def _snapshots(source: _Source, every: float) -> Iterator[Snapshot]:
+def _snapshots(source: _Source, every: float) -> Iterator[StatusView]:
     while True:
         yield source.read()
         source.clock.sleep(every)
 
 
-def _wait(report: Report, source: _Source, seconds: int, every: float) -> Snapshot:
+def _wait(report: Report, source: _Source, seconds: int, every: float) -> StatusView:
     """Return the first healthy snapshot, or the last one after ``seconds``; report each change of what is awaited."""
-    from scaler.gateways.clock import wait_until
+    from scaler.gateways.clock import wait_while
     from scaler.model.durations import as_text
 
-    began = source.clock.monotonic()
-    checks: deque[Snapshot] = deque(maxlen=1)
-    reported = ""
+    began, checks = source.clock.monotonic(), list[StatusView]()
 
-    def is_healthy() -> bool:
-        nonlocal reported
-        checks.append(last := source.read())
-        if last.error and (awaited := _awaited(last.problems) or last.error.message) != reported:
+    def check() -> str:
+        before = _awaited(checks.pop()) if checks else ""
+        checks.append(source.read())
+        if (awaited := _awaited(checks[-1])) and awaited != before:
             report.say(f"waiting ({source.clock.monotonic() - began:.0f} s of {as_text(seconds)}): {awaited}")
-            reported = awaited
-        return last.error is None
+        return awaited
 
     # Equal pauses, so that the last one does not end long after the timeout.
-    if not wait_until(source.clock, is_healthy, timeout=seconds, every=seconds / math.ceil(seconds / every)):
+    if wait_while(source.clock, check, timeout=seconds, every=seconds / math.ceil(seconds / every)):
         report.say(f"not healthy after {as_text(seconds)}")
     return checks[-1]
 
 
-def _awaited(problems: Sequence[Problem]) -> str:
-    first, *more = [problem.message for problem in problems if not problem.warning] or [""]
+def _awaited(snapshot: StatusView) -> str:
+    if snapshot.error is None:
+        return ""
+    first, *more = [problem.message for problem in snapshot.problems if not problem.warning] or [snapshot.error.message]
     return first.partition("\n")[0] + (f" (and {len(more)} more)" if more else "")
 
 
@@ -165,7 +164,7 @@ def _data(seen: Value, found: Sequence[Problem]) -> dict[str, Any]:
     return {**seen.model_dump(mode="json"), "problems": [problem.model_dump(mode="json") for problem in found]}
 
 
-def _watch(report: Report, snapshots: Iterator[Snapshot]) -> None:
+def _watch(report: Report, snapshots: Iterator[StatusView]) -> None:
     """Show each snapshot until Ctrl-C, or until the reader closes the pipe; neither is an error."""
     try:
         if report.output is Output.text and sys.stdout.isatty():
@@ -181,7 +180,7 @@ def _watch(report: Report, snapshots: Iterator[Snapshot]) -> None:
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
 
 
-def _redraw(snapshots: Iterator[Snapshot]) -> None:
+def _redraw(snapshots: Iterator[StatusView]) -> None:
     from rich.live import Live
 
     from scaler.cli.output.console import out
@@ -191,13 +190,13 @@ def _redraw(snapshots: Iterator[Snapshot]) -> None:
             live.update(each.screen(), refresh=True)
 
 
-def _show(snapshot: Snapshot) -> None:
+def _show(snapshot: StatusView) -> None:
     from scaler.cli.output.console import out
 
     out().print(snapshot.screen())
 
 
-def _print(report: Report, snapshot: Snapshot) -> None:
+def _print(report: Report, snapshot: StatusView) -> None:
     from scaler.cli.output.console import text
 
     if report.output is Output.text:

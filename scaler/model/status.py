@@ -49,7 +49,7 @@ class NodeSeen(Value):
 
 
 class MasterSeen(Value):
-    """An API server, queried directly; ``ready`` is None if it answers, but does not report whether it is ready.
+    """An API server, queried directly; ``ready`` is None if that is unknown, as after a timeout (``no_answer``).
 
     ``etcd_servers`` is the ``--etcd-servers`` of the running process, None if it could not be read from the host.
     """
@@ -60,6 +60,7 @@ class MasterSeen(Value):
     why: str = ""
     version: str = ""
     etcd_servers: tuple[str, ...] | None = None
+    no_answer: bool = Field(default=False, exclude=True)
 
 
 class MemberState(StrEnum):
@@ -237,4 +238,5 @@ class Status(Value):
     @property
     def answered(self) -> bool:
         """Return whether any part of the cluster answered."""
-        return self.api or any(m.ready is not False or m.version for m in self.masters) or "" in self.hosts.values()
+        masters = any(m.ready is not False and not m.no_answer for m in self.masters)
+        return self.api or masters or "" in self.hosts.values()

@@ -73,7 +73,7 @@ def _etcd(status: Status) -> Iterator[Problem]:
             message=f"etcd: quorum is unknown: {unknown} of {count} voting members could not be queried",
             next="fix what kept them from being queried, see below, then check again: scaler status",
         )
-    elif etcd.members and not etcd.leader:
+    elif etcd.members and not etcd.leader and unknown < count:
         yield Problem(
             message="etcd: its members name no leader in common", next="journalctl -u etcd on each member's host"
         )
@@ -122,15 +122,20 @@ def _masters(status: Status) -> Iterator[Problem]:
                 message=f"master {master.name}: its API server is not ready: {master.why}",
                 next=f"systemctl status kube-apiserver and journalctl -u kube-apiserver on {master.name}",
             )
+        elif master.no_answer:
+            yield Problem(
+                message=f"master {master.name}: no answer from its API server: {master.why}",
+                next=f"check the network to {master.name}, and the load there and on this machine; then: scaler status",
+            )
         elif master.ready is None and not status.unauthorized:
             yield Problem(
                 message=f"master {master.name}: whether its API server is ready is unknown: {master.why}",
                 next=_AGAIN,
             )
-    data = {m.version: m.name for m in status.masters if m.version}
-    if len(data) > 1:
+    by_version = {m.version: m.name for m in status.masters if m.version}
+    if len(by_version) > 1:
         yield Problem(
-            message=f"masters run different versions: {', '.join(f'{n} {v}' for v, n in data.items())}",
+            message=f"masters run different versions: {', '.join(f'{n} {v}' for v, n in by_version.items())}",
             next="finish the upgrade",
             warning=True,
         )
@@ -139,14 +144,14 @@ def _masters(status: Status) -> Iterator[Problem]:
 def _balancers(status: Status) -> Iterator[Problem]:
     for balancer in status.balancers:
         yield from _balancer(balancer)
-    items = [b for b in status.balancers if b.vip is not None]
-    holders = [b.name for b in items if b.vip]
-    if status.vip and items and len(holders) > 1:
+    known = [b for b in status.balancers if b.vip is not None]
+    holders = [b.name for b in known if b.vip]
+    if status.vip and len(holders) > 1:
         yield Problem(
             message=f"VIP {status.vip} is on {' and '.join(holders)} at once",
             next="allow VRRP between the load balancers; check for another group with the same router id",
         )
-    if status.vip and not holders and len(items) == len(status.balancers) > 0:
+    if status.vip and not holders and len(known) == len(status.balancers) > 0:
         yield Problem(message=f"no load balancer holds VIP {status.vip}", next="systemctl status keepalived on each")
 
 
@@ -162,9 +167,9 @@ def _balancer(balancer: BalancerSeen) -> Iterator[Problem]:
         return
     for backend in balancer.backends:
         if not backend.up:
-            result = f": {backend.told}" if backend.told else ""
+            why = f": {backend.told}" if backend.told else ""
             yield Problem(
-                message=f"load balancer {balancer.name}: {backend.name} is down{result}",
+                message=f"load balancer {balancer.name}: {backend.name} is down{why}",
                 next=f"see whether {backend.name} is ready, then whether {balancer.name} reaches its port 6443",
             )
 

@@ -18,7 +18,7 @@ from scaler.engine import history, lock
 from scaler.errors import PreflightError, ScalerError, UnreachableError
 from scaler.gateways import inventory
 from scaler.gateways.kube import kubeconfig, lease
-from scaler.gateways.parallel import at_once, caught, late
+from scaler.gateways.parallel import caught, late, run_each
 from scaler.model.state import MASTER_ROLES
 from scaler.model.status import BackendSeen, BalancerSeen, CertificateSeen, Status, Unknown
 from scaler.pki import bundles
@@ -34,11 +34,13 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster
     from scaler.plan.health import Problem
 
+# The search for clients of single masters finds only warnings, so it ends this long after the start.
+_CLIENTS_SECONDS = 10.0
 _SYSTEM = "DNS, workloads and the Lease of kube-system"
 
 
 def collect(session: Session) -> Status:
-    """Query all sources, and return what is known after at most 10 s."""
+    """Query all sources, and return what is known after at most SECONDS."""
     session.needs_local_files()
     cluster, clock = session.cluster, session.clock
     queried, left = status_hosts.balancers(cluster)
@@ -52,8 +54,8 @@ def collect(session: Session) -> Status:
     for master in cluster.masters:
         work[f"tls {master.name}"] = partial(session.certificate_at, master.address, 6443)
     work |= {f"balancer {b.name}": partial(status_hosts.serving, session, b) for b in queried if b.host is None}
-    end = clock.monotonic() + SECONDS
-    results = at_once(clock, work, seconds=SECONDS)
+    end = clock.monotonic() + _CLIENTS_SECONDS
+    results = run_each(work, lambda name: work[name](), seconds=SECONDS)
     if isinstance(failed := results["api"], ScalerError) and api.nodes is None:
         api.why = failed.message
         api.nodes = api.system = failed
@@ -88,18 +90,18 @@ def _combine(
     session: Session,
     api: ApiSnapshot,
     snapshots: Mapping[str, HostSnapshot],
-    data: Mapping[str, Any],
+    results: Mapping[str, Any],
     queried: list[Balancer],
     left: int,
 ) -> Status:
     cluster, settings = session.cluster, session.cluster.settings
-    etcd, unknown = status_etcd.put_together(cluster, snapshots)
+    etcd, unknown = status_etcd.combine(cluster, snapshots)
     unknown += [
         _unknown(f"host {name}", snapshot.running)
         for name, snapshot in snapshots.items()
         if isinstance(snapshot.running, UnreachableError)
     ]
-    balancers = [_balancer(cluster, b, snapshots, data) for b in queried]
+    balancers = [_balancer(cluster, b, snapshots, results) for b in queried]
     unknown += [
         Unknown(what=f"load balancer {b.name}", why=b.why)
         for b in balancers
@@ -113,7 +115,7 @@ def _combine(
         and not snapshot.away
         and name in {b.name for b in balancers}
     ]
-    certificates, unread = _certificates(cluster, snapshots, data)
+    certificates, unread = _certificates(cluster, snapshots, results)
     unknown += unread
     nodes = api.nodes if not isinstance(api.nodes, ScalerError) else None
     system = api.system if not isinstance(api.system, ScalerError) else None
@@ -176,10 +178,10 @@ def _unknown(what: str, error: ScalerError) -> Unknown:
 
 
 def _balancer(
-    cluster: Cluster, balancer: Balancer, snapshots: Mapping[str, HostSnapshot], data: Mapping[str, Any]
+    cluster: Cluster, balancer: Balancer, snapshots: Mapping[str, HostSnapshot], results: Mapping[str, Any]
 ) -> BalancerSeen:
     snapshot = snapshots.get(balancer.host.name) if balancer.host else None
-    serving: tuple[Backend, ...] | ScalerError = snapshot.backends if snapshot else data[f"balancer {balancer.name}"]
+    serving: tuple[Backend, ...] | ScalerError = snapshot.backends if snapshot else results[f"balancer {balancer.name}"]
     vip = snapshot.vip if snapshot and cluster.settings.vip else None
     held = None if isinstance(vip, ScalerError) else vip
     if isinstance(serving, ScalerError):
@@ -200,13 +202,13 @@ def _proxies(snapshots: Mapping[str, HostSnapshot]) -> dict[str, str]:
 
 
 def _certificates(
-    cluster: Cluster, snapshots: Mapping[str, HostSnapshot], data: Mapping[str, Any]
+    cluster: Cluster, snapshots: Mapping[str, HostSnapshot], results: Mapping[str, Any]
 ) -> tuple[tuple[CertificateSeen, ...], list[Unknown]]:
     """Return the certificates, those that expire first at the head, and what could not be read."""
     pems: list[tuple[str, str, bytes]] = []
     unknown = []
     for master in cluster.masters:
-        shown = data[f"tls {master.name}"]
+        shown = results[f"tls {master.name}"]
         if isinstance(shown, ScalerError):
             unknown.append(_unknown(f"certificate of {master.name}'s API server", shown))
         else:

@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-import json
 from dataclasses import dataclass, field
-from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from scaler.drivers import cni
 from scaler.drivers.cni import Clients
 from scaler.errors import ScalerError, UnreachableError
-from scaler.gateways.kube import KubeError, SilentServerError, UnauthorizedError
-from scaler.gateways.parallel import at_once
+from scaler.gateways.kube import KubeError, NoAnswerError, SilentServerError, UnauthorizedError, resources
+from scaler.gateways.parallel import run_each
 from scaler.model.state import Csr, Node
 from scaler.model.status import DnsSeen, MasterSeen, NodeSeen, WorkloadSeen
 from scaler.pki.approval import Waiting, waiting
@@ -19,14 +17,15 @@ from scaler.plan.recipes.add_node import RUN_ANNOTATION
 from scaler.steps.host_identity import MARK
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Callable, Sequence
 
     from scaler.app.session import Session
     from scaler.gateways.kube import Kube
     from scaler.model.inventory import Host
 
-_READY_SECONDS, _READ_SECONDS = 3, 5
-_KINDS = "deployments.apps,daemonsets.apps,services,endpoints,leases.coordination.k8s.io"
+# The timeout of one request: what a master that is down costs, and enough for one that is only busy.
+_REQUEST_SECONDS = 8
+_SYSTEM = (resources.DEPLOYMENTS, resources.DAEMON_SETS, resources.SERVICES, resources.ENDPOINTS, resources.LEASES)
 
 
 @dataclass
@@ -45,30 +44,29 @@ class ApiSnapshot:
 
 def inspect(session: Session, seen: ApiSnapshot) -> None:
     """Query whether the endpoint and every API server are ready, and read the rest from the first one that is."""
-    cluster, kube = session.cluster, session.kube
-    ways: dict[str, Kube] = {"": kube}
-    ways |= {m.name: kube.at(cluster.settings.endpoint_for(m, master=True)) for m in cluster.masters}
-    queries = {name: partial(_version, way) for name, way in ways.items()}
-    results = at_once(session.clock, queries, seconds=_READY_SECONDS + 1)
+    cluster, endpoint = session.cluster, session.kube.within(_REQUEST_SECONDS)
+    clients = {"": endpoint} | {
+        m.name: endpoint.at(cluster.settings.endpoint_for(m, master=True)) for m in cluster.masters
+    }
+    results = run_each(clients, lambda name: _ready_version(clients[name]), seconds=2 * _REQUEST_SECONDS)
     seen.masters = {m.name: master_seen(m, results[m.name]) for m in cluster.masters}
     ready = [name for name, version in results.items() if isinstance(version, str)]
-    endpoint = results[""]
-    seen.why = endpoint.message if isinstance(endpoint, ScalerError) else ""
-    if isinstance(endpoint, UnauthorizedError):
-        seen.why = ""
+    through = results[""]
+    seen.why = "" if isinstance(through, str | UnauthorizedError) else _reason(through)
     if not ready:
         seen.unauthorized = next((each for each in results.values() if isinstance(each, UnauthorizedError)), None)
-        seen.nodes = seen.system = seen.unauthorized or UnreachableError("no API server is ready")
+        silent = any(master.no_answer for master in seen.masters.values())
+        why = "no answer from a ready API server" if silent else "no API server is ready"
+        seen.nodes = seen.system = seen.unauthorized or UnreachableError(why)
         return
-    seen.told_by, seen.version = ready[0], str(results[ready[0]])
-    clients = Clients(cluster, ways[ready[0]], session.ssh, session.etcd)
-    reads: dict[str, Any] = {
-        "nodes": partial(_read, ways[ready[0]], ["nodes"]),
-        "requests": partial(_read, ways[ready[0]], ["certificatesigningrequests.v1.certificates.k8s.io"]),
-        "system": partial(_read, ways[ready[0]], _system()),
-        "network": lambda: cni.of(cluster.settings.cni).read(clients).way,
+    seen.told_by, seen.version, kube = ready[0], str(results[ready[0]]), clients[ready[0]]
+    reads: dict[str, Callable[[], Any]] = {
+        "nodes": lambda: kube.get(resources.NODES),
+        "requests": lambda: kube.get(resources.CSRS),
+        "system": lambda: kube.get(_SYSTEM, namespace="kube-system"),
+        "network": lambda: cni.of(cluster.settings.cni).read(Clients(cluster, kube, session.ssh, session.etcd)).way,
     }
-    read = at_once(session.clock, reads, seconds=_READ_SECONDS + 0.5)
+    read = run_each(reads, lambda name: reads[name](), seconds=2 * _REQUEST_SECONDS)
     seen.system, seen.network = read["system"], read["network"]
     nodes, requests = read["nodes"], read["requests"]
     if isinstance(nodes, ScalerError):
@@ -79,44 +77,26 @@ def inspect(session: Session, seen: ApiSnapshot) -> None:
     seen.nodes = tuple(_node(node, hosts.get(node.name), waits.get(node.name, Waiting())) for node in found)
 
 
-def _system() -> list[str]:
-    return [_KINDS, "-n", "kube-system"]
+def _ready_version(kube: Kube) -> str:
+    kube.must_be_ready()
+    return kube.version()
 
 
-def _version(kube: Kube) -> str:
-    """Return the version of an API server that is ready; raises UnreachableError if it is not."""
-    limit = f"--request-timeout={_READY_SECONDS}s"
-    try:
-        kube.call(["get", "--raw", "/readyz", limit], timeout=_READY_SECONDS + 1)
-    except SilentServerError as e:
-        raise UnreachableError(e.why) from e
-    except UnauthorizedError:
-        raise
-    except KubeError as e:
-        raise UnreachableError(_failing(e.message)) from e
-    parsed = json.loads(kube.call(["get", "--raw", "/version", limit], timeout=_READY_SECONDS + 1))
-    return str(parsed["gitVersion"]).removeprefix("v")
+def _reason(error: ScalerError) -> str:
+    return error.why if isinstance(error, SilentServerError) else error.message
 
 
-def _failing(message: str) -> str:
-    """Return the failed checks of /readyz, if ``message`` lists them; kubectl returns all checks in one long line."""
-    lines = [part.strip() for part in message.replace("\\n", "\n").splitlines()]
-    failed = [line.partition("]")[2].split(" ")[0] for line in lines if "[-]" in line]
-    return f"/readyz: {', '.join(failed)} failed" if failed else message
-
-
-def _read(kube: Kube, words: Sequence[str]) -> list[dict[str, Any]]:
-    argv = ["get", *words, "-o", "json", f"--request-timeout={_READ_SECONDS}s"]
-    parsed = json.loads(kube.call(argv, timeout=_READ_SECONDS + 1))
-    return list(parsed["items"])
-
-
-def master_seen(host: Host, value: str | ScalerError) -> MasterSeen:
-    """Return a master with its version or its error; only an UnreachableError means that it is not ready."""
-    if isinstance(value, ScalerError):
-        ready = False if isinstance(value, UnreachableError) else None
-        return MasterSeen(name=host.name, address=host.address, ready=ready, why=value.message)
-    return MasterSeen(name=host.name, address=host.address, ready=True, version=value)
+def master_seen(host: Host, result: str | ScalerError) -> MasterSeen:
+    """Return a master with its version or its error; it is not ready only if it says so, or the connection fails."""
+    if isinstance(result, str):
+        return MasterSeen(name=host.name, address=host.address, ready=True, version=result)
+    refused = isinstance(result, KubeError | SilentServerError) and not isinstance(
+        result, NoAnswerError | UnauthorizedError
+    )
+    no_answer = isinstance(result, UnreachableError) and not refused
+    return MasterSeen(
+        name=host.name, address=host.address, ready=False if refused else None, why=_reason(result), no_answer=no_answer
+    )
 
 
 def _node(node: Node, host: Host | None, waits: Waiting) -> NodeSeen:
@@ -150,17 +130,14 @@ def workloads(system: Sequence[dict[str, Any]]) -> tuple[WorkloadSeen, ...]:
     """Return the Deployments and DaemonSets."""
     found = []
     for each in system:
-        status, name = each.get("status", {}), each["metadata"]["name"]
-        if each["kind"] == "Deployment":
-            wanted = int(each["spec"].get("replicas", 1))
-            found.append(
-                WorkloadSeen(kind="Deployment", name=name, ready=int(status.get("readyReplicas", 0)), wanted=wanted)
-            )
-        elif each["kind"] == "DaemonSet":
-            wanted = int(status.get("desiredNumberScheduled", 0))
-            found.append(
-                WorkloadSeen(kind="DaemonSet", name=name, ready=int(status.get("numberReady", 0)), wanted=wanted)
-            )
+        kind, status = each["kind"], each.get("status", {})
+        if kind == "Deployment":
+            ready, wanted = status.get("readyReplicas", 0), each["spec"].get("replicas", 1)
+        elif kind == "DaemonSet":
+            ready, wanted = status.get("numberReady", 0), status.get("desiredNumberScheduled", 0)
+        else:
+            continue
+        found.append(WorkloadSeen(kind=kind, name=each["metadata"]["name"], ready=ready, wanted=wanted))
     return tuple(found)
 
 

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import re
-from functools import partial
 from typing import TYPE_CHECKING
 
 from scaler.app.status import hosts as status_hosts
 from scaler.app.status.hosts import HostSnapshot
 from scaler.errors import ScalerError
-from scaler.gateways.parallel import at_once
+from scaler.gateways.parallel import run_each
 from scaler.model.etcd import Member, Status
 from scaler.model.status import EtcdSeen, MemberSeen, MemberState, Unknown
 from scaler.steps.etcd.health import QUOTA_BYTES, client_url, peer_url
@@ -27,16 +26,18 @@ def inspect(session: Session) -> EtcdSeen:
     """Query each member on its own host, in parallel, and return the state of etcd."""
     hosts = {host.name: host for host in session.cluster.etcd}
     snapshots = {name: HostSnapshot() for name in hosts}
-    work = {name: partial(status_hosts.inspect, session, host, None, snapshots[name]) for name, host in hosts.items()}
-    at_once(session.clock, work, seconds=status_hosts.SECONDS)
-    return put_together(session.cluster, snapshots)[0]
+    run_each(
+        hosts,
+        lambda name: status_hosts.inspect(session, hosts[name], None, snapshots[name]),
+        seconds=status_hosts.SECONDS,
+    )
+    return combine(session.cluster, snapshots)[0]
 
 
-def put_together(cluster: Cluster, snapshots: Mapping[str, HostSnapshot]) -> tuple[EtcdSeen, list[Unknown]]:
+def combine(cluster: Cluster, snapshots: Mapping[str, HostSnapshot]) -> tuple[EtcdSeen, list[Unknown]]:
     """Return the state of etcd, and what is unknown; without a member list, the inventory's hosts are used instead."""
     listed, unknown = _listed(cluster, snapshots)
-    data = {host.name: snapshots[host.name].member for host in cluster.etcd}
-    status = {name: seen for name, seen in data.items() if isinstance(seen, Status)}
+    status = {h.name: own for h in cluster.etcd if isinstance(own := snapshots[h.name].member, Status)}
     newest = max((s.raft_index for s in status.values()), default=0)
     raised = {found for s in status.values() for error in s.errors for found in _ALARM.findall(error)}
     # A member that is cut off may still report itself, or no leader at all: only healthy members count.
@@ -107,8 +108,8 @@ def _hint(snapshot: HostSnapshot) -> str:
     return failed.hint if isinstance(failed, ScalerError) else ""
 
 
-def _id(value: Status | ScalerError) -> int:
-    return value.header.member_id if isinstance(value, Status) else 0
+def _id(status: Status | ScalerError) -> int:
+    return status.header.member_id if isinstance(status, Status) else 0
 
 
 def _own(snapshot: HostSnapshot, newest: int, *, learner: bool) -> dict[str, object]:
@@ -140,5 +141,6 @@ def _health(snapshot: HostSnapshot, *, learner: bool) -> dict[str, object]:
         return {"healthy": True}
     if isinstance(health, ScalerError):
         return {"healthy": None, "why": health.message}
-    why = f"/health: {health.error}" if health.error else ""
-    return {"healthy": snapshot.etcd_healthy if health.status else None, "why": why}
+    if not health.status:
+        return {"healthy": None, "why": f"no answer from /health: {health.error}"}
+    return {"healthy": snapshot.etcd_healthy, "why": health.error and f"/health: {health.error}"}

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 from http import HTTPStatus
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from scaler.drivers import lb
 from scaler.errors import ScalerError, UnreachableError
@@ -12,13 +12,13 @@ from scaler.facts import running
 from scaler.gateways.etcd import LOCAL, EtcdError
 from scaler.gateways.kube import kubeconfig
 from scaler.gateways.parallel import caught, late
-from scaler.gateways.ssh import https
+from scaler.gateways.ssh import LostError, https
 from scaler.gateways.ssh.addresses import interfaces
 from scaler.model.etcd import Member, Status
 from scaler.model.inventory import EtcdClient
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Callable, Sequence
 
     from scaler.app.session import Session
     from scaler.drivers.lb import Backend, Balancer
@@ -26,7 +26,9 @@ if TYPE_CHECKING:
 
 # With a load balancer on every worker, only so many are queried, to limit the SSH connections; the rest is counted.
 LOCAL_LIMIT = 20
-SECONDS = 10.0
+# The limit for a host that answers slowly; one that is down costs only the timeout of the SSH connection.
+SECONDS = 30.0
+T = TypeVar("T")
 
 
 @dataclass
@@ -69,22 +71,43 @@ def inspect(session: Session, host: Host, balancer: Balancer | None, seen: HostS
     """Query ``host`` for each of its roles; stop at once if it does not answer."""
     ssh, cluster = session.ssh, session.cluster
     has_etcd = any(host.name == other.name for other in cluster.etcd)
-    seen.running = caught(lambda: running.inspect(ssh, host, etcd=has_etcd, client=cluster.settings.etcd_client))
+    seen.running = _read_twice(
+        lambda: running.inspect(ssh, host, etcd=has_etcd, client=cluster.settings.etcd_client),
+        lambda first: isinstance(first, LostError),
+    )
     if isinstance(seen.running, UnreachableError):
         seen.member = seen.health = seen.members = seen.backends = seen.vip = seen.running
         return
     if balancer is not None:
-        seen.backends = caught(lambda: serving(session, balancer))
+        seen.backends = _read_twice(
+            lambda: serving(session, balancer),
+            lambda first: isinstance(first, ScalerError) or not all(each.up for each in first),
+        )
         if cluster.settings.vip:
             seen.vip = caught(lambda: cluster.settings.vip in interfaces(ssh, host))
     if has_etcd:
-        etcd = session.etcd_on(host)
-        seen.member = caught(lambda: _status(etcd.status([Member(id=0, client_urls=(LOCAL,))])))
+        etcd, listens = session.etcd_on(host), isinstance(seen.running, ScalerError) or seen.running.etcd_listens
+        seen.member = _read_twice(
+            lambda: _status(etcd.status([Member(id=0, client_urls=(LOCAL,))])), lambda first: listens and _failed(first)
+        )
         if isinstance(seen.member, ScalerError):
             seen.health = seen.members = seen.member
             return
-        seen.health = caught(lambda: https.send(ssh, host, [_health(cluster, host)], seconds=3)[0])
-        seen.members = caught(etcd.members)
+        seen.health = _read_twice(
+            lambda: https.send(ssh, host, [_health(cluster, host)], seconds=3)[0],
+            lambda first: isinstance(first, ScalerError) or first.status != HTTPStatus.OK,
+        )
+        seen.members = _read_twice(etcd.members, lambda first: seen.etcd_healthy and _failed(first))
+
+
+def _read_twice(read: Callable[[], T], doubtful: Callable[[T | ScalerError], bool]) -> T | ScalerError:
+    """Return the result or the error of ``read``; repeat it once if that is ``doubtful``: the host may only be busy."""
+    first = caught(read)
+    return caught(read) if doubtful(first) else first
+
+
+def _failed(result: object) -> bool:
+    return isinstance(result, ScalerError)
 
 
 def _health(cluster: Cluster, host: Host) -> https.Request:
@@ -94,8 +117,8 @@ def _health(cluster: Cluster, host: Host) -> https.Request:
     return https.Request(address=own.address(host), port=2379, path="/health", **files)
 
 
-def _status(value: dict[int, Status]) -> Status:
-    for status in value.values():
+def _status(by_id: dict[int, Status]) -> Status:
+    for status in by_id.values():
         return status
     raise EtcdError("etcdctl returned no status of the member there")
 

@@ -114,7 +114,8 @@ def _nodes(status: Status, nodes: tuple[NodeSeen, ...]) -> tuple[str, _Grid]:
 def _control_plane(status: Status) -> tuple[str, _Grid]:
     """Return a table of the masters, each with its member of etcd; members on other hosts follow below."""
     voting = status.etcd.voting_members
-    title = f"masters {_count([m.ready for m in status.masters], 'ready')}; "
+    silent = all(m.no_answer for m in status.masters if m.ready is None)
+    title = f"masters {_count([m.ready for m in status.masters], 'ready', 'no answer' if silent else 'unknown')}; "
     title += f"etcd {_count([m.healthy for m in voting], 'voting members healthy')}, quorum {quorum(len(voting))}"
     title += f", leader {status.etcd.leader}" if status.etcd.leader else ", no leader known"
     table = _Grid(
@@ -129,19 +130,19 @@ def _control_plane(status: Status) -> tuple[str, _Grid]:
     return title, table
 
 
-def _count(states: Sequence[bool | None], what: str) -> str:
-    """Return how many of ``states`` are True, and how many are unknown; no number if all are unknown."""
+def _count(states: Sequence[bool | None], what: str, neither: str = "unknown") -> str:
+    """Return how many of ``states`` are True, and how many are None; never "0 of 3" while some may be True."""
     unknown = states.count(None)
-    if states and unknown == len(states):
-        return "unknown"
-    return f"{states.count(True)} of {len(states)} {what}" + (f", {unknown} unknown" if unknown else "")
+    if unknown and True not in states:
+        return f"{states.count(False)} failing, {unknown} {neither}" if False in states else neither
+    return f"{states.count(True)} of {len(states)} {what}" + (f", {unknown} {neither}" if unknown else "")
 
 
 def _master(master: MasterSeen, named: dict[str, str]) -> tuple[Text, str]:
     state = {
         True: Text(f"ready {master.version}", GOOD),
         False: Text("not ready", BAD),
-        None: Text("unknown", DOUBT),
+        None: Text("no answer" if master.no_answer else "unknown", DOUBT),
     }[master.ready]
     servers = master.etcd_servers
     listed = "not known" if servers is None else ",".join(named.get(url, url) for url in servers)

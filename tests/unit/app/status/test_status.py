@@ -10,6 +10,8 @@ import pytest
 
 from scaler.app import status as use_case
 from scaler.app.status import hosts as status_hosts
+from scaler.cli.output.console import text
+from scaler.cli.output.status_view import view
 from scaler.engine.events import Event
 from scaler.engine.history import VERSION
 from scaler.engine.journal import Journal
@@ -17,13 +19,14 @@ from scaler.engine.lock import locked
 from scaler.errors import PreflightError, ScalerError, UnreachableError
 from scaler.gateways import parallel
 from scaler.gateways.clock import SystemClock
-from scaler.gateways.ssh import SshResult
+from scaler.gateways.ssh import LostError, SshResult
 from scaler.model.etcd import Alarm
 from scaler.model.inventory import Connection, Host
 from scaler.pki.certificates import SERVER, Pair, Subject, issue
 from scaler.plan.health import problems
 from scaler.plan.plan import Plan, StepSpec
 from tests.fakes.control_plane import APISERVER, ETCD, FakeControlPlane
+from tests.fakes.kube import TIMEOUT
 from tests.fakes.kubelets import serving_spec
 
 if TYPE_CHECKING:
@@ -131,6 +134,44 @@ def test_where_nothing_answers_that_is_the_answer(plane: FakeControlPlane) -> No
         plane.fakes.ssh.machines[name].unreachable = True
     seen = looked(plane)
     assert isinstance(use_case.error(seen, problems(seen)), UnreachableError)
+
+
+def time_out(cluster: FakeControlPlane, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(cluster.fakes.kube, "unreached", lambda _: TIMEOUT)
+
+
+def test_a_timeout_of_the_api_servers_is_no_answer(plane: FakeControlPlane, monkeypatch: pytest.MonkeyPatch) -> None:
+    time_out(plane, monkeypatch)
+    seen = looked(plane)
+    assert [master.ready for master in seen.masters] == [None, None, None]
+    assert "no_answer" not in seen.model_dump()["masters"][0]
+    output = text(view(seen, problems(seen)))
+    assert "masters no answer" in output
+    assert "master m1: no answer" in output
+    assert not any(words in output for words in ("not ready", "is ready:", "0 of 3", " down"))
+    assert isinstance(use_case.error(seen, problems(seen)), PreflightError)
+
+
+def test_a_cluster_whose_hosts_all_time_out_is_unreachable(
+    plane: FakeControlPlane, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    time_out(plane, monkeypatch)
+    for machine in plane.fakes.ssh.machines.values():
+        machine.unreachable = True
+    seen = looked(plane)
+    assert isinstance(use_case.error(seen, problems(seen)), UnreachableError)
+
+
+def test_a_busy_host_whose_commands_time_out_once_is_healthy(plane: FakeControlPlane) -> None:
+    attempted = set()
+
+    def slow_at_first(host: Host, argv: list[str], stdin: str) -> None:
+        if argv[0] != "ip" and (command := (host.name, *argv, stdin)) not in attempted:
+            attempted.add(command)
+            raise LostError(f"{host.name}: lost while running {argv[0]}: TimeoutError")
+
+    plane.fakes.ssh.programs.insert(0, slow_at_first)
+    assert told(looked(plane)) == []
 
 
 def test_one_master_away_is_named_and_the_others_are_shown(plane: FakeControlPlane) -> None:
@@ -318,7 +359,7 @@ def deaf() -> Iterator[Callable[[], str]]:
 def test_who_is_late_does_not_hold_up_the_others(deaf: Callable[[], str]) -> None:
     clock = SystemClock()
     began = clock.monotonic()
-    answers = parallel.at_once(clock, {"deaf": deaf, "well": lambda: "here"}, seconds=0.2)
+    answers = parallel.run_each(["deaf", "well"], lambda name: deaf() if name == "deaf" else "here", seconds=0.2)
     assert clock.monotonic() - began < 5
     assert answers["well"] == "here"
     assert isinstance(answers["deaf"], ScalerError)
