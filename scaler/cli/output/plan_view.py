@@ -256,24 +256,34 @@ def _phases(plan: AnyPlan) -> Iterator[str]:
     for (leaves, phase), group in groupby(plan.steps, lambda s: (_leaves(plan, *s.hosts), _PHASE_OF[s.step])):
         specs = list(group)
         words = tuple(dict.fromkeys(filter(None, (_words(plan, phase, spec) for spec in specs))))
-        if words:
+        # The wait for etcd after a removal is no phase of its own.
+        if words and [spec.step for spec in specs] != ["etcd_steady"]:
             phases.setdefault((leaves, phase, words), []).extend(name for spec in specs for name in spec.hosts)
     batches = {spec.hosts for spec in plan.steps if spec.step == plan.steps[-1].step}
-    yield f"Phases, {max(map(len, batches))} at a time:" if len(batches) > 1 and not plan.joins else "Phases:"
+    batched = len(batches) > 1 and not plan.joins
+    yield f"Phases, for {_count(max(map(len, batches)), 'host')} at a time:" if batched else "Phases:"
     for number, ((_, phase, words), names) in enumerate(phases.items(), 1):
         only = f" ({_names(names)})" if len(set(names)) < len(plan.hosts) else ""
         yield f"{number:3}. {phase}{only}: {', '.join(words)}"
 
 
 def _words(plan: AnyPlan, phase: str, spec: StepSpec) -> str:
+    dead = set(spec.hosts) <= set(plan.dead)
     if spec.step == "nodes_drained":
-        return "delete pods" if set(spec.hosts) <= set(plan.dead) else _evictions(plan)
-    return "" if spec.step == "hosts_wiped" and set(spec.hosts) <= set(plan.dead) else PHASES[phase][spec.step]
+        evicted = sum(not pod.stays and pod.node not in plan.dead for pod in plan.pods)
+        return "delete pods" if dead else f"evict {_count(evicted, 'pod')}" if evicted else "no pods to evict"
+    if (dead and spec.step in {"kubelet_stopped", "hosts_wiped"}) or (phase == "Serve" and _adds_etcd(plan)):
+        return ""
+    return PHASES[phase][spec.step]
 
 
-def _evictions(plan: AnyPlan) -> str:
-    count = sum(not pod.stays and pod.node not in plan.dead for pod in plan.pods)
-    return f"evict {count} pod{'s' * (count != 1)}" + (" in all" if plan.hosts[1:] else "")
+def _adds_etcd(plan: AnyPlan) -> bool:
+    """Return whether ``plan`` adds etcd members; its step for the load balancers changes no file."""
+    return isinstance(plan, Plan) and plan.makes == "etcd"
+
+
+def _count(number: int, noun: str) -> str:
+    return f"{number} {noun}{'s' * (number != 1)}"
 
 
 def _changes(plan: Plan, specs: Sequence[StepSpec], cluster: Cluster, *, verbose: bool) -> Iterator[str]:
@@ -294,13 +304,14 @@ def _control_plane_changes(
     settings, driver = cluster.settings, lb.of(cluster.settings.loadbalancer)
     leaving = {host.name for host in plan.leaving(plan.hosts)}
     staying = [master.name for master in cluster.masters if master.name not in leaving]
-    if "balancers_without" in hosts_of or ("balancers_updated" in hosts_of and plan.makes != "etcd"):
+    if "balancers_without" in hosts_of or ("balancers_updated" in hosts_of and not _adds_etcd(plan)):
         files = ", ".join(plan.balancer_files) or driver.configuration
         change = f"set the backends in {files}, reload" if files else "set the load balancer's backends"
         yield [each.name for each in driver.balancers(cluster) if each.name not in plan.dead], change
     if "etcd_lists_rolled" in hosts_of:
         changes_etcd = "etcd" in {plan.makes, plan.leaves} or (cluster.own_etcd and (plan.makes or plan.leaves))
-        why = "with the new --etcd-servers" if changes_etcd else "if its --etcd-servers is wrong"
+        times = f" ({count} times)" if (count := sum(s.step == "etcd_lists_rolled" for s in plan.steps)) > 1 else ""
+        why = f"with the new --etcd-servers{times}" if changes_etcd else "if its --etcd-servers is wrong"
         yield staying, f"restart the API server {why}" + (", one at a time" if staying[1:] else "")
     if "leader_moved" in hosts_of:
         yield staying, "pause the API server for less than a second, if etcd's leader moves"

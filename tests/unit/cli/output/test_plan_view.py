@@ -73,7 +73,7 @@ def test_add_master_fits_on_one_screen(planned: Show) -> None:
     output = planned("add-master m2 m3", "m2", "m3")
     assert len(output.splitlines()) <= 20
     assert line_with(output, "Result:") == "Result: masters 1 → 3, etcd members 1 → 3"
-    assert "tolerates no failure" in line_with(output, "warning:")
+    assert "tolerates no failure" in line_with(output, "warning: once")
     assert "/etc/haproxy/haproxy.cfg" in line_with(output, "lb1, lb2:")
     assert "restart the API server" in line_with(output, "m1:")
     assert steps.find("member_promoted").title in line_with(output, "Rollback:")
@@ -167,7 +167,7 @@ def test_the_arrow_is_ascii_where_the_encoding_lacks_it(monkeypatch: pytest.Monk
 def test_plans_for_pools_have_their_sizes(shown: Show, tmp_path: Path) -> None:
     fields = {"kind": "tke", "cluster_name": "prod", "cluster_id": "cls-1", "region": "r", "admin_kubeconfig": "k"}
     known = CloudCluster(directory=tmp_path, settings=MANAGED.validate_python(fields))
-    pool = Pool(id="np-1", name="web", target=3, actual=3, state="ready")
+    pool = Pool(id="np-1", name="web", target=3, actual=3, state="ready", label="pool", value="web")
     grown = shown(recipes.grow("prod", pool, 5), known)
     assert "nodes of pool web 3 → 5" in grown
     assert "Rollback: none" in grown
