@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING, Any
 from scaler import steps
 from scaler.cli.output import console as table
 from scaler.cli.output.console import out, paragraph
-from scaler.engine.history import known_steps
 from scaler.engine.journal import runs_dir
 from scaler.errors import PartialError, ScalerError, StepError
 
@@ -102,7 +101,7 @@ def show(run: Run, known: History) -> None:
 
 
 def _title(step: str) -> str:
-    return steps.find(step).title if step in known_steps() else step
+    return steps.find(step).title if step in steps.MODULES else step
 
 
 def show_pruning(cluster: str, pruning: Pruning) -> None:

@@ -188,7 +188,7 @@ def test_nothing_is_written_if_a_value_is_wrong(here: Path) -> None:
 @pytest.mark.parametrize(
     ("argv", "error"),
     [
-        (("new", "prod"), "a cluster has one master at least"),
+        (("new", "prod"), "a cluster needs at least one master"),
         (("new", "prod", "--masters", "m1=192.0.2.11,m1=192.0.2.12"), "there are two hosts called m1"),
         (("new", "prod", "--masters", "192.0.2.11", "--set", "podcidr=1"), "unknown variable podcidr"),
         (("check", "--cluster", "prod"), "or create it: scaler inventory new prod"),
