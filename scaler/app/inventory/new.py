@@ -68,7 +68,7 @@ def of_new_cluster(
     """
     masters, etcd = (list(given.get(group, {}).items()) for group in ("masters", "etcd"))
     if not masters:
-        raise InputError("a cluster has one master at least", hint="like --masters m1=192.0.2.11")
+        raise InputError("a cluster needs at least one master", hint="like --masters m1=192.0.2.11")
     others = (*masters[1:], *etcd[1:], *given.get("workers", {}).items(), *given.get("standby", {}).items())
     groups = {
         "masters": dict(masters[:1]),

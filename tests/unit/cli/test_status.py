@@ -141,10 +141,10 @@ _WATCH = """
 import sys
 from scaler.cli import status
 from scaler.cli.output.report import Output, Report
-def looks():
+def views():
     while True:
-        yield status.Snapshot(lambda: "cluster prod", {"cluster": "prod"})
-status._watch(Report("status", Output(sys.argv[1])), looks())
+        yield status.StatusView(lambda: "cluster prod", {"cluster": "prod"})
+status._watch(Report("status", Output(sys.argv[1])), views())
 """
 
 

@@ -54,7 +54,6 @@ def shown(capsys: pytest.CaptureFixture[str]) -> Show:
     def show(plan: AnyPlan, known: Any, *, verbose: bool = False) -> str:
         plan_view.show(plan, known, verbose=verbose)
         output = capsys.readouterr().out
-        open("/tmp/cli-plans.txt", "a").write(output + "\n")  # DEBUG
         return output
 
     return show
