@@ -106,7 +106,7 @@ class Driven:
 
     def has_begun(self, change: str, step: str) -> bool:
         """Return whether a run of that change is running, and has begun that step."""
-        on = [run for run in history.runs(self.cluster.where.name) if run.going]
+        on = [run for run in history.runs(self.cluster.where.name) if run.running]
         return any(run.change == change and step in steps for run in on for steps in run.begun.values())
 
     def group(self, name: str) -> list[str]:

@@ -286,7 +286,7 @@ def test_a_controller_that_died_locks_another_one_out_until_it_is_unlocked(clust
     unlock = ["unlock", "--i-checked", "--cluster", NAME, "--output", "json"]
     first = cluster.scaler(*unlock, **other)
     assert first.status == 6, first
-    assert "has not run out" in json.loads(first.out)["error"]["message"]
+    assert "has not expired" in json.loads(first.out)["error"]["message"]
     done: list[Completed] = [first]
 
     def unlocked() -> bool:
@@ -376,7 +376,7 @@ def test_an_inventory_edited_meanwhile_is_not_overwritten(cluster: Cluster) -> N
 
     code, envelope = watch(cluster, ("n1",), "join_verified", edit)
     assert code == 9, envelope
-    assert "was changed while this run went on" in envelope["error"]["message"]
+    assert "was changed during this run" in envelope["error"]["message"]
     text = cluster.inventory.read_text()
     assert text == cluster.baseline.decode() + "# by hand\n"
     assert not is_cordoned(cluster, "n1")

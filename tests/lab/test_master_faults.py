@@ -314,7 +314,7 @@ def another_clusters_host(cluster: Cluster) -> Callable[[], None]:
 REFUSED = {
     "unreachable balancer": (unreachable_balancer, 7, "lb2"),
     "stale data": (stale_data, 4, "/var/lib/etcd"),
-    "foreign learner": (foreign_learner, 5, "a learner that no run of scaler's added is there"),
+    "foreign learner": (foreign_learner, 5, "a learner that scaler did not add"),
     "missing name": (missing_name, 3, "does not carry"),
     "busy port": (busy_port, 4, "port 2380 (etcd's members) is taken by socat"),
     "another cluster's host": (another_clusters_host, 4, "belongs to another cluster"),
