@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.gateways.clock import wait_while
 from scaler.steps.base import Irreversible, etcd_binaries, master_binaries, roles_of
 from scaler.steps.control_plane.place_files import place
 from scaler.steps.etcd.health import client_url
-from scaler.steps.load_balancers.backends import wait_for_api
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -79,8 +79,8 @@ class WaitForApi(Irreversible):
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Query /readyz until it is ok."""
-        why = wait_for_api(context, SECONDS)
-        return {host.name: f"the API does not answer after {SECONDS:g} s: {why}" for host in hosts if why}
+        why = wait_while(context.clock, context.kube.why_not_ready, timeout=SECONDS, every=0.5)
+        return {host.name: f"timed out after {SECONDS:g} s waiting for the API: {why}" for host in hosts if why}
 
 
 WAIT_FOR_API = WaitForApi()

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from typing import TYPE_CHECKING, Any
 
 import yaml
@@ -11,6 +10,7 @@ from scaler.errors import ScalerError
 from scaler.gateways.ansible.templates import render
 from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import manifests
+from scaler.install.binaries import kubectl_binary
 from scaler.steps.base import Irreversible
 from scaler.steps.workers.issue_credentials import binding
 
@@ -38,18 +38,12 @@ class CreateClusterObjects(Irreversible):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Apply the ClusterRoleBindings, and CoreDNS if the inventory has its image."""
         del hosts
-        context.kube.create(
-            [
-                binding(),
-                renewal_binding(),
-                _bind("scaler:kubelet-api", "system:kubelet-api-admin", "User", "kube-apiserver-kubelet-client"),
-            ],
-            apply=True,
-        )
+        kubelet_api = _bind("scaler:kubelet-api", "system:kubelet-api-admin", "User", "kube-apiserver-kubelet-client")
+        context.kube.apply([binding(), renewal_binding(), kubelet_api])
         settings = context.cluster.settings
         if settings.coredns_image:
             manifest = render("coredns/coredns.yaml.j2", **settings.model_dump(mode="json"))
-            context.kube.create(yaml.safe_load_all(manifest), apply=True)
+            context.kube.apply(yaml.safe_load_all(manifest))
         return {}
 
 
@@ -74,7 +68,6 @@ CREATE_CLUSTER_OBJECTS = CreateClusterObjects()
 
 # The API needs a moment for a kind that was just defined.
 KINDS_SECONDS = 60.0
-_APPLY = ("apply", "--server-side", "--force-conflicts", "-f", "-", "-o", "name")
 
 
 class InstallNetwork(Irreversible):
@@ -90,11 +83,11 @@ class InstallNetwork(Irreversible):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Apply all files; retry while the API does not know a kind that they define."""
         objects = [each for path in context.cluster.settings.network_manifests for each in manifests.read(path)]
-        document = json.dumps({"apiVersion": "v1", "kind": "List", "items": objects})
+        kubectl = context.store.path(kubectl_binary(context.cluster.settings))
 
         def apply() -> ScalerError | None:
             try:
-                context.kube.call(_APPLY, stdin=document, timeout=120)
+                manifests.apply(kubectl, context.kube, objects)
             except ScalerError as e:
                 return e
             return None

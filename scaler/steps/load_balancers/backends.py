@@ -242,19 +242,10 @@ def _at_once(driver: LoadBalancer) -> int:
     return FORKS if driver.everywhere else 1
 
 
-def wait_for_api(context: StepContext, timeout: float) -> str:
-    """Wait until the API is ready at ``api_endpoint``; return why it is not, or an empty string."""
-
-    def problem() -> str:
-        try:
-            return "" if context.kube.call(["get", "--raw", "/readyz"]).strip() == "ok" else "not ok"
-        except ScalerError as e:
-            return e.message or e.kind
-
-    return wait_while(context.clock, problem, timeout=timeout, every=0.5)
-
-
 def must_answer(context: StepContext) -> None:
-    """Wait until the API answers through ``api_endpoint``, which is at the VIP if there is one."""
-    if why := wait_for_api(context, UP_SECONDS):
+    """Wait until the API answers through ``api_endpoint``, which is at the VIP if there is one.
+
+    Each probe has a new connection, so it tests the load balancer's present backends.
+    """
+    if why := wait_while(context.clock, context.kube.why_not_ready, timeout=UP_SECONDS, every=0.5):
         raise StepError(f"the API does not answer through {context.cluster.settings.api_endpoint}: {why}")

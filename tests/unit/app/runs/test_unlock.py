@@ -17,11 +17,11 @@ from tests.fakes.clock import BEGIN
 from tests.fakes.session import session
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
     from pathlib import Path
 
     from scaler.engine.events import Event
     from scaler.gateways.kube.lease import Held
+    from tests.fakes.kube import Request
     from tests.fakes.session import FakeSession
 
 SECONDS = 60
@@ -72,11 +72,11 @@ def test_one_that_is_renewed_while_it_is_watched_lives_whatever_the_clocks_say(l
     alive = other(live)
     seen = found(live)
     live.fakes.clock.jump(10 * 3600)  # this machine is ahead
-    asked: list[Sequence[str]] = []
+    requests: list[Request] = []
 
-    def renew(argv: Sequence[str]) -> None:
-        asked.append(argv)
-        if len(asked) == 10:
+    def renew(request: Request) -> None:
+        requests.append(request)
+        if len(requests) == 10:
             alive.renew()
 
     live.fakes.kube.refuse = renew
@@ -101,7 +101,7 @@ def test_one_that_is_given_back_while_it_is_watched_needs_nothing(live: FakeSess
     assert unlock.inspect(live).lease is None
 
 
-class Ears:
+class Recorder:
     def __init__(self) -> None:
         self.kinds: list[str] = []
 
@@ -111,10 +111,10 @@ class Ears:
 
 def test_a_run_on_a_cluster_that_another_controller_changes_begins_nothing(live: FakeSession) -> None:
     other(live)
-    ears = Ears()
+    recorder = Recorder()
     with pytest.raises(LockedError, match="remove-node n9"):
-        live.run(live.fakes.context.plan, [ears])
-    assert ears.kinds == []
+        live.run(live.fakes.context.plan, [recorder])
+    assert recorder.kinds == []
     runs = live.fakes.context.snapshots.parent / "state" / "prod" / "runs"
     assert list(runs.glob("*")) == []
     assert found(live).holder.host == "ctl2"

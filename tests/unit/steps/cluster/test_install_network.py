@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import json
 from typing import TYPE_CHECKING
 
 import pytest
 
 from scaler.app.init import planned
 from scaler.errors import InputError
-from scaler.gateways.kube import KubeError
+from scaler.gateways.kube import JsonObject, Kube, KubeError, manifests
 from scaler.steps.cluster import objects as install_network
 from tests.fakes.context import Fakes, cluster, hosts
 
@@ -30,15 +29,14 @@ def applying(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> tuple[Fakes, li
     refusals: list[str] = []
     sent: list[str] = []
 
-    def call(argv: Sequence[str], *, stdin: str = "", timeout: float = 30) -> str:
-        assert argv[0] == "apply"
-        assert timeout >= 60
+    def apply(kubectl: Path, kube: Kube, objects: Sequence[JsonObject]) -> None:
+        assert (kubectl.name, kube) == ("kubectl", fakes.kube)
         if refusals:
             raise KubeError(refusals.pop(0))
-        sent.extend(each["metadata"]["name"] for each in json.loads(stdin)["items"])
-        return ""
+        sent.extend(each["metadata"]["name"] for each in objects)
 
-    monkeypatch.setattr(fakes.kube, "call", call)
+    monkeypatch.setattr(manifests, "apply", apply)
+    monkeypatch.setattr(fakes.context.store, "path", lambda binary: tmp_path / binary.name, raising=False)
     return fakes, refusals, sent
 
 
