@@ -28,7 +28,7 @@ class FakeMember:
     quota: int = 2 << 30
 
     @property
-    def told(self) -> Member:
+    def listed(self) -> Member:
         client = [self.url.replace(":2380", ":2379")] if self.name else []
         return Member.model_validate(
             {"ID": self.id, "name": self.name, "peerURLs": [self.url], "clientURLs": client, "isLearner": self.learner}
@@ -71,7 +71,7 @@ class FakeEtcd:
         return cls([FakeMember(n + 1, f"https://10.0.0.{n + 1}:2380", name) for n, name in enumerate(names)])
 
     def start(self, name: str, address: str, *, catches_up: bool = True) -> None:
-        """Start the member with that address: it tells its name and, unless told otherwise, catches up."""
+        """Start the member with that address: it reports its name and, by default, catches up."""
         found = self.at(f"https://{address}:2380")
         assert found, f"{name} would end: no member has its peer URL"
         found.name, found.runs, found.applied = name, True, self.index if catches_up else 0
@@ -104,7 +104,7 @@ class FakeEtcd:
         if self.deaf:
             self.deaf -= 1
             raise EtcdError("context deadline exceeded")
-        return tuple(m.told for m in self.all)
+        return tuple(m.listed for m in self.all)
 
     def status(self, members: Iterable[Member]) -> dict[int, Status]:
         wanted = {m.id for m in members if m.client_urls}
@@ -138,7 +138,7 @@ class FakeEtcd:
         new = FakeMember(max(m.id for m in self.all) + 1, peer_url, learner=True, runs=False, applied=0)
         self.all.append(new)
         self._answer()
-        return Members(member=new.told, members=self.members())
+        return Members(member=new.listed, members=self.members())
 
     def promote(self, member: Member, leader: Member) -> None:
         del leader
@@ -220,7 +220,7 @@ class FakeEtcd:
         self.history.append((sum(m.runs and bool(m.name) for m in voters), len(voters)))
 
     def _answer(self) -> None:
-        """Lose the answer, though what was asked has been done; whoever listens may end the asker here."""
+        """Lose the response to a request that took effect; a hook may kill the client here."""
         self._remember()
         for tell in self.changed:
             tell()
@@ -252,7 +252,7 @@ class FakeEtcd:
         )
 
 
-class FakeMemberDoor(FakeEtcd):  # its other verbs are not asked
+class FakeMemberDoor(FakeEtcd):  # its other methods are not called
     """The cluster as the member at one address tells it: refused where it does not run, listed only with a quorum."""
 
     def __init__(self, etcd: FakeEtcd, address: str) -> None:

@@ -1,9 +1,9 @@
-"""Each file in ``cases`` is a fact about a recipe: what is there, what is asked for, and the plan or the refusal.
+"""Each file in ``cases`` is a fact about a recipe: the cluster, the request, and the plan or the refusal.
 
 ``state`` lists the API's nodes, ``workers`` the inventory's where they are others than w1, ``settings`` what differs
 from the tests' example; ``request`` names the hosts. Of a control plane ``masters`` and ``etcd`` are the inventory's
 (etcd where it has hosts of its own), ``voters`` and ``backends`` what etcd and the load balancers say where that is
-something else; ``told`` is in the warnings.
+something else; ``warnings`` are phrases of the plan's warnings.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ MASTERS = [host(f"m{number}", 10 + number) for number in (2, 3, 4, 5)]
 MEMBERS = [host(f"e{number}", 40 + number) for number in (1, 2, 3, 4)]
 HOSTS = {host.name: host for host in (M1, W1, N1, N2, *MASTERS, *MEMBERS)}
 KEYS = {"settings", "workers", "state", "request", "steps", "present", "refusal"}
-CONTROL_PLANE = KEYS | {"masters", "etcd", "voters", "backends", "allow_even", "told"}
+CONTROL_PLANE = KEYS | {"masters", "etcd", "voters", "backends", "allow_even", "warnings"}
 
 
 def _cases(recipe: str) -> list[Path]:
@@ -63,24 +63,24 @@ def _read(path: Path, keys: set[str]) -> tuple[dict[str, Any], Cluster, ClusterS
 
 
 def _holds(case: dict[str, Any], planned: Callable[[list[Host]], Plan]) -> None:
-    asked = list(_named(case["request"]))
+    requested = list(_named(case["request"]))
     if "refusal" in case:
         with pytest.raises(ScalerError) as caught:
-            planned(asked)
+            planned(requested)
         assert case["refusal"] in caught.value.message
         return
-    plan = planned(asked)
+    plan = planned(requested)
     assert [{spec.step: list(spec.hosts)} for spec in plan.steps] == case["steps"]
     assert list(plan.present) == case.get("present", [])
-    for told in case.get("told", []):
-        assert told in "\n".join(plan.warnings)
-    assert bool(plan.warnings) is bool(case.get("told"))
+    for phrase in case.get("warnings", []):
+        assert phrase in "\n".join(plan.warnings)
+    assert bool(plan.warnings) is bool(case.get("warnings"))
 
 
 @pytest.mark.parametrize("path", _cases("add_node"), ids=lambda path: path.stem)
 def test_add_node(path: Path) -> None:
     case, known, there = _read(path, KEYS)
-    _holds(case, lambda asked: add_node.plan(known, there, asked))
+    _holds(case, lambda requested: add_node.plan(known, there, requested))
 
 
 @pytest.mark.parametrize("path", _cases("add_master"), ids=lambda path: path.stem)
@@ -89,9 +89,9 @@ def test_add_master(path: Path) -> None:
     voters = case.get("voters", [each.name for each in known.etcd])
     backends = case.get("backends", [each.name for each in known.masters])
 
-    def planned(asked: list[Host]) -> Plan:
-        stands = {each.name: add_master.standing(each, known, voters, backends) for each in asked}
-        return add_master.plan(known, there, asked, stands, voters=voters, allow_even=case.get("allow_even", False))
+    def planned(requested: list[Host]) -> Plan:
+        stands = {each.name: add_master.standing(each, known, voters, backends) for each in requested}
+        return add_master.plan(known, there, requested, stands, voters=voters, allow_even=case.get("allow_even", False))
 
     _holds(case, planned)
 
@@ -100,7 +100,9 @@ def test_add_master(path: Path) -> None:
 def test_add_etcd(path: Path) -> None:
     case, known, _ = _read(path, CONTROL_PLANE)
     voters = case.get("voters", [each.name for each in known.etcd])
-    _holds(case, lambda asked: add_etcd.plan(known, asked, voters=voters, allow_even=case.get("allow_even", False)))
+    _holds(
+        case, lambda requested: add_etcd.plan(known, requested, voters=voters, allow_even=case.get("allow_even", False))
+    )
 
 
 @pytest.mark.parametrize("recipe", ["add_node", "add_master", "add_etcd"])

@@ -25,7 +25,7 @@ def take(live: FakeSession, place: Path | None = None, keep: int = 7) -> snapsho
     return snapshot.take(live, place, keep=keep, progress=lambda _: None)
 
 
-def test_a_snapshot_is_beside_the_journals_for_nobody_else_and_told_with_its_digest(
+def test_a_snapshot_is_private_beside_the_journals_and_reported_with_its_digest(
     live: FakeSession, tmp_path: Path
 ) -> None:
     taken = take(live)
@@ -43,7 +43,7 @@ def test_the_newest_are_kept_and_those_of_changes_are_not_counted(live: FakeSess
     assert len(list(place.glob("etcd-*"))) == 1
 
 
-def test_a_snapshot_older_than_etcd_was_is_thrown_away_and_nothing_else(
+def test_a_snapshot_older_than_etcd_is_deleted_and_the_others_are_kept(
     live: FakeSession, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     place = tmp_path / "backup"

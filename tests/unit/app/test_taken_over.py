@@ -134,7 +134,7 @@ def serving(there: FakeControlPlane) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize("step", ["etcd_snapshot", "master_staged", "balancers_rehearsed", "apiserver_rehearsed"])
-def test_a_resume_that_fails_takes_out_the_learner_of_the_run_before_it(
+def test_a_failed_resume_removes_the_learner_of_the_earlier_run(
     growing: FakeControlPlane, monkeypatch: pytest.MonkeyPatch, step: str
 ) -> None:
     killed(growing.session(), adding(growing, growing.session()), "learner_caught_up", "m3")
@@ -148,7 +148,7 @@ def test_a_resume_that_fails_takes_out_the_learner_of_the_run_before_it(
     assert growing.etcd.quorate_ever_since
 
 
-def test_the_same_command_that_fails_takes_out_the_learner_of_the_run_before_it(
+def test_a_failed_repetition_of_the_command_removes_the_learner_of_the_earlier_run(
     growing: FakeControlPlane, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     killed(growing.session(), adding(growing, growing.session()), "learner_caught_up", "m3")
@@ -158,7 +158,7 @@ def test_the_same_command_that_fails_takes_out_the_learner_of_the_run_before_it(
     assert unfinished() == []
 
 
-def test_a_voter_of_the_run_before_it_stays_whole_and_is_told(
+def test_a_voting_member_of_the_earlier_run_stays_and_is_reported(
     growing: FakeControlPlane, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     killed(growing.session(), adding(growing, growing.session()), "control_plane_started", "m3")
@@ -171,7 +171,7 @@ def test_a_voter_of_the_run_before_it_stays_whole_and_is_told(
     assert unfinished() == [outcome.run]
 
 
-def test_a_node_that_the_run_before_it_may_have_opened_is_not_taken_away(
+def test_a_node_that_the_earlier_run_may_have_uncordoned_is_not_removed(
     live: FakeSession, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     killed(live, workers(live, "n1"), "nodes_opened", "n1")
@@ -202,7 +202,7 @@ def test_a_resumed_replacement_that_fails_lets_the_old_master_serve_again(
     assert there.outages == []
 
 
-def test_a_resume_that_could_take_nothing_back_is_unfinished_as_the_run_before_it_was(
+def test_a_resume_that_could_undo_nothing_is_unfinished_like_the_earlier_run(
     there: FakeControlPlane, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     killed(there.session(), replacing(there, there.session()), LATE, OLD)
@@ -225,7 +225,7 @@ def test_a_resume_that_could_take_nothing_back_is_unfinished_as_the_run_before_i
     assert unfinished() == []
 
 
-def test_a_rollback_of_the_last_run_takes_back_a_removal_that_the_first_began(there: FakeControlPlane) -> None:
+def test_a_rollback_of_the_last_run_undoes_a_removal_that_the_first_began(there: FakeControlPlane) -> None:
     before = serving(there)
     first = killed(there.session(), removing(there, there.session()), LATE, OLD)
     second = killed(there.session(), resuming(there.session()), "etcd_snapshot", OLD)
@@ -240,7 +240,7 @@ def test_a_rollback_of_the_last_run_takes_back_a_removal_that_the_first_began(th
     assert there.outages == []
 
 
-def test_a_member_that_the_first_run_took_out_keeps_the_last_from_being_rolled_back(there: FakeControlPlane) -> None:
+def test_a_member_that_the_first_run_removed_prevents_the_rollback_of_the_last(there: FakeControlPlane) -> None:
     killed(there.session(), removing(there, there.session()), "member_stopped", OLD)
     second = killed(there.session(), resuming(there.session()), "balancers_without", OLD)
     outcome = rolled_back(there.session(), second)
@@ -251,9 +251,7 @@ def test_a_member_that_the_first_run_took_out_keeps_the_last_from_being_rolled_b
 
 @pytest.mark.parametrize("again", ["resume", "the same command"])
 @pytest.mark.parametrize("step", ["nodes_registered", "worker_installed"])
-def test_files_that_the_first_run_placed_are_the_last_ones_to_take_back(
-    live: FakeSession, step: str, again: str
-) -> None:
+def test_the_last_run_removes_the_files_that_the_first_run_placed(live: FakeSession, step: str, again: str) -> None:
     first = killed(live, workers(live, "n1"), "join_verified", "n1")
     receipt = json.dumps({"claim": {"run": first.name}})
     live.fakes.ssh.machines["n1"].files["/var/lib/scaler/worker.json"] = receipt
@@ -266,7 +264,7 @@ def test_files_that_the_first_run_placed_are_the_last_ones_to_take_back(
     assert unfinished() == []
 
 
-def test_files_of_a_run_that_was_given_back_are_not_the_next_ones(live: FakeSession) -> None:
+def test_files_of_a_rolled_back_run_do_not_belong_to_the_next_one(live: FakeSession) -> None:
     first = killed(live, workers(live, "n1"), "kubelet_joined", "n1")
     rolled_back(live, first)
     second = killed(live, workers(live, "n1"), "credentials_issued", "n1")
@@ -275,7 +273,7 @@ def test_files_of_a_run_that_was_given_back_are_not_the_next_ones(live: FakeSess
     assert rolled_back(live, second).left == {"n1": f"its files belong to run {first.name}"}
 
 
-def test_tokens_and_namespaces_of_all_runs_are_gone(live: FakeSession) -> None:
+def test_tokens_and_namespaces_of_all_runs_are_deleted(live: FakeSession) -> None:
     first = killed(live, workers(live, "n1"), "worker_installed", "n1")
     live.fakes.kube.create([{"kind": "Namespace", "metadata": {"name": verification_namespace(first.name)}}])
     second = killed(live, resuming(live), "worker_installed", "n1")
@@ -287,7 +285,7 @@ def test_tokens_and_namespaces_of_all_runs_are_gone(live: FakeSession) -> None:
 
 @given(steps=st.lists(st.sampled_from((*REHEARSAL, *MEMBER, *SERVICE)), min_size=2, max_size=4))
 @settings(max_examples=6)
-def test_however_often_it_was_killed_a_rollback_of_the_last_run_leaves_nothing_or_a_voter(steps: list[str]) -> None:
+def test_after_any_number_of_kills_a_rollback_leaves_nothing_or_a_voting_member(steps: list[str]) -> None:
     with pytest.MonkeyPatch.context() as patched, tempfile.TemporaryDirectory() as directory:
         patched.setenv("SCALER_STATE_DIR", f"{directory}/state")
         there = FakeControlPlane(Path(directory), "m3", masters=2)
@@ -306,7 +304,7 @@ def test_however_often_it_was_killed_a_rollback_of_the_last_run_leaves_nothing_o
         assert there.etcd.quorate_ever_since
 
 
-def test_a_host_of_another_command_is_not_gone_on_with(there: FakeControlPlane) -> None:
+def test_the_run_of_another_command_is_not_continued(there: FakeControlPlane) -> None:
     killed(there.session(), removing(there, there.session()), LATE, OLD)
     plan = removing(there, there.session()).model_copy(update={"dead": (OLD,)})
     second = killed(there.session(), plan, "etcd_snapshot", OLD)

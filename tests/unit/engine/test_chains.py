@@ -58,9 +58,9 @@ def first() -> None:
 
 @pytest.mark.usefixtures("first")
 @pytest.mark.parametrize("resumes", ["1", ""])
-def test_a_run_that_gave_back_its_own_alone_is_unfinished_as_the_one_before_it_was(resumes: str) -> None:
-    told = [*begun("etcd_steady", "master_staged"), FAILED, *back("master_staged"), UNDONE]
-    written("2", plan("n1", resumes=resumes, **MASTER), *told, ended("failed"))
+def test_a_run_that_undid_only_its_own_steps_stays_unfinished(resumes: str) -> None:
+    events = [*begun("etcd_steady", "master_staged"), FAILED, *back("master_staged"), UNDONE]
+    written("2", plan("n1", resumes=resumes, **MASTER), *events, ended("failed"))
     assert unfinished() == ["2"]
     assert history.changed_later(history.runs("prod")[0], history.runs("prod")) == {"n1": "2"}
 
@@ -68,27 +68,27 @@ def test_a_run_that_gave_back_its_own_alone_is_unfinished_as_the_one_before_it_w
 @pytest.mark.usefixtures("first")
 @pytest.mark.parametrize(("continues", "left"), [({"n1": ("1",)}, ["2"]), ({}, ["1"]), (None, ["2"])])
 def test_what_a_run_continues_is_in_its_journal_and_inferred_only_without(continues: Any, left: list[str]) -> None:
-    told = [*begun("etcd_steady", "master_staged"), FAILED, *back("master_staged"), UNDONE]
-    written("2", plan("n1", **MASTER), *told, ended("failed"), continues=continues)
+    events = [*begun("etcd_steady", "master_staged"), FAILED, *back("master_staged"), UNDONE]
+    written("2", plan("n1", **MASTER), *events, ended("failed"), continues=continues)
     assert unfinished() == left
 
 
 @pytest.mark.usefixtures("first")
-def test_a_run_that_gave_back_what_both_had_begun_has_settled_both() -> None:
-    told = [*begun("etcd_steady", "master_staged"), FAILED, *back("learner_added", "master_staged"), UNDONE]
-    written("2", plan("n1", resumes="1", **MASTER), *told, ended("failed"))
+def test_a_run_that_undid_the_steps_of_both_runs_settles_both() -> None:
+    events = [*begun("etcd_steady", "master_staged"), FAILED, *back("learner_added", "master_staged"), UNDONE]
+    written("2", plan("n1", resumes="1", **MASTER), *events, ended("failed"))
     assert unfinished() == []
 
 
 @pytest.mark.usefixtures("first")
-@pytest.mark.parametrize("told", [[], [*begun("etcd_steady"), FAILED]])
-def test_a_resume_that_failed_before_it_did_anything_is_unfinished(told: list[tuple[Kind, dict[str, Any]]]) -> None:
-    written("2", plan("n1", resumes="1", **MASTER), *told, ended("failed"))
+@pytest.mark.parametrize("events", [[], [*begun("etcd_steady"), FAILED]])
+def test_a_resume_that_failed_before_it_did_anything_is_unfinished(events: list[tuple[Kind, dict[str, Any]]]) -> None:
+    written("2", plan("n1", resumes="1", **MASTER), *events, ended("failed"))
     assert unfinished() == ["2"]
 
 
 @pytest.mark.usefixtures("first")
-def test_a_rollback_that_took_back_the_last_run_alone_has_not_settled_the_first() -> None:
+def test_a_rollback_of_the_last_run_alone_does_not_settle_the_first() -> None:
     written("2", plan("n1", resumes="1", **MASTER), *begun("etcd_steady", "master_staged"))
     written("3", rollback("2"), *back("master_staged"), UNDONE, ended("done", "n1"))
     assert unfinished() == ["2"]
@@ -99,7 +99,7 @@ def test_a_rollback_that_took_back_the_last_run_alone_has_not_settled_the_first(
 
 
 @pytest.mark.usefixtures("first")
-def test_what_all_of_a_chain_began_is_taken_back_in_one_order() -> None:
+def test_the_steps_of_a_chain_are_undone_in_one_order() -> None:
     written("2", plan("n1", resumes="1", **MASTER), *begun("etcd_steady"))
     written("3", plan("n1", resumes="2", **MASTER), *begun("etcd_steady", "master_staged"))
     before = history.earlier_runs(plan("n1", **MASTER), history.runs("prod"))
@@ -108,7 +108,7 @@ def test_what_all_of_a_chain_began_is_taken_back_in_one_order() -> None:
 
 
 @pytest.mark.usefixtures("first")
-def test_a_run_of_another_aim_does_not_go_on_with_it_and_leaves_it_when_it_gives_all_back() -> None:
+def test_a_run_with_another_goal_does_not_continue_the_chain_and_its_undo_keeps_it() -> None:
     out = plan("n1", change="remove-master", makes="", leaves="masters", on_failure="undo", steps=MASTER["steps"])
     assert history.earlier_runs(out, history.runs("prod")).runs == {}
     written("2", out, *begun("etcd_steady"))
@@ -119,12 +119,12 @@ def test_a_run_of_another_aim_does_not_go_on_with_it_and_leaves_it_when_it_gives
 
 
 @pytest.mark.usefixtures("first")
-def test_a_host_of_the_same_name_at_another_address_is_not_gone_on_with() -> None:
+def test_a_host_of_the_same_name_at_another_address_is_not_continued() -> None:
     other = plan("n1", **MASTER, hosts=(host("n1", 99),))
     assert history.earlier_runs(other, history.runs("prod")).runs == {}
 
 
-def test_a_host_that_a_run_finished_is_nothing_to_go_on_with() -> None:
+def test_a_finished_host_has_no_chain() -> None:
     written("1", plan("n1"), intent(0, "n1"))
     written("2", plan("n1"), intent(0, "n1"), done(0, "n1"), intent(1, "n1"), done(1, "n1"), ended("failed", "n1"))
     assert history.chains(history.runs("prod")) == {}
@@ -138,20 +138,20 @@ def test_a_host_with_which_a_resume_had_nothing_to_do_is_settled_though_the_resu
     ]
 
 
-def test_what_may_be_past_its_commitment_is_not_taken_back_without_a_look() -> None:
+def test_a_host_that_may_have_passed_a_committing_step_is_not_undone_unchecked() -> None:
     written("1", plan("n1", "n2"), intent(0, "n1", "n2"), done(0, "n1", "n2"), intent(1, "n1"))
     committed = history.earlier_runs(plan("n1", "n2"), history.runs("prod")).committed()
     assert committed == {"n1": "it may be done: Uncordon nodes; the next run finds out"}
 
 
-def test_a_step_that_is_not_known_is_not_taken_back_without_a_look() -> None:
+def test_an_unknown_step_is_not_undone_unchecked() -> None:
     specs = (StepSpec(step="node_polished", hosts=("n1",)),)
     written("1", plan("n1", steps=specs), *begun("node_polished"))
     assert "no step node_polished" in history.earlier_runs(plan("n1"), history.runs("prod")).committed()["n1"]
 
 
 @pytest.mark.usefixtures("first")
-def test_a_host_that_is_further_than_its_runs_brought_it_is_not_taken_back_without_a_look() -> None:
+def test_a_host_that_is_ahead_of_its_runs_is_not_undone_unchecked() -> None:
     later = plan("n1", **{**MASTER, "steps": (StepSpec(step="control_plane_started", hosts=("n1",)),)})
     committed = history.earlier_runs(later, history.runs("prod")).committed()
     assert committed == {"n1": "its state is ahead of this machine's runs; runs rollback checks it first"}
@@ -159,9 +159,9 @@ def test_a_host_that_is_further_than_its_runs_brought_it_is_not_taken_back_witho
 
 
 @pytest.mark.usefixtures("first")
-def test_a_run_by_which_a_host_goes_nowhere_settles_nothing() -> None:
+def test_a_run_that_leaves_a_hosts_role_unchanged_settles_nothing() -> None:
     specs = (StepSpec(step="hosts_prefetched", hosts=("n1",)),)
-    told = {"step": "hosts_prefetched", "hosts": ("n1",)}
+    fields = {"step": "hosts_prefetched", "hosts": ("n1",)}
     brought = plan("n1", change="prefetch", makes="", steps=specs)
-    written("2", brought, ("step-intent", told), ("step-done", told), ended("done", "n1"))
+    written("2", brought, ("step-intent", fields), ("step-done", fields), ended("done", "n1"))
     assert unfinished() == ["1"]

@@ -34,7 +34,9 @@ def plan(*names: str, **more: Any) -> Plan:
     return Plan(**{"change": "add-node", "cluster": "prod", "hosts": hosts(*names), "steps": specs, **more})
 
 
-def written(name: str, planned: Plan, *told: tuple[Kind, dict[str, Any]], version: int = VERSION, **more: Any) -> Path:
+def written(
+    name: str, planned: Plan, *entries: tuple[Kind, dict[str, Any]], version: int = VERSION, **more: Any
+) -> Path:
     """Write a journal that begins as many days after the first as its name says, and return its path."""
     path = runs_dir("prod") / f"{name}.jsonl"
     names = tuple(host.name for host in planned.hosts)
@@ -43,7 +45,7 @@ def written(name: str, planned: Plan, *told: tuple[Kind, dict[str, Any]], versio
     first = Event(kind="run-started", at=begin, run=name, hosts=names, data=data, version=version, **more)
     events = [first] + [
         Event(kind=kind, at=begin + timedelta(seconds=number + 1), run=name, **more)
-        for number, (kind, more) in enumerate(told)
+        for number, (kind, more) in enumerate(entries)
     ]
     path.write_text("".join(f"{event.model_dump_json(exclude_defaults=True)}\n" for event in events))
     return path
@@ -67,17 +69,17 @@ def only() -> Run:
 
 
 @pytest.mark.parametrize("status", ["done", "failed", "stopped", "aborted"])
-def test_a_run_ended_as_it_says(status: str) -> None:
+def test_a_run_has_the_status_of_its_last_event(status: str) -> None:
     written("1", plan("n1"), ended(status))
     assert only().status == status
 
 
-def test_a_run_that_does_not_say_how_it_ended_was_killed() -> None:
+def test_a_run_without_a_last_event_was_killed() -> None:
     written("1", plan("n1"), intent(0, "n1"))
     assert (only().status, only().incomplete) == ("interrupted", {"n1"})
 
 
-def test_a_run_whose_process_lives_goes_on_and_is_not_unfinished() -> None:
+def test_a_run_whose_process_exists_is_running_and_not_unfinished() -> None:
     journal = Journal("prod", "1")
     journal.hear(Event(kind="run-started", at=BEGIN, run="1", hosts=("n1",), data=plan("n1").to_json()))
     assert (only().status, history.unfinished([only()])) == ("running", [])
@@ -85,20 +87,20 @@ def test_a_run_whose_process_lives_goes_on_and_is_not_unfinished() -> None:
     assert (only().status, history.unfinished([only()])) == ("interrupted", [only()])
 
 
-def test_a_last_line_that_was_torn_off_is_dropped() -> None:
+def test_a_truncated_last_line_is_dropped() -> None:
     path = written("1", plan("n1"), intent(0, "n1"))
     path.write_bytes(path.read_bytes() + b'{"kind": "step-done", "step": "nodes_\xff')
     assert ([event.kind for event in only().events], only().problem) == (["run-started", "step-intent"], "")
 
 
 @pytest.mark.parametrize("torn", [b"", b'{"kind": "step-do'])
-def test_room_that_was_reserved_and_never_written_is_no_line(torn: bytes) -> None:
+def test_reserved_space_that_was_never_written_is_no_line(torn: bytes) -> None:
     path = written("1", plan("n1"), intent(0, "n1"))
     path.write_bytes(path.read_bytes() + torn + b"\0" * 5000)
     assert ([event.kind for event in only().events], only().problem) == (["run-started", "step-intent"], "")
 
 
-def test_a_line_in_the_middle_that_is_not_understood_is_told_and_not_gone_on_with() -> None:
+def test_an_unreadable_line_in_the_middle_is_reported_and_prevents_a_resume() -> None:
     path = written("1", plan("n1"), intent(0, "n1"), done(0, "n1"))
     lines = path.read_text().splitlines(keepends=True)
     path.write_text("".join([lines[0], '{"kind": "step-thought"}\n', *lines[2:]]))
@@ -107,14 +109,14 @@ def test_a_line_in_the_middle_that_is_not_understood_is_told_and_not_gone_on_wit
         only().must_be_understood()
 
 
-def test_a_journal_of_another_form_is_listed_and_not_gone_on_with() -> None:
+def test_a_journal_of_another_format_is_listed_and_cannot_be_resumed() -> None:
     written("1", plan("n1"), intent(0, "n1"), version=VERSION + 1)
     assert (only().change, only().hosts, only().status) == ("add-node", ("n1",), "interrupted")
     with pytest.raises(InputError, match=f"format {VERSION + 1}, this scaler resumes format {VERSION} only"):
         only().must_be_understood()
 
 
-def test_a_plan_of_another_scaler_is_listed_and_not_gone_on_with() -> None:
+def test_a_plan_of_another_version_is_listed_and_cannot_be_resumed() -> None:
     path = written("1", plan("n1"))
     first = json.loads(path.read_text())
     first["data"]["turbo"] = True
@@ -124,7 +126,7 @@ def test_a_plan_of_another_scaler_is_listed_and_not_gone_on_with() -> None:
         only().must_be_understood()
 
 
-def test_a_step_that_is_not_known_is_not_gone_on_with() -> None:
+def test_a_run_with_an_unknown_step_cannot_be_resumed() -> None:
     written("1", plan("n1", steps=(StepSpec(step="node_polished", hosts=("n1",)),)))
     with pytest.raises(InputError, match="no step node_polished"):
         only().must_be_understood()
@@ -143,19 +145,23 @@ def test_a_journal_that_cannot_be_read_is_listed_with_the_reason() -> None:
     assert "cannot be read: Is a directory" in only().problem
 
 
-def test_of_a_failed_run_the_hosts_that_were_given_back_are_not_half_way() -> None:
-    told = [intent(0, "n1", "n2"), ("host-failed", {"hosts": ("n1",)}), ("host-undone", {"hosts": ("n1",)})]
-    written("1", plan("n1", "n2"), *told, done(0, "n2"), intent(1, "n2"), done(1, "n2"), ended("failed", "n2"))
+def test_rolled_back_hosts_of_a_failed_run_are_not_incomplete() -> None:
+    events = [intent(0, "n1", "n2"), ("host-failed", {"hosts": ("n1",)}), ("host-undone", {"hosts": ("n1",)})]
+    written("1", plan("n1", "n2"), *events, done(0, "n2"), intent(1, "n2"), done(1, "n2"), ended("failed", "n2"))
     assert (only().finished, only().undone, only().incomplete) == ({"n2"}, {"n1"}, set())
 
 
-def test_of_a_failed_run_a_host_that_could_not_be_given_back_is_half_way() -> None:
-    told = [intent(0, "n1"), ("host-failed", {"hosts": ("n1",)}), ("host-left", {"hosts": ("n1",), "message": "stuck"})]
-    written("1", plan("n1", "n2"), *told, ended("failed"))
+def test_a_host_that_could_not_be_rolled_back_is_incomplete() -> None:
+    events = [
+        intent(0, "n1"),
+        ("host-failed", {"hosts": ("n1",)}),
+        ("host-left", {"hosts": ("n1",), "message": "stuck"}),
+    ]
+    written("1", plan("n1", "n2"), *events, ended("failed"))
     assert (only().left, only().incomplete) == ({"n1": "stuck"}, {"n1"})
 
 
-def test_a_failed_host_that_had_only_what_leaves_no_trace_is_not_half_way() -> None:
+def test_a_failed_host_with_nothing_to_undo_is_not_incomplete() -> None:
     specs = (StepSpec(step="etcd_steady", hosts=("n1",)),)
     steady: tuple[Kind, dict[str, Any]] = ("step-intent", {"step": "etcd_steady", "hosts": ("n1",)})
     failed: tuple[Kind, dict[str, Any]] = ("host-failed", {"hosts": ("n1",)})
@@ -163,13 +169,13 @@ def test_a_failed_host_that_had_only_what_leaves_no_trace_is_not_half_way() -> N
     assert only().incomplete == set()
 
 
-def test_a_run_that_was_stopped_has_also_the_hosts_before_it_that_it_never_began() -> None:
+def test_a_stopped_run_also_has_the_hosts_that_it_never_began() -> None:
     specs = tuple(StepSpec(step=step, hosts=(name,)) for name in ("n1", "n2") for step in STEPS)
     written("1", plan("n1", "n2", steps=specs), intent(0, "n1"), done(0, "n1"), ended("stopped"))
     assert only().incomplete == {"n1", "n2"}
 
 
-def test_what_a_later_run_began_is_the_later_runs() -> None:
+def test_a_host_that_a_later_run_changed_belongs_to_that_run() -> None:
     written("1", plan("n1", "n2"), intent(0, "n1", "n2"))
     written("2", plan("n2"), intent(0, "n2"), ended("failed"))
     first, second = history.runs("prod")
@@ -201,7 +207,7 @@ def test_a_rollback_that_left_a_host_has_not_settled_it() -> None:
     assert history.unfinished([first, second]) == [first]
 
 
-def test_a_run_is_found_by_a_beginning_that_no_other_has() -> None:
+def test_a_run_is_found_by_a_unique_prefix() -> None:
     for name in ("1a", "1b", "2"):
         written(name, plan("n1"))
     found = history.runs("prod")
@@ -212,7 +218,7 @@ def test_a_run_is_found_by_a_beginning_that_no_other_has() -> None:
         history.find(found, "3")
 
 
-def test_a_name_that_is_whole_is_that_run_though_others_begin_so() -> None:
+def test_an_exact_name_wins_over_longer_names_with_that_prefix() -> None:
     for name in ("1", "1a"):
         written(name, plan("n1"))
     assert history.find(history.runs("prod"), "1").name == "1"

@@ -32,7 +32,7 @@ def _terminal() -> Iterator[None]:
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGHUP])
-def test_the_first_signal_of_any_kind_is_a_wish(
+def test_the_first_signal_of_any_kind_requests_a_stop(
     number: signal.Signals, heard: list[str], hear: Callable[[], None]
 ) -> None:
     interrupts = Interrupts()
@@ -41,7 +41,7 @@ def test_the_first_signal_of_any_kind_is_a_wish(
     assert (interrupts.count, heard) == (1, ["first"])
 
 
-def test_the_second_signal_aborts_what_may_be_aborted(heard: list[str], hear: Callable[[], None]) -> None:
+def test_the_second_signal_aborts_abortable_code(heard: list[str], hear: Callable[[], None]) -> None:
     interrupts = Interrupts()
 
     def twice() -> None:
@@ -55,7 +55,7 @@ def test_the_second_signal_aborts_what_may_be_aborted(heard: list[str], hear: Ca
     assert heard == ["first"]
 
 
-def test_outside_of_what_may_be_aborted_any_number_of_signals_breaks_nothing(hear: Callable[[], None]) -> None:
+def test_signals_do_not_interrupt_code_that_is_not_abortable(hear: Callable[[], None]) -> None:
     interrupts = Interrupts()
     with interrupts.listening():
         for _ in range(3):

@@ -65,9 +65,9 @@ def state(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 @pytest.fixture
 def journal(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Journal]:
     monkeypatch.setenv("SCALER_STATE_DIR", str(tmp_path / "state"))
-    made = Journal("prod", RUN)
-    yield made
-    made.close()
+    opened = Journal("prod", RUN)
+    yield opened
+    opened.close()
 
 
 @pytest.fixture
@@ -85,12 +85,12 @@ def test_an_intent_is_on_the_disk_before_its_step_and_its_end_after_it(
     journal: Journal, noting: Noting, tmp_path: Path
 ) -> None:
     Engine(Fakes(tmp_path, hosts("n1"), "a", "b").context, [journal]).run()
-    kinds = [[(line["kind"], line.get("step")) for line in told] for told in noting.seen]
+    kinds = [[(line["kind"], line.get("step")) for line in entries] for entries in noting.seen]
     first = [("run-started", None), ("step-intent", "a")]
     second = [*first, ("step-done", "a"), ("step-intent", "b")]
     assert kinds == [first, second]
-    told = [(line["kind"], line.get("step")) for line in lines(journal.path)]
-    assert told == [*second, ("step-done", "b"), ("run-ended", None)]
+    entries = [(line["kind"], line.get("step")) for line in lines(journal.path)]
+    assert entries == [*second, ("step-done", "b"), ("run-ended", None)]
 
 
 @pytest.mark.usefixtures("noting")
@@ -106,7 +106,7 @@ def test_progress_is_not_journalled(journal: Journal, tmp_path: Path) -> None:
     assert "half way" not in journal.path.read_text(encoding="utf-8")
 
 
-def test_the_journal_is_its_owners_alone(journal: Journal) -> None:
+def test_only_its_owner_can_read_the_journal(journal: Journal) -> None:
     assert stat.S_IMODE(journal.path.stat().st_mode) == 0o600
 
 
@@ -120,7 +120,7 @@ def test_a_message_of_many_lines_is_one_line_of_the_journal(journal: Journal) ->
     assert lines(journal.path)[0]["message"] == "first\nsecond \u2028 third"
 
 
-def test_a_line_that_the_system_takes_in_pieces_is_whole(journal: Journal, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_line_is_complete_after_partial_writes(journal: Journal, monkeypatch: pytest.MonkeyPatch) -> None:
     write = os.write
     monkeypatch.setattr(os, "write", lambda descriptor, text: write(descriptor, text[:7]))
     journal.hear(an_event("a longer message"))
@@ -139,11 +139,11 @@ def test_a_full_disk_stops_the_run_before_its_next_step(journal: Journal, noting
 
     with pytest.raises(ScalerError, match="cannot be written: No space left on device") as failed:
         Engine(Fakes(tmp_path, hosts("n1"), "a", "b").context, [journal, Filling()]).run()
-    assert "make room" in failed.value.hint
+    assert "free some space" in failed.value.hint
     assert len(noting.seen) == 1
 
 
-def test_a_journal_that_was_closed_takes_no_more(journal: Journal) -> None:
+def test_a_closed_journal_refuses_events(journal: Journal) -> None:
     spare = os.dup(journal._descriptor)
     journal.close()
     with pytest.raises(ScalerError, match="cannot be written"):
@@ -152,16 +152,16 @@ def test_a_journal_that_was_closed_takes_no_more(journal: Journal) -> None:
     os.close(spare)
 
 
-def test_the_facts_of_all_runs_are_told_oldest_run_first(state: Path) -> None:
+def test_the_facts_of_all_runs_are_returned_oldest_run_first(state: Path) -> None:
     runs = state / "prod" / "runs"
     runs.mkdir(parents=True)
     fact = '{{"kind": "step-fact", "at": "2026-03-01T00:00:00Z", "run": "1", "data": {{"member": "{}"}}}}\n'
     (runs / "20260302-000000-aaaa.jsonl").write_text(fact.format("3"))
     (runs / "20260301-000000-bbbb.jsonl").write_text(fact.format("1") + '{"kind": "step-done"}\n' + fact.format("2"))
-    assert [told["member"] for told in facts("prod")] == ["1", "2", "3"]
+    assert [each["member"] for each in facts("prod")] == ["1", "2", "3"]
 
 
-def test_a_line_that_was_torn_off_by_a_crash_is_passed_over(state: Path) -> None:
+def test_a_line_truncated_by_a_crash_is_skipped(state: Path) -> None:
     runs = state / "prod" / "runs"
     runs.mkdir(parents=True)
     (runs / "1.jsonl").write_bytes(FACT + b'{"kind": "step-fact", "da\xff')
@@ -182,7 +182,7 @@ def test_the_fact_of_a_step_is_in_the_journal_and_its_progress_is_not(state: Pat
     assert list(facts("prod")) == [{"member": "step-fact"}]
 
 
-def test_a_disk_that_is_full_is_noticed_before_the_next_step_and_what_is_told_until_then_fits(
+def test_a_full_disk_is_noticed_before_the_next_step_and_the_events_until_then_fit(
     journal: Journal, noting: Noting, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     reserve = os.posix_fallocate
@@ -197,12 +197,12 @@ def test_a_disk_that_is_full_is_noticed_before_the_next_step_and_what_is_told_un
         Engine(Fakes(tmp_path, hosts("n1"), "a", "b").context, [journal]).run()
     assert len(noting.seen) == 1
     assert f"scaler runs resume {RUN}, or scaler runs rollback {RUN}" in failed.value.hint
-    told = lines(journal.path)
-    assert [line["kind"] for line in told] == ["run-started", "step-intent", "step-done", "run-ended"]
-    assert told[-1]["data"] == {"status": "failed"}
+    entries = lines(journal.path)
+    assert [line["kind"] for line in entries] == ["run-started", "step-intent", "step-done", "run-ended"]
+    assert entries[-1]["data"] == {"status": "failed"}
 
 
-def test_what_a_step_tells_has_its_room_before_the_step_begins(state: Path) -> None:
+def test_space_for_the_events_of_a_step_is_reserved_before_it_begins(state: Path) -> None:
     del state
     journal = Journal("prod", "1")
     journal.hear(Event(kind="step-intent", at=BEGIN, run=RUN, step="a"))
@@ -223,7 +223,7 @@ def test_a_filesystem_that_cannot_reserve_is_no_reason_to_stop(
     assert [line["kind"] for line in lines(journal.path)] == ["step-intent"]
 
 
-def test_facts_are_told_though_room_that_was_reserved_follows_them(state: Path) -> None:
+def test_facts_are_read_although_reserved_space_follows_them(state: Path) -> None:
     runs = state / "prod" / "runs"
     runs.mkdir(parents=True)
     (runs / "1.jsonl").write_bytes(FACT + b"\0" * 4096)

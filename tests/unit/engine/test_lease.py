@@ -46,8 +46,8 @@ def kube(clock: FakeClock) -> LossyKube:
 
 
 def holder(host: str, **more: Any) -> Holder:
-    told = {"user": "ops", "host": host, "pid": 4711, "since": BEGIN, "doing": "add-node n1", "run": f"run-{host}"}
-    return Holder.model_validate({**told, **more})
+    fields = {"user": "ops", "host": host, "pid": 4711, "since": BEGIN, "doing": "add-node n1", "run": f"run-{host}"}
+    return Holder.model_validate({**fields, **more})
 
 
 def lease(kube: FakeKube, host: str, **more: Any) -> Lease:
@@ -63,20 +63,22 @@ def holder_host(kube: FakeKube) -> str:
     return found.holder.host if found else ""
 
 
-def test_a_lease_tells_everybody_who_since_when_from_where_and_doing_what(kube: LossyKube) -> None:
+def test_a_lease_records_its_holder_start_time_machine_and_change(kube: LossyKube) -> None:
     lease(kube, "ctl1").take(never_follow)
-    told = kube.of("Lease")["scaler"]
-    assert told["metadata"]["annotations"] == {
+    stored = kube.of("Lease")["scaler"]
+    assert stored["metadata"]["annotations"] == {
         "scaler.dev/run": "run-ctl1",
         "scaler.dev/change": "add-node n1",
         "scaler.dev/since": "2026-03-01T02:00:00.000000Z",
         "scaler.dev/from": "ops@ctl1, process 4711",
     }
-    assert told["spec"]["holderIdentity"] == "ops@ctl1/4711/run-ctl1"
-    assert told["spec"]["leaseDurationSeconds"] == SECONDS
+    assert stored["spec"]["holderIdentity"] == "ops@ctl1/4711/run-ctl1"
+    assert stored["spec"]["leaseDurationSeconds"] == SECONDS
 
 
-def test_a_second_controller_is_told_who_holds_it_and_how_long(kube: LossyKube, clock: FakeClock) -> None:
+def test_a_second_controller_is_refused_with_the_holder_and_the_remaining_time(
+    kube: LossyKube, clock: FakeClock
+) -> None:
     lease(kube, "ctl1").take(never_follow)
     clock.sleep(20)
     with pytest.raises(LockedError) as refused:
@@ -89,7 +91,7 @@ def test_a_second_controller_is_told_who_holds_it_and_how_long(kube: LossyKube, 
     assert holder_host(kube) == "ctl1"
 
 
-def test_one_that_has_run_out_is_refused_all_the_same(kube: LossyKube, clock: FakeClock) -> None:
+def test_an_expired_lease_is_not_taken_over(kube: LossyKube, clock: FakeClock) -> None:
     lease(kube, "ctl1").take(never_follow)
     clock.sleep(SECONDS + 7)
     with pytest.raises(LockedError, match="ran out 7 s ago"):
@@ -97,7 +99,7 @@ def test_one_that_has_run_out_is_refused_all_the_same(kube: LossyKube, clock: Fa
     assert holder_host(kube) == "ctl1"
 
 
-def test_a_refused_one_gives_nothing_back(kube: LossyKube) -> None:
+def test_a_refused_controller_releases_nothing(kube: LossyKube) -> None:
     lease(kube, "ctl1").take(never_follow)
     second = lease(kube, "ctl2")
     with pytest.raises(LockedError):
@@ -106,7 +108,7 @@ def test_a_refused_one_gives_nothing_back(kube: LossyKube) -> None:
     assert holder_host(kube) == "ctl1"
 
 
-def test_the_lease_of_a_run_that_is_known_to_be_dead_is_taken_at_once(kube: LossyKube) -> None:
+def test_the_lease_of_an_ended_run_is_taken_over_at_once(kube: LossyKube) -> None:
     lease(kube, "ctl1").take(never_follow)
     lease(kube, "ctl1", run="run-2").take(lambda found: found.holder.run == "run-ctl1")
     found = client.inspect(kube)
@@ -114,7 +116,7 @@ def test_the_lease_of_a_run_that_is_known_to_be_dead_is_taken_at_once(kube: Loss
     assert found.holder.run == "run-2"
 
 
-def test_a_lease_that_was_given_back_is_free(kube: LossyKube) -> None:
+def test_a_released_lease_is_free(kube: LossyKube) -> None:
     first = lease(kube, "ctl1")
     first.take(never_follow)
     first.release()
@@ -147,7 +149,7 @@ def once_between(kube: FakeKube, act: Callable[[], None]) -> Callable[[Request],
 
 
 @pytest.mark.parametrize("lost", [1, 2])
-def test_an_answer_that_is_lost_while_it_is_taken_locks_nobody_out(kube: LossyKube, lost: int) -> None:
+def test_a_response_lost_while_acquiring_does_not_lock_the_cluster(kube: LossyKube, lost: int) -> None:
     kube.lose = lost
     first = lease(kube, "ctl1")
     first.take(never_follow)
@@ -157,14 +159,14 @@ def test_an_answer_that_is_lost_while_it_is_taken_locks_nobody_out(kube: LossyKu
     assert holder_host(kube) == ""
 
 
-def test_where_no_answer_ever_comes_what_was_taken_is_given_back(kube: LossyKube) -> None:
+def test_the_lease_is_released_if_all_responses_are_lost(kube: LossyKube) -> None:
     kube.lose = 100
     with pytest.raises(UnreachableError), held(lease(kube, "ctl1"), SECONDS, never_follow, lambda _: None):
         pytest.fail("it was not taken")
     assert holder_host(kube) == ""
 
 
-def test_an_answer_that_is_lost_while_it_is_renewed_loses_nothing(kube: LossyKube, clock: FakeClock) -> None:
+def test_a_response_lost_while_renewing_does_not_lose_the_lease(kube: LossyKube, clock: FakeClock) -> None:
     first = lease(kube, "ctl1")
     first.take(never_follow)
     clock.sleep(10)
@@ -177,7 +179,7 @@ def test_an_answer_that_is_lost_while_it_is_renewed_loses_nothing(kube: LossyKub
     assert holder_host(kube) == "ctl1"
 
 
-def test_an_api_that_is_away_stops_nothing_until_the_lease_runs_out(kube: LossyKube, clock: FakeClock) -> None:
+def test_an_unreachable_api_stops_nothing_until_the_lease_expires(kube: LossyKube, clock: FakeClock) -> None:
     first = lease(kube, "ctl1")
     first.take(never_follow)
     kube.down = "connection refused"
@@ -188,7 +190,7 @@ def test_an_api_that_is_away_stops_nothing_until_the_lease_runs_out(kube: LossyK
         first.must_hold()
 
 
-def test_one_that_ran_out_unseen_and_that_nobody_took_is_renewed_and_goes_on(kube: LossyKube, clock: FakeClock) -> None:
+def test_an_expired_lease_that_no_other_run_took_is_renewed(kube: LossyKube, clock: FakeClock) -> None:
     first = lease(kube, "ctl1")
     first.take(never_follow)
     clock.sleep(10 * SECONDS)
@@ -198,7 +200,7 @@ def test_one_that_ran_out_unseen_and_that_nobody_took_is_renewed_and_goes_on(kub
     assert found.renewed == BEGIN + timedelta(seconds=10 * SECONDS)
 
 
-def test_a_machine_that_was_suspended_believes_its_wall_clock(kube: LossyKube, clock: FakeClock) -> None:
+def test_a_suspended_machine_measures_by_its_wall_clock(kube: LossyKube, clock: FakeClock) -> None:
     first = lease(kube, "ctl1")
     first.take(never_follow)
     kube.down = "connection refused"
@@ -208,7 +210,7 @@ def test_a_machine_that_was_suspended_believes_its_wall_clock(kube: LossyKube, c
 
 
 @pytest.mark.parametrize("taken_away", [True, False])
-def test_one_that_is_somebody_elses_stops_the_run_for_good_and_is_left_alone(
+def test_a_lease_of_another_holder_stops_the_run_and_is_not_changed(
     kube: LossyKube, clock: FakeClock, *, taken_away: bool
 ) -> None:
     first = lease(kube, "ctl1")
@@ -226,7 +228,7 @@ def test_one_that_is_somebody_elses_stops_the_run_for_good_and_is_left_alone(
     assert holder_host(kube) == ("" if taken_away else "ctl2")
 
 
-def test_it_is_given_back_though_the_last_renewals_answer_was_lost(kube: LossyKube) -> None:
+def test_the_lease_is_released_although_the_response_to_its_last_renewal_was_lost(kube: LossyKube) -> None:
     first = lease(kube, "ctl1")
     first.take(never_follow)
     kube.lose = 1
@@ -236,7 +238,7 @@ def test_it_is_given_back_though_the_last_renewals_answer_was_lost(kube: LossyKu
     assert holder_host(kube) == ""
 
 
-def test_an_answer_that_is_lost_while_it_is_given_back_is_looked_after(kube: LossyKube) -> None:
+def test_a_response_lost_while_releasing_is_followed_by_a_read(kube: LossyKube) -> None:
     first = lease(kube, "ctl1")
     first.take(never_follow)
     kube.lose = 1
@@ -244,15 +246,15 @@ def test_an_answer_that_is_lost_while_it_is_given_back_is_looked_after(kube: Los
     lease(kube, "ctl2").take(never_follow)
 
 
-def test_one_that_cannot_be_given_back_is_told(kube: LossyKube) -> None:
-    told: list[str] = []
-    with held(lease(kube, "ctl1"), SECONDS, never_follow, told.append):
+def test_a_lease_that_cannot_be_released_is_reported(kube: LossyKube) -> None:
+    warnings: list[str] = []
+    with held(lease(kube, "ctl1"), SECONDS, never_follow, warnings.append):
         kube.down = "connection refused"
-    assert "could not be released" in told[0]
-    assert "scaler unlock --i-checked" in told[0]
+    assert "could not be released" in warnings[0]
+    assert "scaler unlock --i-checked" in warnings[0]
 
 
-def test_it_is_given_back_after_a_failure_and_an_interruption(kube: LossyKube) -> None:
+def test_the_lease_is_released_after_a_failure_and_an_interruption(kube: LossyKube) -> None:
     def fail() -> None:
         assert holder_host(kube) == "ctl1"
         raise error
@@ -263,23 +265,23 @@ def test_it_is_given_back_after_a_failure_and_an_interruption(kube: LossyKube) -
         assert holder_host(kube) == ""
 
 
-def test_a_thread_renews_it_meanwhile_and_tries_again_where_the_api_blinks(kube: LossyKube) -> None:
+def test_a_thread_renews_the_lease_and_retries_after_an_error(kube: LossyKube) -> None:
     renewals: list[dict[str, Any]] = []
     enough = threading.Event()
 
-    def hear(told: dict[str, Any]) -> None:
-        renewals.append(told)
+    def count_renewal(stored: dict[str, Any]) -> None:
+        renewals.append(stored)
         kube.lose = 1 if len(renewals) == 2 else 0
         if len(renewals) == 5:
             enough.set()
 
-    kube.on_lease.append(hear)
+    kube.on_lease.append(count_renewal)
     with held(Lease(kube, kube.clock, "prod", holder("ctl1"), 1), 1, never_follow, lambda _: None):
         assert enough.wait(30)
-    assert {told["spec"]["holderIdentity"] for told in renewals[:5]} == {"ops@ctl1/4711/run-ctl1"}
+    assert {stored["spec"]["holderIdentity"] for stored in renewals[:5]} == {"ops@ctl1/4711/run-ctl1"}
 
 
-def test_a_lease_that_something_else_wrote_is_held_by_what_it_says(kube: LossyKube) -> None:
+def test_a_lease_that_another_program_wrote_is_held_by_its_identity(kube: LossyKube) -> None:
     spec = {"holderIdentity": "some-operator", "renewTime": "2026-03-01T02:00:00.000000Z", "leaseDurationSeconds": 15}
     metadata = {"name": "scaler", "namespace": "kube-system"}
     kube.create([{"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": metadata, "spec": spec}])
@@ -303,7 +305,7 @@ def test_a_run_that_was_planned_before_another_one_held_the_lease_does_not_begin
     assert holder_host(kube) == ""
 
 
-def test_a_run_that_was_planned_after_it_begins_though_an_answer_is_lost(kube: LossyKube) -> None:
+def test_a_run_that_was_planned_after_it_begins_although_a_response_is_lost(kube: LossyKube) -> None:
     first = lease(kube, "ctl1")
     first.take(never_follow)
     first.release()

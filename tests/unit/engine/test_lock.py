@@ -43,7 +43,7 @@ def holder() -> Iterator[subprocess.Popen[str]]:
         process.kill()
 
 
-def test_a_second_holder_is_refused_and_told_who_since_when_and_doing_what(holder: subprocess.Popen[str]) -> None:
+def test_a_second_holder_is_refused_with_the_first_its_start_time_and_its_change(holder: subprocess.Popen[str]) -> None:
     with pytest.raises(LockedError) as refused, locked("prod", "add-node n8"):
         pass
     who = f"{getpass.getuser()} on {socket.gethostname()} (process {holder.pid}) since 2"
@@ -53,7 +53,7 @@ def test_a_second_holder_is_refused_and_told_who_since_when_and_doing_what(holde
 
 
 @pytest.mark.usefixtures("holder")
-def test_a_refused_one_does_not_take_the_holders_name_away(state: Path) -> None:
+def test_a_refused_command_keeps_the_holders_record(state: Path) -> None:
     before = (state / "prod" / "lock.holder").read_text()
     with pytest.raises(LockedError), locked("prod", "add-node n8"):
         pass
@@ -87,14 +87,14 @@ def test_a_lock_is_free_after_what_it_guards_failed(state: Path) -> None:
         pass
 
 
-def test_a_holder_that_left_no_name_is_somebody(holder: subprocess.Popen[str], state: Path) -> None:
+def test_a_lock_without_a_holders_record_is_still_held(holder: subprocess.Popen[str], state: Path) -> None:
     del holder
     (state / "prod" / "lock.holder").unlink()
     with pytest.raises(LockedError, match="a command that has just started"), locked("prod", "add-node n8"):
         pass
 
 
-def test_a_holder_tells_its_run_once_it_has_one() -> None:
+def test_a_holder_records_its_run_once_it_has_one() -> None:
     with locked("prod", "add-node n7"):
         note_run("prod", "20260301-020000-abcd")
         held = inspect("prod")
@@ -102,7 +102,7 @@ def test_a_holder_tells_its_run_once_it_has_one() -> None:
         assert held.sentence.endswith("add-node n7, run 20260301-020000-abcd")
 
 
-def test_looking_tells_the_holder_and_takes_nothing(holder: subprocess.Popen[str]) -> None:
+def test_inspecting_returns_the_holder_and_does_not_acquire_the_lock(holder: subprocess.Popen[str]) -> None:
     for _ in range(2):
         held = inspect("prod")
         assert held is not None

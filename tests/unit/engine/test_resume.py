@@ -1,4 +1,4 @@
-"""Every prefix of a plan resumes: a run that was killed anywhere is looked at again, and ends as one that was not."""
+"""Every prefix of a plan resumes: a run that was killed anywhere is planned again, and ends like one that was not."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from scaler.app.control_plane import add as add_etcd
+from scaler.app.control_plane import add
 from scaler.app.runs import resume as runs
 from scaler.engine import history
 from tests.fakes.control_plane import FakeControlPlane
@@ -33,7 +33,7 @@ class KilledError(BaseException):
 class Killer:
     """Ends the run at the ``number``th event of ``kind``.
 
-    At a change of etcd that is before its answer is heard, at what is done on hosts before it is done.
+    For a change of etcd that is before its response arrives, for an action on hosts before it is done.
     """
 
     def __init__(self, kind: str, number: int) -> None:
@@ -62,13 +62,13 @@ class Killer:
 def run(there: FakeControlPlane, killer: Killer | None = None) -> Outcome | None:
     """Run the command once, as a new process; None where there was nothing to do, or it was killed."""
     session = there.session()
-    prepare: Callable[..., Any] = add_etcd.plan_members if there.makes == "etcd" else add_etcd.plan_masters
+    prepare: Callable[..., Any] = add.plan_members if there.makes == "etcd" else add.plan_masters
     plan = prepare(session, there.new, allow_even=False, progress=lambda _: None)
-    return None if plan.empty else done(there, session, plan, killer)
+    return None if plan.empty else run_plan(there, session, plan, killer)
 
 
 def resume(there: FakeControlPlane, killer: Killer | None = None) -> Outcome | None:
-    """Go on with the run that is unfinished; where none is, run the command."""
+    """Resume the unfinished run; if there is none, run the command."""
     all_runs = history.runs("prod")
     if not history.unfinished(all_runs):
         return run(there, killer)
@@ -76,10 +76,10 @@ def resume(there: FakeControlPlane, killer: Killer | None = None) -> Outcome | N
     session = there.session()
     plan = runs.resumed(session, old, all_runs, progress=lambda _: None)
     assert plan.resumes == old.name
-    return done(there, session, plan, killer)
+    return run_plan(there, session, plan, killer)
 
 
-def done(there: FakeControlPlane, session: FakeSession, plan: Plan, killer: Killer | None) -> Outcome | None:
+def run_plan(there: FakeControlPlane, session: FakeSession, plan: Plan, killer: Killer | None) -> Outcome | None:
     there.etcd.changed = [killer.changed] if killer else []
     there.heard = [killer.done] if killer else []
     try:
@@ -90,14 +90,14 @@ def done(there: FakeControlPlane, session: FakeSession, plan: Plan, killer: Kill
         there.etcd.changed, there.heard = [], []
 
 
-def end(there: FakeControlPlane) -> dict[str, Any]:
+def final_state(there: FakeControlPlane) -> dict[str, Any]:
     return {
         "voters": sorted(there.etcd.voters),
         "learners": there.etcd.learners,
         "lists": there.lists(),
         "balancers": {name: (balancer.servers, balancer.drained) for name, balancer in there.balancers.items()},
         "groups": there.groups(),
-        "open": {name: not told["spec"].get("unschedulable") for name, told in there.fakes.kube.of("Node").items()},
+        "open": {name: not node["spec"].get("unschedulable") for name, node in there.fakes.kube.of("Node").items()},
         "namespaces": set(there.fakes.kube.of("Namespace")),
     }
 
@@ -129,12 +129,12 @@ def members(directory: Path) -> FakeControlPlane:
     return FakeControlPlane(directory, "e2", "e3", masters=2, etcd=1)
 
 
-MADE: dict[Callable[[Path], FakeControlPlane], dict[str, Any]] = {}
+FINAL_STATES: dict[Callable[[Path], FakeControlPlane], dict[str, Any]] = {}
 
 
-def whole(make: Callable[[Path], FakeControlPlane], place: Callable[[], Path]) -> dict[str, Any]:
+def uninterrupted(make: Callable[[Path], FakeControlPlane], place: Callable[[], Path]) -> dict[str, Any]:
     """Return where an uninterrupted run ends."""
-    if make not in MADE:
+    if make not in FINAL_STATES:
         there = make(place())
         outcome = run(there)
         assert outcome
@@ -142,17 +142,17 @@ def whole(make: Callable[[Path], FakeControlPlane], place: Callable[[], Path]) -
         assert (outcome.failed, outcome.left, outcome.later) == ({}, {}, {})
         assert there.outages == []
         assert there.etcd.quorate_ever_since
-        MADE[make] = end(there)
-    return MADE[make]
+        FINAL_STATES[make] = final_state(there)
+    return FINAL_STATES[make]
 
 
-def resumes(
+def assert_resumes(
     make: Callable[[Path], FakeControlPlane],
     kills: list[tuple[str, int]],
     place: Callable[[], Path],
     by: Callable[..., Outcome | None] = run,
 ) -> None:
-    wanted = whole(make, place)
+    wanted = uninterrupted(make, place)
     there = make(place())
     for kill in kills:
         by(there, Killer(*kill))
@@ -160,26 +160,26 @@ def resumes(
     last = by(there)
     assert history.unfinished(history.runs("prod")) == []
     assert last is None or (last.failed, last.left) == ({}, {})
-    assert end(there) == wanted
+    assert final_state(there) == wanted
     assert there.outages == []
     assert there.etcd.quorate_ever_since
 
 
 def test_one_master_becomes_three_and_everything_names_all_of_them(place: Callable[[], Path]) -> None:
     three, addresses = ["m1", "m2", "m3"], ["10.0.0.1", "10.0.0.2", "10.0.0.3"]
-    told = whole(masters, place)
-    assert (told["voters"], told["learners"]) == (three, [])
-    assert told["lists"] == dict.fromkeys(three, addresses)
-    assert told["balancers"] == dict.fromkeys(["lb1", "lb2"], (dict(zip(three, addresses, strict=True)), set()))
-    assert (told["groups"]["masters"], told["groups"]["etcd"], told["groups"]["standby"]) == (three, three, [])
-    assert told["open"] == {"m1": True, "w1": True, "m2": True, "m3": True}
+    final = uninterrupted(masters, place)
+    assert (final["voters"], final["learners"]) == (three, [])
+    assert final["lists"] == dict.fromkeys(three, addresses)
+    assert final["balancers"] == dict.fromkeys(["lb1", "lb2"], (dict(zip(three, addresses, strict=True)), set()))
+    assert (final["groups"]["masters"], final["groups"]["etcd"], final["groups"]["standby"]) == (three, three, [])
+    assert final["open"] == {"m1": True, "w1": True, "m2": True, "m3": True}
 
 
-def test_an_etcd_of_its_own_grows_to_three_and_every_api_server_knows_them(place: Callable[[], Path]) -> None:
-    told = whole(members, place)
-    assert told["voters"] == ["e1", "e2", "e3"]
-    assert told["lists"] == {name: ["10.0.0.31", "10.0.0.32", "10.0.0.33"] for name in ("m1", "m2")}
-    assert (told["groups"]["etcd"], told["groups"]["standby"]) == (["e1", "e2", "e3"], [])
+def test_external_etcd_grows_to_three_members_and_every_api_server_lists_them(place: Callable[[], Path]) -> None:
+    final = uninterrupted(members, place)
+    assert final["voters"] == ["e1", "e2", "e3"]
+    assert final["lists"] == {name: ["10.0.0.31", "10.0.0.32", "10.0.0.33"] for name in ("m1", "m2")}
+    assert (final["groups"]["etcd"], final["groups"]["standby"]) == (["e1", "e2", "e3"], [])
 
 
 @pytest.mark.parametrize(
@@ -192,7 +192,7 @@ def test_an_etcd_of_its_own_grows_to_three_and_every_api_server_knows_them(place
     ],
     ids=["vip", "nginx", "local", "etcd-elsewhere"],
 )
-def test_whatever_stands_before_the_api_servers_they_become_three_without_an_outage(
+def test_masters_grow_to_three_without_an_outage_behind_every_kind_of_load_balancer(
     kind: dict[str, Any], place: Callable[[], Path]
 ) -> None:
     there = FakeControlPlane(place(), "m2", "m3", **kind)
@@ -203,7 +203,7 @@ def test_whatever_stands_before_the_api_servers_they_become_three_without_an_out
     assert there.etcd.quorate_ever_since
     three = {"m1": "10.0.0.1", "m2": "10.0.0.2", "m3": "10.0.0.3"}
     assert [balancer.servers for balancer in there.balancers.values()] == [three] * len(there.balancers)
-    assert len({tuple(sorted(told)) for told in there.lists().values()}) == 1
+    assert len({tuple(sorted(servers)) for servers in there.lists().values()}) == 1
 
 
 def test_a_finished_change_has_nothing_to_do(place: Callable[[], Path]) -> None:
@@ -216,26 +216,28 @@ def test_a_finished_change_has_nothing_to_do(place: Callable[[], Path]) -> None:
 
 @pytest.mark.parametrize("number", range(STEPS))
 def test_add_master_resumes_before_every_step_of_a_host(number: int, place: Callable[[], Path]) -> None:
-    resumes(third, [("step-intent", number)], place, by=resume)
+    assert_resumes(third, [("step-intent", number)], place, by=resume)
 
 
 @pytest.mark.parametrize("number", range(2))
-def test_add_master_resumes_where_etcd_changed_and_nobody_heard_it(number: int, place: Callable[[], Path]) -> None:
-    resumes(third, [("etcd-changed", number)], place)
+def test_add_master_resumes_after_an_etcd_change_whose_response_was_not_recorded(
+    number: int, place: Callable[[], Path]
+) -> None:
+    assert_resumes(third, [("etcd-changed", number)], place)
 
 
 @pytest.mark.parametrize("number", range(10))
-def test_add_etcd_resumes_where_an_api_server_was_set_aside(number: int, place: Callable[[], Path]) -> None:
-    resumes(members, [("on-hosts", number)], place)
+def test_add_etcd_resumes_while_an_api_server_is_disabled(number: int, place: Callable[[], Path]) -> None:
+    assert_resumes(members, [("on-hosts", number)], place)
 
 
 @pytest.mark.parametrize("number", range(8, 18))
-def test_add_master_resumes_where_an_api_server_was_set_aside(number: int, place: Callable[[], Path]) -> None:
-    resumes(third, [("on-hosts", number)], place)
+def test_add_master_resumes_while_an_api_server_is_disabled(number: int, place: Callable[[], Path]) -> None:
+    assert_resumes(third, [("on-hosts", number)], place)
 
 
 @pytest.mark.parametrize("loadbalancer", ["haproxy", "nginx"])
-def test_a_master_that_a_killed_run_set_aside_serves_again_before_the_next_is_set_aside(
+def test_a_master_that_a_killed_run_disabled_is_enabled_before_the_next_is_disabled(
     loadbalancer: str, place: Callable[[], Path]
 ) -> None:
     there = FakeControlPlane(place(), "m2", "m3", loadbalancer=loadbalancer)
@@ -260,14 +262,14 @@ KILLS = st.one_of(
 @settings(max_examples=6)
 def test_add_master_resumes_however_often_it_is_killed(kills: list[tuple[str, int]]) -> None:
     with pytest.MonkeyPatch.context() as patched, tempfile.TemporaryDirectory() as directory:
-        resumes(masters, kills, _places(patched, Path(directory)), by=resume)
+        assert_resumes(masters, kills, _places(patched, Path(directory)), by=resume)
 
 
 @given(kills=st.lists(KILLS, min_size=1, max_size=3))
 @settings(max_examples=6)
 def test_add_etcd_resumes_however_often_it_is_killed(kills: list[tuple[str, int]]) -> None:
     with pytest.MonkeyPatch.context() as patched, tempfile.TemporaryDirectory() as directory:
-        resumes(members, kills, _places(patched, Path(directory)))
+        assert_resumes(members, kills, _places(patched, Path(directory)))
 
 
 def _places(patched: pytest.MonkeyPatch, root: Path) -> Callable[[], Path]:

@@ -32,12 +32,12 @@ def there(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeControlPlane:
     return FakeControlPlane(tmp_path, "m2", "m3")
 
 
-def grown(there: FakeControlPlane) -> Outcome:
+def add_masters(there: FakeControlPlane) -> Outcome:
     session = there.session()
     return session.run(add_master.plan_masters(session, there.new, allow_even=False, progress=lambda _: None), [])
 
 
-def breaks(monkeypatch: pytest.MonkeyPatch, name: str, host: str, *, done: bool) -> None:
+def break_step(monkeypatch: pytest.MonkeyPatch, name: str, host: str, *, done: bool) -> None:
     """Let a step fail for a host, before it has done anything or when all of it is done."""
     step: Any = steps.find(name)
     real = step.apply
@@ -66,12 +66,12 @@ def cluster(there: FakeControlPlane) -> dict[str, Any]:
 
 @pytest.mark.parametrize("done", [False, True])
 @pytest.mark.parametrize("name", [name for name in BEFORE if name != "member_promoted"])
-def test_before_the_promotion_the_first_host_is_given_back(
+def test_before_the_promotion_the_first_host_is_rolled_back(
     there: FakeControlPlane, monkeypatch: pytest.MonkeyPatch, name: str, *, done: bool
 ) -> None:
     before = cluster(there)
-    breaks(monkeypatch, name, "m2", done=done)
-    outcome = grown(there)
+    break_step(monkeypatch, name, "m2", done=done)
+    outcome = add_masters(there)
     assert outcome.failed == {"m2": f"{name} broke"}
     assert (outcome.made, outcome.left) == ((), {})
     assert cluster(there) == before
@@ -82,11 +82,11 @@ def test_before_the_promotion_the_first_host_is_given_back(
 
 
 @pytest.mark.parametrize("name", ["master_staged", "learner_started"])
-def test_the_second_host_is_given_back_and_the_first_stays(
+def test_the_second_host_is_rolled_back_and_the_first_stays(
     there: FakeControlPlane, monkeypatch: pytest.MonkeyPatch, name: str
 ) -> None:
-    breaks(monkeypatch, name, "m3", done=True)
-    outcome = grown(there)
+    break_step(monkeypatch, name, "m3", done=True)
+    outcome = add_masters(there)
     assert outcome.made == ("m2",)
     assert (outcome.failed, outcome.left) == ({"m3": f"{name} broke"}, {})
     assert (there.etcd.voters, there.etcd.learners) == (["m1", "m2"], [])
@@ -94,11 +94,11 @@ def test_the_second_host_is_given_back_and_the_first_stays(
     assert there.machines["m3"].files == {}
 
 
-def test_a_host_that_votes_though_its_promotion_broke_is_left(
+def test_a_voting_member_stays_although_its_promotion_step_failed(
     there: FakeControlPlane, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    breaks(monkeypatch, "member_promoted", "m2", done=True)
-    outcome = grown(there)
+    break_step(monkeypatch, "member_promoted", "m2", done=True)
+    outcome = add_masters(there)
     assert "m2 is a voting member; no change of etcd is rolled back" in outcome.left["m2"]
     assert there.etcd.voters == ["m1", "m2"]
     assert "etcd.service" in there.machines["m2"].units
@@ -110,20 +110,20 @@ def test_after_the_promotion_all_stays_and_the_same_command_finishes_it(
     there: FakeControlPlane, monkeypatch: pytest.MonkeyPatch, name: str, *, done: bool
 ) -> None:
     with monkeypatch.context() as broken:
-        breaks(broken, name, "m2", done=done)
-        outcome = grown(there)
+        break_step(broken, name, "m2", done=done)
+        outcome = add_masters(there)
     assert outcome.failed == {"m2": f"{name} broke"}
     assert set(outcome.left) == {"m2"}
     assert there.etcd.voters == ["m1", "m2"]
     assert there.machines["m2"].units
-    again = grown(there)
+    again = add_masters(there)
     assert (again.failed, again.left) == ({}, {})
     assert there.etcd.voters == ["m1", "m2", "m3"]
     assert there.groups()["masters"] == ["m1", "m2", "m3"]
     assert there.outages == []
 
 
-def test_a_host_that_dies_as_a_learner_is_out_of_etcd_and_told_as_not_cleaned(
+def test_a_lost_learner_is_removed_from_etcd_and_reported_as_not_reset(
     there: FakeControlPlane, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     step: Any = steps.find("learner_caught_up")
@@ -135,17 +135,17 @@ def test_a_host_that_dies_as_a_learner_is_out_of_etcd_and_told_as_not_cleaned(
         raise StepError("its learner makes no progress")
 
     monkeypatch.setattr(step, "apply", dies)
-    outcome = grown(there)
+    outcome = add_masters(there)
     assert (there.etcd.voters, there.etcd.learners) == (["m1"], [])
     assert set(outcome.left) == {"m2"}
     assert there.etcd.quorate_ever_since
 
 
 def test_what_a_run_did_to_etcd_is_in_its_journal(there: FakeControlPlane) -> None:
-    grown(there)
-    told = [next(iter(fact)) for fact in facts("prod")]
-    assert told.count("member") == 2
-    assert told.count("voter") == 2
-    assert told.count("snapshot") == 2
-    assert told.index("member") > told.index("intent")
+    add_masters(there)
+    keys = [next(iter(fact)) for fact in facts("prod")]
+    assert keys.count("member") == 2
+    assert keys.count("voter") == 2
+    assert keys.count("snapshot") == 2
+    assert keys.index("member") > keys.index("intent")
     assert there.session().own_members() == {2, 3}

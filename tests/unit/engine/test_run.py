@@ -74,7 +74,7 @@ class Small:
 
 
 class Final(Irreversible):
-    """A step that has nothing to take back, and fails for the hosts it is told."""
+    """A step that has nothing to undo, and fails for the given hosts."""
 
     title = "final"
 
@@ -101,7 +101,7 @@ def hosts_show(setup: Setup, jumped: float) -> None:
     setup.fakes.ssh.programs.append(date)
 
 
-class Ears:
+class Recorder:
     """An observer that keeps everything."""
 
     def __init__(self) -> None:
@@ -129,7 +129,7 @@ class Deaf:
 class Setup:
     fakes: Fakes
     trail: Trail
-    ears: Ears
+    recorder: Recorder
     engine: Engine
 
     def run(self) -> Outcome:
@@ -140,13 +140,13 @@ class Setup:
 def set_up(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[..., Setup]:
     def make(names: Sequence[str], trail: Trail, verbs: dict[str, Step], on_failure: str = "isolate") -> Setup:
         monkeypatch.setattr(steps, "find", verbs.__getitem__)
-        fakes, ears = Fakes(tmp_path, hosts(*names), *verbs, on_failure=on_failure), Ears()
-        return Setup(fakes, trail, ears, Engine(fakes.context, [ears]))
+        fakes, recorder = Fakes(tmp_path, hosts(*names), *verbs, on_failure=on_failure), Recorder()
+        return Setup(fakes, trail, recorder, Engine(fakes.context, [recorder]))
 
     return make
 
 
-def test_a_failing_host_is_undone_last_step_first_and_the_others_go_on(set_up: Callable[..., Setup]) -> None:
+def test_a_failing_host_is_undone_last_step_first_and_the_others_continue(set_up: Callable[..., Setup]) -> None:
     trail = Trail()
     verbs = {"a": Small("a", trail), "b": Small("b", trail, fails=["n2"]), "c": Small("c", trail)}
     outcome = set_up(["n1", "n2"], trail, verbs).run()
@@ -157,12 +157,12 @@ def test_a_failing_host_is_undone_last_step_first_and_the_others_go_on(set_up: C
     assert trail.has == {"n1": ["a", "b", "c"], "n2": []}
 
 
-def test_every_step_is_told_before_and_after_and_every_host_by_name(set_up: Callable[..., Setup]) -> None:
+def test_every_step_has_events_before_and_after_with_the_names_of_its_hosts(set_up: Callable[..., Setup]) -> None:
     trail = Trail()
     setup = set_up(["n1", "n2"], trail, {"a": Small("a", trail, fails=["n2"])})
     setup.run()
-    told = [(event.kind, event.step, event.hosts) for event in setup.ears.events]
-    assert told == [
+    events = [(event.kind, event.step, event.hosts) for event in setup.recorder.events]
+    assert events == [
         ("run-started", "", ("n1", "n2")),
         ("step-intent", "a", ("n1", "n2")),
         ("host-failed", "a", ("n2",)),
@@ -171,7 +171,7 @@ def test_every_step_is_told_before_and_after_and_every_host_by_name(set_up: Call
         ("step-done", "a", ("n1",)),
         ("run-ended", "", ("n1",)),
     ]
-    assert setup.ears.events[0].data == setup.fakes.context.plan.to_json()
+    assert setup.recorder.events[0].data == setup.fakes.context.plan.to_json()
 
 
 def test_an_undo_that_fails_leaves_the_host_named_in_left(set_up: Callable[..., Setup]) -> None:
@@ -182,8 +182,8 @@ def test_an_undo_that_fails_leaves_the_host_named_in_left(set_up: Callable[..., 
     assert outcome.made == ("n2",)
     assert outcome.left["n1"].startswith("n1 cannot be cleaned")
     assert "undo a n1" not in trail.lines
-    assert "host-left" in setup.ears.kinds()
-    assert "host-undone" not in setup.ears.kinds()
+    assert "host-left" in setup.recorder.kinds()
+    assert "host-undone" not in setup.recorder.kinds()
 
 
 def test_after_a_committing_step_nothing_is_undone(set_up: Callable[..., Setup]) -> None:
@@ -203,11 +203,11 @@ def test_a_host_that_fails_in_the_committing_step_itself_is_undone(set_up: Calla
     assert trail.has["n1"] == []
 
 
-def test_where_only_irreversible_steps_were_begun_nobody_is_said_to_be_undone(set_up: Callable[..., Setup]) -> None:
+def test_no_undo_is_reported_if_only_irreversible_steps_began(set_up: Callable[..., Setup]) -> None:
     setup = set_up(["n1"], Trail(), {"a": Final(["n1"])})
     outcome = setup.run()
     assert outcome.failed == {"n1": "final broke"}
-    assert "host-undone" not in setup.ears.kinds()
+    assert "host-undone" not in setup.recorder.kinds()
 
 
 def test_a_step_that_raises_has_failed_for_all_its_hosts_with_the_hint(set_up: Callable[..., Setup]) -> None:
@@ -244,7 +244,7 @@ def test_a_clock_that_jumps_and_is_wrong_stops_the_run_before_its_next_step(
     with pytest.raises(ScalerError, match="clock jumped by"):
         setup.run()
     assert trail.lines == ["a n1"]
-    assert setup.ears.kinds()[-1] == "run-ended"
+    assert setup.recorder.kinds()[-1] == "run-ended"
 
 
 @pytest.mark.parametrize("seconds", [6, 3600, -3600])
@@ -256,7 +256,7 @@ def test_a_clock_that_jumps_with_those_of_the_hosts_stops_nothing(set_up: Callab
     setup = set_up(["n1"], trail, verbs)
     hosts_show(setup, seconds)
     assert setup.run().made == ("n1",)
-    assert [event.message for event in setup.ears.events if "clock" in event.message] == [
+    assert [event.message for event in setup.recorder.events if "clock" in event.message] == [
         f"this machine's clock jumped by {seconds:+} s during the run and agrees with the cluster's: the run continues"
     ]
 
@@ -284,7 +284,7 @@ def test_a_clock_that_is_slewed_a_little_stops_nothing(set_up: Callable[..., Set
     assert setup.run().made == ("n1",)
 
 
-def test_the_first_interruption_ends_the_step_and_stops_in_order(set_up: Callable[..., Setup]) -> None:
+def test_the_first_interruption_stops_after_the_current_step(set_up: Callable[..., Setup]) -> None:
     trail = Trail()
     verbs = {"a": Small("a", trail), "b": Small("b", trail)}
     verbs["a"].meanwhile = lambda _: setup.engine.interrupts.come()
@@ -292,7 +292,7 @@ def test_the_first_interruption_ends_the_step_and_stops_in_order(set_up: Callabl
     with pytest.raises(AbortedError, match="stopped before step b"):
         setup.run()
     assert trail.has == {"n1": ["a"]}
-    assert [k for k in setup.ears.kinds() if k != "step-progress"] == [
+    assert [k for k in setup.recorder.kinds() if k != "step-progress"] == [
         "run-started",
         "step-intent",
         "notice",
@@ -322,12 +322,12 @@ def test_the_second_interruption_aborts_at_once_and_undoes_nothing(set_up: Calla
     with pytest.raises(AbortedError, match="aborted in the middle"):
         setup.run()
     assert trail.lines == ["a n1"]
-    assert setup.ears.kinds()[-1] == "run-ended"
-    assert setup.ears.kinds()[-2] != "step-done"
+    assert setup.recorder.kinds()[-1] == "run-ended"
+    assert setup.recorder.kinds()[-2] != "step-done"
 
 
 @pytest.mark.parametrize("kind", ["step-progress", "step-done"])
-def test_an_interruption_while_something_is_being_told_is_told_too(set_up: Callable[..., Setup], kind: str) -> None:
+def test_an_interruption_during_an_event_is_reported_after_it(set_up: Callable[..., Setup], kind: str) -> None:
     trail = Trail()
     verbs = {"a": Small("a", trail), "b": Small("b", trail)}
     verbs["a"].meanwhile = lambda context: context.say("half way")
@@ -345,10 +345,10 @@ def test_an_interruption_while_something_is_being_told_is_told_too(set_up: Calla
                 engine.interrupts.come()
 
     observer = Interrupting()
-    observer.engine = engine = Engine(setup.fakes.context, [setup.ears, observer])
+    observer.engine = engine = Engine(setup.fakes.context, [setup.recorder, observer])
     with pytest.raises(AbortedError, match="before step b"):
         engine.run()
-    assert any(event.message.startswith("interrupted") for event in setup.ears.events)
+    assert any(event.message.startswith("interrupted") for event in setup.recorder.events)
 
 
 def test_the_operators_own_handler_of_interruptions_is_back_after_a_run(set_up: Callable[..., Setup]) -> None:
@@ -358,15 +358,15 @@ def test_the_operators_own_handler_of_interruptions_is_back_after_a_run(set_up: 
     assert signal.getsignal(signal.SIGINT) is before
 
 
-def test_a_journal_that_takes_no_intent_keeps_the_step_from_beginning(set_up: Callable[..., Setup]) -> None:
+def test_a_step_does_not_begin_if_the_journal_refuses_its_intent(set_up: Callable[..., Setup]) -> None:
     trail = Trail()
     setup = set_up(["n1"], trail, {"a": Small("a", trail), "b": Small("b", trail)})
     with pytest.raises(ScalerError, match="No space left"):
-        Engine(setup.fakes.context, [setup.ears, Deaf("step-intent", "b")]).run()
+        Engine(setup.fakes.context, [setup.recorder, Deaf("step-intent", "b")]).run()
     assert trail.lines == ["a n1"]
 
 
-def test_seconds_are_told_by_step(set_up: Callable[..., Setup]) -> None:
+def test_seconds_are_reported_by_step(set_up: Callable[..., Setup]) -> None:
     trail = Trail()
     verbs = {"a": Small("a", trail), "b": Small("b", trail)}
     verbs["b"].meanwhile = lambda context: context.clock.sleep(7)
@@ -379,7 +379,7 @@ _PAIRS = st.sets(st.tuples(st.sampled_from(_STEPS), st.sampled_from(_HOSTS)))
 
 
 @given(failing=_PAIRS, stuck=_PAIRS, commits=st.sampled_from([None, *_STEPS]))
-def test_every_host_is_made_or_failed_and_then_undone_or_left(
+def test_every_host_succeeds_or_fails_and_is_then_undone_or_left(
     failing: set[tuple[str, str]], stuck: set[tuple[str, str]], commits: str | None
 ) -> None:
     trail = Trail()
@@ -395,9 +395,9 @@ def test_every_host_is_made_or_failed_and_then_undone_or_left(
     }
     with tempfile.TemporaryDirectory() as directory, pytest.MonkeyPatch.context() as patched:
         patched.setattr(steps, "find", verbs.__getitem__)
-        ears = Ears()
+        recorder = Recorder()
         fakes = Fakes(Path(directory), hosts(*_HOSTS), *_STEPS)
-        outcome = Engine(fakes.context, [ears]).run()
+        outcome = Engine(fakes.context, [recorder]).run()
     assert {*outcome.made} | {*outcome.failed} == set(_HOSTS)
     assert not {*outcome.made} & {*outcome.failed}
     assert {*outcome.failed} == {host for _, host in failing}
@@ -406,11 +406,11 @@ def test_every_host_is_made_or_failed_and_then_undone_or_left(
     for host in outcome.failed:
         assert (trail.has[host] == []) != (host in outcome.left)
         assert outcome.failed[host].endswith(" broke")
-    undone = {host for event in ears.events if event.kind == "host-undone" for host in event.hosts}
+    undone = {host for event in recorder.events if event.kind == "host-undone" for host in event.hosts}
     assert undone == {*outcome.failed} - {*outcome.left}
 
 
-def test_on_failure_undo_gives_the_host_back_and_ends_the_run(set_up: Callable[..., Setup]) -> None:
+def test_on_failure_undo_rolls_the_host_back_and_ends_the_run(set_up: Callable[..., Setup]) -> None:
     trail = Trail()
     verbs = {"a": Small("a", trail), "b": Small("b", trail, fails=["n1"]), "c": Small("c", trail)}
     outcome = set_up(["n1", "n2"], trail, verbs, "undo").run()
@@ -418,7 +418,7 @@ def test_on_failure_undo_gives_the_host_back_and_ends_the_run(set_up: Callable[.
     assert trail.lines == ["a n1", "a n2", "b n1", "b n2", "undo b n1", "undo a n1"]
 
 
-def test_hosts_that_are_done_before_another_fails_have_made_it(
+def test_hosts_that_finish_before_another_fails_have_succeeded(
     set_up: Callable[..., Setup], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     trail = Trail()
@@ -440,27 +440,27 @@ def test_what_is_left_for_later_is_in_the_outcome(set_up: Callable[..., Setup]) 
     assert (outcome.made, outcome.later) == (("n1",), {"w1": "not reached"})
 
 
-def test_a_fact_that_a_step_notes_is_told_between_intent_and_outcome(set_up: Callable[..., Setup]) -> None:
+def test_the_fact_of_a_step_is_sent_between_its_intent_and_its_outcome(set_up: Callable[..., Setup]) -> None:
     trail = Trail()
     verbs = {"a": Small("a", trail)}
     verbs["a"].meanwhile = lambda context: context.note({"member": "2a"})
     setup = set_up(["n1"], trail, verbs)
     setup.run()
-    told = [(event.kind, event.step, event.data) for event in setup.ears.events[1:-1]]
-    assert told == [("step-intent", "a", {}), ("step-fact", "a", {"member": "2a"}), ("step-done", "a", {})]
+    events = [(event.kind, event.step, event.data) for event in setup.recorder.events[1:-1]]
+    assert events == [("step-intent", "a", {}), ("step-fact", "a", {"member": "2a"}), ("step-done", "a", {})]
 
 
-def test_a_journal_that_takes_no_intent_of_a_step_keeps_the_step_from_acting(set_up: Callable[..., Setup]) -> None:
+def test_a_step_does_not_act_if_the_journal_refuses_its_fact(set_up: Callable[..., Setup]) -> None:
     trail = Trail()
     verbs = {"a": Small("a", trail)}
     verbs["a"].meanwhile = lambda context: context.note({"intent": "member add"})
     setup = set_up(["n1"], trail, verbs)
-    outcome = Engine(setup.fakes.context, [setup.ears, Deaf("step-fact", "a")]).run()
+    outcome = Engine(setup.fakes.context, [setup.recorder, Deaf("step-fact", "a")]).run()
     assert "No space left" in outcome.failed["n1"]
     assert trail.has == {}
 
 
-def test_a_cluster_that_is_not_the_runs_any_more_stops_it_before_the_next_step(set_up: Callable[..., Setup]) -> None:
+def test_a_lost_lease_stops_the_run_before_the_next_step(set_up: Callable[..., Setup]) -> None:
     trail = Trail()
     verbs = {"a": Small("a", trail), "b": Small("b", trail)}
     setup = set_up(["n1"], trail, verbs)
@@ -475,10 +475,10 @@ def test_a_cluster_that_is_not_the_runs_any_more_stops_it_before_the_next_step(s
     with pytest.raises(LockedError):
         setup.run()
     assert trail.lines == ["a n1"]
-    assert setup.ears.kinds()[-2:] == ["step-done", "run-ended"]
+    assert setup.recorder.kinds()[-2:] == ["step-done", "run-ended"]
 
 
-def test_nothing_is_taken_back_on_a_cluster_that_is_not_the_runs_any_more(set_up: Callable[..., Setup]) -> None:
+def test_nothing_is_undone_after_the_lease_is_lost(set_up: Callable[..., Setup]) -> None:
     trail = Trail()
     verbs = {"a": Small("a", trail, fails=["n1"])}
     setup = set_up(["n1"], trail, verbs)
@@ -493,24 +493,24 @@ def test_nothing_is_taken_back_on_a_cluster_that_is_not_the_runs_any_more(set_up
 
 
 @pytest.mark.parametrize("error", [BrokenPipeError(), SystemExit(1), ValueError("I/O operation on closed file")])
-def test_an_observer_that_breaks_is_not_told_any_more_and_the_run_goes_on(
+def test_a_failing_observer_gets_no_more_events_and_the_run_continues(
     set_up: Callable[..., Setup], error: BaseException
 ) -> None:
     trail = Trail()
     setup = set_up(["n1"], trail, {"a": Small("a", trail), "b": Small("b", trail)})
-    told: list[str] = []
+    messages: list[str] = []
 
     class Breaking:
         def hear(self, event: Event) -> None:
-            told.append(event.kind)
+            messages.append(event.kind)
             if event.kind == "step-intent":
                 raise error
 
-    outcome = Engine(setup.fakes.context, [Breaking(), setup.ears]).run()
+    outcome = Engine(setup.fakes.context, [Breaking(), setup.recorder]).run()
     assert outcome.made == ("n1",)
-    assert told == ["run-started", "step-intent"]
-    assert setup.ears.kinds()[-1] == "run-ended"
-    assert len(setup.ears.kinds()) == 6
+    assert messages == ["run-started", "step-intent"]
+    assert setup.recorder.kinds()[-1] == "run-ended"
+    assert len(setup.recorder.kinds()) == 6
 
 
 def test_an_interruption_before_the_first_step_begins_none(set_up: Callable[..., Setup]) -> None:

@@ -125,11 +125,11 @@ class Shells:
         local = host.name in self.silent and endpoints == ["https://127.0.0.1:2379"]
         if local or (verb[0] != "endpoint" and self.down >= set(endpoints)):
             return SshResult(1, "", self.refused)
-        said: SshResult = getattr(self, f"_{verb[0]}")(verb[1:], endpoints)
+        result: SshResult = getattr(self, f"_{verb[0]}")(verb[1:], endpoints)
         if host.name in self.loses:
             self.loses.discard(host.name)
             raise LostError(f"{host.name}: lost while running env")
-        return said
+        return result
 
     def _member(self, verb: list[str], endpoints: list[str]) -> SshResult:
         if self.promotes_at and verb[0] == "promote" and endpoints != [self.promotes_at]:
@@ -137,39 +137,39 @@ class Shells:
             return SshResult(1, "", "Error: etcdserver: user name is empty\n")
         if self.refuses and verb[0] != "list":
             return SshResult(1, "", self.refuses)
-        told: dict[str, Any] = {"header": HEADER}
+        output: dict[str, Any] = {"header": HEADER}
         if verb[0] == "add":
             self.members.append(LEARNER)
-            told["member"] = LEARNER
+            output["member"] = LEARNER
         elif verb[0] == "promote":
             (found,) = (m for m in self.members if f"{m['ID']:x}" == verb[1])
             self.members[self.members.index(found)] = {k: v for k, v in found.items() if k != "isLearner"}
         elif verb[0] == "remove":
             (found,) = (m for m in self.members if f"{m['ID']:x}" == verb[1])
             self.members.remove(found)
-        return SshResult(0, json.dumps({**told, "members": self.members}) + "\n", "")
+        return SshResult(0, json.dumps({**output, "members": self.members}) + "\n", "")
 
     def _endpoint(self, verb: list[str], endpoints: list[str]) -> SshResult:
         ids = {m["clientURLs"][0]: m["ID"] for m in self.members if m.get("clientURLs")}
         ids["https://127.0.0.1:2379"] = M1
         up = [e for e in endpoints if e not in self.down]
-        told: list[dict[str, Any]]
+        output: list[dict[str, Any]]
         if verb[0] == "health":
             well = {"health": True, "took": "3.7ms"}
             if self.alarms and not self.version.startswith("3.4"):
                 names = "".join(f"{('NOSPACE', 'CORRUPT')[a['alarm'] - 1]} " for a in self.alarms["alarms"])
                 well |= {"health": False, "error": f"Active Alarm(s): {names}"}
             ill = {"health": False, "took": "5s", "error": "context deadline exceeded"}
-            told = [{"endpoint": e, **(well if e in up else ill)} for e in endpoints]
+            output = [{"endpoint": e, **(well if e in up else ill)} for e in endpoints]
         elif verb[0] == "hashkv":
-            told = [
+            output = [
                 {"Endpoint": e, "HashKV": {"header": {**HEADER, "member_id": ids[e]}, "hash": 7, "compact_revision": 3}}
                 for e in up
             ]
         else:
-            told = [status(ids[e], e) for e in up]
+            output = [status(ids[e], e) for e in up]
         lost = len(up) < len(endpoints)
-        return SshResult(int(lost), json.dumps(told) if told else "null", REFUSED if lost else "")
+        return SshResult(int(lost), json.dumps(output) if output else "null", REFUSED if lost else "")
 
     def _alarm(self, verb: list[str], endpoints: list[str]) -> SshResult:
         del verb, endpoints
@@ -200,14 +200,14 @@ def etcd(shells: Shells) -> Etcdctl:
     return Etcdctl(shells, (host("m1", 4), host("m2", 5)), "/opt/bin", "3.4.23")
 
 
-def test_the_members_are_told_with_their_whole_ids(etcd: Etcdctl) -> None:
-    told = etcd.members()
-    assert [m.id for m in told] == [M1, M2]
-    assert told[1].hex == f"{M2:x}"
-    assert told[0].peer_urls == ("https://10.213.0.4:2380",)
+def test_members_have_their_exact_ids(etcd: Etcdctl) -> None:
+    members = etcd.members()
+    assert [m.id for m in members] == [M1, M2]
+    assert members[1].hex == f"{M2:x}"
+    assert members[0].peer_urls == ("https://10.213.0.4:2380",)
 
 
-def test_a_look_tells_members_status_health_and_no_alarm(etcd: Etcdctl) -> None:
+def test_inspect_returns_members_status_health_and_no_alarm(etcd: Etcdctl) -> None:
     seen = etcd.inspect()
     assert seen.healthy == {M1, M2}
     assert seen.status[M1].raft_index == 432
@@ -216,7 +216,7 @@ def test_a_look_tells_members_status_health_and_no_alarm(etcd: Etcdctl) -> None:
     assert seen.alarms == ()
 
 
-def test_a_voter_that_is_down_is_not_healthy_and_the_others_are_told(etcd: Etcdctl, shells: Shells) -> None:
+def test_a_member_that_is_down_is_unhealthy_and_the_others_have_their_status(etcd: Etcdctl, shells: Shells) -> None:
     shells.down.add("https://10.213.0.5:2379")
     seen = etcd.inspect()
     assert seen.healthy == {M1}
@@ -226,7 +226,7 @@ def test_a_voter_that_is_down_is_not_healthy_and_the_others_are_told(etcd: Etcdc
 
 @pytest.mark.parametrize(("number", "name"), [(1, "NOSPACE"), (2, "CORRUPT")])
 @pytest.mark.parametrize("version", ["3.4.23", "3.5.36"])
-def test_an_alarm_is_told_by_its_name(etcd: Etcdctl, shells: Shells, number: int, name: str, version: str) -> None:
+def test_an_alarm_has_its_name(etcd: Etcdctl, shells: Shells, number: int, name: str, version: str) -> None:
     shells.version = version
     shells.alarms = {"header": HEADER, "alarms": [{"memberID": M2, "alarm": number}]}
     seen = etcd.inspect()
@@ -254,7 +254,7 @@ def test_members_are_added_promoted_and_removed_by_their_hexadecimal_ids(etcd: E
     assert ("m1", "member promote 4d") in shells.lines
 
 
-def test_a_promotion_is_asked_of_the_leader_since_a_follower_refuses_it_under_authentication(
+def test_a_promotion_is_sent_to_the_leader_since_followers_refuse_it_with_authentication(
     etcd: Etcdctl, shells: Shells
 ) -> None:
     added = etcd.add_learner("https://10.213.0.6:2380")
@@ -268,9 +268,7 @@ def test_a_promotion_is_asked_of_the_leader_since_a_follower_refuses_it_under_au
 
 
 @pytest.mark.parametrize("words", ["etcdserver: permission denied", "etcdserver: user name is empty"])
-def test_an_etcd_that_does_not_let_scaler_in_is_told_with_what_it_needs(
-    etcd: Etcdctl, shells: Shells, words: str
-) -> None:
+def test_denied_access_is_reported_with_the_required_role(etcd: Etcdctl, shells: Shells, words: str) -> None:
     shells.refuses = f"Error: {words}\n"
     with pytest.raises(EtcdError) as caught:
         etcd.add_learner("https://10.213.0.6:2380")
@@ -279,14 +277,14 @@ def test_an_etcd_that_does_not_let_scaler_in_is_told_with_what_it_needs(
     assert "role root to the user with the common name of /etc/etcd/pki/server.crt" in caught.value.hint
 
 
-def test_a_refusal_is_told_in_etcds_words_without_its_log(etcd: Etcdctl, shells: Shells) -> None:
+def test_a_refusal_has_etcds_message_without_its_log(etcd: Etcdctl, shells: Shells) -> None:
     shells.refuses = UNHEALTHY
     with pytest.raises(EtcdError) as caught:
         etcd.add_learner("https://10.213.0.6:2380")
     assert caught.value.message == "etcdctl member add on m1: etcdserver: unhealthy cluster"
 
 
-def test_a_refusal_is_not_asked_again_elsewhere(etcd: Etcdctl, shells: Shells) -> None:
+def test_a_refused_request_is_not_sent_to_another_host(etcd: Etcdctl, shells: Shells) -> None:
     shells.refuses = UNHEALTHY
     with pytest.raises(EtcdError):
         etcd.add_learner("https://10.213.0.6:2380")
@@ -294,14 +292,14 @@ def test_a_refusal_is_not_asked_again_elsewhere(etcd: Etcdctl, shells: Shells) -
 
 
 @pytest.mark.parametrize("harm", ["away", "silent"])
-def test_a_host_that_cannot_be_asked_is_passed_over(etcd: Etcdctl, shells: Shells, harm: str) -> None:
+def test_an_unreachable_host_is_skipped(etcd: Etcdctl, shells: Shells, harm: str) -> None:
     getattr(shells, harm).add("m1")
     assert len(etcd.members()) == 2
     assert shells.lines[-1][0] == "m2"
 
 
 @pytest.mark.parametrize("harm", ["away", "silent"])
-def test_where_no_host_can_be_asked_the_last_reason_is_told(etcd: Etcdctl, shells: Shells, harm: str) -> None:
+def test_the_last_reason_is_reported_if_all_hosts_are_unreachable(etcd: Etcdctl, shells: Shells, harm: str) -> None:
     getattr(shells, harm).update({"m1", "m2"})
     with pytest.raises(UnreachableError, match="m2: "):
         etcd.members()
@@ -318,7 +316,7 @@ def change(etcd: Etcdctl, verb: str) -> None:
 
 
 @pytest.mark.parametrize("verb", ["add", "promote", "remove"])
-def test_a_change_whose_answer_is_lost_is_asked_of_nobody_else(shells: Shells, verb: str) -> None:
+def test_a_change_whose_response_is_lost_is_not_repeated(shells: Shells, verb: str) -> None:
     clock = FakeClock()
     etcd = Etcdctl(shells, [host("m1", 4), host("m2", 5)], "/opt/bin", "3.4.23", clock=clock, retry_seconds=60)
     shells.members.append(LEARNER)
@@ -343,7 +341,7 @@ def losing(shells: Shells, verb: str) -> Callable[..., SshResult]:
     return loses
 
 
-def test_a_read_whose_answer_is_lost_is_asked_elsewhere(etcd: Etcdctl, shells: Shells) -> None:
+def test_a_read_whose_response_is_lost_is_repeated_on_another_host(etcd: Etcdctl, shells: Shells) -> None:
     shells.loses.add("m1")
     assert len(etcd.members()) == 2
     assert shells.lines[-1][0] == "m2"
@@ -360,7 +358,7 @@ def test_where_all_hosts_are_lost_at_once_they_are_waited_for(shells: Shells) ->
 
 
 @pytest.mark.parametrize("logs", [REFUSED, NO_LISTENER])
-def test_a_member_that_does_not_run_is_passed_over(etcd: Etcdctl, shells: Shells, logs: str) -> None:
+def test_a_stopped_member_is_skipped(etcd: Etcdctl, shells: Shells, logs: str) -> None:
     shells.silent.add("m1")
     shells.refused = logs
     assert len(etcd.members()) == 2
@@ -389,21 +387,21 @@ def test_hosts_that_stay_away_are_given_up_once(shells: Shells) -> None:
     assert 60 <= clock.monotonic() < 62
 
 
-def test_an_answer_that_is_no_json_of_etcds_is_told(etcd: Etcdctl, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_output_that_is_not_etcds_json_is_an_error(etcd: Etcdctl, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Shells, "_member", lambda *_: SshResult(0, "Welcome!", ""))
     with pytest.raises(EtcdError, match="cannot parse the output of etcdctl"):
         etcd.members()
 
 
-def test_the_digest_of_each_members_data_is_told(etcd: Etcdctl) -> None:
-    told = etcd.hashes(etcd.members(), 419)
-    assert {(each.hash, each.compact_revision) for each in told.values()} == {(7, 3)}
-    assert set(told) == {M1, M2}
+def test_the_digest_of_each_members_data_is_returned(etcd: Etcdctl) -> None:
+    hashes = etcd.hashes(etcd.members(), 419)
+    assert {(each.hash, each.compact_revision) for each in hashes.values()} == {(7, 3)}
+    assert set(hashes) == {M1, M2}
 
 
-def test_a_snapshot_is_brought_here_and_nothing_stays_there(etcd: Etcdctl, shells: Shells, tmp_path: Path) -> None:
-    told = etcd.snapshot(tmp_path / "etcd.db")
-    assert told.revision == 419
+def test_a_snapshot_is_copied_here_and_deleted_on_the_host(etcd: Etcdctl, shells: Shells, tmp_path: Path) -> None:
+    saved = etcd.snapshot(tmp_path / "etcd.db")
+    assert saved.revision == 419
     assert (tmp_path / "etcd.db").read_bytes() == b"data"
     assert shells.files == {}
 
@@ -435,13 +433,13 @@ def test_without_etcdutl_a_snapshot_is_verified_by_the_digest_at_its_end(shells:
     data = b"what etcd holds"
     etcd = Etcdctl(shells, (host("m1", 4),), "/opt/bin", "3.6.0")
     shells.saves = data + hashlib.sha256(data).digest()
-    told = etcd.snapshot(tmp_path / "etcd.db")
-    assert (told.revision, told.total_key) == (419, None)
+    saved = etcd.snapshot(tmp_path / "etcd.db")
+    assert (saved.revision, saved.total_key) == (419, None)
     shells.saves = b"?" + shells.saves
     with pytest.raises(EtcdError, match="the snapshot is damaged: its digest does not match its data"):
         etcd.snapshot(tmp_path / "etcd.db")
 
 
-def test_an_inventory_without_members_is_told() -> None:
+def test_an_inventory_without_members_is_an_error() -> None:
     with pytest.raises(EtcdError, match="the inventory has no etcd member"):
         Etcdctl(Shells(), (), "/opt/bin", "3.4.23").members()

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 # Hangs in a thread, is interrupted, and ends.
 _HANGS = """
 import threading
-from scaler.gateways.threads import Threads
+from scaler.gateways.parallel import Threads
 began = threading.Event()
 def hang():
     began.set()
@@ -35,7 +35,7 @@ def test_results_come_in_order() -> None:
         assert list(pool.map(lambda a, b: a * b, [1, 2, 3], [4, 5, 6])) == [4, 10, 18]
 
 
-def test_so_many_work_at_once_and_no_more() -> None:
+def test_the_pool_limits_how_many_run_at_once() -> None:
     together, most = threading.Barrier(2), []
     now, guard = [0], threading.Lock()
 
@@ -52,7 +52,7 @@ def test_so_many_work_at_once_and_no_more() -> None:
     assert max(most) == 2
 
 
-def test_a_failure_is_raised_where_the_result_is_asked_for() -> None:
+def test_a_failure_is_raised_where_the_result_is_read() -> None:
     with Threads(1) as pool:
         failed = pool.submit(lambda: 1 // 0)
         with pytest.raises(ZeroDivisionError):
@@ -60,7 +60,7 @@ def test_a_failure_is_raised_where_the_result_is_asked_for() -> None:
         assert pool.submit(lambda: "goes on").result() == "goes on"
 
 
-def test_who_leaves_waits_for_what_was_submitted() -> None:
+def test_leaving_the_block_waits_for_submitted_work() -> None:
     done: list[int] = []
 
     def fail() -> None:

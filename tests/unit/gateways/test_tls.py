@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 NOW = datetime.now(UTC)
 
 
-def test_the_certificate_of_an_authority_that_nobody_knows_is_shown(tmp_path: Path) -> None:
+def test_a_certificate_of_an_unknown_ca_is_returned(tmp_path: Path) -> None:
     pair = issue(new_ca("kubernetes", NOW), Subject("kube-apiserver"), [SERVER], NOW)
     (tmp_path / "both.pem").write_bytes(pair.certificate + pair.key)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)

@@ -12,8 +12,8 @@ from tests.unit.examples import M1, W1, cluster, host, settings
 
 
 def test_settings_have_sensible_defaults() -> None:
-    made = settings()
-    assert (made.cluster_domain, made.runtime_source, made.api_host, made.api_port) == (
+    parsed = settings()
+    assert (parsed.cluster_domain, parsed.runtime_source, parsed.api_host, parsed.api_port) == (
         "cluster.local",
         "distribution",
         "192.0.2.10",
@@ -43,8 +43,8 @@ def test_settings_that_cannot_work_are_refused(changes: dict[str, Any], reason: 
 
 
 def test_an_ipv6_endpoint_keeps_its_brackets_and_its_host_has_none() -> None:
-    made = settings(api_endpoint="[2001:db8::1]:6443")
-    assert (made.api_endpoint, made.api_host) == ("[2001:db8::1]:6443", "2001:db8::1")
+    parsed = settings(api_endpoint="[2001:db8::1]:6443")
+    assert (parsed.api_endpoint, parsed.api_host) == ("[2001:db8::1]:6443", "2001:db8::1")
 
 
 def test_two_hosts_with_one_address_are_refused() -> None:
@@ -66,11 +66,11 @@ def test_values_do_not_change() -> None:
         W1.connection.user = "ops"  # type: ignore[misc]
 
 
-def test_a_finding_is_told_with_file_path_and_value() -> None:
+def test_a_finding_has_file_path_and_value() -> None:
     with pytest.raises(ValidationError) as caught:
         Connection.model_validate({"address": "m3 local", "port": 0})
-    told = input_error("inventories/prod/hosts.yml: host m3", caught.value, names={"address": "ansible_host"})
-    assert isinstance(told, InputError)
-    assert "inventories/prod/hosts.yml: host m3: ansible_host: is not an IP address or a DNS name" in told.message
-    assert "(given: 'm3 local')" in told.message
-    assert "port: " in told.message
+    error = input_error("inventories/prod/hosts.yml: host m3", caught.value, names={"address": "ansible_host"})
+    assert isinstance(error, InputError)
+    assert "inventories/prod/hosts.yml: host m3: ansible_host: is not an IP address or a DNS name" in error.message
+    assert "(given: 'm3 local')" in error.message
+    assert "port: " in error.message

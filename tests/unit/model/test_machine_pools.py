@@ -43,7 +43,7 @@ def test_what_was_dumped_is_read_again() -> None:
 
 
 @pytest.mark.parametrize(
-    ("more", "told"),
+    ("more", "expected"),
     [
         ({"min": 5}, "min 5 is more than max 4"),
         ({"min": -1}, "min"),
@@ -61,8 +61,8 @@ def test_what_was_dumped_is_read_again() -> None:
         ({"maximum": 4}, "maximum"),
     ],
 )
-def test_a_mistake_is_told(more: dict[str, Any], told: str) -> None:
-    with pytest.raises(ValidationError, match=told):
+def test_a_mistake_is_reported(more: dict[str, Any], expected: str) -> None:
+    with pytest.raises(ValidationError, match=expected):
         pool(**more)
 
 
@@ -80,21 +80,21 @@ def test_a_node_carries_its_pool_and_its_failure_domain() -> None:
     assert carried({}, None, None).labels == {}
 
 
-def test_what_a_node_has_not_got_is_told_in_kubectls_words() -> None:
-    told: dict[str, Any] = {"metadata": {"name": "n1", "labels": {"scaler.dev/pool": "web", "disk": "hdd"}}}
+def test_missing_labels_and_taints_are_written_as_kubectl_does() -> None:
+    document: dict[str, Any] = {"metadata": {"name": "n1", "labels": {"scaler.dev/pool": "web", "disk": "hdd"}}}
     both = carried({"web": pool()}, "web", None)
-    assert both.missing(Node.model_validate(told)) == ["label disk=ssd", "taint dedicated=web:NoSchedule"]
-    told["metadata"]["labels"]["disk"] = "ssd"
-    told["spec"] = {"taints": [{"key": "dedicated", "value": "web", "effect": "NoSchedule"}]}
-    assert both.missing(Node.model_validate(told)) == []
+    assert both.missing(Node.model_validate(document)) == ["label disk=ssd", "taint dedicated=web:NoSchedule"]
+    document["metadata"]["labels"]["disk"] = "ssd"
+    document["spec"] = {"taints": [{"key": "dedicated", "value": "web", "effect": "NoSchedule"}]}
+    assert both.missing(Node.model_validate(document)) == []
 
 
-def test_a_pool_that_the_cluster_has_not_got_is_refused_with_the_host(tmp_path: Path) -> None:
+def test_an_unknown_pool_is_refused_with_the_host(tmp_path: Path) -> None:
     with pytest.raises(ValidationError, match=r"host n1: pool: 'wbe' is not one of the cluster's pools \(web\)"):
         context.cluster(tmp_path, standby=(placed("n1", 11, pool="wbe"),), pools={"web": WEB})
 
 
-def test_who_waits_and_who_works_is_told_by_pool_and_without_other_duties(tmp_path: Path) -> None:
+def test_workers_and_standby_hosts_are_listed_by_pool_without_other_roles(tmp_path: Path) -> None:
     m1, lb = context.host("m1", 1), placed("lb1", 9, pool="web")
     n1, n2, n3 = placed("n1", 11, pool="web"), placed("n2", 12), placed("n3", 13, pool="web")
     groups = {"masters": (m1,), "workers": (m1, n1, n2), "standby": (lb, n3), "loadbalancers": (lb,)}

@@ -42,7 +42,7 @@ def test_a_node_is_ready_only_when_its_condition_is_true(status: str) -> None:
     assert node.heartbeat is None
 
 
-def test_a_node_nobody_has_reported_for_is_not_ready_and_has_no_address() -> None:
+def test_a_node_without_a_status_is_not_ready_and_has_no_address() -> None:
     node = Node.model_validate({"metadata": {"name": "n1"}})
     assert not node.ready
     assert node.why_not_ready == "the kubelet has not reported"
@@ -55,10 +55,10 @@ def test_an_object_without_a_name_is_none() -> None:
 
 
 @pytest.mark.parametrize("decision", ["Approved", "Denied", "Failed"])
-def test_a_request_is_pending_until_somebody_decides(decision: str) -> None:
-    told: dict[str, Any] = {"metadata": {"name": "csr-1"}, "spec": {"request": "", "signerName": "s"}}
-    assert Csr.model_validate(told).pending
-    assert not Csr.model_validate({**told, "status": {"conditions": [{"type": decision}]}}).pending
+def test_a_request_is_pending_until_it_is_approved_or_denied(decision: str) -> None:
+    document: dict[str, Any] = {"metadata": {"name": "csr-1"}, "spec": {"request": "", "signerName": "s"}}
+    assert Csr.model_validate(document).pending
+    assert not Csr.model_validate({**document, "status": {"conditions": [{"type": decision}]}}).pending
 
 
 def test_a_cluster_knows_its_nodes_by_name() -> None:

@@ -97,7 +97,10 @@ REMOVED = [
     if row.removed
 ]
 FIELDS = [
-    (kind, field, row.since) for kind, told in facts().kinds.items() for field, row in told.fields.items() if row.since
+    (kind, field, row.since)
+    for kind, known in facts().kinds.items()
+    for field, row in known.fields.items()
+    if row.since
 ]
 ROWS = [
     *(row for flags in facts().flags.values() for row in flags.values()),
@@ -108,7 +111,7 @@ ROWS = [
 
 
 @pytest.mark.parametrize(("component", "flag", "first"), REMOVED)
-def test_each_removed_flag_is_there_just_before_and_gone_from_then_on(component: str, flag: str, first: str) -> None:
+def test_each_removed_flag_exists_until_the_version_that_removes_it(component: str, flag: str, first: str) -> None:
     named = "kubelet" if component == "all" else component
     assert not versions.has_flag(f"{first}.0", named, sample(flag))
     assert not versions.has_flag("9.99.0", named, sample(flag))
@@ -123,16 +126,16 @@ def test_each_field_is_unknown_just_before_and_known_from_then_on(kind: str, fie
 
 @pytest.mark.parametrize("row", ROWS)
 def test_a_row_says_its_versions_in_the_order_in_which_they_come(row: Row) -> None:
-    told = [versions.parts(v) for v in (row.since, row.changed, row.deprecated, row.removed) if v]
-    assert told == sorted(told)
-    assert told
+    numbers = [versions.parts(v) for v in (row.since, row.changed, row.deprecated, row.removed) if v]
+    assert numbers == sorted(numbers)
+    assert numbers
 
 
 @pytest.mark.parametrize("kind", ["KubeletConfiguration", "KubeProxyConfiguration"])
 def test_every_field_with_a_row_is_one_of_its_kind(kind: str) -> None:
-    told = facts().kinds[kind]
-    assert [f for f, row in told.fields.items() if not row.since and f not in told.base] == []
-    assert [f for f in told.fields if not versions.knows_field(kind, f)] == []
+    known_kind = facts().kinds[kind]
+    assert [f for f, row in known_kind.fields.items() if not row.since and f not in known_kind.base] == []
+    assert [f for f in known_kind.fields if not versions.knows_field(kind, f)] == []
 
 
 @pytest.mark.parametrize(
@@ -145,7 +148,7 @@ def test_every_field_with_a_row_is_one_of_its_kind(kind: str) -> None:
         ("clusterDns", False),
     ],
 )
-def test_what_a_map_holds_is_the_users_and_other_fields_are_told(field: str, *, known: bool) -> None:
+def test_keys_of_a_map_are_free_and_other_unknown_fields_are_reported(field: str, *, known: bool) -> None:
     assert versions.knows_field("KubeletConfiguration", field) is known
 
 

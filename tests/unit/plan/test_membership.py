@@ -13,16 +13,16 @@ def table(*rows: Row, learners: int = 0) -> Table:
     return Table(rows=(VOTERS, MASTERS, *rows), learners=learners)
 
 
-def test_sets_of_etcd_and_of_masters_are_compared_each_with_its_own_kind() -> None:
+def test_etcd_members_and_masters_are_each_compared_with_their_own_kind() -> None:
     same = (Row(title="list", hosts=("e2", "e1"), of_etcd=True), Row(title="backends", hosts=("m2", "m1")))
     assert table(*same).differences() == []
 
 
-def test_what_a_set_lacks_and_what_it_has_too_much_are_two_sentences() -> None:
-    told = table(Row(title="backends of lb1", hosts=("m2", "m3", "m4"))).differences()
-    assert told == [
+def test_missing_and_surplus_hosts_are_two_sentences() -> None:
+    differences = table(Row(title="backends of lb1", hosts=("m2", "m3", "m4"))).differences()
+    assert differences == [
         "backends of lb1 lacks m1, which masters has",
-        "backends of lb1 has m3, m4, which masters has not",
+        "backends of lb1 has m3, m4, which masters lacks",
     ]
 
 
@@ -44,13 +44,13 @@ def test_members_are_added_only_with_learners(version: str, fit: bool) -> None: 
 
 
 @pytest.mark.parametrize("version", ["3.5.1", "3.5.9", "3.5.19"])
-def test_a_version_whose_promotions_do_not_last_is_told_where_to_go_first(version: str) -> None:
-    (told,) = traps(version)
-    assert "voting members come back as learners; go to 3.5.26 or newer before 3.6" in told
+def test_a_version_that_loses_promotions_is_reported_with_the_upgrade_path(version: str) -> None:
+    (trap,) = traps(version)
+    assert "voting members come back as learners; go to 3.5.26 or newer before 3.6" in trap
 
 
 @pytest.mark.parametrize("version", ["3.5.20", "3.5.23", "3.6.0", "3.6.3"])
-def test_a_version_that_may_carry_an_unpersisted_promotion_is_told(version: str) -> None:
+def test_a_version_that_may_carry_an_unpersisted_promotion_is_reported(version: str) -> None:
     assert "newer patches fix it" in traps(version)[0]
 
 

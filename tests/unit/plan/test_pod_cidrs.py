@@ -42,7 +42,7 @@ def test_one_node_more_than_there_are_ranges_is_refused_with_the_arithmetic() ->
 
 
 @given(st.integers(min_value=8, max_value=24), st.integers(min_value=0, max_value=6), st.data())
-def test_as_many_are_left_as_nobody_has(prefix: int, depth: int, data: st.DataObject) -> None:
+def test_all_unused_ranges_are_free(prefix: int, depth: int, data: st.DataObject) -> None:
     network = ipaddress.ip_network(f"10.0.0.0/{prefix}")
     ranges = [str(subnet) for subnet in network.subnets(prefixlen_diff=depth)]
     used = data.draw(st.sets(st.sampled_from(ranges)))

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 def pool(**more: Any) -> Pool:
-    told = {
+    fields = {
         "id": "np-1",
         "name": "web",
         "target": 4,
@@ -27,7 +27,7 @@ def pool(**more: Any) -> Pool:
         "label": "pool",
         "value": "np-1",
     }
-    return Pool.model_validate({**told, **more})
+    return Pool.model_validate({**fields, **more})
 
 
 @pytest.mark.parametrize(("wanted", "size"), [("10", 10), ("+3", 7), ("-2", 2), ("0", 0)])
@@ -51,7 +51,7 @@ def test_a_pool_without_bounds_may_have_any_size() -> None:
     recipes.may_have(pool(min=None, max=None), 500, "")
 
 
-def test_an_autoscaled_pool_needs_a_word() -> None:
+def test_an_autoscaled_pool_needs_an_explicit_choice() -> None:
     with pytest.raises(GuardError, match="autoscaler"):
         recipes.may_have(pool(autoscaled=True), 5, "")
     recipes.may_have(pool(autoscaled=True), 5, "keep")
@@ -70,25 +70,25 @@ def test_bounds_that_do_not_move_hold_for_a_pinned_size_too() -> None:
 
 
 def test_an_autoscaler_that_is_off_is_not_disabled_in_silence() -> None:
-    told = "pool web has no autoscaler on: there is none to disable"
-    assert recipes.grow("prod", pool(), 5, autoscaler="disable").warnings == (told,)
+    warning = "pool web has no autoscaler on: there is none to disable"
+    assert recipes.grow("prod", pool(), 5, autoscaler="disable").warnings == (warning,)
     assert recipes.grow("prod", pool(autoscaled=True), 5, autoscaler="disable").warnings == ()
     shrunk = recipes.shrink("prod", leaving(autoscaled=False), Drain(), max_unavailable=2, autoscaler="disable")
-    assert shrunk.warnings == (told,)
+    assert shrunk.warnings == (warning,)
 
 
-def test_a_pool_at_work_takes_no_other_size() -> None:
+def test_a_pool_that_is_changing_takes_no_other_size() -> None:
     with pytest.raises(ConflictError):
         recipes.may_have(pool(state="changing"), 5, "")
     recipes.may_have(pool(state="changing"), 5, "", going=True)
 
 
-def test_a_pool_that_goes_takes_no_size() -> None:
+def test_a_pool_that_is_being_deleted_takes_no_size() -> None:
     with pytest.raises(ConflictError):
         recipes.may_have(pool(state="deleting"), 5, "", going=True)
 
 
-def test_zones_get_as_many_each_and_both_neighbours_are_told() -> None:
+def test_zones_get_equal_sizes_and_the_two_nearest_are_suggested() -> None:
     zonal = pool(per_zone=True, zones=("a", "b", "c"), target=3, actual=3)
     with pytest.raises(GuardError) as refused:
         recipes.may_have(zonal, 5, "")
@@ -106,7 +106,7 @@ def test_of_zones_with_as_many_nodes_each_any_node_may_go() -> None:
 
 
 @pytest.mark.parametrize("autoscaler", ["", "keep", "pin", "disable"])
-def test_no_node_goes_below_the_least(autoscaler: Any) -> None:
+def test_no_node_is_removed_below_the_minimum(autoscaler: Any) -> None:
     with pytest.raises(GuardError):
         recipes.may_lose(pool(autoscaled=True), 0, autoscaler)
 
@@ -155,7 +155,7 @@ def test_the_autoscalers_of_several_pools_are_not_one_plans() -> None:
         recipes.shrink("prod", leaving(2), Drain(), max_unavailable=1, autoscaler="disable")
 
 
-def test_a_node_whose_machine_is_gone_takes_nothing_off_the_size() -> None:
+def test_a_node_without_a_machine_does_not_reduce_the_size() -> None:
     machines = {"n1": Machine(pool="np-1", instance=""), "n2": Machine(pool="np-1", instance="i-2")}
     assert Removal(machines, {"np-1": pool()}, {}, ()).sizes() == {"np-1": 3}
 
@@ -172,7 +172,7 @@ def test_a_pool_that_is_there_already_is_only_waited_for() -> None:
     ]
 
 
-def test_bounds_that_would_end_nodes_are_refused() -> None:
+def test_bounds_that_would_terminate_nodes_are_refused() -> None:
     with pytest.raises(GuardError):
         recipes.autoscale("prod", pool(), Autoscaling(on=True, min=0, max=3))
     assert recipes.autoscale("prod", pool(), Autoscaling(on=False, min=1, max=9)).empty
@@ -186,7 +186,7 @@ def test_masters_come_to_an_odd_number() -> None:
 
 
 @pytest.mark.parametrize(
-    ("told", "node", "same"),
+    ("provider_id", "node", "same"),
     [
         ("aws:///eu-1a/i-1", "aws:///eu-1a/i-1", True),
         ("/ins-1", "qcloud:///100003/ins-1", True),
@@ -198,8 +198,8 @@ def test_masters_come_to_an_odd_number() -> None:
         ("azure:///Subscriptions/S", "azure:///subscriptions/s", True),
     ],
 )
-def test_a_machine_is_its_node_by_the_provider_id(told: str, node: str, same: bool) -> None:  # noqa: FBT001 - a fact
-    machine = Instance(id="x", provider_id=told, node="n1", state="running")
+def test_a_machine_is_its_node_by_the_provider_id(provider_id: str, node: str, same: bool) -> None:  # noqa: FBT001 - a fact
+    machine = Instance(id="x", provider_id=provider_id, node="n1", state="running")
     assert machine.is_node("n1", node) is same
 
 
@@ -207,6 +207,6 @@ def test_a_machine_without_a_provider_id_is_its_node_by_name() -> None:
     assert Instance(id="x", node="n1", state="running").is_node("n1", "any://thing")
 
 
-def test_an_unfinished_run_on_pools_is_only_gone_on_with() -> None:
+def test_an_unfinished_run_on_pools_can_only_be_resumed() -> None:
     plan = recipes.grow("prod", pool(target=3), 5)
     assert plan.next_moves("R") == "scaler runs resume R"

@@ -38,7 +38,7 @@ def has_quorum(voters: list[Seen]) -> bool:
     return bool(voters) and healthy(voters) >= quorum(len(voters))
 
 
-def test_no_allowed_change_ever_leaves_the_voters_without_quorum() -> None:
+def test_no_allowed_change_loses_quorum() -> None:
     for members, request in CASES:
         if refusal(members, request):
             continue
@@ -50,14 +50,14 @@ def test_no_allowed_change_ever_leaves_the_voters_without_quorum() -> None:
             assert has_quorum([*after, Seen("new")]), (members, request)
 
 
-def test_an_add_is_allowed_exactly_where_all_voters_are_healthy_and_no_foreign_learner_is_there() -> None:
+def test_an_add_is_allowed_only_with_healthy_members_and_no_foreign_learner() -> None:
     for members, request in CASES:
         if request.verb == "add":
             fit = all(m.healthy for m in members if m.voter) and all(m.voter or m.ours for m in members)
             assert (refusal(members, request) == "") is fit, members
 
 
-def test_a_dead_voter_may_leave_wherever_the_others_are_all_healthy_and_are_a_quorum_with_it() -> None:
+def test_a_lost_member_may_be_removed_if_the_others_are_healthy_and_a_quorum() -> None:
     for members, request in CASES:
         voters = [m for m in members if m.voter]
         dead = [m.name for m in voters if not m.healthy]
@@ -66,7 +66,7 @@ def test_a_dead_voter_may_leave_wherever_the_others_are_all_healthy_and_are_a_qu
             assert (refusal(members, request) == "") is not foreign, (members, request)
 
 
-def test_a_healthy_voter_never_leaves_before_a_dead_one() -> None:
+def test_a_healthy_member_is_never_removed_before_a_lost_one() -> None:
     for members, request in CASES:
         others = [m for m in members if m.voter and m.name != request.name]
         well = any(m.name == request.name and m.healthy for m in members)
@@ -74,7 +74,7 @@ def test_a_healthy_voter_never_leaves_before_a_dead_one() -> None:
             assert refusal(members, request), (members, request)
 
 
-def test_a_dead_voter_may_leave_though_another_is_down_wherever_the_rest_keeps_its_quorum() -> None:
+def test_a_lost_member_may_be_removed_while_another_is_down_if_quorum_holds() -> None:
     for members, request in CASES:
         voters = [m for m in members if m.voter]
         after = [m for m in voters if m.name != request.name]
@@ -90,24 +90,24 @@ def test_of_several_the_broken_one_leaves_first() -> None:
 
 
 def test_several_do_not_leave_where_one_of_them_may_not() -> None:
-    _, told = leaving([Seen("a"), Seen("b"), Seen("c", healthy=False)], ["a", "b", "c"])
-    assert told == "b is the last voting member"
+    _, reason = leaving([Seen("a"), Seen("b"), Seen("c", healthy=False)], ["a", "b", "c"])
+    assert reason == "b is the last voting member"
     five = [Seen("a"), Seen("b"), Seen("c"), Seen("d"), Seen("e", healthy=False)]
     assert leaving(five, ["a"])[1] == "e is down: remove it first"
 
 
-def test_the_last_voter_stays() -> None:
+def test_the_last_voting_member_stays() -> None:
     assert refusal([Seen("m1")], Request("remove", "m1")) == "m1 is the last voting member"
 
 
 def test_every_refusal_of_a_lost_quorum_has_its_arithmetic() -> None:
-    told = refusal([Seen("a"), Seen("b", healthy=False)], Request("add", "c"))
-    assert told == "1 of 2 voting members are healthy, quorum is 2: no quorum, nothing can be changed"
+    reason = refusal([Seen("a"), Seen("b", healthy=False)], Request("add", "c"))
+    assert reason == "1 of 2 voting members are healthy, quorum is 2: no quorum, nothing can be changed"
 
 
-def test_an_add_with_a_voter_down_is_refused_with_the_arithmetic() -> None:
-    told = refusal([Seen("a"), Seen("b"), Seen("c", healthy=False)], Request("add", "d"))
-    assert told == (
+def test_an_add_with_a_member_down_is_refused_with_the_arithmetic() -> None:
+    reason = refusal([Seen("a"), Seen("b"), Seen("c", healthy=False)], Request("add", "d"))
+    assert reason == (
         "2 of 3 voting members are healthy, quorum is 2 (c is not): with one more it would be 4 "
         "voting members, quorum 3, "
         "and 1 already down"
@@ -121,6 +121,6 @@ def test_quorum_and_tolerance(voters: int, needed: int, may_fail: int) -> None:
     assert (quorum(voters), tolerance(voters)) == (needed, may_fail)
 
 
-def test_an_even_number_is_told_with_the_arithmetic_and_an_odd_one_is_not() -> None:
+def test_only_an_even_number_gets_a_warning_with_the_arithmetic() -> None:
     assert "4 voting members tolerate no more failures than 3" in even(4)
     assert even(3) == ""

@@ -6,7 +6,7 @@ from scaler.plan import skew
 
 
 @pytest.mark.parametrize(
-    ("component", "version", "servers", "said"),
+    ("component", "version", "servers", "expected"),
     [
         ("kubelet", "1.27.3", ["1.27.0"], ""),
         ("kubelet", "1.25.0", ["1.27.0"], ""),
@@ -23,10 +23,10 @@ from scaler.plan import skew
     ],
 )
 def test_a_component_fits_every_api_server_that_may_answer_it(
-    component: str, version: str, servers: list[str], said: str
+    component: str, version: str, servers: list[str], expected: str
 ) -> None:
-    told = list(skew.beside_apiservers(component, version, servers))
-    assert [said] == [said for each in told if said in each] if said else told == []
+    messages = list(skew.beside_apiservers(component, version, servers))
+    assert [expected] == [expected for each in messages if expected in each] if expected else messages == []
 
 
 @pytest.mark.parametrize(

@@ -48,14 +48,14 @@ def leave(
 
 
 def state(*nodes: tuple[str, bool, bool, int]) -> ClusterState:
-    def made(name: str, ready: bool, open_: bool, day: int) -> dict[str, Any]:  # noqa: FBT001
+    def node_document(name: str, ready: bool, open_: bool, day: int) -> dict[str, Any]:  # noqa: FBT001
         return {
             "metadata": {"name": name, "creationTimestamp": f"2026-03-{day:02}T00:00:00Z"},
             "spec": {"unschedulable": not open_},
             "status": {"conditions": [{"type": "Ready", "status": "True" if ready else "False"}]},
         }
 
-    return ClusterState.model_validate({"server_version": "1.20.2", "nodes": [made(*node) for node in nodes]})
+    return ClusterState.model_validate({"server_version": "1.20.2", "nodes": [node_document(*node) for node in nodes]})
 
 
 @pytest.mark.parametrize(("wanted", "size"), [("10", 10), ("+3", 7), ("-2", 2), ("0", 0), ("-4", 0)])
@@ -72,10 +72,10 @@ def test_what_is_no_size_is_refused_with_its_option(wanted: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("size", "before", "told"), [(10, 4, "max 9"), (1, 4, "min 2"), (12, 11, "max 9"), (0, 1, "min 2")]
+    ("size", "before", "expected"), [(10, 4, "max 9"), (1, 4, "min 2"), (12, 11, "max 9"), (0, 1, "min 2")]
 )
-def test_a_bound_is_named(size: int, before: int, told: str) -> None:
-    with pytest.raises(GuardError, match=told):
+def test_a_bound_is_named(size: int, before: int, expected: str) -> None:
+    with pytest.raises(GuardError, match=expected):
         standby.may_have({"web": MachinePool(min=2, max=9)}, "web", size, before)
 
 
@@ -89,7 +89,7 @@ def test_failure_domains_are_filled_up_evenly_and_names_decide_the_rest() -> Non
     assert names(pick(waiting, [placed(20, "a")], {}, 4)) == ["n3", "n5", "n2", "n4"]
 
 
-def test_of_one_domain_the_one_with_the_fewest_doubts_comes_and_an_unfit_one_never() -> None:
+def test_within_a_domain_the_fewest_warnings_win_and_a_failing_host_is_never_picked() -> None:
     waiting = [Candidate(placed(1), doubts=1), Candidate(placed(2), refusal="swap is on"), Candidate(placed(3))]
     picked = pick(waiting, [], {}, 3)
     assert names(picked) == ["n3", "n1"]
@@ -108,23 +108,23 @@ def test_a_pool_gets_no_more_than_its_max_also_where_all_workers_are_meant() -> 
     assert picked.passed_over == {"n2": "pool web has max 2"}
 
 
-def test_who_is_not_ready_leaves_first_then_who_is_closed_then_the_newest() -> None:
+def test_unready_nodes_leave_first_then_cordoned_ones_then_the_newest() -> None:
     workers = [placed(n) for n in (1, 2, 3, 4)]
-    told = state(("n1", True, True, 9), ("n2", True, False, 1), ("n3", False, True, 2), ("n4", True, True, 8))
-    assert names(leave(of(workers), told, {}, None, 4)) == ["n3", "n2", "n1", "n4"]
+    nodes = state(("n1", True, True, 9), ("n2", True, False, 1), ("n3", False, True, 2), ("n4", True, True, 8))
+    assert names(leave(of(workers), nodes, {}, None, 4)) == ["n3", "n2", "n1", "n4"]
 
 
-def test_of_those_that_are_well_the_fullest_domain_gives_first() -> None:
+def test_healthy_nodes_leave_from_the_fullest_domain_first() -> None:
     workers = [placed(1, "a"), placed(2, "a"), placed(3, "b")]
-    told = state(("n1", True, True, 1), ("n2", True, True, 2), ("n3", True, True, 9))
-    assert names(leave(of(workers), told, {}, None, 2)) == ["n2", "n3"]
+    nodes = state(("n1", True, True, 1), ("n2", True, True, 2), ("n3", True, True, 9))
+    assert names(leave(of(workers), nodes, {}, None, 2)) == ["n2", "n3"]
 
 
 def test_a_pool_keeps_its_min_and_a_load_balancer_its_place() -> None:
     workers = [placed(1, pool="web"), placed(2, pool="web"), placed(3)]
     known = of(workers, loadbalancers=(workers[2],), settings={"pools": {"web": {"min": 1}}})
-    told = state(("n1", True, True, 1), ("n2", True, True, 2), ("n3", True, True, 3))
-    left = leave(known, told, known.settings.pools, None, 3)
+    nodes = state(("n1", True, True, 1), ("n2", True, True, 2), ("n3", True, True, 3))
+    left = leave(known, nodes, known.settings.pools, None, 3)
     assert names(left) == ["n2"]
     assert left.passed_over == {"n3": "it has another duty in the inventory too", "n1": "pool web has min 1"}
 
@@ -138,7 +138,7 @@ hosts = st.lists(st.tuples(st.sampled_from(RACKS), st.booleans(), st.integers(0,
 
 
 @given(hosts, st.lists(st.sampled_from(RACKS), max_size=6), st.integers(0, 9), st.randoms())
-def test_a_pick_is_as_many_as_can_be_never_unfit_spread_and_the_same_in_any_order(
+def test_a_pick_is_complete_passes_preflight_is_spread_and_ignores_the_order(
     waiting: list[tuple[str | None, bool, int]], there: list[str | None], count: int, random: Any
 ) -> None:
     candidates = [
@@ -161,12 +161,12 @@ def test_a_pick_is_as_many_as_can_be_never_unfit_spread_and_the_same_in_any_orde
 
 
 @given(st.lists(st.tuples(st.sampled_from(RACKS), st.booleans(), st.booleans()), max_size=8), st.integers(0, 8))
-def test_nobody_who_is_well_leaves_while_somebody_stays_who_is_not(
+def test_no_healthy_node_leaves_while_an_unhealthy_one_stays(
     there: list[tuple[str | None, bool, bool]], count: int
 ) -> None:
     workers = [placed(n, rack) for n, (rack, _, _) in enumerate(there, 1)]
-    told = state(*((f"n{n}", ready, open_, n) for n, (_, ready, open_) in enumerate(there, 1)))
-    left = leave(of(workers), told, {}, None, count).hosts
+    nodes = state(*((f"n{n}", ready, open_, n) for n, (_, ready, open_) in enumerate(there, 1)))
+    left = leave(of(workers), nodes, {}, None, count).hosts
     assert len(left) == min(count, len(workers))
     well = {f"n{n}": (ready, open_) for n, (_, ready, open_) in enumerate(there, 1)}
     stay = [well[each.name] for each in workers if each not in left]

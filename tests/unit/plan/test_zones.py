@@ -10,8 +10,8 @@ from scaler.plan import zones
 
 
 def pool(target: int, **more: Any) -> Pool:
-    told = {"id": "web", "name": "web", "target": target, "actual": target, "state": "ready", "label": "pool"}
-    return Pool.model_validate({**told, "value": "web", "zones": ("a", "b", "c"), **more})
+    fields = {"id": "web", "name": "web", "target": target, "actual": target, "state": "ready", "label": "pool"}
+    return Pool.model_validate({**fields, "value": "web", "zones": ("a", "b", "c"), **more})
 
 
 def machines(spread: str) -> list[Instance]:
@@ -63,13 +63,13 @@ def test_given_machines_leave_in_turns_of_their_zones() -> None:
 
 
 @pytest.mark.parametrize(
-    ("spread", "staying", "told"),
+    ("spread", "staying", "expected"),
     [("aabbcc", "aabb", "2 in a, 2 in b, 0 in c"), ("aabbcc", "aabbc", ""), ("", "", ""), ("aaabb", "aaa", "3 in a")],
 )
-def test_zones_that_differ_by_two_are_warned_of(spread: str, staying: str, told: str) -> None:
+def test_zones_that_differ_by_two_are_warned_of(spread: str, staying: str, expected: str) -> None:
     warning = zones.unevenness(pool(6), machines(spread), machines(staying))
-    assert told in warning
-    assert bool(told) == bool(warning)
+    assert expected in warning
+    assert bool(expected) == bool(warning)
 
 
 def test_machines_of_unknown_zones_are_not_warned_of() -> None:

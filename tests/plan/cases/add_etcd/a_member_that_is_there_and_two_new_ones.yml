@@ -25,5 +25,5 @@ steps:
   - {sets_equal: [e3]}
   - {inventory_written: [e3]}
 present: [e1]
-told:
+warnings:
   - "until e3 votes"

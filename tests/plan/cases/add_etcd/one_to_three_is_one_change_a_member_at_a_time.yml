@@ -24,5 +24,5 @@ steps:
   - {etcd_lists_rolled: [e3]}
   - {sets_equal: [e3]}
   - {inventory_written: [e3]}
-told:
+warnings:
   - "the cluster tolerates no failure until e3 votes"

@@ -45,5 +45,5 @@ steps:
   - {sets_equal: [m3]}
   - {inventory_written: [m3]}
 present: [m1]
-told:
+warnings:
   - "until m3 votes"

@@ -44,5 +44,5 @@ steps:
   - {etcd_lists_rolled: [m3]}
   - {sets_equal: [m3]}
   - {inventory_written: [m3]}
-told:
+warnings:
   - "once m2 votes there are 2 voting members and quorum is 2: the cluster tolerates no failure until m3 votes"

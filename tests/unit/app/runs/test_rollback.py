@@ -64,7 +64,7 @@ def placed_by(live: FakeSession, name: str, run: str) -> None:
 
 
 @pytest.mark.parametrize("number", range(6))
-def test_before_it_is_opened_a_worker_is_given_back_whole(live: FakeSession, number: int) -> None:
+def test_a_worker_is_reset_completely_before_it_is_uncordoned(live: FakeSession, number: int) -> None:
     before = set(live.fakes.kube.objects)
     run = killed(live, number, "n1", "n2")
     assert rolled_back(live, run).left == {}
@@ -80,12 +80,12 @@ def test_a_rollback_is_a_run_of_its_own_that_can_be_repeated(live: FakeSession) 
     first = rolled_back(live, run)
     again = rolled_back(live, run)
     assert (first.made, again.made) == (("n1",), ("n1",))
-    told = [(each.change, each.status, each.plan.rolls_back) for each in history.runs("prod")[1:] if each.plan]
-    assert told == [("rollback", "done", run.name)] * 2
+    summary = [(each.change, each.status, each.plan.rolls_back) for each in history.runs("prod")[1:] if each.plan]
+    assert summary == [("rollback", "done", run.name)] * 2
     assert history.changed_later(run, history.runs("prod")) == {"n1": again.run}
 
 
-def test_a_rollback_that_was_killed_is_done_again_and_the_run_is_unfinished_until_then(live: FakeSession) -> None:
+def test_a_killed_rollback_can_be_repeated_and_the_run_is_unfinished_until_then(live: FakeSession) -> None:
     run = killed(live, 4, "n1")
     with pytest.raises(KilledError):
         rollback.roll_back(live, prepared(live, run), [Killer("undo-intent", 1)])
@@ -104,7 +104,7 @@ def test_a_worker_that_joined_stays(live: FakeSession) -> None:
     assert [each.name for each in history.unfinished(history.runs("prod"))] == [run.name]
 
 
-def test_a_node_that_takes_pods_though_nobody_noted_it_stays(live: FakeSession) -> None:
+def test_a_schedulable_node_stays_although_the_journal_does_not_record_its_uncordon(live: FakeSession) -> None:
     run = killed(live, 5, "n1")
     del live.fakes.kube.of("Node")["n1"]["spec"]["unschedulable"]
     assert "is schedulable" in rolled_back(live, run).left["n1"]
@@ -121,7 +121,7 @@ def test_a_node_that_another_run_marked_or_finished_stays(live: FakeSession, mar
     assert "n1" in live.fakes.kube.of("Node")
 
 
-def test_a_host_whose_files_are_another_runs_stays(live: FakeSession) -> None:
+def test_a_host_whose_files_belong_to_another_run_stays(live: FakeSession) -> None:
     run = killed(live, 4, "n1", "n2")
     placed_by(live, "n1", "20260302-000000-ffff")
     placed_by(live, "n2", run.name)
@@ -130,7 +130,7 @@ def test_a_host_whose_files_are_another_runs_stays(live: FakeSession) -> None:
     assert (outcome.made, set(live.fakes.playbooks.hosts)) == (("n2",), {"n1"})
 
 
-def test_a_host_that_a_later_run_began_is_the_later_runs(live: FakeSession) -> None:
+def test_a_host_that_a_later_run_changed_belongs_to_that_run(live: FakeSession) -> None:
     first = killed(live, 3, "n1", "n2")
     second = killed(live, 1, "n1")
     assert second.name in prepared(live, first).keeps["n1"]
@@ -139,7 +139,7 @@ def test_a_host_that_a_later_run_began_is_the_later_runs(live: FakeSession) -> N
     assert rolled_back(live, second).made == ("n1",)
 
 
-def test_a_host_that_cannot_be_cleaned_stays_and_is_told(live: FakeSession) -> None:
+def test_a_host_that_cannot_be_reset_stays_and_is_reported(live: FakeSession) -> None:
     run = killed(live, 4, "n1")
     live.fakes.playbooks.fails["worker_remove.yml", "n1"] = "the disk is read-only"
     outcome = rolled_back(live, run)
@@ -147,7 +147,7 @@ def test_a_host_that_cannot_be_cleaned_stays_and_is_told(live: FakeSession) -> N
     assert [each.name for each in history.unfinished(history.runs("prod"))] == [run.name]
 
 
-def test_its_bootstrap_token_is_gone_and_anothers_is_not(live: FakeSession) -> None:
+def test_only_the_bootstrap_token_of_the_run_is_deleted(live: FakeSession) -> None:
     run = killed(live, 2, "n1")
     live.fakes.kube.create(
         [{"kind": "Secret", "metadata": {"name": "bootstrap-token-zzzzzz", "namespace": "kube-system"}}]
@@ -156,7 +156,7 @@ def test_its_bootstrap_token_is_gone_and_anothers_is_not(live: FakeSession) -> N
     assert set(live.fakes.kube.of("Secret")) == {"bootstrap-token-zzzzzz"}
 
 
-def test_what_it_proved_itself_with_is_gone(live: FakeSession) -> None:
+def test_the_objects_of_its_smoke_tests_are_deleted(live: FakeSession) -> None:
     run = killed(live, 5, "n1")
     namespace = verification_namespace(run.name)
     live.fakes.kube.create([{"kind": "Namespace", "metadata": {"name": namespace}}])
@@ -197,9 +197,7 @@ def broken(there: FakeControlPlane, number: int) -> Run:
 
 
 @pytest.mark.parametrize("number", range(1, STEPS_OF_A_MASTER))
-def test_a_master_is_given_back_whole_before_it_votes_and_stays_as_it_is_after(
-    there: FakeControlPlane, number: int
-) -> None:
+def test_a_master_is_reset_before_its_promotion_and_stays_after_it(there: FakeControlPlane, number: int) -> None:
     before = cluster(there)
     run = broken(there, number)
     killed_there = cluster(there)
@@ -214,7 +212,7 @@ def test_a_master_is_given_back_whole_before_it_votes_and_stays_as_it_is_after(
     assert there.etcd.quorate_ever_since
 
 
-def test_nothing_of_a_master_is_taken_back_where_nobody_can_tell_who_depends_on_it(there: FakeControlPlane) -> None:
+def test_a_master_is_not_rolled_back_if_its_dependents_cannot_be_read(there: FakeControlPlane) -> None:
     run = broken(there, 4)
     there.fakes.ssh.machines["lb1"].unreachable = True
     with pytest.raises(PreflightError, match="cannot check what depends on") as refused:
@@ -223,7 +221,7 @@ def test_nothing_of_a_master_is_taken_back_where_nobody_can_tell_who_depends_on_
     assert there.machines["m3"].files
 
 
-def test_a_learner_whose_host_is_dead_is_out_of_etcd_and_the_host_is_told(there: FakeControlPlane) -> None:
+def test_the_learner_of_a_lost_host_is_removed_and_the_host_is_reported(there: FakeControlPlane) -> None:
     run = broken(there, 7)
     assert there.etcd.learners
     there.fakes.ssh.machines["m3"].unreachable = True

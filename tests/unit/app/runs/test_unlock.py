@@ -38,9 +38,9 @@ def live(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeSession:
 def other(live: FakeSession, host: str = "ctl2", pid: int = DEAD, run: str = "run-2") -> Lease:
     """Let another controller hold the cluster."""
     holder = Holder(user="ops", host=host, pid=pid, since=BEGIN, doing="remove-node n9", run=run)
-    made = Lease(live.fakes.kube, live.fakes.clock, "prod", holder, SECONDS)
-    made.take(lambda _: False)
-    return made
+    held = Lease(live.fakes.kube, live.fakes.clock, "prod", holder, SECONDS)
+    held.take(lambda _: False)
+    return held
 
 
 def found(live: FakeSession) -> Held:
@@ -49,7 +49,7 @@ def found(live: FakeSession) -> Held:
     return seen
 
 
-def test_a_lease_that_has_not_run_out_is_left_and_its_seconds_are_told(live: FakeSession) -> None:
+def test_an_unexpired_lease_is_kept_and_its_remaining_seconds_are_reported(live: FakeSession) -> None:
     other(live)
     live.fakes.clock.sleep(SECONDS - 20)
     with pytest.raises(LockedError) as refused:
@@ -59,7 +59,7 @@ def test_a_lease_that_has_not_run_out_is_left_and_its_seconds_are_told(live: Fak
     assert unlock.inspect(live).lease
 
 
-def test_one_that_has_run_out_is_watched_for_its_whole_time_and_taken_out(live: FakeSession) -> None:
+def test_an_expired_lease_is_watched_for_its_duration_and_released(live: FakeSession) -> None:
     other(live)
     live.fakes.clock.sleep(SECONDS + 1)
     before = live.fakes.clock.monotonic()
@@ -68,7 +68,7 @@ def test_one_that_has_run_out_is_watched_for_its_whole_time_and_taken_out(live: 
     assert unlock.inspect(live).lease is None
 
 
-def test_one_that_is_renewed_while_it_is_watched_lives_whatever_the_clocks_say(live: FakeSession) -> None:
+def test_a_lease_that_is_renewed_while_it_is_watched_is_kept_despite_clock_skew(live: FakeSession) -> None:
     alive = other(live)
     seen = found(live)
     live.fakes.clock.jump(10 * 3600)  # this machine is ahead
@@ -85,14 +85,14 @@ def test_one_that_is_renewed_while_it_is_watched_lives_whatever_the_clocks_say(l
     assert unlock.inspect(live).lease
 
 
-def test_one_whose_holder_is_hours_ahead_is_watched_and_not_believed(live: FakeSession) -> None:
+def test_a_lease_whose_holder_is_hours_ahead_is_watched_and_released(live: FakeSession) -> None:
     other(live)
     live.fakes.clock.jump(-10 * 3600)
     unlock.remove(live, found(live), lambda _: None)
     assert unlock.inspect(live).lease is None
 
 
-def test_one_that_is_given_back_while_it_is_watched_needs_nothing(live: FakeSession) -> None:
+def test_a_lease_that_its_holder_releases_meanwhile_needs_no_unlock(live: FakeSession) -> None:
     alive = other(live)
     live.fakes.clock.sleep(SECONDS + 1)
     seen = found(live)
@@ -109,7 +109,7 @@ class Recorder:
         self.kinds.append(event.kind)
 
 
-def test_a_run_on_a_cluster_that_another_controller_changes_begins_nothing(live: FakeSession) -> None:
+def test_a_run_does_not_start_while_another_controller_changes_the_cluster(live: FakeSession) -> None:
     other(live)
     recorder = Recorder()
     with pytest.raises(LockedError, match="remove-node n9"):
@@ -120,9 +120,9 @@ def test_a_run_on_a_cluster_that_another_controller_changes_begins_nothing(live:
     assert found(live).holder.host == "ctl2"
 
 
-def test_a_run_holds_the_cluster_and_gives_it_back(live: FakeSession) -> None:
+def test_a_run_holds_the_lease_and_releases_it(live: FakeSession) -> None:
     seen: list[str] = []
-    live.fakes.kube.on_lease.append(lambda told: seen.append(told["spec"].get("holderIdentity", "")))
+    live.fakes.kube.on_lease.append(lambda written: seen.append(written["spec"].get("holderIdentity", "")))
     live.run(live.fakes.context.plan, [])
     assert seen[0].partition("@")[2].startswith(f"{socket.gethostname()}/{os.getpid()}/2")
     assert seen[-1] == ""
@@ -138,7 +138,7 @@ def test_a_run_holds_the_cluster_and_gives_it_back(live: FakeSession) -> None:
         ("here", DEAD, "run-3", False),
     ],
 )
-def test_only_a_run_of_this_machine_and_state_directory_whose_process_is_gone_is_followed(
+def test_only_the_lease_of_an_ended_process_of_this_machine_and_state_directory_is_taken_over(
     live: FakeSession, host: str, pid: int, run: str, *, follows: bool
 ) -> None:
     journal = Journal("prod", "run-2")

@@ -30,7 +30,7 @@ def flags(unit: str) -> dict[str, list[str]]:
     return found
 
 
-def test_nothing_to_lay_over_leaves_every_byte() -> None:
+def test_empty_settings_change_no_byte() -> None:
     assert with_flags(UNIT, {}) == UNIT
     assert with_fields("# a comment\na: 1\n", {}) == "# a comment\na: 1\n"
 
@@ -47,10 +47,10 @@ def test_a_flag_comes_in_place_of_the_same_one_or_beside_the_others() -> None:
 
 
 def test_null_takes_a_flag_out_and_the_rest_of_the_unit_stays() -> None:
-    made = with_flags(UNIT, {"authorization-mode": None, "v": None})
-    assert flags(made) == {"profiling": ["false"]}
-    assert made.startswith("[Service]\nExecStartPre=/bin/true\nExecStart=/usr/local/bin/kube-apiserver \\\n")
-    assert made.endswith("--profiling=false\nRestart=always\n")
+    unit = with_flags(UNIT, {"authorization-mode": None, "v": None})
+    assert flags(unit) == {"profiling": ["false"]}
+    assert unit.startswith("[Service]\nExecStartPre=/bin/true\nExecStart=/usr/local/bin/kube-apiserver \\\n")
+    assert unit.endswith("--profiling=false\nRestart=always\n")
 
 
 @given(st.text(st.characters(codec="utf-8", exclude_categories=["C", "Z"], include_characters=" "), min_size=1))

@@ -43,20 +43,20 @@ def start() -> Iterator[Callable[[str], subprocess.Popen[str]]]:
         child.communicate()
 
 
-def gone() -> str:
+def mark_of_ended_process() -> str:
     """Return the mark of a process that has ended."""
-    made = subprocess.run(
-        [sys.executable, "-c", "from scaler.gateways import orphans; print(orphans.mark())"],
+    started = subprocess.run(
+        [sys.executable, "-c", "from scaler.gateways.ansible import orphans; print(orphans.mark())"],
         capture_output=True,
         text=True,
         check=True,
         env={**os.environ, "PYTHONPATH": os.pathsep.join(filter(None, sys.path))},
     )
-    return made.stdout.strip()
+    return started.stdout.strip()
 
 
-def test_what_a_process_that_is_gone_started_is_ended(start: Callable[[str], subprocess.Popen[str]]) -> None:
-    child = start(gone())
+def test_orphans_of_an_ended_process_are_killed(start: Callable[[str], subprocess.Popen[str]]) -> None:
+    child = start(mark_of_ended_process())
     assert child.pid in orphans.end()
     assert child.wait() == -9
 
@@ -71,12 +71,12 @@ def test_an_orphan_is_killed_on_a_machine_without_process_descriptors(
     monkeypatch.setattr(os, "pidfd_open", unknown_call, raising=False)
     if lacking == "Python":
         monkeypatch.delattr(os, "pidfd_open")
-    child = start(gone())
+    child = start(mark_of_ended_process())
     assert child.pid in orphans.end()
     assert child.wait() == -9
 
 
-def test_what_another_process_of_the_same_number_started_is_ended(
+def test_orphans_are_killed_although_their_parents_pid_was_reused(
     start: Callable[[str], subprocess.Popen[str]],
 ) -> None:
     child = start(f"{os.getpid()}:1")
@@ -84,24 +84,22 @@ def test_what_another_process_of_the_same_number_started_is_ended(
 
 
 @pytest.mark.parametrize("mark", ["", "1", "1:", ":1", "x:1", "1:x", "1:2:3"])
-def test_a_process_without_a_mark_that_scaler_makes_lives(
-    start: Callable[[str], subprocess.Popen[str]], mark: str
-) -> None:
+def test_a_process_without_scalers_mark_keeps_running(start: Callable[[str], subprocess.Popen[str]], mark: str) -> None:
     child = start(mark)
     assert child.pid not in orphans.end()
     assert child.poll() is None
 
 
-def test_what_a_living_process_started_lives(start: Callable[[str], subprocess.Popen[str]]) -> None:
+def test_children_of_a_running_process_keep_running(start: Callable[[str], subprocess.Popen[str]]) -> None:
     child = start(orphans.mark())
     assert child.pid not in orphans.end()
     assert child.poll() is None
 
 
-def test_what_runs_in_a_container_is_not_judged_by_the_numbers_of_this_side(
+def test_a_process_in_another_pid_namespace_keeps_running(
     start: Callable[[str], subprocess.Popen[str]], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    child = start(gone())
+    child = start(mark_of_ended_process())
     monkeypatch.setattr(orphans, "_namespace", lambda process: "other" if process == child.pid else "own")
     assert child.pid not in orphans.end()
     assert child.poll() is None

@@ -14,11 +14,11 @@ from tests.fakes.context import host
 SNEAKY = "{{ lookup('pipe', 'touch canary') }}"
 
 
-def inventory_of(**told: Any) -> str:
+def inventory_of(**arguments: Any) -> str:
     key = Path("/keys/{{ 7 * 7 }}")
     hosts = [host("n1", 11, user="ops", port=2222, key=key, jump="10.0.0.9:22", jump_user="hop"), host("n2", 12)]
     out = io.StringIO()
-    variables = told.get("variables", {}), told.get("host_variables", {})
+    variables = arguments.get("variables", {}), arguments.get("host_variables", {})
     _yaml().dump(_inventory("workers", hosts, *variables, Path("/known_hosts")), out)
     return out.getvalue()
 
@@ -53,21 +53,21 @@ def test_every_string_of_the_inventory_is_data() -> None:
 
 def test_values_survive_their_way_into_the_inventory() -> None:
     odd = 'quote " backslash \\ colon: # no comment\nsecond line é'
-    told = YAML().load(inventory_of(variables={"odd": odd, "list": ["a", 1], "flag": False}))["all"]["vars"]
-    assert told["odd"].value == odd
-    assert told["list"][0].value == "a"
-    assert told["list"][1] == 1
-    assert told["flag"] is False
+    parsed = YAML().load(inventory_of(variables={"odd": odd, "list": ["a", 1], "flag": False}))["all"]["vars"]
+    assert parsed["odd"].value == odd
+    assert parsed["list"][0].value == "a"
+    assert parsed["list"][1] == 1
+    assert parsed["flag"] is False
 
 
 def test_only_the_hosts_of_the_run_are_in_it_with_how_they_are_reached() -> None:
-    told = YAML().load(inventory_of())["all"]["children"]
-    assert set(told) == {"workers"}
-    assert set(told["workers"]["hosts"]) == {"n1", "n2"}
-    first = told["workers"]["hosts"]["n1"]
+    parsed = YAML().load(inventory_of())["all"]["children"]
+    assert set(parsed) == {"workers"}
+    assert set(parsed["workers"]["hosts"]) == {"n1", "n2"}
+    first = parsed["workers"]["hosts"]["n1"]
     assert (first["ansible_user"].value, first["ansible_port"], first["ansible_become"]) == ("ops", 2222, True)
     assert first["ansible_ssh_common_args"].value.startswith("-o 'ProxyCommand=ssh ")
-    assert told["workers"]["hosts"]["n2"]["ansible_become"] is False
+    assert parsed["workers"]["hosts"]["n2"]["ansible_become"] is False
 
 
 def event(kind: str, name: str, task: str, **result: Any) -> dict[str, Any]:
@@ -93,7 +93,7 @@ def test_each_host_has_its_own_result() -> None:
     assert results.of("n3").failure == "place the files: no room\ndf says so"
 
 
-def test_a_host_that_was_lost_is_told_as_lost() -> None:
+def test_a_lost_host_is_reported_as_lost() -> None:
     results = _Results(None)
     results.hear(event("runner_on_ok", "n1", "first", changed=True))
     results.hear(event("runner_on_unreachable", "n1", "second", msg="Failed to connect"))
@@ -118,7 +118,7 @@ def test_a_failure_whose_event_was_lost_is_no_success() -> None:
     assert results.of("n1").changed
 
 
-def test_without_the_last_event_nothing_is_believed_but_a_failure() -> None:
+def test_without_the_last_event_only_failures_count() -> None:
     results = _Results(None)
     results.hear(event("runner_on_ok", "n1", "first"))
     results.hear(event("runner_on_failed", "n2", "first", msg="no room"))
@@ -134,7 +134,7 @@ def test_a_failure_that_the_playbook_ignores_is_none() -> None:
     assert results.of("n1").failure == ""
 
 
-def test_a_failure_without_words_is_told_as_it_came() -> None:
+def test_a_failure_without_a_message_is_reported_with_its_result() -> None:
     results = _Results(None)
     results.hear(event("runner_on_failed", "n1", "first", rc=137))
     assert results.of("n1").failure == 'first: {"rc": 137}'
@@ -155,17 +155,17 @@ def test_events_that_are_no_result_count_for_nothing(odd: dict[str, Any]) -> Non
     assert not results.heard
 
 
-def test_progress_tells_host_and_task() -> None:
-    said: list[str] = []
-    _Results(said.append).hear(event("runner_on_ok", "n1", "place the files"))
-    assert said == ["n1: place the files"]
+def test_progress_names_host_and_task() -> None:
+    messages: list[str] = []
+    _Results(messages.append).hear(event("runner_on_ok", "n1", "place the files"))
+    assert messages == ["n1: place the files"]
 
 
 def test_host_keys_come_from_the_inventorys_known_hosts_alone(tmp_path: Path) -> None:
-    told = RunnerPlaybooks(tmp_path / "known_hosts", tmp_path)._environment()["ANSIBLE_SSH_ARGS"]
+    arguments = RunnerPlaybooks(tmp_path / "known_hosts", tmp_path)._environment()["ANSIBLE_SSH_ARGS"]
     for option in (f"UserKnownHostsFile={tmp_path}/known_hosts", "GlobalKnownHostsFile=/dev/null"):
-        assert option in told
-    assert "StrictHostKeyChecking=yes" in told
+        assert option in arguments
+    assert "StrictHostKeyChecking=yes" in arguments
 
 
 def test_ansible_runs_in_a_locale_that_every_machine_has(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

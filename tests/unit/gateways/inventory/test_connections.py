@@ -26,8 +26,8 @@ def refused(**variables: Any) -> str:
 
 
 def test_the_old_names_of_variables_count_too() -> None:
-    made = connection(ansible_ssh_host="192.0.2.99", ansible_ssh_user="ops", ansible_ssh_port=2201)
-    assert (made.address, made.user, made.port) == ("192.0.2.99", "ops", 2201)
+    parsed = connection(ansible_ssh_host="192.0.2.99", ansible_ssh_user="ops", ansible_ssh_port=2201)
+    assert (parsed.address, parsed.user, parsed.port) == ("192.0.2.99", "ops", 2201)
 
 
 def test_the_new_name_of_a_variable_counts_before_the_old_one() -> None:
@@ -60,17 +60,17 @@ def test_a_python_that_ansible_would_find_is_the_usual_one(python: str) -> None:
     ],
 )
 def test_a_jump_host_is_read_from_the_arguments_of_ssh(arguments: str, jump: str | None, user: str) -> None:
-    made = connection(ansible_ssh_common_args=arguments)
-    assert (made.jump, made.jump_user) == (jump, user)
+    parsed = connection(ansible_ssh_common_args=arguments)
+    assert (parsed.jump, parsed.jump_user) == (jump, user)
 
 
 def test_scalers_own_variable_for_the_jump_host_counts_first() -> None:
-    made = connection(ssh_jump="192.0.2.2:22", ansible_ssh_common_args="-o ProxyJump=ops@192.0.2.1")
-    assert (made.jump, made.jump_user) == ("192.0.2.2:22", "root")
+    parsed = connection(ssh_jump="192.0.2.2:22", ansible_ssh_common_args="-o ProxyJump=ops@192.0.2.1")
+    assert (parsed.jump, parsed.jump_user) == ("192.0.2.2:22", "root")
 
 
 @pytest.mark.parametrize(
-    ("variables", "told"),
+    ("variables", "expected"),
     [
         (
             {"ansible_become_method": "su"},
@@ -87,14 +87,14 @@ def test_scalers_own_variable_for_the_jump_host_counts_first() -> None:
         ({"ansible_ssh_common_args": "-o 'ProxyJump"}, "are not arguments of ssh"),
     ],
 )
-def test_what_scaler_cannot_honour_is_refused_by_name(variables: dict[str, Any], told: str) -> None:
+def test_what_scaler_cannot_honour_is_refused_by_name(variables: dict[str, Any], expected: str) -> None:
     message = refused(**variables)
-    assert told in message
+    assert expected in message
     assert SECRET not in message
 
 
 @pytest.mark.parametrize("value", ["sudo", "ansible.builtin.sudo", "", None])
-def test_a_variable_that_says_what_scaler_does_anyway_is_accepted(value: str | None) -> None:
+def test_a_variable_that_matches_scalers_behaviour_is_accepted(value: str | None) -> None:
     assert connection(ansible_become_method=value, ansible_connection="ssh", ansible_become_user="root")
 
 
@@ -106,9 +106,9 @@ def test_a_password_is_read_also_if_yaml_takes_it_for_a_number(variable: str) ->
 
 
 def test_a_password_is_in_no_plan_journal_or_message() -> None:
-    made = connection(ansible_user="ops", ansible_password=SECRET, ansible_become_pass=SECRET)
-    assert made.sudo_password
-    host = Host(name="w1", connection=made)
+    parsed = connection(ansible_user="ops", ansible_password=SECRET, ansible_become_pass=SECRET)
+    assert parsed.sudo_password
+    host = Host(name="w1", connection=parsed)
     plan = Plan(change="add-node", cluster="prod", hosts=(host,), steps=())
-    for text in (repr(plan), str(made), plan.model_dump_json(), str(plan.model_dump()), host.model_dump_json()):
+    for text in (repr(plan), str(parsed), plan.model_dump_json(), str(plan.model_dump()), host.model_dump_json()):
         assert SECRET not in text

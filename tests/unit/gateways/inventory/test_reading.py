@@ -80,7 +80,7 @@ def test_an_inventory_is_read_with_its_groups_and_connections(place: Path) -> No
 
 @reads
 @pytest.mark.parametrize(
-    ("old", "new", "told"),
+    ("old", "new", "expected"),
     [
         ("192.0.2.31", "999.1.1.1", "host n1: ansible_host: is not an IP address (given: '999.1.1.1')"),
         ("192.0.2.31", "010.0.2.31", "host n1: ansible_host: is not an IP address"),
@@ -102,9 +102,9 @@ def test_an_inventory_is_read_with_its_groups_and_connections(place: Path) -> No
         ("        n2: {ansible_host", "        n1: {ansible_host", "hosts.yml:17"),
     ],
 )
-def test_a_mistake_in_the_hosts_is_told_with_its_place(place: Path, old: str, new: str, told: str) -> None:
+def test_a_mistake_in_the_hosts_is_reported_with_its_location(place: Path, old: str, new: str, expected: str) -> None:
     change(place, old, new)
-    assert told in refused(place)
+    assert expected in refused(place)
 
 
 @reads
@@ -122,7 +122,7 @@ def test_pools_are_read_and_a_host_keeps_its_own_when_it_moves(place: Path) -> N
 
 @reads
 @pytest.mark.parametrize(
-    ("old", "new", "told"),
+    ("old", "new", "expected"),
     [
         ('"1.20.2"', '"1.19.0"', "group_vars/all.yml: kubernetes_version 1.19.0 is not one of 1.20 to 1.37"),
         ("10.96.0.10", "10.99.0.10", "cluster_dns 10.99.0.10 is not in service_cidr"),
@@ -131,9 +131,11 @@ def test_pools_are_read_and_a_host_keeps_its_own_when_it_moves(place: Path) -> N
         ("cluster_name: prod", "cluster_name: \"{{ lookup('pipe', 'id') }}\"", "cluster_name: is not a host name"),
     ],
 )
-def test_a_mistake_in_the_variables_is_told_with_its_place(place: Path, old: str, new: str, told: str) -> None:
+def test_a_mistake_in_the_variables_is_reported_with_its_location(
+    place: Path, old: str, new: str, expected: str
+) -> None:
     change(place, old, new, "group_vars/all.yml")
-    assert told in refused(place)
+    assert expected in refused(place)
 
 
 @reads
@@ -249,14 +251,14 @@ def test_a_value_with_a_tag_of_ansibles_is_read(place: Path) -> None:
 
 
 @pytest.mark.parametrize("more", ["cluster_name: other\n", "images: [\n"])
-def test_variables_that_are_given_twice_or_broken_are_told_with_their_line(place: Path, more: str) -> None:
+def test_duplicate_or_broken_variables_are_reported_with_their_line(place: Path, more: str) -> None:
     with (place / "group_vars" / "all.yml").open("a") as file:
         file.write(more)
     assert "group_vars/all.yml:8" in refused(place) or "group_vars/all.yml:9" in refused(place)
 
 
 @reads
-def test_a_finding_about_the_whole_names_what_matters_and_nothing_else(place: Path) -> None:
+def test_a_finding_about_the_whole_model_names_only_the_relevant_fields(place: Path) -> None:
     change(place, "192.0.2.32", "192.0.2.21")
     assert refused(place) == f"{place}/hosts.yml: address 192.0.2.21 belongs to both w1 and n2 "
 
@@ -411,11 +413,11 @@ def test_variables_of_kubespray_are_ignored_once_scaler_has_its_own_file(place: 
 def test_unknown_variables_are_refused_in_an_inventory_of_scaler(place: Path) -> None:
     foreign = "".join(f"kube_option_{number}: 1\n" for number in range(300))
     (place / "group_vars" / "all.yml").write_text(f"\n{foreign}{VARIABLES}")
-    told = refused(place)
-    assert "300 unknown variables:\n" in told
-    assert "group_vars/all.yml:2: kube_option_0\n" in told
-    assert "kube_option_299" in told
-    assert f"put scaler's variables into {place}/scaler.yml" in told
+    message = refused(place)
+    assert "300 unknown variables:\n" in message
+    assert "group_vars/all.yml:2: kube_option_0\n" in message
+    assert "kube_option_299" in message
+    assert f"put scaler's variables into {place}/scaler.yml" in message
 
 
 @reads
@@ -432,12 +434,12 @@ def test_encrypted_values_are_decrypted_with_the_password_of_ansible(
         file.write(written)
     monkeypatch.delenv("ANSIBLE_VAULT_PASSWORD_FILE", raising=False)
     monkeypatch.chdir(place)
-    told = refused(place)
+    message = refused(place)
     assert (
         "hosts.yaml: ansible_password is encrypted with Ansible Vault, and no password that Ansible knows decrypts it"
-        in told
+        in message
     )
-    assert "set ANSIBLE_VAULT_PASSWORD_FILE, or vault_password_file in ansible.cfg" in told
+    assert "set ANSIBLE_VAULT_PASSWORD_FILE, or vault_password_file in ansible.cfg" in message
     (place / "ansible.cfg").write_text("[defaults]\nvault_password_file = password\nlog_path = ansible.log\n")
     monkeypatch.setenv("LC_ALL", "xx_XX.UTF-8")
     monkeypatch.setenv("HOME", "/proc")
@@ -456,14 +458,14 @@ def test_a_worker_on_standby_is_refused_with_both_groups(place: Path) -> None:
 @reads
 def test_a_variable_of_the_cluster_that_differs_between_hosts_is_refused(place: Path) -> None:
     (place / "group_vars" / "workers.yml").write_text("# Old.\nkubernetes_version: 1.19.3\n")
-    told = refused(place)
-    assert "group_vars/" in told
-    assert "kubernetes_version is '1.19.3' for w1 and '1.20.2' for m1 it applies to the whole cluster" in told
+    message = refused(place)
+    assert "group_vars/" in message
+    assert "kubernetes_version is '1.19.3' for w1 and '1.20.2' for m1 it applies to the whole cluster" in message
 
 
 @reads
 @pytest.mark.parametrize(
-    ("old", "new", "told"),
+    ("old", "new", "expected"),
     [
         ("pod_cidr: 10.244.0.0/16\n", "", "all.yml: pod_cidr: is missing: the network of all pods, like 10.244.0.0/16"),
         (
@@ -474,9 +476,11 @@ def test_a_variable_of_the_cluster_that_differs_between_hosts_is_refused(place: 
         ("192.0.2.10:6443", "https://192.0.2.10:6443", "all.yml:4: api_endpoint: is not HOST:PORT: leave out https://"),
     ],
 )
-def test_a_wrong_variable_is_told_with_its_line_and_what_it_needs(place: Path, old: str, new: str, told: str) -> None:
+def test_a_wrong_variable_is_reported_with_its_line_and_the_expected_value(
+    place: Path, old: str, new: str, expected: str
+) -> None:
     change(place, old, new, "group_vars/all.yml")
-    assert told in refused(place)
+    assert expected in refused(place)
 
 
 @reads
@@ -525,13 +529,13 @@ def test_an_inventory_is_found_by_path_by_variable_and_by_place(place: Path, mon
     assert inventory.find("elsewhere", [place]) == place
 
 
-def test_an_inventory_that_is_nowhere_is_refused_with_the_places_looked_at(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_missing_inventory_is_refused_with_the_searched_paths(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("SCALER_INVENTORIES", "/somewhere")
     with pytest.raises(InputError, match=r"/somewhere/prod/hosts\.yml, inventories/prod/hosts\.yml"):
         inventory.find("prod")
 
 
-def test_broken_yaml_is_told_with_its_line(tmp_path: Path) -> None:
+def test_broken_yaml_is_reported_with_its_line(tmp_path: Path) -> None:
     (tmp_path / "hosts.yml").write_text("all:\n  children:\n\tmasters:\n")
     assert "hosts.yml:3" in refused(tmp_path)
 
@@ -539,8 +543,8 @@ def test_broken_yaml_is_told_with_its_line(tmp_path: Path) -> None:
 def test_groups_in_a_circle_are_refused_with_their_names(place: Path) -> None:
     circle = "    spare: {children: {more: {}}}\n    more: {children: {spare: {}}}\n"
     change(place, "    standby:\n", f"{circle}    standby:\n")
-    told = refused(place)
-    assert f"{place}/hosts.yml:14: group spare contains itself: spare → more → spare" in told
+    message = refused(place)
+    assert f"{place}/hosts.yml:14: group spare contains itself: spare → more → spare" in message
 
 
 def as_ini(place: Path, more: str, encoding: str = "utf-8") -> Path:

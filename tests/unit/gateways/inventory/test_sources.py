@@ -30,7 +30,7 @@ def refused(directory: Path) -> str:
 
 
 @pytest.mark.parametrize(
-    ("encoding", "told"),
+    ("encoding", "expected"),
     [
         ("utf-16", "hosts.yml: is UTF-16, and Ansible reads only UTF-8 save it as UTF-8, for example: iconv -f UTF-16"),
         ("utf-16-le", "hosts.yml: is UTF-16-LE, and Ansible reads only UTF-8"),
@@ -38,19 +38,19 @@ def refused(directory: Path) -> str:
     ],
 )
 def test_a_file_in_another_encoding_is_refused_with_the_way_to_convert_it(
-    tmp_path: Path, encoding: str, told: str
+    tmp_path: Path, encoding: str, expected: str
 ) -> None:
     (tmp_path / "hosts.yml").write_bytes(HOSTS.encode(encoding))
-    assert told in refused(tmp_path)
+    assert expected in refused(tmp_path)
 
 
-def test_a_letter_of_an_old_code_page_is_told_with_its_line(tmp_path: Path) -> None:
+def test_a_letter_of_an_old_code_page_is_reported_with_its_line(tmp_path: Path) -> None:
     (tmp_path / "hosts.yml").write_bytes(HOSTS.replace("主节点", "für später").encode("cp1252"))
     assert "hosts.yml:5: is not UTF-8 (byte 0xfc) save it as UTF-8" in refused(tmp_path)
 
 
 @pytest.mark.parametrize(
-    ("colon", "told"),
+    ("colon", "expected"),
     [
         (":", "add a space after the colon"),
         ("\uff1a", "its colon is a full-width one: type ':' and a space"),
@@ -58,7 +58,7 @@ def test_a_letter_of_an_old_code_page_is_told_with_its_line(tmp_path: Path) -> N
     ],
 )
 @pytest.mark.parametrize("where", ["hosts.yml", "group_vars/all.yml"])
-def test_a_mistyped_colon_is_told_with_its_line(tmp_path: Path, where: str, colon: str, told: str) -> None:
+def test_a_mistyped_colon_is_reported_with_its_line(tmp_path: Path, where: str, colon: str, expected: str) -> None:
     (tmp_path / "group_vars").mkdir()
     (tmp_path / "group_vars" / "all.yml").write_text("# All.\ncluster_name: prod\netcd_version: 3.5.9\n")
     (tmp_path / "hosts.yml").write_text(HOSTS)
@@ -68,23 +68,23 @@ def test_a_mistyped_colon_is_told_with_its_line(tmp_path: Path, where: str, colo
     line = len(path.read_text().splitlines())
     message = refused(tmp_path)
     assert f"{where}:{line}: " in message
-    assert told in message
+    assert expected in message
 
 
-def test_a_file_copied_with_its_code_fence_or_empty_is_told_so(tmp_path: Path) -> None:
+def test_a_copied_code_fence_or_an_empty_file_is_reported(tmp_path: Path) -> None:
     (tmp_path / "hosts.yml").write_text(f"```yaml\n{HOSTS}```\n")
     assert "hosts.yml:1: '```yaml' is not 'name: value' it was copied with the text: remove" in refused(tmp_path)
     (tmp_path / "hosts.yml").write_text("\n")
     assert "hosts.yml is empty" in refused(tmp_path)
 
 
-def test_tabs_are_told_with_their_line(tmp_path: Path) -> None:
+def test_tabs_are_reported_with_their_line(tmp_path: Path) -> None:
     (tmp_path / "hosts.yml").write_text(HOSTS.replace("    masters", "\tmasters"))
     assert "hosts.yml:3: 'masters:' is not 'name: value' it is indented with tabs" in refused(tmp_path)
 
 
 @pytest.mark.parametrize("text", ["- m1\n- m2\n", "all:\n  children: [masters]\n"])
-def test_a_list_in_place_of_groups_is_told_with_its_line(tmp_path: Path, text: str) -> None:
+def test_a_list_in_place_of_groups_is_reported_with_its_line(tmp_path: Path, text: str) -> None:
     (tmp_path / "hosts.yml").write_text(text)
     assert "as 'name: value', found 'a list'" in refused(tmp_path)
 

@@ -107,13 +107,13 @@ def test_a_host_joins_the_workers_and_nothing_else_changes(tmp_path: Path, case:
     assert Written(tmp_path, before, standby="w2").move("w2") == after
 
 
-def test_a_host_with_another_duty_keeps_its_variables_there(tmp_path: Path) -> None:
+def test_a_host_with_another_role_keeps_its_variables_there(tmp_path: Path) -> None:
     text = MASTERS + "[workers]\n# big\nw2 a=1 b='2 3'\n[loadbalancers]\nw2 a=1  # front\n"
     after = Written(tmp_path, text, workers="w2", loadbalancers="w2").leave("w2")
     assert after == MASTERS + "[workers]\n[loadbalancers]\n# big\nw2 b='2 3' a=1  # front\n"
 
 
-def test_a_dead_host_is_in_no_group_anymore(tmp_path: Path) -> None:
+def test_a_lost_host_is_removed_from_all_groups(tmp_path: Path) -> None:
     text = MASTERS + "[all]\nw2 a=1\n[workers]\nw1\nw2\n[rack1]\nw2"
     assert Written(tmp_path, text, workers="w1 w2").leave("w2", dead=True) == MASTERS + "[all]\n[workers]\nw1\n[rack1]"
 

@@ -102,7 +102,7 @@ def test_the_last_host_of_a_group_moves_with_its_comments_and_back(
     assert file.leave("w2") == before
 
 
-def test_a_dead_host_takes_only_its_own_lines_along(tmp_path: Path) -> None:
+def test_only_the_lines_of_a_lost_host_are_removed(tmp_path: Path) -> None:
     file = Written(tmp_path, HEAD + JOINED)
     assert file.leave("w2", dead=True) == HEAD + JOINED.replace(
         '        # the new HP\n        w2: {ansible_host: "192.0.2.22"}  # rack 2\n', ""
@@ -346,7 +346,7 @@ rack1:
 """
 
 
-def test_a_host_with_another_duty_keeps_its_variables_and_comments_there(tmp_path: Path) -> None:
+def test_a_host_with_another_role_keeps_its_variables_and_comments_there(tmp_path: Path) -> None:
     after = Written(tmp_path, LEFT).leave("w2", groups=("masters", "etcd"))
     kept = after.partition("loadbalancers:")[2].partition("rack1:")[0]
     assert yaml.safe_load(after)["loadbalancers"] == {"hosts": {"w2": {"a": 2, "b": 3}}}
@@ -355,14 +355,14 @@ def test_a_host_with_another_duty_keeps_its_variables_and_comments_there(tmp_pat
     assert "standby" not in after
 
 
-def test_a_host_that_leaves_all_its_duties_is_on_standby_and_in_groups_of_the_operators_own(tmp_path: Path) -> None:
+def test_a_host_that_leaves_all_its_roles_is_on_standby_and_keeps_custom_groups(tmp_path: Path) -> None:
     groups = ("masters", "etcd", "loadbalancers")
     after = yaml.safe_load(Written(tmp_path, LEFT).leave("w2", groups=groups))
     assert after["standby"] == {"hosts": {"w2": {"a": 2, "b": 3}}}
     assert after["rack1"] == {"hosts": {"w2": None}}
 
 
-def test_a_dead_host_is_in_no_group_anymore(tmp_path: Path) -> None:
+def test_a_lost_host_is_removed_from_all_groups(tmp_path: Path) -> None:
     assert "w2" not in Written(tmp_path, LEFT).leave("w2", dead=True)
 
 

@@ -21,7 +21,7 @@ def written(place: Path, text: str) -> Path:
     return place
 
 
-def test_a_managed_cluster_needs_few_words(tmp_path: Path) -> None:
+def test_a_managed_cluster_needs_few_variables(tmp_path: Path) -> None:
     cluster = cloud_inventory.read(written(tmp_path, TKE))
     assert cluster is not None
     assert (cluster.name, cluster.settings.kind) == ("prod", "tke")
@@ -29,18 +29,18 @@ def test_a_managed_cluster_needs_few_words(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("text", ["cluster_name: prod\n", "kind: binary\n", "", "# kind: tke\n"])
-def test_a_cluster_is_binary_unless_it_says_otherwise(tmp_path: Path, text: str) -> None:
+def test_a_cluster_is_self_managed_by_default(tmp_path: Path, text: str) -> None:
     assert cloud_inventory.read(written(tmp_path, text)) is None
     assert not cloud_inventory.is_managed(tmp_path)
 
 
-def test_an_unknown_kind_is_told_with_all_there_are(tmp_path: Path) -> None:
+def test_an_unknown_kind_is_refused_with_all_known_ones(tmp_path: Path) -> None:
     with pytest.raises(InputError, match="no kind 'doks'") as refused:
         cloud_inventory.read(written(tmp_path, "kind: doks\n"))
     assert all(kind in refused.value.hint for kind in KINDS)
 
 
-def test_a_mistake_is_told_with_its_path(tmp_path: Path) -> None:
+def test_a_mistake_is_reported_with_its_path(tmp_path: Path) -> None:
     with pytest.raises(InputError) as refused:
         cloud_inventory.read(written(tmp_path, f"{TKE}wait_seconds: soon\nzone: a\n"))
     lines = refused.value.message.splitlines()

@@ -33,7 +33,7 @@ def swept() -> None:
         pass
 
 
-def test_only_its_user_can_read_it_and_it_is_gone_with_its_owner(place: Path) -> None:
+def test_only_its_user_can_read_it_and_it_is_deleted_with_its_owner(place: Path) -> None:
     with private_directory() as path:
         (path / "secret").touch()
         assert (path.parent, path.stat().st_mode & 0o777) == (place, 0o700)
@@ -48,7 +48,7 @@ def test_what_a_killed_process_left_is_removed_by_the_next(place: Path) -> None:
     assert list(place.iterdir()) == []
 
 
-def test_what_a_living_process_holds_stays(place: Path) -> None:
+def test_the_directory_of_a_running_process_stays(place: Path) -> None:
     with private_directory() as path:
         (path / "secret").touch()
         swept()

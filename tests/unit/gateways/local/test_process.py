@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 
-def test_a_programs_words_and_status_are_told() -> None:
+def test_output_and_exit_status_are_returned() -> None:
     done = run(["sh", "-c", "echo out; echo err >&2; exit 3"], check=False)
     assert done == (3, "out\n", "err\n")
 
@@ -23,7 +23,7 @@ def test_a_status_other_than_0_is_an_error_with_the_last_lines() -> None:
     assert failed.value.completed.status == 3
 
 
-def test_a_program_that_says_nothing_says_that_on_standard_output() -> None:
+def test_the_error_has_standard_output_if_standard_error_is_empty() -> None:
     with pytest.raises(ProcessError, match="exit status 1: why"):
         run(["sh", "-c", "echo why; exit 1"])
     with pytest.raises(ProcessError, match="exit status 1: no output"):
@@ -42,7 +42,7 @@ def test_a_program_that_may_not_be_run_is_named(tmp_path: Path) -> None:
         run([str(tmp_path / "kubectl")])
 
 
-def test_a_program_that_overruns_is_ended() -> None:
+def test_a_program_is_killed_after_its_timeout() -> None:
     with pytest.raises(ProcessError, match=r"timed out after 0\.05 s"):
         run(["sleep", "60"], timeout=0.05)
 

@@ -57,23 +57,23 @@ def test_what_a_command_prints_last_is_its_envelope_and_it_knows_its_job(command
     assert result.envelope.data == {"job": "night"}
 
 
-def test_a_command_without_an_envelope_is_told_by_its_last_words(commands: Commands) -> None:
+def test_a_command_without_an_envelope_is_reported_with_its_last_lines(commands: Commands) -> None:
     result = commands.run(["usage"], seconds=30)
     assert (result.exit_code, result.envelope) == (2, None)
     assert result.message == "exit code 2: Error: No such option"
 
 
-def test_a_command_that_was_killed_says_by_what(commands: Commands) -> None:
+def test_a_killed_command_is_reported_with_the_signal(commands: Commands) -> None:
     result = commands.run(["killed"], seconds=30)
     assert (result.exit_code, result.message) == (-signal.SIGKILL, "it was killed by signal 9")
 
 
-def test_a_command_whose_time_is_over_stops_in_order(commands: Commands, tmp_path: Path) -> None:
+def test_a_command_stops_gracefully_after_its_timeout(commands: Commands, tmp_path: Path) -> None:
     result = commands.run(["slow", str(tmp_path / "began")], seconds=3)
     assert (result.exit_code, result.late, result.message) == (10, True, "stopped in order")
 
 
-def test_a_command_is_stopped_in_order_from_outside(commands: Commands, tmp_path: Path) -> None:
+def test_a_command_can_be_stopped_gracefully(commands: Commands, tmp_path: Path) -> None:
     def stop() -> None:
         end = time.monotonic() + 30
         while not (tmp_path / "began").exists() and time.monotonic() < end:
@@ -89,11 +89,11 @@ def test_a_command_is_stopped_in_order_from_outside(commands: Commands, tmp_path
 
 
 @pytest.mark.parametrize("out", ["", "text\n", "[1]\n", json.dumps({"kind": "progress"}), "{"])
-def test_what_is_no_envelope_is_none(out: str) -> None:
+def test_other_output_is_no_envelope(out: str) -> None:
     assert scaler_process.envelope(out) is None
 
 
-def test_a_process_is_this_very_scaler_and_returns_its_envelope() -> None:
+def test_a_process_runs_this_scaler_and_returns_its_envelope() -> None:
     result = ScalerProcess(["runs", "list", "--cluster", "/nowhere", "--output", "json"]).wait()
     assert result.envelope is not None
     assert (result.exit_code, result.envelope.command, result.error.kind) == (3, "runs list", "input")
@@ -116,7 +116,7 @@ def test_what_cannot_be_started_is_an_error(monkeypatch: pytest.MonkeyPatch) -> 
         ScalerProcess(["add-node"])
 
 
-def test_without_a_program_beside_python_it_is_this_very_scaler_too(
+def test_without_a_program_beside_python_it_also_runs_this_scaler(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     python = sys.executable

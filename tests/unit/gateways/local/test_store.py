@@ -41,7 +41,7 @@ def fill(tmp_path: Path, content: bytes) -> str:
     return str(tmp_path / "store")
 
 
-def test_a_binary_that_is_right_is_given(tmp_path: Path) -> None:
+def test_a_binary_with_the_right_digest_is_returned(tmp_path: Path) -> None:
     place = fill(tmp_path, CONTENT)
     assert opened(tmp_path, place).path(KUBELET).read_bytes() == CONTENT
 
@@ -59,7 +59,7 @@ def test_a_binary_without_a_digest_is_refused(tmp_path: Path) -> None:
         opened(tmp_path, fill(tmp_path, CONTENT)).path(other)
 
 
-def test_a_binary_that_is_not_there_is_refused(tmp_path: Path) -> None:
+def test_a_missing_binary_is_refused(tmp_path: Path) -> None:
     with pytest.raises(InputError, match="does not exist"):
         opened(tmp_path, str(tmp_path / "empty")).path(KUBELET)
 
@@ -83,14 +83,14 @@ def test_wrong_bytes_from_a_mirror_leave_no_file(tmp_path: Path, httpserver: HTT
     assert cached(tmp_path) == []
 
 
-def test_what_a_mirror_does_not_have_is_said_with_its_status(tmp_path: Path, httpserver: HTTPServer) -> None:
+def test_a_file_that_the_mirror_lacks_is_reported_with_the_status(tmp_path: Path, httpserver: HTTPServer) -> None:
     httpserver.expect_request("/v1.20.2/bin/linux/amd64/kubelet").respond_with_data("no", status=404)
     with pytest.raises(InputError, match="HTTP status 404"):
         opened(tmp_path, httpserver.url_for("/")).path(KUBELET)
     assert cached(tmp_path) == []
 
 
-def test_a_mirror_in_trouble_is_tried_again_until_it_answers(tmp_path: Path, httpserver: HTTPServer) -> None:
+def test_a_failing_mirror_is_retried_until_it_answers(tmp_path: Path, httpserver: HTTPServer) -> None:
     address = "/v1.20.2/bin/linux/amd64/kubelet"
     for _ in range(2):
         httpserver.expect_ordered_request(address).respond_with_data("busy", status=503)
@@ -99,7 +99,7 @@ def test_a_mirror_in_trouble_is_tried_again_until_it_answers(tmp_path: Path, htt
     httpserver.check_assertions()
 
 
-def test_a_mirror_that_stays_in_trouble_is_unreachable(tmp_path: Path, httpserver: HTTPServer) -> None:
+def test_a_mirror_that_keeps_failing_is_unreachable(tmp_path: Path, httpserver: HTTPServer) -> None:
     httpserver.expect_request("/v1.20.2/bin/linux/amd64/kubelet").respond_with_data("no", status=500)
     with pytest.raises(UnreachableError, match="HTTP status 500"):
         opened(tmp_path, httpserver.url_for("/")).path(KUBELET)
@@ -111,14 +111,14 @@ def test_what_comes_from_a_mirror_can_be_run(tmp_path: Path, httpserver: HTTPSer
     assert opened(tmp_path, httpserver.url_for("/")).path(KUBELET).stat().st_mode & 0o777 == 0o755
 
 
-def test_a_mirror_that_does_not_answer_is_tried_again_and_then_said(tmp_path: Path) -> None:
+def test_a_mirror_that_does_not_answer_is_retried_and_then_reported(tmp_path: Path) -> None:
     with pytest.raises(UnreachableError, match=r"127\.0\.0\.1:1/"):
         opened(tmp_path, "http://127.0.0.1:1").path(KUBELET)
     assert cached(tmp_path) == []
 
 
 @pytest.mark.parametrize("line", ["abc  kubelet", DIGEST, f"{DIGEST},kubelet"])
-def test_a_line_of_the_manifest_that_is_none_is_told_with_its_number(tmp_path: Path, line: str) -> None:
+def test_a_malformed_line_of_the_manifest_is_reported_with_its_number(tmp_path: Path, line: str) -> None:
     path = tmp_path / "manifest"
     path.write_text(f"# head\n{line}\n")
     with pytest.raises(InputError, match="manifest:2: not '<sha256>  <path>'"):
@@ -133,7 +133,7 @@ def test_a_manifest_is_read_as_programs_on_windows_write_it(tmp_path: Path, line
     assert read_manifest(path) == {KUBELET.path: DIGEST}
 
 
-def test_a_manifest_that_is_not_there_is_said(tmp_path: Path) -> None:
+def test_a_missing_manifest_is_reported(tmp_path: Path) -> None:
     with pytest.raises(InputError, match="cannot be read: No such file"):
         read_manifest(tmp_path / "none")
 

@@ -23,9 +23,9 @@ KEYS = ("ca.key", "etcd-ca.key", "front-proxy-ca.key", "sa.key", "encryption.yam
 
 @pytest.fixture
 def fakes(tmp_path: Path) -> Fakes:
-    made = Fakes(tmp_path, [host("m1", 1)])
-    made.context.cluster.settings.admin_kubeconfig.unlink()
-    return made
+    created = Fakes(tmp_path, [host("m1", 1)])
+    created.context.cluster.settings.admin_kubeconfig.unlink()
+    return created
 
 
 def make(fakes: Fakes) -> Path:
@@ -33,7 +33,7 @@ def make(fakes: Fakes) -> Path:
     return fakes.context.cluster.settings.pki_dir
 
 
-def test_what_is_secret_can_be_read_by_its_owner_alone(fakes: Fakes) -> None:
+def test_only_the_owner_can_read_the_keys(fakes: Fakes) -> None:
     pki = make(fakes)
     modes = {path.name: path.stat().st_mode & 0o777 for path in pki.iterdir()}
     assert {modes[name] for name in KEYS} == {0o600}
@@ -41,7 +41,7 @@ def test_what_is_secret_can_be_read_by_its_owner_alone(fakes: Fakes) -> None:
     assert fakes.context.cluster.settings.admin_kubeconfig.stat().st_mode & 0o777 == 0o600
 
 
-def test_each_authority_is_another(fakes: Fakes) -> None:
+def test_the_cas_are_distinct(fakes: Fakes) -> None:
     pki = make(fakes)
     keys = {(pki / f"{name}.key").read_bytes() for name in ("ca", "etcd-ca", "front-proxy-ca")}
     assert len(keys) == 3
@@ -50,17 +50,17 @@ def test_each_authority_is_another(fakes: Fakes) -> None:
 def test_the_administrator_goes_through_the_load_balancer_and_is_signed_by_the_ca(fakes: Fakes) -> None:
     pki = make(fakes)
     path = fakes.context.cluster.settings.admin_kubeconfig
-    told = kubeconfig.read(path)
-    assert told.server == "https://10.0.0.5:6443"
-    assert told.ca == (pki / "ca.crt").read_bytes()
+    admin = kubeconfig.read(path)
+    assert admin.server == "https://10.0.0.5:6443"
+    assert admin.ca == (pki / "ca.crt").read_bytes()
     user = YAML(typ="safe", pure=True).load(path.read_text())["users"][0]["user"]
     certificate = x509.load_pem_x509_certificate(base64.b64decode(user["client-certificate-data"]))
     groups = [each.value for each in certificate.subject.get_attributes_for_oid(NameOID.ORGANIZATION_NAME)]
     assert groups == ["system:masters"]
-    certificate.verify_directly_issued_by(x509.load_pem_x509_certificate(told.ca))
+    certificate.verify_directly_issued_by(x509.load_pem_x509_certificate(admin.ca))
 
 
-def test_what_is_there_is_kept_byte_for_byte(fakes: Fakes) -> None:
+def test_existing_files_are_kept_byte_for_byte(fakes: Fakes) -> None:
     pki = make(fakes)
     before = {path: path.read_bytes() for path in (*pki.iterdir(), fakes.context.cluster.settings.admin_kubeconfig)}
     make(fakes)
@@ -68,7 +68,7 @@ def test_what_is_there_is_kept_byte_for_byte(fakes: Fakes) -> None:
 
 
 @pytest.mark.parametrize("name", ["ca.key", "ca.crt", "etcd-ca.key"])
-def test_half_an_authority_is_refused_and_never_made_anew(fakes: Fakes, name: str) -> None:
+def test_a_ca_without_its_key_or_certificate_is_refused_and_not_created_again(fakes: Fakes, name: str) -> None:
     pki = make(fakes)
     (pki / name).unlink()
     before = {path: path.read_bytes() for path in pki.iterdir()}
@@ -85,14 +85,14 @@ def test_a_key_that_others_may_read_is_refused_with_the_remedy(fakes: Fakes) -> 
     assert caught.value.hint == f"chmod 600 {pki / 'ca.key'}"
 
 
-def test_a_key_of_another_authority_is_refused(fakes: Fakes) -> None:
+def test_a_key_of_another_ca_is_refused(fakes: Fakes) -> None:
     pki = make(fakes)
     (pki / "ca.key").write_bytes(new_ca("another", BEGIN).key)
     with pytest.raises(InputError, match="does not belong to its certificate"):
         STEP.apply(fakes.context, fakes.hosts)
 
 
-def test_a_run_that_ended_between_the_halves_of_the_service_accounts_key_is_completed(fakes: Fakes) -> None:
+def test_a_missing_public_service_account_key_is_derived_from_the_private_one(fakes: Fakes) -> None:
     pki = make(fakes)
     public = (pki / "sa.pub").read_bytes()
     (pki / "sa.pub").unlink()

@@ -47,7 +47,7 @@ def test_all_files_are_applied_once_their_kinds_are_known(applying: tuple[Fakes,
     assert sent == ["a", "b"]
 
 
-def test_what_the_api_goes_on_refusing_is_told(applying: tuple[Fakes, list[str], list[str]]) -> None:
+def test_a_permanent_refusal_of_the_api_is_reported(applying: tuple[Fakes, list[str], list[str]]) -> None:
     fakes, refusals, _ = applying
     refusals += ["spec.cidr: Invalid value"] * 100
     assert install_network.INSTALL_NETWORK.apply(fakes.context, fakes.hosts) == {"m1": "spec.cidr: Invalid value"}

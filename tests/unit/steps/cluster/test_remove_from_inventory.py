@@ -27,7 +27,7 @@ def text(directory: Path) -> str:
     return (directory / "hosts.yml").read_text()
 
 
-def test_a_living_host_goes_on_standby_with_what_reaches_it_and_its_comments(tmp_path: Path) -> None:
+def test_a_running_host_goes_on_standby_with_its_connection_and_comments(tmp_path: Path) -> None:
     fakes = leaving(tmp_path, "n1")
     assert STEP.apply(fakes.context, fakes.hosts) == {}
     workers, _, standby = text(tmp_path).partition("standby:")
@@ -38,7 +38,7 @@ def test_a_living_host_goes_on_standby_with_what_reaches_it_and_its_comments(tmp
     assert "workers:  # who work" in workers
 
 
-def test_a_dead_host_is_dropped(tmp_path: Path) -> None:
+def test_a_lost_host_is_deleted(tmp_path: Path) -> None:
     fakes = leaving(tmp_path, "n1", dead=("n1",))
     STEP.apply(fakes.context, fakes.hosts)
     assert "n1" not in text(tmp_path)
@@ -54,7 +54,7 @@ def test_the_next_host_of_the_run_finds_the_cluster_without_it(tmp_path: Path) -
     assert "n2:" in text(tmp_path).partition("standby:")[2]
 
 
-def test_a_host_with_another_duty_keeps_it_and_its_variables(tmp_path: Path) -> None:
+def test_a_host_with_another_role_keeps_it_and_its_variables(tmp_path: Path) -> None:
     fakes = leaving(tmp_path, "n1")
     written(fakes, tmp_path, INVENTORY + "    loadbalancers:\n      hosts:\n        n1:\n")
     balancers = {"loadbalancers": fakes.hosts}
@@ -75,7 +75,7 @@ def test_a_host_of_an_inner_group_is_refused_and_the_file_is_left(tmp_path: Path
     assert text(tmp_path) == inner
 
 
-def test_a_plan_whose_end_cannot_be_written_is_refused_before_anything_changes(tmp_path: Path) -> None:
+def test_an_unwritable_inventory_is_refused_before_anything_changes(tmp_path: Path) -> None:
     fakes = leaving(tmp_path, "n1")
     steps = (StepSpec(step="nodes_drained", hosts=("n1",)), StepSpec(step="inventory_pruned", hosts=("n1",)))
     plan = fakes.context.plan.model_copy(update={"steps": steps})

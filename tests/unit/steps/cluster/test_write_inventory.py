@@ -54,7 +54,7 @@ def test_a_host_moves_from_standby_to_the_workers_with_its_variables_and_comment
     assert "ansible_user: ops  # not root" in workers
 
 
-def test_a_plan_whose_end_cannot_be_written_is_refused_before_anything_changes(tmp_path: Path) -> None:
+def test_an_unwritable_inventory_is_refused_before_anything_changes(tmp_path: Path) -> None:
     fakes = written(tmp_path, Fakes(tmp_path, hosts("n1"), "kubelet_joined", "inventory_written", standby=hosts("n1")))
     check_additions(fakes.context.plan, fakes.context.cluster)
     assert (tmp_path / "hosts.yml").read_text() == TEXT
@@ -64,7 +64,7 @@ def test_a_plan_whose_end_cannot_be_written_is_refused_before_anything_changes(t
         check_additions(fakes.context.plan, fakes.context.cluster)
 
 
-def test_a_host_of_the_command_line_is_written_with_all_that_reaches_it(tmp_path: Path) -> None:
+def test_a_host_of_the_command_line_is_written_with_its_connection(tmp_path: Path) -> None:
     fakes = written(tmp_path, Fakes(tmp_path, [host("n7", 17, user="ops", port=2222)]))
     STEP.apply(fakes.context, fakes.hosts)
     _, _, workers = (tmp_path / "hosts.yml").read_text().partition("workers:")

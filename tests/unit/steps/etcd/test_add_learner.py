@@ -54,19 +54,19 @@ def test_the_host_becomes_a_learner_and_its_id_is_noted_after_the_intent(
     assert there.context.own_members == {learner(there).id}
 
 
-def test_what_it_starts_with_is_what_the_cluster_answered(there: FakeControlPlane) -> None:
+def test_the_initial_cluster_comes_from_the_member_list(there: FakeControlPlane) -> None:
     STEP.apply(there.context, [M2])
     assert there.context.initial_cluster == {"m2": "m1=https://10.0.0.1:2380,m2=https://10.0.0.2:2380"}
 
 
-def test_a_lost_answer_is_no_second_member(there: FakeControlPlane) -> None:
+def test_a_lost_response_adds_no_second_member(there: FakeControlPlane) -> None:
     there.etcd.lost_answers = 1
     assert STEP.apply(there.context, [M2]) == {}
     assert there.etcd.learners == [URL]
     assert there.context.own_members == {learner(there).id}
 
 
-def test_the_learner_of_an_earlier_run_is_gone_on_with(there: FakeControlPlane, facts: list[dict[str, Any]]) -> None:
+def test_the_learner_of_an_earlier_run_is_reused(there: FakeControlPlane, facts: list[dict[str, Any]]) -> None:
     there.etcd.add_learner(URL)
     there.context.own_members.add(learner(there).id)
     assert STEP.apply(there.context, [M2]) == {}
@@ -74,21 +74,21 @@ def test_the_learner_of_an_earlier_run_is_gone_on_with(there: FakeControlPlane, 
     assert [fact for fact in facts if "intent" in fact] == []
 
 
-def test_a_host_that_votes_is_left_as_it_is(there: FakeControlPlane) -> None:
+def test_a_voting_member_is_not_changed(there: FakeControlPlane) -> None:
     there.etcd.add_learner(URL)
     votes(there)
     assert STEP.apply(there.context, [M2]) == {}
     assert there.etcd.voters == ["m1", "m2"]
 
 
-def test_a_refusal_that_passes_is_waited_for(there: FakeControlPlane) -> None:
+def test_a_transient_refusal_is_retried(there: FakeControlPlane) -> None:
     refusals = [EtcdError("etcdserver: unhealthy cluster")] * 3
     there.etcd.refusals = refusals
     assert STEP.apply(there.context, [M2]) == {}
     assert there.etcd.learners == [URL]
 
 
-def test_a_refusal_that_stays_is_told_in_etcds_words(there: FakeControlPlane) -> None:
+def test_a_permanent_refusal_is_reported_with_etcds_message(there: FakeControlPlane) -> None:
     there.etcd.all.append(FakeMember(9, "https://10.0.0.99:2380", learner=True, runs=False))
     with pytest.raises(StepError, match="etcdserver: too many learner members in cluster"):
         STEP.apply(there.context, [M2])
@@ -114,20 +114,20 @@ def test_undo_stops_etcd_there_and_removes_the_learner(there: FakeControlPlane) 
     assert (there.etcd.voters, there.etcd.learners) == (["m1"], [])
 
 
-def test_undo_removes_the_learner_of_a_host_that_died(there: FakeControlPlane) -> None:
+def test_undo_removes_the_learner_of_a_lost_host(there: FakeControlPlane) -> None:
     STEP.apply(there.context, [M2])
     there.fakes.ssh.machines["m2"].unreachable = True
     STEP.undo(there.context, M2)
     assert there.etcd.learners == []
 
 
-def test_a_list_that_does_not_answer_for_a_while_is_asked_again(there: FakeControlPlane) -> None:
+def test_a_member_list_that_times_out_is_read_again(there: FakeControlPlane) -> None:
     there.etcd.changed.append(lambda: setattr(there.etcd, "deaf", 5))
     assert STEP.apply(there.context, [M2]) == {}
     assert there.context.own_members == {learner(there).id}
 
 
-def test_undo_removes_a_learner_that_was_added_though_the_step_never_heard_of_it(there: FakeControlPlane) -> None:
+def test_undo_removes_a_learner_whose_addition_was_never_confirmed(there: FakeControlPlane) -> None:
     there.etcd.lost_answers = 1
     there.etcd.changed.append(lambda: setattr(there.etcd, "deaf", 99))
     with pytest.raises(StepError, match="cannot add the learner to etcd: context deadline exceeded"):
@@ -139,14 +139,14 @@ def test_undo_removes_a_learner_that_was_added_though_the_step_never_heard_of_it
 
 
 @pytest.mark.parametrize("lost", [1, 2])
-def test_an_undo_whose_answer_was_lost_looks_again(there: FakeControlPlane, lost: int) -> None:
+def test_undo_reads_the_member_list_again_after_a_lost_response(there: FakeControlPlane, lost: int) -> None:
     STEP.apply(there.context, [M2])
     there.etcd.lost_answers = lost
     STEP.undo(there.context, M2)
     assert there.etcd.learners == []
 
 
-def test_undo_leaves_a_voter_and_its_etcd_alone(there: FakeControlPlane) -> None:
+def test_undo_refuses_to_remove_a_voting_member(there: FakeControlPlane) -> None:
     STEP.apply(there.context, [M2])
     votes(there)
     with pytest.raises(StepError, match="m2 is a voting member; no change of etcd is rolled back"):

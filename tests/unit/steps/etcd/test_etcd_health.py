@@ -46,45 +46,45 @@ def refused(etcd: FakeEtcd, clock: FakeClock | None = None) -> GuardError:
     return caught.value
 
 
-def test_voters_that_stand_firm_are_looked_at_for_six_seconds(etcd: FakeEtcd) -> None:
+def test_stable_members_are_polled_for_six_seconds(etcd: FakeEtcd) -> None:
     clock = FakeClock()
     assert len(steady(etcd, clock).voting_members) == 3
     assert clock.monotonic() == etcd_health.HOLD_SECONDS
 
 
-def test_a_voter_that_is_down_is_refused_with_the_arithmetic_after_half_a_minute(etcd: FakeEtcd) -> None:
+def test_a_member_that_is_down_is_refused_with_the_quorum_after_half_a_minute(etcd: FakeEtcd) -> None:
     etcd.stop("10.0.0.2")
     clock = FakeClock()
-    told = refused(etcd, clock)
+    error = refused(etcd, clock)
     assert (
         "2 of 3 voting members are healthy, quorum is 2 (m2 is not): with one more it would be 4 "
-        "voting members" in told.message
+        "voting members" in error.message
     )
-    assert told.hint.startswith("repair or remove the unhealthy member")
+    assert error.hint.startswith("repair or remove the unhealthy member")
     assert clock.monotonic() == etcd_health.TIMEOUT_SECONDS
 
 
 @pytest.mark.parametrize("second", [5, 15, 29])
-def test_a_voter_that_comes_back_within_half_a_minute_is_waited_for(etcd: FakeEtcd, second: float) -> None:
+def test_a_member_that_recovers_within_half_a_minute_is_waited_for(etcd: FakeEtcd, second: float) -> None:
     etcd.stop("10.0.0.2")
     clock = Later({second: lambda: etcd.start("m2", "10.0.0.2")})
     steady(etcd, clock)
     assert clock.monotonic() == second + etcd_health.HOLD_SECONDS
 
 
-def test_a_voter_that_flaps_begins_the_six_seconds_anew(etcd: FakeEtcd) -> None:
+def test_a_flapping_member_restarts_the_six_seconds(etcd: FakeEtcd) -> None:
     clock = Later({4: lambda: etcd.stop("10.0.0.2"), 5: lambda: etcd.start("m2", "10.0.0.2")})
     steady(etcd, clock)
     assert clock.monotonic() == 5 + etcd_health.HOLD_SECONDS
 
 
-def test_a_new_leader_begins_the_six_seconds_anew(etcd: FakeEtcd) -> None:
+def test_a_new_leader_restarts_the_six_seconds(etcd: FakeEtcd) -> None:
     clock = Later({3: lambda: setattr(etcd, "term", 3)})
     steady(etcd, clock)
     assert clock.monotonic() == 3 + etcd_health.HOLD_SECONDS
 
 
-def test_a_leader_that_never_stays_is_refused(etcd: FakeEtcd) -> None:
+def test_repeated_elections_are_refused(etcd: FakeEtcd) -> None:
     def elected() -> None:
         etcd.term += 1
 
@@ -108,16 +108,16 @@ def test_an_etcd_that_finds_no_leader_in_half_a_minute_is_refused(etcd: FakeEtcd
     assert clock.monotonic() == etcd_health.TIMEOUT_SECONDS
 
 
-def test_an_etcd_that_does_not_let_scaler_in_is_refused_with_what_it_needs(
+def test_an_etcd_that_denies_access_is_refused_with_the_required_role(
     etcd: FakeEtcd, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def inspect() -> EtcdState:
         raise EtcdError("etcdctl alarm list on m1: etcdserver: permission denied", hint="it needs the role root")
 
     monkeypatch.setattr(etcd, "inspect", inspect)
-    told = refused(etcd)
-    assert "permission denied" in told.message
-    assert told.hint == "it needs the role root"
+    error = refused(etcd)
+    assert "permission denied" in error.message
+    assert error.hint == "it needs the role root"
 
 
 def test_a_lost_quorum_is_refused_with_the_arithmetic(etcd: FakeEtcd) -> None:
@@ -130,28 +130,28 @@ def test_a_lost_quorum_is_refused_with_the_arithmetic(etcd: FakeEtcd) -> None:
 def test_an_alarm_is_refused_at_once_with_its_name_and_the_remedy(etcd: FakeEtcd, number: int, name: str) -> None:
     etcd.alarms = (Alarm(member=2, alarm=number),)
     clock = FakeClock()
-    told = refused(etcd, clock)
-    assert f"etcd has an alarm: {name} of m2" in told.message
-    assert "etcdctl alarm disarm" in told.hint
+    error = refused(etcd, clock)
+    assert f"etcd has an alarm: {name} of m2" in error.message
+    assert "etcdctl alarm disarm" in error.hint
     assert clock.monotonic() == 0
 
 
 def test_a_foreign_learner_is_refused_at_once(etcd: FakeEtcd) -> None:
     etcd.all.append(FakeMember(9, "https://10.0.0.9:2380", learner=True, runs=False))
     clock = FakeClock()
-    told = refused(etcd, clock)
-    assert "a learner that scaler did not add: the member at https://10.0.0.9:2380" in told.message
-    assert "etcdctl member remove" in told.hint
+    error = refused(etcd, clock)
+    assert "a learner that scaler did not add: the member at https://10.0.0.9:2380" in error.message
+    assert "etcdctl member remove" in error.hint
     assert clock.monotonic() == 0
 
 
-def test_a_learner_of_ours_is_no_reason_to_stop(etcd: FakeEtcd) -> None:
+def test_a_learner_that_scaler_added_is_accepted(etcd: FakeEtcd) -> None:
     etcd.all.append(FakeMember(9, "https://10.0.0.9:2380", learner=True, runs=False))
     assert len(steady(etcd, ours={9}).learners) == 1
 
 
 @pytest.mark.parametrize("behind", [etcd_health.MAX_LAG + 1, 1_000_000])
-def test_a_voter_that_lags_is_refused_with_how_far(etcd: FakeEtcd, behind: int) -> None:
+def test_a_lagging_member_is_refused_with_its_lag(etcd: FakeEtcd, behind: int) -> None:
     etcd.index = 2_000_000
     for member in etcd.all:
         member.applied = etcd.index
@@ -164,14 +164,14 @@ def test_a_database_that_is_nearly_full_is_refused_with_its_size(etcd: FakeEtcd)
     assert "the database has 1900 MiB, more than 80% of etcd's default quota" in refused(etcd).message
 
 
-def test_an_etcd_that_does_not_answer_is_waited_for_and_then_told(etcd: FakeEtcd) -> None:
+def test_an_etcd_that_does_not_answer_is_waited_for_and_then_reported(etcd: FakeEtcd) -> None:
     etcd.deaf = 5
     steady(etcd)
     etcd.deaf = 999
     assert "the state of etcd is unknown, cannot add a member: context deadline exceeded" in refused(etcd).message
 
 
-def test_a_look_at_the_alarms_that_is_not_answered_is_no_alarm(etcd: FakeEtcd, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_unanswered_request_for_alarms_is_no_alarm(etcd: FakeEtcd, monkeypatch: pytest.MonkeyPatch) -> None:
     inspect, failures = etcd.inspect, [EtcdError("etcdctl alarm list on m1: context deadline exceeded")]
 
     def fails_once() -> EtcdState:
@@ -183,21 +183,21 @@ def test_a_look_at_the_alarms_that_is_not_answered_is_no_alarm(etcd: FakeEtcd, m
     assert len(steady(etcd).voting_members) == 3
 
 
-def test_voters_that_name_different_leaders_are_refused(etcd: FakeEtcd) -> None:
+def test_members_that_name_different_leaders_are_refused(etcd: FakeEtcd) -> None:
     seen = etcd.inspect()
     status = {**seen.status, 2: Status.model_validate({**seen.status[2].model_dump(by_alias=True), "leader": 2})}
-    told = etcd_health.refuse_add(seen.model_copy(update={"status": status}), ())
-    assert told is not None
-    assert told.text == "the voting members do not agree on a leader"
+    refusal = etcd_health.refuse_add(seen.model_copy(update={"status": status}), ())
+    assert refusal is not None
+    assert refusal.text == "the voting members do not agree on a leader"
 
 
-def test_the_step_looks_and_changes_nothing(tmp_path: Path) -> None:
+def test_the_step_changes_nothing(tmp_path: Path) -> None:
     fakes = Fakes(tmp_path, [])
     assert STEP.apply(fakes.context, []) == {}
     assert fakes.etcd.voters == ["m1"]
 
 
-def test_client_urls_are_those_of_voters_with_the_own_one_first(etcd: FakeEtcd) -> None:
+def test_client_urls_are_those_of_voting_members_with_the_own_one_first(etcd: FakeEtcd) -> None:
     etcd.all.append(FakeMember(9, "https://10.0.0.9:2380", "m9", learner=True))
     one, two, three = (f"https://10.0.0.{n}:2379" for n in (1, 2, 3))
     assert etcd_health.client_urls(etcd.members()) == [one, two, three]
@@ -205,7 +205,7 @@ def test_client_urls_are_those_of_voters_with_the_own_one_first(etcd: FakeEtcd) 
     assert etcd_health.client_urls(etcd.members(), host("m9", 9)) == [one, two, three]
 
 
-def test_an_address_of_version_six_stands_in_brackets() -> None:
+def test_an_ipv6_address_is_in_brackets() -> None:
     six = host("m1", 1).model_copy(
         update={"connection": host("m1", 1).connection.model_copy(update={"address": "fd00::1"})}
     )
@@ -215,11 +215,11 @@ def test_an_address_of_version_six_stands_in_brackets() -> None:
     )
 
 
-def test_voters_with_the_same_data_are_told_apart_by_nothing(etcd: FakeEtcd) -> None:
+def test_members_with_the_same_data_have_no_difference(etcd: FakeEtcd) -> None:
     assert etcd_health.same_data(etcd, etcd.inspect()) == ""
 
 
-def test_a_voter_with_other_data_is_told_with_every_digest(etcd: FakeEtcd) -> None:
+def test_a_member_with_other_data_is_reported_with_every_digest(etcd: FakeEtcd) -> None:
     etcd.digests = {2: HashKv(hash=255, compact_revision=10), 1: HashKv(hash=7, compact_revision=10)}
     etcd.digests[3] = etcd.digests[1]
     assert etcd_health.same_data(etcd, etcd.inspect()) == "the members' data differs at revision 50: m1 7, m2 ff, m3 7"

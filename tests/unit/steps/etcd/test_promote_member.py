@@ -22,11 +22,11 @@ URL = "https://10.0.0.2:2380"
 @pytest.fixture
 def there(tmp_path: Path) -> FakeControlPlane:
     """Return a cluster whose m2 is a learner of ours, running and as far as the leader."""
-    made = FakeControlPlane(tmp_path, "m2")
-    made.etcd.add_learner(URL)
-    made.etcd.start("m2", M2.address)
-    made.context.own_members.add(learner(made).id)
-    return made
+    plane = FakeControlPlane(tmp_path, "m2")
+    plane.etcd.add_learner(URL)
+    plane.etcd.start("m2", M2.address)
+    plane.context.own_members.add(learner(plane).id)
+    return plane
 
 
 def learner(there: FakeControlPlane) -> FakeMember:
@@ -35,7 +35,7 @@ def learner(there: FakeControlPlane) -> FakeMember:
     return found
 
 
-def test_the_learner_votes_and_the_new_arithmetic_is_told_and_noted(there: FakeControlPlane) -> None:
+def test_the_learner_is_promoted_and_the_new_quorum_is_reported_and_recorded(there: FakeControlPlane) -> None:
     noted: list[dict[str, Any]] = []
     there.context.note = noted.append
     assert STEP.apply(there.context, [M2]) == {}
@@ -45,7 +45,7 @@ def test_the_learner_votes_and_the_new_arithmetic_is_told_and_noted(there: FakeC
     assert "intent" in noted[0]
 
 
-def test_etcd_settles_before_the_step_is_done(there: FakeControlPlane) -> None:
+def test_etcd_is_stable_before_the_step_ends(there: FakeControlPlane) -> None:
     STEP.apply(there.context, [M2])
     assert there.fakes.clock.monotonic() >= HOLD_SECONDS > 0
 
@@ -57,7 +57,7 @@ def test_a_learner_that_is_not_in_sync_yet_is_promoted_once_it_is(there: FakeCon
     assert there.etcd.voters == ["m1", "m2"]
 
 
-def test_a_learner_that_never_gets_in_sync_stays_a_learner_with_etcds_words(there: FakeControlPlane) -> None:
+def test_a_learner_that_never_gets_in_sync_stays_a_learner_with_etcds_message(there: FakeControlPlane) -> None:
     learner(there).applied = 10
     with pytest.raises(StepError, match="can only promote a learner member which is in sync with leader"):
         STEP.apply(there.context, [M2])
@@ -66,20 +66,20 @@ def test_a_learner_that_never_gets_in_sync_stays_a_learner_with_etcds_words(ther
 
 
 @pytest.mark.parametrize("deaf", [0, 5])
-def test_a_lost_answer_is_a_promotion_all_the_same(there: FakeControlPlane, deaf: int) -> None:
+def test_a_promotion_succeeds_although_its_response_is_lost(there: FakeControlPlane, deaf: int) -> None:
     there.etcd.lost_answers = 1
     there.etcd.changed.append(lambda: setattr(there.etcd, "deaf", deaf))
     assert STEP.apply(there.context, [M2]) == {}
     assert there.etcd.voters == ["m1", "m2"]
 
 
-def test_a_refusal_for_a_moment_is_asked_again(there: FakeControlPlane) -> None:
+def test_a_transient_refusal_is_retried(there: FakeControlPlane) -> None:
     there.etcd.refusals = [EtcdError("etcdserver: leader changed")] * 3
     assert STEP.apply(there.context, [M2]) == {}
     assert there.etcd.voters == ["m1", "m2"]
 
 
-def test_a_learner_that_died_is_never_promoted(there: FakeControlPlane) -> None:
+def test_a_failed_learner_is_never_promoted(there: FakeControlPlane) -> None:
     there.etcd.stop(M2.address)
     with pytest.raises(StepError, match="the learner does not answer"):
         STEP.apply(there.context, [M2])
@@ -94,27 +94,27 @@ def test_a_learner_that_comes_back_is_promoted(there: FakeControlPlane) -> None:
     assert there.etcd.voters == ["m1", "m2"]
 
 
-def test_a_learner_that_somebody_removed_is_not_waited_for(there: FakeControlPlane) -> None:
+def test_a_removed_learner_is_not_waited_for(there: FakeControlPlane) -> None:
     there.etcd.all.pop()
     with pytest.raises(StepError, match="is no longer in etcd's list"):
         STEP.apply(there.context, [M2])
     assert there.fakes.clock.monotonic() == 0
 
 
-def test_a_member_that_votes_already_is_looked_at_and_left(there: FakeControlPlane) -> None:
+def test_a_voting_member_is_not_promoted_again(there: FakeControlPlane) -> None:
     learner(there).learner = False
     there.etcd.refusals = [EtcdError("nobody should ask")]
     assert STEP.apply(there.context, [M2]) == {}
     assert len(there.etcd.refusals) == 1
 
 
-def test_a_voter_that_dies_as_it_is_promoted_is_told_with_the_arithmetic(there: FakeControlPlane) -> None:
+def test_a_member_that_fails_during_its_promotion_is_reported_with_the_quorum(there: FakeControlPlane) -> None:
     there.etcd.changed.append(lambda: there.etcd.stop(M2.address))
     with pytest.raises(GuardError, match="0 of 2 voting members are healthy, quorum is 2: no quorum"):
         STEP.apply(there.context, [M2])
 
 
-def test_from_here_on_nothing_is_taken_back(there: FakeControlPlane) -> None:
+def test_nothing_is_rolled_back_after_the_promotion(there: FakeControlPlane) -> None:
     STEP.apply(there.context, [M2])
     STEP.undo(there.context, M2)
     assert there.etcd.voters == ["m1", "m2"]

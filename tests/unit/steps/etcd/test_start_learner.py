@@ -18,9 +18,9 @@ M2 = FakeControlPlane.host("m2")
 
 @pytest.fixture
 def there(tmp_path: Path) -> FakeControlPlane:
-    made = FakeControlPlane(tmp_path, "m2")
-    add_learner.ADD_LEARNER.apply(made.context, [M2])
-    return made
+    plane = FakeControlPlane(tmp_path, "m2")
+    add_learner.ADD_LEARNER.apply(plane.context, [M2])
+    return plane
 
 
 def test_etcd_alone_runs_on_the_host_and_its_member_has_its_name(there: FakeControlPlane) -> None:
@@ -30,20 +30,20 @@ def test_etcd_alone_runs_on_the_host_and_its_member_has_its_name(there: FakeCont
     assert there.etcd.voters == ["m1"]
 
 
-def test_its_first_start_has_no_limit_until_it_has_caught_up(there: FakeControlPlane) -> None:
+def test_its_first_start_has_no_timeout_until_it_has_caught_up(there: FakeControlPlane) -> None:
     STEP.apply(there.context, [M2])
     assert there.machines["m2"].unlimited
     wait_for_learner.WAIT_FOR_LEARNER.apply(there.context, [M2])
     assert not there.machines["m2"].unlimited
 
 
-def test_a_learner_that_is_taken_back_leaves_no_start_without_a_limit(there: FakeControlPlane) -> None:
+def test_a_rolled_back_learner_has_its_start_timeout_again(there: FakeControlPlane) -> None:
     STEP.apply(there.context, [M2])
     add_learner.ADD_LEARNER.undo(there.context, M2)
     assert not there.machines["m2"].unlimited
 
 
-def test_it_starts_with_what_the_cluster_answered(there: FakeControlPlane) -> None:
+def test_it_starts_with_the_initial_cluster_from_the_member_list(there: FakeControlPlane) -> None:
     STEP.apply(there.context, [M2])
     assert there.machines["m2"].files["/etc/etcd/etcd.yaml"] == there.context.initial_cluster["m2"]
 
@@ -55,14 +55,14 @@ def test_a_learner_that_runs_already_is_not_started_again(there: FakeControlPlan
     assert there.etcd.history == before
 
 
-def test_an_api_server_that_was_rehearsed_goes_on_as_it_is(there: FakeControlPlane) -> None:
+def test_a_validated_api_server_keeps_running(there: FakeControlPlane) -> None:
     there.machines["m2"].units.add(APISERVER)
     there.machines["m2"].lists = ("https://10.0.0.1:2379",)
     STEP.apply(there.context, [M2])
     assert there.machines["m2"].lists == ("https://10.0.0.1:2379",)
 
 
-def test_a_member_that_does_not_start_is_told_in_its_units_words(there: FakeControlPlane) -> None:
+def test_a_member_that_does_not_start_is_reported_with_its_units_log(there: FakeControlPlane) -> None:
     there.context.initial_cluster["m2"] = "m2=https://10.0.0.2:2380"
     with pytest.raises(StepError, match=r"m2: etcd\.service does not start: .*member count is unequal"):
         STEP.apply(there.context, [M2])
@@ -74,7 +74,7 @@ def test_data_of_a_member_that_was_removed_does_not_start(there: FakeControlPlan
         STEP.apply(there.context, [M2])
 
 
-def test_a_unit_that_runs_and_a_member_that_does_not_answer_is_told_with_the_log(there: FakeControlPlane) -> None:
+def test_a_running_unit_whose_member_does_not_join_is_reported_with_the_log(there: FakeControlPlane) -> None:
     there.machines["m2"].units.add(ETCD)
     there.fakes.ssh.machines["m2"].log = "panic: freepages"
     with pytest.raises(StepError) as caught:
@@ -83,20 +83,20 @@ def test_a_unit_that_runs_and_a_member_that_does_not_answer_is_told_with_the_log
     assert "journalctl -u etcd.service on m2: panic: freepages" in caught.value.message
 
 
-def test_a_name_without_an_answer_is_a_start_since_it_answers_once_it_has_caught_up(there: FakeControlPlane) -> None:
+def test_a_listed_name_counts_as_started_although_the_learner_does_not_answer_yet(there: FakeControlPlane) -> None:
     there.etcd.all[1].name = "m2"
     there.machines["m2"].units.add(ETCD)
     assert STEP.apply(there.context, [M2]) == {}
 
 
-def test_a_learner_that_somebody_removed_meanwhile_is_named(there: FakeControlPlane) -> None:
+def test_a_learner_that_was_removed_meanwhile_is_reported(there: FakeControlPlane) -> None:
     there.machines["m2"].units.add(ETCD)
     there.etcd.all.pop()
     with pytest.raises(StepError, match="it is no longer in etcd's list"):
         STEP.apply(there.context, [M2])
 
 
-def test_a_look_that_is_not_answered_is_repeated(there: FakeControlPlane) -> None:
+def test_an_unanswered_request_is_repeated(there: FakeControlPlane) -> None:
     # As the rehearsal of its API server has left it.
     there.context.etcd_servers["m2"] = ("https://10.0.0.1:2379",)
     there.etcd.deaf = 3

@@ -22,15 +22,15 @@ STALL = 60
 @pytest.fixture
 def there(tmp_path: Path) -> FakeControlPlane:
     """Return a cluster of three voters at entry ten million, and a learner that has none."""
-    made = FakeControlPlane(tmp_path, "m2", etcd_stall_seconds=STALL)
+    plane = FakeControlPlane(tmp_path, "m2", etcd_stall_seconds=STALL)
     for number in (8, 9):
-        made.etcd.all.append(type(made.etcd.all[0])(number, f"https://10.0.0.{number}:2380", f"m{number}"))
-    made.etcd.index = 10_000_000
-    for member in made.etcd.all:
-        member.applied = made.etcd.index
-    made.etcd.add_learner(URL)
-    made.etcd.start("m2", M2.address, catches_up=False)
-    return made
+        plane.etcd.all.append(type(plane.etcd.all[0])(number, f"https://10.0.0.{number}:2380", f"m{number}"))
+    plane.etcd.index = 10_000_000
+    for member in plane.etcd.all:
+        member.applied = plane.etcd.index
+    plane.etcd.add_learner(URL)
+    plane.etcd.start("m2", M2.address, catches_up=False)
+    return plane
 
 
 def learner(there: FakeControlPlane) -> FakeMember:
@@ -53,7 +53,7 @@ def goes_on(there: FakeControlPlane, entries: int, *, writes: int = 0) -> None:
 def test_a_learner_that_is_close_in_three_samples_has_caught_up(there: FakeControlPlane) -> None:
     learner(there).applied = there.etcd.index - MAX_LAG
     assert STEP.apply(there.context, [M2]) == {}
-    assert there.fakes.clock.monotonic() == 1.5
+    assert there.fakes.clock.monotonic() == 1.0  # two pauses between three samples
 
 
 def test_a_learner_is_waited_for_as_long_as_it_makes_progress(there: FakeControlPlane) -> None:
@@ -68,13 +68,13 @@ def test_what_etcd_itself_calls_in_sync_is_not_close(there: FakeControlPlane) ->
         STEP.apply(there.context, [M2])
 
 
-def test_a_learner_that_stands_still_is_given_up_with_how_far_it_is_behind(there: FakeControlPlane) -> None:
+def test_a_stalled_learner_fails_with_its_lag(there: FakeControlPlane) -> None:
     with pytest.raises(StepError, match=f"m2: its learner makes no progress for {STALL} s: 10000000 entries behind"):
         STEP.apply(there.context, [M2])
     assert STALL < there.fakes.clock.monotonic() < STALL + 2
 
 
-def test_how_far_it_is_behind_is_told_on_the_way(there: FakeControlPlane) -> None:
+def test_the_lag_is_reported_as_progress(there: FakeControlPlane) -> None:
     goes_on(there, 4_000_000)
     STEP.apply(there.context, [M2])
     assert there.fakes.said[0] == "m2: 10000000 entries behind m1"
@@ -87,7 +87,7 @@ def test_a_leader_that_is_busy_is_followed_within_a_second_of_its_writes(there: 
     assert STEP.apply(there.context, [M2]) == {}
 
 
-def test_a_new_leader_is_told_noted_and_compared_with(there: FakeControlPlane) -> None:
+def test_a_new_leader_is_reported_recorded_and_compared_with(there: FakeControlPlane) -> None:
     noted: list[dict[str, Any]] = []
     there.context.note = noted.append
 
@@ -111,7 +111,7 @@ def test_without_a_leader_nothing_counts_as_close(there: FakeControlPlane) -> No
         STEP.apply(there.context, [M2])
 
 
-def test_a_learner_that_dies_is_given_up_after_the_stall(there: FakeControlPlane) -> None:
+def test_a_failed_learner_is_given_up_after_the_stall_timeout(there: FakeControlPlane) -> None:
     there.etcd.stop(M2.address)
     with pytest.raises(StepError, match="the learner does not answer"):
         STEP.apply(there.context, [M2])
@@ -132,7 +132,7 @@ def test_a_learner_that_does_not_answer_is_waited_for_as_long_as_it_stores_more(
     assert "m2: etcd has stored 399 MB" in there.fakes.said
 
 
-def test_a_learner_that_begins_anew_again_and_again_gets_nowhere(there: FakeControlPlane) -> None:
+def test_a_learner_that_restarts_again_and_again_makes_no_progress(there: FakeControlPlane) -> None:
     machine = there.fakes.ssh.machines["m2"]
     there.etcd.stop(M2.address)
     there.etcd.looked.append(lambda: setattr(machine, "stored", (machine.stored + 1) % 9))
@@ -141,13 +141,13 @@ def test_a_learner_that_begins_anew_again_and_again_gets_nowhere(there: FakeCont
     assert there.fakes.clock.monotonic() < 2 * STALL
 
 
-def test_a_learner_that_somebody_removed_is_not_waited_for(there: FakeControlPlane) -> None:
+def test_a_removed_learner_is_not_waited_for(there: FakeControlPlane) -> None:
     there.etcd.all.pop()
     with pytest.raises(StepError, match="m2: its learner is no longer in etcd's list"):
         STEP.apply(there.context, [M2])
     assert there.fakes.clock.monotonic() == 0
 
 
-def test_a_member_that_votes_already_needs_no_catching_up(there: FakeControlPlane) -> None:
+def test_a_voting_member_needs_no_catching_up(there: FakeControlPlane) -> None:
     learner(there).learner = False
     assert STEP.apply(there.context, [M2]) == {}

@@ -14,5 +14,5 @@ steps:
   - {etcd_lists_rolled: [e2]}
   - {sets_equal: [e2]}
   - {inventory_written: [e2]}
-told:
+warnings:
   - "2 voting members tolerate no more failures than 1"

@@ -25,6 +25,6 @@ steps:
   - {etcd_lists_rolled: [m2]}
   - {sets_equal: [m2]}
   - {inventory_written: [m2]}
-told:
+warnings:
   - "2 voting members tolerate no more failures than 1"
   - "once m2 votes there are 2 voting members and quorum is 2: the cluster tolerates no failure"
