@@ -14,7 +14,7 @@ from scaler.errors import PreflightError, ScalerError, UnreachableError
 from scaler.gateways.ssh import HostKeyError, LoginError, SudoError, on_each
 from scaler.model.names import is_address
 from scaler.plan.plan import Seen
-from scaler.steps.host_identity import not_ours, read_identity
+from scaler.steps.host_identity import other_owner, read_identity
 from scaler.steps.workers import detach_host
 
 if TYPE_CHECKING:
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster, Host
     from scaler.model.state import ClusterState, Node
     from scaler.plan.membership import Table
-    from scaler.steps.host_identity import Found
+    from scaler.steps.host_identity import HostIdentity
 
 _UNCHANGED = "nothing was changed"
 
@@ -46,6 +46,8 @@ def must_be_same(session: Session, state: ClusterState, hosts: Sequence[Host], *
         seen[host.name] = Seen(uid=uid, machine_id=found.machine_id, receipt=found.claim is not None)
     if wrong:
         raise PreflightError("\n".join(message for message, _ in wrong), hint=wrong[0][1])
+    if group not in session.installer.workers.detached_groups:
+        return seen
     return detach_host.with_credentials(session.ssh, session.cluster, hosts, seen, group)
 
 
@@ -113,15 +115,15 @@ def _is_silent(error: ScalerError) -> bool:
     return isinstance(error, UnreachableError) and not isinstance(error, HostKeyError | LoginError | SudoError)
 
 
-def _belongs_elsewhere(cluster: Cluster, state: ClusterState, host: Host, found: Found) -> str:
+def _belongs_elsewhere(cluster: Cluster, state: ClusterState, host: Host, found: HostIdentity) -> str:
     """Return which other node the host is: by scaler's receipt, or by a Node with its address and machine ID."""
     if found.claim is not None:
-        return not_ours(found, host, cluster.name)
+        return other_owner(found, host, cluster.name)
     there = (node for node in state.nodes if node.name != host.name and node.internal_ip == host.address)
     return next((f"the host is node {n.name}" for n in there if n.status.info.machine_id == found.machine_id), "")
 
 
-def _is_another_machine(cluster: Cluster, state: ClusterState, host: Host, found: Found) -> bool:
+def _is_another_machine(cluster: Cluster, state: ClusterState, host: Host, found: HostIdentity) -> bool:
     """Return whether the host that answers is certainly not the node's; one with its files may have a new ID."""
     node = state.node(host.name)
     known = node.status.info.machine_id if node else ""
@@ -134,7 +136,7 @@ def _is_another_machine(cluster: Cluster, state: ClusterState, host: Host, found
 
 
 def _differences(
-    cluster: Cluster, state: ClusterState, host: Host, found: Found, group: str
+    cluster: Cluster, state: ClusterState, host: Host, found: HostIdentity, group: str
 ) -> Iterator[tuple[str, str]]:
     """Yield each sign that the host is not the machine of its Node, with a hint."""
     node = state.node(host.name)
@@ -144,9 +146,7 @@ def _differences(
     if node is None:
         return
     if node.status.info.machine_id not in {"", found.machine_id}:
-        restart = (
-            f"if it is the same machine, have its kubelet report the new ID: systemctl restart kubelet; {_taken(host)}"
-        )
+        restart = f"if it is the same machine, have its kubelet report the new ID: systemctl restart kubelet; {_if_address_reused(host)}"
         ids = f"{host.name}: the host has machine-id {found.machine_id}, its node {node.status.info.machine_id}"
         yield ids, absent or restart
     elif node.internal_ip not in {"", host.address} and found.claim is None:
@@ -171,10 +171,10 @@ def _if_absent(host: Host, node: Node | None, group: str) -> str:
 
 
 def _if_login_fails(host: Host, error: ScalerError) -> str:
-    return f"{error.hint or 'repair it'}; {_taken(host)}"
+    return f"{error.hint or 'repair it'}; {_if_address_reused(host)}"
 
 
-def _taken(host: Host) -> str:
+def _if_address_reused(host: Host) -> str:
     return (
         f"if another machine has its address now, set ansible_host to the node's new address, or to an unused one if "
         f"it is lost, and node_ip to {host.address}; {_UNCHANGED}"

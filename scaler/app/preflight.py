@@ -12,15 +12,14 @@ from scaler.app.networks import NetworkSnapshot
 from scaler.errors import PreflightError, ScalerError
 from scaler.gateways.local.elf import glibc_needed
 from scaler.gateways.ssh import on_each
+from scaler.install.binaries import worker_binaries
 from scaler.install.reference import binaries
+from scaler.install.workers import node_ca
 from scaler.model import versions
-from scaler.model.names import ARCHITECTURES
 from scaler.preflight import Finding, Subject, probe
-from scaler.steps.base import worker_binaries
-from scaler.steps.cluster import pki as cluster_ca
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping, Sequence
+    from collections.abc import Callable, Mapping, Sequence
 
     from scaler.app.session import Session
     from scaler.gateways.ssh import Ssh
@@ -29,19 +28,14 @@ if TYPE_CHECKING:
     from scaler.model.worker_model import Program, WorkerModel
 
 
-def findings(ssh: Ssh, hosts: Sequence[Host], programs: Mapping[str, Program], source: str) -> Iterator[Finding]:
-    """Yield a finding for each host of another architecture than the copies of the ``programs`` of ``source``."""
-    wanted = binaries.architecture(programs)
-    answers = on_each(hosts if wanted else (), lambda host: ssh.run(host, ["uname", "-m"], timeout=20).out.strip())
-    for name, machine in answers.items():
-        # Preflight reports a host that does not answer.
-        if not isinstance(machine, ScalerError) and (found := ARCHITECTURES.get(machine, machine)) != wanted:
-            yield Finding(
-                check="system",
-                host=name,
-                message=f"is {found}, but it would get the programs of {source}, which are for {wanted}",
-                remedy=f"use an {wanted} host, or a reference that is {found}",
-            )
+def findings(ssh: Ssh, hosts: Sequence[Host], programs: Mapping[str, Program], source: str) -> list[Finding]:
+    """Return a finding for each host of another architecture than the copies of the ``programs`` of ``source``."""
+    return system_findings(binaries.architecture_errors(ssh, hosts, programs, source))
+
+
+def system_findings(errors: Mapping[str, ScalerError]) -> list[Finding]:
+    """Return the ``errors`` of hosts as findings of the check "system"."""
+    return [Finding(check="system", host=name, message=e.message, remedy=e.hint) for name, e in errors.items()]
 
 
 # Checks whose findings are ignored on a host that already runs components of the cluster.
@@ -84,7 +78,7 @@ def inspect(  # noqa: PLR0913 - all but three are named
     seen = existing()
     settings = session.cluster.settings
     copies = model or (becomes != "workers" and settings.masters_from_reference)
-    installed = cluster_ca.for_node(settings, master=becomes != "workers") if ca and not copies else ca
+    installed = node_ca(settings, master=becomes != "workers") if ca and not copies else ca
     digest = hashlib.sha256(installed).hexdigest()
     for host in hosts:
         if host.name in probed:

@@ -143,6 +143,12 @@ class WorkerModel(Value):
         off = {field: False for field, flag in flags.items() if any(flag in text for text in self.texts.values())}
         return (found if isinstance(found, dict) else {}) | off
 
+    @property
+    def leftovers(self) -> list[str]:
+        """The files that the units would read, although they are not in the model."""
+        optional = {path for text in self.texts.values() for path in re.findall(r"(?m)^EnvironmentFile=-(/\S+)", text)}
+        return [self.kubelet.kubeconfig, *sorted(optional - {*self.files, *self.ignored})]
+
     def with_nodes(self, names: Iterable[str]) -> WorkerModel:
         """Return the model that also knows ``names`` as those of nodes, as far as ``hosts`` has them."""
         listed = {name for line in self.hosts for name in line.lower().split()}

@@ -74,10 +74,10 @@ def as_lines(pods: Sequence[Leaving]) -> list[str]:
     for node in dict.fromkeys(pod.node for pod in pods):
         here = [pod for pod in pods if pod.node == node]
         for fate in Fate:
-            names = [_named(pod) for pod in here if pod.fate is fate and not pod.pending]
+            names = [_with_details(pod) for pod in here if pod.fate is fate and not pod.pending]
             if names:
                 lines.append(f"{node}: {fate.value}: {', '.join(names)}")
-        pending = [_named(pod) for pod in here if pod.pending]
+        pending = [_with_details(pod) for pod in here if pod.pending]
         if pending:
             lines.append(f"{node}: stay Pending, since no other node accepts them: {', '.join(pending)}")
         if returning := [pod.key for pod in here if pod.tolerates_cordon]:
@@ -86,7 +86,7 @@ def as_lines(pods: Sequence[Leaving]) -> list[str]:
     return lines
 
 
-def _named(pod: Leaving) -> str:
+def _with_details(pod: Leaving) -> str:
     own = [f"loses {each}" for each in pod.loses] + [f"what it wrote to {path} stays behind" for path in pod.on_host]
     place = f"{'little room' if pod.tight else 'room'} on {pod.room_on}" if pod.room_on else ""
     again = "runs from its beginning" if pod.starts_elsewhere and pod.owner.startswith("Job/") else ""
@@ -95,14 +95,14 @@ def _named(pod: Leaving) -> str:
     return f"{pod.key} ({', '.join(own)})" if own and not pod.stays else pod.key
 
 
-def failure(controller: dict[str, Any] | None) -> str:
+def job_failure(controller: dict[str, Any] | None) -> str:
     """Return the reason for which a Job has failed; empty for any other controller."""
     conditions = controller.get("status", {}).get("conditions", ()) if controller else ()
     failed = (c for c in conditions if c["type"] in {"Failed", "FailureTarget"} and c["status"] == "True")
     return next((c.get("reason", "Failed") for c in failed), "")
 
 
-def wanted(controller: dict[str, Any] | None, before: int) -> int:
+def wanted_replicas(controller: dict[str, Any] | None, before: int) -> int:
     """Return how many of ``before`` running pods the controller should have again; None is a deleted controller."""
     if controller is None:
         return 0
@@ -116,7 +116,7 @@ def wanted(controller: dict[str, Any] | None, before: int) -> int:
     return min(before, replicas) if isinstance(replicas, int) else before
 
 
-def in_order(pods: Iterable[Leaving]) -> dict[str, list[Leaving]]:
+def by_stateful_set(pods: Iterable[Leaving]) -> dict[str, list[Leaving]]:
     """Return each StatefulSet's pods, the highest ordinal first."""
     sets: dict[str, list[Leaving]] = {}
     for pod in sorted(pods, key=lambda each: -each.ordinal):

@@ -6,10 +6,11 @@ import json
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from scaler.errors import ScalerError
-from scaler.plan.plan import Plan, Seen
+from scaler.plan.plan import Seen
 
 if TYPE_CHECKING:
     from scaler.gateways.ssh import Ssh
+    from scaler.install.workers import WorkerInstaller
     from scaler.model.inventory import Host
     from scaler.model.state import Node
     from scaler.plan.plan import AnyPlan
@@ -20,7 +21,7 @@ RECEIPTS = {"workers": "worker", "masters": "master", "etcd": "etcd"}
 FILES = {"workers": "/var/lib/kubelet", "masters": "/etc/kubernetes", "etcd": "/var/lib/etcd"}
 
 
-class Found(NamedTuple):
+class HostIdentity(NamedTuple):
     """Hold a host's machine ID, the claim in scaler's receipt, and whether the host has files of its group."""
 
     machine_id: str
@@ -28,7 +29,7 @@ class Found(NamedTuple):
     files: bool
 
 
-def read_identity(ssh: Ssh, host: Host, group: str) -> Found:
+def read_identity(ssh: Ssh, host: Host, group: str) -> HostIdentity:
     """Read the identity of ``host``, and scaler's receipt for ``group``; a host without a receipt has no claim."""
     machine = ssh.run(host, ["cat", "/etc/machine-id"], timeout=20)
     if machine.status != 0 or not machine.out.strip():
@@ -38,7 +39,7 @@ def read_identity(ssh: Ssh, host: Host, group: str) -> Found:
         )
     receipt = ssh.run(host, ["cat", f"/var/lib/scaler/{RECEIPTS[group]}.json"], timeout=20)
     files = ssh.run(host, ["ls", "-A", FILES[group]], timeout=20)
-    return Found(
+    return HostIdentity(
         machine.out.strip(), _claim(host, receipt.out) if receipt.status == 0 else None, bool(files.out.strip())
     )
 
@@ -51,9 +52,9 @@ def _claim(host: Host, text: str) -> dict[str, Any]:
     return claim
 
 
-def not_ours(found: Found, host: Host, cluster: str) -> str:
+def other_owner(identity: HostIdentity, host: Host, cluster: str) -> str:
     """Return to which other node or cluster the receipt belongs; empty if it is ours, or if there is none."""
-    claim = found.claim or {}
+    claim = identity.claim or {}
     theirs = (claim.get("cluster", cluster), claim.get("node", host.name))
     return "" if theirs == (cluster, host.name) else f"the host says it is node {theirs[1]} of cluster {theirs[0]}"
 
@@ -63,10 +64,9 @@ def seen(plan: AnyPlan, name: str) -> Seen:
     return plan.seen.get(name, Seen())
 
 
-def is_foreign(plan: AnyPlan, name: str) -> bool:
-    """Return whether ``name`` is a worker, or a master of an adopted cluster, that another installer set up."""
-    adopted = isinstance(plan, Plan) and plan.entries is not None
-    return (plan.leaves == "workers" or adopted) and not seen(plan, name).receipt
+def is_foreign(workers: WorkerInstaller, plan: AnyPlan, name: str) -> bool:
+    """Return whether another installer set up the leaving node ``name``, so that it is detached."""
+    return plan.leaves in workers.detached_groups and not seen(plan, name).receipt
 
 
 def is_same(plan: AnyPlan, node: Node) -> bool:
@@ -75,6 +75,6 @@ def is_same(plan: AnyPlan, node: Node) -> bool:
     return known.uid == node.metadata.uid or bool(machine and machine == known.machine_id)
 
 
-def another(node: Node) -> str:
+def not_planned(node: Node) -> str:
     """Return the error message that ``node`` is not the one in the plan."""
     return f"node {node.name} is not the one that was planned for (uid {node.metadata.uid}); it is left alone"

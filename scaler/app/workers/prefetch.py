@@ -4,15 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.app import preflight
-from scaler.app.workers import worker_model
 from scaler.app.workers.scale import of_pool
 from scaler.errors import InputError, PreflightError, ScalerError
 from scaler.gateways.ssh import host_script, on_each
-from scaler.install.reference import binaries
 from scaler.plan.recipes import prefetch as recipe
-from scaler.steps.base import binaries_for, worker_binaries
-from scaler.steps.workers.prefetch_hosts import has_everything
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -22,7 +17,7 @@ if TYPE_CHECKING:
     from scaler.plan.plan import Plan
 
 
-class Prepared(NamedTuple):
+class PrefetchPlan(NamedTuple):
     """Hold a plan, and the hosts that could not be read, with the reason."""
 
     plan: Plan
@@ -51,29 +46,24 @@ def choose(cluster: Cluster, names: Sequence[str], pool: str | None) -> tuple[Ho
     return tuple(known[name] for name in dict.fromkeys(names))
 
 
-def prepare(session: Session, hosts: Sequence[Host], *, progress: Callable[[str], None]) -> Prepared:
+def prepare(session: Session, hosts: Sequence[Host], *, progress: Callable[[str], None]) -> PrefetchPlan:
     """Verify the binaries, check which of them ``hosts`` have, and return the plan; nothing is changed.
 
     A host that cannot be read is refused, and the plan is for the others; raises PreflightError if there are none.
     """
-    settings, store = session.cluster.settings, session.store
-    if model := worker_model.usable(session.cluster):
-        binaries.fetch_programs(session.ssh, worker_model.sources(session.cluster, model), model.programs, progress)
-    else:
-        store.verify(binaries_for(settings, hosts, worker_binaries), progress)
+    settings, workers = session.cluster.settings, session.installer.workers
+    workers.fetch_programs(session, hosts, progress)
     progress(f"reading {', '.join(host.name for host in hosts)}")
 
     def read(host: Host) -> bool:
         host_script.must_be_usable(session.ssh, host)
-        return has_everything(session.ssh, host, store, settings.for_host(host))
+        return workers.is_prefetched(session.ssh, session.store, settings.for_host(host), host)
 
     results = on_each(hosts, read)
     refused = {
         n: f"{e.message} ({e.hint})" if e.hint else e.message for n, e in results.items() if isinstance(e, ScalerError)
     }
-    if model:
-        others = preflight.findings(session.ssh, hosts, model.programs, model.reference)
-        refused |= {finding.host: finding.message for finding in others}
+    refused |= {name: error.message for name, error in workers.refuse_hosts(session.ssh, hosts).items()}
     if refused and len(refused) == len(hosts):
         lines = [f"{name}: {why}" for name, why in refused.items()]
         raise PreflightError("\n".join(lines), hint="nothing was changed")
@@ -81,7 +71,7 @@ def prepare(session: Session, hosts: Sequence[Host], *, progress: Callable[[str]
     lacking = [host for host in accepted if results[host.name] is False]
     present = [host.name for host in accepted if results[host.name] is True]
     left_out = [f"{name} is left out: {why}" for name, why in refused.items()]
-    return Prepared(recipe.plan(session.cluster, lacking, present=present, warnings=left_out), refused)
+    return PrefetchPlan(recipe.plan(session.cluster, lacking, present=present, warnings=left_out), refused)
 
 
 def again(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:

@@ -8,17 +8,17 @@ from pydantic import TypeAdapter, ValidationError
 
 from scaler.app import networks
 from scaler.app.leaving_hosts import must_be_lost, must_be_same
-from scaler.app.workers import node_entries
 from scaler.engine import unknown_names
 from scaler.engine.pod_evictions import check_drain
 from scaler.errors import InputError
 from scaler.gateways import kube
+from scaler.install.workers import route_warnings
 from scaler.model.inventory import Connection, Host
 from scaler.model.names import NodeName
 from scaler.model.state import MASTER_ROLES
 from scaler.plan.plan import Drain
 from scaler.plan.recipes import remove_node
-from scaler.plan.recipes.remove_node import Named
+from scaler.plan.recipes.remove_node import RequestedHosts
 from scaler.steps.workers import kept_marks
 
 if TYPE_CHECKING:
@@ -27,12 +27,13 @@ if TYPE_CHECKING:
     from scaler.app.session import Session
     from scaler.model.inventory import Cluster
     from scaler.model.state import ClusterState, Node
+    from scaler.model.workload import Workload
     from scaler.plan.plan import Plan
 
 _NAME: TypeAdapter[str] = TypeAdapter(NodeName)
 
 
-def prepare(
+def prepare(  # noqa: PLR0913 - all but two are named
     session: Session,
     names: Sequence[str],
     *,
@@ -41,17 +42,19 @@ def prepare(
     dead: bool,
     to_standby: bool = False,
     state: ClusterState | None = None,
+    workload: Workload | None = None,
     progress: Callable[[str], None],
 ) -> Plan:
     """Inspect the hosts called ``names`` and their pods, and return the plan; nothing is changed.
 
-    The cluster is read too, unless its ``state`` is given. With ``dead``, the hosts are not inspected: each one must be
-    unreachable and not Ready. With ``to_standby``, the hosts return to standby. Raises InputError and PreflightError.
+    The cluster and its pods are read, unless ``state`` and the ``workload`` of all nodes are given. With ``dead``, the
+    hosts are not inspected: each one must be unreachable and not Ready. With ``to_standby``, the hosts return to
+    standby. Raises InputError and PreflightError.
     """
     cluster = session.cluster
     names = [host.name if (host := cluster.host_named(name)) else name for name in names]
     if to_standby:
-        _may_wait(cluster, names, dead=dead)
+        _must_suit_standby(cluster, names, dead=dead)
     if state is None:
         progress(f"reading cluster {cluster.name}")
         state = kube.inspect(session.kube)
@@ -60,27 +63,28 @@ def prepare(
     progress(f"reading {', '.join(names)} and their pods")
     seen = must_be_lost(session, state, hosts) if dead else must_be_same(session, state, hosts, group="workers")
     network = networks.may_leave(session, [host.name for host in hosts], state)
-    drained = check_drain(session, state, [host.name for host in hosts], drain, dead=dead)
-    entries = node_entries.to_remove(cluster, state, hosts)
+    forecast = check_drain(session, state, [host.name for host in hosts], drain, dead=dead, workload=workload)
+    entries = session.installer.workers.entries_to_remove(cluster, state, hosts)
     unlisted = [name for name in absent if name not in cluster.hosts()]
     unknown = unknown_names.warnings(cluster.name, unlisted, "workers", [host.name for host in cluster.workers])
     plan = remove_node.plan(
         cluster,
-        Named(hosts, tuple(host.name for host in hosts) if dead else (), absent),
+        RequestedHosts(hosts, tuple(host.name for host in hosts) if dead else (), absent),
         seen=seen,
-        pods=drained.pods,
+        pods=forecast.pods,
         drain=drain,
         max_unavailable=max_unavailable,
         warnings=[
             *unknown,
-            *drained.warnings,
+            *forecast.warnings,
             *_warnings(cluster, state, hosts, dead=dead),
-            *node_entries.warnings(entries, state, hosts),
+            *route_warnings(entries, state, hosts),
         ],
         network=network.leaves_work,
+        entries=entries,
     )
     marks = {} if dead else kept_marks.to_keep(cluster, state, hosts)
-    return remove_node.with_entries(plan, entries).model_copy(update={"to_standby": to_standby, "marks": marks})
+    return plan.model_copy(update={"to_standby": to_standby, "marks": marks})
 
 
 def again(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:
@@ -97,7 +101,7 @@ def again(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> P
     )
 
 
-def _may_wait(cluster: Cluster, names: Sequence[str], *, dead: bool) -> None:
+def _must_suit_standby(cluster: Cluster, names: Sequence[str], *, dead: bool) -> None:
     """Raise InputError if a host cannot return to standby: it is permanently lost, or has another role."""
     if dead:
         raise InputError("--to-standby is for running hosts", hint="leave out --to-standby, or --dead")
@@ -105,7 +109,7 @@ def _may_wait(cluster: Cluster, names: Sequence[str], *, dead: bool) -> None:
         for host in getattr(cluster, group):
             if host.name in names:
                 raise InputError(
-                    f"{host.name} is one of the {group} in {cluster.hosts_file}: it stays that, and waits for no work",
+                    f"{host.name} is one of the {group} in {cluster.hosts_file}: it keeps that role, and cannot go on standby",
                     hint="leave --to-standby out",
                 )
 
@@ -159,22 +163,22 @@ def _must_be_a_worker(cluster: Cluster, name: str, node: Node | None) -> None:
 
 
 def _warnings(cluster: Cluster, state: ClusterState, hosts: Sequence[Host], *, dead: bool) -> list[str]:
-    going = {host.name for host in hosts}
-    items = [
+    leaving = {host.name for host in hosts}
+    warnings = [
         f"{node.name} is not Ready ({node.why_not_ready}): scaler stops its kubelet and its evicted pods over SSH"
         for node in state.nodes
-        if node.name in going and not node.ready and not dead
+        if node.name in leaving and not node.ready and not dead
     ]
-    items += [
+    warnings += [
         f"{host.name} has {host.address} in the inventory, its Node has {node.internal_ip}; it is the same machine"
         for host in hosts
         if not dead and (node := state.node(host.name)) and node.internal_ip not in {"", host.address}
     ]
-    if going and not any(node.takes_pods for node in state.nodes if node.name not in going):
-        items.append("no node is left that takes pods: what moves off waits until there is one")
+    if leaving and not any(node.takes_pods for node in state.nodes if node.name not in leaving):
+        warnings.append("no node is left that takes pods: evicted pods stay Pending until there is one")
     if dead:
-        why = "its pods start elsewhere at once, and would run twice were it alive and only cut off"
-        items += [f"{name} is treated as permanently lost: {why}" for name in sorted(going)]
-    twice = going & {host.name for host in cluster.loadbalancers}
-    items += [f"{name} stays a load balancer" for name in sorted(twice)]
-    return items
+        why = "its pods start elsewhere at once, and would run twice if it is only cut off from the network"
+        warnings += [f"{name} is treated as permanently lost: {why}" for name in sorted(leaving)]
+    twice = leaving & {host.name for host in cluster.loadbalancers}
+    warnings += [f"{name} stays a load balancer" for name in sorted(twice)]
+    return warnings

@@ -55,15 +55,15 @@ def prepare(session: Session, pool: str | None, wanted: str, how: How, *, progre
     standby.may_have(cluster.settings.pools, pool, size, before)
     sizing = Sizing(pool=pool, before=before, wanted=size)
     if size > before:
-        return _more(session, state, sizing, how, progress)
+        return _plan_growth(session, state, sizing, how, progress)
     if size < before:
-        return _fewer(session, state, sizing, how, progress)
+        return _plan_shrink(session, state, sizing, how, progress)
     return Plan(
         change="add-node",
         cluster=cluster.name,
         hosts=(),
         steps=(),
-        warnings=_unfinished(cluster, state, pool),
+        warnings=_missing_node_warnings(cluster, state, pool),
         sizing=sizing,
     )
 
@@ -81,9 +81,9 @@ def of_pool(cluster: Cluster, pool: str | None) -> MachinePool | None:
     return cluster.settings.pools[pool]
 
 
-def candidates(
+def _examine_standby(
     session: Session, state: ClusterState, pool: str | None, progress: Callable[[str], None]
-) -> tuple[list[Candidate], add_node.Examined]:
+) -> tuple[list[Candidate], add_node.Examination]:
     """Run preflight in parallel on the hosts of ``pool`` on standby, and on its workers without a Node.
 
     Returns the hosts with their results, and all findings.
@@ -91,20 +91,20 @@ def candidates(
     cluster = session.cluster
     unfinished = [host for host in cluster.working(pool) if state.node(host.name) is None]
     hosts = [*unfinished, *cluster.waiting(pool)]
-    result = dict(_contradicting(cluster, state, hosts))
-    examined = add_node.examine(session, [host for host in hosts if host.name not in result], state, progress)
+    refusals = dict(_contradicting(cluster, state, hosts))
+    examined = add_node.examine(session, [host for host in hosts if host.name not in refusals], state, progress)
     doubts = dict.fromkeys((host.name for host in hosts), 0)
     for finding in examined.findings:
         if finding.warning:
             doubts[finding.host] += 1
         else:
-            result[finding.host] = "; ".join(
-                filter(None, [result.get(finding.host), f"{finding.check}: {finding.message}"])
+            refusals[finding.host] = "; ".join(
+                filter(None, [refusals.get(finding.host), f"{finding.check}: {finding.message}"])
             )
     return [
         Candidate(
             host,
-            refusal=result.get(host.name, ""),
+            refusal=refusals.get(host.name, ""),
             doubts=doubts[host.name],
             begun=host in unfinished or state.node(host.name) is not None,
         )
@@ -121,12 +121,14 @@ def _contradicting(cluster: Cluster, state: ClusterState, hosts: Iterable[Host])
             yield host.name, e.message
 
 
-def _more(session: Session, state: ClusterState, sizing: Sizing, how: How, progress: Callable[[str], None]) -> Plan:
+def _plan_growth(
+    session: Session, state: ClusterState, sizing: Sizing, how: How, progress: Callable[[str], None]
+) -> Plan:
     cluster, count = session.cluster, sizing.wanted - sizing.before
     add_node.versions_agree(cluster, state)
-    seen, examined = candidates(session, state, sizing.pool, progress)
-    there = standby.present(cluster, state, sizing.pool)
-    chosen, passed_over = standby.pick(seen, there, cluster.settings.pools, count)
+    candidates, examined = _examine_standby(session, state, sizing.pool, progress)
+    workers = standby.present(cluster, state, sizing.pool)
+    chosen, passed_over = standby.pick(candidates, workers, cluster.settings.pools, count)
     names = [host.name for host in chosen]
     sizing = sizing.model_copy(update={"short": count - len(chosen), "passed_over": passed_over})
     if not chosen or (sizing.short and not how.partial):
@@ -135,7 +137,7 @@ def _more(session: Session, state: ClusterState, sizing: Sizing, how: How, progr
     lines = [f"{name} is passed over: {why}" for name, why in passed_over.items()]
     if sizing.short:
         lines.append(f"{sizing.short} of {count} are missing: no more hosts on standby pass preflight")
-    plan = add_node.planned(session, state, chosen, examined)
+    plan = add_node.plan_join(session, state, chosen, examined)
     return plan.model_copy(update={"sizing": sizing, "warnings": (*plan.warnings, *lines)})
 
 
@@ -155,20 +157,22 @@ def _refuse(sizing: Sizing, names: list[str], count: int, *, partial: bool) -> N
 def leavers(cluster: Cluster, state: ClusterState, pool: str | None) -> list[choose.Candidate]:
     """Return the workers of ``pool``, or all, as candidates to leave."""
     # A host that is also an etcd member or a load balancer cannot go on standby.
-    busy = {host.name: "it has another duty in the inventory too" for host in (*cluster.etcd, *cluster.loadbalancers)}
+    busy = {host.name: "it has another role in the inventory too" for host in (*cluster.etcd, *cluster.loadbalancers)}
     return [
         choose.Candidate(host.name, host.failure_domain, host.pool, stays=busy.get(host.name, ""))
         for host in standby.present(cluster, state, pool)
     ]
 
 
-def _fewer(session: Session, state: ClusterState, sizing: Sizing, how: How, progress: Callable[[str], None]) -> Plan:
+def _plan_shrink(
+    session: Session, state: ClusterState, sizing: Sizing, how: How, progress: Callable[[str], None]
+) -> Plan:
     cluster, drain = session.cluster, how.drain.model_copy(update={"respect_annotations": True})
     progress("reading the pods, to choose the workers that leave")
     minimums = {name: pool.min for name, pool in cluster.settings.pools.items()}
     rules = choose.Rules(drain, minimums, cautious=how.partial_shrink)
-    there = leavers(cluster, state, sizing.pool)
-    choice = choose.choose(read_workload(session, state), there, sizing.before - sizing.wanted, rules)
+    workload = read_workload(session, state)
+    choice = choose.choose(workload, leavers(cluster, state, sizing.pool), sizing.before - sizing.wanted, rules)
     sizing = sized(sizing, choice, partial=how.partial_shrink)
     plan = remove_node.prepare(
         session,
@@ -178,12 +182,13 @@ def _fewer(session: Session, state: ClusterState, sizing: Sizing, how: How, prog
         dead=False,
         to_standby=True,
         state=state,
+        workload=workload,
         progress=progress,
     )
     return plan.model_copy(update={"sizing": sizing})
 
 
-def _unfinished(cluster: Cluster, state: ClusterState, pool: str | None) -> tuple[str, ...]:
+def _missing_node_warnings(cluster: Cluster, state: ClusterState, pool: str | None) -> tuple[str, ...]:
     """Return a warning for each worker without a Node, since the size does not include it."""
 
     def warning(host: Host) -> str:

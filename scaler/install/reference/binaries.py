@@ -8,10 +8,12 @@ import secrets
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from scaler.errors import IntegrityError, ScalerError
+from scaler.errors import IntegrityError, PreflightError, ScalerError
 from scaler.gateways.local.digests import digest_of
 from scaler.gateways.local.files import sha256, write_atomically
 from scaler.gateways.local.places import cache_dir
+from scaler.gateways.ssh import on_each
+from scaler.model.names import ARCHITECTURES
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
@@ -43,6 +45,23 @@ def architecture(programs: Mapping[str, Program]) -> str:
             if header.startswith(b"\x7fELF") and header[18:] in _ELF_MACHINES:
                 return _ELF_MACHINES[header[18:]]
     return ""
+
+
+def architecture_errors(
+    ssh: Ssh, hosts: Sequence[Host], programs: Mapping[str, Program], source: str
+) -> dict[str, PreflightError]:
+    """Return an error for each host of another architecture than the copies of the ``programs`` of ``source``."""
+    wanted = architecture(programs)
+    machines = on_each(hosts if wanted else (), lambda host: ssh.run(host, ["uname", "-m"], timeout=20).out.strip())
+    return {
+        name: PreflightError(
+            f"is {found}, but it would get the programs of {source}, which are for {wanted}",
+            hint=f"use an {wanted} host, or a reference that is {found}",
+        )
+        for name, machine in machines.items()
+        # Preflight reports a host that does not answer.
+        if not isinstance(machine, ScalerError) and (found := ARCHITECTURES.get(machine, machine)) != wanted
+    }
 
 
 def fetch_programs(

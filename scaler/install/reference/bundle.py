@@ -18,17 +18,17 @@ PLAYBOOK = "worker_from_model.yml"
 _LOADERS = {"systemd-modules-load.service": "/etc/modules", "systemd-sysctl.service": "/etc/sysctl"}
 
 
-def cached(model: WorkerModel) -> dict[str, Any]:
+def cache_variables(model: WorkerModel) -> dict[str, Any]:
     """Return the playbook's variables that put the model's programs into the cache of a host."""
     files = [{"dest": path, "binary": each.sha256, "sha256": each.sha256} for path, each in model.programs.items()]
     return {"scaler_model": {"state": "cached", "store": binaries.directory(), "files": files}}
 
 
-def present(
+def install_variables(
     model: WorkerModel, values: NodeValues, routes: Mapping[str, str], images: Mapping[str, str], private: Path
 ) -> dict[str, Any]:
     """Return the playbook's variables that install one worker; its texts are written to the directory ``private``."""
-    files = cached(model)["scaler_model"]["files"]
+    files = cache_variables(model)["scaler_model"]["files"]
     for number, (path, text) in enumerate(renewing(model).rendered(values, routes).items()):
         source, file = private / f"file-{number}", model.files[path]
         source.write_bytes(text.encode("latin-1"))
@@ -46,7 +46,7 @@ def present(
             "files": [{**file, "units": [*loaders, *model.units]} for file in files],
             "units": [{"name": name, "enabled": name not in loaders} for name in (*loaders, *model.units)],
             "directories": [values.fill(path) for path in model.directories],
-            "wipe": [values.fill(path) for path in _filled(model)],
+            "wipe": [values.fill(path) for path in _emptied_directories(model)],
             "ctr": model.path_of("ctr"),
             "images": list(archives),
             "restart_journal": any(path.startswith("/etc/systemd/journald.conf") for path in model.files),
@@ -70,7 +70,7 @@ def current_certificate(model: WorkerModel) -> str:
     return f"{model.kubelet.cert_dir}/kubelet-client-current.pem"
 
 
-def _filled(model: WorkerModel) -> list[str]:
+def _emptied_directories(model: WorkerModel) -> list[str]:
     """Return the directories that are emptied when the node leaves; never one like /data, which others may use too."""
     kubelet = model.kubelet
     own = [kubelet.root_dir, kubelet.cert_dir, *(path for path in model.directories if path.endswith("/logs"))]

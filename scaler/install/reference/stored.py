@@ -48,12 +48,15 @@ def replace(directory: Path, model: WorkerModel) -> str:
     names = (directory.with_name(f"{directory.name}.{number}") for number in count(1))
     old = next(each for each in names if not each.exists())
     # The reference node may still name nodes that have left. A model that cannot be read is replaced all the same.
+    plain = set[str]()
     with suppress(InputError):
-        model = model.with_nodes(read(directory).nodes)
+        former = read(directory)
+        model, plain = model.with_nodes(former.nodes), {path for path, file in former.files.items() if not file.secret}
     with new_directory(directory) as partial:
         write(partial, model)
         for path, file in model.files.items():
-            if file.secret and (provided := place_of(directory, path)).is_file():
+            # A file that had no secret then is outdated now, such as one with a sample password.
+            if file.secret and path not in plain and (provided := place_of(directory, path)).is_file():
                 write_atomically(place_of(partial, path), provided.read_bytes(), mode=0o600)
         kept = f"; the former one is in {directory.rename(old)}" if directory.exists() else ""
     return f"wrote the model of {model.reference} to {directory}{kept}"
@@ -102,7 +105,7 @@ def _must_know_placeholders(path: Path, content: str) -> None:
 
 
 def provide(ssh: Ssh, cluster: Cluster) -> Iterator[str]:
-    """Copy those that the model lacks, and yield a message for each; raises PreflightError if one cannot be read."""
+    """Copy the secret files that the model lacks, and yield a message for each; raises PreflightError if one cannot be read."""
     directory = cluster.settings.worker_model
     if directory is None:
         return

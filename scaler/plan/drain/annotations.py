@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from itertools import zip_longest
 from typing import TYPE_CHECKING
 
+from scaler.plan.drain.fates import empty_dir_losses
 from scaler.plan.drain.obstacles import Cause, Obstacle, of_pods
 from scaler.plan.pods import Fate
 
@@ -58,10 +58,9 @@ def without_accepted(leaving: Leaving, pod: Pod) -> Leaving:
     if SAFE_TO_EVICT not in annotations and SAFE_VOLUMES not in annotations:
         return leaving
     safe = annotations.get(SAFE_TO_EVICT, "").strip().lower() == "true"
-    scratch = [volume.name for volume in pod.spec.volumes if volume.empty_dir is not None]
-    accepted = scratch if safe else [name.strip() for name in annotations.get(SAFE_VOLUMES, "").split(",")]
-    # ``loses`` begins with the emptyDirs, in their order.
-    loses = tuple(text for text, name in zip_longest(leaving.loses, scratch) if name not in accepted)
+    named = {name.strip() for name in annotations.get(SAFE_VOLUMES, "").split(",")}
+    accepted = {loss for name, loss in empty_dir_losses(pod).items() if safe or name in named}
+    loses = tuple(loss for loss in leaving.loses if loss not in accepted)
     fate = Fate.moves if safe and leaving.fate in {Fate.bare, Fate.once} else leaving.fate
     return leaving.model_copy(update={"loses": loses, "fate": fate})
 

@@ -61,8 +61,13 @@ def leaving(pods: Sequence[Pod], local: Collection[str], jobs: Sequence[BatchJob
     return tuple(sorted(found, key=lambda each: (each.node, each.key)))
 
 
+def empty_dir_losses(pod: Pod) -> dict[str, str]:
+    """Return the entries of ``Leaving.loses`` for the pod's emptyDirs, by the name of the volume."""
+    return {volume.name: f"emptyDir {volume.name}" for volume in pod.spec.volumes if volume.empty_dir is not None}
+
+
 def _leaving(pod: Pod, local: Collection[str], once: str) -> Leaving:
-    loses = [f"emptyDir {volume.name}" for volume in pod.spec.volumes if volume.empty_dir is not None]
+    loses = list(empty_dir_losses(pod).values())
     loses += [f"local volume of claim {claim.partition('/')[2]}" for claim in pod.claims if claim in local]
     owner, fate = pod.owner, _fate(pod, once=bool(once))
     return Leaving(

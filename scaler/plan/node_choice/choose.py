@@ -68,9 +68,9 @@ class Choice(NamedTuple):
     options: str = ""
 
 
-def choose(workload: Workload, there: Sequence[Candidate], count: int, rules: Rules) -> Choice:
-    """Choose ``count`` of the nodes ``there``; fewer if no more can be drained."""
-    search = _Search(workload, there, rules)
+def choose(workload: Workload, candidates: Sequence[Candidate], count: int, rules: Rules) -> Choice:
+    """Choose ``count`` of the ``candidates``; fewer if no more can be drained."""
+    search = _Search(workload, candidates, rules)
     choice = search.run(count, certain=not rules.drain.allow_pending)
     if len(choice.chosen) < count and not rules.cautious and _TIGHT in choice.passed_over.values():
         return max(choice, search.run(count, certain=False), key=lambda each: len(each.chosen))
@@ -78,12 +78,12 @@ def choose(workload: Workload, there: Sequence[Candidate], count: int, rules: Ru
 
 
 class _Search:
-    def __init__(self, workload: Workload, there: Sequence[Candidate], rules: Rules) -> None:
-        self._workload, self._there, self._rules = workload, there, rules
-        self._costs = costs(workload, (each.name for each in there if each.name in workload.by_name))
-        self._health = {each.name: self._health_of(each) for each in there}
-        self._protected = [found for each in there for found in self._protections(each.name)]
-        self._ranked = sorted((each for each in there if not each.stays), key=self._rank)
+    def __init__(self, workload: Workload, candidates: Sequence[Candidate], rules: Rules) -> None:
+        self._workload, self._candidates, self._rules = workload, candidates, rules
+        self._costs = costs(workload, (each.name for each in candidates if each.name in workload.by_name))
+        self._health = {each.name: self._health_of(each) for each in candidates}
+        self._protected = [found for each in candidates for found in self._protections(each.name)]
+        self._ranked = sorted((each for each in candidates if not each.stays), key=self._rank)
         self._position = {each.name: number for number, each in enumerate(self._ranked)}
         self._effort = 0
 
@@ -91,7 +91,7 @@ class _Search:
         """Forecast as many nodes at once as possible; a binary search finds the first one without room."""
         chosen: dict[str, str] = {}
         found = list(self._protected)
-        passed_over = {each.name: each.stays for each in self._there if each.stays} | _by_node(found)
+        passed_over = {each.name: each.stays for each in self._candidates if each.stays} | _by_node(found)
         # ``too_many`` of the next nodes are known to fail together.
         step, too_many, self._effort = count, 0, 0
         while len(chosen) < count and (batch := self._next(chosen, passed_over, min(step, count - len(chosen)))):
@@ -138,7 +138,7 @@ class _Search:
 
     def _next(self, chosen: Mapping[str, str], passed_over: dict[str, str], count: int) -> dict[str, str]:
         """Return the next ``count`` nodes with their reasons; pass over those whose pool is at its minimum."""
-        staying = [each for each in self._there if each.name not in chosen]
+        staying = [each for each in self._candidates if each.name not in chosen]
         domains, sizes = Counter(each.domain for each in staying), Counter(each.pool for each in staying)
         queues: dict[str | None, list[Candidate]] = {}
         for each in reversed(self._ranked):
@@ -209,7 +209,8 @@ def sized(sizing: Sizing, choice: Choice, *, partial: bool) -> Sizing:
     steps = [f"ask for {sizing.before - found}, or use --partial-shrink"] if found else []
     steps += ["move the pods or remove the annotations that keep the others"] if choice.blocked else []
     steps += [f"to accept losses, use {choice.options}"] if choice.options else []
-    what = f"{sizing.display_name}: {count} workers are to be removed, and only {found} can be"
+    limit = f"only {found} of the requested {count} workers can be removed" if found else "no worker can be removed"
+    what = f"{sizing.display_name}: {limit}"
     raise (PreflightError if choice.blocked else GuardError)(
         "\n".join([what, *result.staying]),
         hint="; ".join([*(steps or [f"ask for {sizing.before}"]), "nothing was changed"]),

@@ -5,13 +5,13 @@
 
 The Node is created before its kubelet starts, so that its pod CIDR is known from the beginning. It stays cordoned until
 the smoke tests pass, so that no workload runs on an untested node. The CNI has a step only if it has an API, or
-daemons, of its own. A worker that is built from a model gets its certificates and files by other steps.
+daemons, of its own. The installer names the steps for credentials and files.
 """
 
 from __future__ import annotations
 
 from enum import Enum
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import PreflightError
 from scaler.plan import pod_cidrs
@@ -27,19 +27,36 @@ if TYPE_CHECKING:
 
 RUN_ANNOTATION = "scaler.dev/joining-in-run"
 
-STEPS = (
-    "nodes_registered",
-    "credentials_issued",
-    "worker_installed",
-    "kubelet_joined",
-    "join_verified",
-    "nodes_opened",
-    "inventory_written",
-)
-NETWORK = "network_joined"
-ADOPTION = ("join_verified", "inventory_written")
-_FROM_MODEL = {"credentials_issued": ("certificates_issued",), "worker_installed": ("entries_added", "model_installed")}
 NOTHING = ExistingNodes()
+# A host that is a node already needs only these.
+_FOR_NODES_TOO = ("join_verified", "inventory_written")
+
+
+class NodeBuild(NamedTuple):
+    """How new nodes get their credentials and files: the ``steps``, and what the plan records for these."""
+
+    steps: tuple[str, ...] = ("credentials_issued", "worker_installed")
+    source: FromModel | None = None
+    entries: Entries | None = None
+    warnings: tuple[str, ...] = ()
+
+
+TEMPLATES = NodeBuild()
+
+
+def node_steps(build: NodeBuild = TEMPLATES, *, network: bool) -> tuple[str, ...]:
+    """Return the steps by which a host becomes a node; ``network`` adds the step of the CNI."""
+    return (
+        "nodes_registered",
+        *build.steps,
+        "kubelet_joined",
+        *(["network_joined"] if network else []),
+        "join_verified",
+        "nodes_opened",
+    )
+
+
+STEPS = (*node_steps(network=False), "inventory_written")
 
 
 class HostState(Enum):
@@ -48,7 +65,7 @@ class HostState(Enum):
     NEW = "new"
     UNFINISHED = "partially joined by an earlier run"
     ADOPTED = "a node already, but not in the inventory"
-    PRESENT = "there already"
+    PRESENT = "a worker already"
 
 
 def standing(host: Host, cluster: Cluster, state: ClusterState) -> HostState:
@@ -63,7 +80,7 @@ def standing(host: Host, cluster: Cluster, state: ClusterState) -> HostState:
     if RUN_ANNOTATION in node.metadata.annotations:
         return HostState.UNFINISHED
     if listed:
-        _same_and_ready(host, node)
+        _must_be_same_and_ready(host, node)
         return HostState.PRESENT
     if not node.ready:
         raise PreflightError(
@@ -73,7 +90,7 @@ def standing(host: Host, cluster: Cluster, state: ClusterState) -> HostState:
     return HostState.ADOPTED
 
 
-def _same_and_ready(host: Host, node: Node) -> None:
+def _must_be_same_and_ready(host: Host, node: Node) -> None:
     if node.internal_ip and node.internal_ip != host.address:
         raise PreflightError(
             f"{host.name}: the inventory has {host.address}, its Node has {node.internal_ip}",
@@ -87,9 +104,8 @@ def _same_and_ready(host: Host, node: Node) -> None:
 
 
 def steps(*, network: bool) -> tuple[str, ...]:
-    """Return the steps for a node that joins; ``network`` adds the step of the CNI."""
-    before = STEPS.index("join_verified")
-    return (*STEPS[:before], *([NETWORK] if network else []), *STEPS[before:])
+    """Return the steps for a worker with scaler's files."""
+    return (*node_steps(network=network), "inventory_written")
 
 
 def plan(
@@ -99,42 +115,45 @@ def plan(
     *,
     warnings: Iterable[str] = (),
     existing: ExistingNodes = NOTHING,
+    build: NodeBuild = TEMPLATES,
 ) -> Plan:
     """Return the plan that makes ``hosts`` workers; empty if all of them are workers already."""
     by_name = {host.name: host for host in hosts}
     host_states: Mapping[str, HostState] = {name: standing(host, cluster, state) for name, host in by_name.items()}
     joining = [name for name, host_state in host_states.items() if host_state in {HostState.NEW, HostState.UNFINISHED}]
-    adopted = [name for name, host_state in host_states.items() if host_state is HostState.ADOPTED]
+    unlisted = [name for name, host_state in host_states.items() if host_state is HostState.ADOPTED]
     fresh = [name for name in joining if not _has_cidr(state, name)]
     used = [node.spec.pod_cidr for node in state.nodes if node.spec.pod_cidr]
     if used:
         pod_cidrs.must_hold(cluster.settings.pod_cidr, cluster.settings.pod_cidr_node_mask, used, len(fresh))
-    changing = tuple(sorted({*joining, *adopted}, key=list(by_name).index))
+    changing = tuple(sorted({*joining, *unlisted}, key=list(by_name).index))
+    specs = (
+        StepSpec(step=name, hosts=changing if name in _FOR_NODES_TOO else tuple(joining))
+        for name in (*node_steps(build, network=existing.works), "inventory_written")
+    )
+    unchanged = f"the existing nodes ({len(state.nodes)}), the load balancers and etcd"
     return Plan(
         change="add-node",
         cluster=cluster.name,
         hosts=tuple(by_name[name] for name in changing),
-        steps=_steps(joining, adopted, changing, network=existing.works),
+        steps=tuple(spec for spec in specs if spec.hosts),
         present=tuple(name for name, host_state in host_states.items() if host_state is HostState.PRESENT),
-        warnings=(*warnings, *_not_carried(cluster, state, [by_name[name] for name in adopted])),
-        untouched=f"no other host is changed: nodes that are there ({len(state.nodes)}), load balancers, etcd",
+        warnings=(*warnings, *build.warnings, *_missing_marks(cluster, state, [by_name[name] for name in unlisted])),
+        untouched=(build.entries.untouched if build.entries else "") or unchanged,
         follows=existing.follows,
+        from_model=build.source,
+        entries=build.entries,
     )
 
 
 def from_model(plain: Plan, found: FromModel, entries: Entries) -> Plan:
     """Return the plan that builds the new workers of ``plain`` from a model."""
-    specs = (StepSpec(step=name, hosts=s.hosts) for s in plain.steps for name in _FROM_MODEL.get(s.step, [s.step]))
+    swaps = {"credentials_issued": ("certificates_issued",), "worker_installed": ("entries_added", "model_installed")}
+    specs = (StepSpec(step=name, hosts=s.hosts) for s in plain.steps for name in swaps.get(s.step, [s.step]))
     untouched = entries.untouched or plain.untouched
     return plain.model_copy(
         update={"steps": (*specs,), "from_model": found, "entries": entries, "untouched": untouched}
     )
-
-
-def _steps(joining: list[str], adopted: list[str], changing: tuple[str, ...], *, network: bool) -> tuple[StepSpec, ...]:
-    both = {"join_verified", "inventory_written"}
-    names = steps(network=network) if joining else ADOPTION if adopted else ()
-    return tuple(StepSpec(step=name, hosts=changing if name in both else tuple(joining)) for name in names)
 
 
 def _has_cidr(state: ClusterState, name: str) -> bool:
@@ -142,9 +161,9 @@ def _has_cidr(state: ClusterState, name: str) -> bool:
     return bool(node and node.spec.pod_cidr)
 
 
-def _not_carried(cluster: Cluster, state: ClusterState, adopted: Iterable[Host]) -> Iterable[str]:
-    """Yield a warning for each adopted Node that lacks labels or taints of its pool, since scaler did not create it."""
-    for host in adopted:
+def _missing_marks(cluster: Cluster, state: ClusterState, unlisted: Iterable[Host]) -> Iterable[str]:
+    """Yield a warning for each existing Node that lacks labels or taints of its pool, since scaler did not create it."""
+    for host in unlisted:
         node = state.node(host.name)
         missing = cluster.carried_by(host).missing(node) if node else []
         if missing:

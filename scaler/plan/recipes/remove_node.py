@@ -21,12 +21,9 @@ if TYPE_CHECKING:
     from scaler.plan.pods import Leaving
 
 CHECK = "pods_start"
-EACH = ("nodes_drained", "kubelet_stopped", "nodes_deleted", "hosts_wiped", "inventory_pruned")
-# The CNI's step comes after the reset: only when nothing of the node runs any more may another node get its addresses.
-NETWORK = ("hosts_wiped", "network_left")
 
 
-class Named(NamedTuple):
+class RequestedHosts(NamedTuple):
     """The hosts to remove, which of them are permanently lost, and requested names that are already removed."""
 
     hosts: tuple[Host, ...]
@@ -34,9 +31,9 @@ class Named(NamedTuple):
     absent: tuple[str, ...] = ()
 
 
-def plan(
+def plan(  # noqa: PLR0913 - all but two are named
     cluster: Cluster,
-    named: Named,
+    requested: RequestedHosts,
     *,
     seen: Mapping[str, Seen],
     pods: Sequence[Leaving],
@@ -44,31 +41,46 @@ def plan(
     max_unavailable: int,
     warnings: Sequence[str] = (),
     network: bool = False,
+    entries: Entries | None = None,
 ) -> Plan:
     """Return the plan that removes the hosts; empty if all of them are removed already.
 
-    With ``network`` the CNI keeps objects for removed nodes, which it does not delete itself.
+    With ``network`` the CNI keeps objects for removed nodes, which it does not delete itself. ``entries`` are
+    the lines that other hosts may have about them.
     """
-    names = [host.name for host in named.hosts]
+    names = [host.name for host in requested.hosts]
     batches = [tuple(names[at : at + max_unavailable]) for at in range(0, len(names), max_unavailable)]
-    steps = [*checked(names, pods, dead=named.dead)]
+    steps = [*checked(names, pods, dead=requested.dead)]
     steps += [StepSpec(step="nodes_cordoned", hosts=tuple(names))] if names else []
-    steps += [StepSpec(step=step, hosts=batch) for batch in batches for step in with_network(EACH, network=network)]
+    for_each_batch = (
+        "nodes_drained",
+        "kubelet_stopped",
+        "nodes_deleted",
+        *reset_steps(entries, network=network),
+        "inventory_pruned",
+    )
+    steps += [StepSpec(step=step, hosts=batch) for batch in batches for step in for_each_batch]
     return Plan(
         change="remove-node",
         cluster=cluster.name,
-        hosts=named.hosts,
+        hosts=requested.hosts,
         steps=tuple(steps),
-        present=named.absent,
+        present=requested.absent,
         warnings=tuple(warnings),
-        untouched="masters, etcd, load balancers, and all other nodes",
+        untouched=(entries.untouched if entries else "") or "masters, etcd, load balancers, and all other nodes",
         on_failure="isolate",
         leaves="workers",
-        dead=named.dead,
+        dead=requested.dead,
         drain=drain,
         seen=dict(seen),
         pods=tuple(pods),
+        entries=entries,
     )
+
+
+def reset_steps(entries: Entries | None, *, network: bool) -> tuple[str, ...]:
+    """Return the reset of a host, and what follows: another node may get its addresses only once nothing runs there."""
+    return ("hosts_wiped", *(["entries_removed"] if entries else []), *(["network_left"] if network else []))
 
 
 def with_entries(plain: Plan, entries: Entries | None) -> Plan:
@@ -90,5 +102,5 @@ def checked(names: Sequence[str], pods: Sequence[Leaving], *, dead: Collection[s
 
 def with_network(names: Sequence[str], *, network: bool) -> tuple[str, ...]:
     """Return the steps; ``network`` adds the step of the CNI after the reset of the host."""
-    wiped, left = NETWORK
+    wiped, left = "hosts_wiped", "network_left"
     return tuple(each for name in names for each in ((name, left) if network and name == wiped else (name,)))

@@ -6,10 +6,10 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 from scaler.errors import StepError
-from scaler.gateways.clock import wait_until
-from scaler.gateways.kube import nodes
+from scaler.gateways.clock import wait_while
+from scaler.gateways.kube import nodes, resources
 from scaler.steps.context import Irreversible
-from scaler.steps.workers.smoke_tests import where_to
+from scaler.steps.workers.smoke_tests import describe_namespace
 from scaler.verify.admission import Admission, RefusedError
 from scaler.verify.namespace import NotAllowedError, ScratchNamespace
 from scaler.verify.objects import free_pods
@@ -26,7 +26,7 @@ START_SECONDS = 60.0
 PODS = 3
 
 
-class PodsStart(Irreversible):
+class CheckPodStart(Irreversible):
     """Ensure that the cluster admits, schedules and starts a new pod on a node that stays."""
 
     title = "Check that pods start"
@@ -34,9 +34,7 @@ class PodsStart(Irreversible):
     def describe(self, plan: AnyPlan, settings: Settings | ManagedCluster) -> Sequence[str]:
         """Describe what the step will do."""
         del plan
-        return [
-            f"start a pod on a node that stays, {where_to(settings.verify_pods)}, and delete it; nothing is evicted yet"
-        ]
+        return [f"Start a pod on a node that stays, {describe_namespace(settings.verify_pods)}, and delete it."]
 
     def apply(self, context: RunContext, hosts: Sequence[Subject]) -> Failures:
         """Create a few pods for the scheduler to place; it is enough if one of them starts."""
@@ -53,7 +51,7 @@ class PodsStart(Irreversible):
         taints = (
             () if any(node.takes_pods for node in usable) else dict.fromkeys(t for n in usable for t in n.spec.taints)
         )
-        where = _space(context, context.run)
+        where = _namespace(context, context.run)
         try:
             where.open()
         except NotAllowedError as e:
@@ -71,11 +69,11 @@ class PodsStart(Irreversible):
         finally:
             # An earlier run that was killed may have left its namespace.
             for run in context.runs:
-                context.warn(_space(context, run).clean_up())
+                context.warn(_namespace(context, run).clean_up())
         return {}
 
 
-def _space(context: RunContext, run: str) -> ScratchNamespace:
+def _namespace(context: RunContext, run: str) -> ScratchNamespace:
     return ScratchNamespace(context.kube, context.clock, f"{run}-drain", context.verify_pods)
 
 
@@ -83,13 +81,13 @@ def _must_start(where: ScratchNamespace) -> None:
     """Wait until one of the pods has started; raises StepError with what the API reports about them."""
     seen: list[dict[str, Any]] = []
 
-    def started() -> bool:
-        found = where.kube.get("pods,events", namespace=where.namespace)
+    def none_started() -> bool:
+        found = where.kube.get((resources.PODS, resources.EVENTS), namespace=where.namespace)
         # The name of an event begins with that of its pod.
         seen[:] = [each for each in found if each["metadata"]["name"].startswith(where.prefix)]
-        return any(map(_has_started, seen))
+        return not any(map(_has_started, seen))
 
-    if not wait_until(where.clock, started, timeout=START_SECONDS, every=0.3):
+    if wait_while(where.clock, none_started, timeout=START_SECONDS, every=0.3):
         why = "; ".join(dict.fromkeys(where.why(each) for each in seen if each["kind"] == "Pod"))
         raise StepError(
             f"the cluster starts no new pod within {START_SECONDS:g} s: {why}",
@@ -107,4 +105,4 @@ def _has_started(data: dict[str, Any]) -> bool:
     return bool(data.get("status", {}).get("podIP"))
 
 
-CHECK_POD_START = PodsStart()
+CHECK_POD_START = CheckPodStart()

@@ -6,9 +6,10 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import ScalerError
 from scaler.gateways.kube import nodes
+from scaler.install.installer import node_installer
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
 from scaler.steps.base import Irreversible
-from scaler.steps.host_identity import MARK, another, is_same
+from scaler.steps.host_identity import MARK, is_same, not_planned
 from scaler.steps.workers import kept_marks
 
 if TYPE_CHECKING:
@@ -20,7 +21,7 @@ if TYPE_CHECKING:
     from scaler.steps.context import Failures, RunContext
 
 
-class NodesCordoned:
+class CordonNodes:
     """Ensure that the nodes are cordoned; an annotation marks those that scaler cordoned."""
 
     title = "Cordon nodes"
@@ -29,18 +30,17 @@ class NodesCordoned:
     def describe(self, plan: AnyPlan, settings: object) -> Sequence[str]:
         """Describe what the step will do."""
         del plan, settings
-        return ["cordon it, so that no pod comes to it any more"]
+        return ["Cordon the node, so that no new pod is scheduled on it."]
 
     def apply(self, context: RunContext, hosts: Sequence[Subject]) -> Failures:
         """Annotate and cordon the nodes; those that an operator has already cordoned stay as they are."""
         found = nodes(context.kube, [host.name for host in hosts])
-        failures = {node.name: another(node) for node in found if not is_same(context.plan, node)}
+        failures = {node.name: not_planned(node) for node in found if not is_same(context.plan, node)}
         ours = [node for node in found if node.name not in failures]
         to_cordon = [n.name for n in ours if not n.spec.unschedulable or MARK in n.metadata.annotations]
-        if to_cordon:
-            # Annotate first: if the run is killed in between, the next one must not take this cordon for an operator's.
-            context.kube.call(["annotate", "nodes", *to_cordon, "--overwrite", f"{MARK}={context.run}"])
-            context.kube.call(["cordon", *to_cordon])
+        # Annotate first: if the run is killed in between, the next one must not take this cordon for an operator's.
+        context.kube.annotate(to_cordon, {MARK: context.run})
+        context.kube.cordon(to_cordon)
         return failures
 
     def undo(self, context: RunContext, host: Subject) -> None:
@@ -49,14 +49,14 @@ class NodesCordoned:
             return
         for node in nodes(context.kube, [host.name]):
             if context.is_ours(node.metadata.annotations.get(MARK, ""), host.name):
-                context.kube.call(["uncordon", node.name])
-                context.kube.call(["annotate", "nodes", node.name, f"{MARK}-"])
+                context.kube.uncordon([node.name])
+                context.kube.annotate([node.name], {MARK: None})
 
 
-CORDON_NODES = NodesCordoned()
+CORDON_NODES = CordonNodes()
 
 
-class NodesOpened(Irreversible):
+class UncordonNodes(Irreversible):
     """Ensure that the nodes are schedulable."""
 
     title = "Uncordon nodes"
@@ -66,16 +66,15 @@ class NodesOpened(Irreversible):
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
         del settings
-        if plan.from_model and plan.from_model.cordoned:
-            return [f"leave it cordoned, as {plan.from_model.compared} is"]
-        return ["uncordon it"]
+        like = node_installer(plan).cordoned_like
+        return [f"Leave the node cordoned, as {like} is." if like else "Uncordon the node."]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Uncordon all hosts' nodes."""
         names = [host.name for host in hosts]
-        if not (context.plan.from_model and context.plan.from_model.cordoned):
-            context.kube.call(["uncordon", *names])
-        context.kube.call(["annotate", "nodes", *names, f"{RUN_ANNOTATION}-"])
+        if not node_installer(context.plan).cordoned_like:
+            context.kube.uncordon(names)
+        context.kube.annotate(names, {RUN_ANNOTATION: None})
         try:
             kept_marks.forget(context.kube, context.plan.marks, hosts)
         except ScalerError as e:
@@ -83,4 +82,4 @@ class NodesOpened(Irreversible):
         return {}
 
 
-UNCORDON_NODES = NodesOpened()
+UNCORDON_NODES = UncordonNodes()

@@ -8,11 +8,13 @@ permanently lost node are deleted at once, since it has no kubelet to terminate 
 
 from __future__ import annotations
 
+import math
 from typing import TYPE_CHECKING, cast
 
 from scaler.errors import ScalerError, StepError, UnreachableError
-from scaler.gateways.kube import nodes, pods
-from scaler.gateways.parallel import Threads
+from scaler.gateways.clock import wait_while
+from scaler.gateways.kube import KubeError, NotFoundError, nodes, pods
+from scaler.gateways.parallel import run_each
 from scaler.model.workload import Workload
 from scaler.plan import pods as fates
 from scaler.plan.drain import obstacles
@@ -22,7 +24,7 @@ from scaler.plan.plan import Drain, Plan
 from scaler.steps.context import Irreversible
 from scaler.steps.drain import replacements
 from scaler.steps.drain.order import Turns
-from scaler.steps.host_identity import another, is_same
+from scaler.steps.host_identity import is_same, not_planned
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -39,10 +41,9 @@ if TYPE_CHECKING:
 
 EVERY = 1.0
 _AT_ONCE = 8
-_TOO_MANY = "TooManyRequests"
 
 
-class NodesDrained(Irreversible):
+class DrainNodes(Irreversible):
     """Ensure that only pods that end with their node are left on the nodes, and that no other volume is attached."""
 
     title = "Drain nodes"
@@ -52,20 +53,20 @@ class NodesDrained(Irreversible):
         del settings
         drain = plan.drain or Drain()
         lines = [
-            f"evict its pods, budgets respected; wait at most {drain.timeout} s until others are Ready on other nodes",
+            f"Evict its pods as their budgets allow. Wait at most {drain.timeout} s until they are Ready on other nodes.",
             *fates.as_lines([pod for pod in plan.pods if pod.node not in plan.dead]),
         ]
         for name in plan.dead:
             ended = ", ".join(pod.key for pod in plan.pods if pod.node == name) or "none"
-            lines.append(f"{name} is permanently lost, so its pods are deleted without waiting for it: {ended}")
+            lines.append(f"{name} is permanently lost, so its pods are deleted without waiting for it: {ended}.")
         return lines
 
     def apply(self, context: RunContext, hosts: Sequence[Subject]) -> Failures:
         """Drain all hosts in parallel, each with its own timeout; StatefulSet pods keep their order over all hosts."""
         found = {node.name: node for node in nodes(context.kube, [host.name for host in hosts])}
-        there = [host.name for host in hosts if host.name in found]
-        failures = {name: another(found[name]) for name in there if not is_same(context.plan, found[name])}
-        return failures | drained(context, [name for name in there if name not in failures])
+        names = [host.name for host in hosts if host.name in found]
+        failures = {name: not_planned(found[name]) for name in names if not is_same(context.plan, found[name])}
+        return failures | drained(context, [name for name in names if name not in failures])
 
 
 def drained(context: RunContext, names: Sequence[str], *, replaced: bool = True) -> Failures:
@@ -80,13 +81,11 @@ def drained(context: RunContext, names: Sequence[str], *, replaced: bool = True)
             if name in context.plan.dead:
                 return _delete_pods(context, name)
             return _Drain(context, name, turns, replaced=replaced).run()
-        except ScalerError as e:
-            return e.message
         finally:
             turns.leave(name)
 
-    with Threads(len(names) or 1) as pool:
-        return {name: why for name, why in zip(names, pool.map(drain, names), strict=True) if why}
+    results = run_each(names, drain, at_once=len(names) or 1)
+    return {name: why.message if isinstance(why, ScalerError) else why for name, why in results.items() if why}
 
 
 def _delete_pods(context: RunContext, name: str) -> str:
@@ -116,17 +115,17 @@ class _Drain:
         self._name = name
         self._broken = _if_broken(context, name)
         self._drain = context.plan.drain or Drain()
-        self._blocked: dict[str, str] = {}
+        self._blocked: dict[str, KubeError] = {}
         self._pods: dict[str, Pod] = {}
         self._rest: list[Leaving] = []
         self._attached: list[str] = []
-        self._unreached = ""
+        self._api_error = ""
         # StatefulSet pods that wait for a pod of another node, and for which one.
         self._waiting: dict[str, str] = {}
         # Controllers whose pods will stay Pending, according to the plan.
         self._pending = {(pod.namespace, pod.owner) for pod in context.plan.pods if pod.pending}
         self._controllers: list[Controller] | None = None if replaced else []
-        self._short: list[Controller] = []
+        self._incomplete: list[Controller] = []
         self._not_ready: set[str] = set()
         self._jobs: list[BatchJob] = []
         self._volumes: list[PersistentVolume] = []
@@ -136,57 +135,59 @@ class _Drain:
         self._returned: set[str] = set()
         # The controllers of the evicted pods, by namespace and KIND/NAME.
         self._evicted: set[tuple[str, str]] = set()
+        self._seconds_left, self._counted_at, self._paused = (
+            float(self._drain.timeout),
+            context.clock.monotonic(),
+            False,
+        )
+        self._failure = "interrupted"
 
     def run(self) -> str:
         """Repeat until the node is drained; return the reason if it is not drained before the timeout."""
-        why = "interrupted"
         try:
-            why = self._repeat()
+            # The drain has a timeout of its own, which can be paused.
+            wait_while(self._context.clock, self._must_continue, timeout=math.inf, every=EVERY)
         finally:
-            if why and self._broken:
+            if self._failure and self._broken:
                 self._broken.undo()
-        return why
+        return self._failure
 
-    def _repeat(self) -> str:
-        clock, left = self._context.clock, float(self._drain.timeout)
-        since, waited = clock.monotonic(), False
-        while not self._empty():
-            now = clock.monotonic()
-            # While all pods that are left here wait for pods of other nodes, the timeout is paused.
-            left -= 0.0 if waited else now - since
-            since, waited = now, self._only_waits()
-            if left <= 0:
-                return f"not drained after {self._drain.timeout} s: {'; '.join(self._why())}"
-            clock.sleep(EVERY)
-        return ""
+    def _must_continue(self) -> bool:
+        self._api_error, self._waiting = "", {}
+        try:
+            if self._run_round():
+                self._failure = ""
+                return False
+        except UnreachableError as e:
+            # The API may be unreachable for a moment, such as when the VIP moves: do not undo a partial drain for that.
+            self._api_error = e.message
+        now = self._context.clock.monotonic()
+        # While all pods that are left here wait for pods of other nodes, the timeout is paused.
+        self._seconds_left -= 0.0 if self._paused else now - self._counted_at
+        self._counted_at, self._paused = now, self._only_waits()
+        if self._seconds_left <= 0:
+            self._failure = f"not drained after {self._drain.timeout} s: {'; '.join(self._why())}"
+        return self._seconds_left > 0
 
     def _only_waits(self) -> bool:
         ordered = [pod for pod in self._rest if pod.fate is fates.Fate.ordered]
-        sets = fates.in_order(ordered)
+        sets = fates.by_stateful_set(ordered)
         return bool(self._waiting) and len(ordered) == len(self._rest) and len(sets) == len(self._waiting)
 
-    def _empty(self) -> bool:
-        try:
-            self._unreached, self._waiting = "", {}
-            return self._round()
-        except UnreachableError as e:
-            # The API may be unreachable for a moment, such as when the VIP moves: do not undo a partial drain for that.
-            self._unreached = e.message
-            return False
-
-    def _round(self) -> bool:
+    def _run_round(self) -> bool:
+        """Evict the pods whose turn it is; return whether the node is drained."""
         here = pods.on_node(self._kube, self._name)
-        all_of_them = self._classify(here)
+        classified = self._classify(here)
         self._pods = {pod.metadata.uid: pod for pod in here}
         self._not_ready |= {uid for uid, pod in self._pods.items() if not pod.ready and pod.metadata.deleted is None}
-        self._rest = [pod for pod in all_of_them if not pod.stays and pod.uid not in self._returned]
+        self._rest = [pod for pod in classified if not pod.stays and pod.uid not in self._returned]
         if self._controllers is None:
             self._controllers = replacements.controllers(self._kube, self._replaced())
         self._attached = self._still_attached(here)
         ending = [pod for pod in self._rest if self._pods[pod.uid].metadata.deleted is not None]
         if self._broken:
             self._broken.terminate([self._pods[pod.uid] for pod in ending])
-        turn = self._turns.whose(self._name, self._rest, ending, self._is_back)
+        turn = self._turns.next_turn(self._name, self._rest, ending, self._is_back)
         self._waiting = turn.waiting
         others = [pod for pod in self._rest if pod.fate is not fates.Fate.ordered]
         self._evict([pod for pod in (*others, *turn.pods) if pod not in ending])
@@ -195,13 +196,13 @@ class _Drain:
             self._context.say(f"{self._name}: {len(self._rest)} pods to go")
         if self._rest or awaited or self._attached:
             return False
-        self._short = self._controllers = replacements.short(
+        self._incomplete = self._controllers = replacements.incomplete(
             self._kube, self._controllers, self._context.warn, allow_pending=self._drain.allow_pending
         )
-        if self._short:
-            owners = ", ".join(f"{each.namespace}/{each.owner.name}" for each in self._short)
+        if self._incomplete:
+            owners = ", ".join(f"{each.namespace}/{each.owner.name}" for each in self._incomplete)
             self._context.say(f"{self._name}: waiting until the pods of {owners} are Ready on other nodes")
-        return not self._short
+        return not self._incomplete
 
     def _classify(self, here: list[Pod]) -> tuple[Leaving, ...]:
         """Return what happens to the pods; raises StepError if the options do not allow that for a new one."""
@@ -238,16 +239,20 @@ class _Drain:
         return [pod for pod in expected if not pod.placeholder]
 
     def _evict(self, turn: list[Leaving]) -> None:
-        def evict(pod: Leaving) -> str:
-            version = self._context.api_version
-            return pods.evict(self._kube, pod.namespace, pod.name, pod.uid, version)
+        def evict(key: str) -> None:
+            self._kube.evict(by_key[key].namespace, by_key[key].name, by_key[key].uid)
 
+        by_key = {pod.key: pod for pod in turn}
         # Before the requests, since one may take effect although its response is lost.
         self._evicted |= {(pod.namespace, pod.owner) for pod in turn if pod.owner}
-        with Threads(_AT_ONCE) as pool:
-            result = dict(zip((pod.key for pod in turn), pool.map(evict, turn), strict=True))
-        self._blocked = {key: why for key, why in result.items() if why}
-        self._turns.went(pod for pod in turn if pod.key not in self._blocked)
+        refused = {}
+        for key, error in run_each(by_key, evict, at_once=_AT_ONCE).items():
+            if error and not isinstance(error, KubeError):
+                raise error
+            if error and not isinstance(error, NotFoundError):
+                refused[key] = error
+        self._blocked = refused
+        self._turns.record_evicted(pod for pod in turn if pod.key not in self._blocked)
 
     def _is_back(self, old: Leaving) -> bool:
         """Return whether a StatefulSet's pod runs again, or is no longer needed."""
@@ -270,30 +275,31 @@ class _Drain:
 
     def _why(self) -> list[str]:
         """Return the reasons why the node is not drained yet, pod by pod."""
-        if self._unreached:
-            return [self._unreached]
-        result = [self._why_not(pod) for pod in self._rest if pod.key in self._blocked]
+        if self._api_error:
+            return [self._api_error]
+        result = [self._why_refused(pod) for pod in self._rest if pod.key in self._blocked]
         ending = [pod.key for pod in self._rest if self._pods[pod.uid].metadata.deleted is not None]
         if ending:
             result.append(f"still ending: {', '.join(ending)}")
         listed = {pod.uid for pod in self._rest}
         result += [
-            f"{pod.key} is not Ready on another node yet{replacements.cause(self._kube, pod)}"
+            f"{pod.key} is not Ready on another node yet{replacements.last_warning(self._kube, pod)}"
             for pod in self._turns.awaited(self._name)
             if pod.uid not in listed
         ]
         result += [f"{key} waits for {ahead}" for key, ahead in self._waiting.items()]
         if self._attached and not self._rest:
             result.append(f"volumes are still attached: {', '.join(self._attached)}")
-        result += [replacements.why(self._kube, each) for each in self._short]
+        result += [replacements.describe_missing(self._kube, each) for each in self._incomplete]
         return result or [f"pods are left: {', '.join(pod.key for pod in self._rest)}"]
 
-    def _why_not(self, pod: Leaving) -> str:
-        why = self._blocked[pod.key]
+    def _why_refused(self, pod: Leaving) -> str:
+        error = self._blocked[pod.key]
         guards = [b.display_name for b in pods.budgets(self._kube) if b.guards(self._pods[pod.uid])]
-        if _TOO_MANY not in why and len(guards) <= 1:
-            return f"{pod.key}: {why}"
+        # The API refuses a pod with several budgets as an internal error, without a cause.
+        if "DisruptionBudget" not in error.causes and len(guards) <= 1:
+            return f"{pod.key}: {error.detail}"
         return f"{' and '.join(guards) or 'the API'} does not let {pod.key} go"
 
 
-DRAIN_NODES = NodesDrained()
+DRAIN_NODES = DrainNodes()

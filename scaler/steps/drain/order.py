@@ -5,7 +5,7 @@ from __future__ import annotations
 import threading
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.plan.pods import in_order
+from scaler.plan.pods import by_stateful_set
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
@@ -35,18 +35,18 @@ class Turns:
         # For each StatefulSet, the pod that was evicted or is terminating, and is not Ready on another node yet.
         self._awaited: dict[str, Leaving] = {}
 
-    def whose(
+    def next_turn(
         self, node: str, rest: Sequence[Leaving], ending: Iterable[Leaving], is_back: Callable[[Leaving], bool]
     ) -> Turn:
         """Return which pods of ``node`` are next; ``rest`` are those left there, ``ending`` those already terminating.
 
         An evicted pod is awaited until ``is_back`` returns that it runs on another node, or is no longer needed.
         """
-        mine = {key: pods[0] for key, pods in in_order(rest).items()}
+        mine = {key: pods[0] for key, pods in by_stateful_set(rest).items()}
         with self._guard:
             self._unreported.discard(node)
             self._last[node] = mine
-            for key, pods in in_order(ending).items():
+            for key, pods in by_stateful_set(ending).items():
                 self._awaited.setdefault(key, pods[0])
             to_check = {key: pod for key, pod in self._awaited.items() if pod.node in {node, *self._left}}
         back = [key for key, pod in to_check.items() if is_back(pod)]
@@ -57,10 +57,10 @@ class Turns:
             waiting = {pod.key: ahead[key] for key, pod in mine.items() if self._waits_elsewhere(node, key, ahead[key])}
             return Turn([pod for key, pod in mine.items() if not ahead[key]], waiting)
 
-    def went(self, pods: Iterable[Leaving]) -> None:
+    def record_evicted(self, pods: Iterable[Leaving]) -> None:
         """Record that ``pods`` were evicted."""
         with self._guard:
-            self._awaited |= {key: evicted[0] for key, evicted in in_order(pods).items()}
+            self._awaited |= {key: evicted[0] for key, evicted in by_stateful_set(pods).items()}
 
     def awaited(self, node: str) -> list[Leaving]:
         """Return the pods that were evicted from ``node`` and are not Ready on another node yet."""

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import ScalerError
 from scaler.gateways.kube import pods
-from scaler.gateways.parallel import Threads
-from scaler.plan.pods import failure, wanted
+from scaler.gateways.parallel import run_each
+from scaler.plan.pods import job_failure, wanted_replicas
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
@@ -38,12 +38,12 @@ def controllers(kube: Kube, leaving: Iterable[Pod]) -> list[Controller]:
     for pod in leaving:
         if pod.owner and pod.working:
             evicted.setdefault((pod.metadata.namespace, pod.owner.uid), []).append(pod)
-    there = _pods(kube, {namespace for namespace, _ in evicted})
+    by_namespace = _pods(kube, {namespace for namespace, _ in evicted})
     return [
         Controller(
             namespace,
             owner,
-            sum(pod.working for pod in _owned(there[namespace], uid)),
+            sum(pod.working for pod in _owned(by_namespace[namespace], uid)),
             tuple(pod.metadata.name for pod in theirs),
         )
         for (namespace, uid), theirs in evicted.items()
@@ -51,28 +51,28 @@ def controllers(kube: Kube, leaving: Iterable[Pod]) -> list[Controller]:
     ]
 
 
-def short(
+def incomplete(
     kube: Kube, expected: Sequence[Controller], warn: Callable[[str], None], *, allow_pending: bool
 ) -> list[Controller]:
     """Return the controllers that have fewer working pods than before, and fewer than they want now.
 
     With ``allow_pending``, a pod for which the scheduler finds no node counts as working.
     """
-    there, result = _pods(kube, {each.namespace for each in expected}), []
+    by_namespace, result = _pods(kube, {each.namespace for each in expected}), []
     for each in expected:
-        theirs = _owned(there[each.namespace], each.owner.uid)
+        theirs = _owned(by_namespace[each.namespace], each.owner.uid)
         now = sum(pod.working or (allow_pending and pod.unschedulable) for pod in theirs)
         if now >= each.working:
             continue
         controller = pods.controller(kube, each.namespace, each.owner)
-        if now < wanted(controller, each.working):
+        if now < wanted_replicas(controller, each.working):
             result.append(each)
-        elif reason := failure(controller):
+        elif reason := job_failure(controller):
             warn(f"{each.owner.kind} {each.namespace}/{each.owner.name} has failed after the eviction: {reason}")
     return result
 
 
-def why(kube: Kube, controller: Controller) -> str:
+def describe_missing(kube: Kube, controller: Controller) -> str:
     """Return the names of the pods that did not start, with the newest Warning event about them or their controller."""
     namespace, owner = controller.namespace, controller.owner
     waiting: list[str] = []
@@ -85,25 +85,28 @@ def why(kube: Kube, controller: Controller) -> str:
     return f"{names}: evicted, and {owner.kind} {owner.name} started no other{_warning(kube, namespace, owner.name)}"
 
 
-def cause(kube: Kube, pod: Leaving) -> str:
+def last_warning(kube: Kube, pod: Leaving) -> str:
     """Return the newest Warning event about a StatefulSet's pod, or about the StatefulSet if the pod does not exist."""
     with suppress(ScalerError):
-        there = pods.named(kube, pod.namespace, pod.name)
-        return _warning(kube, pod.namespace, pod.name if there else pod.owner.partition("/")[2])
+        exists = pods.named(kube, pod.namespace, pod.name)
+        return _warning(kube, pod.namespace, pod.name if exists else pod.owner.partition("/")[2])
     return ""
 
 
 def _warning(kube: Kube, namespace: str, name: str) -> str:
     with suppress(ScalerError):
-        result = pods.last_warning(kube, namespace, name)
-        return f": {result}" if result else ""
+        event = pods.last_warning(kube, namespace, name)
+        return f": {event}" if event else ""
     return ""
 
 
 def _pods(kube: Kube, namespaces: Iterable[str]) -> dict[str, list[Pod]]:
-    names = list(namespaces)
-    with Threads(_AT_ONCE) as pool:
-        return dict(zip(names, pool.map(lambda name: pods.in_namespace(kube, name), names), strict=True))
+    found = {}
+    for name, result in run_each(namespaces, lambda name: pods.in_namespace(kube, name), at_once=_AT_ONCE).items():
+        if isinstance(result, ScalerError):
+            raise result
+        found[name] = result
+    return found
 
 
 def _owned(among: Iterable[Pod], uid: str) -> list[Pod]:

@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING
 
 from scaler.drivers import cni
 from scaler.errors import StepError, UnreachableError
-from scaler.gateways.clock import wait_until
-from scaler.gateways.kube import csrs, nodes, pods
+from scaler.gateways.clock import wait_while
+from scaler.gateways.kube import csrs, nodes, pods, resources
 from scaler.plan.drain.fates import describe_finalizers
-from scaler.steps.host_identity import another, is_same
+from scaler.steps.host_identity import is_same, not_planned
 from scaler.steps.workers import kept_marks
 
 if TYPE_CHECKING:
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 API_SECONDS = 60.0
 
 
-class NodesDeleted:
+class DeleteNodes:
     """Ensure that the API has no Nodes, pending certificate requests or CNI objects of the hosts."""
 
     title = "Delete nodes"
@@ -31,39 +31,24 @@ class NodesDeleted:
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
-        kinds = ", ".join(("the Node", "its pending certificate requests", *cni.of(settings.cni).node_kinds))
-        kept = [f"keep for the return of {name}: {', '.join(marks.words)}" for name, marks in plan.marks.items()]
-        return [*kept, f"delete {kinds}"]
+        kinds = ", ".join(("the Node", "its pending certificate requests", *map(str, cni.of(settings.cni).node_kinds)))
+        kept = [f"Keep for the return of {name}: {', '.join(marks.words)}." for name, marks in plan.marks.items()]
+        return [*kept, f"Delete {kinds}."]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Delete exactly the Nodes in the plan; a Node that does not exist any more is not an error."""
-        names = [host.name for host in hosts]
         failures: Failures = {}
-        held: dict[str, str] = {}
 
-        def deleted() -> bool:
+        def remaining() -> Failures:
             try:
-                found = nodes(context.kube, names)
-                items.clear()
-                held.update({node.name: describe_finalizers(node) for node in found})
-                failures.update({node.name: another(node) for node in found if not is_same(context.plan, node)})
-                ours = [node.name for node in found if node.name not in failures]
-                if ours:
-                    kept_marks.keep(context.kube, context.plan.marks, [host for host in hosts if host.name in ours])
-                    context.kube.delete("nodes", ours)
-                    return False
-                self._delete_related(context, [name for name in names if name not in failures])
+                return _delete_nodes(context, hosts, failures)
             except UnreachableError as e:
-                items[:] = [e]
-                return False
-            return True
+                return {host.name: e.message for host in hosts}
 
-        items: list[UnreachableError] = []
-        if not wait_until(context.clock, deleted, timeout=API_SECONDS, every=0.2):
-            why = f"its node could not be deleted in {API_SECONDS:g} s: "
-            others = "; ".join(filter(None, held.values())) or "the API still has it"
-            return {name: why + (items[0].message if items else held.get(name) or others) for name in names} | failures
-        return failures
+        left = wait_while(context.clock, remaining, timeout=API_SECONDS, every=0.2)
+        return {
+            name: f"its node could not be deleted in {API_SECONDS:g} s: {why}" for name, why in left.items()
+        } | failures
 
     def undo(self, context: StepContext, host: Host) -> None:
         """Forget the Node's labels if it exists; raises ScalerError if it is deleted, or the API is down."""
@@ -71,16 +56,36 @@ class NodesDeleted:
             raise StepError(f"node {host.name} is deleted; the removal can only be finished")
         kept_marks.forget(context.kube, context.plan.marks, [host])
 
-    def _delete_related(self, context: StepContext, names: Sequence[str]) -> None:
-        users = {f"system:node:{name}" for name in names}
-        theirs = [csr.metadata.name for csr in csrs(context.kube) if csr.pending and csr.spec.username in users]
-        context.kube.delete("certificatesigningrequests.v1.certificates.k8s.io", theirs)
-        for kind in cni.of(context.cluster.settings.cni).node_kinds:
-            context.kube.delete(kind, names)
-        # A ReplicaSet's pod that came to the cordoned node is replaced now, not when Kubernetes collects it.
-        for name in names if any(pod.tolerates_cordon for pod in context.plan.pods) else ():
-            left = pods.on_node(context.kube, name)
-            pods.end_at_once(context.kube, [pod for pod in left if pod.owner and pod.owner.kind == "ReplicaSet"])
+
+def _delete_nodes(context: StepContext, hosts: Sequence[Host], failures: Failures) -> Failures:
+    """Delete the Nodes, or once none is left, their objects; return why each host has to wait.
+
+    A Node that is not the one in the plan is added to ``failures``.
+    """
+    names = [host.name for host in hosts]
+    found = nodes(context.kube, names)
+    failures |= {node.name: not_planned(node) for node in found if not is_same(context.plan, node)}
+    ours = [node.name for node in found if node.name not in failures]
+    if not ours:
+        _delete_related(context, [name for name in names if name not in failures])
+        return {}
+    kept_marks.keep(context.kube, context.plan.marks, [host for host in hosts if host.name in ours])
+    context.kube.delete(resources.NODES, ours)
+    finalizers = {node.name: describe_finalizers(node) for node in found}
+    others = "; ".join(filter(None, finalizers.values())) or "the API still has it"
+    return {name: finalizers.get(name) or others for name in names}
 
 
-DELETE_NODES = NodesDeleted()
+def _delete_related(context: StepContext, names: Sequence[str]) -> None:
+    users = {f"system:node:{name}" for name in names}
+    requests = [csr.metadata.name for csr in csrs(context.kube) if csr.pending and csr.spec.username in users]
+    context.kube.delete(resources.CSRS, requests)
+    for kind in cni.of(context.cluster.settings.cni).node_kinds:
+        context.kube.delete(kind, names)
+    # A ReplicaSet's pod that came to the cordoned node is replaced now, not when Kubernetes collects it.
+    for name in names if any(pod.tolerates_cordon for pod in context.plan.pods) else ():
+        left = pods.on_node(context.kube, name)
+        pods.end_at_once(context.kube, [pod for pod in left if pod.owner and pod.owner.kind == "ReplicaSet"])
+
+
+DELETE_NODES = DeleteNodes()

@@ -10,8 +10,6 @@ from scaler.facts import credentials, local_balancer, node_parts
 from scaler.facts.credentials import ClusterIdentity
 from scaler.gateways.kube import kubeconfig
 from scaler.gateways.ssh import on_each
-from scaler.install.reference import stored
-from scaler.model.worker_model import NodeValues
 from scaler.preflight import probe
 from scaler.preflight.leftovers import OF_WORKERS
 from scaler.preflight.routes import overlapping
@@ -60,10 +58,8 @@ def with_credentials(
     ssh: Ssh, cluster: Cluster, hosts: Sequence[Host], known: Mapping[str, Seen], group: str
 ) -> dict[str, Seen]:
     """Return ``known`` with the credentials that will be deleted on each of ``hosts``, which leave ``group``."""
-    adopted = cluster.settings.worker_model or cluster.settings.masters_from_reference
-    applies = group == "workers" or (group == "masters" and adopted)
     stopping = node_parts.CONTROL_PLANE - ({"etcd"} if not cluster.own_etcd else set()) if group == "masters" else ()
-    foreign = [host for host in hosts if applies and not known[host.name].receipt]
+    foreign = [host for host in hosts if not known[host.name].receipt]
     result = dict(known)
     for name, found in on_each(foreign, lambda host: _inspect(ssh, cluster, host, known[host.name], stopping)).items():
         if isinstance(found, ScalerError):
@@ -74,30 +70,30 @@ def with_credentials(
 
 def describe(plan: Plan, names: Sequence[str]) -> Iterator[str]:
     """Yield what is done on the hosts called ``names``."""
-    yield f"{', '.join(names)}: set up by another installer"
-    yield "verify that it is the same machine; stop Kubernetes' containers; unmount the kubelet's volumes"
-    yield "delete kube-proxy's rules; stop and disable its local load balancer, unless that serves something else"
+    yield f"{', '.join(names)}: set up by another installer."
+    yield "Verify that it is the same machine, stop Kubernetes' containers, and unmount the kubelet's volumes."
+    yield "Delete kube-proxy's rules. Stop and disable its local load balancer, unless that serves something else."
     for name in names:
         if paths := seen(plan, name).credentials:
-            yield f"on {name}, delete these kubeconfigs and keys: {', '.join(paths)}"
-    yield "its other files stay; what is left of the node, and what to remove before it can join again, is reported"
+            yield f"On {name}, delete these kubeconfigs and keys: {', '.join(paths)}."
+    yield "Keep its other files. Report what is left of the node, and what to remove before it can join again."
 
 
 def prepare(context: StepContext, host: Host) -> Detached | None:
     """Stop the local load balancer of ``host``, and return what else it has; None if it may not be the cluster's."""
-    known, directory = seen(context.plan, host.name), context.cluster.settings.worker_model
+    known = seen(context.plan, host.name)
     found = _inspect(context.ssh, context.cluster, host, known)
     if found is None:
         return None
-    model = stored.read(directory) if directory else None
-    services = list(model.units if model else ())
+    installed_units, installed_paths = context.installer.workers.leftovers(host)
+    services = list(installed_units)
     if balancer := local_balancer.find(context.ssh, host, found.parts.server):
         services.append(balancer.unit)
         if balancer.dedicated and not (found.parts.control_plane or _is_here(known)):
             units.stop(context, host, balancer.unit)
     leftovers = [
         *OF_WORKERS,
-        *map(NodeValues(host.name, host.address).fill, probe.leftovers_of(model) if model else ()),
+        *installed_paths,
         *((*probe.OF_MEMBERS, *found.parts.stopped) if context.plan.leaves == "masters" else ()),
     ]
     if found.parts.control_plane:
@@ -131,14 +127,14 @@ def _outermost(paths: Iterable[str]) -> tuple[str, ...]:
     return tuple(path for path in every if every.keys().isdisjoint(map(str, PurePosixPath(path).parents)))
 
 
-def report_leftovers(context: StepContext, name: str, found: Detached, done: HostRun) -> None:
+def report_leftovers(context: StepContext, name: str, found: Detached, run: HostRun) -> None:
     """Report the credentials and services that stay on host ``name``, and what prevents it from joining again."""
     context.later.pop(name, None)
     left = found.credentials.others
-    reported = [result for result in done.results.values() if "leftovers" in result]
-    value: Mapping[str, Any] = reported[0] if reported else {"leftovers": [], "routes": []}
-    routes = dict.fromkeys(text for text, _ in overlapping(value["routes"], context.cluster.settings))
-    leftovers = [*value["leftovers"], *(f"route {text}" for text in routes)]
+    reported = [result for result in run.results.values() if "leftovers" in result]
+    output: Mapping[str, Any] = reported[0] if reported else {"leftovers": [], "routes": []}
+    routes = dict.fromkeys(text for text, _ in overlapping(output["routes"], context.cluster.settings))
+    leftovers = [*output["leftovers"], *(f"route {text}" for text in routes)]
     if not (found.parts.units or left or leftovers or found.services):
         return
     lines = ["another installer set it up, so its other files stay"]

@@ -5,7 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.errors import StepError
-from scaler.gateways.ssh import each, host_files
+from scaler.gateways.parallel import run_each
+from scaler.gateways.ssh import host_files
 from scaler.model import entry_lines
 from scaler.model.entry_lines import node_line
 from scaler.model.worker_model import NodeValues, filled
@@ -23,20 +24,20 @@ if TYPE_CHECKING:
 _HOSTS = "/etc/hosts"
 
 
-def removed(context: StepContext, hosts: Sequence[Host]) -> Failures:
+def _remove_entries(context: StepContext, hosts: Sequence[Host]) -> Failures:
     """Delete the entries of ``hosts`` everywhere; return the hosts on which that failed."""
     plan, entries = context.plan, context.plan.entries or Entries()
     # The other hosts of the plan are nodes too, already or still.
     planned, blocks = [host.name for host in plan.reachable(plan.hosts)], {host.name: "" for host in hosts}
     routes_on = {*entries.routes_on, *planned} - blocks.keys() if entries.file else ()
     names = dict.fromkeys((*entries.names_on, *planned), blocks)
-    return written(context, names, routes_on, {host.address: "" for host in hosts})
+    return _write_entries(context, names, routes_on, {host.address: "" for host in hosts})
 
 
-def written(
+def _write_entries(
     context: StepContext, names: Mapping[str, Mapping[str, str]], routes_on: Collection[str], routes: Mapping[str, str]
 ) -> Failures:
-    """Give each host in ``names`` its blocks by node, and set ``routes``: pod CIDRs by address. Empty ones go."""
+    """Give each host in ``names`` its blocks by node, and set ``routes``: pod CIDRs by address; "" deletes."""
     known = context.cluster.hosts() | {host.name: host for host in context.plan.hosts}
 
     def write(name: str) -> None:
@@ -45,7 +46,7 @@ def written(
         if name in routes_on:
             _write_routes(context, known[name], routes)
 
-    return {name: e.message for name, e in each(known.keys() & {*names, *routes_on}, write).items() if e}
+    return {name: e.message for name, e in run_each(known.keys() & {*names, *routes_on}, write).items() if e}
 
 
 def _write_names(context: StepContext, host: Host, blocks: Mapping[str, str]) -> None:
@@ -59,10 +60,9 @@ def _write_names(context: StepContext, host: Host, blocks: Mapping[str, str]) ->
 def _write_routes(context: StepContext, host: Host, routes: Mapping[str, str]) -> None:
     entries, pods = context.plan.entries or Entries(), context.cluster.settings.pod_cidr
     old = new = host_files.read(context.ssh, host, entries.file)
+    template = NodeValues(host.name, host.address).fill(entries.route)
     for address, cidr in routes.items():
-        line = filled(
-            NodeValues(host.name, host.address).fill(entries.route), {"peer_ip": address, "peer_pod_cidr": cidr}
-        )
+        line = filled(template, {"peer_ip": address, "peer_pod_cidr": cidr})
         try:
             new = entry_lines.with_route(new, pods, address, cidr and line, entries.after)
         except ValueError:
@@ -76,7 +76,7 @@ def _write_routes(context: StepContext, host: Host, routes: Mapping[str, str]) -
         host_files.replace(context.ssh, host, host_files.Change(entries.file, old, new), then="systemctl daemon-reload")
 
 
-class EntriesAdded:
+class AddEntries:
     """Ensure that the API servers resolve the new names, and that the existing nodes reach the new pods."""
 
     title = "Add host names and routes"
@@ -86,11 +86,11 @@ class EntriesAdded:
         """Describe what the step will do."""
         del settings
         entries = plan.entries or Entries()
-        lines = ["add its own name and the entries of the reference node to its /etc/hosts, with the present nodes"]
+        lines = ["Add its own name, the existing nodes and the reference node's entries to its /etc/hosts."]
         if entries.names_on:
-            lines.append(f"on {', '.join(entries.names_on)}: add its name to /etc/hosts")
+            lines.append(f"Add its name to /etc/hosts on {', '.join(entries.names_on)}.")
         if entries.routes_on:
-            lines.append(f"on {', '.join(entries.routes_on)}: set the route to its pods, and add it to {entries.file}")
+            lines.append(f"Set the route to its pods, also in {entries.file}, on {', '.join(entries.routes_on)}.")
         return lines
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
@@ -105,22 +105,22 @@ class EntriesAdded:
             others = [line for line in shared if line.split()[1:2] != [host.name]]
             names[host.name] = {host.name: "\n".join([f"{host.address} {host.name}", *others])}
         routes = {host.address: context.pod_cidrs.get(host.name, "") for host in hosts}
-        failures, new = written(context, names, routes_on, routes), [host.name for host in hosts]
+        failures, new = _write_entries(context, names, routes_on, routes), [host.name for host in hosts]
         existing = "; ".join(f"on {name}: {why}" for name, why in failures.items() if name not in new)
         return dict.fromkeys(new, existing) if existing else failures
 
     def undo(self, context: StepContext, host: Host) -> None:
         """Delete the entries; another new host that has failed too needs no change."""
-        failures = removed(context, [host])
+        failures = _remove_entries(context, [host])
         new = {each.name for each in context.plan.hosts} - {host.name}
         if left := [f"{name}: {why}" for name, why in failures.items() if name not in new]:
             raise StepError(f"the name or the route of {host.name} is left on {'; '.join(left)}")
 
 
-ADD_ENTRIES = EntriesAdded()
+ADD_ENTRIES = AddEntries()
 
 
-class EntriesRemoved(Irreversible):
+class RemoveEntries(Irreversible):
     """Ensure that no node routes a pod CIDR to a host that has left: the next node may get it."""
 
     title = "Remove host names and routes"
@@ -129,16 +129,16 @@ class EntriesRemoved(Irreversible):
         """Describe what the step will do."""
         del settings
         entries = plan.entries or Entries()
-        lines = [f"on {', '.join(('it', *entries.names_on))}: delete what scaler added for it to /etc/hosts"]
+        lines = [f"Delete scaler's lines for it from /etc/hosts on {', '.join(('the host', *entries.names_on))}."]
         if entries.routes_on:
-            lines.append(f"on {', '.join(entries.routes_on)}: delete the route to its pods, also in {entries.file}")
+            lines.append(f"Delete the route to its pods, also in {entries.file}, on {', '.join(entries.routes_on)}.")
         return lines
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Change all hosts in parallel; one that fails does not keep the nodes from leaving."""
-        for name, why in removed(context, hosts).items():
+        for name, why in _remove_entries(context, hosts).items():
             context.postpone(name, f"delete the name or route of {', '.join(h.name for h in hosts)} there: {why}")
         return {}
 
 
-REMOVE_ENTRIES = EntriesRemoved()
+REMOVE_ENTRIES = RemoveEntries()

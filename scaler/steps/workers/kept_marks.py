@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from pydantic import ValidationError
 
+from scaler.gateways.kube import resources
 from scaler.model import node_marks
 from scaler.model.base import input_error
 from scaler.model.node_marks import Marks
@@ -49,14 +50,13 @@ def keep(kube: Kube, marks: Mapping[str, Marks], hosts: Iterable[Host]) -> None:
         for host in hosts
         if host.name in marks
     ]
-    if objects:
-        kube.create(objects, apply=True)
+    kube.apply(objects)
 
 
 def read(kube: Kube, hosts: Sequence[Host]) -> dict[str, Marks]:
     """Return what is stored for ``hosts``."""
     names, found = {_name(host): host.name for host in hosts}, {}
-    for each in kube.get("configmaps", names, namespace=_NAMESPACE) if names else ():
+    for each in kube.get(resources.CONFIG_MAPS, names, namespace=_NAMESPACE) if names else ():
         name = each["metadata"]["name"]
         try:
             found[names[name]] = Marks.model_validate_json(each.get("data", {}).get(_KEY, "{}"))
@@ -67,8 +67,7 @@ def read(kube: Kube, hosts: Sequence[Host]) -> dict[str, Marks]:
 
 def forget(kube: Kube, marks: Mapping[str, Marks], hosts: Iterable[Host]) -> None:
     """Delete what is stored for those of ``hosts`` that have ``marks``."""
-    if names := [_name(host) for host in hosts if host.name in marks]:
-        kube.delete("configmaps", names, namespace=_NAMESPACE)
+    kube.delete(resources.CONFIG_MAPS, [_name(host) for host in hosts if host.name in marks], namespace=_NAMESPACE)
 
 
 def _name(host: Host) -> str:

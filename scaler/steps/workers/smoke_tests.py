@@ -24,15 +24,15 @@ if TYPE_CHECKING:
     from scaler.steps.context import Failures, RunContext
 
 
-def where_to(site: VerifyPods) -> str:
+def describe_namespace(site: VerifyPods) -> str:
     """Describe the namespace of the test pods."""
-    return f"in namespace {site.namespace}" if site.namespace else "in a namespace of the run's own"
+    return f"in namespace {site.namespace}" if site.namespace else "in a temporary namespace"
 
 
 def described(image: str, site: VerifyPods) -> str:
     """Describe what the smoke tests will do on each node."""
     names = ", ".join(check.name for check in checks.checks() if isinstance(check, checks.JoinCheck))
-    return f"start a pod of {image} on it {where_to(site)}; check logs, {names}"
+    return f"Start a pod of {image} on it {describe_namespace(site)}; check logs, {names}."
 
 
 def run_smoke_tests(context: RunContext, names: Sequence[str], peers: Sequence[str], image: str) -> Failures:
@@ -54,10 +54,10 @@ def clean_up(context: RunContext) -> None:
 
 
 def peers_for(
-    context: RunContext, names: Sequence[str], there: Iterable[Node], last: Iterable[str], hosts: Mapping[str, Host]
+    context: RunContext, names: Sequence[str], existing: Iterable[Node], last: Iterable[str], hosts: Mapping[str, Host]
 ) -> list[str]:
     """Return existing nodes to test ``names`` with; warn about those that cannot be used."""
-    peers = peers_of(context.kube, names, there, last, hosts)
+    peers = peers_of(context.kube, names, existing, last, hosts)
     for fault in peers.faulty.values():
         context.warn(fault)
     if peers.faulty and not peers.names:
@@ -68,7 +68,7 @@ def peers_for(
     return peers.names
 
 
-class JoinVerified:
+class RunSmokeTests:
     """Ensure that each node has run a pod that passed every check."""
 
     title = "Run smoke tests"
@@ -95,4 +95,4 @@ class JoinVerified:
         clean_up(context)
 
 
-RUN_SMOKE_TESTS = JoinVerified()
+RUN_SMOKE_TESTS = RunSmokeTests()

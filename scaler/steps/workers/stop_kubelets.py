@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.errors import ScalerError
 from scaler.facts import node_parts
 from scaler.gateways.ssh import on_each
 from scaler.steps import units
@@ -20,7 +19,7 @@ if TYPE_CHECKING:
 UNITS = ("kubelet.service", "kube-proxy.service")
 
 
-class KubeletStopped:
+class StopKubelets:
     """Ensure that kubelet and kube-proxy are stopped, and do not start after a reboot."""
 
     title = "Stop the kubelets"
@@ -29,12 +28,13 @@ class KubeletStopped:
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
         del plan, settings
-        return ["stop and disable kubelet and kube-proxy, so that the node does not register itself again"]
+        return ["Stop and disable kubelet and kube-proxy, so that the node does not register itself again."]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Stop the units on all hosts in parallel, except permanently lost ones."""
-        done = on_each(context.plan.reachable(hosts), lambda host: units.stop(context, host, *units_of(context, host)))
-        return {name: item.message for name, item in done.items() if isinstance(item, ScalerError)}
+        hosts = context.plan.reachable(hosts)
+        errors = on_each(hosts, lambda host: units.stop(context, host, *units_of(context, host)))
+        return {name: error.message for name, error in errors.items() if error}
 
     def undo(self, context: StepContext, host: Host) -> None:
         """Start the units that this run stopped; both, if an earlier run may have stopped them."""
@@ -48,7 +48,8 @@ class KubeletStopped:
 
 def units_of(context: StepContext, host: Host) -> tuple[str, ...]:
     """Return the units of kubelet and kube-proxy, which may have other names if another installer set up the host."""
-    return (node_parts.inspect(context.ssh, host).units if is_foreign(context.plan, host.name) else ()) or UNITS
+    foreign = is_foreign(context.installer.workers, context.plan, host.name)
+    return (node_parts.inspect(context.ssh, host).units if foreign else ()) or UNITS
 
 
-STOP_KUBELETS = KubeletStopped()
+STOP_KUBELETS = StopKubelets()

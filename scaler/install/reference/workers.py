@@ -1,0 +1,431 @@
+"""Build workers, and the nodes of masters, after the model of a running node of an adopted cluster."""
+
+from __future__ import annotations
+
+import base64
+import re
+import secrets
+from datetime import timedelta
+from itertools import pairwise
+from pathlib import PurePosixPath
+from typing import TYPE_CHECKING, Any
+
+from scaler.drivers import cni
+from scaler.errors import PreflightError, ScalerError
+from scaler.gateways.kube import kubeconfig
+from scaler.gateways.local.files import write_atomically
+from scaler.gateways.ssh import on_each
+from scaler.gateways.ssh.addresses import interfaces
+from scaler.install.reference import binaries, bundle, stored, system, worker
+from scaler.install.reference.build import differences
+from scaler.install.workers import (
+    API_CLIENT_SIGNER,
+    CACHE,
+    RENEWAL_BINDING,
+    NodeInstaller,
+    TemplateWorkers,
+    WorkerInstaller,
+    has_cached,
+    renewal_binding,
+    route_warnings,
+    sign_requests,
+    signing_request,
+)
+from scaler.model import entry_lines
+from scaler.model.endpoints import routable_ipv6
+from scaler.model.names import is_address
+from scaler.model.node_marks import Marks
+from scaler.model.worker_model import NodeValues, is_for_peers
+from scaler.pki.approval import CLIENT_SIGNER, SERVING_SIGNER
+from scaler.pki.certificates import Pair, Subject, new_key, pem, request
+from scaler.plan import pod_cidrs
+from scaler.plan.plan import Entries, FromModel
+from scaler.plan.recipes.add_node import NodeBuild
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator, Mapping, Sequence
+    from pathlib import Path
+
+    from scaler.gateways.clock import Clock
+    from scaler.gateways.local.store import Store
+    from scaler.gateways.ssh import Ssh
+    from scaler.install.reference.worker import Worker
+    from scaler.install.workers import JoinContext, PlanningSession, Progress
+    from scaler.model.inventory import Cluster, Host, Settings
+    from scaler.model.state import ClusterState, Node
+    from scaler.model.worker_model import WorkerModel
+    from scaler.plan.plan import Plan
+
+STEPS = ("certificates_issued", "entries_added", "model_installed")
+# How many workers are tried until one answers.
+_TRIED = 3
+_ADDRESS = re.compile(r"[\d.]+$|.*:")
+
+
+class AdoptedWorkers(TemplateWorkers):
+    """The workers of an adopted cluster that has no worker model: new ones get scaler's files."""
+
+    detached_groups = ("workers", "masters")
+
+    def entries_to_remove(self, cluster: Cluster, state: ClusterState, hosts: Sequence[Host]) -> Entries:
+        """Return no other host: only a master that scaler built has entries, in its own /etc/hosts."""
+        del cluster, state, hosts
+        return Entries()
+
+
+class ModelWorkers(WorkerInstaller):
+    """Workers get the files of the worker model in ``directory``, and the programs of a running node."""
+
+    detached_groups = AdoptedWorkers.detached_groups
+
+    def __init__(self, directory: Path) -> None:
+        self._directory = directory
+
+    def usable_model(self) -> WorkerModel:
+        """Read the model; refuse one that waits for a decision or a file of the operator."""
+        model = stored.read(self._directory)
+        if model.undecided:
+            raise PreflightError(
+                "\n".join([f"some workers differ from the model of {model.reference}:", *model.undecided]),
+                hint=f"if new workers are to be like {model.reference}, delete 'undecided' in {self._directory / stored.INDEX}; "
+                f"or choose another node: {_refresh_command('NODE')}; nothing was changed",
+            )
+        if secret := [path for path in model.files if path not in model.texts]:
+            raise PreflightError(
+                f"the worker model lacks files with a key, token or password: {', '.join(secret)} on {model.reference}",
+                hint="if new workers need them: scaler adopt --refresh --with-secrets; or provide "
+                f"{', '.join(str(stored.place_of(self._directory, path)) for path in secret)}; if they do not, list them under "
+                f"'ignored' in {self._directory / stored.INDEX}; nothing was changed",
+            )
+        return model
+
+    def fetch_programs(self, session: PlanningSession, hosts: Sequence[Host], progress: Progress) -> None:
+        """Copy the model's programs from a worker."""
+        del hosts
+        model = self.usable_model()
+        binaries.fetch_programs(session.ssh, source_hosts(session.cluster, model), model.programs, progress)
+
+    def prepare_build(
+        self, session: PlanningSession, state: ClusterState, hosts: Sequence[Host], progress: Progress, *, joining: bool
+    ) -> NodeBuild:
+        """Compare the model with a running worker, and copy that one's programs and images."""
+        del hosts
+        if not joining:
+            return NodeBuild()
+        model = self.usable_model()
+        running = _read_running(session, model, state, progress)
+        if running and (different := list(differences(model, running))):
+            name = running.node.name
+            raise PreflightError(
+                "\n".join([f"the running node {name} differs from the worker model:", *different]),
+                hint=f"if {name} is right: {_refresh_command(name)}; if the model is right, give these files "
+                f"'compare: false', or list them under 'ignored', in {self._directory / stored.INDEX}; "
+                "nothing was changed",
+            )
+        return NodeBuild(STEPS, copy_from_node(session, model, state, running, progress))
+
+    def complete_build(
+        self, session: PlanningSession, state: ClusterState, hosts: Sequence[Host], build: NodeBuild
+    ) -> NodeBuild:
+        """Add the pod CIDRs and entries of ``hosts``, and how they will differ from the running node."""
+        if not (hosts and (source := build.source)):
+            return NodeBuild()
+        cluster = session.cluster
+        entries = entries_to_add(session, source.model, state, hosts)
+        warnings = [*_unverified(source, cluster), *route_warnings(entries, state, hosts)]
+        if node := cluster.hosts().get(source.compared):
+            known = system.covered(source.model, node)
+            warnings += system.warnings(session.ssh, node, hosts, known, update=_refresh_command(node.name))
+        return NodeBuild(STEPS, with_pod_cidrs(source, cluster, state, hosts), entries, tuple(warnings))
+
+    def refuse_hosts(self, ssh: Ssh, hosts: Sequence[Host]) -> Mapping[str, ScalerError]:
+        """Refuse hosts of another architecture than the model's programs."""
+        model = stored.read(self._directory)
+        return binaries.architecture_errors(ssh, hosts, model.programs, model.reference)
+
+    def describe_prefetch(self, settings: Settings) -> list[str]:
+        """Name the model."""
+        del settings
+        return [f"Keep in {CACHE} the programs that {self._directory / stored.INDEX} lists, and no others."]
+
+    def prefetch_playbook(self) -> tuple[str, dict[str, Any]]:
+        """Return the playbook, with the model's programs."""
+        return bundle.PLAYBOOK, bundle.cache_variables(stored.read(self._directory))
+
+    def is_prefetched(self, ssh: Ssh, store: Store, settings: Settings, host: Host) -> bool:
+        """Check the cache."""
+        del store, settings
+        return has_cached(ssh, host, {each.sha256 for each in stored.read(self._directory).programs.values()})
+
+    def entries_to_remove(self, cluster: Cluster, state: ClusterState, hosts: Sequence[Host]) -> Entries:
+        """Return the masters that resolve node names, and the nodes with routes."""
+        if not cluster.settings.masters_are_nodes and any(host in cluster.masters for host in hosts):
+            return Entries()
+        model = stored.read(self._directory)
+        masters = [each.name for each in cluster.masters if model.control_plane.needs_names and each not in hosts]
+        return _entries(cluster, model, state, hosts, masters)
+
+    def leftovers(self, host: Host) -> tuple[Sequence[str], Sequence[str]]:
+        """Return the model's units, and the files that these would read."""
+        model = stored.read(self._directory)
+        return model.units, [NodeValues(host.name, host.address).fill(path) for path in model.leftovers]
+
+
+class ModelNodes(NodeInstaller):
+    """Nodes get the files of a model, and certificates that the cluster signs in advance: no token, and no CA key."""
+
+    playbook = bundle.PLAYBOOK
+
+    def __init__(self, plan: Plan, source: FromModel) -> None:
+        model = source.model
+        self._source, self._model, self._of_master = source, model, plan.from_master is not None
+        self.units = tuple(dict.fromkeys((*self.units, *model.units)))
+        self.marks = Marks(labels=model.labels, taints=model.taints, annotations=model.annotations)
+        self.uses_pod_cidr, self.pod_cidrs = model.uses("pod_cidr"), source.pod_cidrs
+        self.cordoned_like = source.compared if source.cordoned else ""
+        self.sends_requests = model.kubelet.requests_serving
+
+    def describe_credentials(self) -> list[str]:
+        """Name the certificates, and when those expire that nothing renews."""
+        others = {
+            "the kubelet's serving certificate": self._model.kubelet.serving,
+            "kube-proxy's certificate": self._model.kube_proxy,
+        }
+        expiry = f"it expires on {self._source.expires}, and is not renewed"
+        return [
+            "Have the cluster sign the kubelet's client certificate, which the kubelet renews.",
+            f"Allow the renewal with the ClusterRoleBinding {RENEWAL_BINDING}, which stays.",
+            *(f"Have the cluster sign {what}; {expiry}." for what, needed in others.items() if needed),
+        ]
+
+    def issue_credentials(self, context: JoinContext, hosts: Sequence[Host]) -> dict[str, str]:
+        """Request the certificates of all hosts, then write each host's credentials."""
+        model, results = self._model, on_each(hosts, lambda host: self._values(context, host))
+        objects, keys = [], {}
+        for values in (each for each in results.values() if not isinstance(each, ScalerError)):
+            for signer, subject in _subjects(model, values):
+                name, key = f"scaler-{context.run}-{secrets.token_hex(6)}", new_key()
+                purpose = "server auth" if signer == SERVING_SIGNER else "client auth"
+                # Signers for kubelets before 1.27 insist on key encipherment.
+                usages = ["digital signature", "key encipherment", purpose]
+                objects.append(signing_request(name, request(key, subject), signer, usages))
+                keys[name] = values, signer, pem(key)
+        if objects:
+            context.kube.apply([renewal_binding()])
+            context.kube.create(objects)
+            ca = kubeconfig.read(context.cluster.settings.admin_kubeconfig).ca_data
+            for name, certificate in sign_requests(context, keys, "the nodes' certificates").items():
+                values, signer, private = keys[name]
+                for file, content in _files(model, values, signer, Pair(base64.b64decode(certificate), private), ca):
+                    write_atomically(context.secrets(values.node_name) / file, content, mode=0o600)
+        return {name: each.message for name, each in results.items() if isinstance(each, ScalerError)}
+
+    def describe_files(self, settings: Settings) -> list[str]:
+        """Name the model, and its programs, units and images."""
+        model, compared = self._model, self._source.compared
+        origin = "the reference master's node" if self._of_master else settings.worker_model
+        same = f", as the running node {compared} has them" if compared else ""
+        units = ", ".join(unit.removesuffix(".service") for unit in model.units)
+        return [
+            f"Write the {len(model.files)} files of {origin}{same}.",
+            f"Install {', '.join(PurePosixPath(path).name for path in model.programs)}.",
+            f"Create missing directories, and start {units}.",
+            *(f"Import the image {image}." for image in self._source.images),
+        ]
+
+    def variables(self, context: JoinContext, host: Host, batch: Sequence[Host]) -> dict[str, Any]:
+        """Return the model's bundle, with the routes to all other nodes and the masters that are in service."""
+        # Masters join one after the other, so the earlier ones of this run are nodes too.
+        nodes = [each for each in (*context.masters, *batch) if each.name in context.pod_cidrs]
+        routes = self._source.routes | {each.address: context.pod_cidrs[each.name] for each in nodes}
+        model = self._model.with_masters({master.name: master.address for master in context.masters})
+        values = self._values(context, host)
+        return bundle.install_variables(model, values, routes, self._source.images, context.secrets(host.name))
+
+    def start_kubelet(self, context: JoinContext, host: Host) -> bool:
+        """Check only for the serving certificate: the kubelet has started with its client certificate."""
+        serving = f"{self._model.kubelet.cert_dir}/kubelet-server-current.pem"
+        return not self.sends_requests or context.ssh.run(host, ["test", "-e", serving]).status == 0
+
+    def addresses(self, context: JoinContext, host: Host) -> frozenset[str]:
+        """Return the host's address, and its IPv6 address if the model has one."""
+        return frozenset({host.address, self._values(context, host).node_ip6} - {""})
+
+    def earliest_heartbeat(self, clock: Clock) -> float:
+        """Accept any heartbeat: the kubelet may have reported already, and reports again only after minutes."""
+        del clock
+        return 0.0
+
+    def address_error(self, host: Host, node: Node) -> str:
+        """Refuse another address than the inventory's: without --node-ip the kubelet chooses one itself."""
+        if node.internal_ip in {"", host.address}:
+            return ""
+        return (
+            f"its kubelet reports the address {node.internal_ip}, the inventory has {host.address}: "
+            "correct the inventory, or give the kubelet --node-ip in the worker model"
+        )
+
+    def _values(self, context: JoinContext, host: Host) -> NodeValues:
+        second = ""
+        if self._model.uses("node_ip6"):
+            links = interfaces(context.ssh, host)
+            second = routable_ipv6(address for address, link in links.items() if link == links.get(host.address))
+        return NodeValues(host.name, host.address, second, context.pod_cidrs.get(host.name, ""))
+
+
+def _subjects(model: WorkerModel, values: NodeValues) -> Iterator[tuple[str, Subject]]:
+    """Yield signer and subject of each certificate of a node."""
+    node = Subject(values.fill(model.kubelet.user), model.kubelet.group)
+    yield CLIENT_SIGNER, node
+    if model.kubelet.serving:
+        names = dict.fromkeys(map(values.fill, model.kubelet.serving.names))
+        addresses = tuple(filter(_ADDRESS.match, names))
+        yield SERVING_SIGNER, node._replace(dns=tuple(n for n in names if n not in addresses), addresses=addresses)
+    if model.kube_proxy:
+        yield API_CLIENT_SIGNER, Subject(values.fill(model.kube_proxy.user), model.kube_proxy.group)
+
+
+def _files(model: WorkerModel, values: NodeValues, signer: str, pair: Pair, ca: str) -> Iterator[tuple[str, bytes]]:
+    if signer == CLIENT_SIGNER:
+        current = dict.fromkeys(("client-certificate", "client-key"), values.fill(bundle.current_certificate(model)))
+        yield "ca.crt", base64.b64decode(ca)
+        yield "kubelet.pem", pair.certificate + pair.key
+        yield "kubelet.kubeconfig", kubeconfig.written(values.fill(model.kubelet.server), ca, current)
+    elif signer == SERVING_SIGNER:
+        yield from zip(("serving.crt", "serving.key"), pair, strict=True)
+    elif model.kube_proxy:
+        server = values.fill(model.kube_proxy.server)
+        yield "kube-proxy.kubeconfig", kubeconfig.written(server, ca, kubeconfig.embedded(*pair))
+
+
+def source_hosts(cluster: Cluster, model: WorkerModel, state: ClusterState | None = None) -> list[Host]:
+    """Return a few workers that should equal the model, the reference node first; with ``state`` only Ready ones."""
+    ready = list(cluster.working())
+    if state is not None:
+        nodes = {node.name: node for node in state.nodes}
+        # Nodes of another architecture have other programs.
+        arch = nodes[model.reference].arch if model.reference in nodes else binaries.architecture(model.programs)
+        alike = {name for name, node in nodes.items() if node.ready and (not arch or node.arch in {"", arch})}
+        ready = [host for host in ready if host.name in alike]
+    return sorted(ready, key=lambda host: (host.name != model.reference, host.name not in model.verified))[:_TRIED]
+
+
+def copy_from_node(
+    session: PlanningSession, model: WorkerModel, state: ClusterState, running: Worker | None, progress: Progress
+) -> FromModel:
+    """Copy programs and images from the ``running`` node, if there is one."""
+    settings, ctr = session.cluster.settings, model.path_of("ctr")
+    hosts = [session.cluster.hosts()[running.node.name]] if running else []
+    routes = running.routes if running else {}
+    routes |= {node.internal_ip: node.spec.pod_cidr for node in state.nodes if node.internal_ip and node.spec.pod_cidr}
+    wanted = (settings.pause_image, settings.verify_image) if ctr else ()
+    images = {image: binaries.fetch_image(session.ssh, host, ctr, image) for image in wanted for host in hosts}
+    binaries.fetch_programs(session.ssh, hosts, model.programs, progress)
+    return FromModel(
+        model=model.with_nodes(running.found.node_names if running else ()),
+        expires=(session.clock.now() + timedelta(days=model.control_plane.certificate_days)).date(),
+        compared=running.node.name if running else "",
+        routes={node.internal_ip: routes[node.internal_ip] for node in state.nodes if node.internal_ip in routes},
+        images={image: digest for image, digest in images.items() if digest},
+    )
+
+
+def _read_running(
+    session: PlanningSession, model: WorkerModel, state: ClusterState, progress: Progress
+) -> Worker | None:
+    errors, nodes = [], {node.name: node for node in state.nodes}
+    pod_cidr, daemonset = session.cluster.settings.pod_cidr, model.control_plane.network_daemonset
+    paths = (*model.files, *model.programs)
+    for host in source_hosts(session.cluster, model, state):
+        progress(f"comparing the worker model with {host.name}")
+        try:
+            return worker.read(session.ssh, host, nodes[host.name], pod_cidr, daemonset=daemonset, paths=paths)
+        except ScalerError as e:
+            errors.append(e.message)
+    if errors:
+        raise PreflightError(
+            "\n".join(["the worker model cannot be compared with a running node:", *errors]),
+            hint="repair the access to one of them; nothing was changed",
+        )
+    return None
+
+
+def _refresh_command(node: str) -> str:
+    return f"scaler adopt --refresh --reference {node}"
+
+
+def with_pod_cidrs(source: FromModel, cluster: Cluster, state: ClusterState, hosts: Sequence[Host]) -> FromModel:
+    """Choose the pod CIDRs of ``hosts``, if they need some and the controller manager allocates none."""
+    settings, model = cluster.settings, source.model
+    if model.control_plane.allocates_pod_cidrs or not (model.uses("pod_cidr") or cni.of(settings.cni).needs_pod_cidr):
+        return source
+    known = {node.name: node.spec.pod_cidr or source.routes.get(node.internal_ip, "") for node in state.nodes}
+    given = {host.name: str(host.variables.get("node_pod_cidr") or "") for host in hosts}
+    chosen = pod_cidrs.choose(settings.pod_cidr, settings.pod_cidr_node_mask, known, given)
+    return source.model_copy(update={"pod_cidrs": chosen})
+
+
+def _unverified(source: FromModel, cluster: Cluster) -> Iterator[str]:
+    model, sandbox = source.model, cluster.settings.pause_image
+    if not source.compared:
+        yield "the worker model is not compared with a running node: no worker is Ready"
+    if not model.verified[1:]:
+        yield f"the worker model is not verified: no second worker equals {model.reference}"
+    if sandbox not in source.images:
+        yield f"the sandbox image {sandbox} cannot be copied from a running node: new nodes have to pull it"
+    if model.uses("pod_cidr") and not model.uses("peer_ip") and not model.control_plane.network_daemonset:
+        yield "no unit on the nodes sets routes to pods: your network has to route the pod CIDRs of new nodes"
+
+
+def entries_to_add(session: PlanningSession, model: WorkerModel, state: ClusterState, hosts: Sequence[Host]) -> Entries:
+    """Return where new ``hosts`` need entries; raises PreflightError if an API server would not find their kubelets."""
+    masters = session.cluster.masters if model.control_plane.needs_names else ()
+    known = {model.reference, *(node.name for node in state.nodes)}
+    lacking = on_each(masters, lambda master: _lacks_names(session, master, hosts, known - {master.name}))
+    for error in lacking.values():
+        if isinstance(error, ScalerError):
+            raise error
+    entries = _entries(session.cluster, model, state, hosts, [name for name, lacks in lacking.items() if lacks])
+    lines = hosts_file_lines(
+        session.cluster, state, hosts, model.hosts, [*model.nodes, *model.verified, model.reference]
+    )
+    return entries.model_copy(update={"hosts": lines})
+
+
+def hosts_file_lines(
+    cluster: Cluster, state: ClusterState, hosts: Sequence[Host], lines: Sequence[str], former: Iterable[str]
+) -> tuple[str, ...]:
+    """Return the ``lines`` of a reference's /etc/hosts for new ``hosts``, with today's nodes for ``former`` ones."""
+    nodes = {node.name: node.internal_ip for node in state.nodes if node.internal_ip}
+    nodes |= {host.name: host.address for host in (*cluster.masters, *cluster.etcd, *cluster.workers, *hosts)}
+    known = {name: address for name, address in sorted(nodes.items()) if name != address and is_address(address)}
+    return entry_lines.with_nodes(lines, known, set(former))
+
+
+def _lacks_names(session: PlanningSession, master: Host, hosts: Sequence[Host], nodes: set[str]) -> bool:
+    lacks = False
+    for host in hosts:
+        output = session.ssh.run(master, ["getent", "ahosts", host.name]).out
+        addresses = sorted({line.split()[0] for line in output.splitlines()})
+        if host.address in addresses:
+            continue
+        if addresses or nodes.isdisjoint(session.ssh.run(master, ["cat", "/etc/hosts"]).out.split()):
+            raise PreflightError(
+                f"the API server on {master.name} finds kubelets by name, and {host.name} "
+                f"{f'is {addresses[0]}' if addresses else 'is unknown'} there: kubectl logs and exec would fail",
+                hint=f"let {host.name} resolve to {host.address} there, in DNS or /etc/hosts; nothing was changed",
+            )
+        lacks = True
+    return lacks
+
+
+def _entries(
+    cluster: Cluster, model: WorkerModel, state: ClusterState, hosts: Sequence[Host], masters: Sequence[str]
+) -> Entries:
+    others = cluster.hosts().keys() - {host.name for host in hosts}
+    ready = tuple(node.name for node in state.nodes if node.ready and node.name in others)
+    for path, text in model.texts.items():
+        for before, line in pairwise(text.split("\n")):
+            if is_for_peers(line):
+                return Entries(names_on=tuple(masters), routes_on=ready, file=path, route=line, after=before)
+    return Entries(names_on=tuple(masters))

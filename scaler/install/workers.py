@@ -1,0 +1,489 @@
+"""Define how workers and the nodes of masters are built, and build them from scaler's templates."""
+
+from __future__ import annotations
+
+import base64
+import secrets
+import string
+from abc import ABC, abstractmethod
+from datetime import timedelta
+from typing import TYPE_CHECKING, Any, Protocol
+
+from scaler import assets
+from scaler.discovery import found
+from scaler.drivers import cni
+from scaler.errors import IntegrityError, PreflightError, ScalerError, StepError
+from scaler.gateways.ansible.templates import render
+from scaler.gateways.clock import retry, wait_while
+from scaler.gateways.kube import kubeconfig, resources
+from scaler.gateways.local import safe_yaml
+from scaler.gateways.local.files import write_atomically
+from scaler.gateways.local.process import run
+from scaler.install.binaries import binaries_for, kubectl_binary, worker_binaries
+from scaler.model import versions
+from scaler.model.node_marks import Marks
+from scaler.model.state import Csr, Taint
+from scaler.pki import bundles
+from scaler.pki.certificates import Subject, new_key, pem, request
+from scaler.plan.recipes.add_node import NodeBuild
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+    from pathlib import Path
+
+    from scaler.gateways.clock import Clock, SystemClock
+    from scaler.gateways.kube import JsonObject, Kube
+    from scaler.gateways.local.store import Store
+    from scaler.gateways.ssh import ParamikoSsh, Ssh
+    from scaler.model.inventory import Cluster, Host, Settings
+    from scaler.model.state import ClusterState, Node
+    from scaler.model.worker_model import WorkerModel
+    from scaler.plan.plan import Entries, Plan
+
+    Progress = Callable[[str], None]
+
+# The module scaler_bundle checks this directory for each file, by SHA-256, before the file is sent.
+CACHE = "/var/cache/scaler"
+SIGN_SECONDS = 20.0
+API_CLIENT_SIGNER = "kubernetes.io/kube-apiserver-client"
+TOKEN_MINUTES = 15
+TOKEN_GROUP = "system:bootstrappers:scaler"  # noqa: S105 - no secret
+RENEWAL_BINDING = "scaler:node-certificate-renewal"
+_UNITS = ("containerd", "kube-lb", "kubelet", "kube-proxy", "pod-routes", "pod-bird")
+
+
+class PlanningSession(Protocol):
+    """What an installer uses of a session while a change is planned."""
+
+    cluster: Cluster
+    ssh: ParamikoSsh
+    store: Store
+    clock: SystemClock
+
+    @property
+    def kube(self) -> Kube:
+        """Return the client of the API."""
+
+
+class JoinContext(Protocol):
+    """What an installer uses of the context of the steps while nodes join."""
+
+    run: str
+    cluster: Cluster
+    kube: Kube
+    ssh: Ssh
+    clock: Clock
+    masters: list[Host]
+    pod_cidrs: dict[str, str]
+    tokens: dict[str, str]
+    fresh: set[str]
+    note: Callable[[dict[str, Any]], None]
+
+    def secrets(self, host: str) -> Path:
+        """Return the private directory for the credentials of ``host``."""
+
+    def is_master(self, host: Host) -> bool:
+        """Return whether ``host`` is a master, or becomes one."""
+
+
+class WorkerInstaller(ABC):
+    """Supply the workers of one cluster with their programs, and know what a removed node leaves behind."""
+
+    # The groups whose hosts are detached if they have no receipt of scaler.
+    detached_groups: tuple[str, ...] = ("workers",)
+
+    def usable_model(self) -> WorkerModel | None:
+        """Return the model that preflight checks new workers against; raises PreflightError if it is incomplete."""
+        return None
+
+    @abstractmethod
+    def fetch_programs(self, session: PlanningSession, hosts: Sequence[Host], progress: Progress) -> None:
+        """Ensure that this machine has the programs for ``hosts``, verified."""
+
+    @abstractmethod
+    def prepare_build(
+        self, session: PlanningSession, state: ClusterState, hosts: Sequence[Host], progress: Progress, *, joining: bool
+    ) -> NodeBuild:
+        """Fetch and verify what ``hosts`` get, during their preflight; unless ``joining``, all are nodes already."""
+
+    def complete_build(
+        self, session: PlanningSession, state: ClusterState, hosts: Sequence[Host], build: NodeBuild
+    ) -> NodeBuild:
+        """Return ``build`` with what depends on the ``hosts`` that passed preflight."""
+        del session, state, hosts
+        return build
+
+    def refuse_hosts(self, ssh: Ssh, hosts: Sequence[Host]) -> Mapping[str, ScalerError]:
+        """Return an error for each of ``hosts`` that cannot run the fetched programs."""
+        del ssh, hosts
+        return {}
+
+    def check_authentication(self, master_without_tokens: str) -> None:
+        """Raise PreflightError if an API server would not accept the credentials of a new kubelet."""
+        del master_without_tokens
+
+    @abstractmethod
+    def describe_prefetch(self, settings: Settings) -> list[str]:
+        """Describe what a host's cache gets."""
+
+    @abstractmethod
+    def prefetch_playbook(self) -> tuple[str, dict[str, Any]]:
+        """Return the playbook that fills a host's cache, and its variables."""
+
+    @abstractmethod
+    def is_prefetched(self, ssh: Ssh, store: Store, settings: Settings, host: Host) -> bool:
+        """Return whether a prefetch would change nothing on ``host``."""
+
+    def entries_to_remove(self, cluster: Cluster, state: ClusterState, hosts: Sequence[Host]) -> Entries | None:
+        """Return where other hosts may name the leaving ``hosts``; None if scaler writes no such entries."""
+        del cluster, state, hosts
+        return None
+
+    def leftovers(self, host: Host) -> tuple[Sequence[str], Sequence[str]]:
+        """Return the units and paths that another installer may have left on ``host``, besides those of any node."""
+        del host
+        return (), ()
+
+
+class NodeInstaller(ABC):
+    """Install the nodes of one plan, which are workers or masters, and get their kubelets started."""
+
+    playbook: str
+    units: tuple[str, ...] = tuple(f"{name}.service" for name in _UNITS)
+    # What every new Node carries.
+    marks = Marks()
+    # Whether the files of a node contain its pod CIDR, and the pod CIDRs that scaler chose, by node.
+    uses_pod_cidr = False
+    pod_cidrs: Mapping[str, str] = {}
+    # The cordoned node that new nodes imitate by staying cordoned.
+    cordoned_like = ""
+    # Whether the kubelet sends certificate requests that scaler has to approve.
+    sends_requests = True
+
+    @abstractmethod
+    def describe_credentials(self) -> list[str]:
+        """Describe the credentials that a node gets."""
+
+    @abstractmethod
+    def issue_credentials(self, context: JoinContext, hosts: Sequence[Host]) -> dict[str, str]:
+        """Write the credentials of each host to its private directory; return the hosts that failed, with reasons."""
+
+    @abstractmethod
+    def describe_files(self, settings: Settings) -> list[str]:
+        """Describe the files and units that a node gets."""
+
+    @abstractmethod
+    def variables(self, context: JoinContext, host: Host, batch: Sequence[Host]) -> dict[str, Any]:
+        """Return the variables of ``playbook`` for ``host``, which is installed with the others of ``batch``."""
+
+    @abstractmethod
+    def start_kubelet(self, context: JoinContext, host: Host) -> bool:
+        """Have the kubelet use its client certificate; return whether it needs no serving certificate any more."""
+
+    def master_marks(self, settings: Settings) -> Marks:
+        """Return what the Node of a master carries besides ``marks``."""
+        del settings
+        return Marks()
+
+    def addresses(self, context: JoinContext, host: Host) -> frozenset[str]:
+        """Return the addresses that the kubelet's serving certificate may have."""
+        del context
+        return frozenset({host.address})
+
+    def earliest_heartbeat(self, clock: Clock) -> float:
+        """Return the time, in seconds since 1970, before which a heartbeat is not that of the started kubelet."""
+        return clock.now().timestamp()
+
+    def address_error(self, host: Host, node: Node) -> str:
+        """Return why the address that the kubelet reports fails the join; empty if it does not."""
+        del host, node
+        return ""
+
+
+class TemplateWorkers(WorkerInstaller):
+    """Workers get the binaries of the store."""
+
+    def fetch_programs(self, session: PlanningSession, hosts: Sequence[Host], progress: Progress) -> None:
+        """Verify the digests of the binaries."""
+        session.store.verify(binaries_for(session.cluster.settings, hosts, worker_binaries), progress)
+
+    def prepare_build(
+        self, session: PlanningSession, state: ClusterState, hosts: Sequence[Host], progress: Progress, *, joining: bool
+    ) -> NodeBuild:
+        """Verify the binaries, and that the kubelet reports the version that the store has for it."""
+        del state, joining
+        self.fetch_programs(session, hosts, progress)
+        settings = session.cluster.settings
+        # Only a kubelet of this machine's architecture runs here.
+        kubelet = kubectl_binary(settings)._replace(name="kubelet")
+        if kubelet in binaries_for(settings, hosts, worker_binaries):
+            output = run([str(session.store.path(kubelet)), "--version"]).out.strip()
+            if not output.endswith(f" v{settings.kubernetes_version}"):
+                raise IntegrityError(f"{kubelet.path} says {output!r}", hint="put the right file into the store")
+        return NodeBuild()
+
+    def check_authentication(self, master_without_tokens: str) -> None:
+        """Require that every API server accepts bootstrap tokens."""
+        if master := master_without_tokens:
+            raise PreflightError(
+                f"the API server on {master} accepts no bootstrap tokens (--enable-bootstrap-token-auth)",
+                hint="workers of an adopted cluster need none: scaler adopt ADDRESS --name NAME; nothing was changed",
+            )
+
+    def describe_prefetch(self, settings: Settings) -> list[str]:
+        """Name the binaries."""
+        lines = [f"Keep in {CACHE}: {_binaries(settings)}.", "Send missing files, and delete those of other versions."]
+        if settings.runtime_source == "distribution":
+            lines.append("Install the distribution's container runtime if it is missing.")
+        return lines
+
+    def prefetch_playbook(self) -> tuple[str, dict[str, Any]]:
+        """Return the playbook, which takes its files from the roles."""
+        return "prefetch.yml", {}
+
+    def is_prefetched(self, ssh: Ssh, store: Store, settings: Settings, host: Host) -> bool:
+        """Check the cache, and that the container runtime is installed."""
+        if settings.runtime_source == "distribution" and ssh.run(host, ["containerd", "--version"]).status != 0:
+            return False
+        return has_cached(ssh, host, {store.digest(binary) for binary in worker_binaries(settings)})
+
+
+_RESTART = """
+for i in $(seq 600); do
+  [ -e /var/lib/kubelet/pki/kubelet-client-current.pem ] && break
+  sleep 0.1
+done
+[ -e /var/lib/kubelet/pki/kubelet-client-current.pem ] || exit 3
+rm -f /var/lib/kubelet/bootstrap.kubeconfig
+[ -e /var/lib/kubelet/pki/kubelet-server-current.pem ] && echo serves
+# A kubelet that is still starting does not heed SIGTERM; it has nothing to lose yet.
+systemctl kill --signal=KILL kubelet.service
+exec systemctl restart kubelet.service
+"""
+_NO_CERTIFICATE = 3
+
+
+class NoCertificateError(ScalerError):
+    """Report that the kubelet got no client certificate."""
+
+
+class TemplateNodes(NodeInstaller):
+    """Nodes get the files of scaler's roles. Each kubelet gets a bootstrap token, and creates its key on the host."""
+
+    playbook = "worker_install.yml"
+
+    def __init__(self, plan: Plan) -> None:
+        # The values of the existing nodes; an inventory with other values has already been refused.
+        self._follows = plan.follows
+
+    def describe_credentials(self) -> list[str]:
+        """Describe the token and kube-proxy's certificate."""
+        return [
+            f"Create a bootstrap token for this host; it is deleted after the join, or expires in {TOKEN_MINUTES} min.",
+            "Have the cluster sign a client certificate for kube-proxy.",
+        ]
+
+    def issue_credentials(self, context: JoinContext, hosts: Sequence[Host]) -> dict[str, str]:
+        """Create tokens and certificate requests through the API, so that no CA key is read."""
+        settings = context.cluster.settings
+        keys = {host.name: new_key() for host in hosts}
+        tokens = {name: (_random(6), _random(16)) for name in keys}
+        requests = {name: f"scaler-{context.run}-kube-proxy-{name}-{_random(5)}" for name in keys}
+        objects = [_token(context, *tokens[name]) for name in keys]
+        for name, key in keys.items():
+            content, usages = request(key, Subject("system:kube-proxy")), ["digital signature", "client auth"]
+            objects.append(signing_request(requests[name], content, API_CLIENT_SIGNER, usages))
+        # Only the token IDs, not the secrets: with them a rollback can delete the tokens before they expire.
+        identities = {name: token[0] for name, token in tokens.items()}
+        context.tokens.update(identities)
+        context.note({"tokens": identities})
+        context.kube.apply([bootstrap_binding()])
+        context.kube.create(objects)
+        certificates = sign_requests(context, requests.values(), "kube-proxy's certificate")
+        cas = {master: node_ca(settings, master=master) for master in (False, True)}
+        for host in hosts:
+            name, master = host.name, context.is_master(host)
+            server = f"https://{settings.endpoint_for(host, master=master)}"
+            common = {"cluster_name": context.cluster.name, "server": server, "ca": _base64(cas[master])}
+            pair = {"certificate": certificates[requests[name]], "key": _base64(pem(keys[name]))}
+            write_atomically(context.secrets(name) / "ca.crt", cas[master], mode=0o600)
+            for user, token in (("kubelet-bootstrap", ".".join(tokens[name])), ("kube-proxy", "")):
+                text = render("kubeconfig.j2", user=user, token=token, **common, **pair)
+                write_atomically(context.secrets(name) / f"{user}.kubeconfig", text.encode(), mode=0o600)
+        return {}
+
+    def describe_files(self, settings: Settings) -> list[str]:
+        """Name the binaries, and the roles that have something to do."""
+        of_networks = {role for driver in found("scaler.drivers.cni", "DRIVER").values() for role in driver.roles}
+        unused = dict.fromkeys(of_networks - set(cni.of(settings.cni).roles), True)
+        idle = {
+            "bird": settings.cni_routing == "static",
+            "kube_proxy": self._follows.get("kube_proxy_mode", settings.kube_proxy_mode) == "none",
+            "kube_lb": settings.loadbalancer != "local",
+            "images": not settings.images,
+            "cni_plugins": settings.cni_plugins_version is None,
+        } | unused
+        roles = [role for role in roles_of(self.playbook) if not idle.get(role)]
+        return [f"Install {_binaries(settings)}.", f"Configure and start: {', '.join(roles)}."]
+
+    def variables(self, context: JoinContext, host: Host, batch: Sequence[Host]) -> dict[str, Any]:
+        """Return the variables of the roles."""
+        del batch
+        directory = context.secrets(host.name)
+        return {
+            **self._follows,
+            "scaler_fresh": host.name in context.fresh,
+            "node_name": host.name,
+            "node_ip": host.address,
+            "node_pod_cidr": context.pod_cidrs.get(host.name, ""),
+            "ca_certificate": directory / "ca.crt",
+            "kubelet_bootstrap_kubeconfig": directory / "kubelet-bootstrap.kubeconfig",
+            "kube_proxy_kubeconfig": directory / "kube-proxy.kubeconfig",
+            "lb_masters": [{"name": master.name, "address": master.address} for master in context.masters],
+            # On a master, the local API server takes the place of a worker's local load balancer.
+            "kube_lb_wanted": context.cluster.settings.loadbalancer == "local" and not context.is_master(host),
+        }
+
+    def start_kubelet(self, context: JoinContext, host: Host) -> bool:
+        """Restart the kubelet once it has its client certificate; client-go would notice that only after 10 s."""
+
+        def restart() -> bool:
+            result = context.ssh.run(host, ["sh", "-c", _RESTART], timeout=90)
+            if result.status == _NO_CERTIFICATE:
+                raise NoCertificateError("it got no client certificate in 60 s")
+            if result.status != 0:
+                raise StepError(f"the kubelet did not start with its certificate: {result.err.strip()}")
+            return "serves" in result.out
+
+        # A host that is shutting down refuses the restart.
+        seconds = context.cluster.settings.reconnect_seconds
+        return retry(context.clock, restart, when=lambda e: isinstance(e, StepError), seconds=seconds)
+
+    def master_marks(self, settings: Settings) -> Marks:
+        """Return the role labels, which a kubelet may not set itself, and the taint."""
+        # Up to 1.24, tools use either key (release notes 1.20, 1.24).
+        roles = ("control-plane", *(["master"] if versions.minor(settings.kubernetes_version) <= (1, 24) else []))
+        keys = [f"node-role.kubernetes.io/{role}" for role in roles]
+        taints = () if settings.master_is_worker else (Taint(key=keys[-1], effect="NoSchedule"),)
+        return Marks(labels=dict.fromkeys(keys, ""), taints=taints)
+
+
+def roles_of(playbook: str) -> list[str]:
+    """Return the roles whose files and units ``playbook`` installs, as listed in the playbook itself."""
+    tasks = (task for play in safe_yaml.read(assets.PLAYBOOKS / playbook) for task in play["tasks"])
+    imports = filter(None, (task.get("ansible.builtin.import_role") for task in tasks))
+    return [each["name"] for each in imports if each["name"] != "cluster"]
+
+
+def route_warnings(entries: Entries | None, state: ClusterState, hosts: Sequence[Host]) -> Iterator[str]:
+    """Yield a warning if the routes of some nodes cannot be updated."""
+    if entries and entries.file:
+        others = {node.name for node in state.nodes} - {*entries.routes_on, *(host.name for host in hosts)}
+        if others:
+            yield f"update {entries.file} yourself on {', '.join(sorted(others))}: not Ready, or not in the inventory"
+
+
+def has_cached(ssh: Ssh, host: Host, digests: Collection[str]) -> bool:
+    """Return whether the cache of ``host`` has exactly the files with ``digests``, undamaged."""
+    listed = ssh.run(
+        host, ["find", CACHE, "-maxdepth", "1", "-type", "f", "-exec", "sha256sum", "{}", "+"], timeout=120
+    )
+    cached = dict(line.split("  ", 1)[::-1] for line in listed.out.splitlines() if "  " in line)
+    return cached == {f"{CACHE}/{digest}": digest for digest in digests}
+
+
+def node_ca(settings: Settings, *, master: bool) -> bytes:
+    """Return the ca.crt of a node with scaler's own files; a master's API server reads the same file.
+
+    During a rotation, the kubeconfig may not have the second CA yet.
+    """
+    path, given = settings.pki_dir / "ca.crt", kubeconfig.read(settings.admin_kubeconfig).ca
+    try:
+        own = bundles.read(path)
+    except OSError:
+        # Workers need no pki_dir, and the user of a job may not be allowed to read it.
+        return given
+    return own if master or set(bundles.certificates(given)) < set(bundles.certificates(own)) else given
+
+
+def signing_request(name: str, content: bytes, signer: str, usages: Sequence[str]) -> JsonObject:
+    """Return a CertificateSigningRequest."""
+    return {
+        "apiVersion": "certificates.k8s.io/v1",
+        "kind": "CertificateSigningRequest",
+        "metadata": {"name": name},
+        "spec": {"request": _base64(content), "signerName": signer, "usages": list(usages)},
+    }
+
+
+def sign_requests(context: JoinContext, names: Collection[str], what: str) -> dict[str, str]:
+    """Approve the requests called ``names``, and delete them at the end; return their certificates in base64."""
+    csrs: list[Csr] = []
+
+    def unsigned() -> bool:
+        csrs[:] = map(Csr.model_validate, context.kube.get(resources.CSRS, names))
+        return sum(bool(each.status.certificate) for each in csrs) != len(names)
+
+    context.kube.approve(names)
+    timed_out = wait_while(context.clock, unsigned, timeout=SIGN_SECONDS, every=0.05)
+    context.kube.delete(resources.CSRS, names)
+    if timed_out:
+        why = {f": {c.message}" for each in csrs for c in each.status.conditions if c.type == "Failed"}
+        raise StepError(
+            f"the cluster did not sign {what} in {SIGN_SECONDS:g} s{''.join(sorted(why))}",
+            hint="the controller manager needs --cluster-signing-cert-file and --cluster-signing-key-file",
+        )
+    return {each.metadata.name: each.status.certificate for each in csrs}
+
+
+def role_binding(name: str, role: str, kind: str, subject: str) -> JsonObject:
+    """Return a ClusterRoleBinding of ``role`` to one ``subject``, whose ``kind`` is User or Group."""
+    group = "rbac.authorization.k8s.io"
+    return {
+        "apiVersion": f"{group}/v1",
+        "kind": "ClusterRoleBinding",
+        "metadata": {"name": name},
+        "roleRef": {"apiGroup": group, "kind": "ClusterRole", "name": role},
+        "subjects": [{"apiGroup": group, "kind": kind, "name": subject}],
+    }
+
+
+def bootstrap_binding() -> JsonObject:
+    """Return the ClusterRoleBinding that allows scaler's tokens to request a kubelet certificate, and nothing else."""
+    return role_binding("scaler:node-bootstrapper", "system:node-bootstrapper", "Group", TOKEN_GROUP)
+
+
+def renewal_binding() -> JsonObject:
+    """Return the ClusterRoleBinding that lets each kubelet renew its own client certificate."""
+    role = "system:certificates.k8s.io:certificatesigningrequests:selfnodeclient"
+    return role_binding(RENEWAL_BINDING, role, "Group", "system:nodes")
+
+
+def _token(context: JoinContext, identity: str, secret: str) -> JsonObject:
+    expires = context.clock.now() + timedelta(minutes=TOKEN_MINUTES)
+    return {
+        "apiVersion": "v1",
+        "kind": "Secret",
+        "type": "bootstrap.kubernetes.io/token",
+        "metadata": {"name": f"bootstrap-token-{identity}", "namespace": "kube-system"},
+        "stringData": {
+            "token-id": identity,
+            "token-secret": secret,
+            "expiration": expires.strftime("%Y-%m-%dT%H:%M:%SZ"),
+            "usage-bootstrap-authentication": "true",
+            "auth-extra-groups": TOKEN_GROUP,
+            "description": f"scaler run {context.run}",
+        },
+    }
+
+
+def _random(length: int) -> str:
+    return "".join(secrets.choice(string.ascii_lowercase + string.digits) for _ in range(length))
+
+
+def _base64(data: bytes) -> str:
+    return base64.b64encode(data).decode()
+
+
+def _binaries(settings: Settings) -> str:
+    return ", ".join(f"{binary.name} {binary.version}" for binary in worker_binaries(settings))
