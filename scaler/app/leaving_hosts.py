@@ -146,9 +146,9 @@ def _differences(
     if node is None:
         return
     if node.status.info.machine_id not in {"", found.machine_id}:
-        restart = f"if it is the same machine, have its kubelet report the new ID: systemctl restart kubelet; {_if_address_reused(host)}"
+        restart = "if it is the same machine, have its kubelet report the new ID: systemctl restart kubelet"
         ids = f"{host.name}: the host has machine-id {found.machine_id}, its node {node.status.info.machine_id}"
-        yield ids, absent or restart
+        yield ids, absent or f"{restart}; {_if_address_reused(host)}"
     elif node.internal_ip not in {"", host.address} and found.claim is None:
         # Clones share a machine ID. Without scaler's receipt, only the address shows which of them this is.
         clones = [n.name for n in state.nodes if n is not node and n.status.info.machine_id == found.machine_id]

@@ -55,11 +55,11 @@ class Fleet:
         return Snapshot(cluster=cluster, nodes=tuple(self.node(name) for name in sorted(self.nodes)), at=self.now)
 
     def node(self, name: str) -> Node:
-        told = {"providerID": f"scaler://prod/{name}", **self.nodes[name]}
+        spec = {"providerID": f"scaler://prod/{name}", **self.nodes[name]}
         ready = {"type": "Ready", "status": "Unknown" if name in self.silent else "True"}
         has, gives = ({"cpu": "4", "memory": memory, "pods": "110"} for memory in ("9Gi", "8Gi"))
         status = {"conditions": [ready], "capacity": has, "allocatable": gives}
-        return Node.model_validate({"metadata": {"name": name}, "spec": told, "status": status})
+        return Node.model_validate({"metadata": {"name": name}, "spec": spec, "status": status})
 
     def run(self, verb: Verb, hosts: Sequence[str]) -> CommandResult:
         """Do what a run of scaler does, and return how it ended."""

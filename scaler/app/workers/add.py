@@ -14,7 +14,6 @@ from scaler.model import logins, versions
 from scaler.plan.recipes import add_node
 from scaler.plan.recipes.add_node import HostState, NodeBuild
 from scaler.plan.refused import must_be_possible
-from scaler.preflight import Finding
 from scaler.steps.workers import kept_marks
 
 if TYPE_CHECKING:
@@ -24,6 +23,7 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster, Host
     from scaler.model.state import ClusterState
     from scaler.plan.plan import Plan
+    from scaler.preflight import Finding
 
 
 GROUPS = ("masters", "etcd", "loadbalancers", "workers", "standby")

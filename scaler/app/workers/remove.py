@@ -109,7 +109,7 @@ def _must_suit_standby(cluster: Cluster, names: Sequence[str], *, dead: bool) ->
         for host in getattr(cluster, group):
             if host.name in names:
                 raise InputError(
-                    f"{host.name} is one of the {group} in {cluster.hosts_file}: it keeps that role, and cannot go on standby",
+                    f"{host.name} is one of the {group} in {cluster.hosts_file}, so it cannot go on standby",
                     hint="leave --to-standby out",
                 )
 

@@ -105,7 +105,7 @@ def _must_know_placeholders(path: Path, content: str) -> None:
 
 
 def provide(ssh: Ssh, cluster: Cluster) -> Iterator[str]:
-    """Copy the secret files that the model lacks, and yield a message for each; raises PreflightError if one cannot be read."""
+    """Copy the secret files that the model lacks, and yield a message for each; raises PreflightError."""
     directory = cluster.settings.worker_model
     if directory is None:
         return

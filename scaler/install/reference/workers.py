@@ -83,19 +83,20 @@ class ModelWorkers(WorkerInstaller):
 
     def usable_model(self) -> WorkerModel:
         """Read the model; refuse one that waits for a decision or a file of the operator."""
-        model = stored.read(self._directory)
+        directory = self._directory
+        model = stored.read(directory)
         if model.undecided:
             raise PreflightError(
                 "\n".join([f"some workers differ from the model of {model.reference}:", *model.undecided]),
-                hint=f"if new workers are to be like {model.reference}, delete 'undecided' in {self._directory / stored.INDEX}; "
-                f"or choose another node: {_refresh_command('NODE')}; nothing was changed",
+                hint=f"if new workers are to be like {model.reference}, delete 'undecided' in "
+                f"{directory / stored.INDEX}; or choose another node: {_refresh_command('NODE')}; nothing was changed",
             )
         if secret := [path for path in model.files if path not in model.texts]:
             raise PreflightError(
                 f"the worker model lacks files with a key, token or password: {', '.join(secret)} on {model.reference}",
                 hint="if new workers need them: scaler adopt --refresh --with-secrets; or provide "
-                f"{', '.join(str(stored.place_of(self._directory, path)) for path in secret)}; if they do not, list them under "
-                f"'ignored' in {self._directory / stored.INDEX}; nothing was changed",
+                f"{', '.join(str(stored.place_of(directory, path)) for path in secret)}; if they do not, "
+                f"list them under 'ignored' in {directory / stored.INDEX}; nothing was changed",
             )
         return model
 

@@ -162,7 +162,7 @@ def _has_cidr(state: ClusterState, name: str) -> bool:
 
 
 def _missing_marks(cluster: Cluster, state: ClusterState, unlisted: Iterable[Host]) -> Iterable[str]:
-    """Yield a warning for each existing Node that lacks labels or taints of its pool, since scaler did not create it."""
+    """Yield a warning for each existing Node that lacks labels or taints of its pool: scaler did not create it."""
     for host in unlisted:
         node = state.node(host.name)
         missing = cluster.carried_by(host).missing(node) if node else []

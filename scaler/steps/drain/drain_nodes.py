@@ -53,7 +53,7 @@ class DrainNodes(Irreversible):
         del settings
         drain = plan.drain or Drain()
         lines = [
-            f"Evict its pods as their budgets allow. Wait at most {drain.timeout} s until they are Ready on other nodes.",
+            f"Evict its pods as their budgets allow. Wait at most {drain.timeout} s until they are Ready elsewhere.",
             *fates.as_lines([pod for pod in plan.pods if pod.node not in plan.dead]),
         ]
         for name in plan.dead:

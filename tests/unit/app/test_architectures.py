@@ -8,13 +8,13 @@ from typing import TYPE_CHECKING, cast
 
 import pytest
 
-from scaler.app import preflight
 from scaler.app.workers import add as add_node
-from scaler.app.workers import worker_model
 from scaler.gateways.ssh import SshResult
+from scaler.install.binaries import kubectl_binary, needed_binaries
 from scaler.install.reference import binaries
+from scaler.install.reference.workers import source_hosts
 from scaler.model.worker_model import Program
-from scaler.steps.base import kubectl_binary, needed_binaries, played
+from scaler.steps.base import played
 from tests.fakes import context
 from tests.fakes.session import session
 from tests.fakes.ssh import FakeMachine, FakeSsh
@@ -69,7 +69,7 @@ def test_the_worker_model_is_compared_only_with_workers_of_its_architecture() ->
         node.metadata.labels["kubernetes.io/arch"] = arch
     cluster = examples.cluster(workers=workers, standby=())
     model = cast("WorkerModel", SimpleNamespace(reference="w1", verified=()))
-    assert [host.name for host in worker_model.sources(cluster, model, examples.state(*nodes))] == ["w1", "n2"]
+    assert [host.name for host in source_hosts(cluster, model, examples.state(*nodes))] == ["w1", "n2"]
 
 
 def test_a_host_that_cannot_run_the_programs_of_the_reference_is_refused(
@@ -82,6 +82,6 @@ def test_a_host_that_cannot_run_the_programs_of_the_reference_is_refused(
     programs = {"/opt/start": Program(sha256="a" * 64), "/opt/kubelet": Program(sha256="b" * 64)}
     ssh = FakeSsh({"n1": FakeMachine({"arch": "x86_64"}), "n2": FakeMachine({"arch": "aarch64"})})
     ssh.programs.append(lambda host, *_: SshResult(0, f"{ssh.machines[host.name].facts['arch']}\n", ""))
-    (finding,) = preflight.findings(ssh, [examples.N1, examples.N2], programs, "w1")
-    assert finding.host == "n1"
-    assert finding.message == "is amd64, but it would get the programs of w1, which are for arm64"
+    errors = binaries.architecture_errors(ssh, [examples.N1, examples.N2], programs, "w1")
+    assert errors.keys() == {"n1"}
+    assert errors["n1"].message == "is amd64, but it would get the programs of w1, which are for arm64"

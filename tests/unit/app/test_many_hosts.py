@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.app.workers.add import Prepared, prepare
+from scaler.app.workers.add import CheckedPlan, prepare
 from scaler.cli.output import outcome as ending
 from scaler.errors import PartialError, PreflightError
 from scaler.gateways.ansible.playbooks import NO_RESULT, UNREACHABLE, Lost
@@ -25,9 +25,9 @@ AWAY = {"n3", "n7", "n12"}
 
 def clustered(directory: Path, monkeypatch: pytest.MonkeyPatch, count: int) -> FakeSession:
     monkeypatch.setenv("SCALER_STATE_DIR", str(directory / "state"))
-    made = session(directory, FIFTY[:count], standby=FIFTY[:count], workers=(context.host("w1", 2),))
-    made.fakes.kube.cidrs = [f"10.244.{number}.0/24" for number in range(1, 99)]
-    return made
+    live = session(directory, FIFTY[:count], standby=FIFTY[:count], workers=(context.host("w1", 2),))
+    live.fakes.kube.cidrs = [f"10.244.{number}.0/24" for number in range(1, 99)]
+    return live
 
 
 @pytest.fixture
@@ -41,7 +41,7 @@ def live(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeSession:
     return clustered(tmp_path, monkeypatch, 12)
 
 
-def prepared(live: FakeSession, *, keep_going: bool = True) -> Prepared:
+def prepared(live: FakeSession, *, keep_going: bool = True) -> CheckedPlan:
     return prepare(live, live.cluster.standby, keep_going=keep_going, progress=lambda _: None)
 
 
@@ -57,7 +57,7 @@ def others(live: FakeSession, *out: str) -> set[str]:
     return {host.name for host in live.cluster.standby} - set(out)
 
 
-def test_three_that_are_not_reached_refuse_all_with_their_names_and_the_others(fifty: FakeSession) -> None:
+def test_three_unreachable_hosts_refuse_the_change_and_are_named(fifty: FakeSession) -> None:
     for name in AWAY:
         fifty.fakes.ssh.machines[name].unreachable = True
     with pytest.raises(PreflightError) as refused:
@@ -67,7 +67,7 @@ def test_three_that_are_not_reached_refuse_all_with_their_names_and_the_others(f
     assert opened(fifty) == {"m1", "w1"}
 
 
-def test_with_keep_going_three_that_are_not_reached_leave_forty_seven(fifty: FakeSession) -> None:
+def test_keep_going_adds_forty_seven_hosts_if_three_are_unreachable(fifty: FakeSession) -> None:
     for name in AWAY:
         fifty.fakes.ssh.machines[name].unreachable = True
     wanted = prepared(fifty)
@@ -83,7 +83,7 @@ def test_with_keep_going_three_that_are_not_reached_leave_forty_seven(fifty: Fak
     assert "run the same command again" in error.hint
 
 
-def test_three_that_die_on_the_way_leave_the_others(live: FakeSession) -> None:
+def test_three_hosts_that_fail_during_the_join_do_not_stop_the_others(live: FakeSession) -> None:
     def dies(playbook: str, name: str) -> str:
         if playbook != "worker_install.yml" or name not in AWAY:
             return ""
@@ -98,7 +98,7 @@ def test_three_that_die_on_the_way_leave_the_others(live: FakeSession) -> None:
     assert not opened(live) & AWAY
 
 
-def test_a_host_that_is_slow_to_get_ready_is_reported_and_the_others_are_in(live: FakeSession) -> None:
+def test_a_host_that_is_ready_too_late_is_reported_and_the_others_join(live: FakeSession) -> None:
     live.kubelets.ready = lambda name, _: name != "n9"
     run = ran(live)
     assert set(run.made) == others(live, "n9")
@@ -108,7 +108,7 @@ def test_a_host_that_is_slow_to_get_ready_is_reported_and_the_others_are_in(live
     assert run.seconds["kubelet_joined"] < JOIN_SECONDS + 5
 
 
-def test_a_host_that_is_slow_and_gets_ready_in_time_is_in_like_the_others(live: FakeSession) -> None:
+def test_a_slow_host_that_is_ready_in_time_joins(live: FakeSession) -> None:
     live.kubelets.ready = lambda name, seconds: name != "n9" or seconds > 60
     run = ran(live)
     assert (len(run.made), run.failed) == (12, {})

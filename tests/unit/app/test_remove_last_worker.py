@@ -21,19 +21,19 @@ WORKERS = context.hosts("n1", "n2", "w1")
 
 @pytest.fixture
 def live(tmp_path: Path) -> FakeSession:
-    made = session(tmp_path, WORKERS, workers=WORKERS)
-    inhabit(made.fakes, tmp_path, "n1", "n2", "w1")
-    made.cluster = made.fakes.context.cluster
-    made.fakes.kube.of("Node")["m1"]["spec"]["taints"] = [{"key": "master", "effect": "NoSchedule"}]
-    made.fakes.kube.add_pod("web-1", "n1", "ReplicaSet/web")
-    return made
+    live = session(tmp_path, WORKERS, workers=WORKERS)
+    inhabit(live.fakes, tmp_path, "n1", "n2", "w1")
+    live.cluster = live.fakes.context.cluster
+    live.fakes.kube.of("Node")["m1"]["spec"]["taints"] = [{"key": "master", "effect": "NoSchedule"}]
+    live.fakes.kube.add_pod("web-1", "n1", "ReplicaSet/web")
+    return live
 
 
 def prepared(live: FakeSession, *names: str) -> Plan:
     return prepare(live, names, drain=Drain(), max_unavailable=1, dead=False, progress=lambda _: None)
 
 
-def test_before_pods_are_evicted_the_cluster_is_shown_to_start_some(live: FakeSession) -> None:
+def test_the_plan_checks_that_pods_start_before_it_evicts_any(live: FakeSession) -> None:
     plan = prepared(live, "n1", "n2")
     assert (plan.steps[0].step, plan.steps[0].hosts) == ("pods_start", ("n1",))
     assert plan.steps[1].step == "nodes_cordoned"

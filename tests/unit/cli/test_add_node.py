@@ -26,13 +26,13 @@ if TYPE_CHECKING:
 
 @pytest.fixture(autouse=True)
 def live(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeSession:
-    made = session(
+    live = session(
         tmp_path, context.hosts("n1", "n2"), standby=context.hosts("n1", "n2"), workers=(context.host("w1", 2),)
     )
     monkeypatch.setenv("SCALER_STATE_DIR", str(tmp_path / "state"))
-    monkeypatch.setattr(sessions, "read_cluster", lambda _: made.cluster)
-    monkeypatch.setattr(sessions, "opened", lambda _: Opened(made))
-    return made
+    monkeypatch.setattr(sessions, "read_cluster", lambda _: live.cluster)
+    monkeypatch.setattr(sessions, "opened", lambda _: Opened(live))
+    return live
 
 
 def invoked(*argv: str) -> Result:
@@ -71,10 +71,10 @@ def untouched(live: FakeSession) -> bool:
         (["10.0.0.17", "--name", "n7", "--user", "root; reboot"], "user: is not a user's name"),
     ],
 )
-def test_a_wrong_host_is_refused_and_nothing_is_touched(live: FakeSession, argv: list[str], told: str) -> None:
+def test_a_wrong_host_is_refused_and_nothing_is_touched(live: FakeSession, argv: list[str], expected: str) -> None:
     result = invoked(*argv, "--yes")
     assert result.exit_code == 3, result.output
-    assert told in result.stderr
+    assert expected in result.stderr
     assert "Traceback" not in result.stderr
     assert untouched(live)
 
@@ -95,7 +95,7 @@ def test_a_name_that_is_not_a_host_name_is_refused_and_never_run(
     assert not (tmp_path / "canary").exists()
 
 
-def test_every_mistake_of_a_host_is_told_at_once() -> None:
+def test_all_mistakes_of_a_host_are_reported_together() -> None:
     with pytest.raises(InputError) as refused:
         host_by_address(["999.1.1.1"], name="n_7", user="-R", port=0, key=None)
     for field in ("HOST:", "name:", "user:", "port:"):
@@ -117,7 +117,7 @@ def test_an_ipv6_address_is_an_address() -> None:
     assert host.address == "2001:db8::17"
 
 
-def test_without_a_terminal_only_yes_is_a_yes(live: FakeSession) -> None:
+def test_without_a_terminal_only_the_option_yes_confirms(live: FakeSession) -> None:
     result = invoked("n1")
     assert result.exit_code == 3
     assert "cannot prompt for confirmation: not a terminal (use --yes)" in result.stderr
@@ -147,19 +147,19 @@ def test_at_a_terminal_the_operator_decides(
     assert untouched(live) == (code != 0)
 
 
-def test_programs_are_never_asked(live: FakeSession) -> None:
+def test_output_for_programs_never_prompts(live: FakeSession) -> None:
     result = invoked("n1", "--output", "json")
     assert result.exit_code == 3
     assert untouched(live)
 
 
-def test_a_cluster_whose_workers_are_all_there_is_left_as_it_is(live: FakeSession) -> None:
+def test_a_cluster_that_has_all_its_workers_is_not_changed(live: FakeSession) -> None:
     result = invoked("w1", "--yes")
     assert result.exit_code == 0, result.output
     assert untouched(live)
 
 
-def test_keep_going_adds_the_fit_and_ends_as_partial(live: FakeSession) -> None:
+def test_keep_going_adds_the_hosts_that_pass_and_ends_as_partial(live: FakeSession) -> None:
     live.fakes.ssh.machines["n1"].facts = facts(live.fakes.hosts[0], swaps=["/dev/sda2"])
     result = invoked("n1", "n2", "--yes", "--keep-going")
     assert result.exit_code == 2, result.output

@@ -10,6 +10,7 @@ from typer.testing import CliRunner
 
 from scaler.app import session as sessions
 from scaler.cli.main import app
+from scaler.gateways.kube import resources
 from scaler.gateways.local.scaler_process import CommandResult, Envelope
 from scaler.jobs import messages, service
 from scaler.jobs.model import Jobs
@@ -35,7 +36,7 @@ def live(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeSession:
     hosts = context.hosts("n1", "n2", "n3", "n4")
     cluster = session(tmp_path, hosts, workers=hosts[:3], standby=hosts[3:])
     kube = cluster.fakes.kube
-    kube.delete("nodes", ["w1"])
+    kube.delete(resources.NODES, ["w1"])
     kube.of("Node")["m1"]["spec"]["unschedulable"] = True
     for name in ("n1", "n2", "n3"):
         cluster.fakes.clock.sleep(60)

@@ -11,6 +11,7 @@ from scaler.cli.main import app
 from scaler.cli.options import drain_of
 from scaler.errors import InputError
 from scaler.gateways.inventory import digest
+from scaler.gateways.kube import resources
 from tests.fakes import context
 from tests.fakes.leaving import inhabit
 from tests.fakes.playbooks import Placed
@@ -28,34 +29,34 @@ WORKERS = context.hosts("n1", "n2", "w1")
 
 @pytest.fixture(autouse=True)
 def live(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeSession:
-    made = session(tmp_path, WORKERS, workers=WORKERS)
-    made.fakes.kube.delete("nodes", ["w1"])
-    inhabit(made.fakes, tmp_path, "n1", "n2", "w1")
-    made.cluster = made.fakes.context.cluster
+    live = session(tmp_path, WORKERS, workers=WORKERS)
+    live.fakes.kube.delete(resources.NODES, ["w1"])
+    inhabit(live.fakes, tmp_path, "n1", "n2", "w1")
+    live.cluster = live.fakes.context.cluster
     for name in ("n1", "n2", "w1"):
-        made.fakes.playbooks.hosts[name] = Placed()
+        live.fakes.playbooks.hosts[name] = Placed()
     monkeypatch.setenv("SCALER_STATE_DIR", str(tmp_path / "state"))
-    monkeypatch.setattr(sessions, "read_cluster", lambda _: made.cluster)
-    monkeypatch.setattr(sessions, "opened", lambda _: Opened(made))
-    return made
+    monkeypatch.setattr(sessions, "read_cluster", lambda _: live.cluster)
+    monkeypatch.setattr(sessions, "opened", lambda _: Opened(live))
+    return live
 
 
 def invoked(*argv: str) -> Result:
     return CliRunner().invoke(app, ["remove-node", *argv, "--cluster", "prod"])
 
 
-def test_a_worker_is_gone_from_the_cluster_its_host_and_the_inventory(live: FakeSession, tmp_path: Path) -> None:
+def test_a_worker_is_removed_from_the_cluster_and_the_inventory_and_reset(live: FakeSession, tmp_path: Path) -> None:
     live.fakes.kube.add_pod("web-1", "n1", "ReplicaSet/web")
     result = invoked("n1", "--yes", "--output", "json")
-    told = json.loads(result.stdout)
-    assert (result.exit_code, told["data"]["removed"], told["data"]["added"]) == (0, ["n1"], []), result.output
+    output = json.loads(result.stdout)
+    assert (result.exit_code, output["data"]["removed"], output["data"]["added"]) == (0, ["n1"], []), result.output
     assert live.fakes.kube.of("Node").keys() == {"m1", "n2", "w1"}
     assert live.fakes.ssh.machines["n1"].running == set()
     assert live.fakes.playbooks.hosts.keys() == {"n2", "w1"}
     assert "n1:" in (tmp_path / "hosts.yml").read_text().partition("standby:")[2]
 
 
-def test_the_plan_tells_the_pods_and_changes_nothing(live: FakeSession, tmp_path: Path) -> None:
+def test_the_plan_names_the_pods_and_changes_nothing(live: FakeSession, tmp_path: Path) -> None:
     before = (tmp_path / "hosts.yml").read_text()
     live.fakes.kube.add_pod("web-1", "n1", "ReplicaSet/web")
     result = invoked("n1", "--plan")
@@ -66,7 +67,7 @@ def test_the_plan_tells_the_pods_and_changes_nothing(live: FakeSession, tmp_path
     assert (tmp_path / "hosts.yml").read_text() == before
 
 
-def test_a_node_that_cannot_be_emptied_is_opened_again_and_the_others_go(live: FakeSession) -> None:
+def test_a_node_that_cannot_be_drained_is_uncordoned_and_the_others_are_removed(live: FakeSession) -> None:
     live.fakes.kube.add_pod("db-0", "n1", "StatefulSet/db", labels={"app": "db"})
     budget = {"selector": {"matchLabels": {"app": "db"}}, "minAvailable": 1}
     live.fakes.kube.add("PodDisruptionBudget", "db", "default", spec=budget)
@@ -78,7 +79,7 @@ def test_a_node_that_cannot_be_emptied_is_opened_again_and_the_others_go(live: F
     assert live.fakes.ssh.machines["n1"].running == {"kubelet.service", "kube-proxy.service"}
 
 
-def test_with_keep_cordon_it_stays_closed(live: FakeSession) -> None:
+def test_with_keep_cordon_it_stays_cordoned(live: FakeSession) -> None:
     live.fakes.kube.add_pod("db-0", "n1", "StatefulSet/db")
     live.fakes.kube.pod_ends = lambda _: False
     assert invoked("n1", "--yes", "--timeout", "5", "--keep-cordon").exit_code == 9
@@ -93,14 +94,14 @@ def test_a_missing_option_ends_before_anything_is_touched(live: FakeSession) -> 
     assert not live.fakes.kube.of("Node")["n1"]["spec"].get("unschedulable")
 
 
-def test_what_is_absent_already_is_told(live: FakeSession) -> None:
+def test_a_node_that_is_removed_already_is_reported(live: FakeSession) -> None:
     result = invoked("n9", "--yes")
     assert result.exit_code == 0, result.output
     assert "n9 is absent already: nothing to do" in result.stdout
     assert len(live.fakes.kube.of("Node")) == 4
 
 
-def test_a_name_that_nothing_knows_gets_the_near_name_and_the_workers() -> None:
+def test_an_unknown_name_gets_the_closest_name_and_the_workers() -> None:
     warning = (
         "n22 is unknown: it is not in the cluster, its inventory or this machine's journals. Did you mean n2? "
         "The workers are: n1, n2, w1"
@@ -133,11 +134,11 @@ def seconds(text: str) -> int:
 
 
 @pytest.mark.parametrize(("text", "told"), [("300", 300), ("300s", 300), ("5m", 300), ("1h30m", 5400)])
-def test_a_timeout_has_a_unit(text: str, told: int) -> None:
-    assert seconds(text) == told
+def test_a_timeout_has_a_unit(text: str, output: int) -> None:
+    assert seconds(text) == output
 
 
 @pytest.mark.parametrize("text", ["", "0", "-1", "m", "forever"])
-def test_what_is_no_duration_is_refused(text: str) -> None:
+def test_an_invalid_duration_is_refused(text: str) -> None:
     with pytest.raises(InputError):
         seconds(text)

@@ -4,9 +4,9 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.app.workers.add import Prepared, choose, prepare
+from scaler.app.workers.add import CheckedPlan, choose, prepare
 from scaler.errors import InputError, IntegrityError, PreflightError, UnreachableError
-from scaler.plan.recipes.add_node import ADOPTION, RUN_ANNOTATION, STEPS
+from scaler.plan.recipes.add_node import RUN_ANNOTATION, STEPS
 from tests.fakes import context
 from tests.fakes.session import FakeSession, VerifiedStore, facts, session
 
@@ -21,12 +21,12 @@ def live(tmp_path: Path) -> FakeSession:
     return session(tmp_path, NEW, standby=NEW, workers=(context.host("w1", 2),))
 
 
-def prepared(live: FakeSession, *names: str, keep_going: bool = False) -> Prepared:
+def prepared(live: FakeSession, *names: str, keep_going: bool = False) -> CheckedPlan:
     chosen = [each for each in (*NEW, context.host("w1", 2)) if each.name in names]
     return prepare(live, chosen, keep_going=keep_going, progress=lambda _: None)
 
 
-def unfit(live: FakeSession, name: str) -> None:
+def fail_preflight(live: FakeSession, name: str) -> None:
     (host,) = (each for each in NEW if each.name == name)
     live.fakes.ssh.machines[name].facts = facts(host, swaps=["/dev/sda2"], resolv_conf=False)
 
@@ -43,7 +43,7 @@ def test_a_load_balancer_becomes_a_master_only_where_it_is_on_standby_too(tmp_pa
         choose(cluster, ["lb1"], to_be="master")
 
 
-def test_a_host_that_is_given_whole_is_chosen_as_given(live: FakeSession) -> None:
+def test_a_host_of_the_command_line_is_chosen_as_given(live: FakeSession) -> None:
     new = context.host("n7", 77, user="ops")
     assert choose(live.cluster, [], new) == (new,)
 
@@ -55,14 +55,14 @@ def test_an_unknown_name_is_refused_with_the_hosts_on_standby(live: FakeSession)
 
 
 @pytest.mark.parametrize("group", ["masters", "etcd", "loadbalancers"])
-def test_a_host_with_another_duty_cannot_become_a_worker(tmp_path: Path, group: str) -> None:
+def test_a_host_with_another_role_cannot_become_a_worker(tmp_path: Path, group: str) -> None:
     groups = {"masters": (context.host("m1", 1),), "etcd": (), "loadbalancers": ()}
     groups[group] = (context.host("x1", 9),)
     with pytest.raises(InputError, match=f"x1 is one of the {group}"):
         choose(context.cluster(tmp_path, **groups), ["x1"])
 
 
-def test_an_address_that_is_anothers_is_refused_with_its_owner(live: FakeSession) -> None:
+def test_the_address_of_another_host_is_refused_with_its_owner(live: FakeSession) -> None:
     with pytest.raises(InputError, match=r"10\.0\.0\.2 is w1's"):
         choose(live.cluster, [], context.host("n7", 2))
 
@@ -77,7 +77,7 @@ def test_a_host_given_twice_is_refused(live: FakeSession) -> None:
         choose(live.cluster, ["n1", "n1"])
 
 
-def test_fit_hosts_get_the_whole_plan_and_nothing_is_changed(live: FakeSession) -> None:
+def test_hosts_that_pass_preflight_get_the_whole_plan_and_nothing_is_changed(live: FakeSession) -> None:
     before = set(live.fakes.kube.objects)
     ready = prepared(live, "n1", "n2")
     assert [step.step for step in ready.plan.steps] == list(STEPS)
@@ -87,39 +87,39 @@ def test_fit_hosts_get_the_whole_plan_and_nothing_is_changed(live: FakeSession) 
     assert live.fakes.playbooks.hosts == {}
 
 
-def test_the_findings_of_all_hosts_are_told_at_once(live: FakeSession) -> None:
-    unfit(live, "n1")
+def test_the_findings_of_all_hosts_are_reported_together(live: FakeSession) -> None:
+    fail_preflight(live, "n1")
     live.fakes.ssh.machines["n2"].unreachable = True
     with pytest.raises(PreflightError) as refused:
         prepared(live, "n1", "n2", "n3")
-    for told in ("n1: refused: swap:", "n1: refused: kernel:", "n2: refused: unreachable:"):
-        assert told in refused.value.message
+    for expected in ("n1: refused: swap:", "n1: refused: kernel:", "n2: refused: unreachable:"):
+        assert expected in refused.value.message
     assert "n3" not in refused.value.message
     assert refused.value.hint == "nothing was changed; --keep-going would add the others: n3"
 
 
-def test_keep_going_plans_the_fit_and_names_the_refused(live: FakeSession) -> None:
-    unfit(live, "n1")
+def test_keep_going_plans_the_hosts_that_pass_and_names_the_refused(live: FakeSession) -> None:
+    fail_preflight(live, "n1")
     ready = prepared(live, "n1", "n2", keep_going=True)
     assert [host.name for host in ready.plan.hosts] == ["n2"]
     assert set(ready.refused) == {"n1"}
 
 
-def test_keep_going_goes_nowhere_where_all_are_refused(live: FakeSession) -> None:
-    unfit(live, "n1")
-    unfit(live, "n2")
+def test_keep_going_fails_if_all_hosts_are_refused(live: FakeSession) -> None:
+    fail_preflight(live, "n1")
+    fail_preflight(live, "n2")
     with pytest.raises(PreflightError) as refused:
         prepared(live, "n1", "n2", keep_going=True)
     assert refused.value.hint == "nothing was changed"
 
 
-def test_keep_going_goes_nowhere_where_the_others_are_there_already(live: FakeSession) -> None:
-    unfit(live, "n1")
+def test_keep_going_fails_if_the_other_hosts_are_workers_already(live: FakeSession) -> None:
+    fail_preflight(live, "n1")
     with pytest.raises(PreflightError):
         prepared(live, "n1", "w1", keep_going=True)
 
 
-def test_a_warning_refuses_nobody_and_is_in_the_plan(live: FakeSession) -> None:
+def test_a_warning_refuses_no_host_and_is_in_the_plan(live: FakeSession) -> None:
     live.fakes.ssh.machines["n1"].clock_offset = 1.0
     ready = prepared(live, "n1")
     (warning,) = ready.plan.warnings
@@ -136,7 +136,7 @@ def test_a_clock_that_is_an_hour_off_is_refused_with_the_offset(live: FakeSessio
 
 
 @pytest.mark.parametrize("server", ["1.19.9", "1.23.0", "1.37.0"])
-def test_versions_outside_the_skew_are_refused_before_any_host_is_asked(live: FakeSession, server: str) -> None:
+def test_versions_outside_the_skew_are_refused_before_any_host_is_probed(live: FakeSession, server: str) -> None:
     live.fakes.kube.version = server
     live.fakes.ssh.machines["n1"].unreachable = True
     with pytest.raises(PreflightError, match=f"does not match the cluster's API server {server}"):
@@ -144,12 +144,12 @@ def test_versions_outside_the_skew_are_refused_before_any_host_is_asked(live: Fa
 
 
 @pytest.mark.parametrize("server", ["1.20.15", "1.21.0", "1.22.17"])
-def test_versions_inside_the_skew_are_fit(live: FakeSession, server: str) -> None:
+def test_versions_inside_the_skew_pass(live: FakeSession, server: str) -> None:
     live.fakes.kube.version = server
     assert prepared(live, "n1").plan.steps
 
 
-def test_a_probe_that_answers_nonsense_refuses_its_host(live: FakeSession) -> None:
+def test_a_probe_with_invalid_output_refuses_its_host(live: FakeSession) -> None:
     live.fakes.ssh.machines["n1"].probe_says = "Welcome!"
     with pytest.raises(PreflightError, match="n1: refused: preflight: unexpected output from the host probe"):
         prepared(live, "n1")
@@ -161,7 +161,7 @@ def test_a_host_without_python_is_refused_with_the_remedy(live: FakeSession) -> 
         prepared(live, "n1")
 
 
-def test_hosts_that_are_there_are_not_examined_and_leave_an_empty_plan(live: FakeSession) -> None:
+def test_existing_workers_are_not_probed_and_give_an_empty_plan(live: FakeSession) -> None:
     ready = prepared(live, "w1")
     assert ready.plan.empty
     assert ready.plan.present == ("w1",)
@@ -173,13 +173,13 @@ def test_a_worker_of_the_inventory_that_is_not_ready_is_refused(live: FakeSessio
         prepared(live, "w1")
 
 
-def test_a_ready_node_outside_the_inventory_is_adopted_with_its_own_files_and_ports(live: FakeSession) -> None:
+def test_a_ready_node_outside_the_inventory_is_added_despite_its_files_and_ports(live: FakeSession) -> None:
     live.fakes.kube.add_node("n1", address="10.0.0.11", cidr="10.244.9.0/24", uuid="uuid-n1")
     live.fakes.ssh.machines["n1"].facts = facts(
         NEW[0], leftovers=["/etc/kubernetes"], listeners=[{"port": 10250, "process": "kubelet"}]
     )
     ready = prepared(live, "n1")
-    assert [step.step for step in ready.plan.steps] == list(ADOPTION)
+    assert [step.step for step in ready.plan.steps] == ["join_verified", "inventory_written"]
 
 
 def test_a_node_that_an_earlier_run_left_is_finished_by_the_whole_plan(live: FakeSession) -> None:
@@ -201,7 +201,7 @@ def test_too_few_pod_cidrs_for_all_refuse_all(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("error", [IntegrityError("kubelet is not what the manifest says"), UnreachableError("mirror")])
-def test_binaries_that_are_not_right_refuse_all(live: FakeSession, error: Exception) -> None:
+def test_binaries_that_fail_verification_refuse_all_hosts(live: FakeSession, error: Exception) -> None:
     assert isinstance(live.store, VerifiedStore)
     live.store.error = error
     with pytest.raises(type(error)) as refused:
@@ -209,7 +209,7 @@ def test_binaries_that_are_not_right_refuse_all(live: FakeSession, error: Except
     assert refused.value is error
 
 
-def test_a_kubelet_that_says_another_version_is_refused(live: FakeSession, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_kubelet_that_reports_another_version_is_refused(live: FakeSession, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("platform.machine", lambda: "x86_64")
     (live.scratch / "store").mkdir()
     live.store = VerifiedStore(live.scratch / "store", "Kubernetes v1.20.12")  # type: ignore[assignment]
@@ -217,13 +217,13 @@ def test_a_kubelet_that_says_another_version_is_refused(live: FakeSession, monke
         prepared(live, "n1")
 
 
-def test_an_api_that_does_not_answer_is_what_the_operator_hears(live: FakeSession) -> None:
+def test_an_unreachable_api_is_reported(live: FakeSession) -> None:
     live.fakes.kube.down = "connection refused"
     with pytest.raises(UnreachableError, match="connection refused"):
         prepared(live, "n1")
 
 
-def test_twins_among_the_new_hosts_are_both_refused(live: FakeSession) -> None:
+def test_clones_among_the_new_hosts_are_both_refused(live: FakeSession) -> None:
     for each in NEW[:2]:
         live.fakes.ssh.machines[each.name].facts = facts(each, machine_id="the-same")
     with pytest.raises(PreflightError) as refused:

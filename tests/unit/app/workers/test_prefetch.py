@@ -6,13 +6,13 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from scaler import assets
-from scaler.app.workers.prefetch import Prepared, choose, prepare
+from scaler.app.workers.prefetch import PrefetchPlan, choose, prepare
 from scaler.errors import InputError, PreflightError
 from scaler.gateways.ssh import SshResult
+from scaler.install.binaries import worker_binaries
+from scaler.install.workers import CACHE, roles_of
 from scaler.preflight import probe
 from scaler.preflight.leftovers import OF_WORKERS
-from scaler.steps.base import roles_of, worker_binaries
-from scaler.steps.workers.prefetch_hosts import CACHE
 from scaler.steps.workers.prefetch_hosts import PREFETCH_HOSTS as STEP
 from tests.fakes import context
 from tests.fakes.session import FakeSession, session
@@ -29,11 +29,11 @@ WANTED = {"kubelet", "kube-proxy"}
 @pytest.fixture
 def live(tmp_path: Path) -> FakeSession:
     n1 = N1.model_copy(update={"pool": "web"})
-    made = session(tmp_path, (n1, N2, W1), standby=(n1, N2), workers=(W1,), pools={"web": {}, "empty": {}})
+    live = session(tmp_path, (n1, N2, W1), standby=(n1, N2), workers=(W1,), pools={"web": {}, "empty": {}})
     digest: Any = lambda binary: f"sha-of-{binary.name}"  # noqa: E731
-    made.store.digest = digest  # type: ignore[method-assign]
-    made.fakes.ssh.programs.append(machine({}))
-    return made
+    live.store.digest = digest  # type: ignore[method-assign]
+    live.fakes.ssh.programs.append(machine({}))
+    return live
 
 
 def machine(cached: dict[str, set[str]], *, runtime: bool = True) -> Any:
@@ -50,12 +50,12 @@ def machine(cached: dict[str, set[str]], *, runtime: bool = True) -> Any:
     return program
 
 
-def prepared(live: FakeSession, cached: dict[str, set[str]], *, runtime: bool = True) -> Prepared:
+def prepared(live: FakeSession, cached: dict[str, set[str]], *, runtime: bool = True) -> PrefetchPlan:
     live.fakes.ssh.programs[:] = [machine(cached, runtime=runtime)]
     return prepare(live, choose(live.cluster, [], None), progress=lambda _: None)
 
 
-def test_all_on_standby_are_meant_or_those_of_a_pool_or_those_that_are_named(live: FakeSession) -> None:
+def test_chooses_all_hosts_on_standby_or_those_of_a_pool_or_the_named_ones(live: FakeSession) -> None:
     def names(chosen: tuple[Host, ...]) -> list[str]:
         return [host.name for host in chosen]
 
@@ -73,12 +73,14 @@ def test_all_on_standby_are_meant_or_those_of_a_pool_or_those_that_are_named(liv
         ([], "empty", "no host of pool empty is on standby"),
     ],
 )
-def test_what_cannot_be_meant_is_refused(live: FakeSession, names: list[str], pool: str | None, told: str) -> None:
-    with pytest.raises(InputError, match=told):
+def test_an_invalid_choice_of_hosts_is_refused(
+    live: FakeSession, names: list[str], pool: str | None, output: str
+) -> None:
+    with pytest.raises(InputError, match=output):
         choose(live.cluster, names, pool)
 
 
-def test_only_who_lacks_something_or_has_too_much_is_planned_for(live: FakeSession) -> None:
+def test_only_hosts_whose_cache_differs_are_in_the_plan(live: FakeSession) -> None:
     ready = prepared(live, {"n1": WANTED, "n2": {"kubelet"}})
     assert ([host.name for host in ready.plan.hosts], ready.plan.present) == (["n2"], ("n1",))
     assert (ready.plan.makes, ready.plan.leaves) == ("", "")
@@ -87,12 +89,12 @@ def test_only_who_lacks_something_or_has_too_much_is_planned_for(live: FakeSessi
     assert prepared(live, {"n1": WANTED, "n2": WANTED}).plan.empty
 
 
-def test_who_has_no_runtime_of_the_distributions_is_planned_for(live: FakeSession) -> None:
+def test_a_host_without_the_distributions_runtime_is_in_the_plan(live: FakeSession) -> None:
     ready = prepared(live, {"n1": WANTED, "n2": WANTED}, runtime=False)
     assert [host.name for host in ready.plan.hosts] == ["n1", "n2"]
 
 
-def test_who_cannot_be_asked_is_refused_alone_and_all_only_where_nobody_is_left(live: FakeSession) -> None:
+def test_an_unreachable_host_is_left_out_unless_no_other_is_left(live: FakeSession) -> None:
     live.fakes.ssh.machines["n1"].unreachable = True
     ready = prepared(live, {})
     assert [host.name for host in ready.plan.hosts] == ["n2"]
@@ -102,13 +104,13 @@ def test_who_cannot_be_asked_is_refused_alone_and_all_only_where_nobody_is_left(
         prepared(live, {})
 
 
-def test_the_step_tells_each_file_and_where_it_is_kept(live: FakeSession) -> None:
+def test_the_description_names_each_file_and_the_cache(live: FakeSession) -> None:
     lines = "\n".join(STEP.describe(prepared(live, {}).plan, live.cluster.settings))
     assert f"keep in {CACHE}: kubelet 1.20.2, kube-proxy 1.20.2" in lines
     assert "container runtime" in lines
 
 
-def test_a_host_is_brought_ahead_of_time_all_that_a_worker_gets() -> None:
+def test_prefetch_has_all_roles_of_a_worker() -> None:
     assert [role for role in roles_of("prefetch.yml") if role != "prefetch"] == roles_of("worker_install.yml")
 
     def bundles(playbook: str) -> list[str]:
@@ -123,6 +125,6 @@ def test_the_cache_is_no_leftover() -> None:
     assert found == []
 
 
-def test_where_no_kube_proxy_is_wanted_none_is_brought() -> None:
+def test_kube_proxy_is_not_prefetched_if_it_is_not_used() -> None:
     brought = [{binary.name for binary in worker_binaries(settings(kube_proxy_mode=mode))} for mode in ("", "none")]
     assert ("kube-proxy" in brought[0], "kube-proxy" in brought[1]) == (True, False)

@@ -8,10 +8,10 @@ import pytest
 from scaler.app.workers.remove import choose, prepare
 from scaler.errors import InputError, PreflightError, UnreachableError
 from scaler.gateways import kube
+from scaler.gateways.kube import resources
 from scaler.gateways.ssh import HostKeyError, LoginError
 from scaler.plan.plan import Drain, Seen
 from scaler.plan.pods import Fate
-from scaler.plan.recipes.remove_node import EACH
 from tests.fakes import context
 from tests.fakes.leaving import inhabit
 from tests.fakes.session import FakeSession, session
@@ -21,16 +21,17 @@ if TYPE_CHECKING:
 
     from scaler.plan.plan import Plan
 
+EACH = ("nodes_drained", "kubelet_stopped", "nodes_deleted", "hosts_wiped", "inventory_pruned")
 WORKERS = context.hosts("n1", "n2", "w1")
 
 
 @pytest.fixture
 def live(tmp_path: Path) -> FakeSession:
-    made = session(tmp_path, WORKERS, workers=WORKERS, standby=(context.host("s1", 50),))
-    made.fakes.kube.delete("nodes", ["w1"])
-    inhabit(made.fakes, tmp_path, "n1", "n2", "w1")
-    made.cluster = made.fakes.context.cluster
-    return made
+    live = session(tmp_path, WORKERS, workers=WORKERS, standby=(context.host("s1", 50),))
+    live.fakes.kube.delete(resources.NODES, ["w1"])
+    inhabit(live.fakes, tmp_path, "n1", "n2", "w1")
+    live.cluster = live.fakes.context.cluster
+    return live
 
 
 def prepared(live: FakeSession, *names: str, drain: Drain | None = None, dead: bool = False, at_once: int = 1) -> Plan:
@@ -42,7 +43,7 @@ def off(live: FakeSession, name: str) -> None:
     live.fakes.kube.of("Node")[name]["status"]["conditions"][0]["status"] = "Unknown"
 
 
-def test_all_are_closed_first_and_then_emptied_one_after_the_other(live: FakeSession) -> None:
+def test_all_nodes_are_cordoned_first_and_then_drained_one_after_the_other(live: FakeSession) -> None:
     plan = prepared(live, "n2", "n1")
     assert [(spec.step, spec.hosts) for spec in plan.steps] == [
         ("nodes_cordoned", ("n2", "n1")),
@@ -52,23 +53,23 @@ def test_all_are_closed_first_and_then_emptied_one_after_the_other(live: FakeSes
     assert (plan.leaves, plan.on_failure) == ("workers", "isolate")
 
 
-def test_so_many_are_emptied_at_once_as_may_be_unavailable(live: FakeSession) -> None:
+def test_max_unavailable_nodes_are_drained_at_once(live: FakeSession) -> None:
     plan = prepared(live, "n1", "n2", "w1", at_once=2)
     assert [spec.hosts for spec in plan.steps if spec.step == "nodes_drained"] == [("n1", "n2"), ("w1",)]
 
 
-def test_the_plan_knows_each_node_and_machine_it_saw(live: FakeSession) -> None:
+def test_the_plan_records_the_ids_of_each_node_and_machine(live: FakeSession) -> None:
     uid = live.fakes.kube.of("Node")["n1"]["metadata"]["uid"]
     assert prepared(live, "n1").seen == {"n1": Seen(uid=uid, machine_id="machine-n1")}
 
 
-def test_a_name_that_is_nowhere_is_absent_already(live: FakeSession) -> None:
+def test_an_unknown_name_counts_as_removed(live: FakeSession) -> None:
     plan = prepared(live, "n9", "s1")
     assert (plan.empty, plan.present) == (True, ("n9", "s1"))
 
 
-def test_a_worker_whose_node_is_gone_already_is_finished(live: FakeSession) -> None:
-    live.fakes.kube.delete("nodes", ["n1"])
+def test_the_removal_of_a_worker_without_a_node_is_finished(live: FakeSession) -> None:
+    live.fakes.kube.delete(resources.NODES, ["n1"])
     plan = prepared(live, "n1")
     assert [host.name for host in plan.hosts] == ["n1"]
     assert plan.seen["n1"] == Seen(machine_id="machine-n1")
@@ -84,11 +85,11 @@ def test_a_worker_whose_node_is_gone_already_is_finished(live: FakeSession) -> N
         (["x1"], "x1 is a node of the cluster, but not in", "--dead"),
     ],
 )
-def test_a_wrong_name_is_refused(live: FakeSession, names: list[str], told: str, hint: str) -> None:
+def test_a_wrong_name_is_refused(live: FakeSession, names: list[str], output: str, hint: str) -> None:
     live.fakes.kube.add_node("x1")
     with pytest.raises(InputError) as refused:
         prepared(live, *names)
-    assert told in refused.value.message
+    assert output in refused.value.message
     assert hint in refused.value.hint
 
 
@@ -104,7 +105,7 @@ def test_a_member_of_etcd_is_refused(live: FakeSession, tmp_path: Path) -> None:
         choose(cluster, kube.inspect(live.kube), ["e1"], dead=False)
 
 
-def test_a_host_that_cannot_be_reached_is_refused_with_the_way_out(live: FakeSession) -> None:
+def test_an_unreachable_host_is_refused_with_the_next_step(live: FakeSession) -> None:
     off(live, "n1")
     with pytest.raises(PreflightError, match="n1 cannot be reached") as refused:
         prepared(live, "n1")
@@ -132,7 +133,7 @@ def test_the_same_machine_at_another_address_is_removed(live: FakeSession) -> No
 
 
 def test_a_host_without_a_node_is_not_reset_if_another_node_has_its_address_now(live: FakeSession) -> None:
-    live.fakes.kube.delete("nodes", ["n1"])
+    live.fakes.kube.delete(resources.NODES, ["n1"])
     live.fakes.kube.add_node("x1", address="10.0.0.11")
     live.fakes.ssh.machines["n1"].files = {"/etc/machine-id": "machine-x1", "/var/lib/kubelet/config.yaml": ""}
     with pytest.raises(PreflightError, match="n1: the host is node x1"):
@@ -165,7 +166,7 @@ def test_a_pod_that_loses_something_is_named_with_the_option_it_needs(
     assert refused.value.hint == f"to accept this, use {option}; nothing was changed"
 
 
-def test_a_daemonsets_pod_needs_no_option_unless_it_is_to_be_asked_for(live: FakeSession) -> None:
+def test_a_daemonsets_pod_is_refused_only_without_ignore_daemonsets(live: FakeSession) -> None:
     live.fakes.kube.add_pod("x", "n1", "DaemonSet/net")
     (pod,) = prepared(live, "n1").pods
     assert pod.fate is Fate.daemon
@@ -185,7 +186,7 @@ def test_the_last_node_that_takes_pods_is_warned_of(live: FakeSession) -> None:
     assert "no node is left that takes pods" in warning
 
 
-def test_a_dead_host_is_proven_by_silence_and_by_its_node(live: FakeSession) -> None:
+def test_a_host_is_lost_if_it_is_unreachable_and_its_node_is_not_ready(live: FakeSession) -> None:
     off(live, "n1")
     live.fakes.kube.add_pod("bare", "n1")
     plan = prepared(live, "n1", dead=True)
@@ -194,13 +195,13 @@ def test_a_dead_host_is_proven_by_silence_and_by_its_node(live: FakeSession) -> 
     assert any("run twice" in warning for warning in plan.warnings)
 
 
-def test_a_dead_host_whose_node_is_gone_already_is_finished(live: FakeSession) -> None:
+def test_the_removal_of_a_lost_host_without_a_node_is_finished(live: FakeSession) -> None:
     off(live, "n1")
-    live.fakes.kube.delete("nodes", ["n1"])
+    live.fakes.kube.delete(resources.NODES, ["n1"])
     assert prepared(live, "n1", dead=True).dead == ("n1",)
 
 
-def test_a_dead_node_that_no_inventory_knows_goes_too(live: FakeSession) -> None:
+def test_a_lost_node_outside_the_inventory_is_removed(live: FakeSession) -> None:
     live.fakes.kube.add_node("x1", ready=False, address="10.0.0.77")
     silent: Any = lambda *_, **__: _raise(UnreachableError("x1: no answer"))  # noqa: E731
     live.ssh.run = silent  # type: ignore[method-assign]
@@ -214,7 +215,7 @@ def test_a_host_that_answers_is_not_dead(live: FakeSession) -> None:
 
 
 @pytest.mark.parametrize("no", [HostKeyError("the key changed"), LoginError("not accepted")])
-def test_a_host_that_answers_no_is_not_dead(live: FakeSession, no: UnreachableError) -> None:
+def test_a_host_that_refuses_the_login_is_not_dead(live: FakeSession, no: UnreachableError) -> None:
     off(live, "n1")
     live.ssh.run = lambda *_, **__: _raise(no)  # type: ignore[method-assign, assignment]
     with pytest.raises(PreflightError, match="SSH answers there"):
@@ -227,7 +228,7 @@ def test_a_host_whose_node_is_ready_is_not_dead(live: FakeSession) -> None:
         prepared(live, "n1", dead=True)
 
 
-def test_who_goes_on_standby_lives_and_has_no_other_duty(live: FakeSession) -> None:
+def test_only_a_running_host_without_another_role_goes_on_standby(live: FakeSession) -> None:
     def wanted(*, dead: bool = False) -> Plan:
         return prepare(
             live, ["n1"], drain=Drain(), max_unavailable=1, dead=dead, to_standby=True, progress=lambda _: None

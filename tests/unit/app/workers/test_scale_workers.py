@@ -7,6 +7,7 @@ import pytest
 from scaler.app.workers import scale as scale_workers
 from scaler.app.workers.scale import How, prepare
 from scaler.errors import GuardError, InputError, PreflightError
+from scaler.gateways.kube import resources
 from scaler.plan.recipes.add_node import RUN_ANNOTATION, STEPS
 from tests.fakes import context
 from tests.fakes.leaving import inhabit
@@ -36,11 +37,11 @@ S3 = placed("s3", 23)
 @pytest.fixture
 def live(tmp_path: Path) -> FakeSession:
     everyone = (N1, N2, W1, S1, S2, S3)
-    made = session(tmp_path, everyone, workers=(N1, W1), standby=(S1, S2, S3, N2), pools=POOLS)
-    made.fakes.kube.delete("nodes", ["w1"])
-    inhabit(made.fakes, tmp_path, "n1", "w1")
-    made.cluster = made.fakes.context.cluster
-    return made
+    live = session(tmp_path, everyone, workers=(N1, W1), standby=(S1, S2, S3, N2), pools=POOLS)
+    live.fakes.kube.delete(resources.NODES, ["w1"])
+    inhabit(live.fakes, tmp_path, "n1", "w1")
+    live.cluster = live.fakes.context.cluster
+    return live
 
 
 def planned(live: FakeSession, pool: str | None, wanted: str, **how: Any) -> Plan:
@@ -51,11 +52,11 @@ def names(plan: Plan) -> list[str]:
     return [host.name for host in plan.hosts]
 
 
-def unfit(live: FakeSession, host: Host) -> None:
+def fail_preflight(live: FakeSession, host: Host) -> None:
     live.fakes.ssh.machines[host.name].facts = facts(host, swaps=["/dev/sda2"])
 
 
-def test_more_are_picked_from_standby_spread_and_get_all_that_add_node_does(live: FakeSession) -> None:
+def test_new_workers_are_spread_over_domains_and_get_the_steps_of_add_node(live: FakeSession) -> None:
     before = set(live.fakes.kube.objects)
     plan = planned(live, "web", "3")
     assert names(plan) == ["s2"]
@@ -69,8 +70,8 @@ def test_all_workers_are_counted_where_no_pool_is_named(live: FakeSession) -> No
     assert names(planned(live, None, "+2")) == ["s2", "s3"]
 
 
-def test_an_unfit_host_is_passed_over_and_told(live: FakeSession) -> None:
-    unfit(live, S2)
+def test_a_host_that_fails_preflight_is_passed_over_and_reported(live: FakeSession) -> None:
+    fail_preflight(live, S2)
     plan = planned(live, "web", "+1")
     assert names(plan) == ["n2"]
     assert any("s2 is passed over: swap: swap is on" in warning for warning in plan.warnings)
@@ -84,14 +85,14 @@ def test_a_host_that_does_not_answer_is_passed_over(live: FakeSession) -> None:
     assert set(plan.sizing.passed_over) == {"s2"}
 
 
-def test_too_few_are_refused_with_everyone_who_was_passed_over_and_why(live: FakeSession) -> None:
+def test_too_few_hosts_are_refused_with_the_reason_for_each(live: FakeSession) -> None:
     for host in (S1, N2, S3):
-        unfit(live, host)
+        fail_preflight(live, host)
     with pytest.raises(PreflightError) as refused:
         planned(live, None, "+2")
-    told = refused.value.message
-    assert "the cluster is to get 2 more workers, and of its hosts on standby 1 can be taken: s2" in told
-    assert [name for name in ("s1", "s3", "n2") if f"{name}: passed over: swap: swap is on" in told] == [
+    message = refused.value.message
+    assert "the cluster is to get 2 more workers, and of its hosts on standby 1 can be taken: s2" in message
+    assert [name for name in ("s1", "s3", "n2") if f"{name}: passed over: swap: swap is on" in message] == [
         "s1",
         "s3",
         "n2",
@@ -99,18 +100,18 @@ def test_too_few_are_refused_with_everyone_who_was_passed_over_and_why(live: Fak
     assert "--partial takes what is there" in refused.value.hint
 
 
-def test_partial_takes_what_is_there_and_says_how_many_are_missing(live: FakeSession) -> None:
+def test_partial_adds_the_available_hosts_and_reports_how_many_are_missing(live: FakeSession) -> None:
     for host in (S1, N2, S3):
-        unfit(live, host)
+        fail_preflight(live, host)
     plan = planned(live, None, "+2", partial=True)
     assert names(plan) == ["s2"]
     assert plan.sizing
     assert (plan.sizing.short, set(plan.sizing.passed_over)) == (1, {"s1", "s3", "n2"})
 
 
-def test_partial_of_nothing_is_refused(live: FakeSession) -> None:
+def test_partial_without_any_host_is_refused(live: FakeSession) -> None:
     for host in (S1, S2, N2, S3):
-        unfit(live, host)
+        fail_preflight(live, host)
     with pytest.raises(PreflightError, match="0 can be taken"):
         planned(live, None, "+2", partial=True)
 
@@ -121,11 +122,11 @@ def test_a_host_that_a_killed_run_left_half_joined_is_taken_first(live: FakeSess
 
 
 def test_a_worker_without_a_node_is_taken_first(live: FakeSession) -> None:
-    live.fakes.kube.delete("nodes", ["w1"])
+    live.fakes.kube.delete(resources.NODES, ["w1"])
     assert names(planned(live, "web", "2")) == ["w1"]
 
 
-def test_a_node_that_nobody_knows_the_maker_of_is_passed_over(live: FakeSession) -> None:
+def test_a_node_that_scaler_did_not_create_is_passed_over(live: FakeSession) -> None:
     live.fakes.kube.add_node("s2", address=S2.address, ready=False)
     plan = planned(live, "web", "+1")
     assert names(plan) == ["n2"]
@@ -133,7 +134,7 @@ def test_a_node_that_nobody_knows_the_maker_of_is_passed_over(live: FakeSession)
     assert "was not created by scaler" in plan.sizing.passed_over["s2"]
 
 
-def test_fewer_leave_for_standby_with_their_nodes_drained(live: FakeSession) -> None:
+def test_a_shrink_drains_workers_and_returns_them_to_standby(live: FakeSession) -> None:
     live.fakes.kube.of("Node")["n1"]["status"]["conditions"][0]["status"] = "False"
     plan = planned(live, "web", "-1")
     assert names(plan) == ["n1"]
@@ -142,7 +143,7 @@ def test_fewer_leave_for_standby_with_their_nodes_drained(live: FakeSession) -> 
     assert plan.drain.ignore_daemonsets
 
 
-def test_a_bound_is_a_guard(live: FakeSession) -> None:
+def test_a_size_out_of_bounds_is_refused_by_a_guard(live: FakeSession) -> None:
     for wanted in ("4", "0"):
         with pytest.raises(GuardError, match="pool web has"):
             planned(live, "web", wanted)
@@ -154,14 +155,14 @@ def test_all_workers_keep_each_pools_min(live: FakeSession) -> None:
     assert refused.value.hint == "ask for 1, or use --partial-shrink; nothing was changed"
 
 
-def test_the_size_that_is_there_needs_nothing(live: FakeSession) -> None:
+def test_the_present_size_gives_an_empty_plan(live: FakeSession) -> None:
     plan = planned(live, "web", "2")
     assert plan.empty
     assert plan.sizing
     assert (plan.sizing.before, plan.sizing.wanted) == (2, 2)
 
 
-def test_an_unknown_pool_is_refused_with_those_there_are(live: FakeSession) -> None:
+def test_an_unknown_pool_is_refused_with_the_existing_ones(live: FakeSession) -> None:
     with pytest.raises(InputError, match="has no pool wbe") as refused:
         planned(live, "wbe", "2")
     assert "web, batch" in refused.value.hint

@@ -11,13 +11,12 @@ from typing import TYPE_CHECKING, Any, cast
 
 import pytest
 
-from scaler.app.workers import node_entries, worker_model
 from scaler.errors import PreflightError
 from scaler.gateways.ssh import SshResult
-from scaler.install.reference import stored as secret_files
-from scaler.install.reference import system
+from scaler.install.reference import stored, system
 from scaler.install.reference.build import differences
 from scaler.install.reference.found import FoundFile
+from scaler.install.reference.workers import ModelWorkers, entries_to_add
 from tests.fakes.context import host
 from tests.fakes.ssh import FakeMachine, FakeSsh
 from tests.unit import examples
@@ -31,21 +30,21 @@ N1, NEW = host("n1", 1), host("new", 9)
 
 
 def with_model(directory: Path, model: WorkerModel) -> Cluster:
-    secret_files.write(directory, model)
+    stored.write(directory, model)
     return examples.cluster(settings=examples.settings(worker_model=directory), workers=(N1,), standby=())
 
 
-def test_the_refusal_for_a_secret_names_both_ways_on(tmp_path: Path) -> None:
+def test_the_refusal_for_a_secret_names_both_remedies(tmp_path: Path) -> None:
+    with_model(tmp_path, model_of(worker(1, None)))
     with pytest.raises(PreflightError, match=OTHER) as refusal:
-        worker_model.usable(with_model(tmp_path, model_of(worker(1, None))))
+        ModelWorkers(tmp_path).usable_model()
     assert "scaler adopt --refresh --with-secrets" in refusal.value.hint
     assert f"'ignored' in {tmp_path}/index.yml" in refusal.value.hint
 
 
 def test_an_ignored_secret_is_not_needed(tmp_path: Path) -> None:
-    cluster = with_model(tmp_path, model_of(worker(1, None)).model_copy(update={"ignored": (OTHER,)}))
-    model = worker_model.usable(cluster)
-    assert model
+    with_model(tmp_path, model_of(worker(1, None)).model_copy(update={"ignored": (OTHER,)}))
+    model = ModelWorkers(tmp_path).usable_model()
     assert OTHER not in model.files
     assert list(differences(model, worker(2, None))) == []
 
@@ -56,16 +55,29 @@ def test_a_secret_is_copied_once_and_only_its_owner_may_read_it(tmp_path: Path) 
     found = {"units": [], "commands": {}, "kubeconfigs": {}, "files": files}
     ssh.programs.append(lambda *_: SshResult(0, json.dumps(found), ""))
     with pytest.raises(PreflightError, match=f"n1: {OTHER} is missing"):
-        list(secret_files.provide(ssh, cluster))
+        list(stored.provide(ssh, cluster))
     files[OTHER] = {"text": "password = s3cr3t"}
-    (message,) = secret_files.provide(ssh, cluster)
+    (message,) = stored.provide(ssh, cluster)
     assert "s3cr3t" not in message
-    assert secret_files.place_of(tmp_path, OTHER).stat().st_mode & 0o077 == 0
+    assert stored.place_of(tmp_path, OTHER).stat().st_mode & 0o077 == 0
     files[OTHER] = {"text": "password = other"}
-    assert list(secret_files.provide(ssh, cluster)) == []
-    model = worker_model.usable(cluster)
-    assert model
+    assert list(stored.provide(ssh, cluster)) == []
+    model = ModelWorkers(tmp_path).usable_model()
     assert model.texts[OTHER] == "password = s3cr3t"
+
+
+def test_a_new_model_keeps_a_secret_that_was_provided(tmp_path: Path) -> None:
+    directory, model = tmp_path / "worker", model_of(worker(1, None))
+    stored.write(directory, model.model_copy(update={"texts": {**model.texts, OTHER: "password = s3cr3t"}}))
+    stored.replace(directory, model)
+    assert stored.read(directory).texts[OTHER] == "password = s3cr3t"
+
+
+def test_a_new_model_does_not_take_a_former_plain_file_for_its_secret(tmp_path: Path) -> None:
+    directory = tmp_path / "worker"
+    stored.write(directory, model_of(worker(1, "password = sample")))
+    stored.replace(directory, model_of(worker(1, None)))
+    assert OTHER not in stored.read(directory).texts
 
 
 @pytest.mark.parametrize(
@@ -88,7 +100,7 @@ def entries(model: WorkerModel) -> list[str]:
     """Return what a new host gets once the cluster has only m2 and n1."""
     cluster = examples.cluster(masters=(host("m2", 22),), etcd=(), loadbalancers=(), workers=(N1,), standby=())
     session = cast("Any", SimpleNamespace(cluster=cluster))
-    found = node_entries.to_add(session, model, examples.state(examples.node("n1", N1.address)), [NEW])
+    found = entries_to_add(session, model, examples.state(examples.node("n1", N1.address)), [NEW])
     return [line.partition(" #")[0] for line in found.hosts]
 
 
@@ -112,10 +124,10 @@ def test_a_new_host_knows_the_present_nodes_if_the_reference_knows_any(hosts: st
 
 def test_a_new_model_remembers_which_names_were_those_of_nodes(tmp_path: Path) -> None:
     model = model_with("10.0.0.21 m1")
-    secret_files.write(tmp_path / "worker", model.with_nodes(["m1", "m9"]))
-    secret_files.replace(tmp_path / "worker", model)
-    assert secret_files.read(tmp_path / "worker").nodes == ("m1",)
-    assert entries(secret_files.read(tmp_path / "worker")) == TODAY
+    stored.write(tmp_path / "worker", model.with_nodes(["m1", "m9"]))
+    stored.replace(tmp_path / "worker", model)
+    assert stored.read(tmp_path / "worker").nodes == ("m1",)
+    assert entries(stored.read(tmp_path / "worker")) == TODAY
 
 
 def compared(directory: Path, *known: str) -> list[str]:

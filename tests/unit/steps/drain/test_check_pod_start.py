@@ -21,7 +21,7 @@ def namespaces(fakes: Fakes) -> set[str]:
 def test_a_pod_starts_on_a_node_that_stays_and_nothing_is_left(tmp_path: Path) -> None:
     fakes = leaving(tmp_path, "n1")
     assert STEP.apply(fakes.context, fakes.hosts) == {}
-    ran = [told for told in fakes.kube.ever if told["kind"] == "Pod"]
+    ran = [pod for pod in fakes.kube.ever if pod["kind"] == "Pod"]
     assert ran
     excluded = {"key": "metadata.name", "operator": "NotIn", "values": ["n1"]}
     for pod in ran:

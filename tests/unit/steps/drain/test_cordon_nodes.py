@@ -2,6 +2,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.gateways.kube import resources
 from scaler.plan.plan import Drain
 from scaler.steps.drain.cordon import CORDON_NODES as STEP
 from scaler.steps.host_identity import MARK
@@ -18,14 +19,14 @@ def closed(fakes: Fakes) -> dict[str, bool]:
     return {name: bool(fakes.kube.of("Node")[name]["spec"].get("unschedulable")) for name in ("n1", "n2", "w1")}
 
 
-def test_all_that_leave_are_closed_and_nobody_else(tmp_path: Path) -> None:
+def test_only_the_leaving_nodes_are_cordoned(tmp_path: Path) -> None:
     fakes = leaving(tmp_path, "n1", "n2")
     assert STEP.apply(fakes.context, fakes.hosts) == {}
     assert closed(fakes) == {"n1": True, "n2": True, "w1": False}
     assert fakes.kube.of("Node")["n1"]["metadata"]["annotations"] == {MARK: RUN}
 
 
-def test_what_this_run_closed_is_opened_again(tmp_path: Path) -> None:
+def test_undo_uncordons_a_node_that_this_run_cordoned(tmp_path: Path) -> None:
     fakes = leaving(tmp_path, "n1")
     STEP.apply(fakes.context, fakes.hosts)
     STEP.undo(fakes.context, fakes.hosts[0])
@@ -33,7 +34,7 @@ def test_what_this_run_closed_is_opened_again(tmp_path: Path) -> None:
     assert fakes.kube.of("Node")["n1"]["metadata"]["annotations"] == {}
 
 
-def test_what_the_operator_closed_stays_closed(tmp_path: Path) -> None:
+def test_undo_keeps_the_operators_cordon(tmp_path: Path) -> None:
     fakes = leaving(tmp_path, "n1")
     fakes.kube.of("Node")["n1"]["spec"]["unschedulable"] = True
     STEP.apply(fakes.context, fakes.hosts)
@@ -41,7 +42,7 @@ def test_what_the_operator_closed_stays_closed(tmp_path: Path) -> None:
     assert closed(fakes)["n1"]
 
 
-def test_what_a_killed_run_closed_is_this_runs_to_open(tmp_path: Path) -> None:
+def test_undo_uncordons_a_node_that_a_killed_run_cordoned(tmp_path: Path) -> None:
     fakes = leaving(tmp_path, "n1")
     node = fakes.kube.of("Node")["n1"]
     node["spec"]["unschedulable"], node["metadata"]["annotations"] = True, {MARK: "another"}
@@ -50,7 +51,7 @@ def test_what_a_killed_run_closed_is_this_runs_to_open(tmp_path: Path) -> None:
     assert not closed(fakes)["n1"]
 
 
-def test_a_node_that_is_to_stay_closed_stays_closed(tmp_path: Path) -> None:
+def test_undo_keeps_the_cordon_with_keep_cordon(tmp_path: Path) -> None:
     fakes = leaving(tmp_path, "n1", drain=Drain(keep_cordon=True))
     STEP.apply(fakes.context, fakes.hosts)
     STEP.undo(fakes.context, fakes.hosts[0])
@@ -59,19 +60,19 @@ def test_a_node_that_is_to_stay_closed_stays_closed(tmp_path: Path) -> None:
 
 def test_another_node_of_the_same_name_is_left_alone(tmp_path: Path) -> None:
     fakes = leaving(tmp_path, "n1", "n2")
-    fakes.kube.delete("nodes", ["n1"])
+    fakes.kube.delete(resources.NODES, ["n1"])
     fakes.kube.add_node("n1", machine_id="another")
     assert "is not the one that was planned for" in STEP.apply(fakes.context, fakes.hosts)["n1"]
     assert closed(fakes) == {"n1": False, "n2": True, "w1": False}
 
 
-def test_a_node_that_is_gone_already_is_no_error(tmp_path: Path) -> None:
+def test_a_deleted_node_is_no_error(tmp_path: Path) -> None:
     fakes = leaving(tmp_path, "n1")
-    fakes.kube.delete("nodes", ["n1"])
+    fakes.kube.delete(resources.NODES, ["n1"])
     assert STEP.apply(fakes.context, fakes.hosts) == {}
 
 
-def test_what_a_run_closed_with_which_this_one_goes_on_is_opened_and_no_others(tmp_path: Path) -> None:
+def test_undo_uncordons_for_the_resumed_run_and_no_other(tmp_path: Path) -> None:
     fakes = leaving(tmp_path, "n1", "n2")
     for name, run in (("n1", "20260301-000000-aaaa"), ("n2", "20260301-000000-bbbb")):
         node = fakes.kube.of("Node")[name]

@@ -32,7 +32,7 @@ def guarded(fakes: Fakes, least: int) -> None:
     fakes.kube.add("PodDisruptionBudget", "db", "default", spec=budget)
 
 
-def test_a_deployments_pods_start_anew_elsewhere(tmp_path: Path) -> None:
+def test_a_deployments_pods_start_on_other_nodes(tmp_path: Path) -> None:
     fakes = leaving(tmp_path, "n1")
     fakes.kube.add_pod("web-1", "n1", "ReplicaSet/web")
     fakes.kube.add_pod("web-2", "n2", "ReplicaSet/web")
@@ -68,7 +68,7 @@ def test_a_statefulsets_pod_is_waited_for_before_the_next_one_goes(tmp_path: Pat
     assert fakes.kube.evicted == ["db-1"]
 
 
-def test_a_statefulsets_pods_go_in_reverse_order_over_all_nodes_that_are_emptied_at_once(tmp_path: Path) -> None:
+def test_a_statefulsets_pods_go_in_reverse_order_over_all_nodes_that_are_drained_at_once(tmp_path: Path) -> None:
     # All threads move the one clock, however seldom each has its turn.
     fakes = leaving(tmp_path, "n1", "n2", drain=Drain(timeout=1_000_000))
     for number, node in enumerate(("n2", "n1", "n2", "n1")):
@@ -77,7 +77,7 @@ def test_a_statefulsets_pods_go_in_reverse_order_over_all_nodes_that_are_emptied
     assert fakes.kube.evicted == ["db-3", "db-2", "db-1", "db-0"]
 
 
-def test_the_time_in_which_another_nodes_pod_goes_first_is_not_a_nodes_own(tmp_path: Path) -> None:
+def test_the_timeout_pauses_while_a_pod_of_another_node_goes_first(tmp_path: Path) -> None:
     fakes = leaving(tmp_path, "n1", "n2", drain=Drain(timeout=30))
     fakes.kube.add("StatefulSet", "db", "default", spec={"replicas": 2})
     fakes.kube.add_pod("db-1", "n1", "StatefulSet/db", labels={"app": "db"})
@@ -90,7 +90,7 @@ def test_the_time_in_which_another_nodes_pod_goes_first_is_not_a_nodes_own(tmp_p
     assert fakes.kube.evicted == ["db-0"]
 
 
-def test_a_statefulsets_pod_that_ends_already_is_waited_for_too(tmp_path: Path) -> None:
+def test_a_statefulsets_terminating_pod_is_waited_for_too(tmp_path: Path) -> None:
     fakes = leaving(tmp_path, "n1")
     fakes.kube.add("StatefulSet", "db", "default", spec={"replicas": 2})
     fakes.kube.add_pod("db-0", "n1", "StatefulSet/db")
@@ -125,7 +125,7 @@ def test_a_budget_that_allows_nothing_is_named_with_its_pod_when_the_time_is_up(
     assert fakes.clock.monotonic() >= 30
 
 
-def test_a_budget_that_comes_to_allow_it_is_asked_again(tmp_path: Path) -> None:
+def test_an_eviction_is_repeated_until_the_budget_allows_it(tmp_path: Path) -> None:
     fakes = leaving(tmp_path, "n1")
     fakes.kube.add_pod("db-0", "n1", "StatefulSet/db", labels={"app": "db"})
     guarded(fakes, 1)
@@ -224,7 +224,7 @@ def test_a_daemonsets_volume_is_not_waited_for(tmp_path: Path) -> None:
     assert drained(fakes) == {}
 
 
-def test_an_api_that_is_away_for_a_while_is_waited_for(tmp_path: Path) -> None:
+def test_a_temporarily_unreachable_api_is_waited_for(tmp_path: Path) -> None:
     fakes = leaving(tmp_path, "n1")
     fakes.kube.add_pod("web-1", "n1", "ReplicaSet/web")
 
@@ -259,7 +259,7 @@ def test_a_dead_node_that_reports_again_is_left_alone(tmp_path: Path) -> None:
     assert on(fakes, "n1") == {"db-0"}
 
 
-def test_the_plan_tells_what_becomes_of_each_pod(tmp_path: Path) -> None:
+def test_the_plan_describes_what_happens_to_each_pod(tmp_path: Path) -> None:
     fakes = leaving(tmp_path, "n1")
     lines: Sequence[str] = STEP.describe(fakes.context.plan, fakes.context.cluster.settings)
     assert "30 s" in lines[0]

@@ -23,12 +23,12 @@ def drained(fakes: Fakes) -> dict[str, str]:
     return STEP.apply(fakes.context, fakes.hosts)
 
 
-def controller(fakes: Fakes, kind: str, name: str, **told: Any) -> None:
-    fakes.kube.add(kind, name, "default", **told)["metadata"]["uid"] = f"uid-{name}"
+def controller(fakes: Fakes, kind: str, name: str, **fields: Any) -> None:
+    fakes.kube.add(kind, name, "default", **fields)["metadata"]["uid"] = f"uid-{name}"
 
 
-def warning(fakes: Fakes, name: str, **told: str) -> None:
-    fakes.kube.add("Event", name, "default", type="Warning", **told)
+def warning(fakes: Fakes, name: str, **fields: str) -> None:
+    fakes.kube.add("Event", name, "default", type="Warning", **fields)
 
 
 def test_a_replacement_that_does_not_start_fails_the_drain_with_its_name_and_the_cause(tmp_path: Path) -> None:
@@ -94,7 +94,7 @@ def test_pods_that_stay_pending_by_the_plan_are_not_waited_for(tmp_path: Path) -
     controller(fakes, "ReplicaSet", "web", spec={"replicas": 1})
     fakes.kube.add("StatefulSet", "db", "default", spec={"replicas": 1})
     fakes.kube.pod_starts = lambda node: node == "n1"
-    told = [
+    fields = [
         {"node": "n1", "namespace": "default", "name": name, "uid": "x", "fate": fate, "owner": owner, "pending": True}
         for name, fate, owner in (
             ("web-1", "started again on another node", "ReplicaSet/web"),
@@ -102,7 +102,7 @@ def test_pods_that_stay_pending_by_the_plan_are_not_waited_for(tmp_path: Path) -
         )
     ]
     plan = fakes.context.plan
-    fakes.context.plan = type(plan).model_validate({**plan.model_dump(), "pods": told})
+    fakes.context.plan = type(plan).model_validate({**plan.model_dump(), "pods": fields})
     assert drained(fakes) == {}
 
 
@@ -135,5 +135,5 @@ def test_a_custom_resources_pod_that_runs_once_is_not_waited_for(tmp_path: Path)
         ({"kind": "Job", "spec": {}, "status": {"conditions": [{"type": "Failed", "status": "True"}]}}, 0),
     ],
 )
-def test_a_controller_wants_no_more_pods_than_it_had(told: dict[str, Any] | None, number: int) -> None:
-    assert wanted(told, 3) == number
+def test_a_controller_wants_no_more_pods_than_it_had(fields: dict[str, Any] | None, number: int) -> None:
+    assert wanted(fields, 3) == number

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 
-def test_the_nodes_take_pods_and_are_nobodys_run_any_more(tmp_path: Path) -> None:
+def test_the_nodes_are_uncordoned_and_lose_the_runs_annotation(tmp_path: Path) -> None:
     fakes = Fakes(tmp_path, hosts("n1", "n2"))
     for name in ("n1", "n2", "n3"):
         fakes.kube.add_node(name, unschedulable=True, annotations={RUN_ANNOTATION: RUN, "own": "kept"})
@@ -30,5 +30,5 @@ def test_a_node_that_somebody_deleted_meanwhile_is_an_error(tmp_path: Path) -> N
         STEP.apply(fakes.context, fakes.hosts)
 
 
-def test_from_here_on_nothing_is_taken_back() -> None:
+def test_nothing_is_rolled_back_after_this_step() -> None:
     assert STEP.commits

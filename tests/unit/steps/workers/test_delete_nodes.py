@@ -6,6 +6,7 @@ import pytest
 
 from scaler.drivers import cni
 from scaler.errors import StepError, UnreachableError
+from scaler.gateways.kube import resources
 from scaler.steps.workers.delete_nodes import DELETE_NODES as STEP
 from tests.fakes.kubelets import serving_spec
 from tests.fakes.leaving import leaving
@@ -30,7 +31,7 @@ def test_it_can_be_repeated(tmp_path: Path) -> None:
     assert STEP.apply(fakes.context, fakes.hosts) == {}
 
 
-def test_its_waiting_requests_go_and_nobody_elses(tmp_path: Path) -> None:
+def test_only_its_own_pending_requests_are_deleted(tmp_path: Path) -> None:
     fakes = leaving(tmp_path, "n1")
     for name in ("n1", "n2"):
         fakes.kube.submit(f"csr-{name}", **serving_spec(name, "10.0.0.11"))
@@ -40,34 +41,34 @@ def test_its_waiting_requests_go_and_nobody_elses(tmp_path: Path) -> None:
 
 def test_another_machines_new_node_of_the_same_name_is_left_alone(tmp_path: Path) -> None:
     fakes = leaving(tmp_path, "n1")
-    fakes.kube.delete("nodes", ["n1"])
+    fakes.kube.delete(resources.NODES, ["n1"])
     fakes.kube.add_node("n1", machine_id="another")
     assert "is left alone" in STEP.apply(fakes.context, fakes.hosts)["n1"]
     assert "n1" in fakes.kube.of("Node")
 
 
-def test_the_same_machines_node_that_was_registered_anew_goes(tmp_path: Path) -> None:
+def test_a_node_that_the_same_machine_registered_again_is_deleted(tmp_path: Path) -> None:
     fakes = leaving(tmp_path, "n1")
-    fakes.kube.delete("nodes", ["n1"])
+    fakes.kube.delete(resources.NODES, ["n1"])
     fakes.kube.add_node("n1", machine_id="machine-n1")
     assert STEP.apply(fakes.context, fakes.hosts) == {}
     assert "n1" not in fakes.kube.of("Node")
 
 
-def test_an_api_that_is_away_for_a_moment_is_asked_again(tmp_path: Path) -> None:
+def test_the_deletion_is_repeated_while_the_api_is_unreachable(tmp_path: Path) -> None:
     fakes = leaving(tmp_path, "n1")
     fakes.kube.unreached = lambda _: "no route to host" if fakes.clock.monotonic() < 5 else ""
     assert STEP.apply(fakes.context, fakes.hosts) == {}
     assert "n1" not in fakes.kube.of("Node")
 
 
-def test_an_api_that_stays_away_fails_the_host(tmp_path: Path) -> None:
+def test_an_api_that_stays_unreachable_fails_the_host(tmp_path: Path) -> None:
     fakes = leaving(tmp_path, "n1")
     fakes.kube.down = "no route to host"
     assert "no route to host" in STEP.apply(fakes.context, fakes.hosts)["n1"]
 
 
-def test_what_the_network_keeps_for_the_node_goes_too(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_cnis_objects_for_the_node_are_deleted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     fakes = leaving(tmp_path, "n1")
     monkeypatch.setattr(cni, "of", lambda _: _Keeping())
     fakes.kube.add("ConfigMap", "n1")
@@ -84,11 +85,11 @@ def test_a_finalizer_that_holds_the_node_is_named_with_the_command_that_removes_
     assert "scaler kubectl -- patch node n1 " in why
 
 
-def test_from_here_on_nothing_is_taken_back() -> None:
+def test_nothing_is_rolled_back_after_this_step() -> None:
     assert STEP.commits
 
 
-def test_a_node_that_may_be_deleted_is_not_put_back_and_one_that_is_there_is(tmp_path: Path) -> None:
+def test_undo_succeeds_only_if_the_node_certainly_exists(tmp_path: Path) -> None:
     fakes = leaving(tmp_path, "n1")
     STEP.undo(fakes.context, fakes.hosts[0])
     node = fakes.kube.of("Node")["n1"]

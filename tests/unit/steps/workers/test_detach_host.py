@@ -12,6 +12,7 @@ from scaler.app import leaving_hosts
 from scaler.gateways import kube
 from scaler.gateways.ansible.playbooks import HostRun
 from scaler.gateways.ssh import SshResult
+from scaler.install.installer import choose
 from scaler.install.reference import stored
 from scaler.plan.plan import Entries
 from scaler.steps.workers import reset_hosts, stop_kubelets
@@ -92,9 +93,9 @@ def test_what_is_left_is_reported_with_the_next_step(tmp_path: Path, monkeypatch
     assert reset_hosts.RESET_HOSTS.apply(fakes.context, fakes.hosts) == {}
     assert given[0]["scaler_detach"]["credentials"] == [KUBECONFIG]
     assert fakes.context.measures["credentials_left"] == {"n1": [{"path": LEFT, "gives": "a private key"}]}
-    told = fakes.context.later["n1"]
-    assert f"delete these credentials: {LEFT} (a private key)" in told
-    assert "before you add n1 again, remove: /etc/kubernetes, route 10.244.3.0/24" in told
+    text = fakes.context.later["n1"]
+    assert f"delete these credentials: {LEFT} (a private key)" in text
+    assert "before you add n1 again, remove: /etc/kubernetes, route 10.244.3.0/24" in text
 
 
 def test_a_host_that_nothing_proves_to_be_the_clusters_keeps_its_files(
@@ -110,15 +111,15 @@ def test_a_host_that_nothing_proves_to_be_the_clusters_keeps_its_files(
 def test_the_plan_promises_only_what_is_done(tmp_path: Path) -> None:
     fakes = foreign(tmp_path)
     settings = fakes.context.cluster.settings
-    told = "\n".join(reset_hosts.RESET_HOSTS.describe(fakes.context.plan, settings))
-    assert "n1: set up by another installer" in told
-    assert "restore its files" not in told
-    assert "joins again in seconds" not in told
+    text = "\n".join(reset_hosts.RESET_HOSTS.describe(fakes.context.plan, settings))
+    assert "n1: set up by another installer" in text
+    assert "restore its files" not in text
+    assert "joins again in seconds" not in text
     both = leaving(tmp_path, "n1", "n2").context.plan
     both = both.model_copy(update={"seen": {**both.seen, **fakes.context.plan.seen}})
-    told = "\n".join(reset_hosts.RESET_HOSTS.describe(both, settings))
-    assert "n1: set up by another installer" in told
-    assert "restore its files" in told
+    text = "\n".join(reset_hosts.RESET_HOSTS.describe(both, settings))
+    assert "n1: set up by another installer" in text
+    assert "restore its files" in text
 
 
 @pytest.mark.parametrize(
@@ -152,6 +153,7 @@ def adopted(fakes: Fakes, directory: Path, **plan: object) -> None:
     cluster = fakes.context.cluster
     settings = cluster.settings.model_copy(update={"worker_model": directory / "model"})
     fakes.context.cluster = cluster.model_copy(update={"settings": settings})
+    fakes.context.installer = choose(settings)
     fakes.context.plan = fakes.context.plan.model_copy(update=plan)
 
 
@@ -185,7 +187,7 @@ def test_the_plan_names_the_credentials_that_are_deleted(
     fakes = foreign(tmp_path, etcd=etcd)
     adopted(fakes, tmp_path, leaves=group, entries=Entries())
     cluster = fakes.context.cluster.model_copy(update={"etcd": fakes.context.cluster.masters})
-    session = cast("Any", SimpleNamespace(ssh=fakes.ssh, cluster=cluster))
+    session = cast("Any", SimpleNamespace(ssh=fakes.ssh, cluster=cluster, installer=fakes.context.installer))
     seen = leaving_hosts.must_be_same(session, kube.inspect(fakes.kube), fakes.hosts, group=group)
     lines = "\n".join(
         reset_hosts.RESET_HOSTS.describe(fakes.context.plan.model_copy(update={"seen": seen}), cluster.settings)
@@ -196,13 +198,14 @@ def test_the_plan_names_the_credentials_that_are_deleted(
 def test_what_keeps_an_etcd_member_from_joining_again_is_listed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    fakes, there = foreign(tmp_path, etcd=()), {"/etc/etcd", "/opt/ssl/etcd.pem", "/data/member", "/data"}
+    fakes, existing = foreign(tmp_path, etcd=()), {"/etc/etcd", "/opt/ssl/etcd.pem", "/data/member", "/data"}
     cluster = fakes.context.cluster
     settings = cluster.settings.model_copy(update={"masters_from_reference": True})
     fakes.context.cluster = cluster.model_copy(update={"settings": settings, "workers": (), "etcd": fakes.hosts})
+    fakes.context.installer = choose(settings)
     fakes.context.plan = fakes.context.plan.model_copy(update={"leaves": "etcd"})
     fakes.ssh.programs.append(
-        lambda _host, argv, _: SshResult(0, "\n".join(sorted(there & {*argv})), "") if "left" in argv else None
+        lambda _host, argv, _: SshResult(0, "\n".join(sorted(existing & {*argv})), "") if "left" in argv else None
     )
     played(fakes, monkeypatch)
     assert reset_hosts.RESET_HOSTS.apply(fakes.context, fakes.hosts) == {}

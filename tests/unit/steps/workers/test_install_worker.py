@@ -9,7 +9,7 @@ from scaler.gateways.ansible.playbooks import UNREACHABLE, Lost
 from scaler.gateways.local.files import sha256
 from scaler.steps.workers import issue_credentials
 from scaler.steps.workers.install_worker import INSTALL_WORKER as STEP
-from scaler.steps.workers.install_worker import PLAYBOOK, REMOVAL
+from scaler.steps.workers.install_worker import REMOVAL
 from tests.fakes.context import RUN, Fakes, host, hosts
 
 if TYPE_CHECKING:
@@ -20,23 +20,23 @@ LOST = Lost(f"{UNREACHABLE}: place the files: Failed to connect")
 
 @pytest.fixture
 def fakes(tmp_path: Path) -> Fakes:
-    made = Fakes(tmp_path, hosts("n1", "n2"))
-    issue_credentials.ISSUE_CREDENTIALS.apply(made.context, made.hosts)
-    made.context.pod_cidrs.update({"n1": "10.244.1.0/24", "n2": "10.244.2.0/24"})
-    return made
+    fakes = Fakes(tmp_path, hosts("n1", "n2"))
+    issue_credentials.ISSUE_CREDENTIALS.apply(fakes.context, fakes.hosts)
+    fakes.context.pod_cidrs.update({"n1": "10.244.1.0/24", "n2": "10.244.2.0/24"})
+    return fakes
 
 
 def once(fakes: Fakes, name: str, why: str) -> list[str]:
     """Let the host's first installation fail; return the list of its tries."""
     tries: list[str] = []
 
-    def tell(playbook: str, at: str) -> str:
-        if (playbook, at) != (PLAYBOOK, name):
+    def record(playbook: str, at: str) -> str:
+        if (playbook, at) != ("worker_install.yml", name):
             return ""
         tries.append(at)
         return why if len(tries) == 1 else ""
 
-    fakes.playbooks.fail = tell
+    fakes.playbooks.fail = record
     return tries
 
 
@@ -64,9 +64,9 @@ def test_a_host_is_claimed_for_its_node_by_run_and_ca(fakes: Fakes) -> None:
 
 def test_no_secret_is_a_variable(fakes: Fakes) -> None:
     STEP.apply(fakes.context, fakes.hosts)
-    told = repr(fakes.playbooks.hosts["n1"].variables)
+    variables = repr(fakes.playbooks.hosts["n1"].variables)
     secrets = [each["stringData"]["token-secret"] for each in fakes.kube.of("Secret").values()]
-    assert not [secret for secret in secrets if secret in told]
+    assert not [secret for secret in secrets if secret in variables]
 
 
 @pytest.mark.parametrize("own", [{}, {"kubelet_max_pods": 50}])
@@ -86,20 +86,20 @@ def test_a_host_that_fails_does_not_keep_the_other_from_its_files(fakes: Fakes) 
     assert set(fakes.playbooks.hosts) == {"n2"}
 
 
-def test_undo_gives_the_host_back(fakes: Fakes) -> None:
+def test_undo_resets_the_host(fakes: Fakes) -> None:
     STEP.apply(fakes.context, fakes.hosts)
     STEP.undo(fakes.context, fakes.hosts[0])
     assert set(fakes.playbooks.hosts) == {"n2"}
 
 
-def test_an_undo_that_cannot_reach_the_host_says_so(fakes: Fakes) -> None:
+def test_undo_reports_an_unreachable_host(fakes: Fakes) -> None:
     STEP.apply(fakes.context, fakes.hosts)
     fakes.playbooks.fails[REMOVAL, "n1"] = LOST
     with pytest.raises(StepError, match="n1 could not be cleaned: the host was lost"):
         STEP.undo(fakes.context, fakes.hosts[0])
 
 
-def test_what_the_step_says_it_does_leaves_out_what_it_does_not_do(fakes: Fakes) -> None:
+def test_the_description_leaves_out_unused_roles(fakes: Fakes) -> None:
     binaries, roles = STEP.describe(fakes.context.plan, fakes.context.cluster.settings)
     assert "kubelet 1.20.2" in binaries
     assert "containerd" not in binaries

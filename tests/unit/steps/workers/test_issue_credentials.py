@@ -25,9 +25,9 @@ def fakes(tmp_path: Path) -> Fakes:
     return Fakes(tmp_path, hosts("n1", "n2"))
 
 
-def test_each_host_has_a_token_of_its_own_that_ends_in_15_minutes(fakes: Fakes) -> None:
+def test_each_host_has_its_own_token_that_expires_in_15_minutes(fakes: Fakes) -> None:
     assert STEP.apply(fakes.context, fakes.hosts) == {}
-    tokens = [told["stringData"] for told in fakes.kube.of("Secret").values()]
+    tokens = [item["stringData"] for item in fakes.kube.of("Secret").values()]
     assert len({token["token-id"] for token in tokens}) == len({token["token-secret"] for token in tokens}) == 2
     assert {token["token-id"] for token in tokens} == set(fakes.context.tokens.values())
     for token in tokens:
@@ -37,7 +37,7 @@ def test_each_host_has_a_token_of_its_own_that_ends_in_15_minutes(fakes: Fakes) 
         assert "usage-bootstrap-signing" not in token
 
 
-def test_tokens_may_ask_for_a_kubelets_certificate_and_nothing_else(fakes: Fakes) -> None:
+def test_tokens_may_request_a_kubelets_certificate_and_nothing_else(fakes: Fakes) -> None:
     STEP.apply(fakes.context, fakes.hosts)
     (bound,) = fakes.kube.of("ClusterRoleBinding").values()
     assert bound["roleRef"]["name"] == "system:node-bootstrapper"
@@ -46,13 +46,13 @@ def test_tokens_may_ask_for_a_kubelets_certificate_and_nothing_else(fakes: Fakes
 
 def test_each_hosts_kubeconfig_holds_its_own_token_and_the_clusters_ca(fakes: Fakes) -> None:
     STEP.apply(fakes.context, fakes.hosts)
-    secrets = {told["stringData"]["token-id"]: told["stringData"] for told in fakes.kube.of("Secret").values()}
+    secrets = {item["stringData"]["token-id"]: item["stringData"] for item in fakes.kube.of("Secret").values()}
     for name, token in fakes.context.tokens.items():
         text = (fakes.context.secrets(name) / "kubelet-bootstrap.kubeconfig").read_text()
-        told = YAML(typ="safe", pure=True).load(text)
-        assert told["users"][0]["user"] == {"token": f"{token}.{secrets[token]['token-secret']}"}
-        assert told["clusters"][0]["cluster"]["server"] == "https://10.0.0.5:6443"
-        assert base64.b64decode(told["clusters"][0]["cluster"]["certificate-authority-data"]).decode() == CA
+        item = YAML(typ="safe", pure=True).load(text)
+        assert item["users"][0]["user"] == {"token": f"{token}.{secrets[token]['token-secret']}"}
+        assert item["clusters"][0]["cluster"]["server"] == "https://10.0.0.5:6443"
+        assert base64.b64decode(item["clusters"][0]["cluster"]["certificate-authority-data"]).decode() == CA
 
 
 def test_each_kube_proxy_has_a_key_and_a_certificate_of_its_own(fakes: Fakes) -> None:
@@ -77,14 +77,14 @@ def test_what_is_secret_can_be_read_by_its_owner_alone(fakes: Fakes) -> None:
         assert {stat.S_IMODE(path.stat().st_mode) for path in directory.iterdir()} == {0o600}
 
 
-def test_the_requests_are_gone_afterwards_and_a_foreign_one_is_untouched(fakes: Fakes) -> None:
+def test_the_requests_are_deleted_and_a_foreign_one_is_untouched(fakes: Fakes) -> None:
     fakes.kube.submit("csr-foreign", request="", username="somebody")
     STEP.apply(fakes.context, fakes.hosts)
     assert fakes.kube.of("CertificateSigningRequest").keys() == {"csr-foreign"}
     assert fakes.kube.approved() == set()
 
 
-def test_a_cluster_that_does_not_sign_is_told_by_the_flags_it_lacks(fakes: Fakes) -> None:
+def test_a_cluster_that_does_not_sign_is_reported_with_the_missing_flags(fakes: Fakes) -> None:
     fakes.kube.signs = False
     with pytest.raises(StepError, match="did not sign") as failed:
         STEP.apply(fakes.context, fakes.hosts)

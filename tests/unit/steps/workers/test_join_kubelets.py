@@ -104,13 +104,13 @@ def test_a_serving_request_that_is_not_exactly_its_own_times_out_with_the_reason
     ],
 )
 def test_a_request_that_somebody_decided_and_nobody_signed_times_out_with_its_state(
-    joining: Joining, condition: dict[str, str], told: str
+    joining: Joining, condition: dict[str, str], output: str
 ) -> None:
     joining.kube.signs = False
     joining.start()
     joining.kube.of("CertificateSigningRequest")["csr-n1-client"]["status"]["conditions"] = [condition]
     failures = STEP.apply(joining.context, joining.hosts[:1])
-    assert f"it got no client certificate in 60 s: its request csr-n1-client {told}" in failures["n1"]
+    assert f"it got no client certificate in 60 s: its request csr-n1-client {output}" in failures["n1"]
 
 
 def test_an_approved_request_that_no_controller_signs_times_out_with_its_state(joining: Joining) -> None:
@@ -121,7 +121,7 @@ def test_an_approved_request_that_no_controller_signs_times_out_with_its_state(j
     assert "its request csr-n2-client has no certificate, its state is Approved" in failures["n2"]
 
 
-def test_a_kubelet_that_never_asks_fails_before_the_deadline_with_its_log(joining: Joining) -> None:
+def test_a_kubelet_that_sends_no_request_fails_before_the_deadline_with_its_log(joining: Joining) -> None:
     joining.ssh.machines["n1"].log = "kubelet: cannot parse its config"
     failures = STEP.apply(joining.context, joining.hosts)
     assert "no client certificate" in failures["n1"]
@@ -129,13 +129,13 @@ def test_a_kubelet_that_never_asks_fails_before_the_deadline_with_its_log(joinin
     assert joining.clock.monotonic() < JOIN_SECONDS
 
 
-def test_one_that_fails_does_not_keep_the_other_out(joining: Joining) -> None:
+def test_a_failed_host_does_not_stop_the_other(joining: Joining) -> None:
     joining.kubelets.start("n2", TOKENS["n2"])
     assert set(STEP.apply(joining.context, joining.hosts)) == {"n1"}
     assert joining.kube.of("Secret") == {}
 
 
-def test_a_node_that_flaps_is_in_only_when_it_was_ready_three_times_in_a_row(joining: Joining) -> None:
+def test_a_node_that_flaps_joins_only_when_it_was_ready_three_times_in_a_row(joining: Joining) -> None:
     calm = 30.0
     joining.kubelets.ready = lambda _, seconds: seconds >= calm or int(seconds / 2) % 2 == 0
     joining.start()
@@ -162,7 +162,7 @@ def test_a_report_from_before_the_join_does_not_count(joining: Joining) -> None:
     assert set(STEP.apply(joining.context, joining.hosts)) == {"n1"}
 
 
-def test_a_cni_that_is_not_ready_is_said_in_the_timeouts_message(joining: Joining) -> None:
+def test_the_timeouts_message_names_a_cni_that_is_not_ready(joining: Joining) -> None:
     joining.kubelets.ready = lambda *_: False
     joining.kubelets.why = "container runtime network not ready: cni plugin not initialized"
     joining.start()
@@ -184,9 +184,9 @@ def test_a_host_that_dies_after_it_got_its_certificate_fails_before_the_deadline
     restarted = joining.ssh.machines["n1"].restarted
 
     def dies() -> SshResult:
-        said = restarted()
+        output = restarted()
         joining.ssh.machines["n1"].unreachable = True
-        return said
+        return output
 
     joining.ssh.machines["n1"].restarted = dies
     joining.start()
@@ -196,7 +196,7 @@ def test_a_host_that_dies_after_it_got_its_certificate_fails_before_the_deadline
     assert joining.clock.monotonic() < JOIN_SECONDS
 
 
-def test_a_host_that_is_away_for_a_moment_joins(joining: Joining) -> None:
+def test_a_host_that_is_unreachable_for_a_moment_joins(joining: Joining) -> None:
     restarted = joining.ssh.machines["n1"].restarted
     away = [UnreachableError("n1: it reboots")] * 3
 
@@ -210,7 +210,7 @@ def test_a_host_that_is_away_for_a_moment_joins(joining: Joining) -> None:
     assert STEP.apply(joining.context, joining.hosts) == {}
 
 
-def test_a_host_on_its_way_down_that_refuses_the_restart_is_asked_again(joining: Joining) -> None:
+def test_the_restart_is_repeated_on_a_host_that_is_shutting_down(joining: Joining) -> None:
     restarted = joining.ssh.machines["n1"].restarted
     refusals = [SshResult(1, "", "Refusing operation, shutdown is in progress")] * 2
     joining.ssh.machines["n1"].restarted = lambda: refusals.pop() if refusals else restarted()
@@ -218,7 +218,7 @@ def test_a_host_on_its_way_down_that_refuses_the_restart_is_asked_again(joining:
     assert STEP.apply(joining.context, joining.hosts) == {}
 
 
-def test_a_kubelet_that_does_not_start_again_fails_with_what_systemd_said(joining: Joining) -> None:
+def test_a_kubelet_that_does_not_restart_fails_with_systemds_message(joining: Joining) -> None:
     joining.ssh.machines["n1"].restarted = lambda: SshResult(1, "", "Unit kubelet.service not found.\n")
     joining.start()
     failures = STEP.apply(joining.context, joining.hosts[:1])

@@ -9,7 +9,7 @@ import pytest
 from scaler.drivers import cni
 from scaler.drivers.cni import Clients, Lacking
 from scaler.errors import UnreachableError
-from scaler.plan.plan import ExistingNodes
+from scaler.plan.plan import Entries, ExistingNodes
 from scaler.plan.recipes import add_master, add_node, init, remove_master, remove_node
 from scaler.steps.workers import network as join_network
 from tests.fakes.context import Fakes, hosts
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 
 class Own(cni.Plain):
-    """A network that takes a node in after some looks, and keeps something of those that are gone."""
+    """A network that reports a node as ready after some probes, and keeps objects of removed nodes."""
 
     def __init__(self) -> None:
         self.looks: list[dict[str, Lacking]] = []
@@ -63,13 +63,13 @@ def test_a_node_is_waited_for_until_nothing_is_lacking(tmp_path: Path, own: Own)
     assert own.joined == ["n1", "n2"]
 
 
-def test_a_node_that_never_comes_fails_alone_with_its_reason(tmp_path: Path, own: Own) -> None:
+def test_a_node_that_is_never_ready_fails_alone_with_its_reason(tmp_path: Path, own: Own) -> None:
     fakes = Fakes(tmp_path, hosts("n1", "n2"))
     own.looks = [{"n1": Lacking("no pod runs there")}]
     assert join_network.JOIN_NETWORK.apply(fakes.context, fakes.hosts) == {"n1": "not after 60 s: no pod runs there"}
 
 
-def test_what_only_another_node_lacks_is_told_and_holds_nobody_up(tmp_path: Path, own: Own) -> None:
+def test_a_fault_of_another_node_is_reported_and_fails_no_host(tmp_path: Path, own: Own) -> None:
     fakes = Fakes(tmp_path, hosts("n1"))
     own.looks = [{"n1": Lacking("no route to w1", fatal=False)}]
     begun = fakes.clock.monotonic()
@@ -78,13 +78,13 @@ def test_what_only_another_node_lacks_is_told_and_holds_nobody_up(tmp_path: Path
     assert fakes.said[-1] == "n1: no route to w1"
 
 
-def test_a_node_that_cannot_be_made_known_is_not_waited_for(tmp_path: Path, own: Own) -> None:
+def test_a_node_whose_objects_cannot_be_created_is_not_waited_for(tmp_path: Path, own: Own) -> None:
     fakes = Fakes(tmp_path, hosts("n1"))
     own.refused, own.looks = {"n1": "no such kind"}, [{}]
     assert join_network.JOIN_NETWORK.apply(fakes.context, fakes.hosts) == {"n1": "no such kind"}
 
 
-def test_an_api_that_does_not_answer_for_a_moment_takes_nobody_back(
+def test_an_api_that_is_unreachable_for_a_moment_fails_no_host(
     tmp_path: Path, own: Own, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     fakes = Fakes(tmp_path, hosts("n1"))
@@ -92,17 +92,19 @@ def test_an_api_that_does_not_answer_for_a_moment_takes_nobody_back(
     for name in ("join", "lacking"):
         verb, silent = getattr(own, name), [UnreachableError("the API does not answer")] * 3
 
-        def asked(clients: Clients, hosts: Sequence[Host], verb: Any = verb, silent: list[Any] = silent) -> Any:
+        def unreachable_at_first(
+            clients: Clients, hosts: Sequence[Host], verb: Any = verb, silent: list[Any] = silent
+        ) -> Any:
             if silent:
                 raise silent.pop()
             return verb(clients, hosts)
 
-        monkeypatch.setattr(own, name, asked)
+        monkeypatch.setattr(own, name, unreachable_at_first)
     assert join_network.JOIN_NETWORK.apply(fakes.context, fakes.hosts) == {}
     assert own.joined == ["n1"]
 
 
-def test_an_api_that_does_not_answer_at_all_is_told(tmp_path: Path, own: Own, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_api_that_stays_unreachable_is_reported(tmp_path: Path, own: Own, monkeypatch: pytest.MonkeyPatch) -> None:
     fakes = Fakes(tmp_path, hosts("n1"))
 
     def silent(clients: Clients, hosts: Sequence[Host]) -> Any:
@@ -115,7 +117,7 @@ def test_an_api_that_does_not_answer_at_all_is_told(tmp_path: Path, own: Own, mo
     }
 
 
-def test_what_was_made_is_taken_back(tmp_path: Path, own: Own) -> None:
+def test_undo_deletes_the_created_objects(tmp_path: Path, own: Own) -> None:
     fakes = Fakes(tmp_path, hosts("n1"))
     own.looks = [{}]
     join_network.JOIN_NETWORK.apply(fakes.context, fakes.hosts)
@@ -123,7 +125,7 @@ def test_what_was_made_is_taken_back(tmp_path: Path, own: Own) -> None:
     assert own.joined == []
 
 
-def test_what_stays_of_a_node_that_left_is_told_at_the_end(tmp_path: Path, own: Own) -> None:
+def test_objects_that_stay_of_a_removed_node_are_reported_at_the_end(tmp_path: Path, own: Own) -> None:
     fakes = Fakes(tmp_path, hosts("n1"))
     fakes.context.later["n1"] = "it is dead"
     own.kept = {"n1": "a block stays"}
@@ -134,7 +136,7 @@ def test_what_stays_of_a_node_that_left_is_told_at_the_end(tmp_path: Path, own: 
 WORKING = ExistingNodes(works=True, follows={"kube_proxy_mode": "ipvs"})
 
 
-def test_the_network_comes_before_the_proof_and_only_where_it_has_work() -> None:
+def test_the_cnis_step_precedes_the_smoke_tests_if_it_has_work() -> None:
     plan = add_node.plan(cluster(), state(node("m1", "192.0.2.11")), [N1], existing=WORKING)
     names = [spec.step for spec in plan.steps]
     assert names[names.index("network_joined") - 1 :][:3] == ["kubelet_joined", "network_joined", "join_verified"]
@@ -145,20 +147,17 @@ def test_the_network_comes_before_the_proof_and_only_where_it_has_work() -> None
 
 
 def test_a_masters_node_joins_the_network_too() -> None:
-    stands = {"n1": add_master.HostState.NEW}
+    host_states = {"n1": add_master.HostState.NEW}
     more = {"voters": ["m1", "m2", "m3"], "allow_even": True}
-    plan = add_master.plan(cluster(), state(), [N1], stands, existing=WORKING, **more)  # type: ignore[arg-type]
+    plan = add_master.plan(cluster(), state(), [N1], host_states, existing=WORKING, **more)  # type: ignore[arg-type]
     assert "network_joined" in [spec.step for spec in plan.steps]
     assert plan.follows == {"kube_proxy_mode": "ipvs"}
 
 
 def test_the_network_forgets_a_node_once_nothing_of_it_runs() -> None:
-    assert remove_node.with_network(remove_node.EACH, network=True)[-3:] == (
-        "hosts_wiped",
-        "network_left",
-        "inventory_pruned",
-    )
-    assert remove_node.with_network(remove_node.EACH, network=False) == remove_node.EACH
+    assert remove_node.reset_steps(None, network=True) == ("hosts_wiped", "network_left")
+    assert remove_node.reset_steps(None, network=False) == ("hosts_wiped",)
+    assert remove_node.reset_steps(Entries(), network=True) == ("hosts_wiped", "entries_removed", "network_left")
     for dead in (True, False):
         going = remove_master.Removal((M1,), frozenset({"m1"}), 3, dead=dead, network=True)
         names = [spec.step for spec in remove_master.steps(cluster(), going)]

@@ -67,7 +67,7 @@ def away() -> UnreachableError:
 
 
 @pytest.mark.parametrize("why", [LOST, NO_RESULT])
-def test_a_host_that_was_lost_and_came_back_is_played_again_and_no_other(playing: Playing, why: str) -> None:
+def test_the_playbook_runs_again_only_on_a_host_that_reconnected(playing: Playing, why: str) -> None:
     playing.reasons["n1"] = [why]
     playing.answers = [away(), away(), away()]
     assert playing.play() == {}
@@ -75,22 +75,22 @@ def test_a_host_that_was_lost_and_came_back_is_played_again_and_no_other(playing
     assert playing.clock.monotonic() == 3
 
 
-def test_what_is_played_again_is_the_same_operation_that_looks_before_it_sends(playing: Playing) -> None:
+def test_a_repeated_playbook_is_the_same_operation_and_checks_before_it_sends(playing: Playing) -> None:
     playing.reasons["n1"] = [LOST]
     playing.play()
     first, again = playing.operations("n1")
     assert first == again
-    told = [variables["scaler_fresh"] for name, variables in playing.plays if name == "n1"]
-    assert told == [True, False]
+    fresh = [variables["scaler_fresh"] for name, variables in playing.plays if name == "n1"]
+    assert fresh == [True, False]
 
 
-def test_each_play_of_its_own_is_another_operation(playing: Playing) -> None:
+def test_each_call_is_another_operation(playing: Playing) -> None:
     playing.play()
     playing.play()
     assert len(set(playing.operations("n1"))) == 2
 
 
-def test_a_host_that_failed_is_not_played_again(playing: Playing) -> None:
+def test_the_playbook_is_not_repeated_on_a_host_that_failed(playing: Playing) -> None:
     playing.reasons["n1"] = ["no space left on device"]
     assert playing.play() == {"n1": "no space left on device"}
     assert playing.names() == ["n1", "n2"]
@@ -102,18 +102,18 @@ def test_a_host_that_reboots_is_lost_while_it_goes_down_and_again_later(playing:
     assert playing.names() == ["n1", "n2", "n1", "n1"]
 
 
-def test_a_host_that_is_lost_time_and_again_has_failed(playing: Playing) -> None:
+def test_a_host_that_is_lost_repeatedly_fails(playing: Playing) -> None:
     playing.reasons["n1"] = [LOST] * 9
     assert playing.play() == {"n1": LOST}
     assert playing.names().count("n1") == PLAYS
 
 
-def test_what_a_host_fails_of_after_it_came_back_is_its_failure(playing: Playing) -> None:
+def test_a_failure_after_the_reconnection_is_reported(playing: Playing) -> None:
     playing.reasons["n1"] = [LOST, "kubelet.service does not start"]
     assert playing.play() == {"n1": "kubelet.service does not start"}
 
 
-def test_a_host_that_stays_away_is_given_up_after_the_inventorys_time_and_waited_for_once(playing: Playing) -> None:
+def test_an_unreachable_host_is_waited_for_once_for_reconnect_seconds(playing: Playing) -> None:
     playing.reasons["n1"] = [LOST, LOST]
     playing.ssh.machines["n1"].unreachable = True
     assert playing.play() == {"n1": LOST}
@@ -146,7 +146,7 @@ def test_a_host_that_comes_back_with_another_key_is_stopped_at_once(playing: Pla
     assert playing.clock.monotonic() == 1
 
 
-def test_a_host_that_lets_nobody_become_root_any_more_is_not_waited_for(playing: Playing) -> None:
+def test_a_host_on_which_sudo_fails_is_not_waited_for(playing: Playing) -> None:
     playing.answers = [SudoError("n1: no root")]
     with pytest.raises(SudoError):
         playing.context.ssh.run(playing.hosts[0], ["true"])

@@ -21,12 +21,12 @@ def fakes(tmp_path: Path) -> Fakes:
     return Fakes(tmp_path, hosts("n1", "n2"))
 
 
-def test_a_node_is_made_cordoned_and_marked_with_the_run(fakes: Fakes) -> None:
+def test_a_node_is_created_cordoned_and_annotated_with_the_run(fakes: Fakes) -> None:
     assert STEP.apply(fakes.context, fakes.hosts) == {}
-    for told in fakes.kube.of("Node").values():
-        assert told["spec"]["unschedulable"] is True
-        assert told["metadata"]["annotations"] == {RUN_ANNOTATION: RUN}
-        assert told["metadata"]["labels"] == {"kubernetes.io/hostname": told["metadata"]["name"]}
+    for node in fakes.kube.of("Node").values():
+        assert node["spec"]["unschedulable"] is True
+        assert node["metadata"]["annotations"] == {RUN_ANNOTATION: RUN}
+        assert node["metadata"]["labels"] == {"kubernetes.io/hostname": node["metadata"]["name"]}
 
 
 def test_a_node_has_from_the_beginning_what_kubelets_and_the_node_lifecycle_write_into(fakes: Fakes) -> None:
@@ -46,7 +46,7 @@ def test_the_pod_cidrs_are_known_once_all_are_allocated(fakes: Fakes) -> None:
     assert fakes.clock.monotonic() > 19
 
 
-def test_a_node_that_gets_no_pod_cidr_fails_alone_and_is_told_where_to_look(fakes: Fakes) -> None:
+def test_a_node_that_gets_no_pod_cidr_fails_alone_with_a_hint(fakes: Fakes) -> None:
     fakes.kube.cidrs = ["10.244.1.0/24"]
     failures = STEP.apply(fakes.context, fakes.hosts)
     assert set(failures) == {"n2"}
@@ -56,9 +56,9 @@ def test_a_node_that_gets_no_pod_cidr_fails_alone_and_is_told_where_to_look(fake
 def test_a_node_of_an_earlier_run_is_cordoned_and_marked_as_this_runs(fakes: Fakes) -> None:
     fakes.kube.add_node("n1", cidr="10.244.7.0/24", annotations={RUN_ANNOTATION: EARLIER})
     assert STEP.apply(fakes.context, fakes.hosts) == {}
-    told = fakes.kube.of("Node")["n1"]
-    assert told["spec"]["unschedulable"] is True
-    assert told["metadata"]["annotations"] == {RUN_ANNOTATION: RUN}
+    node = fakes.kube.of("Node")["n1"]
+    assert node["spec"]["unschedulable"] is True
+    assert node["metadata"]["annotations"] == {RUN_ANNOTATION: RUN}
     assert fakes.context.pod_cidrs["n1"] == "10.244.7.0/24"
 
 
@@ -72,9 +72,9 @@ def test_what_an_earlier_run_left_of_its_verification_is_deleted_and_nothing_els
 
 def test_a_step_that_is_repeated_changes_nothing(fakes: Fakes) -> None:
     STEP.apply(fakes.context, fakes.hosts)
-    before = {name: told["metadata"]["uid"] for name, told in fakes.kube.of("Node").items()}
+    before = {name: node["metadata"]["uid"] for name, node in fakes.kube.of("Node").items()}
     assert STEP.apply(fakes.context, fakes.hosts) == {}
-    assert {name: told["metadata"]["uid"] for name, told in fakes.kube.of("Node").items()} == before
+    assert {name: node["metadata"]["uid"] for name, node in fakes.kube.of("Node").items()} == before
 
 
 @pytest.mark.parametrize(
@@ -91,10 +91,10 @@ def test_a_master_has_the_role_labels_and_taint_of_its_version(
 ) -> None:
     fakes = Fakes(tmp_path, [host("m1", 1)], kubernetes_version=version)
     STEP.apply(fakes.context, fakes.hosts)
-    told = fakes.kube.of("Node")["m1"]
-    roles = {key.rpartition("/")[2] for key in told["metadata"]["labels"] if key.startswith("node-role")}
+    node = fakes.kube.of("Node")["m1"]
+    roles = {key.rpartition("/")[2] for key in node["metadata"]["labels"] if key.startswith("node-role")}
     assert roles == labels
-    assert told["spec"]["taints"] == [{"key": taint, "effect": "NoSchedule"}]
+    assert node["spec"]["taints"] == [{"key": taint, "effect": "NoSchedule"}]
 
 
 def test_a_master_that_is_a_worker_too_has_no_taint(tmp_path: Path) -> None:
@@ -116,7 +116,7 @@ def test_undo_keeps_a_node_that_is_not_this_runs(fakes: Fakes, annotations: dict
     assert set(fakes.kube.of("Node")) == {"n1"}
 
 
-def test_undo_of_a_node_that_was_never_made_is_no_error(fakes: Fakes) -> None:
+def test_undo_of_a_node_that_was_never_created_is_no_error(fakes: Fakes) -> None:
     STEP.undo(fakes.context, fakes.hosts[0])
     assert fakes.kube.of("Node") == {}
 
@@ -126,15 +126,15 @@ def test_a_node_carries_its_pool_and_its_failure_domain_from_the_beginning(tmp_p
     pools = {"web": {"labels": {"disk": "ssd"}, "taints": ["dedicated=web:NoSchedule", "new:NoExecute"]}}
     fakes = Fakes(tmp_path, [n1], pools=pools)
     assert STEP.apply(fakes.context, [n1]) == {}
-    told = fakes.kube.of("Node")["n1"]
-    assert told["metadata"]["labels"] == {
+    node = fakes.kube.of("Node")["n1"]
+    assert node["metadata"]["labels"] == {
         "kubernetes.io/hostname": "n1",
         "scaler.dev/pool": "web",
         "disk": "ssd",
         "topology.kubernetes.io/zone": "rack-2",
     }
     # What the node lifecycle taints is beside them.
-    ours = [taint for taint in told["spec"]["taints"] if not taint["key"].startswith("node.kubernetes.io/")]
+    ours = [taint for taint in node["spec"]["taints"] if not taint["key"].startswith("node.kubernetes.io/")]
     assert ours == [
         {"key": "dedicated", "value": "web", "effect": "NoSchedule"},
         {"key": "new", "effect": "NoExecute"},
@@ -147,10 +147,10 @@ def test_a_master_is_in_its_failure_domain_and_in_no_pool(tmp_path: Path) -> Non
     fakes = Fakes(tmp_path, [n1], pools={"web": {"taints": ["dedicated=web:NoSchedule"]}})
     fakes.context.plan = fakes.context.plan.model_copy(update={"makes": "masters"})
     STEP.apply(fakes.context, [n1])
-    told = fakes.kube.of("Node")["n1"]
-    assert told["metadata"]["labels"]["topology.kubernetes.io/zone"] == "rack-2"
-    assert "scaler.dev/pool" not in told["metadata"]["labels"]
-    assert "dedicated" not in [taint["key"] for taint in told["spec"]["taints"]]
+    node = fakes.kube.of("Node")["n1"]
+    assert node["metadata"]["labels"]["topology.kubernetes.io/zone"] == "rack-2"
+    assert "scaler.dev/pool" not in node["metadata"]["labels"]
+    assert "dedicated" not in [taint["key"] for taint in node["spec"]["taints"]]
 
 
 @pytest.mark.parametrize(("ours", "left"), [(True, {"of-n2"}), (False, {"of-n1", "of-token", "of-n2"})])

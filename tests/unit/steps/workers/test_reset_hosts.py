@@ -24,23 +24,23 @@ def claim(fakes: Fakes, name: str, **claimed: str) -> None:
     fakes.ssh.machines[name].files["/var/lib/scaler/worker.json"] = json.dumps({"claim": claimed})
 
 
-def test_those_that_leave_are_cleaned_and_nobody_else(tmp_path: Path) -> None:
+def test_only_the_leaving_hosts_are_reset(tmp_path: Path) -> None:
     fakes = installed(leaving(tmp_path, "n1"))
     assert STEP.apply(fakes.context, fakes.hosts) == {}
     assert fakes.playbooks.hosts.keys() == {"n2"}
 
 
-def test_the_playbook_is_told_whose_host_it_cleans(tmp_path: Path) -> None:
+def test_the_playbook_gets_the_claim_of_the_host(tmp_path: Path) -> None:
     fakes = leaving(tmp_path, "n1")
-    told = {}
+    variables = {}
 
     def program(_host: object, variables: dict[str, object], _check: bool) -> str:  # noqa: FBT001
-        told.update(variables)
+        variables.update(variables)
         return ""
 
     fakes.playbooks.programs["worker_remove.yml"] = program
     STEP.apply(fakes.context, fakes.hosts)
-    assert told["scaler_claim"] == {"cluster": "prod", "node": "n1"}
+    assert variables["scaler_claim"] == {"cluster": "prod", "node": "n1"}
 
 
 def test_another_machine_at_the_address_is_left_alone(tmp_path: Path) -> None:
@@ -79,7 +79,7 @@ def test_a_host_that_reboots_is_waited_for(tmp_path: Path) -> None:
     assert "n1" not in fakes.playbooks.hosts
 
 
-def test_a_dead_host_is_not_contacted_and_what_it_holds_is_told(tmp_path: Path) -> None:
+def test_a_lost_host_is_not_contacted_and_its_credentials_are_reported(tmp_path: Path) -> None:
     fakes = installed(leaving(tmp_path, "n1", dead=("n1",)))
     del fakes.ssh.machines["n1"]
     assert STEP.apply(fakes.context, fakes.hosts) == {}
@@ -87,7 +87,7 @@ def test_a_dead_host_is_not_contacted_and_what_it_holds_is_told(tmp_path: Path) 
     assert "n1" in fakes.playbooks.hosts
 
 
-def test_a_host_that_scaler_did_not_install_keeps_its_files_and_that_is_told(tmp_path: Path) -> None:
+def test_a_host_that_scaler_did_not_install_keeps_its_files_which_is_reported(tmp_path: Path) -> None:
     fakes = leaving(tmp_path, "n1")
     del fakes.ssh.machines["n1"].files["/var/lib/scaler/worker.json"]
     assert STEP.apply(fakes.context, fakes.hosts) == {}
@@ -108,7 +108,7 @@ def test_a_master_loses_its_workers_files_first(tmp_path: Path) -> None:
     assert ran == ["worker_remove.yml", "master_remove.yml", "loadbalancer_remove.yml"]
 
 
-def test_one_that_goes_on_standby_keeps_what_it_needs_before_it_is_cleaned(tmp_path: Path) -> None:
+def test_a_host_that_goes_on_standby_fills_its_cache_before_the_reset(tmp_path: Path) -> None:
     fakes = leaving(tmp_path, "n1", to_standby=True)
     ran: list[str] = []
 
@@ -131,7 +131,7 @@ def test_one_that_goes_on_standby_keeps_what_it_needs_before_it_is_cleaned(tmp_p
     assert "/var/cache/scaler" in STEP.describe(fakes.context.plan, fakes.context.cluster.settings)[1]
 
 
-def test_one_that_cannot_keep_it_is_cleaned_all_the_same_and_that_is_told(tmp_path: Path) -> None:
+def test_a_host_whose_cache_cannot_be_filled_is_reset_and_reported(tmp_path: Path) -> None:
     fakes = installed(leaving(tmp_path, "n1", to_standby=True))
     fakes.playbooks.fails["prefetch.yml", "n1"] = "no space left"
     assert STEP.apply(fakes.context, fakes.hosts) == {}

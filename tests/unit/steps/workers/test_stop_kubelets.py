@@ -16,7 +16,7 @@ def test_kubelet_and_kube_proxy_stop_on_those_that_leave_alone(tmp_path: Path) -
     assert {name: fakes.ssh.machines[name].running for name in ("n1", "n2")} == {"n1": set(), "n2": {*UNITS}}
 
 
-def test_they_are_started_again_where_the_removal_is_taken_back(tmp_path: Path) -> None:
+def test_undo_starts_the_units_again(tmp_path: Path) -> None:
     fakes = leaving(tmp_path, "n1")
     STEP.apply(fakes.context, fakes.hosts)
     STEP.undo(fakes.context, fakes.hosts[0])
