@@ -72,7 +72,7 @@ class JoinNetwork:
         wait_while(clock, must_wait, timeout=READY_SECONDS, every=0.5)
         for name, each in lacking.items():
             if each.fatal:
-                failures[name] = f"not ready after {READY_SECONDS:g} s: {each.why}"
+                failures[name] = f"timed out after {READY_SECONDS:g} s: {each.why}"
             else:
                 context.say(f"{name}: {each.why}")
         return failures

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
+from unittest.mock import Mock
 
 import pytest
 
 from scaler.app.workers.remove import prepare
 from scaler.errors import PreflightError
+from scaler.gateways.kube import pods
 from scaler.plan.plan import Drain
 from scaler.steps.drain import drain_nodes
 from scaler.steps.workers import delete_nodes
@@ -70,15 +72,15 @@ def test_the_pods_of_all_leaving_nodes_are_packed_together(live: FakeSession) ->
 
 @pytest.mark.parametrize(("cpu", "reads_all"), [("1", False), ("2", True)])
 def test_a_large_cluster_lists_all_pods_only_if_a_few_nodes_have_no_room(
-    live: FakeSession, cpu: str, *, reads_all: bool
+    live: FakeSession, monkeypatch: pytest.MonkeyPatch, cpu: str, *, reads_all: bool
 ) -> None:
-    kube, requests = live.fakes.kube, []
+    kube, by_node = live.fakes.kube, Mock(wraps=pods.by_node)
     for number in range(200):
         kube.add_node(f"x{number}")["status"]["allocatable"] = {"cpu": "2" if number == 0 else "1"}
     add_pods(live, "n1", cpu=cpu)
-    kube.refuse = lambda argv: requests.append(list(argv))
+    monkeypatch.setattr(pods, "by_node", by_node)
     assert plan(live, "n1").pods[0].room_on
-    assert (["get", "pods", "-A", "-o", "json"] in requests) is reads_all
+    assert any(call.args[2:] in ((), (None,)) for call in by_node.call_args_list) is reads_all
 
 
 def test_a_job_that_is_not_retried_is_refused(live: FakeSession) -> None:

@@ -44,7 +44,7 @@ def untouched(live: FakeSession) -> bool:
 
 
 @pytest.mark.parametrize(
-    ("argv", "told"),
+    ("argv", "expected"),
     [
         (["999.1.1.1", "--name", "n7"], "HOST: is not an IP address"),
         (["10.0.0.017", "--name", "n7"], "HOST: is not an IP address"),

@@ -137,7 +137,7 @@ def test_a_clock_that_is_an_hour_off_is_refused_with_the_offset(live: FakeSessio
 
 @pytest.mark.parametrize("server", ["1.19.9", "1.23.0", "1.37.0"])
 def test_versions_outside_the_skew_are_refused_before_any_host_is_probed(live: FakeSession, server: str) -> None:
-    live.fakes.kube.version = server
+    live.fakes.kube.kubernetes = server
     live.fakes.ssh.machines["n1"].unreachable = True
     with pytest.raises(PreflightError, match=f"does not match the cluster's API server {server}"):
         prepared(live, "n1")
@@ -145,7 +145,7 @@ def test_versions_outside_the_skew_are_refused_before_any_host_is_probed(live: F
 
 @pytest.mark.parametrize("server", ["1.20.15", "1.21.0", "1.22.17"])
 def test_versions_inside_the_skew_pass(live: FakeSession, server: str) -> None:
-    live.fakes.kube.version = server
+    live.fakes.kube.kubernetes = server
     assert prepared(live, "n1").plan.steps
 
 

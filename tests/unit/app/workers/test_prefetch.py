@@ -65,7 +65,7 @@ def test_chooses_all_hosts_on_standby_or_those_of_a_pool_or_the_named_ones(live:
 
 
 @pytest.mark.parametrize(
-    ("names", "pool", "told"),
+    ("names", "pool", "output"),
     [
         (["m1"], None, "m1 is neither on standby nor a worker"),
         (["n2"], "web", "n2 is not of pool web"),
@@ -106,7 +106,7 @@ def test_an_unreachable_host_is_left_out_unless_no_other_is_left(live: FakeSessi
 
 def test_the_description_names_each_file_and_the_cache(live: FakeSession) -> None:
     lines = "\n".join(STEP.describe(prepared(live, {}).plan, live.cluster.settings))
-    assert f"keep in {CACHE}: kubelet 1.20.2, kube-proxy 1.20.2" in lines
+    assert f"Keep in {CACHE}: kubelet 1.20.2, kube-proxy 1.20.2" in lines
     assert "container runtime" in lines
 
 

@@ -76,7 +76,7 @@ def test_the_removal_of_a_worker_without_a_node_is_finished(live: FakeSession) -
 
 
 @pytest.mark.parametrize(
-    ("names", "told", "hint"),
+    ("names", "output", "hint"),
     [
         (["m1"], "m1 is a master", "scaler remove-master m1"),
         (["n1", "n1"], "n1 is given twice", ""),

@@ -6,7 +6,7 @@ import pytest
 
 from scaler.errors import PreflightError
 from scaler.plan.drain import obstacles
-from scaler.plan.pods import Fate, as_lines, in_order
+from scaler.plan.pods import Fate, as_lines, by_stateful_set
 from tests.unit.workloads import HOSTNAME, claimed, job, node, pod, predict, refused, volume
 
 SCRATCH = [{"name": "scratch", "emptyDir": {}}]
@@ -120,7 +120,7 @@ def test_a_disk_of_a_zone_keeps_its_data_but_its_pod_has_no_node() -> None:
 
 def test_a_statefulsets_pods_are_in_reverse_order_by_number() -> None:
     pods = predict(*(pod(f"db-{n}", "StatefulSet/db") for n in (1, 10, 2))).pods
-    assert [each.name for each in in_order(pods)["a/StatefulSet/db"]] == ["db-10", "db-2", "db-1"]
+    assert [each.name for each in by_stateful_set(pods)["a/StatefulSet/db"]] == ["db-10", "db-2", "db-1"]
 
 
 def test_the_plan_names_what_a_pod_loses() -> None:

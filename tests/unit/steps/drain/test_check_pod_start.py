@@ -49,7 +49,7 @@ def test_an_image_that_is_still_being_pulled_does_not_count_against_the_cluster(
 
 def test_a_webhook_that_refuses_pods_is_named_long_before_the_time_is_up(tmp_path: Path) -> None:
     fakes = leaving(tmp_path, "n1")
-    fakes.kube.refuse = lambda argv: 'failed calling webhook "x.io"' if list(argv[:2]) == ["apply", "Pod"] else None
+    fakes.kube.refuse = lambda request: 'failed calling webhook "x.io"' if request[:2] == ("create", "Pod") else None
     add = fakes.kube.add
 
     def account() -> None:
@@ -66,7 +66,7 @@ def test_a_webhook_that_refuses_pods_is_named_long_before_the_time_is_up(tmp_pat
 
 def test_a_kubeconfig_that_may_not_create_namespaces_is_a_warning(tmp_path: Path) -> None:
     fakes = leaving(tmp_path, "n1")
-    fakes.kube.refuse = lambda argv: "(Forbidden): no" if list(argv[:2]) == ["create", "Namespace"] else None
+    fakes.kube.refuse = lambda request: "forbidden" if request[:2] == ("create", "Namespace") else None
     assert STEP.apply(fakes.context, fakes.hosts) == {}
     assert "was not checked" in fakes.context.warnings[0]
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from scaler.plan.plan import Drain
-from scaler.plan.pods import wanted
+from scaler.plan.pods import wanted_replicas
 from scaler.steps.drain.drain_nodes import DRAIN_NODES as STEP
 from tests.fakes.leaving import leaving
 
@@ -122,7 +122,7 @@ def test_a_custom_resources_pod_that_runs_once_is_not_waited_for(tmp_path: Path)
 
 
 @pytest.mark.parametrize(
-    ("told", "number"),
+    ("fields", "number"),
     [
         (None, 0),
         ({}, 3),
@@ -136,4 +136,4 @@ def test_a_custom_resources_pod_that_runs_once_is_not_waited_for(tmp_path: Path)
     ],
 )
 def test_a_controller_wants_no_more_pods_than_it_had(fields: dict[str, Any] | None, number: int) -> None:
-    assert wanted(fields, 3) == number
+    assert wanted_replicas(fields, 3) == number

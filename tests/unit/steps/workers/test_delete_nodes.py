@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 class _Keeping(cni.Plain):
-    node_kinds = ("configmaps",)
+    node_kinds = (resources.CONFIG_MAPS,)
 
 
 def test_exactly_the_nodes_that_leave_are_deleted(tmp_path: Path) -> None:

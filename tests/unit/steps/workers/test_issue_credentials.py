@@ -99,7 +99,7 @@ def test_undo_deletes_the_hosts_own_token_alone(fakes: Fakes) -> None:
 
 
 def test_undo_after_a_refused_creation_is_no_error(fakes: Fakes) -> None:
-    fakes.kube.refuse = lambda argv: "forbidden" if argv[:2] == ["create", "Secret"] else None
+    fakes.kube.refuse = lambda request: "forbidden" if request[:2] == ("create", "Secret") else None
     with pytest.raises(KubeError, match="forbidden"):
         STEP.apply(fakes.context, fakes.hosts)
     STEP.undo(fakes.context, fakes.hosts[0])

@@ -37,7 +37,8 @@ class Joining(Fakes):
     def _token(identity: str) -> dict[str, Any]:
         data = {"token-id": identity, "token-secret": "b" * 16}
         meta = {"name": f"bootstrap-token-{identity}", "namespace": "kube-system"}
-        return {"kind": "Secret", "type": "bootstrap.kubernetes.io/token", "metadata": meta, "stringData": data}
+        kind = {"apiVersion": "v1", "kind": "Secret", "type": "bootstrap.kubernetes.io/token"}
+        return {**kind, "metadata": meta, "stringData": data}
 
 
 @pytest.fixture
@@ -96,7 +97,7 @@ def test_a_serving_request_that_is_not_exactly_its_own_times_out_with_the_reason
 
 
 @pytest.mark.parametrize(
-    ("condition", "told"),
+    ("condition", "state"),
     [
         ({"type": "Approved", "status": "True"}, "has no certificate, its state is Approved"),
         ({"type": "Denied", "message": "by hand"}, "has no certificate, its state is Denied: by hand"),
@@ -104,13 +105,13 @@ def test_a_serving_request_that_is_not_exactly_its_own_times_out_with_the_reason
     ],
 )
 def test_a_request_that_somebody_decided_and_nobody_signed_times_out_with_its_state(
-    joining: Joining, condition: dict[str, str], output: str
+    joining: Joining, condition: dict[str, str], state: str
 ) -> None:
     joining.kube.signs = False
     joining.start()
     joining.kube.of("CertificateSigningRequest")["csr-n1-client"]["status"]["conditions"] = [condition]
     failures = STEP.apply(joining.context, joining.hosts[:1])
-    assert f"it got no client certificate in 60 s: its request csr-n1-client {output}" in failures["n1"]
+    assert f"it got no client certificate in 60 s: its request csr-n1-client {state}" in failures["n1"]
 
 
 def test_an_approved_request_that_no_controller_signs_times_out_with_its_state(joining: Joining) -> None:

@@ -65,7 +65,7 @@ def test_a_node_of_an_earlier_run_is_cordoned_and_marked_as_this_runs(fakes: Fak
 def test_what_an_earlier_run_left_of_its_verification_is_deleted_and_nothing_else(fakes: Fakes) -> None:
     fakes.kube.add_node("n1", cidr="10.244.7.0/24", annotations={RUN_ANNOTATION: EARLIER})
     for name in (verification_namespace(EARLIER), verification_namespace("another")):
-        fakes.kube.create([{"kind": "Namespace", "metadata": {"name": name}}])
+        fakes.kube.add("Namespace", name)
     STEP.apply(fakes.context, fakes.hosts)
     assert set(fakes.kube.of("Namespace")) == {"default", "kube-system", verification_namespace("another")}
 
@@ -139,7 +139,7 @@ def test_a_node_carries_its_pool_and_its_failure_domain_from_the_beginning(tmp_p
         {"key": "dedicated", "value": "web", "effect": "NoSchedule"},
         {"key": "new", "effect": "NoExecute"},
     ]
-    assert "n1 carries scaler.dev/pool=web" in STEP.describe(fakes.context.plan, fakes.context.cluster.settings)[1]
+    assert "n1 carries scaler.dev/pool=web" in STEP.describe(fakes.context.plan, fakes.context.cluster.settings)[2]
 
 
 def test_a_master_is_in_its_failure_domain_and_in_no_pool(tmp_path: Path) -> None:

@@ -32,15 +32,15 @@ def test_only_the_leaving_hosts_are_reset(tmp_path: Path) -> None:
 
 def test_the_playbook_gets_the_claim_of_the_host(tmp_path: Path) -> None:
     fakes = leaving(tmp_path, "n1")
-    variables = {}
+    given = {}
 
     def program(_host: object, variables: dict[str, object], _check: bool) -> str:  # noqa: FBT001
-        variables.update(variables)
+        given.update(variables)
         return ""
 
     fakes.playbooks.programs["worker_remove.yml"] = program
     STEP.apply(fakes.context, fakes.hosts)
-    assert variables["scaler_claim"] == {"cluster": "prod", "node": "n1"}
+    assert given["scaler_claim"] == {"cluster": "prod", "node": "n1"}
 
 
 def test_another_machine_at_the_address_is_left_alone(tmp_path: Path) -> None:

@@ -9,10 +9,10 @@ from scaler.gateways.kube import KubeError
 from scaler.steps.workers.smoke_tests import RUN_SMOKE_TESTS as STEP
 from scaler.verify.objects import verification_namespace
 from tests.fakes.context import RUN, Fakes, hosts
-from tests.fakes.kube import all_well
+from tests.fakes.kube import Request, all_well
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable
     from pathlib import Path
 
     from tests.fakes.kube import JsonObject
@@ -137,20 +137,20 @@ def test_the_first_node_of_a_cluster_is_verified_alone(tmp_path: Path) -> None:
 
 def test_pods_that_a_new_namespace_refuses_for_a_moment_are_created_again(fakes: Fakes) -> None:
     refusals = ["no service account default"] * 3
-    fakes.kube.refuse = lambda argv: refusals.pop() if list(argv[:2]) == ["apply", "Pod"] and refusals else None
+    fakes.kube.refuse = lambda request: refusals.pop() if request[:2] == ("create", "Pod") and refusals else None
     assert STEP.apply(fakes.context, fakes.hosts) == {}
 
 
 def test_refused_pods_are_reported_with_the_reason_and_the_namespace_is_deleted(fakes: Fakes) -> None:
-    fakes.kube.refuse = lambda argv: "denied by policy" if list(argv[:2]) == ["apply", "Pod"] else None
+    fakes.kube.refuse = lambda request: "denied by policy" if request[:2] == ("create", "Pod") else None
     with pytest.raises(ScalerError, match=r"cannot be created: .*denied by policy"):
         STEP.apply(fakes.context, fakes.hosts)
     assert namespaces(fakes) == set()
 
 
 def test_an_api_that_becomes_unreachable_is_reported(fakes: Fakes) -> None:
-    def goes_away(argv: Sequence[str]) -> str | None:
-        if list(argv[:2]) == ["get", "services"]:
+    def goes_away(request: Request) -> str | None:
+        if request.kind == "Service" and request.verb in {"get", "list"}:
             fakes.kube.down = "connection refused"
         return None
 
