@@ -1,4 +1,4 @@
-"""Find what modules of a package offer: whoever adds a module extends no list."""
+"""Find the modules of a package by an attribute, so that a new module needs no entry in a list."""
 
 from __future__ import annotations
 

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster
 
 
-class Target(NamedTuple):
+class SshTarget(NamedTuple):
     """A host by the name that the user gave, with its SSH address; ``host`` is None if the inventory lacks it."""
 
     name: str
@@ -61,18 +61,18 @@ class Keys(NamedTuple):
         return PartialError("\n".join(self.missing.values())) if self.missing else None
 
 
-def targets(cluster: Cluster, names: Sequence[str], port: int | None) -> tuple[Target, ...]:
+def targets(cluster: Cluster, names: Sequence[str], port: int | None) -> tuple[SshTarget, ...]:
     """Return the hosts called ``names``, in the inventory or by address; without names, all of the inventory."""
-    known, found = cluster.hosts(), list[Target]()
+    known, found = cluster.hosts(), list[SshTarget]()
     for name in dict.fromkeys(names or known):
         host = known.get(name) or cluster.host_named(name) or _host_at(cluster, canonical(name), port)
         if host and port not in {None, SSH_PORT, host.connection.port}:
             raise InputError(f"{name} has port {host.connection.port} in {cluster.hosts_file}, not {port}")
         if host:
-            found.append(Target(name, host.connection.address, host.connection.port, host))
+            found.append(SshTarget(name, host.connection.address, host.connection.port, host))
         else:
             address = canonical(name)
-            found.append(Target(name, address, port or _jump_hosts(cluster).get(address, SSH_PORT), None))
+            found.append(SshTarget(name, address, port or _jump_hosts(cluster).get(address, SSH_PORT), None))
     return tuple(found)
 
 
@@ -95,13 +95,13 @@ def unknown(cluster: Cluster) -> tuple[str, ...]:
     return tuple(host.name for host in targets(cluster, (), None) if not known.lookup(host.entry(host.address)))
 
 
-def show(cluster: Cluster, hosts: Sequence[Target]) -> Keys:
+def show(cluster: Cluster, hosts: Sequence[SshTarget]) -> Keys:
     """Return the fingerprint of the key that each host presents; nothing is changed."""
     found, missing = _fetch_keys(cluster, hosts)
     return Keys({name: (fingerprint(key),) for name, key in found.items()}, trusted=False, missing=missing)
 
 
-def trust(cluster: Cluster, hosts: Sequence[Target], expected: Sequence[str]) -> Keys:
+def trust(cluster: Cluster, hosts: Sequence[SshTarget], expected: Sequence[str]) -> Keys:
     """Replace the keys of ``hosts`` in known_hosts by those that they present.
 
     ``expected`` has the fingerprint of each host. Raises IntegrityError if a host has another one; then nothing is
@@ -124,7 +124,7 @@ def trust(cluster: Cluster, hosts: Sequence[Target], expected: Sequence[str]) ->
     return Keys({name: (key,) for name, key in shown.items()}, trusted=True, missing=missing)
 
 
-def take(cluster: Cluster, hosts: Sequence[Target], source: Path) -> Keys:
+def take(cluster: Cluster, hosts: Sequence[SshTarget], source: Path) -> Keys:
     """Replace the keys of ``hosts`` in known_hosts by those in ``source``, a file like it; no host is contacted."""
     known, found, missing = _read(source), dict[str, list[paramiko.PKey]](), dict[str, str]()
     for host in hosts:
@@ -157,7 +157,7 @@ def _read(source: Path) -> paramiko.HostKeys:
     return found
 
 
-def _fetch_keys(cluster: Cluster, hosts: Sequence[Target]) -> tuple[dict[str, paramiko.PKey], dict[str, str]]:
+def _fetch_keys(cluster: Cluster, hosts: Sequence[SshTarget]) -> tuple[dict[str, paramiko.PKey], dict[str, str]]:
     """Return the key of each host, and why others have none; raises an error if all have none."""
     by_name = {host.name: host for host in hosts}
     usual = logins.usual(list(cluster.hosts().values()))
@@ -182,7 +182,7 @@ def _fetch_keys(cluster: Cluster, hosts: Sequence[Target]) -> tuple[dict[str, pa
     return found, {name: error.message for name, error in errors.items()}
 
 
-def _write(path: Path, hosts: Sequence[Target], keys: Mapping[str, Sequence[paramiko.PKey]]) -> None:
+def _write(path: Path, hosts: Sequence[SshTarget], keys: Mapping[str, Sequence[paramiko.PKey]]) -> None:
     """Replace the keys of the ``hosts`` that have new ``keys``; all other lines stay."""
     old = path.read_text(encoding="utf-8").splitlines() if path.exists() else []
     if any(line.startswith("|1|") for line in old):

@@ -17,7 +17,7 @@ from pydantic import ValidationError
 
 from scaler import steps
 from scaler.engine.journal import Reader, is_open, runs_dir
-from scaler.engine.undo import committed, has_undo
+from scaler.engine.undo import commit_reason, has_undo
 from scaler.errors import InputError
 from scaler.model.status import RunSeen
 from scaler.plan.plan import AnyPlan, Plan
@@ -217,11 +217,6 @@ class Run:
         if unknown:
             raise InputError(f"run {self.name}: this scaler has no step {', '.join(unknown)}", hint=self.repair_hint)
         return self.plan
-
-
-def known_steps() -> frozenset[str]:
-    """Return the names of all steps."""
-    return frozenset(steps.MODULES)
 
 
 def runs(cluster: str) -> list[Run]:
@@ -483,7 +478,7 @@ class History:
         except InputError:
             return False
         whole_chain = EarlierRuns({host: chain})
-        return not committed(plan, whole_chain.begun(host), whole_chain.completed(host))
+        return not commit_reason(plan, whole_chain.begun(host), whole_chain.completed(host))
 
 
 def changed_later(run: Run, all_runs: Sequence[Run]) -> dict[str, str]:

@@ -31,7 +31,7 @@ class Interrupts:
         before = {number: signal.getsignal(number) for number in SIGNALS}
         handled = [number for number, handler in before.items() if (number, handler) != (signal.SIGHUP, signal.SIG_IGN)]
         for number in handled:
-            signal.signal(number, lambda *_: self.come())
+            signal.signal(number, lambda *_: self.on_signal())
         try:
             yield
         finally:
@@ -47,7 +47,7 @@ class Interrupts:
         finally:
             self._abortable = False
 
-    def come(self) -> None:
+    def on_signal(self) -> None:
         """Handle one signal."""
         self.count += 1
         if self.count == 1:

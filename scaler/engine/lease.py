@@ -155,7 +155,9 @@ class Lease:
 
 
 @contextmanager
-def held(lease: Lease, seconds: int, may_follow: Callable[[Held], bool], warn: Callable[[str], None]) -> Iterator[None]:
+def hold_lease(
+    lease: Lease, seconds: int, may_follow: Callable[[Held], bool], warn: Callable[[str], None]
+) -> Iterator[None]:
     """Acquire the Lease, renew it in a thread, and release it at the end, also after an error."""
     ended = threading.Event()
 

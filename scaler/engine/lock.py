@@ -49,7 +49,7 @@ def locked(cluster: str, doing: str) -> Iterator[None]:
         ) from None
     try:
         _write(cluster, this_process(doing, datetime.now(UTC)))
-        orphans.end()
+        orphans.kill_orphans()
         yield
     finally:
         _path(cluster).unlink(missing_ok=True)

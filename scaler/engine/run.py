@@ -11,7 +11,7 @@ from scaler import steps
 from scaler.engine.events import Event
 from scaler.engine.history import VERSION, EarlierRuns, merge_steps
 from scaler.engine.interrupts import Interrupts
-from scaler.engine.undo import committed, has_undo, undo
+from scaler.engine.undo import commit_reason, has_undo, undo
 from scaler.errors import AbortedError, ScalerError
 from scaler.plan.plan import StepSpec
 
@@ -133,7 +133,7 @@ class Engine:
     def _next_moves(self) -> str:
         plan = self._context.plan
         begun = {host.name: [spec.step for spec in self._begun if host.name in spec.hosts] for host in plan.hosts}
-        undoable = any(name not in self._committed and not committed(plan, own, ()) for name, own in begun.items())
+        undoable = any(name not in self._committed and not commit_reason(plan, own, ()) for name, own in begun.items())
         return plan.next_moves(self._run, undoable=undoable)
 
     def _finish(self, succeeded: tuple[str, ...]) -> Outcome:

@@ -12,7 +12,7 @@ from scaler.engine import history, lock, pod_admission
 from scaler.engine.events import Event
 from scaler.engine.interrupts import Interrupts
 from scaler.engine.journal import Journal, journalled
-from scaler.engine.lease import Lease, held
+from scaler.engine.lease import Lease, hold_lease
 from scaler.engine.run import Engine, Outcome
 from scaler.errors import ScalerError
 from scaler.gateways.kube import lease as leases
@@ -117,7 +117,7 @@ class Runner(Protocol):
                 with suppress(Exception):  # the run has ended: its outcome is more important
                     observer.hear(Event(kind="lease-left", at=self.clock.now(), run=run, message=message))
 
-        with held(lease, seconds, self._has_ended, warn):
+        with hold_lease(lease, seconds, self._has_ended, warn):
             context.fence = lease.must_hold
             yield
 

@@ -21,7 +21,7 @@ def has_undo(begun: Sequence[str]) -> bool:
     return not all(isinstance(steps.find(step), Irreversible) for step in begun)
 
 
-def committed(plan: AnyPlan, begun: Sequence[str], completed: Sequence[str]) -> str:
+def commit_reason(plan: AnyPlan, begun: Sequence[str], completed: Sequence[str]) -> str:
     """Return why a host is not rolled back if it has completed a step which cannot be undone, else an empty string.
 
     If the plan removes hosts, it is enough that such a step has started.

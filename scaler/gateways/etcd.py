@@ -25,7 +25,7 @@ from scaler.model.etcd import (
     EtcdState,
     HashKv,
     Member,
-    Members,
+    MemberList,
     Range,
     SnapshotStatus,
     Status,
@@ -110,7 +110,7 @@ class Etcd(Protocol):
     def hashes(self, members: Iterable[Member], revision: int) -> dict[int, HashKv]:
         """Return the digest of each member's data at ``revision``."""
 
-    def add_learner(self, peer_url: str) -> Members:
+    def add_learner(self, peer_url: str) -> MemberList:
         """Add a learner; return it and the new member list."""
 
     def promote(self, member: Member, leader: Member) -> None:
@@ -172,7 +172,7 @@ class Etcdctl:
 
     def members(self) -> tuple[Member, ...]:
         """Return the member list."""
-        return self._parse(Members, self._call(["member", "list"])).members
+        return self._parse(MemberList, self._call(["member", "list"])).members
 
     def status(self, members: Iterable[Member]) -> dict[int, Status]:
         """Return the status of each of ``members`` that answers, by its ID."""
@@ -215,10 +215,12 @@ class Etcdctl:
         result = self._validate(_HASHES, self._call(["endpoint", "hashkv", f"--rev={revision}"], urls, partial=True))
         return {each.hashed.header.member_id: each.hashed for each in result}
 
-    def add_learner(self, peer_url: str) -> Members:
+    def add_learner(self, peer_url: str) -> MemberList:
         """Add a learner; return it and the new member list."""
         # etcdctl does not send the name "joining": etcd gets the name from the member itself when it starts.
-        return self._parse(Members, self._change(["member", "add", "joining", "--learner", f"--peer-urls={peer_url}"]))
+        return self._parse(
+            MemberList, self._change(["member", "add", "joining", "--learner", f"--peer-urls={peer_url}"])
+        )
 
     def promote(self, member: Member, leader: Member) -> None:
         """Promote a learner to a voting member, on the leader: with authentication, followers refuse it (3.5, 3.6)."""
@@ -230,7 +232,7 @@ class Etcdctl:
 
     def listed_by(self, member: Member) -> tuple[Member, ...]:
         """Return the member list from one member."""
-        return self._parse(Members, self._call(["member", "list"], member.client_urls[:1])).members
+        return self._parse(MemberList, self._call(["member", "list"], member.client_urls[:1])).members
 
     def move_leader(self, leader: Member, to: Member) -> None:
         """Move the leadership to another voting member; only the current leader accepts this request."""

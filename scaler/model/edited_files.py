@@ -27,7 +27,7 @@ _SECRET = re.compile(
 _KEYWORD = re.compile(r"\s*(?:[A-Za-z_.-]{1,23}(?=\s|[=:]\s*[^=\s]))?")
 
 
-class Members(NamedTuple):
+class MemberLines(NamedTuple):
     """The lines of one kind of file that name members.
 
     ``update`` takes the edited text, the last rendered one and the new one; it returns None if it finds no such lines.
@@ -87,7 +87,7 @@ def _hidden(line: str) -> str:
     return re.sub(r"[\x00-\x08\x0b-\x1f\x7f-\x9f]", "?", shown)
 
 
-def _settings(text: str, kind: Members) -> Counter[str]:
+def _settings(text: str, kind: MemberLines) -> Counter[str]:
     """Return the lines without comments, empty lines and members."""
     lines = (" ".join(line.split()) for line in text.split("\n") if not kind.is_line(line))
     return Counter(line for line in lines if line and not line.startswith("#"))
@@ -128,8 +128,8 @@ def _with_peers(edited: str, last: str, new: str) -> str | None:
 
 
 _KINDS = {
-    "": Members(lambda edited, _last, _new: edited, lambda _: False),
-    "backends": Members(_with_backends, backend_lines.is_backend),
-    "etcd_servers": Members(_with_etcd_servers, _ETCD_SERVERS.match),
-    "peers": Members(_with_peers, lambda line: _PEER.match(line) or _PRIORITY.match(line)),
+    "": MemberLines(lambda edited, _last, _new: edited, lambda _: False),
+    "backends": MemberLines(_with_backends, backend_lines.is_backend),
+    "etcd_servers": MemberLines(_with_etcd_servers, _ETCD_SERVERS.match),
+    "peers": MemberLines(_with_peers, lambda line: _PEER.match(line) or _PRIORITY.match(line)),
 }

@@ -27,7 +27,7 @@ class Member(ApiObject):
         return self.name or f"the member at {', '.join(self.peer_urls)}"
 
 
-class Members(ApiObject):
+class MemberList(ApiObject):
     """The output of ``member list`` and ``member add``; ``member`` is the one that was added."""
 
     member: Member | None = None

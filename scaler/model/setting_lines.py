@@ -1,10 +1,10 @@
-"""Change a setting where it stands: as a flag in a unit or script, as a variable, or as a field of etcd's file."""
+"""Change a setting in place: as a flag in a unit or script, as a variable, or as a field of etcd's file."""
 
 from __future__ import annotations
 
 import re
 
-# A list may go on in the next line after a comma and a backslash.
+# A list may continue in the next line after a comma and a backslash.
 _VALUE = r"(?:,\\\r?\n|[^\s\"'\\])"
 _LINE_END = re.compile(r"(?<!,\\)(?<!,\\\r)\n")
 _IS = r"(?:=|[ \t]+)"

@@ -17,7 +17,7 @@ PYTHON = "3.6"
 _LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 
 
-class System(Value):
+class OperatingSystem(Value):
     """A family of operating systems: their IDs in /etc/os-release, their packages by purpose, and their paths."""
 
     name: str
@@ -37,10 +37,10 @@ class System(Value):
 
 
 @cache
-def systems() -> dict[str, System]:
+def systems() -> dict[str, OperatingSystem]:
     """Return the table, read once."""
     parsed = yaml.load(TABLE.read_text(encoding="utf-8"), Loader=_LOADER)  # noqa: S506 - both loaders are safe
-    return {name: System.model_validate(row) for name, row in parsed["_operating_systems"].items()}
+    return {name: OperatingSystem.model_validate(row) for name, row in parsed["_operating_systems"].items()}
 
 
 def family(os_id: str) -> str:
@@ -48,7 +48,7 @@ def family(os_id: str) -> str:
     return next((name for name, system in systems().items() if os_id.lower() in system.ids), "")
 
 
-def of(os_id: str, os_version: str = "") -> System:
+def of(os_id: str, os_version: str = "") -> OperatingSystem:
     """Return the family of ``os_id``; Debian for an unknown one, since messages need some package name."""
     system = systems()[family(os_id) or DEFAULT]
     has_no_dnf = family(os_id) == "rhel" and versions.parts(os_version)[:1] == (7,)

@@ -34,7 +34,7 @@ _Labels = dict[Key, Annotated[LabelValue, BeforeValidator(number_as_text)]]
 _Annotations = dict[Key, Annotated[str, BeforeValidator(number_as_text)]]
 
 
-class Toleration(Value):
+class VerifyToleration(Value):
     """A toleration, as in the spec of a pod."""
 
     key: Key | None = None
@@ -44,7 +44,7 @@ class Toleration(Value):
     tolerationSeconds: int | None = None  # noqa: N815 - the name in Kubernetes
 
     @model_validator(mode="after")
-    def _the_operator_matches(self) -> Toleration:
+    def _the_operator_matches(self) -> VerifyToleration:
         if self.operator == "Exists" and self.value:
             raise ValueError("operator Exists has no value")
         if self.operator == "Equal" and not self.key:
@@ -63,7 +63,7 @@ class VerifyPods(Value):
     namespace_annotations: _Annotations = Field(default={})
     labels: _Labels = Field(default={})
     annotations: _Annotations = Field(default={})
-    tolerations: tuple[Toleration, ...] = ()
+    tolerations: tuple[VerifyToleration, ...] = ()
     spec: dict[str, JsonValue] = Field(default={})
     container: dict[str, JsonValue] = Field(default={})
 

@@ -77,7 +77,7 @@ class Kernel(Value):
     why: str
 
 
-class Facts(Value):
+class VersionTable(Value):
     """The whole table."""
 
     flags: dict[str, dict[str, Row]]
@@ -115,10 +115,10 @@ class Facts(Value):
 
 
 @cache
-def facts() -> Facts:
+def facts() -> VersionTable:
     """Return the table, read once."""
     text = files("scaler.model").joinpath("versions.yaml").read_text(encoding="utf-8")
-    return Facts.model_validate(yaml.load(text, Loader=_LOADER))  # noqa: S506 - both loaders are safe
+    return VersionTable.model_validate(yaml.load(text, Loader=_LOADER))  # noqa: S506 - both loaders are safe
 
 
 Parts = tuple[int, ...]

@@ -144,7 +144,7 @@ class BatchJob(ApiObject):
 _ZONE = re.compile(r".*/(zone|zone-id|region|disktype\..*)")
 
 
-class Claim(ApiObject):
+class VolumeClaim(ApiObject):
     """The claim to which a PersistentVolume is bound."""
 
     name: str = ""
@@ -154,7 +154,7 @@ class Claim(ApiObject):
 class PersistentVolumeSpec(ApiObject):
     """spec of a PersistentVolume."""
 
-    claim: Claim | None = Field(default=None, alias="claimRef")
+    claim: VolumeClaim | None = Field(default=None, alias="claimRef")
     local: dict[str, Any] | None = None
     host_path: dict[str, Any] | None = Field(default=None, alias="hostPath")
     nodes: NodeSelector | None = Field(default=None, validation_alias=AliasPath("nodeAffinity", "required"))

@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
 
-def left(pod_cidr: str, node_mask: int, used: Iterable[str]) -> int:
+def count_free(pod_cidr: str, node_mask: int, used: Iterable[str]) -> int:
     """Return how many pod CIDRs for nodes are free in ``pod_cidr``.
 
     A ``used`` range of another size takes all pod CIDRs that it overlaps. One outside of ``pod_cidr``, or of another IP
@@ -32,7 +32,7 @@ def left(pod_cidr: str, node_mask: int, used: Iterable[str]) -> int:
 
 def must_hold(pod_cidr: str, node_mask: int, used: Iterable[str], wanted: int) -> None:
     """Refuse to add ``wanted`` nodes if fewer pod CIDRs are free."""
-    free = left(pod_cidr, node_mask, used)
+    free = count_free(pod_cidr, node_mask, used)
     if free < wanted:
         raise PreflightError(
             f"pod network {pod_cidr} has {free} node ranges (/{node_mask}) left, {wanted} are needed",

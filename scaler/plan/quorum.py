@@ -22,7 +22,7 @@ class Seen(NamedTuple):
     ours: bool = False
 
 
-class Request(NamedTuple):
+class MemberChange(NamedTuple):
     """A change of one member: ``name`` is the member to add, or the member to remove or replace."""
 
     verb: Literal["add", "remove", "replace"]
@@ -39,11 +39,11 @@ def tolerance(voters: int) -> int:
     return voters - quorum(voters)
 
 
-def refusal(members: Collection[Seen], request: Request) -> str:
+def refusal(members: Collection[Seen], request: MemberChange) -> str:
     """Return why ``request`` is unsafe among ``members``, with the arithmetic; empty where it is safe."""
     voters = [m for m in members if m.voter]
     healthy = [m for m in voters if m.healthy]
-    if why := lost(members) or foreign(members):
+    if why := why_lost(members) or why_foreign(members):
         return why
     if request.verb == "add":
         return _refuse_add(voters, healthy)
@@ -55,7 +55,7 @@ def refusal(members: Collection[Seen], request: Request) -> str:
     return _refuse_removal(request.name, healthy, after)
 
 
-def lost(members: Collection[Seen]) -> str:
+def why_lost(members: Collection[Seen]) -> str:
     """Return that quorum is lost, with the numbers; empty if the healthy voting members are a quorum."""
     voters = [m for m in members if m.voter]
     healthy = [m for m in voters if m.healthy]
@@ -64,7 +64,7 @@ def lost(members: Collection[Seen]) -> str:
     return f"{_describe_health(healthy, voters)}: no quorum, nothing can be changed"
 
 
-def foreign(members: Collection[Seen]) -> str:
+def why_foreign(members: Collection[Seen]) -> str:
     """Return a message about learners that no run of scaler added; empty if there are none."""
     names = [m.name for m in members if not m.voter and not m.ours]
     if not names:
@@ -78,7 +78,7 @@ def leaving(members: Collection[Seen], names: Collection[str]) -> tuple[tuple[st
     broken = {m.name for m in members if not m.healthy}
     order = sorted(names, key=lambda name: name not in broken)
     for name in order:
-        if why := refusal(left, Request("remove", name)):
+        if why := refusal(left, MemberChange("remove", name)):
             return tuple(order), why
         left = [m for m in left if m.name != name]
     return tuple(order), ""

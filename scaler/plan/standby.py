@@ -45,7 +45,7 @@ class Sizing(Value):
     @property
     def display_name(self) -> str:
         """Return the name of the pool, or of the cluster, for messages."""
-        return whose(self.pool)
+        return pool_title(self.pool)
 
 
 class Candidate(NamedTuple):
@@ -67,7 +67,7 @@ class Picked(NamedTuple):
     passed_over: dict[str, str]
 
 
-def whose(pool: str | None) -> str:
+def pool_title(pool: str | None) -> str:
     """Return the name of the pool, or of the cluster if ``pool`` is None, for messages."""
     return f"pool {pool}" if pool else "the cluster"
 
@@ -81,7 +81,7 @@ def size_of(wanted: str, before: int, pool: str | None) -> int:
     number = int(match[2])
     size = {"+": before + number, "-": before - number}.get(match[1], number)
     if size < 0:
-        raise InputError(f"{option} {wanted}: {whose(pool)} has {before} workers")
+        raise InputError(f"{option} {wanted}: {pool_title(pool)} has {before} workers")
     return size
 
 

@@ -4,7 +4,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from scaler.gateways.etcd import EtcdError, SilentError
-from scaler.model.etcd import Alarm, EtcdState, HashKv, Header, Member, Members, SnapshotStatus, Status
+from scaler.model.etcd import Alarm, EtcdState, HashKv, Header, Member, MemberList, SnapshotStatus, Status
 from scaler.plan.quorum import quorum
 
 if TYPE_CHECKING:
@@ -127,7 +127,7 @@ class FakeEtcd:
         del revision
         return {m.id: self.digests.get(m.id, HashKv(hash=7)) for m in members}
 
-    def add_learner(self, peer_url: str) -> Members:
+    def add_learner(self, peer_url: str) -> MemberList:
         self._change()
         if any(m.url == peer_url for m in self.all):
             raise EtcdError("etcdserver: Peer URLs already exists")
@@ -138,7 +138,7 @@ class FakeEtcd:
         new = FakeMember(max(m.id for m in self.all) + 1, peer_url, learner=True, runs=False, applied=0)
         self.all.append(new)
         self._answer()
-        return Members(member=new.listed, members=self.members())
+        return MemberList(member=new.listed, members=self.members())
 
     def promote(self, member: Member, leader: Member) -> None:
         del leader

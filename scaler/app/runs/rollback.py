@@ -10,7 +10,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.engine import history
-from scaler.engine.undo import committed
+from scaler.engine.undo import commit_reason
 from scaler.errors import InputError, PreflightError, ScalerError
 from scaler.gateways.kube import nodes
 from scaler.plan.membership import Kind
@@ -80,7 +80,7 @@ def prepare(session: Session, run: Run, all_runs: Sequence[Run], *, progress: Ca
         for earlier, own in ((before.begun, run.begun), (before.completed, run.completed))
     )
     hosts = [host for host in intended.hosts if begun[host.name]]
-    keeps = {name: why for name in begun if (why := committed(intended, begun[name], completed[name]))}
+    keeps = {name: why for name in begun if (why := commit_reason(intended, begun[name], completed[name]))}
     keeps |= {
         name: f"run {later} has taken it over: scaler runs show {later}"
         for name, later in history.changed_later(run, all_runs).items()

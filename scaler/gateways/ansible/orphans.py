@@ -26,7 +26,7 @@ def mark() -> str:
     return f"{os.getpid()}:{_start_time(os.getpid())}"
 
 
-def end() -> list[int]:
+def kill_orphans() -> list[int]:
     """Kill this user's orphans and wait until they have ended; return their process IDs."""
     ended = []
     for directory in Path("/proc").iterdir():

@@ -71,7 +71,7 @@ def _without_marks(path: Path, marked: Collection[Path]) -> Iterator[Path]:
         yield private / path.relative_to(directory)
 
 
-def plain(path: Path, hosts: Mapping[str, Mapping[str, Any]]) -> dict[str, dict[str, Any]]:
+def decrypt_variables(path: Path, hosts: Mapping[str, Mapping[str, Any]]) -> dict[str, dict[str, Any]]:
     """Return the variables of ``hosts`` with all encrypted values decrypted, by one run of ansible-vault."""
     secrets = {
         secret: name for values in hosts.values() for name, value in values.items() for secret in _encrypted(value)

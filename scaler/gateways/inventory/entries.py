@@ -30,7 +30,7 @@ _TEXT_VARIABLES = {
 _CHARACTERS = 100
 
 
-class Variable(NamedTuple):
+class WrittenVariable(NamedTuple):
     """A variable at ``place`` (FILE:LINE). ``text`` is None unless it is a scalar; ``size`` counts its values."""
 
     name: str
@@ -45,7 +45,7 @@ class HostEntry(NamedTuple):
     pattern: str
     group: str
     place: str
-    variables: list[Variable]
+    variables: list[WrittenVariable]
 
 
 class Child(NamedTuple):
@@ -62,7 +62,7 @@ class Entries:
 
     hosts: list[HostEntry] = field(default_factory=list)
     children: list[Child] = field(default_factory=list)
-    of_groups: dict[str, list[Variable]] = field(default_factory=dict)
+    of_groups: dict[str, list[WrittenVariable]] = field(default_factory=dict)
 
     def add_ini(self, path: Path, content: str) -> None:
         """Add an inventory in INI format."""
@@ -81,10 +81,10 @@ class Entries:
         """Add an inventory in YAML; raises InputError for a mistake that Ansible reports without its line, or not."""
         if not content.strip():
             raise InputError(f"{path} is empty")
-        file = Document(path, content)
+        file = YamlDocument(path, content)
         self._add_groups(file, file.root, "")
 
-    def _add_groups(self, file: Document, node: Any, parent: str) -> None:  # noqa: ANN401 - any kind of node
+    def _add_groups(self, file: YamlDocument, node: Any, parent: str) -> None:  # noqa: ANN401 - any kind of node
         for group, (place, inside) in file.items(node, f"groups in {parent}" if parent else "groups").items():
             if parent:
                 self.children.append(Child(group, parent, place))
@@ -99,14 +99,14 @@ class Entries:
                         self.hosts.append(HostEntry(host, group, line, file.variables(own, f"variables of {host}")))
 
 
-class Document:
+class YamlDocument:
     """The nodes of a YAML file."""
 
     def __init__(self, path: Path, content: str) -> None:
         self._path, self._content = path, content
         self.root = safe_yaml.compose(path, content)
 
-    def variables(self, node: Any, what: str = "variables") -> list[Variable]:  # noqa: ANN401 - any kind of node
+    def variables(self, node: Any, what: str = "variables") -> list[WrittenVariable]:  # noqa: ANN401 - any kind of node
         """Return the variables in the map ``node``; a key that is defined twice is refused only in those of scaler."""
         self._must_be_a_map(node, what)
         own = [(key, value) for key, value in pairs(node) if str(key.value) in variables.all_names()]
@@ -115,7 +115,7 @@ class Document:
             if value.tag in _NOT_TEXT and str(safe_yaml.load(self._path, value.value)) != value.value:
                 raise InputError(f"{self._place(value)}: {name}: is read as {_NOT_TEXT[value.tag]}: put it in quotes")
         return [
-            Variable(name, place, value.value if isinstance(value, yaml.ScalarNode) else None, _size(value))
+            WrittenVariable(name, place, value.value if isinstance(value, yaml.ScalarNode) else None, _size(value))
             for name, (place, value) in self._merged(node)
         ]
 
@@ -160,9 +160,9 @@ class Document:
         return f"{self._path}:{node.start_mark.line + 1}"
 
 
-def _of_text(name: str, place: str, value: str) -> Variable:
+def _of_text(name: str, place: str, value: str) -> WrittenVariable:
     # Ansible reads the text as a Python literal, which can be a list.
-    return Variable(name, place, value, 1 + value.count(",") + len(value) // _CHARACTERS)
+    return WrittenVariable(name, place, value, 1 + value.count(",") + len(value) // _CHARACTERS)
 
 
 def _texts(name: str, node: yaml.Node) -> Iterator[tuple[str, yaml.ScalarNode]]:

@@ -38,7 +38,7 @@ def build(path: Path, directory: Path, name: str, values: Mapping[str, Any]) -> 
         "name": node,
         "listed_as": "" if node == name else name,
         "connection": connection,
-        "variables": variables.checked(where, values, variables.types(), {*Settings.model_fields, *NAMES}),
+        "variables": variables.validate(where, values, variables.types(), {*Settings.model_fields, *NAMES}),
         "arch": values.get(_ARCH) or Settings.model_fields[_ARCH].default,
         **_node_ip(where, values),
         **{field: values[field] for field in _PLACE if field in values},

@@ -26,7 +26,7 @@ _PORT = re.compile(r":\d+$")
 _LITERAL = re.compile(r"True|False|None|[-+]?\d\w*(?:[-+.]\w*)?")
 
 
-class Line(NamedTuple):
+class IniLine(NamedTuple):
     """A line that is neither empty nor a comment: its number, and the group and kind of its section."""
 
     number: int
@@ -152,7 +152,7 @@ class IniFile:
 
     def _read(self) -> None:
         self._headers: dict[tuple[str, str], int] = {}
-        self.content: list[Line] = []
+        self.content: list[IniLine] = []
         group, kind = "ungrouped", "hosts"
         for number, text in enumerate(self._lines):
             header = _HEADER.fullmatch(text.rstrip())
@@ -161,12 +161,12 @@ class IniFile:
                 self._headers.setdefault((group, kind), number)
             elif text.strip() and not _COMMENT.match(text):
                 words = _words(text) if kind == "hosts" else [text.strip()]
-                self.content.append(Line(number, group, kind, words))
+                self.content.append(IniLine(number, group, kind, words))
 
-    def _hosts(self, group: str | None = None) -> list[Line]:
+    def _hosts(self, group: str | None = None) -> list[IniLine]:
         return [line for line in self.content if line.kind == "hosts" and group in {None, line.group}]
 
-    def _first(self, line: Line) -> int:
+    def _first(self, line: IniLine) -> int:
         """Return the first line of the comments of a host."""
         first = line.number
         while first and _COMMENT.match(self._lines[first - 1]) and not _COMMENTED_OUT.match(self._lines[first - 1]):
@@ -194,7 +194,7 @@ def _words(text: str) -> Sequence[str]:
         return text.split()
 
 
-def variables_of(line: Line) -> dict[str, str]:
+def variables_of(line: IniLine) -> dict[str, str]:
     """Return the variables in the line of a host."""
     port = _PORT.search(line.words[0])
     given = dict(word.partition("=")[::2] for word in line.words[1:])

@@ -12,7 +12,7 @@ from scaler.gateways.local.text import over_limit
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
 
-    from scaler.gateways.inventory.entries import Child, Entries, Variable
+    from scaler.gateways.inventory.entries import Child, Entries, WrittenVariable
 
 MAX_HOSTS = 20_000
 MAX_NAME = 1000
@@ -63,7 +63,7 @@ class Values:
     def __init__(self) -> None:
         self._count = 0
 
-    def add(self, variables: Iterable[Variable], hosts: int) -> None:
+    def add(self, variables: Iterable[WrittenVariable], hosts: int) -> None:
         """Count ``variables`` for each of ``hosts``; raises InputError at the one that exceeds the limit."""
         for variable in variables:
             self._count += variable.size * max(hosts, 1)

@@ -151,15 +151,17 @@ def _used_variables(found: _RawInventory, mistakes: _Mistakes, *, foreign: bool,
     if found.files.own is not None:
         places = found.files.own_places
         if wrong := variables.unknown(own, cluster_wide):
-            mistakes.append(variables.refused({name: places[name] for name in wrong}, cluster_wide, own_file))
+            mistakes.append(variables.unknown_error({name: places[name] for name in wrong}, cluster_wide, own_file))
         known, foreign = set(hosts.NAMES), True
     users = {name: host for host, values in found.hosts.items() for name in values}
     if wrong := [*variables.typos(users, known), *(() if foreign else variables.unknown(users, known))]:
-        mistakes.append(variables.refused({name: found.place(name, users[name]) for name in wrong}, known, own_file))
+        mistakes.append(
+            variables.unknown_error({name: found.place(name, users[name]) for name in wrong}, known, own_file)
+        )
     wanted = set(hosts.NAMES) if only_hosts else known
     own = {name: value for name, value in own.items() if name in cluster_wide}
     used = {host: own | {name: each[name] for name in each.keys() & wanted} for host, each in found.hosts.items()}
-    return ansible.plain(found.path, used)
+    return ansible.decrypt_variables(found.path, used)
 
 
 def _build_hosts(found: _RawInventory) -> tuple[dict[str, Host], list[InputError]]:

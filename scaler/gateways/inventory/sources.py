@@ -11,14 +11,14 @@ from typing import TYPE_CHECKING, Any
 
 from scaler.errors import InputError
 from scaler.gateways.inventory import limits, ranges, variables
-from scaler.gateways.inventory.entries import Document, Entries
+from scaler.gateways.inventory.entries import Entries, YamlDocument
 from scaler.gateways.local import safe_yaml, text
 from scaler.gateways.local.places import IGNORED, inventory_files, playbook_directory
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
 
-    from scaler.gateways.inventory.entries import Variable
+    from scaler.gateways.inventory.entries import WrittenVariable
 
 # A file for scaler's variables beside an inventory whose group_vars belong to another tool.
 OWN_FILE = "scaler.yml"
@@ -83,7 +83,7 @@ class Sources:
             self._add_inventory(entries, file)
         members, values = limits.members(entries), limits.Values()
         self._members, self._of_groups = members, entries.of_groups
-        self._of_hosts: dict[str, list[Variable]] = {}
+        self._of_hosts: dict[str, list[WrittenVariable]] = {}
         for group, shared in entries.of_groups.items():
             values.add(shared, len(members.get(group, ())))
             _must_be_unambiguous(f"group {group}", shared)
@@ -133,7 +133,7 @@ class Sources:
 
     def _add_own(self, path: Path, values: limits.Values) -> None:
         content = text.read(path)
-        document = Document(path, content)
+        document = YamlDocument(path, content)
         found = document.variables(document.root)
         values.add(found, len(self._members["all"]))
         loaded = safe_yaml.load(path, content, _Variables) or {}
@@ -142,7 +142,7 @@ class Sources:
 
     def _add_hosts(self, entries: Entries, values: limits.Values) -> None:
         """Add the variables beside the hosts' names. A host's own line may override those of its range."""
-        own: dict[str, list[Variable]] = {}
+        own: dict[str, list[WrittenVariable]] = {}
         for entry in entries.hosts:
             hosts = ranges.expand(entry.pattern) if entry.variables else []
             values.add(entry.variables, len(hosts))
@@ -152,7 +152,7 @@ class Sources:
         for host, written in own.items():
             _must_be_unambiguous(host, written)
 
-    def _variables(self, directory: Path) -> Iterator[tuple[str, list[Variable]]]:
+    def _variables(self, directory: Path) -> Iterator[tuple[str, list[WrittenVariable]]]:
         """Yield the group or host and the variables of each file that Ansible reads in group_vars or host_vars."""
         by_name = dict[str, list[Path]]()
         for path in sorted(directory.glob("[!.]*"), key=_search_order):
@@ -167,11 +167,11 @@ class Sources:
                 if content.startswith(VAULT):
                     self.encrypted = True
                 else:
-                    document = Document(file, content)
+                    document = YamlDocument(file, content)
                     yield name, document.variables(document.root)
 
 
-def _last(variable: str, written: list[Variable]) -> str:
+def _last(variable: str, written: list[WrittenVariable]) -> str:
     return next((each.place for each in reversed(written) if each.name == variable), "")
 
 
@@ -194,9 +194,9 @@ def _files(path: Path, wanted: Callable[[Path], bool]) -> list[Path]:
     return [file for each in sorted(path.iterdir()) if wanted(each) for file in _files(each, wanted)]
 
 
-def _must_be_unambiguous(owner: str, written: Iterable[Variable]) -> None:
+def _must_be_unambiguous(owner: str, written: Iterable[WrittenVariable]) -> None:
     """Refuse two values for one of scaler's variables; Ansible would silently take the last one."""
-    first: dict[str, Variable] = {}
+    first: dict[str, WrittenVariable] = {}
     for each in written:
         other = first.setdefault(each.name, each)
         if other.text != each.text and each.name in variables.all_names():
@@ -206,7 +206,7 @@ def _must_be_unambiguous(owner: str, written: Iterable[Variable]) -> None:
             )
 
 
-def _replaced_addresses(host: str, before: Iterable[Variable], after: Iterable[Variable]) -> list[str]:
+def _replaced_addresses(host: str, before: Iterable[WrittenVariable], after: Iterable[WrittenVariable]) -> list[str]:
     old = {each.name: each for each in before if each.name in _ADDRESSES}
     return [
         f"{new.place}: {new.name} of {host} is {new.text}, which overrides {other.text} at {other.place}"

@@ -71,7 +71,7 @@ def _is_typo(name: str, right: str) -> bool:
     return wanted in {given[1:], wanted[:1] + given, wanted[:1] + given[1:], given[1::-1] + given[2:]}
 
 
-def refused(places: Mapping[str, str], known: Collection[str], own_file: Path) -> InputError:
+def unknown_error(places: Mapping[str, str], known: Collection[str], own_file: Path) -> InputError:
     """Return one error for all unknown variables, of which ``places`` has FILE:LINE: typos, or another tool's."""
     near = {
         name: [each for each in sorted(known) if _is_typo(name, each)]
@@ -97,7 +97,7 @@ def _foreign(own_file: Path) -> str:
     )
 
 
-def checked(where: str, values: Mapping[str, Any], roles: Mapping[str, str], settings: set[str]) -> dict[str, Any]:
+def validate(where: str, values: Mapping[str, Any], roles: Mapping[str, str], settings: set[str]) -> dict[str, Any]:
     """Return the variables of roles in ``values``, without the cluster's ``settings``; refuse one of the wrong type."""
     found = {}
     for name in sorted(values.keys() & roles.keys() - settings):

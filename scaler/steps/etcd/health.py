@@ -55,7 +55,7 @@ _HINTS = {
 }
 
 
-class Refusal(NamedTuple):
+class EtcdRefusal(NamedTuple):
     """Explain why no member can be changed, for programs and for people; ``hint`` is the next step."""
 
     reason: Reason
@@ -89,10 +89,10 @@ def seen(state: EtcdState, ours: Collection[int]) -> list[quorum.Seen]:
     ]
 
 
-def refuse_add(state: EtcdState, ours: Collection[int]) -> Refusal | None:
+def refuse_add(state: EtcdState, ours: Collection[int]) -> EtcdRefusal | None:
     """Return why no member may be added now, with the quorum calculation; None if one may be added."""
     members = seen(state, ours)
-    why = quorum.refusal(members, quorum.Request("add", "new"))
+    why = quorum.refusal(members, quorum.MemberChange("add", "new"))
     refused = _quorum_refusal(members, why) or _health_refusal(state, state.voting_members)
     if refused:
         return refused
@@ -104,7 +104,7 @@ def refuse_add(state: EtcdState, ours: Collection[int]) -> Refusal | None:
             )
             text = f"the database has {size >> 20} MiB, more than {MAX_FILL:.0%} of {whose}"
             hint = "raise quota-backend-bytes, or compact and defragment it: etcdctl compact, etcdctl defrag"
-            return Refusal(Reason.UNHEALTHY, text, hint)
+            return EtcdRefusal(Reason.UNHEALTHY, text, hint)
     return None
 
 
@@ -136,39 +136,39 @@ def quotas(etcd: Etcd) -> dict[str, int]:
     return {m.called: quota_of(state, m) for m in state.voting_members if m.id in state.status}
 
 
-def refuse_removal(state: EtcdState, ours: Collection[int], going: Collection[str]) -> Refusal | None:
+def refuse_removal(state: EtcdState, ours: Collection[int], going: Collection[str]) -> EtcdRefusal | None:
     """Return why the members with the peer URLs ``going`` may not be removed now; None if they may.
 
     Errors of these members alone do not count.
     """
     members = seen(state, ours)
     leaving = [m.called for m in state.members if set(going) & set(m.peer_urls)]
-    refusal = quorum.leaving(members, leaving)[1] if leaving else quorum.lost(members)
+    refusal = quorum.leaving(members, leaving)[1] if leaving else quorum.why_lost(members)
     staying = [m for m in state.voting_members if m.called not in leaving and m.id in state.healthy]
     return _quorum_refusal(members, refusal) or _health_refusal(state, staying)
 
 
-def _quorum_refusal(members: Collection[quorum.Seen], text: str) -> Refusal | None:
+def _quorum_refusal(members: Collection[quorum.Seen], text: str) -> EtcdRefusal | None:
     if not text:
         return None
-    if quorum.lost(members):
-        return Refusal(Reason.NO_QUORUM, text)
-    return Refusal(Reason.LEARNER if quorum.foreign(members) else Reason.UNHEALTHY, text)
+    if quorum.why_lost(members):
+        return EtcdRefusal(Reason.NO_QUORUM, text)
+    return EtcdRefusal(Reason.LEARNER if quorum.why_foreign(members) else Reason.UNHEALTHY, text)
 
 
-def _health_refusal(state: EtcdState, voters: Sequence[Member]) -> Refusal | None:
+def _health_refusal(state: EtcdState, voters: Sequence[Member]) -> EtcdRefusal | None:
     """Return which of ``voters`` has an alarm or lags behind, or that there is no leader; None if all is healthy."""
     by_id = {m.id: m.called for m in voters}
     others = {m.id for m in state.members} - set(by_id)
     alarms = [alarm for alarm in state.alarms if alarm.member not in others]
     if alarms:
         raised = ", ".join(f"{alarm.called} of {by_id.get(alarm.member, alarm.member)}" for alarm in alarms)
-        return Refusal(Reason.ALARM, f"etcd has an alarm: {raised}")
+        return EtcdRefusal(Reason.ALARM, f"etcd has an alarm: {raised}")
     if state.leader is None:
-        return Refusal(Reason.UNHEALTHY, "the voting members do not agree on a leader")
+        return EtcdRefusal(Reason.UNHEALTHY, "the voting members do not agree on a leader")
     applied = [state.status[m.id].applied for m in voters]
     if max(applied) - min(applied) > MAX_LAG:
-        return Refusal(Reason.UNHEALTHY, f"a voting member lags {max(applied) - min(applied)} entries behind")
+        return EtcdRefusal(Reason.UNHEALTHY, f"a voting member lags {max(applied) - min(applied)} entries behind")
     return None
 
 
@@ -189,9 +189,9 @@ def wait_until_stable(
     end = clock.monotonic() + TIMEOUT_SECONDS
     stable: list[tuple[float, EtcdState]] = []  # The samples since the last refusal or election, with their times.
 
-    def refusal() -> Refusal | None:
+    def refusal() -> EtcdRefusal | None:
         sample, now = _inspect(etcd, ours, going), clock.monotonic()
-        if isinstance(sample, Refusal):
+        if isinstance(sample, EtcdRefusal):
             if sample.reason in _PERMANENT or now >= end:
                 raise _unstable_error(sample, going)
             stable.clear()
@@ -199,7 +199,7 @@ def wait_until_stable(
         if stable and _term(stable[-1][1]) != _term(sample):
             stable.clear()
         stable.append((now, sample))
-        return None if now - stable[0][0] >= hold else Refusal(Reason.UNHEALTHY, "its term keeps changing")
+        return None if now - stable[0][0] >= hold else EtcdRefusal(Reason.UNHEALTHY, "its term keeps changing")
 
     if refused := wait_while(clock, refusal, timeout=TIMEOUT_SECONDS + hold, every=min(1.0, hold)):
         raise _unstable_error(refused, going)
@@ -210,7 +210,7 @@ def _term(state: EtcdState) -> int:
     return max((status.header.raft_term for status in state.status.values()), default=-1)
 
 
-def _unstable_error(refused: Refusal, going: Collection[str] | None) -> UnstableError:
+def _unstable_error(refused: EtcdRefusal, going: Collection[str] | None) -> UnstableError:
     state = "the state of etcd is unknown" if refused.reason is Reason.UNKNOWN else "etcd is unhealthy"
     change = "add" if going is None else "remove"
     return UnstableError(
@@ -220,14 +220,14 @@ def _unstable_error(refused: Refusal, going: Collection[str] | None) -> Unstable
     )
 
 
-def _inspect(etcd: Etcd, ours: Collection[int], going: Collection[str] | None) -> EtcdState | Refusal:
+def _inspect(etcd: Etcd, ours: Collection[int], going: Collection[str] | None) -> EtcdState | EtcdRefusal:
     """Return why no member may be changed now, or else the state of etcd."""
     try:
         state = etcd.inspect()
     except (HostKeyError, LoginError, SudoError):
         raise
     except ScalerError as e:
-        return Refusal(Reason.UNKNOWN, e.message, e.hint)
+        return EtcdRefusal(Reason.UNKNOWN, e.message, e.hint)
     refusal = refuse_add(with_quotas(etcd, state), ours) if going is None else refuse_removal(state, ours, going)
     return refusal or state
 

@@ -78,7 +78,7 @@ def _remove(context: StepContext, host: Host) -> str:
 def _must_be_removable(context: StepContext, state: EtcdState, member: Member, *, dead: bool) -> None:
     if dead and member.id in state.healthy:
         raise StepError(f"{member.called} is not lost: its etcd member is healthy again", hint="leave --dead out")
-    if why := quorum.refusal(seen(state, context.own_members), quorum.Request("remove", member.called)):
+    if why := quorum.refusal(seen(state, context.own_members), quorum.MemberChange("remove", member.called)):
         raise StepError(f"{member.called} cannot leave etcd now: {why}")
     if state.leader is not None and state.leader.id == member.id:
         raise StepError(f"{member.called} leads etcd again", hint="run the same command again: it moves the leader")

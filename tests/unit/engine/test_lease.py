@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.engine.lease import Lease, StalePlanError, held
+from scaler.engine.lease import Lease, StalePlanError, hold_lease
 from scaler.errors import LockedError, UnreachableError
 from scaler.gateways.kube import ForbiddenError, NoAnswerError
 from scaler.gateways.kube import lease as client
@@ -161,7 +161,7 @@ def test_a_response_lost_while_acquiring_does_not_lock_the_cluster(kube: LossyKu
 
 def test_the_lease_is_released_if_all_responses_are_lost(kube: LossyKube) -> None:
     kube.lose = 100
-    with pytest.raises(UnreachableError), held(lease(kube, "ctl1"), SECONDS, never_follow, lambda _: None):
+    with pytest.raises(UnreachableError), hold_lease(lease(kube, "ctl1"), SECONDS, never_follow, lambda _: None):
         pytest.fail("it was not taken")
     assert holder_host(kube) == ""
 
@@ -248,7 +248,7 @@ def test_a_response_lost_while_releasing_is_followed_by_a_read(kube: LossyKube) 
 
 def test_a_lease_that_cannot_be_released_is_reported(kube: LossyKube) -> None:
     warnings: list[str] = []
-    with held(lease(kube, "ctl1"), SECONDS, never_follow, warnings.append):
+    with hold_lease(lease(kube, "ctl1"), SECONDS, never_follow, warnings.append):
         kube.down = "connection refused"
     assert "could not be released" in warnings[0]
     assert "scaler unlock --i-checked" in warnings[0]
@@ -260,7 +260,7 @@ def test_the_lease_is_released_after_a_failure_and_an_interruption(kube: LossyKu
         raise error
 
     for error in (ZeroDivisionError, KeyboardInterrupt):
-        with pytest.raises(error), held(lease(kube, "ctl1"), SECONDS, never_follow, lambda _: None):
+        with pytest.raises(error), hold_lease(lease(kube, "ctl1"), SECONDS, never_follow, lambda _: None):
             fail()
         assert holder_host(kube) == ""
 
@@ -276,7 +276,7 @@ def test_a_thread_renews_the_lease_and_retries_after_an_error(kube: LossyKube) -
             enough.set()
 
     kube.on_lease.append(count_renewal)
-    with held(Lease(kube, kube.clock, "prod", holder("ctl1"), 1), 1, never_follow, lambda _: None):
+    with hold_lease(Lease(kube, kube.clock, "prod", holder("ctl1"), 1), 1, never_follow, lambda _: None):
         assert enough.wait(30)
     assert {stored["spec"]["holderIdentity"] for stored in renewals[:5]} == {"ops@ctl1/4711/run-ctl1"}
 

@@ -287,7 +287,7 @@ def test_a_clock_that_is_slewed_a_little_stops_nothing(set_up: Callable[..., Set
 def test_the_first_interruption_stops_after_the_current_step(set_up: Callable[..., Setup]) -> None:
     trail = Trail()
     verbs = {"a": Small("a", trail), "b": Small("b", trail)}
-    verbs["a"].meanwhile = lambda _: setup.engine.interrupts.come()
+    verbs["a"].meanwhile = lambda _: setup.engine.interrupts.on_signal()
     setup = set_up(["n1"], trail, verbs)
     with pytest.raises(AbortedError, match="stopped before step b"):
         setup.run()
@@ -304,7 +304,7 @@ def test_the_first_interruption_stops_after_the_current_step(set_up: Callable[..
 def test_an_interruption_in_the_last_step_leaves_a_finished_run(set_up: Callable[..., Setup]) -> None:
     trail = Trail()
     verbs = {"a": Small("a", trail)}
-    verbs["a"].meanwhile = lambda _: setup.engine.interrupts.come()
+    verbs["a"].meanwhile = lambda _: setup.engine.interrupts.on_signal()
     setup = set_up(["n1"], trail, verbs)
     assert setup.run().made == ("n1",)
 
@@ -314,8 +314,8 @@ def test_the_second_interruption_aborts_at_once_and_undoes_nothing(set_up: Calla
     verbs = {"a": Small("a", trail), "b": Small("b", trail)}
 
     def twice(_: StepContext) -> None:
-        setup.engine.interrupts.come()
-        setup.engine.interrupts.come()
+        setup.engine.interrupts.on_signal()
+        setup.engine.interrupts.on_signal()
 
     verbs["b"].meanwhile = twice
     setup = set_up(["n1"], trail, verbs)
@@ -342,7 +342,7 @@ def test_an_interruption_during_an_event_is_reported_after_it(set_up: Callable[.
         def hear(self, event: Event) -> None:
             engine, self.engine = self.engine, None if event.kind == kind else self.engine
             if event.kind == kind and engine:
-                engine.interrupts.come()
+                engine.interrupts.on_signal()
 
     observer = Interrupting()
     observer.engine = engine = Engine(setup.fakes.context, [setup.recorder, observer])
@@ -516,7 +516,7 @@ def test_a_failing_observer_gets_no_more_events_and_the_run_continues(
 def test_an_interruption_before_the_first_step_begins_none(set_up: Callable[..., Setup]) -> None:
     trail = Trail()
     setup = set_up(["n1"], trail, {"a": Small("a", trail)})
-    setup.engine.interrupts.come()
+    setup.engine.interrupts.on_signal()
     with pytest.raises(AbortedError, match="stopped before step a"):
         setup.run()
     assert trail.lines == []

@@ -1,37 +1,45 @@
 from __future__ import annotations
 
-from scaler.gateways.clock import SystemClock, wait_until
+import pytest
+
+from scaler.errors import InputError, ScalerError, UnreachableError
+from scaler.gateways.clock import SystemClock, retry, wait_while
 from tests.fakes.clock import FakeClock
 
 
-def test_what_holds_already_costs_no_time() -> None:
+@pytest.mark.parametrize("seconds", [0, 3, 10])
+def test_a_wait_ends_as_soon_as_the_problem_does_even_at_the_deadline(seconds: int) -> None:
     clock = FakeClock()
-    assert wait_until(clock, lambda: True, timeout=10, every=1)
-    assert clock.monotonic() == 0
+    assert not wait_while(clock, lambda: clock.monotonic() < seconds, timeout=10, every=1)
+    assert clock.monotonic() == seconds
 
 
-def test_what_comes_to_hold_is_waited_for_no_longer_than_needed() -> None:
+def test_a_wait_that_times_out_returns_the_last_reason() -> None:
     clock = FakeClock()
-    assert wait_until(clock, lambda: clock.monotonic() >= 3, timeout=10, every=1)
-    assert clock.monotonic() == 3
-
-
-def test_what_holds_at_the_very_end_of_the_time_holds() -> None:
-    clock = FakeClock()
-    assert wait_until(clock, lambda: clock.monotonic() >= 10, timeout=10, every=1)
-
-
-def test_what_never_holds_is_given_up_when_the_time_is_over() -> None:
-    clock = FakeClock()
-    assert not wait_until(clock, lambda: False, timeout=10, every=3)
-    assert 10 <= clock.monotonic() < 13
+    assert wait_while(clock, lambda: f"down at {clock.monotonic():g} s", timeout=10, every=3) == "down at 12 s"
 
 
 def test_a_clock_that_is_set_meanwhile_changes_no_deadline() -> None:
     clock = FakeClock()
     clock.jump(3600)
-    assert not wait_until(clock, lambda: False, timeout=10, every=1)
+    assert wait_while(clock, lambda: True, timeout=10, every=1)
     assert clock.monotonic() == 10
+
+
+@pytest.mark.parametrize(
+    ("error", "seconds", "attempts", "waited"),
+    [(UnreachableError, 5, 99, 5), (UnreachableError, 99, 3, 2), (InputError, 99, 99, 0)],
+)
+def test_a_retry_ends_with_its_seconds_its_attempts_or_a_permanent_error(
+    error: type[ScalerError], seconds: int, attempts: int, waited: int
+) -> None:
+    def fail() -> None:
+        raise error("failed")
+
+    clock = FakeClock()
+    with pytest.raises(error):
+        retry(clock, fail, when=lambda e: isinstance(e, UnreachableError), seconds=seconds, attempts=attempts)
+    assert clock.monotonic() == waited
 
 
 def test_the_machines_time_is_in_utc() -> None:

@@ -29,7 +29,7 @@ from scaler.plan import pod_cidrs
     ],
 )
 def test_what_is_left_is_the_whole_less_what_is_used(network: str, mask: int, used: list[str], left: int) -> None:
-    assert pod_cidrs.left(network, mask, used) == left
+    assert pod_cidrs.count_free(network, mask, used) == left
 
 
 def test_as_many_nodes_as_there_are_ranges_may_join() -> None:
@@ -46,4 +46,4 @@ def test_all_unused_ranges_are_free(prefix: int, depth: int, data: st.DataObject
     network = ipaddress.ip_network(f"10.0.0.0/{prefix}")
     ranges = [str(subnet) for subnet in network.subnets(prefixlen_diff=depth)]
     used = data.draw(st.sets(st.sampled_from(ranges)))
-    assert pod_cidrs.left(str(network), prefix + depth, used) == len(ranges) - len(used)
+    assert pod_cidrs.count_free(str(network), prefix + depth, used) == len(ranges) - len(used)

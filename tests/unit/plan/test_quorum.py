@@ -4,7 +4,7 @@ import itertools
 
 import pytest
 
-from scaler.plan.quorum import Request, Seen, even, leaving, quorum, refusal, tolerance
+from scaler.plan.quorum import MemberChange, Seen, even, leaving, quorum, refusal, tolerance
 
 
 def states(largest: int) -> list[tuple[Seen, ...]]:
@@ -18,12 +18,12 @@ def states(largest: int) -> list[tuple[Seen, ...]]:
     return found
 
 
-def requests(members: tuple[Seen, ...]) -> list[Request]:
+def requests(members: tuple[Seen, ...]) -> list[MemberChange]:
     names = [m.name for m in members]
     return [
-        Request("add", "new"),
-        *(Request("remove", name) for name in names),
-        *(Request("replace", name) for name in names),
+        MemberChange("add", "new"),
+        *(MemberChange("remove", name) for name in names),
+        *(MemberChange("replace", name) for name in names),
     ]
 
 
@@ -97,16 +97,16 @@ def test_several_do_not_leave_where_one_of_them_may_not() -> None:
 
 
 def test_the_last_voting_member_stays() -> None:
-    assert refusal([Seen("m1")], Request("remove", "m1")) == "m1 is the last voting member"
+    assert refusal([Seen("m1")], MemberChange("remove", "m1")) == "m1 is the last voting member"
 
 
 def test_every_refusal_of_a_lost_quorum_has_its_arithmetic() -> None:
-    reason = refusal([Seen("a"), Seen("b", healthy=False)], Request("add", "c"))
+    reason = refusal([Seen("a"), Seen("b", healthy=False)], MemberChange("add", "c"))
     assert reason == "1 of 2 voting members are healthy, quorum is 2: no quorum, nothing can be changed"
 
 
 def test_an_add_with_a_member_down_is_refused_with_the_arithmetic() -> None:
-    reason = refusal([Seen("a"), Seen("b"), Seen("c", healthy=False)], Request("add", "d"))
+    reason = refusal([Seen("a"), Seen("b"), Seen("c", healthy=False)], MemberChange("add", "d"))
     assert reason == (
         "2 of 3 voting members are healthy, quorum is 2 (c is not): with one more it would be 4 "
         "voting members, quorum 3, "

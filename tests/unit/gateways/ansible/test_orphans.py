@@ -57,7 +57,7 @@ def mark_of_ended_process() -> str:
 
 def test_orphans_of_an_ended_process_are_killed(start: Callable[[str], subprocess.Popen[str]]) -> None:
     child = start(mark_of_ended_process())
-    assert child.pid in orphans.end()
+    assert child.pid in orphans.kill_orphans()
     assert child.wait() == -9
 
 
@@ -72,7 +72,7 @@ def test_an_orphan_is_killed_on_a_machine_without_process_descriptors(
     if lacking == "Python":
         monkeypatch.delattr(os, "pidfd_open")
     child = start(mark_of_ended_process())
-    assert child.pid in orphans.end()
+    assert child.pid in orphans.kill_orphans()
     assert child.wait() == -9
 
 
@@ -80,19 +80,19 @@ def test_orphans_are_killed_although_their_parents_pid_was_reused(
     start: Callable[[str], subprocess.Popen[str]],
 ) -> None:
     child = start(f"{os.getpid()}:1")
-    assert child.pid in orphans.end()
+    assert child.pid in orphans.kill_orphans()
 
 
 @pytest.mark.parametrize("mark", ["", "1", "1:", ":1", "x:1", "1:x", "1:2:3"])
 def test_a_process_without_scalers_mark_keeps_running(start: Callable[[str], subprocess.Popen[str]], mark: str) -> None:
     child = start(mark)
-    assert child.pid not in orphans.end()
+    assert child.pid not in orphans.kill_orphans()
     assert child.poll() is None
 
 
 def test_children_of_a_running_process_keep_running(start: Callable[[str], subprocess.Popen[str]]) -> None:
     child = start(orphans.mark())
-    assert child.pid not in orphans.end()
+    assert child.pid not in orphans.kill_orphans()
     assert child.poll() is None
 
 
@@ -101,5 +101,5 @@ def test_a_process_in_another_pid_namespace_keeps_running(
 ) -> None:
     child = start(mark_of_ended_process())
     monkeypatch.setattr(orphans, "_namespace", lambda process: "other" if process == child.pid else "own")
-    assert child.pid not in orphans.end()
+    assert child.pid not in orphans.kill_orphans()
     assert child.poll() is None
