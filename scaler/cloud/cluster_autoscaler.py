@@ -10,7 +10,7 @@ from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING
 
 from scaler.errors import GuardError, InputError, NotOfferedError
-from scaler.gateways.kube import KubeError
+from scaler.gateways.kube import KubeError, resources
 
 if TYPE_CHECKING:
     from collections.abc import Collection
@@ -30,7 +30,7 @@ _TIME = re.compile(r"(\d{4}-\d\d-\d\d)[ T](\d\d:\d\d:\d\d)")
 _GROUP = re.compile(r"^[ -]*name:\s*(\S+)", re.IGNORECASE | re.MULTILINE)
 
 
-def must_be_there(session: CloudSession, pool: Pool, autoscaler: Autoscaler) -> None:
+def must_be_switchable(session: CloudSession, pool: Pool, autoscaler: Autoscaler) -> None:
     """Refuse ``--autoscaler pin`` or ``disable`` if there is no autoscaler to pin or disable.
 
     Raises NotOfferedError if the cloud has no autoscaler that can be switched on and off, InputError if the autoscaler
@@ -42,11 +42,11 @@ def must_be_there(session: CloudSession, pool: Pool, autoscaler: Autoscaler) -> 
         raise NotOfferedError(
             f"--autoscaler {autoscaler}: an autoscaler that can be switched is not offered by this provider "
             f"({session.cloud.title})",
-            hint=f"leave it out; where a Cluster Autoscaler moves the pool: {_KEEP.format(pool=pool.name)}",
+            hint=f"leave it out; if a Cluster Autoscaler resizes the pool: {_KEEP.format(pool=pool.name)}",
         )
     if autoscaler == "pin" and not pool.autoscaled:
         raise InputError(
-            f"--autoscaler pin: no autoscaler moves pool {pool.name}",
+            f"--autoscaler pin: no autoscaler resizes pool {pool.name}",
             hint=f"leave it out; or enable autoscaling: scaler pool autoscale {pool.name} --min SIZE --max SIZE",
         )
 
@@ -62,19 +62,19 @@ def with_warning(session: CloudSession, pools: Collection[Pool], plan: PoolPlan)
     if plan.empty or not pools or "autoscaler" in session.cloud.offers:
         return plan
     try:
-        found = session.kube.get("configmaps", [STATUS], namespace="kube-system")
+        found = session.kube.get(resources.CONFIG_MAPS, [STATUS], namespace="kube-system")
     except KubeError as e:
-        return _with_warning(plan, f"whether a Cluster Autoscaler is at work could not be read: {e.message}")
+        return _with_warning(plan, f"cannot read whether a Cluster Autoscaler is running: {e.message}")
     for pool in pools if found else ():
-        plan = _checked(pool, plan, found[0], session.clock.now())
+        plan = _check_status(pool, plan, found[0], session.clock.now())
     return plan
 
 
-def _checked(pool: Pool, plan: PoolPlan, status: JsonObject, now: datetime) -> PoolPlan:
-    text, at = str((status.get("data") or {}).get("status", "")), _updated(status)
+def _check_status(pool: Pool, plan: PoolPlan, status: JsonObject, now: datetime) -> PoolPlan:
+    text, at = str((status.get("data") or {}).get("status", "")), _last_update(status)
     # Auto Scaling groups of EKS are called eks-<pool>-<UUID>.
-    ours = re.compile(rf"(?:^|/)(?:eks-)?{re.escape(pool.name)}(?:$|-[0-9a-f]{{8}}-)")
-    group = next((name for name in _GROUP.findall(text) if ours.search(name)), "")
+    pattern = re.compile(rf"(?:^|/)(?:eks-)?{re.escape(pool.name)}(?:$|-[0-9a-f]{{8}}-)")
+    group = next((name for name in _GROUP.findall(text) if pattern.search(name)), "")
     since = f"status of {at:%Y-%m-%d %H:%M} UTC" if at else "status"
     recent = at is None or now - at < FRESH
     if group and recent and not plan.wants.autoscaler and _resizes(plan, pool):
@@ -86,20 +86,20 @@ def _checked(pool: Pool, plan: PoolPlan, status: JsonObject, now: datetime) -> P
         return _with_warning(plan, f"a Cluster Autoscaler has {group} in its {since}: it may change the size again")
     if recent:
         return _with_warning(
-            plan, f"a Cluster Autoscaler is at work ({since}): it may change the size again if it has the pool"
+            plan, f"a Cluster Autoscaler is running ({since}): it may change the size again if it manages the pool"
         )
     return plan
 
 
 def _resizes(plan: PoolPlan, pool: Pool) -> bool:
     wants = plan.wants
-    going = any(machine.instance and machine.pool == pool.id for machine in wants.machines.values())
-    return going or (wants.size is not None and wants.size != wants.before)
+    removes = any(machine.instance and machine.pool == pool.id for machine in wants.machines.values())
+    return removes or (wants.size is not None and wants.size != wants.before)
 
 
-def _updated(status: JsonObject) -> datetime | None:
-    result = _TIME.search((status["metadata"].get("annotations") or {}).get(_UPDATED, ""))
-    return datetime.fromisoformat(f"{result[1]}T{result[2]}").replace(tzinfo=UTC) if result else None
+def _last_update(status: JsonObject) -> datetime | None:
+    match = _TIME.search((status["metadata"].get("annotations") or {}).get(_UPDATED, ""))
+    return datetime.fromisoformat(f"{match[1]}T{match[2]}").replace(tzinfo=UTC) if match else None
 
 
 def _with_warning(plan: PoolPlan, warning: str) -> PoolPlan:

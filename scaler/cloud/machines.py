@@ -24,13 +24,13 @@ class Machines:
         self._cloud, self._nodes = cloud, nodes
         self._read: dict[str, tuple[Instance, ...]] = {}
 
-    def of(self, pool: Pool) -> tuple[Instance, ...]:
+    def in_pool(self, pool: Pool) -> tuple[Instance, ...]:
         """Return the machines of ``pool``."""
         if pool.id not in self._read:
             self._read[pool.id] = self._cloud.instances(pool)
         return self._read[pool.id]
 
-    def behind(self, node: Node, known: Machine | None) -> Machine:
+    def of_node(self, node: Node, known: Machine | None) -> Machine:
         """Return the machine of ``node``; its ``instance`` is empty if the machine no longer exists.
 
         ``known`` is the machine that an earlier run found. If it no longer exists, it was removed since then, so no
@@ -39,26 +39,26 @@ class Machines:
         pool = next((p for p in self.pools.values() if node.metadata.labels.get(p.label) == p.value), None)
         if pool is None:
             raise InputError(
-                f"{node.name} is a node of no pool of this cluster",
+                f"{node.name} belongs to no pool of this cluster",
                 hint=f"pools: {', '.join(p.name for p in self.pools.values())}",
             )
-        instance = next((each for each in self.of(pool) if each.is_node(node.name, node.spec.provider_id)), None)
+        instance = next((each for each in self.in_pool(pool) if each.is_node(node.name, node.spec.provider_id)), None)
         if instance is None and not known:
-            must_match(pool, self.of(pool), [node], self._nodes)
+            must_match_nodes(pool, self.in_pool(pool), [node], self._nodes)
         return Machine(pool=pool.id, instance=instance.id if instance else "")
 
-    def left_by(self, name: str, known: Machine | None) -> Machine | None:
+    def of_deleted_node(self, name: str, known: Machine | None) -> Machine | None:
         """Return the machine of a deleted Node, by the Node's name or the machine's ID; None if it no longer exists.
 
         Raises GuardError if it may be one of the machines that run without a Node.
         """
         if known:
             pool = self.pools.get(known.pool)
-            return known if pool and any(each.id == known.instance for each in self.of(pool)) else None
+            return known if pool and any(each.id == known.instance for each in self.in_pool(pool)) else None
         others = []
         for pool in self.pools.values():
-            pairs = nodes_of(self.of(pool), self._nodes)
-            for each in self.of(pool):
+            pairs = nodes_of(self.in_pool(pool), self._nodes)
+            for each in self.in_pool(pool):
                 node = pairs.get(each.id)
                 if node and each.id == name:
                     raise InputError(f"{name} is the machine of node {node.name}", hint="name the node")
@@ -76,18 +76,18 @@ class Machines:
         """Return ``leaving`` in an order that keeps the zones of each pool even while its machines leave."""
         names = {machine.instance: name for name, machine in leaving.items() if machine.instance}
         ordered = [name for name, machine in leaving.items() if not machine.instance]
-        for _, there, going in self._pools_of(leaving):
-            ordered += [names[each.id] for each in zones.fullest_first(going, there, len(going))]
+        for _, present, to_remove in self._pools_of(leaving):
+            ordered += [names[each.id] for each in zones.fullest_first(to_remove, present, len(to_remove))]
         return {name: leaving[name] for name in ordered}
 
     def warnings(self, leaving: Mapping[str, Machine]) -> list[str]:
         """Return a warning for each pool whose zones are uneven without the machines that are ``leaving``."""
-        going = {machine.instance for machine in leaving.values()}
-        items = [
-            zones.unevenness(pool, there, [each for each in there if each.id not in going])
-            for pool, there, _ in self._pools_of(leaving)
+        to_remove = {machine.instance for machine in leaving.values()}
+        warnings = [
+            zones.unevenness(pool, present, [each for each in present if each.id not in to_remove])
+            for pool, present, _ in self._pools_of(leaving)
         ]
-        return [warning for warning in items if warning]
+        return [warning for warning in warnings if warning]
 
     def _pools_of(self, leaving: Mapping[str, Machine]) -> list[tuple[Pool, list[Instance], list[Instance]]]:
         """Return each pool that loses machines, with its machines that are not leaving yet and those to remove.
@@ -97,13 +97,13 @@ class Machines:
         found = []
         for pool_id in dict.fromkeys(machine.pool for machine in leaving.values() if machine.instance):
             pool = self.pools[pool_id]
-            by_id = {each.id: each for each in self.of(pool)}
-            going = [by_id[machine.instance] for machine in leaving.values() if machine.instance in by_id]
-            found.append((pool, [each for each in by_id.values() if each.state != "leaving"], going))
+            by_id = {each.id: each for each in self.in_pool(pool)}
+            to_remove = [by_id[machine.instance] for machine in leaving.values() if machine.instance in by_id]
+            found.append((pool, [each for each in by_id.values() if each.state != "leaving"], to_remove))
         return found
 
 
-def must_match(pool: Pool, instances: Sequence[Instance], named: Iterable[Node], nodes: Sequence[Node]) -> None:
+def must_match_nodes(pool: Pool, instances: Sequence[Instance], named: Iterable[Node], nodes: Sequence[Node]) -> None:
     """Refuse if a Node of ``named`` has no machine while a machine of the pool runs without a Node.
 
     That machine may be the Node's: it would keep running if only the Node is deleted, or be terminated without a drain.
@@ -111,16 +111,18 @@ def must_match(pool: Pool, instances: Sequence[Instance], named: Iterable[Node],
     pairs = nodes_of(instances, nodes)
     matched = {node.name for node in pairs.values()}
     unmatched = (node for node in named if node.name not in matched)
-    lost = next((n for n in unmatched if not any(each.is_node(n.name, n.spec.provider_id) for each in instances)), None)
-    if lost is None:
+    without_machine = next(
+        (n for n in unmatched if not any(each.is_node(n.name, n.spec.provider_id) for each in instances)), None
+    )
+    if without_machine is None:
         return
     others = [each.id for each in instances if each.state == "running" and each.id not in pairs]
     if others:
         raise GuardError(
-            f"which machine node {lost.name} runs on is not clear: no machine of pool {pool.name} has its providerID "
-            f"({lost.spec.provider_id or 'none'}), and {', '.join(others)} has no node",
-            hint="wait until all machines have joined; where the node's machine no longer exists: "
-            f"scaler kubectl -- delete node {lost.name}",
+            f"cannot identify the machine of node {without_machine.name}: no machine of pool {pool.name} has its "
+            f"providerID ({without_machine.spec.provider_id or 'none'}), and {', '.join(others)} has no node",
+            hint="wait until all machines have joined; if the node's machine no longer exists: "
+            f"scaler kubectl -- delete node {without_machine.name}",
         )
 
 
@@ -133,8 +135,10 @@ def nodes_of(instances: Iterable[Instance], nodes: Iterable[Node]) -> dict[str, 
             index.setdefault(key, []).append(node)
     found = {}
     for each in instances:
-        near = (n for key in (_last_part(each.id), _last_part(each.provider_id), each.node) for n in index.get(key, ()))
-        if own := next((node for node in near if each.is_node(node.name, node.spec.provider_id)), None):
+        candidates = (
+            n for key in (_last_part(each.id), _last_part(each.provider_id), each.node) for n in index.get(key, ())
+        )
+        if own := next((node for node in candidates if each.is_node(node.name, node.spec.provider_id)), None):
             found[each.id] = own
     return found
 

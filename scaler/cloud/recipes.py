@@ -1,8 +1,5 @@
 """Plan changes of a managed cluster's node pools.
 
-    grow:    (set autoscaling) → set the size → wait until the instances run and their Nodes are Ready → (smoke tests)
-    shrink:  check that new pods start → cordon all nodes → drain some → terminate their instances → lower the size
-
 A pool's size is always set as an absolute number. Nodes are removed by name and drained before, even if only a smaller
 size was requested. The cloud chooses the nodes only if the operator allows it.
 """
@@ -25,15 +22,13 @@ if TYPE_CHECKING:
     from scaler.plan.pods import Leaving
     from scaler.plan.pool_plan import Autoscaler, Machine
 
-GROW, SHRINK, CREATE, DELETE, AUTOSCALE, MASTERS = (
-    "scale",
-    "remove-node",
-    "pool-create",
-    "pool-delete",
-    "pool-autoscale",
-    "add-master",
-)
-_UNTOUCHED = "all other pools, and every node that is there"
+GROW = "scale"
+SHRINK = "remove-node"
+CREATE = "pool-create"
+DELETE = "pool-delete"
+AUTOSCALE = "pool-autoscale"
+MASTERS = "add-master"
+_UNTOUCHED = "all other pools, and all existing nodes"
 
 
 def size_of(pool: Pool, wanted: str) -> int:
@@ -60,12 +55,12 @@ def must_be_idle(pool: Pool) -> None:
 
 def may_have(pool: Pool, size: int, autoscaler: Autoscaler, *, going: bool = False) -> None:
     """Refuse a size that the pool may not have; ``going`` means that the cloud is changing the pool to it already."""
-    _may_change(pool, autoscaler, going=going)
+    _must_accept_change(pool, autoscaler, going=going)
     if size != pool.target:
-        must_divide(pool, size)
+        must_divide_evenly(pool, size)
     # A pinned autoscaler gets the new size as its min and max, so the present ones do not limit it.
     if not (autoscaler == "pin" and pool.autoscaled):
-        _within(pool, size)
+        _must_be_within_limits(pool, size)
 
 
 def may_lose(pool: Pool, size: int, autoscaler: Autoscaler) -> None:
@@ -73,42 +68,47 @@ def may_lose(pool: Pool, size: int, autoscaler: Autoscaler) -> None:
 
     The present min and max apply, also with ``pin``, which changes them only after the removal.
     """
-    _may_change(pool, autoscaler, going=True)
-    _within(pool, size)
+    _must_accept_change(pool, autoscaler, going=True)
+    _must_be_within_limits(pool, size)
 
 
-def must_divide(pool: Pool, size: int) -> None:
+def must_divide_evenly(pool: Pool, size: int) -> None:
     """Refuse a size that cannot be divided evenly, if the pool has the same number of nodes in each zone."""
     if pool.per_zone and size % max(len(pool.zones), 1):
         zones = len(pool.zones)
         low = size - size % zones
         raise GuardError(
-            f"pool {pool.name} has {zones} zones with as many nodes in each: {size} is not a multiple of {zones}",
+            f"pool {pool.name} has {zones} zones of equal size: {size} is not a multiple of {zones}",
             hint=f"ask for {low} or {low + zones}",
         )
 
 
-def _may_change(pool: Pool, autoscaler: Autoscaler, *, going: bool) -> None:
+def _must_accept_change(pool: Pool, autoscaler: Autoscaler, *, going: bool) -> None:
     if pool.state == "deleting":
         raise ConflictError(f"pool {pool.name} is being deleted", code=pool.told)
     if not going:
         must_be_idle(pool)
     if pool.autoscaled and not autoscaler:
         raise GuardError(
-            f"an autoscaler moves pool {pool.name} between {pool.min} and {pool.max}: it may change the size again",
-            hint="use --autoscaler keep, pin (it may have this size only) or disable; or change its limits: "
+            f"an autoscaler resizes pool {pool.name} between {pool.min} and {pool.max}: it may change the size again",
+            hint="use --autoscaler keep, pin (set min and max to this size) or disable; or change its limits: "
             f"scaler pool autoscale {pool.name} --min SIZE --max SIZE",
         )
 
 
-def _within(pool: Pool, size: int) -> None:
-    for bound, over in ((pool.max, size > (pool.max or 0)), (pool.min, size < (pool.min or 0))):
-        if bound is not None and over:
-            which = "max" if bound == pool.max and size > bound else "min"
+def _must_be_within_limits(pool: Pool, size: int) -> None:
+    for which, limit, beyond in (("max", pool.max, size > (pool.max or 0)), ("min", pool.min, size < (pool.min or 0))):
+        if limit is not None and beyond:
             raise GuardError(
-                f"pool {pool.name} has {which} {bound}, {size} was requested",
+                f"pool {pool.name} has {which} {limit}, {size} was requested",
                 hint=f"change the limit: scaler pool autoscale {pool.name} --{which} {size}",
             )
+
+
+def _step(name: str, hosts: Iterable[str], *, when: bool = True) -> tuple[StepSpec, ...]:
+    """Return the step, or none if it is not needed or has nothing to act on."""
+    hosts = tuple(hosts)
+    return (StepSpec(step=name, hosts=hosts),) if when and hosts else ()
 
 
 def grow(
@@ -126,22 +126,24 @@ def grow(
 
     ``settled`` means that the pool has this size and all nodes are Ready, so that no resize is requested.
     """
-    steps = ["pool_sized", "pool_nodes_ready"] if not settled else []
-    steps += ["pool_nodes_verified"] if verify else []
     autoscaling = _autoscaling(pool, size, autoscaler)
-    if autoscaling:
-        steps.insert(0, "pool_autoscaling_set")
-    items = [error.sentence for error in pool.troubles]
+    steps = (
+        *_step("pool_autoscaling_set", [pool.name], when=autoscaling is not None),
+        *_step("pool_sized", [pool.name], when=not settled),
+        *_step("pool_nodes_ready", [pool.name], when=not settled),
+        *_step("pool_nodes_verified", [pool.name], when=verify is not None),
+    )
+    warnings = [error.sentence for error in pool.troubles]
     if autoscaler == "keep" and pool.autoscaled and steps:
-        items.append(f"the autoscaler of pool {pool.name} stays, and may change the size again")
-    items += _off_already([pool], autoscaler) if steps else []
+        warnings.append(f"the autoscaler of pool {pool.name} stays on, and may change the size again")
+    warnings += _off_already([pool], autoscaler) if steps else []
     return PoolPlan(
         change=GROW,
         cluster=cluster,
         hosts=(Unit(name=pool.name, what="pool", id=pool.id),),
-        steps=tuple(StepSpec(step=step, hosts=(pool.name,)) for step in steps),
+        steps=steps,
         present=() if steps else (pool.name,),
-        warnings=tuple(items),
+        warnings=tuple(warnings),
         untouched=_UNTOUCHED,
         on_failure="undo" if rollback else "stop",
         wants=Wants(
@@ -186,53 +188,51 @@ class Removal(NamedTuple):
     def sizes(self) -> dict[str, int]:
         """Return the size of each pool after the removal."""
         # The pool's size was already lowered for a machine that no longer exists.
-        going = [machine.pool for machine in self.machines.values() if machine.instance]
-        return {name: max(pool.target - going.count(name), 0) for name, pool in self.pools.items()}
+        pools_of_machines = [machine.pool for machine in self.machines.values() if machine.instance]
+        return {name: max(pool.target - pools_of_machines.count(name), 0) for name, pool in self.pools.items()}
 
 
 def shrink(
-    cluster: str, going: Removal, drain: Drain, *, max_unavailable: int, autoscaler: Autoscaler = ""
+    cluster: str, removal: Removal, drain: Drain, *, max_unavailable: int, autoscaler: Autoscaler = ""
 ) -> PoolPlan:
     """Return the plan that removes the machines, ``max_unavailable`` at a time.
 
     An autoscaler is disabled before the removal, and pinned after it, to the size that remains. With min and max that
     do not include the present size, the cloud would terminate machines at once, and not necessarily these.
     """
-    names, seen, sizes = list(going.machines), going.seen, going.sizes()
-    moved = {
-        name: result for name, pool in going.pools.items() if (result := _autoscaling(pool, sizes[name], autoscaler))
-    }
-    if len(going.pools) > 1 and moved:
+    names, seen, sizes = list(removal.machines), removal.seen, removal.sizes()
+    limits = {name: new for name, pool in removal.pools.items() if (new := _autoscaling(pool, sizes[name], autoscaler))}
+    if len(removal.pools) > 1 and limits:
         raise GuardError(
-            f"--autoscaler {autoscaler}: the nodes are of the pools {', '.join(sorted(going.pools))}",
+            f"--autoscaler {autoscaler}: the nodes belong to the pools {', '.join(sorted(removal.pools))}",
             hint="name the nodes of one pool at a time",
         )
-    bounded = [StepSpec(step="pool_autoscaling_set", hosts=tuple(names))] if moved else []
-    steps = [*checked(names, going.pods), *(bounded if autoscaler == "disable" else [])]
-    steps += [StepSpec(step="nodes_cordoned", hosts=tuple(n for n in names if n in seen))] if seen else []
-    for at in range(0, len(names), max_unavailable):
-        batch = tuple(names[at : at + max_unavailable])
-        drained = tuple(name for name in batch if name in seen)
-        steps += [StepSpec(step="nodes_drained", hosts=drained)] if drained else []
-        steps.append(StepSpec(step="pool_instances_removed", hosts=batch))
-    steps += bounded if autoscaler == "pin" else []
+    steps = [
+        *checked(names, removal.pods),
+        *_step("pool_autoscaling_set", names, when=bool(limits) and autoscaler == "disable"),
+        *_step("nodes_cordoned", (name for name in names if name in seen)),
+    ]
+    for batch in (names[at : at + max_unavailable] for at in range(0, len(names), max_unavailable)):
+        steps += _step("nodes_drained", (name for name in batch if name in seen))
+        steps += _step("pool_instances_removed", batch)
+    steps += _step("pool_autoscaling_set", names, when=bool(limits) and autoscaler == "pin")
     return PoolPlan(
         change=SHRINK,
         cluster=cluster,
-        hosts=tuple(Unit(name=name, what="node", id=going.machines[name].instance) for name in names),
+        hosts=tuple(Unit(name=name, what="node", id=removal.machines[name].instance) for name in names),
         steps=tuple(steps),
-        present=going.absent,
-        warnings=(*going.warnings, *_off_already(going.pools.values(), autoscaler)),
+        present=removal.absent,
+        warnings=(*removal.warnings, *_off_already(removal.pools.values(), autoscaler)),
         untouched=_UNTOUCHED,
         leaves="workers",
         drain=drain,
         seen=dict(seen),
-        pods=tuple(going.pods),
+        pods=tuple(removal.pods),
         wants=Wants(
-            pool=next(iter(moved), ""),
-            autoscaling=next(iter(moved.values()), None),
+            pool=next(iter(limits), ""),
+            autoscaling=next(iter(limits.values()), None),
             autoscaler=autoscaler,
-            machines=dict(going.machines),
+            machines=dict(removal.machines),
             sizes=sizes,
         ),
     )
@@ -240,23 +240,20 @@ def shrink(
 
 def create(cluster: str, like: Pool, spec: PoolSpec, *, there: Pool | None, verify: bool = False) -> PoolPlan:
     """Return the plan that creates a pool like another one; if it is ``there`` already, only wait for its nodes."""
-    must_divide(like, spec.size)
-    steps = ["pool_created", "pool_nodes_ready"] if there is None else ["pool_nodes_ready"]
-    steps += ["pool_nodes_verified"] if verify else []
+    must_divide_evenly(like, spec.size)
     return PoolPlan(
         change=CREATE,
         cluster=cluster,
         hosts=(Unit(name=spec.name, what="pool", id=there.id if there else ""),),
-        steps=tuple(StepSpec(step=step, hosts=(spec.name,)) for step in steps),
+        steps=(
+            *_step("pool_created", [spec.name], when=there is None),
+            *_step("pool_nodes_ready", [spec.name]),
+            *_step("pool_nodes_verified", [spec.name], when=verify),
+        ),
         untouched=_UNTOUCHED,
         on_failure="stop",
         wants=Wants(
-            pool=like.id,
-            spec=spec,
-            size=spec.size,
-            before=0,
-            there={},
-            verify=Verify(which="new") if verify else None,
+            pool=like.id, spec=spec, size=spec.size, before=0, there={}, verify=Verify(which="new") if verify else None
         ),
     )
 
@@ -264,15 +261,18 @@ def create(cluster: str, like: Pool, spec: PoolSpec, *, there: Pool | None, veri
 def delete(cluster: str, pool: Pool, *, seen: Mapping[str, Seen], pods: Sequence[Leaving], drain: Drain) -> PoolPlan:
     """Return the plan that deletes ``pool``, after all of its Nodes are cordoned and drained."""
     nodes = tuple(seen)
-    steps = [*checked(nodes, pods)]
-    steps += [StepSpec(step=step, hosts=nodes) for step in ("nodes_cordoned", "nodes_drained") if nodes]
     units = [*(Unit(name=name, what="node") for name in nodes), Unit(name=pool.name, what="pool", id=pool.id)]
     return PoolPlan(
         change=DELETE,
         cluster=cluster,
         hosts=tuple(units),
-        # This step includes the Nodes, so that they are uncordoned if the pool is not deleted after all.
-        steps=(*steps, StepSpec(step="pool_deleted", hosts=(*nodes, pool.name))),
+        steps=(
+            *checked(nodes, pods),
+            *_step("nodes_cordoned", nodes),
+            *_step("nodes_drained", nodes),
+            # This step includes the Nodes, so that they are uncordoned if the pool is not deleted after all.
+            *_step("pool_deleted", [*nodes, pool.name]),
+        ),
         untouched="all other pools",
         on_failure="undo-all",
         leaves="workers",
@@ -285,11 +285,11 @@ def delete(cluster: str, pool: Pool, *, seen: Mapping[str, Seen], pods: Sequence
 
 def autoscale(cluster: str, pool: Pool, wanted: Autoscaling, *, off: bool = False) -> PoolPlan:
     """Return the plan that sets min and max size and the autoscaler; it is empty if they are set already."""
-    as_it_is = pool.has(wanted)
-    if not as_it_is and not wanted.min <= pool.target <= wanted.max:
+    unchanged = pool.has(wanted)
+    if not unchanged and not wanted.min <= pool.target <= wanted.max:
         raise GuardError(
-            f"pool {pool.name} has {pool.target} nodes: between {wanted.min} and {wanted.max} some would be ended at "
-            "once, or started",
+            f"pool {pool.name} has {pool.target} nodes: with min {wanted.min} and max {wanted.max} the cloud would "
+            "terminate or start nodes at once",
             hint="set the size first: "
             f"scaler scale --pool {pool.name} --to {min(max(pool.target, wanted.min), wanted.max)}",
         )
@@ -297,18 +297,20 @@ def autoscale(cluster: str, pool: Pool, wanted: Autoscaling, *, off: bool = Fals
         change=AUTOSCALE,
         cluster=cluster,
         hosts=(Unit(name=pool.name, what="pool", id=pool.id),),
-        steps=() if as_it_is else (StepSpec(step="pool_autoscaling_set", hosts=(pool.name,)),),
-        present=(pool.name,) if as_it_is else (),
-        untouched="the size of the pool, and every node",
+        steps=_step("pool_autoscaling_set", [pool.name], when=not unchanged),
+        present=(pool.name,) if unchanged else (),
+        untouched="the size of the pool, and all nodes",
         on_failure="stop",
         wants=Wants(pool=pool.id, autoscaling=wanted, autoscaler="disable" if off else ""),
     )
 
 
-def add_masters(cluster: str, there: Sequence[str], machines: Sequence[str], *, allow_even: bool = False) -> PoolPlan:
+def add_masters(
+    cluster: str, existing: Sequence[str], machines: Sequence[str], *, allow_even: bool = False
+) -> PoolPlan:
     """Return the plan that adds ``machines`` as masters, without those that are masters already."""
-    new = [name for name in machines if name not in there]
-    total = len(there) + len(new)
+    new = [name for name in machines if name not in existing]
+    total = len(existing) + len(new)
     if new and total % 2 == 0 and not allow_even:
         raise GuardError(
             f"{total} masters are an even number: they tolerate no more failures than {total - 1}",
@@ -318,9 +320,9 @@ def add_masters(cluster: str, there: Sequence[str], machines: Sequence[str], *, 
         change=MASTERS,
         cluster=cluster,
         hosts=tuple(Unit(name=name, what="machine") for name in new),
-        steps=(StepSpec(step="cloud_masters_added", hosts=tuple(new)),) if new else (),
-        present=tuple(name for name in machines if name in there),
+        steps=_step("cloud_masters_added", new),
+        present=tuple(name for name in machines if name in existing),
         untouched="all pools",
         on_failure="stop",
-        wants=Wants(masters=total, before=len(there)),
+        wants=Wants(masters=total, before=len(existing)),
     )

@@ -39,17 +39,17 @@ def prepare(
 
     ``known`` are machines that an earlier run found: their Nodes may be deleted by now.
     """
-    session.must_offer("remove-instances", "ending given nodes")
+    session.must_offer("remove-instances", "terminating given nodes")
     for name in names:
         if names.count(name) > 1:
             raise InputError(f"{name} is given twice")
     progress(f"reading cluster {session.name}")
-    state = inspect(session)
+    state = read_state(session)
     machines = Machines(session.cloud, session.cloud.pools(), state.nodes)
     found: dict[str, Machine] = {}
     for name in names:
         node, before = state.node(name), (known or {}).get(name)
-        machine = machines.behind(node, before) if node else machines.left_by(name, before)
+        machine = machines.of_node(node, before) if node else machines.of_deleted_node(name, before)
         if machine is not None:
             found[name] = machine
     absent = tuple(name for name in names if name not in found)
@@ -68,18 +68,18 @@ def plan_for(
     autoscaler: Autoscaler,
 ) -> PoolPlan:
     """Return the plan that removes machines of ``pool``; ``leaving`` has the chosen machines by Node name."""
-    state = inspect(session)
+    state = read_state(session)
     found = {name: Machine(pool=pool.id, instance=instance.id) for name, instance in leaving.items()}
     machines = Machines(session.cloud, [pool], state.nodes)
     return _plan(session, found, machines, state, drain, max_unavailable, autoscaler, ())
 
 
-def inspect(session: CloudSession) -> ClusterState:
+def read_state(session: CloudSession) -> ClusterState:
     """Read the Nodes."""
     return ClusterState(server_version=api_version(session.kube), nodes=tuple(kube.nodes(session.kube)))
 
 
-def seen_nodes(state: ClusterState, names: Iterable[str]) -> dict[str, Seen]:
+def node_uids(state: ClusterState, names: Iterable[str]) -> dict[str, Seen]:
     """Return the UIDs of the Nodes called ``names``."""
     # Identify a Node only by its UID, not by its machine ID: a Node of the same name may be on another machine.
     return {name: Seen(uid=node.metadata.uid) for name in names if (node := state.node(name))}
@@ -95,15 +95,15 @@ def _plan(
     autoscaler: Autoscaler,
     absent: tuple[str, ...],
 ) -> PoolPlan:
-    theirs = {machine.pool: machines.pools[machine.pool] for machine in found.values()}
+    pools = {machine.pool: machines.pools[machine.pool] for machine in found.values()}
     drained = check_drain(session, state, found, drain)
     warnings = unknown_names.warnings(session.name, absent, "nodes", [node.name for node in state.nodes])
     warnings += [*machines.warnings(found), *drained.warnings]
     if found and not any(node.takes_pods and node.name not in found for node in state.nodes):
-        warnings.append("no node is left that takes pods: what moves off waits for one")
-    going = Removal(machines.in_order(found), theirs, seen_nodes(state, found), drained.pods, absent, tuple(warnings))
-    for pool_id, size in going.sizes().items():
-        cluster_autoscaler.must_be_there(session, theirs[pool_id], autoscaler)
-        recipes.may_lose(theirs[pool_id], size, autoscaler)
-    plan = recipes.shrink(session.name, going, drain, max_unavailable=max_unavailable, autoscaler=autoscaler)
-    return cluster_autoscaler.with_warning(session, theirs.values(), plan)
+        warnings.append("no schedulable node remains: evicted pods stay Pending")
+    removal = Removal(machines.in_order(found), pools, node_uids(state, found), drained.pods, absent, tuple(warnings))
+    for pool_id, size in removal.sizes().items():
+        cluster_autoscaler.must_be_switchable(session, pools[pool_id], autoscaler)
+        recipes.may_lose(pools[pool_id], size, autoscaler)
+    plan = recipes.shrink(session.name, removal, drain, max_unavailable=max_unavailable, autoscaler=autoscaler)
+    return cluster_autoscaler.with_warning(session, pools.values(), plan)

@@ -23,15 +23,15 @@ def resumed(session: CloudSession, run: Run, all_runs: Sequence[Run], *, progres
     """Read the present state and return the plan for the rest of ``run``; change nothing."""
     intended = run.must_be_understood()
     if not isinstance(intended, PoolPlan):
-        raise InputError(f"run {run.name} changed hosts of a binary cluster")
+        raise InputError(f"run {run.name} changed hosts of a self-managed cluster")
     others = history.changed_later(run, all_runs)
     if others and set(others) >= {host.name for host in intended.hosts}:
         later = ", ".join(sorted(set(others.values())))
         raise InputError(f"run {run.name} was taken over by {later}", hint=f"see scaler runs show {later}")
-    return _again(session, intended, run, set(others), progress).model_copy(update={"resumes": run.name})
+    return _plan_rest(session, intended, run, set(others), progress).model_copy(update={"resumes": run.name})
 
 
-def _again(
+def _plan_rest(
     session: CloudSession, plan: PoolPlan, run: Run, others: set[str], progress: Callable[[str], None]
 ) -> PoolPlan:
     wants, drain = plan.wants, plan.drain or Drain()
@@ -43,24 +43,24 @@ def _again(
                 hint=f"it was changed since; set the size: scaler scale --pool {pool.name} --to {wants.size}",
             )
         # Use the absolute size that was meant then: another "+3" would add more nodes.
-        how = scale.How(
+        options = scale.How(
             wants.autoscaler,
             plan.on_failure == "undo",
             provider_picks=wants.provider_picks,
             drain=drain,
             verify=wants.verify is not None,
-            known=wants.verify,
-            there=_there(run, wants),
+            earlier_verify=wants.verify,
+            earlier_nodes=_known_nodes(run, wants),
         )
-        again = scale.prepare(
-            session, wants.pool, str(wants.size), how, progress=progress, begun=_begun(run, "set-size")
+        rest = scale.prepare(
+            session, wants.pool, str(wants.size), options, progress=progress, begun=_last_operation(run, "set-size")
         )
         # A rollback restores the size from before the first run.
-        return again.wanting(had=wants.had)
+        return rest.wanting(had=wants.had)
     if plan.change == recipes.SHRINK:
         at_once = max((len(s.hosts) for s in plan.steps if s.step == "pool_instances_removed"), default=1)
         names = [host.name for host in plan.hosts if host.name not in others]
-        again = remove_nodes.prepare(
+        rest = remove_nodes.prepare(
             session,
             names,
             drain,
@@ -69,13 +69,15 @@ def _again(
             progress=progress,
             known=wants.machines,
         )
-        return again.model_copy(update={"warnings": (*again.warnings, *_refilled(session, wants, again.wants))})
+        return rest.model_copy(
+            update={"warnings": (*rest.warnings, *_replacement_warnings(session, wants, rest.wants))}
+        )
     if plan.change == recipes.CREATE and wants.spec:
         spec, verify = wants.spec, wants.verify is not None
-        made = pools.create(session, spec.name, like=wants.pool, size=spec.size, verify=verify, again=True)
-        return made.wanting(there=_there(run, wants))
+        creation = pools.create(session, spec.name, like=wants.pool, size=spec.size, verify=verify, resuming=True)
+        return creation.wanting(there=_known_nodes(run, wants))
     if plan.change == recipes.DELETE:
-        return _deleted(session, plan, drain)
+        return _plan_rest_of_deletion(session, plan, drain)
     if plan.change == recipes.AUTOSCALE and wants.autoscaling:
         bounds = wants.autoscaling
         # A cloud without an autoscaler also has ``on=False``, but the run did not request that.
@@ -87,40 +89,40 @@ def _again(
     raise InputError(f"{plan.change} cannot be resumed")
 
 
-def _deleted(session: CloudSession, plan: PoolPlan, drain: Drain) -> PoolPlan:
+def _plan_rest_of_deletion(session: CloudSession, plan: PoolPlan, drain: Drain) -> PoolPlan:
     pool = session.cloud.pool(plan.wants.pool)
     if pool is not None and pool.state != "deleting":
         return pools.delete(session, pool.id, drain)
-    left = (StepSpec(step="pool_deleted", hosts=(plan.hosts[-1].name,)),)
+    remaining = (StepSpec(step="pool_deleted", hosts=(plan.hosts[-1].name,)),)
     units = tuple(host for host in plan.hosts if host.what == "pool")
-    return plan.model_copy(update={"hosts": units, "steps": left if pool else (), "seen": {}, "pods": ()})
+    return plan.model_copy(update={"hosts": units, "steps": remaining if pool else (), "seen": {}, "pods": ()})
 
 
-def _refilled(session: CloudSession, first: Wants, again: Wants) -> list[str]:
+def _replacement_warnings(session: CloudSession, first: Wants, rest: Wants) -> list[str]:
     """Return a message for each pool whose target is above the size that was to remain.
 
     A run that was killed may not have lowered the target.
     """
-    items = []
+    warnings = []
     for pool in session.cloud.pools():
-        going = sum(machine.pool == pool.id and bool(machine.instance) for machine in again.machines.values())
-        left = first.sizes.get(pool.id, pool.target) + going
-        if pool.target > left:
-            items.append(
-                f"pool {pool.name} has a target of {pool.target} nodes, {left} were to remain: others start in place "
-                f"of those that went; remove the newest: scaler scale --pool {pool.name} --to {left}"
+        leaving = sum(machine.pool == pool.id and bool(machine.instance) for machine in rest.machines.values())
+        remaining = first.sizes.get(pool.id, pool.target) + leaving
+        if pool.target > remaining:
+            warnings.append(
+                f"pool {pool.name} has a target of {pool.target} nodes, {remaining} were to remain: the cloud replaces "
+                f"the removed nodes; remove the newest: scaler scale --pool {pool.name} --to {remaining}"
             )
-    return items
+    return warnings
 
 
-def _there(run: Run, first: Wants) -> dict[str, str] | None:
+def _known_nodes(run: Run, first: Wants) -> dict[str, str] | None:
     """Return the Nodes not to report as added: those from before the change, and those that ``run`` has reported."""
-    items = [fact["there"] for fact in run.facts if "there" in fact]
+    recorded = [fact["there"] for fact in run.facts if "there" in fact]
     # A run that was killed or stopped wrote its Nodes only to the journal, and did not report them.
-    return items[-1] if items and run.status in {"done", "failed"} else first.there
+    return recorded[-1] if recorded and run.status in {"done", "failed"} else first.there
 
 
-def _begun(run: Run, change: str) -> Operation | None:
+def _last_operation(run: Run, change: str) -> Operation | None:
     """Return the last operation for ``change`` in the journal of the run."""
-    items = [Operation.model_validate(fact["operation"]) for fact in run.facts if "operation" in fact]
-    return next((operation for operation in reversed(items) if operation.change == change), None)
+    operations = [Operation.model_validate(fact["operation"]) for fact in run.facts if "operation" in fact]
+    return next((operation for operation in reversed(operations) if operation.change == change), None)

@@ -20,6 +20,7 @@ from scaler.errors import (
     ThrottledError,
     UnreachableError,
 )
+from scaler.gateways.clock import retry
 
 if TYPE_CHECKING:
     from scaler.gateways.clock import Clock
@@ -30,7 +31,6 @@ Translate = Callable[[Exception], ScalerError | None]
 """Return the error for an SDK's exception; None if it is not from the SDK, but an internal error of scaler."""
 
 ATTEMPTS = 5
-LONGEST_SECONDS = 30.0
 _CAUSES: dict[type[CloudError], Cause] = {
     QuotaError: "quota",
     CapacityError: "sold-out",
@@ -44,9 +44,15 @@ def cause_of(kind: type[CloudError]) -> Cause:
     return _CAUSES.get(kind, "cloud")
 
 
-def error_of(cause: str, other: type[CloudError]) -> type[CloudError]:
-    """Return the error class for ``cause``; ``other`` if it has none of its own."""
-    return next((kind for kind, word in _CAUSES.items() if word == cause), other)
+def error_of(cause: str) -> type[CloudError]:
+    """Return the error class for ``cause``; CloudError if it has none of its own."""
+    return next((kind for kind, its_cause in _CAUSES.items() if its_cause == cause), CloudError)
+
+
+def code_of(error: ScalerError) -> str:
+    """Return the code to report for a machine whose request failed with ``error``."""
+    own = error.code if isinstance(error, CloudError) and not isinstance(error, AmbiguousError) else ""
+    return own or error.kind
 
 
 class Calls:
@@ -57,42 +63,39 @@ class Calls:
         self._translate = translate
         self._pause = pause
 
-    def read(self, act: Callable[[], T]) -> T:
+    def read(self, request: Callable[[], T]) -> T:
         """Make a request that changes nothing."""
         try:
-            return self._repeated(act, lambda e: e.transient or isinstance(e, ThrottledError | AmbiguousError))
+            return self._retry(request, lambda e: e.transient or isinstance(e, ThrottledError | AmbiguousError))
         except AmbiguousError as e:
             raise CloudError(e.message, hint=e.hint) from e
 
-    def absolute(self, act: Callable[[], T]) -> T:
+    def absolute(self, request: Callable[[], T]) -> T:
         """Make a request that sets an absolute value."""
-        return self._repeated(act, lambda e: e.transient or isinstance(e, ThrottledError))
+        return self._retry(request, lambda e: e.transient or isinstance(e, ThrottledError))
 
-    def once(self, act: Callable[[], T]) -> T:
+    def once(self, request: Callable[[], T]) -> T:
         """Make a request that must not be made twice."""
         try:
-            return self._repeated(act, lambda e: isinstance(e, ThrottledError))
+            return self._retry(request, lambda e: isinstance(e, ThrottledError))
         except CloudError as e:
             if not e.transient:
                 raise
             raise AmbiguousError(e.message, hint="check the result before you repeat it") from e
 
-    def _repeated(self, act: Callable[[], T], again: Callable[[CloudError], bool]) -> T:
-        pause = self._pause
-        for attempt in range(1, ATTEMPTS + 1):
-            error = None
-            try:
-                return act()
-            except ScalerError as e:
-                error = e
-            except Exception as e:
-                error = self._translate(e)
-                if error is None:
-                    raise
-                error.__cause__ = e
-            may = isinstance(error, UnreachableError) or (isinstance(error, CloudError) and again(error))
-            if attempt == ATTEMPTS or not may:
-                raise error
-            self._clock.sleep(min(pause, LONGEST_SECONDS))
-            pause *= 2
-        raise AssertionError  # the last attempt returns or raises
+    def _retry(self, request: Callable[[], T], when: Callable[[CloudError], bool]) -> T:
+        return retry(
+            self._clock,
+            lambda: self._send(request),
+            when=lambda e: isinstance(e, UnreachableError) or (isinstance(e, CloudError) and when(e)),
+            attempts=ATTEMPTS,
+            pause=lambda attempt: self._pause * 2 ** (attempt - 1),
+        )
+
+    def _send(self, request: Callable[[], T]) -> T:
+        try:
+            return request()
+        except Exception as e:
+            if isinstance(e, ScalerError) or (error := self._translate(e)) is None:
+                raise
+            raise error from e

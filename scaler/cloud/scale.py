@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.cloud import cluster_autoscaler, recipes, remove_nodes
-from scaler.cloud.machines import must_match, nodes_of
+from scaler.cloud.machines import must_match_nodes, nodes_of
 from scaler.cloud.steps import count_nodes
 from scaler.engine.pod_evictions import read_workload
 from scaler.errors import GuardError, InputError
@@ -26,11 +26,7 @@ if TYPE_CHECKING:
 
 
 class How(NamedTuple):
-    """The operator's options beside the size.
-
-    ``known`` are the nodes that an earlier run was to verify, ``there`` the Nodes from before the change. With
-    ``partial_shrink`` fewer nodes than requested may leave.
-    """
+    """The operator's options beside the size; a resumed run also has the ``earlier_`` values of its first run."""
 
     autoscaler: Autoscaler = ""
     rollback: bool = False
@@ -38,8 +34,8 @@ class How(NamedTuple):
     drain: Drain = Drain()
     max_unavailable: int = 1
     verify: bool = False
-    known: Verify | None = None
-    there: dict[str, str] | None = None
+    earlier_verify: Verify | None = None
+    earlier_nodes: dict[str, str] | None = None
     partial_shrink: bool = False
 
 
@@ -47,7 +43,7 @@ def prepare(
     session: CloudSession,
     ref: str,
     wanted: str,
-    how: How,
+    options: How,
     *,
     progress: Callable[[str], None],
     begun: Operation | None = None,
@@ -55,59 +51,63 @@ def prepare(
     """Read the pool and return the plan that resizes it to ``wanted``; change nothing."""
     progress(f"reading pool {ref}")
     pool = session.find(ref)
-    cluster_autoscaler.must_be_there(session, pool, how.autoscaler)
+    cluster_autoscaler.must_be_switchable(session, pool, options.autoscaler)
     size = recipes.size_of(pool, wanted)
-    recipes.may_have(pool, size, how.autoscaler, going=pool.target == size)
+    recipes.may_have(pool, size, options.autoscaler, going=pool.target == size)
     instances = session.cloud.instances(pool)
     nodes = labelled(session.kube, pool.label, pool.value)
-    if how.verify and size < sum(each.state != "leaving" for each in instances):
+    if options.verify and size < sum(each.state != "leaving" for each in instances):
         raise InputError(f"--verify is for new nodes, and pool {pool.name} shrinks", hint="leave it out")
-    provider_picks = how.provider_picks and size < pool.target
+    provider_picks = options.provider_picks and size < pool.target
     if size < pool.target and not provider_picks and "remove-instances" in session.cloud.offers:
-        must_match(pool, instances, nodes, nodes)
+        must_match_nodes(pool, instances, nodes, nodes)
         present = [each for each in instances if each.state != "leaving"]
         # Otherwise only the target is too high.
         if len(present) > size:
             progress("reading the pods, to choose the nodes that leave")
-            return _shrink(session, pool, _by_name(present, nodes), size, how)
+            return _plan_shrink(session, pool, _by_name(present, nodes), size, options)
     if size != pool.target and not provider_picks:
         alive = [each for each in instances if each.state in {"running", "starting"}]
-        zones.must_keep(pool, size, _ranked(alive, nodes))
-    now = count_nodes.there(instances, nodes)
-    there = now if how.there is None else how.there
+        zones.must_keep(pool, size, _removal_order(alive, nodes))
+    current = count_nodes.current_uids(instances, nodes)
+    earlier = current if options.earlier_nodes is None else options.earlier_nodes
     # If Nodes joined since an earlier run was killed, the pool is not settled: they are still to be reported.
-    settled = pool.target == size and pool.state != "changing" and _all_ready(instances, nodes, size) and there == now
+    settled = (
+        pool.target == size and pool.state != "changing" and _all_ready(instances, nodes, size) and earlier == current
+    )
     plan = recipes.grow(
         session.name,
         pool,
         size,
-        autoscaler=how.autoscaler,
-        rollback=how.rollback,
+        autoscaler=options.autoscaler,
+        rollback=options.rollback,
         begun=begun,
         settled=settled,
-        verify=(how.known or _verify(nodes, size)) if how.verify else None,
+        verify=(options.earlier_verify or _nodes_to_verify(nodes, size)) if options.verify else None,
     )
-    plan = cluster_autoscaler.with_warning(session, [pool], plan.wanting(there=there, provider_picks=provider_picks))
+    plan = cluster_autoscaler.with_warning(session, [pool], plan.wanting(there=earlier, provider_picks=provider_picks))
     # A rollback drains nodes that fail the smoke tests before it removes them.
-    return plan.model_copy(update={"drain": how.drain}) if how.verify and how.rollback else plan
+    return plan.model_copy(update={"drain": options.drain}) if options.verify and options.rollback else plan
 
 
-def _shrink(session: CloudSession, pool: Pool, there: Mapping[str, Instance], size: int, how: How) -> PoolPlan:
+def _plan_shrink(
+    session: CloudSession, pool: Pool, instances: Mapping[str, Instance], size: int, options: How
+) -> PoolPlan:
     """Return the plan that removes the machines that are cheapest to drain; the zones stay even if they can."""
-    if len(there) != pool.target:
+    if len(instances) != pool.target:
         raise GuardError(
-            f"pool {pool.name} has a target of {pool.target} instances and has {len(there)}: which to "
-            "remove is not clear",
-            hint=f"name the nodes: scaler remove-node NODE; or use --provider-picks; or --to {len(there)} first",
+            f"pool {pool.name} has a target of {pool.target} instances and has {len(instances)}: cannot "
+            "choose which to remove",
+            hint=f"name the nodes: scaler remove-node NODE; or use --provider-picks; or --to {len(instances)} first",
         )
-    drain = how.drain.model_copy(update={"respect_annotations": True})
-    workload = read_workload(session, remove_nodes.inspect(session))
-    candidates = [Candidate(name, each.zone, running=each.state == "running") for name, each in there.items()]
-    rules = Rules(drain, domains_first=True, cautious=how.partial_shrink)
-    choice = choose(workload, candidates, len(there) - size, rules)
-    sizing = sized(Sizing(pool=pool.name, before=len(there), wanted=size), choice, partial=how.partial_shrink)
-    leaving = {name: there[name] for name in choice.chosen}
-    plan = remove_nodes.plan_for(session, pool, leaving, drain, how.max_unavailable, how.autoscaler)
+    drain = options.drain.model_copy(update={"respect_annotations": True})
+    workload = read_workload(session, remove_nodes.read_state(session))
+    candidates = [Candidate(name, each.zone, running=each.state == "running") for name, each in instances.items()]
+    rules = Rules(drain, domains_first=True, cautious=options.partial_shrink)
+    choice = choose(workload, candidates, len(instances) - size, rules)
+    sizing = sized(Sizing(pool=pool.name, before=len(instances), wanted=size), choice, partial=options.partial_shrink)
+    leaving = {name: instances[name] for name in choice.chosen}
+    plan = remove_nodes.plan_for(session, pool, leaving, drain, options.max_unavailable, options.autoscaler)
     return plan.model_copy(update={"sizing": sizing})
 
 
@@ -117,7 +117,7 @@ def _by_name(instances: Sequence[Instance], nodes: Sequence[Node]) -> dict[str, 
     return {pairs[each.id].name if each.id in pairs else each.id: each for each in instances}
 
 
-def _ranked(instances: Sequence[Instance], nodes: Sequence[Node]) -> list[Instance]:
+def _removal_order(instances: Sequence[Instance], nodes: Sequence[Node]) -> list[Instance]:
     """Return machines in the order in which a hint suggests them for removal.
 
     Machines that do not run come first, then those whose Node is not Ready, then those whose Node is cordoned, then the
@@ -127,18 +127,18 @@ def _ranked(instances: Sequence[Instance], nodes: Sequence[Node]) -> list[Instan
 
     def rank(instance: Instance) -> tuple[bool, bool, bool, float]:
         node = pairs.get(instance.id)
-        made = node.metadata.created.timestamp() if node and node.metadata.created else 0.0
+        created = node.metadata.created.timestamp() if node and node.metadata.created else 0.0
         return (
             instance.state == "running",
             bool(node and node.ready),
             bool(node and not node.spec.unschedulable),
-            -made,
+            -created,
         )
 
     return sorted(instances, key=rank)
 
 
-def _verify(nodes: Sequence[Node], size: int) -> Verify:
+def _nodes_to_verify(nodes: Sequence[Node], size: int) -> Verify:
     """Return which nodes to verify after a resize to ``size``: the new ones, or all if none is added."""
     ready = tuple(sorted(node.metadata.uid for node in nodes if node.ready))
     return Verify(which="new", before=ready) if size > len(ready) else Verify(which="all")

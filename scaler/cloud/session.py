@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import math
 import os
 import shutil
@@ -11,14 +10,13 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from scaler.cloud import providers
-from scaler.cloud.providers import Clients
+from scaler.cloud.providers import DriverContext
 from scaler.cloud.retry import Calls
 from scaler.cloud.steps.base import CloudContext
 from scaler.engine.runner import Runner
 from scaler.errors import InputError, NotOfferedError
 from scaler.gateways.clock import SystemClock
-from scaler.gateways.kube import Kubectl
-from scaler.gateways.local.places import cache_dir
+from scaler.gateways.kube import Kube
 from scaler.plan.pool_plan import PoolPlan
 
 if TYPE_CHECKING:
@@ -36,31 +34,32 @@ class CloudSession(Runner):
     def __init__(self, cluster: CloudCluster) -> None:
         self.cluster = cluster
         self.clock = SystemClock()
+        # The API of a managed cluster, and the tokens of its credential plugin, may be behind the operator's proxy.
+        self._kube = Kube.connect(cluster.settings.admin_kubeconfig, proxy_variables=True)
 
     @property
     def poll_seconds(self) -> float:
         """Return the seconds to wait between two polls."""
-        result = os.environ.get(POLL_VARIABLE, "")
-        if not result:
+        text = os.environ.get(POLL_VARIABLE, "")
+        if not text:
             return self.cluster.settings.poll_seconds
         try:
-            seconds = float(result)
+            seconds = float(text)
         except ValueError:
             seconds = 0.0
         if not 0 < seconds < math.inf:
-            raise InputError(f"{POLL_VARIABLE}={result}: not a number of seconds above 0")
+            raise InputError(f"{POLL_VARIABLE}={text}: not a number of seconds above 0")
         return seconds
 
     @property
-    def kube(self) -> Kubectl:
-        """Return a client of the Kubernetes API, which runs the operator's kubectl."""
-        settings = self.cluster.settings
-        if not settings.admin_kubeconfig.is_file():
+    def kube(self) -> Kube:
+        """Return the client of the Kubernetes API."""
+        if not (kubeconfig := self.cluster.settings.admin_kubeconfig).is_file():
             raise InputError(
-                f"{settings.admin_kubeconfig}: no such file",
+                f"{kubeconfig}: no such file",
                 hint="set admin_kubeconfig: scaler reads from the cluster's API whether nodes are Ready",
             )
-        return Kubectl(kubectl_of(self.cluster), settings.admin_kubeconfig, cache_dir() / "kubectl" / self.name)
+        return self._kube
 
     @cached_property
     def cloud(self) -> Cloud:
@@ -68,7 +67,7 @@ class CloudSession(Runner):
         driver = providers.of(self.cluster.settings.kind)
         pause = min(1.0, self.poll_seconds)
         return driver(
-            Clients(
+            DriverContext(
                 cluster=self.cluster.settings,
                 clock=self.clock,
                 environment=os.environ,
@@ -88,16 +87,15 @@ class CloudSession(Runner):
         if len(found) == 1:
             return found[0]
         if found:
-            raise InputError(
-                f"several pools are called {ref}: {', '.join(pool.id for pool in found)}", hint="name the ID"
-            )
-        there = ", ".join(pool.name for pool in pools) or "none"
-        raise InputError(f"cluster {self.name} has no pool {ref}", hint=f"its pools: {there}")
+            ids = ", ".join(pool.id for pool in found)
+            raise InputError(f"several pools are called {ref}: {ids}", hint="name the ID")
+        names = ", ".join(pool.name for pool in pools) or "none"
+        raise InputError(f"cluster {self.name} has no pool {ref}", hint=f"its pools: {names}")
 
     def context(self, plan: AnyPlan, run: str = "") -> CloudContext:
         """Return the context for the steps of ``plan``."""
         if not isinstance(plan, PoolPlan):
-            raise InputError(f"{plan.change} is a change of a binary cluster")
+            raise InputError(f"{plan.change} is a change of a self-managed cluster")
         return CloudContext(
             run=run,
             plan=plan,
@@ -111,15 +109,14 @@ class CloudSession(Runner):
         )
 
 
-def api_version(kube: Kubectl) -> str:
+def api_version(kube: Kube) -> str:
     """Return the version of the API servers."""
-    parsed = json.loads(kube.call(["get", "--raw", "/version"]))
     # The version of a managed cluster ends with the vendor's suffix: v1.30.0-tke.3, v1.29.1-gke.1589020.
-    return str(parsed["gitVersion"]).removeprefix("v").partition("-")[0].partition("+")[0]
+    return kube.version().partition("-")[0].partition("+")[0]
 
 
 def kubectl_of(cluster: CloudCluster) -> Path:
-    """Return the kubectl that the inventory names, or the one on the PATH."""
+    """Return the program for ``scaler kubectl``: the one that the inventory names, or the one on the PATH."""
     found = shutil.which(cluster.settings.kubectl)
     if found is None:
         raise InputError(f"there is no program {cluster.settings.kubectl}", hint="set kubectl in the inventory")

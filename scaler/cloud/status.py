@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from functools import partial
 from typing import TYPE_CHECKING
 
 from scaler.cloud.session import api_version
 from scaler.engine import history, lock
 from scaler.errors import PreflightError, ScalerError, UnreachableError
-from scaler.gateways.kube import lease, nodes
-from scaler.gateways.parallel import at_once
+from scaler.gateways.kube import lease, nodes, resources
+from scaler.gateways.parallel import run_each
 from scaler.model.cloud_status import CloudStatus, PoolSeen
 from scaler.model.status import Unknown
 from scaler.plan.health import Problem
@@ -21,13 +20,15 @@ if TYPE_CHECKING:
     from scaler.model.pools import Pool
     from scaler.model.state import Node
 
+SECONDS = 30.0
+
 
 def problems(status: CloudStatus) -> tuple[Problem, ...]:
     """Return every problem, the worst first."""
-    found = [problem for pool in status.pools or () for problem in _pool(pool)]
-    found += [
-        Problem(message=f"{each.what} is unknown: {each.why}", next="repair that first") for each in status.unknown
+    found = [
+        problem for pool in status.pools or () for problem in _pool_problems(pool, nodes_read=status.nodes is not None)
     ]
+    found += [Problem(message=f"cannot read {each.what}: {each.why}", next="fix that first") for each in status.unknown]
     found += [
         Problem(
             message=f"run {run.run} ({run.change} {' '.join(run.hosts)}) is unfinished",
@@ -40,9 +41,9 @@ def problems(status: CloudStatus) -> tuple[Problem, ...]:
     return tuple(sorted(found, key=lambda problem: problem.warning))
 
 
-def _pool(pool: PoolSeen) -> Iterator[Problem]:
+def _pool_problems(pool: PoolSeen, *, nodes_read: bool) -> Iterator[Problem]:
     busy = pool.state == "changing"
-    if pool.ready != pool.target:
+    if nodes_read and pool.ready != pool.target:
         yield Problem(
             message=f"pool {pool.name}: {pool.ready} of {pool.target} nodes are Ready",
             next=f"wait, the cloud is changing it ({pool.told})" if busy else f"see scaler pool show {pool.name}",
@@ -56,39 +57,38 @@ def _pool(pool: PoolSeen) -> Iterator[Problem]:
         yield Problem(message=f"pool {pool.name} is {pool.told or pool.state}", next="see the cloud's console")
 
 
-SECONDS = 30.0
-
-
 def collect(session: CloudSession) -> CloudStatus:
     """Query all sources in parallel; ``unknown`` has those that did not answer."""
     settings = session.cluster.settings
     work: dict[str, Callable[[], object]] = {
-        "the pools": partial(_pools, session),
+        "the pools": lambda: session.cloud.pools(),  # noqa: PLW0108 - an error in creating the driver is reported too
         "the nodes": lambda: nodes(session.kube),
         "the API's version": lambda: api_version(session.kube),
-        "the lease": lambda: lease.summary(session.kube.get("leases.coordination.k8s.io", namespace="kube-system")),
+        "the lease": lambda: lease.summary(session.kube.get(resources.LEASES, namespace="kube-system")),
     }
-    results = at_once(session.clock, work, seconds=SECONDS)
-    good = {what: None if isinstance(item, ScalerError) else item for what, item in results.items()}
-    pools: tuple[Pool, ...] | None = good["the pools"]  # type: ignore[assignment]
-    found: list[Node] | None = good["the nodes"]  # type: ignore[assignment]
-    seen = [_seen(pool, found or []) for pool in pools or ()]
-    in_pools = {node.name for node in found or () for pool in pools or () if _is_in(node, pool)}
+    results = run_each(work, lambda what: work[what](), seconds=SECONDS)
+    answered = {what: None if isinstance(result, ScalerError) else result for what, result in results.items()}
+    pools: tuple[Pool, ...] | None = answered["the pools"]  # type: ignore[assignment]
+    all_nodes: list[Node] | None = answered["the nodes"]  # type: ignore[assignment]
+    pool_states = [_with_nodes(pool, all_nodes or []) for pool in pools or ()]
+    in_pools = {node.name for node in all_nodes or () for pool in pools or () if _is_in(node, pool)}
     return CloudStatus(
         cluster=session.name,
         kind=settings.kind,
         region=settings.region,
         at=session.clock.now(),
-        api=found is not None,
-        version=str(good["the API's version"] or ""),
-        pools=None if pools is None else tuple(seen),
-        nodes=None if found is None else len(found),
-        foreign_nodes=tuple(node.name for node in found or () if pools is not None and node.name not in in_pools),
+        api=all_nodes is not None,
+        version=str(answered["the API's version"] or ""),
+        pools=None if pools is None else tuple(pool_states),
+        nodes=None if all_nodes is None else len(all_nodes),
+        foreign_nodes=tuple(node.name for node in all_nodes or () if pools is not None and node.name not in in_pools),
         runs=history.summaries(session.name),
         lock=lock.inspect(session.name),
-        lease=good["the lease"],
+        lease=answered["the lease"],
         unknown=tuple(
-            Unknown(what=what, why=item.message) for what, item in results.items() if isinstance(item, ScalerError)
+            Unknown(what=what, why=result.message)
+            for what, result in results.items()
+            if isinstance(result, ScalerError)
         ),
     )
 
@@ -97,24 +97,19 @@ def error(status: CloudStatus, found: Sequence[Problem]) -> ScalerError | None:
     """Return the error to exit with; None if there are no problems except warnings."""
     if status.pools is None and not status.api:
         why = "\n".join(f"{each.what}: {each.why}" for each in status.unknown)
-        return UnreachableError(f"nothing of cluster {status.cluster} answers\n{why}")
-    bad = [problem for problem in found if not problem.warning]
-    if not bad:
+        return UnreachableError(f"neither the cloud nor the API of cluster {status.cluster} answers\n{why}")
+    errors = [problem for problem in found if not problem.warning]
+    if not errors:
         return None
-    return PreflightError(f"{len(bad)} problems in cluster {status.cluster}", hint=bad[0].next)
+    return PreflightError(f"{len(errors)} problems in cluster {status.cluster}", hint=errors[0].next)
 
 
-def _pools(session: CloudSession) -> tuple[Pool, ...]:
-    # The driver is created here, so that its errors are reported for the pools.
-    return session.cloud.pools()
-
-
-def _seen(pool: Pool, found: Sequence[Node]) -> PoolSeen:
-    theirs = [node for node in found if _is_in(node, pool)]
+def _with_nodes(pool: Pool, all_nodes: Sequence[Node]) -> PoolSeen:
+    members = [node for node in all_nodes if _is_in(node, pool)]
     return PoolSeen(
         **pool.model_dump(exclude={"etag"}),
-        ready=sum(node.ready for node in theirs),
-        not_ready=tuple(f"{node.name}: {node.why_not_ready}" for node in theirs if not node.ready),
+        ready=sum(node.ready for node in members),
+        not_ready=tuple(f"{node.name}: {node.why_not_ready}" for node in members if not node.ready),
     )
 
 

@@ -134,12 +134,11 @@ class Progress(Value):
     """The progress of an operation; the states ``done``, ``partial`` and ``failed`` are final.
 
     ``cause`` is the kind of error (see ``scaler.errors``) of a failure: quota, sold-out, conflict, credentials or
-    cloud. ``troubles`` are the errors, one for each instance or zone if the cloud reports them like that. ``told`` is a
-    progress message for people.
+    cloud. ``troubles`` are the errors, one for each instance or zone if the cloud reports them like that.
     """
 
     state: Literal["running", "done", "partial", "failed"]
-    told: str = ""
+    message: str = ""
     cause: Cause | Literal[""] = ""
     troubles: tuple[PoolError, ...] = ()
 

@@ -3,12 +3,14 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from scaler.cloud.steps.base import CloudContext
+from scaler.gateways.clock import SystemClock, wait_while
 from scaler.model.pools import Instance, Operation, Pool, Progress
 from tests.fakes.clock import BEGIN, FakeClock
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from scaler.cloud.providers import Cloud
     from scaler.plan.pool_plan import PoolPlan
     from tests.fakes.kube import FakeKube
 
@@ -16,14 +18,26 @@ WEB = Pool(id="np-1", name="web", target=2, actual=2, state="ready", label="pool
 
 
 def context(cloud: object, plan: PoolPlan, kube: FakeKube | None = None, **more: Any) -> CloudContext:
-    """Return what steps of ``plan`` work with: asked each second, for ten; without a ``kube`` they need none."""
-    told: dict[str, Any] = {"kube": kube, "cloud": cloud, "cluster": None, "version": "1.33", **more}
+    """Return the context for the steps of ``plan``, which poll each second, for ten seconds."""
+    fields: dict[str, Any] = {"kube": kube, "cloud": cloud, "cluster": None, "version": "1.33", **more}
     clock = kube.clock if kube else FakeClock()
-    return CloudContext(run="r", plan=plan, clock=clock, poll_seconds=1, wait_seconds=10, **told)
+    return CloudContext(run="r", plan=plan, clock=clock, poll_seconds=1, wait_seconds=10, **fields)
+
+
+def wait_for_end(cloud: Cloud, operation: Operation) -> Progress:
+    """Poll ``operation`` until it ends, and return the result of that poll."""
+    polls: list[Progress] = []
+
+    def running() -> bool:
+        polls.append(cloud.poll(operation))
+        return polls[-1].state == "running"
+
+    assert not wait_while(SystemClock(), running, timeout=10, every=0.02), polls[-1]
+    return polls[-1]
 
 
 class FakeCloud:
-    """One pool, whose machines ``i-N`` are the Nodes ``web-N``; a size that is asked for is there at once."""
+    """One pool, whose machines ``i-N`` are the Nodes ``web-N``; a requested size is reached at once."""
 
     title = "A cloud"
     offers = frozenset({"create", "delete", "remove-instances"})

@@ -1,9 +1,9 @@
 """Define what a driver does for the node pools of a managed cluster, and what it gets from the core.
 
-A driver is the package ``scaler/cloud/providers/<kind>`` with ``DRIVER``, a class that is created from ``Clients``. It
-imports its SDK at its top, and nothing imports the driver of a cloud that is not used; the SDK is the extra ``<kind>``
-of pyproject.toml. A driver reports only what its API reports and decides nothing: the core has the guards, the order of
-steps, the waiting, the retries and the rollback.
+A driver is the package ``scaler/cloud/providers/<kind>`` with ``DRIVER``, a class that is created from
+``DriverContext``. It imports its SDK at its top, and nothing imports the driver of a cloud that is not used; the SDK is
+the extra ``<kind>`` of pyproject.toml. A driver reports only what its API reports and decides nothing: the core has the
+guards, the order of steps, the waiting, the retries and the rollback.
 
 **What the core does, so that a driver does not**
 
@@ -18,7 +18,7 @@ steps, the waiting, the retries and the rollback.
 **Retries: one policy, in** ``scaler.cloud.retry``
 
 Switch off the retries of the SDK. Each request goes through one of the three methods of ``Calls``, which the driver
-gets from ``Clients.make_calls``. The method takes a function that makes exactly one request:
+gets from ``DriverContext.make_calls``. The method takes a function that makes exactly one request:
 
 * ``read``: repeated after throttling, a 5xx, or a broken connection.
 * ``absolute``: a write of an absolute value, which has the same result if it is sent twice. It is repeated after
@@ -48,12 +48,12 @@ A pool that does not exist is not an error: ``pool`` returns None, ``instances``
 
 **Settings and tests**
 
-``Clients.cluster`` has the region, the cluster ID and the cloud's own fields; credentials come only from the vendor's
-own chain. ``Clients.endpoint("eks")`` is the address to use in place of the vendor's: from ``SCALER_ENDPOINT_EKS``,
-then from ``endpoints`` of the inventory. If it is empty, the SDK finds its own endpoint (and its own variables, such as
-``AWS_ENDPOINT_URL_EKS``, stay valid). Credentials, endpoints, certificates to trust (``SSL_CERT_FILE``,
-``REQUESTS_CA_BUNDLE``, ``GRPC_DEFAULT_SSL_ROOTS_FILE_PATH``) and ``SCALER_POLL_SECONDS`` come only from the environment
-and from files, since the tests run the command line as a separate process.
+``DriverContext.cluster`` has the region, the cluster ID and the cloud's own fields; credentials come only from the
+vendor's own chain. ``DriverContext.endpoint("eks")`` is the address to use in place of the vendor's: from
+``SCALER_ENDPOINT_EKS``, then from ``endpoints`` of the inventory. If it is empty, the SDK finds its own endpoint (and
+its own variables, such as ``AWS_ENDPOINT_URL_EKS``, stay valid). Credentials, endpoints, certificates to trust
+(``SSL_CERT_FILE``, ``REQUESTS_CA_BUNDLE``, ``GRPC_DEFAULT_SSL_ROOTS_FILE_PATH``) and ``SCALER_POLL_SECONDS`` come only
+from the environment and from files, so that they also apply to a job's commands.
 """
 
 from __future__ import annotations
@@ -79,7 +79,7 @@ for a pool. Without it ``Autoscaling.on`` keeps its present value, and only min 
 
 
 @dataclass(frozen=True)
-class Clients:
+class DriverContext:
     """What a driver may use; ``environment`` is that of this process, and ``make_calls`` creates its ``Calls``."""
 
     cluster: ManagedCluster
@@ -164,7 +164,7 @@ class Cloud(Protocol):
         """
 
 
-Driver = Callable[[Clients], Cloud]
+Driver = Callable[[DriverContext], Cloud]
 """The type of a module's DRIVER: the class itself."""
 
 

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.cloud.machines import nodes_of
 from scaler.cloud.steps import base
 from scaler.errors import StillGoingError
-from scaler.gateways.clock import wait_until
+from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import nodes
 from scaler.model.pools import Operation
 from scaler.steps.context import Irreversible
@@ -28,27 +29,26 @@ class CloudMastersAdded(Irreversible):
     def describe(self, plan: PoolPlan, settings: object) -> Sequence[str]:
         """Describe what the step will do."""
         del settings
-        return [f"request them once; wait until {plan.wants.masters} masters run and their nodes are Ready"]
+        return [f"Request the new masters, and wait until {plan.wants.masters} masters run and their nodes are Ready."]
 
     def apply(self, context: CloudContext, hosts: Sequence[Unit]) -> Failures:
         """Request the machines that are not masters yet; a request for a relative number is never repeated."""
         total = context.plan.wants.masters or 0
-        there = {each.id for each in context.cloud.masters()}
+        existing = {each.id for each in context.cloud.masters()}
         operation = Operation(change="add-masters", target=total, started=context.clock.now())
-        missing = [host.name for host in hosts if host.name not in there]
+        missing = [host.name for host in hosts if host.name not in existing]
         if missing:
-            base.intend(context, f"add-masters {' '.join(missing)}")
+            base.note_intent(context, f"add-masters {' '.join(missing)}")
             operation = context.cloud.add_masters(missing)
-        base.must_succeed(base.watched(context, base.requested(context, operation), "masters"), operation, "masters")
+        base.wait_for_success(context, operation, "masters")
 
-        def ready() -> bool:
-            items = [node for node in nodes(context.kube) if node.ready]
-            masters = [each for each in context.cloud.masters() if each.state == "running"]
-            found = [m for m in masters if any(m.is_node(node.name, node.spec.provider_id) for node in items)]
-            context.say(f"{len(found)} of {total} masters Ready")
-            return len(found) >= total
+        def not_ready() -> bool:
+            ready = [node for node in nodes(context.kube) if node.ready]
+            count = len(nodes_of((each for each in context.cloud.masters() if each.state == "running"), ready))
+            context.say(f"{count} of {total} masters Ready")
+            return count < total
 
-        if not wait_until(context.clock, ready, timeout=context.wait_seconds, every=context.poll_seconds):
+        if wait_while(context.clock, not_ready, timeout=context.wait_seconds, every=context.poll_seconds):
             raise StillGoingError(
                 f"not all {total} masters are Ready after {context.wait_seconds:g} s", hint=base.RESUME
             )

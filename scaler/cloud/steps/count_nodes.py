@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from scaler.model.state import Node
 
 
-def there(instances: Iterable[Instance], nodes: Iterable[Node]) -> dict[str, str]:
+def current_uids(instances: Iterable[Instance], nodes: Iterable[Node]) -> dict[str, str]:
     """Return the UIDs, by name, of the Nodes that run on ``instances``, without machines that are leaving."""
     return uids([each for each in instances if each.state != "leaving"], nodes)
 
@@ -26,26 +26,26 @@ def uids(instances: Sequence[Instance], nodes: Iterable[Node]) -> dict[str, str]
     }
 
 
-def count(context: CloudContext, ready: Mapping[str, str], present: Mapping[str, str]) -> None:
+def report_changes(context: CloudContext, ready: Mapping[str, str], present: Mapping[str, str]) -> None:
     """Report which ``ready`` Nodes are new, and which earlier Nodes are not ``present`` any more."""
-    first = context.plan.wants.there
-    if first is None:
+    earlier = context.plan.wants.there
+    if earlier is None:
         # The plan is from an older version of scaler, which did not store the Nodes from before the change.
         return
-    added = {name: uid for name, uid in ready.items() if first.get(name) != uid}
-    _report(context, added, [name for name, uid in first.items() if present.get(name) != uid])
+    added = {name: uid for name, uid in ready.items() if earlier.get(name) != uid}
+    _report(context, added, [name for name, uid in earlier.items() if present.get(name) != uid])
 
 
-def ended(context: CloudContext, names: Iterable[str]) -> None:
+def report_terminated(context: CloudContext, names: Iterable[str]) -> None:
     """Remove ``names`` from the reported new Nodes: their machines are terminated again."""
-    gone, measures = set(names), context.measures
+    terminated, measures = set(names), context.measures
     if "added" in measures:
-        added = {name: uid for name, uid in measures["added"].items() if name not in gone}
+        added = {name: uid for name, uid in measures["added"].items() if name not in terminated}
         _report(context, added, measures["removed"])
 
 
 def _report(context: CloudContext, added: Mapping[str, str], removed: Sequence[str]) -> None:
     context.measures |= {"added": dict(added), "removed": list(removed)}
-    first = context.plan.wants.there or {}
+    earlier = context.plan.wants.there or {}
     # A run that resumes this one must not report the same Nodes again.
-    context.note({"there": {name: uid for name, uid in first.items() if name not in removed} | dict(added)})
+    context.note({"there": {name: uid for name, uid in earlier.items() if name not in removed} | dict(added)})

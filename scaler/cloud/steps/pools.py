@@ -26,27 +26,27 @@ class PoolCreated(Irreversible):
     def describe(self, plan: PoolPlan, settings: object) -> Sequence[str]:
         """Describe what the step will do."""
         del settings
-        return [f"make it with everything that pool {plan.wants.pool} has, and {plan.wants.size} nodes"]
+        return [f"Create the pool with the settings of pool {plan.wants.pool} and {plan.wants.size} nodes."]
 
     def apply(self, context: CloudContext, hosts: Sequence[Unit]) -> Failures:
         """Create the pool, unless one of that name exists; never repeat a request whose outcome is unknown."""
         wants, name = context.plan.wants, hosts[0].name
         spec = wants.spec
         if spec is None:
-            raise ScalerError("the plan has no pool to make")
+            raise ScalerError("the plan has no pool to create")
 
-        def there() -> Operation | None:
-            pool = base.by_name(context, name)
+        def started() -> Operation | None:
+            pool = base.find_by_name(context, name)
             if pool is None:
                 return None
             return Operation(change="create", pool=pool.id, target=spec.size, started=context.clock.now())
 
-        operation = there()
+        operation = started()
         if operation is None:
             like = base.must_find(context, wants.pool)
-            base.intend(context, f"create {name}")
-            operation = base.once_surely(context, lambda: context.cloud.create_like(like, spec), there, again=False)
-        progress = base.watched(context, base.requested(context, operation), f"pool {name}")
+            base.note_intent(context, f"create {name}")
+            operation = base.write_once(context, lambda: context.cloud.create_like(like, spec), started, resend=False)
+        progress = base.wait_for_end(context, operation, f"pool {name}")
         context.operation, context.progress = operation, progress
         if progress.state == "failed":
             base.must_succeed(progress, operation, f"pool {name}")
@@ -65,7 +65,7 @@ class PoolDeleted:
     def describe(self, plan: PoolPlan, settings: object) -> Sequence[str]:
         """Describe what the step will do."""
         del settings
-        return [f"delete it with its {plan.wants.before} machines"]
+        return [f"Delete the pool and terminate its {plan.wants.before} machines."]
 
     def apply(self, context: CloudContext, hosts: Sequence[Unit]) -> Failures:
         """Delete the pool; a pool that no longer exists is not an error."""
@@ -73,20 +73,20 @@ class PoolDeleted:
         if pool is None:
             return {}
         what = f"pool {pool.name}"
-        lost = Operation(change="delete", pool=pool.id, target=0, started=context.clock.now())
+        without_id = Operation(change="delete", pool=pool.id, target=0, started=context.clock.now())
 
-        def done() -> Operation | None:
+        def started() -> Operation | None:
             now = context.cloud.pool(pool.id)
-            return lost if now is None or now.state == "deleting" else None
+            return without_id if now is None or now.state == "deleting" else None
 
-        base.intend(context, f"delete {pool.id}")
+        base.note_intent(context, f"delete {pool.id}")
         try:
-            operation = done() or base.once_surely(context, lambda: context.cloud.delete(pool), done, again=True)
+            operation = started() or base.write_once(context, lambda: context.cloud.delete(pool), started, resend=True)
         except AmbiguousError:
-            self._keep_cordoned(context, hosts)
+            context.terminating |= {host.name for host in hosts}
             raise
-        self._keep_cordoned(context, hosts)
-        base.must_succeed(base.watched(context, base.requested(context, operation), what), operation, what)
+        context.terminating |= {host.name for host in hosts}
+        base.wait_for_success(context, operation, what)
         return {}
 
     def undo(self, context: CloudContext, host: Unit) -> None:
@@ -94,11 +94,8 @@ class PoolDeleted:
 
         Raises StepError if the Node's machine is being terminated, or may be.
         """
-        if host.name in context.ending:
+        if host.name in context.terminating:
             raise StepError("the deletion of its pool was requested and may be in progress")
-
-    def _keep_cordoned(self, context: CloudContext, hosts: Sequence[Unit]) -> None:
-        context.ending |= {host.name for host in hosts}
 
 
 DELETE_POOL = PoolDeleted()
@@ -115,40 +112,44 @@ class PoolAutoscalingSet(Irreversible):
         wanted = plan.wants.autoscaling
         if wanted is None:
             return []
-        bounds = f"between {wanted.min} and {wanted.max} nodes"
+        limits = f"min {wanted.min} and max {wanted.max}"
         if wanted.on:
-            return [f"{bounds}, autoscaler on"]
+            return [f"Turn the autoscaler on, with {limits}."]
         if plan.wants.autoscaler == "disable":
-            return [f"autoscaler off; {bounds}, where the cloud has bounds then"]
-        return [f"{bounds}; this cloud does not report whether an autoscaler resizes it"]
+            return [f"Turn the autoscaler off. Set {limits} if the cloud has limits without an autoscaler."]
+        return [f"Set {limits}. This cloud does not report whether an autoscaler resizes the pool."]
 
     def apply(self, context: CloudContext, hosts: Sequence[Unit]) -> Failures:
         """Set min and max size and the autoscaler, unless they are set already."""
         del hosts
         wants = context.plan.wants
         if wants.autoscaling is None:
-            raise ScalerError("the plan has no bounds")
+            raise ScalerError("the plan has no autoscaling limits")
         pool = base.must_find(context, wants.pool)
-        wanted, what = wants.autoscaling, f"bounds of pool {pool.name}"
+        wanted, what = wants.autoscaling, f"limits of pool {pool.name}"
         if context.plan.leaves and wanted.on:
             # Some machines may have stayed, or joined. Pin the present size: a lower max would terminate machines.
             wanted = Autoscaling(on=True, min=pool.target, max=pool.target)
         if pool.has(wanted):
             return {}
-        if pool.target > wanted.max and not wants.provider_picks and len(base.alive(context, pool)) > wanted.max:
+        if (
+            pool.target > wanted.max
+            and not wants.provider_picks
+            and len(base.active_instances(context, pool)) > wanted.max
+        ):
             raise ConflictError(
                 f"pool {pool.name} has {pool.target} nodes now: with max {wanted.max} the cloud would terminate some",
                 hint="it was changed meanwhile; check it, and run the same command again",
             )
 
-        def done() -> Operation | None:
+        def started() -> Operation | None:
             now = base.must_find(context, wants.pool)
-            lost = Operation(change="set-autoscaling", pool=pool.id, started=context.clock.now())
-            return lost if now.has(wanted) else None
+            without_id = Operation(change="set-autoscaling", pool=pool.id, started=context.clock.now())
+            return without_id if now.has(wanted) else None
 
-        base.intend(context, f"set-autoscaling {pool.id} {wanted.min} {wanted.max} {wanted.on}")
-        operation = base.once_surely(context, lambda: context.cloud.set_autoscaling(pool, wanted), done, again=True)
-        base.must_succeed(base.watched(context, base.requested(context, operation), what), operation, what)
+        base.note_intent(context, f"set-autoscaling {pool.id} {wanted.min} {wanted.max} {wanted.on}")
+        operation = base.write_once(context, lambda: context.cloud.set_autoscaling(pool, wanted), started, resend=True)
+        base.wait_for_success(context, operation, what)
         return {}
 
 

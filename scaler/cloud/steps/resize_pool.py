@@ -28,17 +28,19 @@ class PoolSized:
         del settings
         wants = plan.wants
         if wants.before == wants.size:
-            return [f"{wants.size} nodes were requested already; wait until the cloud is done"]
-        lines = [f"set the size from {wants.before} to {wants.size} nodes, and wait until the cloud is done"]
-        return [*lines, "the cloud chooses which nodes it terminates"] if wants.provider_picks else lines
+            return [f"Wait until the cloud has resized the pool: {wants.size} nodes were requested already."]
+        lines = [f"Resize the pool from {wants.before} to {wants.size} nodes, and wait until the cloud is done."]
+        return [*lines, "The cloud chooses which nodes it terminates."] if wants.provider_picks else lines
 
     def apply(self, context: CloudContext, hosts: Sequence[Unit]) -> Failures:
         """Request the size, unless it is requested already; do not overwrite a target that someone else has changed."""
         del hosts
         wants, name = context.plan.wants, context.plan.hosts[0].name
         size = wants.size or 0
-        operation = self._begun(context) or self._request(context, base.must_find(context, wants.pool), size)
-        progress = base.watched(context, base.requested(context, operation), f"pool {name} to {size}")
+        operation = self._resumed_operation(context) or self._request_size(
+            context, base.must_find(context, wants.pool), size
+        )
+        progress = base.wait_for_end(context, operation, f"pool {name} to {size}")
         context.operation, context.progress = operation, progress
         pool = base.must_find(context, wants.pool)
         if pool.target != size and wants.autoscaler != "keep" and progress.state == "done":
@@ -46,9 +48,9 @@ class PoolSized:
         return {}
 
     def undo(self, context: CloudContext, host: Unit) -> None:
-        """Lower the target to the number of nodes that arrived, so that no more start and none is terminated.
+        """Lower the target to the number of nodes that have started, so that no more start and none is terminated.
 
-        If none arrived, this is the size from before the change. A pool with the same number of nodes in each zone gets
+        If none started, this is the size from before the change. A pool with the same number of nodes in each zone gets
         the smallest size that terminates none; raises CloudError if that is the present target.
         """
         wants = context.plan.wants
@@ -56,39 +58,38 @@ class PoolSized:
         if pool.target != wants.size:
             # The size was never requested, or someone has requested another one since.
             return
-        alive = base.alive(context, pool)
-        arrived = max(len(alive), wants.had or 0)
-        if arrived >= pool.target:
+        alive = base.active_instances(context, pool)
+        started = max(len(alive), wants.had or 0)
+        if started >= pool.target:
             return
-        size = zones.room_for(pool, arrived, [each.zone for each in alive])
+        size = zones.room_for(pool, started, [each.zone for each in alive])
         if size >= pool.target:
             raise CloudError(
-                f"{len(alive)} arrived, and fewer than {size} in {len(pool.zones)} zones with as many nodes in each "
+                f"{len(alive)} machines have started, and a size below {size} in {len(pool.zones)} zones of equal size "
                 f"would terminate some of them: the requested size stays {pool.target}"
             )
         what = f"pool {host.name} back to {size}"
         context.say(what)
-        operation = base.requested(context, base.sized_surely(context, pool, size))
-        base.must_succeed(base.watched(context, operation, what), operation, what)
+        base.wait_for_success(context, base.request_size(context, pool, size), what)
 
-    def _begun(self, context: CloudContext) -> Operation | None:
+    def _resumed_operation(self, context: CloudContext) -> Operation | None:
         """Return the operation of the earlier run that this run resumes, if the pool still has the wanted target."""
         wants = context.plan.wants
         if wants.begun is None or base.must_find(context, wants.pool).target != wants.size:
             return None
         return wants.begun
 
-    def _request(self, context: CloudContext, pool: Pool, size: int) -> Operation:
+    def _request_size(self, context: CloudContext, pool: Pool, size: int) -> Operation:
         if pool.target == size:
-            return base.as_wanted(context, pool, size)
+            return base.size_operation(context, pool, size)
         wants = context.plan.wants
         if pool.target != wants.before and wants.autoscaler != "keep":
             raise ConflictError(
                 f"pool {pool.name} had {wants.before} nodes when this was planned, and {pool.target} now",
                 hint="it was changed meanwhile; check it, and run the same command again",
             )
-        base.intend(context, f"set-size {pool.id} {size}")
-        return base.sized_surely(context, pool, size)
+        base.note_intent(context, f"set-size {pool.id} {size}")
+        return base.request_size(context, pool, size)
 
 
 RESIZE_POOL = PoolSized()

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.cloud.retry import error_of
 from scaler.cloud.steps import base, count_nodes
-from scaler.errors import CloudError, StillGoingError
+from scaler.errors import PartialError, StillGoingError
 from scaler.gateways import kube
-from scaler.gateways.clock import wait_until
+from scaler.gateways.clock import wait_while
 from scaler.steps.context import Irreversible
 
 if TYPE_CHECKING:
@@ -28,42 +29,36 @@ class PoolNodesReady(Irreversible):
     def describe(self, plan: PoolPlan, settings: object) -> Sequence[str]:
         """Describe what the step will do."""
         del settings
-        return [f"wait until {plan.wants.size} machines run and their nodes are Ready"]
+        return [f"Wait until {plan.wants.size} machines run and their nodes are Ready."]
 
     def apply(self, context: CloudContext, hosts: Sequence[Unit]) -> Failures:
         """Poll until all nodes are Ready; if the cloud gives up on some machines, report which and why."""
         name, size = hosts[0].name, context.plan.wants.size or 0
-        snapshot = _Snapshot(context, base.of_plan(context))
+        poller = _PoolPoller(context, base.pool_of_plan(context))
         try:
-            settled = wait_until(
-                context.clock, snapshot.settled, timeout=context.wait_seconds, every=context.poll_seconds
-            )
+            late = wait_while(context.clock, poller.pending, timeout=context.wait_seconds, every=context.poll_seconds)
         finally:
             # Count the nodes that have joined by now, also after an error or a timeout.
-            snapshot.count()
-        if not settled:
+            poller.report_nodes()
+        if late:
             raise StillGoingError(
-                f"pool {name}: requested {size}, {len(snapshot.ready)} are Ready after {context.wait_seconds:g} s"
-                f"{snapshot.missing()}",
+                f"pool {name}: requested {size}, {len(poller.ready)} are Ready after {context.wait_seconds:g} s"
+                f"{poller.why_missing()}",
                 hint=base.RESUME,
-                **base.handles(context.operation),
+                **base.operation_ids(context.operation),
             )
-        if len(snapshot.ready) >= size:
+        if len(poller.ready) >= size:
             return {}
-        arrived = len(snapshot.ready) - (context.plan.wants.before or 0)
-        text = f"pool {name}: requested {size}, got {len(snapshot.ready)}{snapshot.missing()}"
-        if arrived > 0:
-            unproven = ", and was not verified" if context.plan.wants.verify else ""
-            raise base.partial(
-                text,
-                f"the nodes that arrived stay{unproven}; continue with the rest: scaler runs resume",
-                context.operation,
-            )
-        raise base.cause_of(context.progress, CloudError)(text, **base.handles(context.operation))
+        message = f"pool {name}: requested {size}, got {len(poller.ready)}{poller.why_missing()}"
+        error = error_of(context.progress.cause)(message, **base.operation_ids(context.operation))
+        if len(poller.ready) <= (context.plan.wants.before or 0):
+            raise error
+        untested = " and were not tested" if context.plan.wants.verify else ""
+        raise PartialError(error.message, hint=f"the new nodes stay{untested}; wait for the rest: scaler runs resume")
 
 
-class _Snapshot:
-    """The state of the pool at the last poll."""
+class _PoolPoller:
+    """Polls a pool, and keeps its state at the last poll."""
 
     def __init__(self, context: CloudContext, pool: Pool) -> None:
         self._context, self._pool = context, pool
@@ -72,56 +67,56 @@ class _Snapshot:
         self._nodes: list[Node] = []
         self._has_state = False
 
-    def settled(self) -> bool:
-        """Read the state once; return whether no more nodes will join without another request."""
+    def pending(self) -> bool:
+        """Read the state once; return whether more nodes may join without another request."""
         context, size = self._context, self._context.plan.wants.size or 0
         self._pool = base.must_find(context, self._pool.id)
         self._instances = context.cloud.instances(self._pool)
         self._nodes = kube.labelled(context.kube, self._pool.label, self._pool.value)
         self._has_state = True
         running = self._in_state("running")
-        self.ready = [each for each in running if any(node.ready and _is(each, node) for node in self._nodes)]
+        self.ready = [each for each in running if any(node.ready and _runs_on(each, node) for node in self._nodes)]
         context.say(f"{len(self.ready)} of {size} Ready")
         if self._in_state("starting") or self._in_state("leaving"):
-            return False
-        if len(self.ready) == len(running) >= size:
             return True
+        if len(self.ready) == len(running) >= size:
+            return False
         # The cloud reported that it gave up, or lists the machines that it gave up on.
         given_up = (
             context.progress.state in {"partial", "failed"} or len(running) + len(self._in_state("failed")) >= size
         )
-        return given_up and len(self.ready) == len(running)
+        return not given_up or len(self.ready) != len(running)
 
-    def count(self) -> None:
+    def report_nodes(self) -> None:
         """Report which nodes joined and left, as of the last poll; a machine that is leaving is still there."""
         if self._has_state:
             ready = count_nodes.uids(self.ready, [node for node in self._nodes if node.ready])
-            count_nodes.count(self._context, ready, count_nodes.uids(self._instances, self._nodes))
+            count_nodes.report_changes(self._context, ready, count_nodes.uids(self._instances, self._nodes))
 
-    def missing(self) -> str:
+    def why_missing(self) -> str:
         """Return the reason for each missing machine, and the codes with which the cloud gave up."""
         ready = {each.id for each in self.ready}
-        items = [self._why_not(each) for each in self._instances if each.id not in ready and each.state != "leaving"]
+        lines = [self._why_not(each) for each in self._instances if each.id not in ready and each.state != "leaving"]
         pool_errors = self._context.progress.troubles
         if any(each.reason for each in self._instances):
             # Some clouds report the reason of a machine only as text, and the code only with the operation.
-            result = base.reasons(each for each in pool_errors if each.code and each.code not in "".join(items))
+            codes = base.reasons(each for each in pool_errors if each.code and each.code not in "".join(lines))
         else:
-            result = base.reasons(pool_errors) or base.reasons(self._pool.troubles)
-        return "".join(f"\n{line}" for line in [*items, *filter(None, [result])])
+            codes = base.reasons(pool_errors) or base.reasons(self._pool.troubles)
+        return "".join(f"\n{line}" for line in [*lines, *filter(None, [codes])])
 
     def _why_not(self, instance: Instance) -> str:
         if instance.state != "running":
             why = instance.reason.sentence if instance.reason else ""
             return f"{instance.id}: {instance.state}" + (f": {why}" if why else "")
-        node = next((node for node in self._nodes if _is(instance, node)), None)
+        node = next((node for node in self._nodes if _runs_on(instance, node)), None)
         return f"{instance.id} runs; " + (f"{node.name}: {node.why_not_ready}" if node else "it has no Node")
 
     def _in_state(self, state: str) -> list[Instance]:
         return [each for each in self._instances if each.state == state]
 
 
-def _is(instance: Instance, node: Node) -> bool:
+def _runs_on(instance: Instance, node: Node) -> bool:
     return instance.is_node(node.name, node.spec.provider_id)
 
 

@@ -1,4 +1,4 @@
-"""What is told and refused of autoscalers: the cloud's own, and the Cluster Autoscaler by the status that it keeps."""
+"""Warnings and refusals for autoscalers: the cloud's own, and the Cluster Autoscaler by its status."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import pytest
 
 from scaler.cloud import cluster_autoscaler, recipes
 from scaler.errors import GuardError, InputError, NotOfferedError
-from scaler.gateways.kube import KubeError
+from scaler.gateways.kube import KubeError, resources
 from scaler.model.pools import Pool
 from scaler.plan.plan import Drain
 from scaler.plan.pool_plan import Machine
@@ -49,7 +49,7 @@ class Session:
     def __init__(self, status: dict[str, Any] | None, offers: Sequence[str] = ()) -> None:
         self.offers = frozenset(offers)
         self.clock = FakeClock()
-        self.asked = 0
+        self.reads = 0
         self._status = status
 
     @property
@@ -60,9 +60,9 @@ class Session:
     def kube(self) -> Session:
         return self
 
-    def get(self, kind: str, names: Sequence[str], *, namespace: str) -> list[dict[str, Any]]:
-        assert (kind, list(names), namespace) == ("configmaps", ["cluster-autoscaler-status"], "kube-system")
-        self.asked += 1
+    def get(self, kind: resources.Resource, names: Sequence[str], *, namespace: str) -> list[dict[str, Any]]:
+        assert (kind, list(names), namespace) == (resources.CONFIG_MAPS, ["cluster-autoscaler-status"], "kube-system")
+        self.reads += 1
         return [self._status] if self._status else []
 
 
@@ -70,106 +70,106 @@ def status(text: str, *, minutes: int | None = 0) -> dict[str, Any]:
     metadata: dict[str, Any] = {"name": "cluster-autoscaler-status"}
     if minutes is not None:
         at = BEGIN - timedelta(minutes=minutes)
-        said = f"{at:%Y-%m-%d %H:%M:%S}.190150095 +0000 UTC"
-        metadata["annotations"] = {"cluster-autoscaler.kubernetes.io/last-updated": said}
+        updated = f"{at:%Y-%m-%d %H:%M:%S}.190150095 +0000 UTC"
+        metadata["annotations"] = {"cluster-autoscaler.kubernetes.io/last-updated": updated}
     return {"metadata": metadata, "data": {"status": text}}
 
 
-def told_of(session: Session, plan: PoolPlan) -> tuple[str, ...]:
+def warnings_of(session: Session, plan: PoolPlan) -> tuple[str, ...]:
     return cluster_autoscaler.with_warning(cast("CloudSession", session), [WEB], plan).warnings
 
 
 def warnings(session: Session, *, size: int = 5, autoscaler: Autoscaler = "") -> tuple[str, ...]:
-    return told_of(session, recipes.grow("prod", WEB, size, settled=size == WEB.target, autoscaler=autoscaler))
+    return warnings_of(session, recipes.grow("prod", WEB, size, settled=size == WEB.target, autoscaler=autoscaler))
 
 
 def removal(autoscaler: Autoscaler = "", *, pool: str = WEB.id, instance: str = "i-1") -> PoolPlan:
-    going = recipes.Removal({"n1": Machine(pool=pool, instance=instance)}, {WEB.id: WEB}, {}, ())
-    return recipes.shrink("prod", going, Drain(), max_unavailable=1, autoscaler=autoscaler)
+    machines = recipes.Removal({"n1": Machine(pool=pool, instance=instance)}, {WEB.id: WEB}, {}, ())
+    return recipes.shrink("prod", machines, Drain(), max_unavailable=1, autoscaler=autoscaler)
 
 
 @pytest.mark.parametrize("text", [OLD_TEXT, NEW_TEXT])
-def test_a_pool_whose_group_it_names_is_moved_by_it(text: str) -> None:
-    (told,) = warnings(Session(status(text, minutes=300)))
-    assert told == (
+def test_warns_if_an_old_status_names_the_pools_group(text: str) -> None:
+    (warning,) = warnings(Session(status(text, minutes=300)))
+    assert warning == (
         f"a Cluster Autoscaler has {GROUP} in its status of 2026-02-28 21:00 UTC: it may change the size again"
     )
 
 
 @pytest.mark.parametrize("text", [OLD_TEXT, NEW_TEXT])
 @pytest.mark.parametrize("minutes", [14, None])
-def test_a_pool_that_it_moves_now_keeps_its_size_unless_it_is_said(text: str, minutes: int | None) -> None:
+def test_a_recent_status_with_the_pools_group_requires_keep(text: str, minutes: int | None) -> None:
     session = Session(status(text, minutes=minutes))
     for plan in (recipes.grow("prod", WEB, 5), removal()):
         with pytest.raises(GuardError, match=GROUP) as refused:
-            told_of(session, plan)
+            warnings_of(session, plan)
         assert "--autoscaler keep" in refused.value.hint
     for plan in (recipes.grow("prod", WEB, 5, autoscaler="keep"), removal("keep")):
-        (told,) = told_of(session, plan)
-        assert told.endswith("it may change the size again")
+        (warning,) = warnings_of(session, plan)
+        assert warning.endswith("it may change the size again")
 
 
-def test_what_leaves_the_size_as_it_is_is_not_refused() -> None:
+def test_a_plan_that_keeps_the_size_is_not_refused() -> None:
     session = Session(status(NEW_TEXT))
     # A run that asked for it already, machines that are gone, machines of another pool.
     for plan in (recipes.grow("prod", WEB, WEB.target), removal(instance=""), removal(pool="other")):
-        assert len(told_of(session, plan)) == 1
+        assert len(warnings_of(session, plan)) == 1
 
 
 @pytest.mark.parametrize("autoscaler", ["pin", "disable"])
-def test_what_the_cloud_cannot_switch_is_neither_pinned_nor_disabled(autoscaler: Autoscaler) -> None:
+def test_pin_and_disable_need_a_cloud_with_an_autoscaler(autoscaler: Autoscaler) -> None:
     with pytest.raises(NotOfferedError, match=f"--autoscaler {autoscaler}") as refused:
-        cluster_autoscaler.must_be_there(cast("CloudSession", Session(None)), WEB, autoscaler)
+        cluster_autoscaler.must_be_switchable(cast("CloudSession", Session(None)), WEB, autoscaler)
     assert "scaler pool autoscale web --min SIZE --max SIZE" in refused.value.hint
 
 
-def test_one_that_is_off_is_not_pinned_and_may_be_disabled_again() -> None:
+def test_a_disabled_autoscaler_cannot_be_pinned_but_may_be_disabled_again() -> None:
     session = cast("CloudSession", Session(None, ["autoscaler"]))
-    with pytest.raises(InputError, match="no autoscaler moves pool web"):
-        cluster_autoscaler.must_be_there(session, WEB, "pin")
-    cluster_autoscaler.must_be_there(session, WEB.model_copy(update={"autoscaled": True}), "pin")
-    cluster_autoscaler.must_be_there(session, WEB, "disable")
+    with pytest.raises(InputError, match="no autoscaler resizes pool web"):
+        cluster_autoscaler.must_be_switchable(session, WEB, "pin")
+    cluster_autoscaler.must_be_switchable(session, WEB.model_copy(update={"autoscaled": True}), "pin")
+    cluster_autoscaler.must_be_switchable(session, WEB, "disable")
 
 
 @pytest.mark.parametrize("autoscaler", ["", "keep"])
-def test_nothing_is_refused_where_nothing_is_to_be_switched(autoscaler: Autoscaler) -> None:
-    cluster_autoscaler.must_be_there(cast("CloudSession", Session(None)), WEB, autoscaler)
+def test_keep_needs_no_autoscaler(autoscaler: Autoscaler) -> None:
+    cluster_autoscaler.must_be_switchable(cast("CloudSession", Session(None)), WEB, autoscaler)
 
 
 @pytest.mark.parametrize("text", [OTHERS, ""])
-def test_one_that_does_not_name_the_pool_is_told_while_it_is_at_work(text: str) -> None:
-    (told,) = warnings(Session(status(text, minutes=14)))
-    assert told.startswith("a Cluster Autoscaler is at work (status of 2026-03-01 01:46 UTC)")
+def test_warns_of_a_running_autoscaler_that_does_not_name_the_pool(text: str) -> None:
+    (warning,) = warnings(Session(status(text, minutes=14)))
+    assert warning.startswith("a Cluster Autoscaler is running (status of 2026-03-01 01:46 UTC)")
     assert warnings(Session(status(text, minutes=16))) == ()
 
 
-def test_a_status_that_does_not_say_when_is_taken_for_one_of_now() -> None:
-    (told,) = warnings(Session(status("", minutes=None)))
-    assert told.startswith("a Cluster Autoscaler is at work (status)")
+def test_a_status_without_a_time_counts_as_recent() -> None:
+    (warning,) = warnings(Session(status("", minutes=None)))
+    assert warning.startswith("a Cluster Autoscaler is running (status)")
 
 
-def test_without_one_nothing_is_told() -> None:
+def test_no_warning_without_an_autoscaler() -> None:
     assert warnings(Session(None)) == ()
 
 
 @pytest.mark.parametrize(("size", "offers"), [(3, ()), (5, ("autoscaler",))])
-def test_nobody_looks_where_nothing_is_done_or_the_cloud_tells(size: int, offers: Sequence[str]) -> None:
+def test_reads_no_status_for_an_empty_plan_or_a_cloud_with_an_autoscaler(size: int, offers: Sequence[str]) -> None:
     session = Session(status(NEW_TEXT), offers)
     assert warnings(session, size=size) == ()
-    assert session.asked == 0
+    assert session.reads == 0
 
 
-def test_a_status_that_may_not_be_read_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_warns_if_the_status_cannot_be_read(monkeypatch: pytest.MonkeyPatch) -> None:
     session = Session(None)
 
     def refuse(*_: Any, **__: Any) -> Any:
         raise KubeError("configmaps is forbidden")
 
     monkeypatch.setattr(session, "get", refuse)
-    (told,) = warnings(session)
-    assert told == "whether a Cluster Autoscaler is at work could not be read: configmaps is forbidden"
+    (warning,) = warnings(session)
+    assert warning == "cannot read whether a Cluster Autoscaler is running: configmaps is forbidden"
 
 
-def test_a_pool_whose_name_ends_alike_is_another_one() -> None:
-    (told,) = warnings(Session(status(NEW_TEXT.replace(GROUP, GROUP.replace("eks-", "eks-my-")))))
-    assert "it may change the size again if it has the pool" in told
+def test_a_group_with_a_similar_name_is_not_the_pools() -> None:
+    (warning,) = warnings(Session(status(NEW_TEXT.replace(GROUP, GROUP.replace("eks-", "eks-my-")))))
+    assert "it may change the size again if it manages the pool" in warning

@@ -8,6 +8,7 @@ import pytest
 
 from scaler.cloud import remove_nodes, scale
 from scaler.errors import GuardError, InputError
+from scaler.gateways.kube import resources
 from scaler.plan.plan import Drain
 from scaler.plan.pool_plan import Machine
 from tests.fakes.clock import FakeClock
@@ -52,13 +53,13 @@ def session() -> FakeSession:
 
 def rename(session: FakeSession, old: str, new: str) -> None:
     """Let the Node of a machine have a name that the cloud does not know."""
-    session.kube.delete("nodes", [old])
+    session.kube.delete(resources.NODES, [old])
     session.kube.add_node(new, labels={WEB.label: WEB.value})
 
 
-def test_a_node_whose_machine_cannot_be_told_is_not_removed(session: FakeSession) -> None:
+def test_refuses_a_node_whose_machine_cannot_be_identified(session: FakeSession) -> None:
     rename(session, "web-2", "shop-2")
-    with pytest.raises(GuardError, match=r"machine node shop-2 runs on is not clear.* i-2 has no node"):
+    with pytest.raises(GuardError, match=r"machine of node shop-2.* i-2 has no node"):
         session.removal("shop-2")
     with pytest.raises(GuardError, match="shop-2"):
         scale.prepare(cast("CloudSession", session), WEB.name, "2", scale.How(), progress=lambda _: None)
@@ -70,7 +71,7 @@ def test_a_node_whose_machine_no_longer_exists_is_only_deleted(session: FakeSess
 
 
 def test_the_machine_of_a_deleted_node_is_still_removed(session: FakeSession) -> None:
-    session.kube.delete("nodes", ["web-2"])
+    session.kube.delete(resources.NODES, ["web-2"])
     # By the name of its Node where the cloud knows that, and by its ID.
     for name in ("web-2", "i-2"):
         plan = session.removal(name)
@@ -78,9 +79,9 @@ def test_the_machine_of_a_deleted_node_is_still_removed(session: FakeSession) ->
         assert [spec.step for spec in plan.steps] == ["pool_instances_removed"]
 
 
-def test_a_node_is_not_reported_as_gone_while_a_machine_without_a_node_runs(session: FakeSession) -> None:
+def test_a_node_is_not_reported_as_removed_while_a_machine_without_a_node_runs(session: FakeSession) -> None:
     assert session.removal("shop-2").present == ("shop-2",)
-    session.kube.delete("nodes", ["web-2"])
+    session.kube.delete(resources.NODES, ["web-2"])
     with pytest.raises(GuardError, match=r"there is no node shop-2.* i-2 has no node") as refused:
         session.removal("shop-2")
     assert "scaler remove-node i-2" in refused.value.hint
@@ -95,12 +96,12 @@ def test_a_resumed_run_knows_its_machines(session: FakeSession) -> None:
     known = {f"web-{at}": Machine(pool=WEB.id, instance=f"i-{at}") for at in (1, 2)}
     # One has gone with its Node, and another one has come in its place.
     session.cloud.machines[0] = "web-4"
-    session.kube.delete("nodes", ["web-1", "web-2"])
+    session.kube.delete(resources.NODES, ["web-1", "web-2"])
     plan = session.removal("web-1", "web-2", known=known)
     assert (plan.present, plan.wants.machines) == (("web-1",), {"web-2": known["web-2"]})
 
 
-def test_a_name_that_nothing_knows_gets_the_near_name(
+def test_suggests_a_similar_name_for_an_unknown_node(
     session: FakeSession, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("SCALER_STATE_DIR", str(tmp_path))

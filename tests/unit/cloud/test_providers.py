@@ -15,7 +15,7 @@ def test_there_is_a_driver_for_every_kind() -> None:
     assert set(providers.kinds()) == set(KINDS)
 
 
-def test_an_unknown_kind_names_those_there_are() -> None:
+def test_an_unknown_kind_lists_the_known_ones() -> None:
     with pytest.raises(InputError) as refused:
         providers.of("doks")
     assert refused.value.hint == f"binary, or one of {', '.join(providers.kinds())}"
@@ -31,7 +31,7 @@ def test_an_unknown_kind_names_those_there_are() -> None:
         ("ack", "alibabacloud_cs20151215"),
     ],
 )
-def test_a_missing_sdk_says_how_to_install_it(kind: str, package: str) -> None:
+def test_a_missing_sdk_has_the_install_command_as_its_hint(kind: str, package: str) -> None:
     script = (
         "import sys\n"
         f"sys.modules[{package!r}] = None\n"

@@ -1,4 +1,4 @@
-"""What is gone on with, where only the cloud's own offers tell how it was meant."""
+"""The plan that resumes a run on a managed cluster."""
 
 from __future__ import annotations
 
@@ -48,30 +48,28 @@ class Session:
 
 def again(plan: PoolPlan, *offers: str) -> PoolPlan:
     session = cast("CloudSession", Session(offers))
-    return resume._again(session, plan, cast("Run", None), set(), lambda _: None)
+    return resume._plan_rest(session, plan, cast("Run", None), set(), lambda _: None)
 
 
 @pytest.mark.parametrize("offers", [(), ("autoscaler",)])
-def test_bounds_without_an_autoscaler_are_gone_on_with(offers: Any) -> None:
+def test_resumes_setting_limits_without_an_autoscaler(offers: Any) -> None:
     bounds = Autoscaling(on=False, min=2, max=20)
     plan = recipes.autoscale("prod", WEB, bounds)
     assert again(plan, *offers).wants.autoscaling == bounds
 
 
-def test_a_pool_that_was_not_lowered_before_the_run_was_killed_is_told() -> None:
+def test_warns_if_a_killed_run_did_not_lower_the_size() -> None:
     first, again = Wants(sizes={"web": 1}), Wants(machines={"web-3": Machine(pool="web", instance="i-3")})
-    (told,) = resume._refilled(cast("CloudSession", Session(())), first, again)
-    assert "3 nodes, 2 were to remain" in told
-    assert resume._refilled(cast("CloudSession", Session(())), Wants(sizes={"web": 2}), again) == []
+    (warning,) = resume._replacement_warnings(cast("CloudSession", Session(())), first, again)
+    assert "3 nodes, 2 were to remain" in warning
+    assert resume._replacement_warnings(cast("CloudSession", Session(())), Wants(sizes={"web": 2}), again) == []
 
 
 @pytest.mark.parametrize(
     ("status", "there"), [("failed", {"b": "2"}), ("interrupted", {"a": "1"}), ("stopped", {"a": "1"})]
 )
-def test_nodes_are_told_once_and_those_of_a_run_that_told_nobody_are_told_by_the_next(
-    status: str, there: dict[str, str]
-) -> None:
+def test_each_node_is_reported_by_exactly_one_run(status: str, there: dict[str, str]) -> None:
     run = cast("Run", SimpleNamespace(status=status, facts=[{"intent": "set-size"}, {"there": {"b": "2"}}]))
     first = Wants(there={"a": "1"})
-    assert resume._there(run, first) == there
-    assert resume._there(cast("Run", SimpleNamespace(status=status, facts=[])), first) == {"a": "1"}
+    assert resume._known_nodes(run, first) == there
+    assert resume._known_nodes(cast("Run", SimpleNamespace(status=status, facts=[])), first) == {"a": "1"}

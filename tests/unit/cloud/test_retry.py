@@ -48,7 +48,7 @@ def test_an_absolute_write_is_repeated(failure: ScalerError) -> None:
     assert service.requests == 2
 
 
-def test_an_absolute_write_whose_answer_was_lost_is_looked_after_by_others() -> None:
+def test_an_absolute_write_with_a_lost_response_is_not_repeated() -> None:
     service = Service(LOST)
     with pytest.raises(AmbiguousError):
         calls().absolute(service)
@@ -56,7 +56,7 @@ def test_an_absolute_write_whose_answer_was_lost_is_looked_after_by_others() -> 
 
 
 @pytest.mark.parametrize("failure", [THROTTLED, NEVER_SENT])
-def test_what_was_never_begun_is_begun_again(failure: ScalerError) -> None:
+def test_a_relative_write_that_was_not_started_is_repeated(failure: ScalerError) -> None:
     service = Service(failure)
     assert calls().once(service) == "done"
 
@@ -69,7 +69,7 @@ def test_a_relative_write_that_may_have_been_done_is_sent_once(failure: ScalerEr
     assert service.requests == 1
 
 
-def test_a_refusal_is_no_reason_to_ask_again() -> None:
+def test_a_refusal_is_not_repeated() -> None:
     for way in (calls().read, calls().absolute, calls().once):
         service = Service(QuotaError("10 nodes"))
         with pytest.raises(QuotaError):
@@ -77,14 +77,20 @@ def test_a_refusal_is_no_reason_to_ask_again() -> None:
         assert service.requests == 1
 
 
-def test_it_gives_up_and_tells_the_last_reason() -> None:
+def test_gives_up_with_the_last_error() -> None:
     service = Service(*[THROTTLED] * 99)
     with pytest.raises(ThrottledError):
         calls().read(service)
     assert service.requests == ATTEMPTS
 
 
-def test_an_exception_of_the_sdks_is_told_and_a_defect_is_not_hidden() -> None:
+def test_the_pause_doubles_after_each_attempt() -> None:
+    clock = FakeClock()
+    assert Calls(clock, lambda _: None, pause=0.5).read(Service(*[THROTTLED] * 4)) == "done"
+    assert clock.monotonic() == 0.5 + 1 + 2 + 4
+
+
+def test_translates_sdk_exceptions_but_not_internal_errors() -> None:
     with pytest.raises(CloudError, match="in the SDK's words"):
         calls().read(Service(LookupError()))
     with pytest.raises(ZeroDivisionError):

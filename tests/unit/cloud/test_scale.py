@@ -1,4 +1,4 @@
-"""What a size means where work is to be proven."""
+"""The plan that resizes a pool, with and without smoke tests."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ def session() -> FakeSession:
     return FakeSession()
 
 
-def test_nodes_that_come_are_proven_last_and_those_that_were_ready_are_not(session: FakeSession) -> None:
+def test_only_new_nodes_are_tested_and_in_the_last_step(session: FakeSession) -> None:
     session.kube.add_node("web-3", ready=False, labels={WEB.label: WEB.value})
     plan = planned(session, "+1", How(verify=True))
     assert steps(plan) == ["pool_sized", "pool_nodes_ready", "pool_nodes_verified"]
@@ -57,42 +57,42 @@ def test_nodes_that_come_are_proven_last_and_those_that_were_ready_are_not(sessi
     assert plan.wants.verify == Verify(which="new", before=tuple(sorted(ready)))
 
 
-def test_where_the_size_is_there_all_nodes_are_proven(session: FakeSession) -> None:
+def test_all_nodes_are_tested_if_the_size_stays(session: FakeSession) -> None:
     plan = planned(session, "3", How(verify=True))
     assert (steps(plan), plan.wants.verify) == (["pool_nodes_verified"], Verify(which="all"))
     assert planned(session, "3", How()).empty
 
 
-def test_a_run_that_is_gone_on_with_proves_what_it_was_to_prove(session: FakeSession) -> None:
+def test_a_resumed_run_tests_the_nodes_of_the_first_run(session: FakeSession) -> None:
     known = Verify(which="new", before=("uid-1",))
-    plan = planned(session, "3", How(verify=True, known=known))
+    plan = planned(session, "3", How(verify=True, earlier_verify=known))
     assert (steps(plan), plan.wants.verify) == (["pool_nodes_verified"], known)
 
 
-def test_what_is_given_back_is_drained_as_was_said(session: FakeSession) -> None:
+def test_a_rollback_of_failed_nodes_has_the_drain_options(session: FakeSession) -> None:
     drain = Drain(timeout=7)
     assert planned(session, "4", How(verify=True, rollback=True, drain=drain)).drain == drain
     assert planned(session, "4", How(verify=True, drain=drain)).drain is None
 
 
-def test_nodes_that_came_while_nobody_looked_are_still_to_be_counted(session: FakeSession) -> None:
+def test_nodes_that_joined_between_two_runs_are_still_reported(session: FakeSession) -> None:
     there = planned(session, "+1", How()).wants.there
     assert there == {name: node["metadata"]["uid"] for name, node in session.kube.of("Node").items()}
     first = {"web-1": there["web-1"]}
-    plan = planned(session, "3", How(there=first))
+    plan = planned(session, "3", How(earlier_nodes=first))
     assert (steps(plan), plan.wants.there) == (["pool_sized", "pool_nodes_ready"], first)
-    assert planned(session, "3", How(there=there)).empty
+    assert planned(session, "3", How(earlier_nodes=there)).empty
 
 
 @pytest.mark.parametrize("picks", [False, True])
-def test_nothing_is_proven_where_nodes_go(session: FakeSession, *, picks: bool) -> None:
+def test_verify_is_refused_when_shrinking(session: FakeSession, *, picks: bool) -> None:
     with pytest.raises(InputError, match="--verify"):
         planned(session, "2", How(verify=True, provider_picks=picks))
 
 
 @pytest.mark.parametrize("wanted", ["3", "+1", "-1"])
 @pytest.mark.parametrize("autoscaler", ["pin", "disable"])
-def test_no_autoscaler_is_switched_in_silence_that_the_cloud_cannot_switch(
+def test_pin_and_disable_need_a_cloud_with_an_autoscaler(
     session: FakeSession, wanted: str, autoscaler: Autoscaler
 ) -> None:
     with pytest.raises(NotOfferedError, match="--autoscaler"):

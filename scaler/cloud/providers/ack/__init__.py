@@ -18,7 +18,7 @@ from alibabacloud_cs20151215.client import Client
 from alibabacloud_tea_openapi.utils_models import Config, OpenApiRequest, Params
 from darabonba.runtime import RuntimeOptions
 
-from scaler.cloud.providers.ack import answers, errors
+from scaler.cloud.providers.ack import errors, responses
 from scaler.errors import AmbiguousError, CloudError, ConflictError, NotOfferedError, QuotaError
 from scaler.model.pools import Operation, PoolError, Progress
 
@@ -26,21 +26,21 @@ if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
     from datetime import datetime
 
-    from scaler.cloud.providers import Clients, Offer
+    from scaler.cloud.providers import DriverContext, Offer
     from scaler.model.pools import Autoscaling, Change, Instance, Pool, PoolSpec
 
 VERSION = "2015-12-15"
 PAGE = 100
 # ACK's own limit for one operation.
-MOST_MORE = 500
+MAX_ADDED = 500
 # The instance IDs are part of the request's URL, and the length of a URL is limited.
-MOST_REMOVED = 100
+MAX_REMOVED = 100
 CONNECT_MS, READ_MS = 10_000, 30_000
 # A machine that was created up to this long before an operation may still be a result of it, since clocks differ.
 _SKEW = timedelta(seconds=60)
 
 
-class Wrote(NamedTuple):
+class WriteResponse(NamedTuple):
     """ACK's response to a write."""
 
     task: str = ""
@@ -48,53 +48,53 @@ class Wrote(NamedTuple):
     request: str = ""
 
 
-class Ack:
+class AckCloud:
     """One cluster of ACK."""
 
     title: ClassVar[str] = "Alibaba Cloud ACK"
     offers: ClassVar[frozenset[Offer]] = frozenset({"autoscaler", "create", "delete", "remove-instances"})
 
-    def __init__(self, clients: Clients) -> None:
-        self._clock = clients.clock
-        self._cluster = clients.cluster.cluster_id
-        self._calls = clients.make_calls(errors.translate)
-        self._client = Client(_config(clients))
-        trust = clients.environment.get("REQUESTS_CA_BUNDLE") or clients.environment.get("SSL_CERT_FILE")
+    def __init__(self, context: DriverContext) -> None:
+        self._clock = context.clock
+        self._cluster = context.cluster.cluster_id
+        self._calls = context.make_calls(errors.translate)
+        self._client = Client(_config(context))
+        trust = context.environment.get("REQUESTS_CA_BUNDLE") or context.environment.get("SSL_CERT_FILE")
         # Set ``ca`` only if there is a path: the SDK treats an empty path as a file.
         ca = {"ca": trust} if trust else {}
         self._runtime = RuntimeOptions(connect_timeout=CONNECT_MS, read_timeout=READ_MS, **ca)
-        self._unknown: set[str] = set()
+        self._ambiguous: set[str] = set()
 
     def pools(self) -> tuple[Pool, ...]:
         """Return all pools; ACK returns them in one response (20 per cluster, unless its quota was raised)."""
-        ask = models.DescribeClusterNodePoolsRequest()
+        request = models.DescribeClusterNodePoolsRequest()
         response = self._calls.read(
-            lambda: self._client.describe_cluster_node_pools_with_options(self._cluster, ask, {}, self._runtime)
+            lambda: self._client.describe_cluster_node_pools_with_options(self._cluster, request, {}, self._runtime)
         )
-        return tuple(answers.pool_of(each) for each in response.body.nodepools or [])
+        return tuple(responses.pool_of(each) for each in response.body.nodepools or [])
 
     def pool(self, pool_id: str) -> Pool | None:
         """Return one pool."""
         response = self._detail(pool_id)
-        return None if response is None else answers.pool_of(response)
+        return None if response is None else responses.pool_of(response)
 
     def instances(self, pool: Pool) -> tuple[Instance, ...]:
         """Return the pool's machines; ACK returns neither their zones nor the full providerID of their Nodes."""
-        return tuple(answers.instance_of(each) for each in self._nodes(pool.id))
+        return tuple(responses.instance_of(each) for each in self._nodes(pool.id))
 
     def set_size(self, pool: Pool, size: int) -> Operation:
         """Set the expected number of nodes; if the pool has none, request the missing nodes once."""
-        if size - pool.target > MOST_MORE:
+        if size - pool.target > MAX_ADDED:
             raise QuotaError(
                 f"pool {pool.name}: {size - pool.target} more nodes were requested, ACK adds at most "
-                f"{MOST_MORE} at a time",
-                hint=f"ask for {pool.target + MOST_MORE} first",
+                f"{MAX_ADDED} at a time",
+                hint=f"ask for {pool.target + MAX_ADDED} first",
             )
         started = self._clock.now()
-        if not answers.keeps_size(self._must_find(pool)):
-            return self._grown(pool, size, started)
-        act = self._modify(pool.id, {"scaling_group": {"desired_size": size}})
-        return self._operation("set-size", started, self._calls.absolute(act), pool=pool.id, target=size)
+        if not responses.keeps_size(self._must_find(pool)):
+            return self._add_nodes(pool, size, started)
+        send = self._modify(pool.id, {"scaling_group": {"desired_size": size}})
+        return self._operation("set-size", started, self._calls.absolute(send), pool=pool.id, target=size)
 
     def set_autoscaling(self, pool: Pool, wanted: Autoscaling) -> Operation:
         """Switch ACK's autoscaler on with min and max, or off; ACK has no min and max while it is off.
@@ -103,9 +103,9 @@ class Ack:
         """
         started = self._clock.now()
         response = self._must_find(pool)
-        scaling = answers.scaling_body(response, low=wanted.min, high=wanted.max) if wanted.on else {"enable": False}
-        act = self._modify(pool.id, {"auto_scaling": scaling})
-        return self._operation("set-autoscaling", started, self._calls.absolute(act), pool=pool.id)
+        scaling = responses.scaling_body(response, low=wanted.min, high=wanted.max) if wanted.on else {"enable": False}
+        send = self._modify(pool.id, {"auto_scaling": scaling})
+        return self._operation("set-autoscaling", started, self._calls.absolute(send), pool=pool.id)
 
     def create_like(self, like: Pool, spec: PoolSpec) -> Operation:
         """Create a pool like another one.
@@ -113,29 +113,29 @@ class Ack:
         The request is sent once: ACK has no idempotency token, and accepts the same name twice.
         """
         started = self._clock.now()
-        body = answers.pool_body(self._must_find(like), spec)
-        wrote = self._calls.once(partial(self._write, "CreateClusterNodePool", "POST", self._path(), body=body))
-        return self._operation("create", started, wrote, pool=wrote.pool or spec.name, target=spec.size)
+        body = responses.pool_body(self._must_find(like), spec)
+        response = self._calls.once(partial(self._write, "CreateClusterNodePool", "POST", self._path(), body=body))
+        return self._operation("create", started, response, pool=response.pool or spec.name, target=spec.size)
 
     def delete(self, pool: Pool) -> Operation:
         """Delete the pool with its machines."""
-        started, gone = self._clock.now(), {"force": "true"}
-        wrote = Wrote()
+        started, force = self._clock.now(), {"force": "true"}
+        response = WriteResponse()
         if pool.state != "deleting":
-            act = partial(self._write, "DeleteClusterNodepool", "DELETE", self._path(pool.id), query=gone)
+            send = partial(self._write, "DeleteClusterNodepool", "DELETE", self._path(pool.id), query=force)
             try:
-                wrote = self._calls.absolute(act)
+                response = self._calls.absolute(send)
             except CloudError as e:
                 if not errors.is_no_pool(e):
                     raise
-        return self._operation("delete", started, wrote, pool=pool.id, target=0)
+        return self._operation("delete", started, response, pool=pool.id, target=0)
 
     def remove_instances(self, pool: Pool, instances: Sequence[Instance]) -> Operation:
         """Terminate these machines in one request; ACK lowers the size, and reports refused machines in the task."""
         names = tuple(each.id for each in instances)
-        if len(names) > MOST_REMOVED:
+        if len(names) > MAX_REMOVED:
             raise QuotaError(
-                f"pool {pool.name}: {len(names)} machines in one request, {MOST_REMOVED} is the most",
+                f"pool {pool.name}: {len(names)} machines in one request, the limit is {MAX_REMOVED}",
                 hint="name fewer nodes at a time",
             )
         started = self._clock.now()
@@ -144,22 +144,20 @@ class Ack:
             "drain_node": "false",
             "release_node": "true",
         }
-        act = partial(self._write, "RemoveNodePoolNodes", "DELETE", f"{self._path(pool.id)}/nodes", query=query)
-        wrote = self._calls.once(act)
-        return self._operation("remove-instances", started, wrote, pool=pool.id, instances=names)
+        send = partial(self._write, "RemoveNodePoolNodes", "DELETE", f"{self._path(pool.id)}/nodes", query=query)
+        response = self._calls.once(send)
+        return self._operation("remove-instances", started, response, pool=pool.id, instances=names)
 
     def masters(self) -> tuple[Instance, ...]:
         """Return the masters of a dedicated cluster."""
-        found = tuple(answers.instance_of(each) for each in self._nodes("") if each.instance_role == "Master")
+        found = tuple(responses.instance_of(each) for each in self._nodes("") if each.instance_role == "Master")
         if not found:
-            raise NotOfferedError(f"the masters of {self._cluster} are Alibaba Cloud's own")
+            raise NotOfferedError(f"the masters of {self._cluster} are managed by Alibaba Cloud")
         return found
 
     def add_masters(self, machines: Sequence[str]) -> Operation:
         """Raise NotOfferedError: ACK's API cannot add masters, even if the customer owns them."""
-        raise NotOfferedError(
-            f"ACK's API has no call that makes masters of {', '.join(machines)}", hint="use ACK's console"
-        )
+        raise NotOfferedError(f"ACK's API cannot add {', '.join(machines)} as masters", hint="use ACK's console")
 
     def poll(self, operation: Operation) -> Progress:
         """Poll the task, or read the state of the pool if there is no task (any more)."""
@@ -172,18 +170,20 @@ class Ack:
                 if not errors.is_no_task(e):
                     raise
             else:
-                return answers.progress_of(response.body)
+                return responses.progress_of(response.body)
         return self._progress_by_pool(operation)
 
     def _progress_by_pool(self, operation: Operation) -> Progress:
         pool = next((each for each in self.pools() if operation.pool in {each.id, each.name}), None)
         if pool is None:
-            gone = operation.change == "delete"
-            return Progress(state="done") if gone else _failed(PoolError(message=f"there is no pool {operation.pool}"))
+            deleted = operation.change == "delete"
+            return (
+                Progress(state="done") if deleted else _failed(PoolError(message=f"there is no pool {operation.pool}"))
+            )
         if pool.state in {"changing", "deleting"} or operation.change == "delete":
-            return Progress(state="running", told=pool.told)
+            return Progress(state="running", message=pool.told)
         if operation.change == "set-autoscaling":
-            return Progress(state="done", told=pool.told)
+            return Progress(state="done", message=pool.told)
         if operation.change == "remove-instances":
             return self._removal_progress(operation, pool)
         return self._size_progress(operation, pool)
@@ -191,11 +191,11 @@ class Ack:
     def _removal_progress(self, operation: Operation, pool: Pool) -> Progress:
         left = [each for each in self.instances(pool) if each.id in operation.instances]
         if any(each.state == "leaving" for each in left):
-            return Progress(state="running", told=f"{len(left)} machines left to end")
+            return Progress(state="running", message=f"{len(left)} machines are being terminated")
         if not left:
-            return Progress(state="done", told=pool.told)
+            return Progress(state="done", message=pool.told)
         return _failed(
-            *(PoolError(what=each.id, message="it is still there") for each in left),
+            *(PoolError(what=each.id, message="it was not terminated") for each in left),
             partly=len(left) < len(operation.instances),
         )
 
@@ -204,26 +204,26 @@ class Ack:
             changed = PoolError(message=f"{operation.target} nodes were requested, the target is {pool.target} now")
             return Progress(state="failed", cause="conflict", troubles=(changed,))
         nodes = self._nodes(pool.id)
-        machines = [answers.instance_of(each) for each in nodes]
+        machines = [responses.instance_of(each) for each in nodes]
         running = sum(each.state == "running" for each in machines)
-        text = f"{running} of {pool.target} nodes"
+        summary = f"{running} of {pool.target} nodes"
         if any(each.state in {"starting", "leaving"} for each in machines):
-            return Progress(state="running", told=text)
+            return Progress(state="running", message=summary)
         if running == pool.target:
-            return Progress(state="done", told=text)
+            return Progress(state="done", message=summary)
         # Until ACK has had the time to start, a failed machine may be from an earlier change.
         late = self._clock.now() - operation.started > _SKEW
         since = operation.started - _SKEW
-        broken = [
+        failed = [
             each
             for each, node in zip(machines, nodes, strict=True)
-            if each.state == "failed" and (late or (answers.made_at(node) or since) >= since)
+            if each.state == "failed" and (late or (responses.created_at(node) or since) >= since)
         ]
-        if not broken:
-            return Progress(state="running", told=text)
-        return _failed(*(each.reason for each in broken if each.reason), partly=running > 0)
+        if not failed:
+            return Progress(state="running", message=summary)
+        return _failed(*(each.reason for each in failed if each.reason), partly=running > 0)
 
-    def _grown(self, pool: Pool, size: int, started: datetime) -> Operation:
+    def _add_nodes(self, pool: Pool, size: int, started: datetime) -> Operation:
         now, count = self._must_find_pool(pool), size - pool.target
         if now.target != pool.target:
             raise ConflictError(f"pool {pool.name} had {pool.target} nodes, and {now.target} now")
@@ -233,24 +233,24 @@ class Ack:
                 hint="remove nodes by their names, or set the expected number once in ACK's console",
             )
         if count == 0:
-            return self._operation("set-size", started, Wrote(), pool=pool.id, target=size)
-        if pool.id in self._unknown:
+            return self._operation("set-size", started, WriteResponse(), pool=pool.id, target=size)
+        if pool.id in self._ambiguous:
             raise AmbiguousError(
                 f"pool {pool.name}: the response to a request for more nodes was lost; it is not repeated",
                 hint="check the pool's size",
             )
-        act = partial(self._write, "ScaleClusterNodePool", "POST", self._path(pool.id), body={"count": count})
+        send = partial(self._write, "ScaleClusterNodePool", "POST", self._path(pool.id), body={"count": count})
         try:
-            wrote = self._calls.once(act)
+            response = self._calls.once(send)
         except AmbiguousError:
-            self._unknown.add(pool.id)
+            self._ambiguous.add(pool.id)
             raise
-        return self._operation("set-size", started, wrote, pool=pool.id, target=size)
+        return self._operation("set-size", started, response, pool=pool.id, target=size)
 
     def _detail(self, pool_id: str) -> Any:  # noqa: ANN401 - the SDK has no types
-        ask = self._client.describe_cluster_node_pool_detail_with_options
+        request = self._client.describe_cluster_node_pool_detail_with_options
         try:
-            return self._calls.read(lambda: ask(self._cluster, pool_id, {}, self._runtime)).body
+            return self._calls.read(lambda: request(self._cluster, pool_id, {}, self._runtime)).body
         except CloudError as e:
             if errors.is_no_pool(e):
                 return None
@@ -259,28 +259,28 @@ class Ack:
     def _must_find(self, pool: Pool) -> Any:  # noqa: ANN401 - as above
         response = self._detail(pool.id)
         if response is None:
-            raise CloudError(f"there is no pool {pool.name} any more")
+            raise CloudError(f"pool {pool.name} no longer exists")
         return response
 
     def _must_find_pool(self, pool: Pool) -> Pool:
-        return answers.pool_of(self._must_find(pool))
+        return responses.pool_of(self._must_find(pool))
 
     def _nodes(self, pool_id: str) -> list[Any]:
         found: list[Any] = []
         page = 1
         while True:
-            ask = models.DescribeClusterNodesRequest(
+            request = models.DescribeClusterNodesRequest(
                 nodepool_id=pool_id or None, page_number=str(page), page_size=str(PAGE), state="all"
             )
             response = self._calls.read(
-                partial(self._client.describe_cluster_nodes_with_options, self._cluster, ask, {}, self._runtime)
+                partial(self._client.describe_cluster_nodes_with_options, self._cluster, request, {}, self._runtime)
             ).body
             found += response.nodes or []
             if not response.nodes or len(found) >= ((response.page and response.page.total_count) or 0):
                 return list({each.instance_id or each.node_name: each for each in found}.values())
             page += 1
 
-    def _modify(self, pool_id: str, body: Mapping[str, Any]) -> partial[Wrote]:
+    def _modify(self, pool_id: str, body: Mapping[str, Any]) -> partial[WriteResponse]:
         return partial(self._write, "ModifyClusterNodePool", "PUT", self._path(pool_id), body=body)
 
     def _path(self, pool_id: str = "") -> str:
@@ -295,7 +295,7 @@ class Ack:
         *,
         body: Mapping[str, Any] | None = None,
         query: Mapping[str, str] | None = None,
-    ) -> Wrote:
+    ) -> WriteResponse:
         params = Params(
             action=action,
             version=VERSION,
@@ -307,16 +307,18 @@ class Ack:
             req_body_type="json",
             body_type="json",
         )
-        result = self._client.call_api(params, OpenApiRequest(headers={}, query=query or {}, body=body), self._runtime)
-        value = result["body"] if isinstance(result["body"], dict) else {}
-        request = value.get("request_id") or value.get("requestId") or result["headers"].get("x-acs-request-id")
-        return Wrote(value.get("task_id") or "", value.get("nodepool_id") or "", request or "")
+        response = self._client.call_api(
+            params, OpenApiRequest(headers={}, query=query or {}, body=body), self._runtime
+        )
+        fields = response["body"] if isinstance(response["body"], dict) else {}
+        request = fields.get("request_id") or fields.get("requestId") or response["headers"].get("x-acs-request-id")
+        return WriteResponse(fields.get("task_id") or "", fields.get("nodepool_id") or "", request or "")
 
     def _operation(
         self,
         change: Change,
         started: datetime,
-        wrote: Wrote,
+        response: WriteResponse,
         *,
         pool: str,
         target: int | None = None,
@@ -324,12 +326,12 @@ class Ack:
     ) -> Operation:
         return Operation(
             change=change,
-            id=wrote.task,
+            id=response.task,
             pool=pool,
             target=target,
             instances=instances,
             started=started,
-            request=wrote.request,
+            request=response.request,
         )
 
 
@@ -337,12 +339,12 @@ def _failed(*pool_errors: PoolError, partly: bool = False) -> Progress:
     return Progress(state="partial" if partly else "failed", cause="cloud", troubles=pool_errors)
 
 
-def _config(clients: Clients) -> Config:
-    config = Config(region_id=clients.cluster.region, credential=Credentials(), user_agent="scaler")
-    address = urlsplit(clients.endpoint("ack"))
+def _config(context: DriverContext) -> Config:
+    config = Config(region_id=context.cluster.region, credential=Credentials(), user_agent="scaler")
+    address = urlsplit(context.endpoint("ack"))
     if address.netloc:
         config.endpoint, config.protocol = address.netloc, address.scheme
     return config
 
 
-DRIVER = Ack
+DRIVER = AckCloud

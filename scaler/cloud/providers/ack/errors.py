@@ -38,7 +38,7 @@ _CHECK_RESULT = "check the result before you repeat it"
 # ACK publishes no list of its error codes, so the kind of error is found by words in the code; the first match counts.
 # Several codes come with the HTTP status of another kind: 400 for a conflict and for throttling, 403 for a quota and
 # for insufficient capacity.
-_FAMILIES: tuple[tuple[type[CloudError], str], ...] = (
+_CODES: tuple[tuple[type[CloudError], str], ...] = (
     (ThrottledError, r"Throttl|TooManyRequest|RequestLimit|FlowControl"),
     (QuotaError, r"Quota|LimitExceed|Exceed\w*Limit|MaxNodes"),
     (CapacityError, r"NoStock|OutOfStock|StockNot|NotOnSale|ResourceNotAvailable|InsufficientCapacity|SoldOut"),
@@ -66,16 +66,16 @@ _NEVER_SENT = (
 )
 
 
-def family(code: str, message: str = "", status: int = 0) -> type[CloudError]:
+def kind_of(code: str, message: str = "", status: int = 0) -> type[CloudError]:
     """Return the error class for an error of ACK; CloudError if neither its texts nor its HTTP status determine one."""
-    by_code = next((kind for kind, words in _FAMILIES if re.search(words, code, re.IGNORECASE)), None)
-    by_message = next((kind for kind, words in _MESSAGES if re.search(words, message, re.IGNORECASE)), None)
+    by_code = next((kind for kind, pattern in _CODES if re.search(pattern, code, re.IGNORECASE)), None)
+    by_message = next((kind for kind, pattern in _MESSAGES if re.search(pattern, message, re.IGNORECASE)), None)
     return by_code or by_message or _STATUSES.get(status, CloudError)
 
 
 def cause(code: str, message: str) -> Cause:
     """Return the cause of a task's failure."""
-    return cause_of(family(code, message))
+    return cause_of(kind_of(code, message))
 
 
 def is_no_pool(error: CloudError) -> bool:
@@ -91,42 +91,42 @@ def is_no_task(error: CloudError) -> bool:
 def translate(error: Exception) -> ScalerError | None:
     """Return the error for an exception of the SDK; None if it is not from the SDK."""
     if isinstance(error, AlibabaCloudException):
-        return _refused(error)
+        return _of_response(error)
     if isinstance(error, UnretryableException):
-        return _not_answered(error.inner_exception)
+        return _of_connection(error.inner_exception)
     return None
 
 
-def _refused(error: Any) -> CloudError:  # noqa: ANN401 - the SDK has no types
-    result = error.data if isinstance(error.data, dict) else {}
-    code = _word(error.code)
-    message = _word(result.get("message") or result.get("Message")) or _word(error.message)
+def _of_response(error: Any) -> CloudError:  # noqa: ANN401 - the SDK has no types
+    fields = error.data if isinstance(error.data, dict) else {}
+    code = _text(error.code)
+    message = _text(fields.get("message") or fields.get("Message")) or _text(error.message)
     status = int(error.status_code or 0)
-    kind = ThrottledError if isinstance(error, ThrottlingException) else family(code, message, status)
+    kind = ThrottledError if isinstance(error, ThrottlingException) else kind_of(code, message, status)
     return kind(
         f"ACK: {message or 'no message'}",
         hint=CHAIN if kind is CredentialsError else "",
         code=code or f"HTTP {status}",
-        request=_word(error.request_id),
+        request=_text(error.request_id),
         transient=kind is CloudError and status >= _SERVER_ERROR,
     )
 
 
-def _word(value: object) -> str:
+def _text(value: object) -> str:
     # The SDK returns the text "None" for a field that the response does not have.
     return "" if value is None or value == "None" else str(value)
 
 
-def _not_answered(inner: Exception) -> ScalerError:
+def _of_connection(inner: Exception) -> ScalerError:
     if isinstance(inner, CredentialException):
-        return CredentialsError(f"Alibaba Cloud: {inner}", hint=CHAIN, code=_word(inner.code))
+        return CredentialsError(f"Alibaba Cloud: {inner}", hint=CHAIN, code=_text(inner.code))
     if isinstance(inner, RetryError):
         if any(isinstance(each, _NEVER_SENT) for each in _reasons(inner)):
             return UnreachableError(f"ACK cannot be reached: {inner.message}", hint="check region, endpoint and proxy")
         return AmbiguousError(f"ACK did not answer: {inner.message}", hint=_CHECK_RESULT)
     if isinstance(inner, AttributeError | RuntimeError | TypeError | ValueError):
         # A gateway or proxy in front of ACK answered with a page, which the SDK tried to parse as JSON.
-        return CloudError("ACK answered what is not its JSON", transient=True)
+        return CloudError("ACK's response is not JSON", transient=True)
     return CloudError(f"ACK: {inner}")
 
 

@@ -19,7 +19,7 @@ from azure.mgmt.containerservice.models import AgentPool, AgentPoolDeleteMachine
 
 from scaler.cloud.providers.aks import api
 from scaler.errors import AmbiguousError, CloudError, InputError, NotOfferedError, ScalerError
-from scaler.model.clouds import Aks as AksCluster
+from scaler.model.clouds import Aks
 from scaler.model.pools import Operation, PoolError, Progress
 
 if TYPE_CHECKING:
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from azure.core.rest import HttpResponse
     from azure.mgmt.containerservice.models import Machine
 
-    from scaler.cloud.providers import Clients, Offer
+    from scaler.cloud.providers import DriverContext, Offer
     from scaler.model.pools import Autoscaling, Change, Instance, Pool, PoolSpec
 
 CONNECT_SECONDS, READ_SECONDS = 10, 60
@@ -41,19 +41,19 @@ T = TypeVar("T")
 logging.getLogger("azure").addHandler(logging.NullHandler())
 
 
-class Aks:
+class AksCloud:
     """One AKS cluster."""
 
     title: ClassVar[str] = "Azure AKS"
     offers: ClassVar[frozenset[Offer]] = frozenset({"autoscaler", "create", "delete", "remove-instances"})
 
-    def __init__(self, clients: Clients) -> None:
-        if not isinstance(clients.cluster, AksCluster):
-            raise InputError(f"cluster {clients.cluster.cluster_name} is of kind {clients.cluster.kind}, not aks")
-        self._context = clients
-        self._calls = clients.make_calls(api.translate)
-        self._where = (clients.cluster.resource_group, clients.cluster.cluster_id)
-        self._client = _client(clients, clients.cluster)
+    def __init__(self, context: DriverContext) -> None:
+        if not isinstance(context.cluster, Aks):
+            raise InputError(f"cluster {context.cluster.cluster_name} is of kind {context.cluster.kind}, not aks")
+        self._context = context
+        self._calls = context.make_calls(api.translate)
+        self._where = (context.cluster.resource_group, context.cluster.cluster_id)
+        self._client = _client(context, context.cluster)
 
     def pools(self) -> tuple[Pool, ...]:
         """Return all pools; AKS lists machines only pool by pool."""
@@ -71,7 +71,7 @@ class Aks:
 
     def set_size(self, pool: Pool, size: int) -> Operation:
         """Request a size for the pool."""
-        properties = api.sized(api.writable(self._must_get(pool)), size, pool.name)
+        properties = api.with_size(api.writable(self._must_get(pool)), size, pool.name)
         # AKS does not report how many machines an operation started. The earlier number distinguishes partial from
         # failed.
         more = {"before": str(pool.actual)}
@@ -79,49 +79,49 @@ class Aks:
 
     def set_autoscaling(self, pool: Pool, wanted: Autoscaling) -> Operation:
         """Set min and max size and the autoscaler; AKS has no min and max while the autoscaler is off."""
-        properties = api.autoscaled(api.writable(self._must_get(pool)), wanted, pool.name)
+        properties = api.with_autoscaling(api.writable(self._must_get(pool)), wanted, pool.name)
         return self._operation("set-autoscaling", pool.id, self._put(pool, properties))
 
     def create_like(self, like: Pool, spec: PoolSpec) -> Operation:
         """Create a pool like another one, with the newest image; never overwrite a pool of that name."""
-        properties = api.sized(api.writable(self._must_get(like)), spec.size, like.name)
+        properties = api.with_size(api.writable(self._must_get(like)), spec.size, like.name)
         bounds = spec.bounds_like(like)
         if spec.autoscaling is not None or not like.has(bounds):
-            properties = api.autoscaled(properties, bounds, like.name)
+            properties = api.with_autoscaling(properties, bounds, like.name)
         # The copy of a stopped pool must run.
         properties.pop("powerState", None)
-        answer = self._calls.absolute(
-            lambda: self._created_or_updated(spec.name, properties, {"match_condition": MatchConditions.IfMissing})
+        response = self._calls.absolute(
+            lambda: self._create_or_update(spec.name, properties, {"match_condition": MatchConditions.IfMissing})
         )
-        return self._operation("create", spec.name, answer, target=spec.size, more={"before": "0"})
+        return self._operation("create", spec.name, response, target=spec.size, more={"before": "0"})
 
     def delete(self, pool: Pool) -> Operation:
         """Delete a pool with its machines."""
-        answer = None if pool.state == "deleting" else self._calls.absolute(lambda: self._deleted(pool))
-        return self._operation("delete", pool.id, answer, target=0)
+        response = None if pool.state == "deleting" else self._calls.absolute(lambda: self._delete(pool))
+        return self._operation("delete", pool.id, response, target=0)
 
     def remove_instances(self, pool: Pool, instances: Sequence[Instance]) -> Operation:
         """Terminate these machines by one request; AKS lowers the pool's size with them."""
         names = [each.id for each in instances]
 
-        def ask() -> HttpResponse:
+        def send() -> HttpResponse:
             parameters = AgentPoolDeleteMachinesParameter(machine_names=names)
             poller: Any = self._client.agent_pools.begin_delete_machines(
-                *self._where, pool.id, parameters, polling=False, cls=_answer
+                *self._where, pool.id, parameters, polling=False, cls=_http_response
             )
-            answer: HttpResponse = poller.result()
-            return answer
+            response: HttpResponse = poller.result()
+            return response
 
         try:
-            answer = self._calls.once(ask)
+            response = self._calls.once(send)
         except AmbiguousError:
             # AKS does not report which machines leave, and runs one operation on a pool at a time. The pool was not
             # changing before, so if it is changing now, the removal has started. If the removal is over, the machines
             # are missing.
             if not self._is_changing(pool):
                 raise
-            answer = None
-        return self._operation("remove-instances", pool.id, answer, instances=names)
+            response = None
+        return self._operation("remove-instances", pool.id, response, instances=names)
 
     def masters(self) -> tuple[Instance, ...]:
         """Raise NotOfferedError: Microsoft runs the masters."""
@@ -141,11 +141,11 @@ class Aks:
         if status.lower() == "succeeded":
             return self._succeeded(operation)
         if status.lower() not in {"failed", "canceled"}:
-            return Progress(state="running", told=f"{operation.change} of pool {operation.pool}: {status}")
+            return Progress(state="running", message=f"{operation.change} of pool {operation.pool}: {status}")
         why = (
-            api.refusal(response)
+            api.read_error(response)
             if response.get("error")
-            else api.Refusal(status, f"the operation was {status.lower()}")
+            else api.ArmError(status, f"the operation was {status.lower()}")
         )
         return self._failed(operation, why)
 
@@ -154,16 +154,16 @@ class Aks:
         if operation.change in _SIZES:
             pool = self.pool(operation.pool)
             if pool and pool.troubles and pool.target == operation.target and pool.actual < pool.target:
-                return _short(operation, pool, pool.troubles)
+                return _shortage(operation, pool, pool.troubles)
         return Progress(state="done")
 
-    def _failed(self, operation: Operation, why: api.Refusal) -> Progress:
+    def _failed(self, operation: Operation, why: api.ArmError) -> Progress:
         pool = None if operation.change == "delete" else self.pool(operation.pool)
         if pool and operation.change in _SIZES:
-            return _short(operation, pool, why.pool_errors)
+            return _shortage(operation, pool, why.pool_errors)
         if pool and operation.change == "remove-instances":
             by_name = {each.target: each for each in why.details}
-            left = self._left(operation, pool)
+            left = self._remaining_instances(operation, pool)
             pool_errors = tuple(by_name.get(name, why).pool_error(name) for name in left) or why.pool_errors
             state = "partial" if len(left) < len(operation.instances) else "failed"
             return Progress.model_validate({"state": state, "cause": why.cause, "troubles": pool_errors})
@@ -177,22 +177,24 @@ class Aks:
         """
         pool = self.pool(operation.pool)
         if pool is None:
-            gone = operation.change == "delete"
+            deleted = operation.change == "delete"
             return (
-                Progress(state="done") if gone else Progress(state="failed", told="the pool was deleted", cause="cloud")
+                Progress(state="done")
+                if deleted
+                else Progress(state="failed", message="the pool was deleted", cause="cloud")
             )
         if pool.state in {"changing", "deleting"}:
-            return Progress(state="running", told=f"pool {pool.name} is {pool.told}")
+            return Progress(state="running", message=f"pool {pool.name} is {pool.told}")
         if operation.change == "remove-instances":
-            return self._removed(operation, pool)
+            return self._removal_progress(operation, pool)
         as_wanted = operation.change == "set-autoscaling" or pool.target == operation.target == pool.actual
         if as_wanted or not pool.troubles:
-            text = f"pool {pool.name}: {pool.actual} of {pool.target} machines"
-            return Progress(state="done" if as_wanted else "running", told=text)
-        return _short(operation, pool, pool.troubles)
+            summary = f"pool {pool.name}: {pool.actual} of {pool.target} machines"
+            return Progress(state="done" if as_wanted else "running", message=summary)
+        return _shortage(operation, pool, pool.troubles)
 
-    def _removed(self, operation: Operation, pool: Pool) -> Progress:
-        left = self._left(operation, pool)
+    def _removal_progress(self, operation: Operation, pool: Pool) -> Progress:
+        left = self._remaining_instances(operation, pool)
         if not left:
             return Progress(state="done")
         pool_errors = tuple(PoolError(what=name, message="it still exists, and AKS is idle") for name in left)
@@ -202,7 +204,7 @@ class Aks:
             troubles=pool_errors,
         )
 
-    def _left(self, operation: Operation, pool: Pool) -> list[str]:
+    def _remaining_instances(self, operation: Operation, pool: Pool) -> list[str]:
         return [each.id for each in self.instances(pool) if each.id in operation.instances]
 
     def _is_changing(self, pool: Pool) -> bool:
@@ -218,7 +220,7 @@ class Aks:
     def _must_get(self, pool: Pool) -> AgentPool:
         response = self._get(pool.id)
         if response is None:
-            raise CloudError(f"there is no pool {pool.name} any more")
+            raise CloudError(f"pool {pool.name} no longer exists")
         return response
 
     def _machines(self, pool_id: str) -> list[Machine]:
@@ -230,65 +232,65 @@ class Aks:
         pages: Iterator[Iterator[T]] = items.by_page()
         found: list[T] = []
 
-        def ask() -> Iterator[T] | None:
+        def send() -> Iterator[T] | None:
             return _if_found(lambda: next(pages, None)) if of_pool else next(pages, None)
 
-        while (page := self._calls.read(ask)) is not None:
+        while (page := self._calls.read(send)) is not None:
             found += page
         return found
 
     def _put(self, pool: Pool, properties: dict[str, Any]) -> HttpResponse:
         """Write a pool, bound to the version that the core has read, and not to the one that was just read."""
-        bound = {"etag": pool.etag, "match_condition": MatchConditions.IfNotModified} if pool.etag else {}
-        return self._calls.absolute(lambda: self._created_or_updated(pool.id, properties, bound))
+        precondition = {"etag": pool.etag, "match_condition": MatchConditions.IfNotModified} if pool.etag else {}
+        return self._calls.absolute(lambda: self._create_or_update(pool.id, properties, precondition))
 
-    def _created_or_updated(self, name: str, properties: dict[str, Any], bound: dict[str, Any]) -> HttpResponse:
+    def _create_or_update(self, name: str, properties: dict[str, Any], precondition: dict[str, Any]) -> HttpResponse:
         body = AgentPool({"properties": properties})
         poller: Any = self._client.agent_pools.begin_create_or_update(
-            *self._where, name, body, polling=False, cls=_answer, **bound
+            *self._where, name, body, polling=False, cls=_http_response, **precondition
         )
-        answer: HttpResponse = poller.result()
-        return answer
+        response: HttpResponse = poller.result()
+        return response
 
-    def _deleted(self, pool: Pool) -> HttpResponse | None:
-        bound: dict[str, Any] = (
+    def _delete(self, pool: Pool) -> HttpResponse | None:
+        precondition: dict[str, Any] = (
             {"etag": pool.etag, "match_condition": MatchConditions.IfNotModified} if pool.etag else {}
         )
 
-        def ask() -> HttpResponse:
+        def send() -> HttpResponse:
             poller: Any = self._client.agent_pools.begin_delete(
-                *self._where, pool.id, polling=False, cls=_answer, **bound
+                *self._where, pool.id, polling=False, cls=_http_response, **precondition
             )
-            answer: HttpResponse = poller.result()
-            return answer
+            response: HttpResponse = poller.result()
+            return response
 
-        return _if_found(ask)
+        return _if_found(send)
 
     def _status(self, url: str) -> dict[str, Any] | None:
         """Read an operation by its URL, which Azure has signed; None if it does not exist (any more)."""
         if not url:
             return None
-        answer = self._client.send_request(HttpRequest("GET", url))
-        if answer.status_code == _NOT_FOUND:
+        response = self._client.send_request(HttpRequest("GET", url))
+        if response.status_code == _NOT_FOUND:
             return None
-        answer.raise_for_status()
-        parsed: dict[str, Any] = answer.json()
+        response.raise_for_status()
+        parsed: dict[str, Any] = response.json()
         return parsed
 
     def _no_masters(self) -> NotOfferedError:
-        return NotOfferedError(f"masters are not offered by this provider ({self.title}): they are the cloud's own")
+        return NotOfferedError(f"masters are not offered by this provider ({self.title}): the cloud manages them")
 
     def _operation(
         self,
         change: Change,
         pool: str,
-        answer: HttpResponse | None,
+        response: HttpResponse | None,
         *,
         target: int | None = None,
         instances: Sequence[str] = (),
         more: dict[str, str] | None = None,
     ) -> Operation:
-        headers = answer.headers if answer is not None else {}
+        headers = response.headers if response is not None else {}
         url = headers.get(_OPERATION, "")
         return Operation(
             change=change,
@@ -302,14 +304,14 @@ class Aks:
         )
 
 
-def _client(clients: Clients, cluster: AksCluster) -> ContainerServiceClient:
-    endpoint = clients.endpoint("aks").rstrip("/")
+def _client(context: DriverContext, cluster: Aks) -> ContainerServiceClient:
+    endpoint = context.endpoint("aks").rstrip("/")
     # Without an endpoint from us, the SDK uses that of its own cloud setting, AZURE_SDK_CLOUD_CONF.
     ours: dict[str, Any] = {"base_url": endpoint, "credential_scopes": [f"{endpoint}/.default"]} if endpoint else {}
     # Trust an authority host that the operator names: a check of it by Microsoft's own authority fails in a private
     # cloud.
     credential = DefaultAzureCredential(
-        disable_instance_discovery=bool(clients.environment.get("AZURE_AUTHORITY_HOST")),
+        disable_instance_discovery=bool(context.environment.get("AZURE_AUTHORITY_HOST")),
     )
     return ContainerServiceClient(
         credential,
@@ -323,30 +325,30 @@ def _client(clients: Clients, cluster: AksCluster) -> ContainerServiceClient:
     )
 
 
-def _short(operation: Operation, pool: Pool, pool_errors: Sequence[PoolError]) -> Progress:
+def _shortage(operation: Operation, pool: Pool, pool_errors: Sequence[PoolError]) -> Progress:
     """Return the result for a pool that lacks machines, or that still exists after its deletion."""
-    came = operation.change != "delete" and pool.actual > int(operation.more.get("before", "0"))
+    partly = operation.change != "delete" and pool.actual > int(operation.more.get("before", "0"))
     return Progress(
-        state="partial" if came else "failed",
-        told=f"{pool.actual} of {operation.target} machines are there",
+        state="partial" if partly else "failed",
+        message=f"{pool.actual} of {operation.target} machines",
         cause=api.cause_of(pool_errors),
         troubles=tuple(pool_errors),
     )
 
 
-def _answer(response: Any, *_: object) -> HttpResponse:  # noqa: ANN401 - the SDK's own type of pipeline is private
-    answer: HttpResponse = response.http_response
-    return answer
+def _http_response(pipeline: Any, *_: object) -> HttpResponse:  # noqa: ANN401 - the SDK's type is private
+    response: HttpResponse = pipeline.http_response
+    return response
 
 
-def _if_found(ask: Callable[[], T]) -> T | None:
+def _if_found(send: Callable[[], T]) -> T | None:
     """Return the result of a request about a pool; None if the pool does not exist. A missing cluster is an error."""
     try:
-        return ask()
+        return send()
     except ResourceNotFoundError as e:
         if api.is_of_cluster(e):
             raise
         return None
 
 
-DRIVER = Aks
+DRIVER = AksCloud

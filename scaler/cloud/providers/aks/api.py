@@ -71,12 +71,12 @@ _NOT_WRITTEN = ("status", "virtualMachineNodesStatus", "nodeImageVersion")
 _REST: dict[str, State] = {"succeeded": "ready", "failed": "degraded", "canceled": "degraded", "deleting": "deleting"}
 
 
-class Refusal(NamedTuple):
+class ArmError(NamedTuple):
     """An error in a response of Azure Resource Manager (ARM)."""
 
     code: str
     message: str
-    details: tuple[Refusal, ...] = ()
+    details: tuple[ArmError, ...] = ()
     target: str = ""
 
     @property
@@ -108,13 +108,13 @@ def cause_of(pool_errors: Iterable[PoolError]) -> Cause:
     return retry.cause_of(_kind(" ".join(error.sentence for error in pool_errors)))
 
 
-def refusal(data: Mapping[str, Any]) -> Refusal:
+def read_error(data: Mapping[str, Any]) -> ArmError:
     """Read an error; AKS itself leaves out the ``error`` that ARM wraps around it."""
     inner = data.get("error") or data
-    return Refusal(
+    return ArmError(
         code=str(inner.get("code") or ""),
         message=_line(str(inner.get("message") or "AKS gives no reason")),
-        details=tuple(refusal(each) for each in inner.get("details") or ()),
+        details=tuple(read_error(each) for each in inner.get("details") or ()),
         target=str(inner.get("target") or ""),
     )
 
@@ -127,14 +127,14 @@ def request_id(headers: Mapping[str, str]) -> str:
 def translate(error: Exception) -> ScalerError | None:
     """Return the error for an exception of the SDK; None if it is not from the SDK."""
     if isinstance(error, HttpResponseError):
-        return _of_answer(error)
+        return _of_response(error)
     if isinstance(error, json.JSONDecodeError):
-        return AmbiguousError("AKS answered what is not its JSON", hint=_CHECK_STATUS)
+        return AmbiguousError("AKS' response is not JSON", hint=_CHECK_STATUS)
     if not isinstance(error, AzureError):
         return None
     message = f"AKS: {_line(error.message)}"
     if isinstance(error, ServiceRequestError) and _never_sent(error):
-        return UnreachableError(message, hint="check endpoints and the way to the cloud")
+        return UnreachableError(message, hint="check endpoints, network and proxy")
     if isinstance(error, ServiceRequestError | ServiceResponseError):
         return AmbiguousError(message, hint=_CHECK_STATUS)
     return CloudError(message)
@@ -153,7 +153,7 @@ def _line(text: str) -> str:
     return " ".join(text.split())
 
 
-def _of_answer(error: HttpResponseError) -> ScalerError:
+def _of_response(error: HttpResponseError) -> ScalerError:
     # The SDK's type for a response does not declare its headers.
     status, headers = error.status_code or 0, getattr(error.response, "headers", None) or {}
     request = request_id(headers)
@@ -161,10 +161,10 @@ def _of_answer(error: HttpResponseError) -> ScalerError:
     cut = isinstance(error, IncompleteReadError) or (not status and not no_credentials)
     if cut or (isinstance(error, DecodeError) and status < _SERVER):
         return AmbiguousError(f"AKS: {_line(error.message)}", hint=_CHECK_STATUS, request=request)
-    result = _refusal_of(error)
+    arm_error = _arm_error_of(error)
     message, code = (
-        "AKS: " + "; ".join([result.message, *(each.sentence for each in result.pool_errors[1:])]),
-        result.code,
+        "AKS: " + "; ".join([arm_error.message, *(each.sentence for each in arm_error.pool_errors[1:])]),
+        arm_error.code,
     )
     if status in {_UNAUTHENTICATED, _FORBIDDEN} or no_credentials:
         return CredentialsError(message, hint=f"credentials come from {CHAIN}", code=code, request=request)
@@ -175,46 +175,46 @@ def _of_answer(error: HttpResponseError) -> ScalerError:
         return ThrottledError(message, code=code, request=request)
     if status == _TIMEOUT or status >= _SERVER:
         return CloudError(message, code=code or str(status), request=request, transient=True)
-    kind = result.kind
+    kind = arm_error.kind
     if status == _STALE or (status == _CONFLICT and kind is CloudError and code == "OperationNotAllowed"):
         kind = ConflictError
     return kind(message, code=code or str(status or ""), request=request)
 
 
-def _refusal_of(error: HttpResponseError) -> Refusal:
+def _arm_error_of(error: HttpResponseError) -> ArmError:
     try:
         parsed = json.loads(error.response.text()) if error.response is not None else None
     except ValueError:
         parsed = None
-    return refusal(parsed) if isinstance(parsed, dict) else Refusal("", _line(error.message))
+    return read_error(parsed) if isinstance(parsed, dict) else ArmError("", _line(error.message))
 
 
 def is_of_cluster(error: HttpResponseError) -> bool:
     """Return whether a 404 is not about the pool, but about the cluster, its resource group or its subscription."""
-    response = _refusal_of(error)
-    return bool(_CLUSTER_NOT_FOUND.search(f"{response.code} {response.message}"))
+    arm_error = _arm_error_of(error)
+    return bool(_CLUSTER_NOT_FOUND.search(f"{arm_error.code} {arm_error.message}"))
 
 
 def pool_of(response: AgentPool, machines: Iterable[Machine]) -> Pool:
     """Return a pool; AKS does not return the number of its machines, so they are counted."""
-    about = response.properties
-    if about is None:
+    properties = response.properties
+    if properties is None:
         raise CloudError(f"AKS returned nothing about pool {response.name}")
-    name, state = str(response.name), about.provisioning_state or "Succeeded"
-    stopped = about.power_state is not None and about.power_state.code == "Stopped"
-    wrong = about.status.provisioning_error if about.status else None
-    pool_errors = [*refusal(wrong.as_dict()).pool_errors] if wrong else []
+    name, state = str(response.name), properties.provisioning_state or "Succeeded"
+    stopped = properties.power_state is not None and properties.power_state.code == "Stopped"
+    error = properties.status.provisioning_error if properties.status else None
+    pool_errors = [*read_error(error.as_dict()).pool_errors] if error else []
     if stopped:
         pool_errors.append(PoolError(message="the pool is stopped; start it first"))
-    scale = about.virtual_machines_profile.scale if about.virtual_machines_profile else None
-    low, high, size = about.min_count, about.max_count, about.count or 0
-    autoscaled = bool(about.enable_auto_scaling)
+    scale = properties.virtual_machines_profile.scale if properties.virtual_machines_profile else None
+    low, high, size = properties.min_count, properties.max_count, properties.count or 0
+    autoscaled = bool(properties.enable_auto_scaling)
     if scale is not None:
         low, high, autoscaled = _bounds(scale)
         # An older API version does not return the autoscaler of a pool of single virtual machines.
-        groups = about.virtual_machine_nodes_status if autoscaled or not scale.manual else scale.manual
+        groups = properties.virtual_machine_nodes_status if autoscaled or not scale.manual else scale.manual
         size = sum(group.count or 0 for group in groups or ())
-    rest = _REST.get(state.lower(), "changing")
+    pool_state = _REST.get(state.lower(), "changing")
     return Pool(
         id=name,
         name=name,
@@ -224,13 +224,13 @@ def pool_of(response: AgentPool, machines: Iterable[Machine]) -> Pool:
         min=low if autoscaled else None,
         max=high if autoscaled else None,
         autoscaled=autoscaled,
-        state="degraded" if stopped and rest == "ready" else rest,
+        state="degraded" if stopped and pool_state == "ready" else pool_state,
         told="Stopped" if stopped else state,
-        zones=tuple(about.availability_zones or ()),
-        machine=about.vm_size or "",
+        zones=tuple(properties.availability_zones or ()),
+        machine=properties.vm_size or "",
         label=LABEL,
         value=name,
-        etag=about.e_tag or "",
+        etag=properties.e_tag or "",
         troubles=tuple(pool_errors),
     )
 
@@ -261,7 +261,7 @@ def writable(response: AgentPool) -> dict[str, Any]:
     return {name: value for name, value in body["properties"].items() if name not in _NOT_WRITTEN}
 
 
-def sized(properties: Mapping[str, Any], size: int, name: str) -> dict[str, Any]:
+def with_size(properties: Mapping[str, Any], size: int, name: str) -> dict[str, Any]:
     """Return ``properties`` with another size; raises NotOfferedError for a pool that has several sizes."""
     profile = properties.get("virtualMachinesProfile")
     if not profile:
@@ -277,7 +277,7 @@ def sized(properties: Mapping[str, Any], size: int, name: str) -> dict[str, Any]
     return without | {"virtualMachinesProfile": {**profile, "scale": scale}}
 
 
-def autoscaled(properties: Mapping[str, Any], wanted: Autoscaling, name: str) -> dict[str, Any]:
+def with_autoscaling(properties: Mapping[str, Any], wanted: Autoscaling, name: str) -> dict[str, Any]:
     """Return ``properties`` with another min and max, which AKS accepts only together with its autoscaler."""
     if properties.get("virtualMachinesProfile"):
         raise NotOfferedError(

@@ -9,9 +9,9 @@ from __future__ import annotations
 from datetime import timedelta
 from typing import TYPE_CHECKING, ClassVar, NoReturn
 
-from scaler.cloud.providers.eks import nodegroup as told
-from scaler.cloud.providers.eks import progress
-from scaler.cloud.providers.eks.wire import Wire, request_of
+from scaler.cloud.providers.eks import progress, responses
+from scaler.cloud.providers.eks.api import EksApi, request_of
+from scaler.cloud.retry import code_of
 from scaler.errors import AmbiguousError, CloudError, InputError, NotOfferedError, ScalerError
 from scaler.model.pools import Operation, PoolError, Progress
 
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
     from mypy_boto3_eks.type_defs import NodegroupScalingConfigTypeDef
 
-    from scaler.cloud.providers import Clients, Offer
+    from scaler.cloud.providers import DriverContext, Offer
     from scaler.model.pools import Autoscaling, Change, Instance, Pool, PoolSpec
 
 # AWS accepts these fields in a launch template or in the nodegroup, never in both; EKS returns them for the nodegroup
@@ -36,30 +36,32 @@ class EksCloud:
     title: ClassVar[str] = "AWS EKS"
     offers: ClassVar[frozenset[Offer]] = frozenset({"create", "delete", "remove-instances"})
 
-    def __init__(self, clients: Clients) -> None:
-        self._clock = clients.clock
-        interval = clients.environment.get("SCALER_POLL_SECONDS") or clients.cluster.poll_seconds
+    def __init__(self, context: DriverContext) -> None:
+        self._clock = context.clock
+        interval = context.environment.get("SCALER_POLL_SECONDS") or context.cluster.poll_seconds
         self._grace = progress.grace(float(interval))
-        self._wire = Wire(clients)
+        self._api = EksApi(context)
 
     def pools(self) -> tuple[Pool, ...]:
         """Return all nodegroups, without those that are deleted while they are read."""
-        found = [one for name in self._wire.names() if (one := self._wire.nodegroup(name))]
-        return tuple(self._pool(one, below) for one, below in zip(found, self._wire.groups(found), strict=True))
+        found = [nodegroup for name in self._api.names() if (nodegroup := self._api.nodegroup(name))]
+        return tuple(
+            self._pool(nodegroup, group) for nodegroup, group in zip(found, self._api.groups(found), strict=True)
+        )
 
     def pool(self, pool_id: str) -> Pool | None:
         """Return one nodegroup; None where there is none."""
-        one = self._wire.nodegroup(pool_id)
-        return self._pool(one, self._below(one)) if one else None
+        nodegroup = self._api.nodegroup(pool_id)
+        return self._pool(nodegroup, self._group_of(nodegroup)) if nodegroup else None
 
     def instances(self, pool: Pool) -> tuple[Instance, ...]:
         """Return the instances of the nodegroup's group; one that could not be started has no ID and is not listed."""
-        one = self._wire.nodegroup(pool.id)
-        return self._below(one).instances if one else ()
+        nodegroup = self._api.nodegroup(pool.id)
+        return self._group_of(nodegroup).instances if nodegroup else ()
 
     def set_size(self, pool: Pool, size: int) -> Operation:
         """Set desiredSize, and nothing else."""
-        return self._scaled(pool, "set-size", size, {"desiredSize": size})
+        return self._update_scaling(pool, "set-size", size, {"desiredSize": size})
 
     def set_autoscaling(self, pool: Pool, wanted: Autoscaling) -> Operation:
         """Set minSize and maxSize; EKS refuses them if its desiredSize is not between them.
@@ -67,21 +69,21 @@ class EksCloud:
         Raises InputError for a maxSize of 0, which EKS does not accept.
         """
         if wanted.max < 1:
-            raise InputError(f"{pool.name}: max 0 cannot be: EKS' smallest is 1", hint="min 0 and size 0 can be")
-        return self._scaled(pool, "set-autoscaling", None, {"minSize": wanted.min, "maxSize": wanted.max})
+            raise InputError(f"{pool.name}: EKS does not accept max 0", hint="use max 1; min and size may be 0")
+        return self._update_scaling(pool, "set-autoscaling", None, {"minSize": wanted.min, "maxSize": wanted.max})
 
     def create_like(self, like: Pool, spec: PoolSpec) -> Operation:
         """Create a nodegroup with all fields that EKS returns for ``like`` and accepts for a new one.
 
         Raises CloudError if ``like`` does not exist (any more).
         """
-        found = self._wire.described(like.id)
+        found = self._api.describe(like.id)
         if found is None:
-            raise CloudError(f"{like.name}: there is no such nodegroup to make another one like")
+            raise CloudError(f"{like.name}: the nodegroup to copy does not exist")
         left = _IN_TEMPLATE if found.get("launchTemplate") else frozenset()
         # With a custom image, the launch template determines the version.
         left |= _IN_IMAGE if found.get("amiType") == "CUSTOM" else frozenset()
-        body = {name: value for name, value in found.items() if name in self._wire.writable() - left and value}
+        body = {name: value for name, value in found.items() if name in self._api.writable() - left and value}
         if template := body.get("launchTemplate"):
             # EKS accepts either the ID or the name, and returns both.
             body["launchTemplate"] = {"id": template["id"], "version": template["version"]}
@@ -92,21 +94,21 @@ class EksCloud:
         # EKS' smallest maximum is 1.
         body["scalingConfig"] = {"minSize": bounds.min, "maxSize": max(bounds.max, 1), "desiredSize": spec.size}
         started = self._clock.now()
-        answer = self._wire.create(body)
+        response = self._api.create(body)
         return Operation(
             change="create",
             pool=spec.name,
             target=spec.size,
             started=started,
-            request=request_of(answer),
-            more={"since": answer["nodegroup"]["createdAt"].isoformat(), "had": "0"},
+            request=request_of(response),
+            more={"since": response["nodegroup"]["createdAt"].isoformat(), "had": "0"},
         )
 
     def delete(self, pool: Pool) -> Operation:
         """Delete the nodegroup; EKS drains and terminates its machines."""
         started = self._clock.now()
-        answer = None if pool.state == "deleting" else self._wire.delete(pool.id)
-        return Operation(change="delete", pool=pool.id, started=started, request=request_of(answer))
+        response = None if pool.state == "deleting" else self._api.delete(pool.id)
+        return Operation(change="delete", pool=pool.id, started=started, request=request_of(response))
 
     def remove_instances(self, pool: Pool, instances: Sequence[Instance]) -> Operation:
         """Terminate these machines, one request each, and lower the group's size with each.
@@ -115,28 +117,28 @@ class EksCloud:
         machine was terminated before; otherwise it is reported for all machines that are left.
         """
         started = self._clock.now()
-        gone: list[str] = []
+        terminated: list[str] = []
         pool_errors: list[PoolError] = []
         requests: list[str] = []
         for at, instance in enumerate(instances):
             try:
-                requests.append(request_of(self._wire.end(instance.id)))
-                gone.append(instance.id)
+                requests.append(request_of(self._api.terminate(instance.id)))
+                terminated.append(instance.id)
             except ScalerError as e:
                 own = isinstance(e, AmbiguousError) or type(e) is CloudError
                 unknown = isinstance(e, AmbiguousError) and len(instances) == 1
-                nothing_yet = not gone and not any(error.code == AmbiguousError.kind for error in pool_errors)
+                nothing_yet = not terminated and not any(error.code == AmbiguousError.kind for error in pool_errors)
                 if unknown or (not own and nothing_yet):
                     raise
-                hit = [instance] if own else instances[at:]
-                pool_errors += [PoolError(what=one.id, code=_code(e), message=e.message) for one in hit]
+                affected = [instance] if own else instances[at:]
+                pool_errors += [PoolError(what=each.id, code=code_of(e), message=e.message) for each in affected]
                 if not own:
                     break
         return Operation(
             change="remove-instances",
             pool=pool.id,
-            target=max(pool.target - len(gone), 0),
-            instances=tuple(gone),
+            target=max(pool.target - len(terminated), 0),
+            instances=tuple(terminated),
             started=started,
             request=requests[-1] if requests else "",
             troubles=tuple(pool_errors),
@@ -152,84 +154,84 @@ class EksCloud:
 
     def poll(self, operation: Operation) -> Progress:
         """Poll the update at EKS if there is one, then check whether the group below is as wanted."""
-        if operation.id and (update := self._wire.update(operation.pool, operation.id)):
-            going = progress.of_update(update)
-            if going or operation.change == "set-autoscaling":
-                return going or Progress(state="done", told="EKS: the update is successful")
-        one = self._wire.nodegroup(operation.pool)
+        if operation.id and (update := self._api.update(operation.pool, operation.id)):
+            pending = progress.of_update(update)
+            if pending or operation.change == "set-autoscaling":
+                return pending or Progress(state="done", message="EKS: the update is successful")
+        nodegroup = self._api.nodegroup(operation.pool)
         if operation.change == "delete":
-            return _deleted(one)
+            return _deletion_progress(nodegroup)
         if operation.change == "remove-instances":
-            return self._removed(operation, one)
-        if one is None:
+            return self._removal_progress(operation, nodegroup)
+        if nodegroup is None:
             return progress.failed((), f"there is no nodegroup {operation.pool}")
-        if going := progress.of_status(one):
-            return going
-        return _bounded(operation, one) if operation.change == "set-autoscaling" else self._sized(operation, one)
+        if pending := progress.of_status(nodegroup):
+            return pending
+        return (
+            _limits_progress(operation, nodegroup)
+            if operation.change == "set-autoscaling"
+            else self._size_progress(operation, nodegroup)
+        )
 
-    def _pool(self, one: told.Nodegroup, below: told.Group) -> Pool:
+    def _pool(self, nodegroup: responses.Nodegroup, group: responses.ScalingGroup) -> Pool:
         failures: tuple[PoolError, ...] = ()
-        if len(below.instances) < below.desired:
+        if len(group.instances) < group.desired:
             now = self._clock.now()
-            failures = told.recent(self._wire.activities(one, now - told.RECENT), now)
-        return told.pool(one, below, failures)
+            failures = responses.recent_failures(self._api.activities(nodegroup, now - responses.RECENT), now)
+        return responses.pool_of(nodegroup, group, failures)
 
-    def _below(self, one: told.Nodegroup) -> told.Group:
-        return self._wire.groups([one])[0]
+    def _group_of(self, nodegroup: responses.Nodegroup) -> responses.ScalingGroup:
+        return self._api.groups([nodegroup])[0]
 
-    def _scaled(
+    def _update_scaling(
         self, pool: Pool, change: Change, target: int | None, scaling: NodegroupScalingConfigTypeDef
     ) -> Operation:
         started = self._clock.now()
-        answer = self._wire.scale(pool.id, scaling)
-        since: datetime | None = answer["update"].get("createdAt")
+        response = self._api.scale(pool.id, scaling)
+        since: datetime | None = response["update"].get("createdAt")
         bounds = {name: str(value) for name, value in scaling.items() if name != "desiredSize"}
         return Operation(
             change=change,
-            id=answer["update"]["id"],
+            id=response["update"]["id"],
             pool=pool.id,
             target=target,
             started=started,
-            request=request_of(answer),
-            more=progress.remembered(pool, since) | bounds,
+            request=request_of(response),
+            more=progress.poll_state(pool, since) | bounds,
         )
 
-    def _sized(self, operation: Operation, one: told.Nodegroup) -> Progress:
-        below = self._below(one)
-        if going := progress.of_size(operation, below):
-            return going
-        activities = self._wire.activities(one, progress.since(operation))
+    def _size_progress(self, operation: Operation, nodegroup: responses.Nodegroup) -> Progress:
+        group = self._group_of(nodegroup)
+        if pending := progress.of_size(operation, group):
+            return pending
+        activities = self._api.activities(nodegroup, progress.since(operation))
         ends = [activity.ended for activity in activities if activity.ended]
         waited = self._clock.now() - max(ends) if ends else timedelta()
-        return progress.of_shortage(operation, one, below, activities, waited - self._grace)
+        return progress.of_shortage(operation, nodegroup, group, activities, waited - self._grace)
 
-    def _removed(self, operation: Operation, one: told.Nodegroup | None) -> Progress:
-        there = {instance.id for instance in self._below(one).instances} if one else set()
-        left = sorted(there & set(operation.instances))
-        return Progress(state="running" if left else "done", told=f"still there: {', '.join(left)}" if left else "")
+    def _removal_progress(self, operation: Operation, nodegroup: responses.Nodegroup | None) -> Progress:
+        existing = {instance.id for instance in self._group_of(nodegroup).instances} if nodegroup else set()
+        left = sorted(existing & set(operation.instances))
+        return Progress(
+            state="running" if left else "done", message=f"not terminated yet: {', '.join(left)}" if left else ""
+        )
 
     def _not_offered(self) -> NoReturn:
-        raise NotOfferedError(f"{self.title}: masters are AWS' own, and no call adds or removes one")
+        raise NotOfferedError(f"{self.title}: AWS manages the masters")
 
 
-def _code(error: ScalerError) -> str:
-    if isinstance(error, AmbiguousError):
-        return AmbiguousError.kind
-    return (error.code if isinstance(error, CloudError) else "") or error.kind
+def _deletion_progress(nodegroup: responses.Nodegroup | None) -> Progress:
+    if nodegroup is None:
+        return Progress(state="done", message="deleted")
+    if nodegroup.status == "DELETE_FAILED":
+        return progress.failed(nodegroup.issues, "EKS: DELETE_FAILED")
+    return Progress(state="running", message=f"EKS: {nodegroup.status}")
 
 
-def _deleted(one: told.Nodegroup | None) -> Progress:
-    if one is None:
-        return Progress(state="done", told="deleted")
-    if one.status == "DELETE_FAILED":
-        return progress.failed(one.issues, "EKS: DELETE_FAILED")
-    return Progress(state="running", told=f"EKS: {one.status}")
-
-
-def _bounded(operation: Operation, one: told.Nodegroup) -> Progress:
-    wanted = operation.more.get("minSize", str(one.min)), operation.more.get("maxSize", str(one.max))
-    done = wanted == (str(one.min), str(one.max))
-    return Progress(state="done" if done else "running", told=f"min {one.min}, max {one.max}")
+def _limits_progress(operation: Operation, nodegroup: responses.Nodegroup) -> Progress:
+    wanted = operation.more.get("minSize", str(nodegroup.min)), operation.more.get("maxSize", str(nodegroup.max))
+    done = wanted == (str(nodegroup.min), str(nodegroup.max))
+    return Progress(state="done" if done else "running", message=f"min {nodegroup.min}, max {nodegroup.max}")
 
 
 DRIVER = EksCloud

@@ -59,9 +59,9 @@ _CODED = re.compile(r"(?:^|[.:] )([A-Z][A-Za-z]+(?:\.[A-Z][A-Za-z]+)*) - ")
 
 def code_in(message: str) -> str:
     """Return the EC2 error code in a scaling activity's message; "" if it has none that is known."""
-    result = _CODED.search(message)
-    if result:
-        return result[1]
+    match = _CODED.search(message)
+    if match:
+        return match[1]
     return next((code for words, code in _WORDS if re.search(words, message)), "")
 
 
@@ -78,7 +78,7 @@ def missing(error: CloudError) -> bool:
 def translate(error: Exception) -> ScalerError | None:
     """Return the error for an exception of boto3; None if it is not from boto3."""
     if isinstance(error, boto.ClientError):
-        return _answered(error)
+        return _of_response(error)
     if isinstance(error, _WITHOUT_CREDENTIALS):
         return CredentialsError(f"AWS: {error}", hint=CHAIN)
     if isinstance(error, _NEVER_SENT):
@@ -104,17 +104,17 @@ _WITHOUT_CREDENTIALS = (
 _NEVER_SENT = (boto.EndpointConnectionError, boto.ConnectTimeoutError, boto.SSLError, boto.ProxyConnectionError)
 
 
-def _answered(error: boto.ClientError) -> CloudError:
-    result: Mapping[str, Any] = error.response.get("Error", {})
-    about: Mapping[str, Any] = error.response.get("ResponseMetadata", {})
-    status = int(about.get("HTTPStatusCode", 0))
-    code, request = str(result.get("Code", "")), str(about.get("RequestId", ""))
+def _of_response(error: boto.ClientError) -> CloudError:
+    fields: Mapping[str, Any] = error.response.get("Error", {})
+    metadata: Mapping[str, Any] = error.response.get("ResponseMetadata", {})
+    status = int(metadata.get("HTTPStatusCode", 0))
+    code, request = str(fields.get("Code", "")), str(metadata.get("RequestId", ""))
     kind = _kind(code, status)
     hint = CHAIN if kind is CredentialsError else ""
     # ResourceContention is a conflict with status 500. The request was refused; after any other 5xx its result is
     # unknown.
     transient = kind is CloudError and (status >= _SERVER_ERROR or code == "ResourcePropagationDelayException")
-    message = f"{error.operation_name}: {result.get('Message') or result.get('message') or 'no message'}"
+    message = f"{error.operation_name}: {fields.get('Message') or fields.get('message') or 'no message'}"
     return kind(message, hint=hint, code=code, request=request, transient=transient)
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
-from scaler.cloud.providers.eks import nodegroup as told
+from scaler.cloud.providers.eks import responses
 from scaler.cloud.providers.eks.errors import cause_of, code_in
 from scaler.model.pools import PoolError, Progress
 
@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
     from typing import Any
 
-    from scaler.cloud.providers.eks.nodegroup import Activity, Group, Nodegroup
+    from scaler.cloud.providers.eks.responses import Activity, Nodegroup, ScalingGroup
     from scaler.model.pools import Operation, Pool
 
 # A group that fails in one zone tries the others: the resize has failed only after this many polls without a launch.
@@ -22,7 +22,7 @@ _POLLS = 3
 _SAME = "AsgInstanceLaunchFailures"
 
 
-def remembered(pool: Pool, since: datetime | None) -> dict[str, str]:
+def poll_state(pool: Pool, since: datetime | None) -> dict[str, str]:
     """Return what a later poll needs: the earlier number of instances, the earlier errors, and AWS' own start time."""
     codes = sorted({error.code for error in pool.troubles if error.code})
     more = {"had": str(pool.actual), "before": " ".join(codes)}
@@ -31,17 +31,17 @@ def remembered(pool: Pool, since: datetime | None) -> dict[str, str]:
 
 def since(operation: Operation) -> datetime:
     """Return when the change began, by AWS' clock if its response had the time."""
-    result = operation.more.get("since", "")
-    began = datetime.fromisoformat(result) if result else operation.started
+    recorded = operation.more.get("since", "")
+    began = datetime.fromisoformat(recorded) if recorded else operation.started
     # Auto Scaling returns times in whole seconds.
     return began.replace(microsecond=0)
 
 
-def failed(pool_errors: Sequence[PoolError], text: str) -> Progress:
+def failed(pool_errors: Sequence[PoolError], message: str) -> Progress:
     """Return the progress of a change that failed; its cause is that of the first error that has one."""
     codes = [code for error in pool_errors for code in (error.code, code_in(error.message))]
     cause = next((cause for code in codes if (cause := cause_of(code)) != "cloud"), "cloud")
-    return Progress(state="failed", told=text, cause=cause, troubles=tuple(pool_errors))
+    return Progress(state="failed", message=message, cause=cause, troubles=tuple(pool_errors))
 
 
 def of_update(update: Mapping[str, Any]) -> Progress | None:
@@ -50,55 +50,55 @@ def of_update(update: Mapping[str, Any]) -> Progress | None:
     if status == "Successful":
         return None
     if status == "InProgress":
-        return Progress(state="running", told="EKS: the update is in progress")
-    return failed(told.errors(update.get("errors", [])), f"EKS: the update is {status}")
+        return Progress(state="running", message="EKS: the update is in progress")
+    return failed(responses.read_errors(update.get("errors", [])), f"EKS: the update is {status}")
 
 
-def of_status(one: Nodegroup) -> Progress | None:
+def of_status(nodegroup: Nodegroup) -> Progress | None:
     """Return the progress of a nodegroup that is not to be deleted; None if its instances decide."""
-    if one.status in {"CREATING", "UPDATING"}:
-        return Progress(state="running", told=f"EKS: {one.status}")
-    if one.status in {"CREATE_FAILED", "DELETE_FAILED", "DELETING"}:
-        return failed(one.issues, f"EKS: {one.status}")
+    if nodegroup.status in {"CREATING", "UPDATING"}:
+        return Progress(state="running", message=f"EKS: {nodegroup.status}")
+    if nodegroup.status in {"CREATE_FAILED", "DELETE_FAILED", "DELETING"}:
+        return failed(nodegroup.issues, f"EKS: {nodegroup.status}")
     return None
 
 
-def of_size(operation: Operation, below: Group) -> Progress | None:
+def of_size(operation: Operation, group: ScalingGroup) -> Progress | None:
     """Return the progress of a group to its target; None if instances are missing, so that its activities decide."""
     target = operation.target or 0
-    if below.desired != target:
+    if group.desired != target:
         if not operation.id:
-            return Progress(state="running", told=f"the group's size is {below.desired}, not {target}")
+            return Progress(state="running", message=f"the group's size is {group.desired}, not {target}")
         # The update was successful, so the group had our size: someone else has changed it since.
-        other = PoolError(message=f"the group was set to {target}, and then by someone else to {below.desired}")
-        return Progress(state="failed", told=other.message, cause="conflict", troubles=(other,))
-    number = f"{len(below.instances)} of {target} instances"
-    if len(below.instances) == target and below.settled:
-        return Progress(state="done", told=number)
-    if len(below.instances) >= target or not below.settled:
-        return Progress(state="running", told=number)
+        other = PoolError(message=f"the group was set to {target}, and then by someone else to {group.desired}")
+        return Progress(state="failed", message=other.message, cause="conflict", troubles=(other,))
+    number = f"{len(group.instances)} of {target} instances"
+    if len(group.instances) == target and group.settled:
+        return Progress(state="done", message=number)
+    if len(group.instances) >= target or not group.settled:
+        return Progress(state="running", message=number)
     return None
 
 
 def of_shortage(
-    operation: Operation, one: Nodegroup, below: Group, activities: Sequence[Activity], waited: timedelta
+    operation: Operation, nodegroup: Nodegroup, group: ScalingGroup, activities: Sequence[Activity], waited: timedelta
 ) -> Progress:
     """Return the progress of a group that has fewer instances than its target, and starts none now.
 
     ``waited`` is the time since its last activity ended, without the ``grace`` period; below 0 the group may still try.
     """
-    target, there = operation.target or 0, len(below.instances)
-    text = f"{there} of {target} instances"
+    target, count = operation.target or 0, len(group.instances)
+    message = f"{count} of {target} instances"
     failures = [activity.error for activity in activities if activity.failed]
-    going = any(activity.ended is None for activity in activities)
-    if not failures or going or waited < timedelta():
-        return Progress(state="running", told=text)
+    in_progress = any(activity.ended is None for activity in activities)
+    if not failures or in_progress or waited < timedelta():
+        return Progress(state="running", message=message)
     before = operation.more.get("before", "").split()
-    issues = [issue for issue in one.issues if issue.code not in {*before, _SAME}]
-    pool_errors = told.distinct([*failures, *issues])
-    came = there > int(operation.more.get("had", "0"))
-    end = failed(pool_errors, text)
-    return end.model_copy(update={"state": "partial"}) if came else end
+    issues = [issue for issue in nodegroup.issues if issue.code not in {*before, _SAME}]
+    pool_errors = responses.distinct([*failures, *issues])
+    partly = count > int(operation.more.get("had", "0"))
+    end = failed(pool_errors, message)
+    return end.model_copy(update={"state": "partial"}) if partly else end
 
 
 def grace(poll_seconds: float) -> timedelta:

@@ -15,18 +15,19 @@ from google.api_core.exceptions import NotFound
 from google.cloud import container_v1 as container
 
 from scaler.cloud.providers.gke.errors import translate
-from scaler.cloud.providers.gke.groups import DELETED_AT_ONCE, TIMEOUT_SECONDS, Groups
+from scaler.cloud.providers.gke.groups import DELETED_AT_ONCE, TIMEOUT_SECONDS, InstanceGroups
 from scaler.cloud.providers.gke.pools import (
     Status,
-    alike,
     autoscaling_of,
-    ended,
+    copy_pool,
+    enum_name,
     errors_of,
+    failure,
     groups_of,
     in_each_zone,
     pool_of,
-    word,
 )
+from scaler.cloud.retry import code_of
 from scaler.errors import (
     AmbiguousError,
     CloudError,
@@ -36,32 +37,32 @@ from scaler.errors import (
     ScalerError,
     UnreachableError,
 )
-from scaler.model.clouds import Gke as Settings
+from scaler.model.clouds import Gke
 from scaler.model.pools import Operation, Pool, PoolError, Progress
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Sequence
 
-    from scaler.cloud.providers import Clients, Offer
-    from scaler.cloud.providers.gke.groups import Group
+    from scaler.cloud.providers import DriverContext, Offer
+    from scaler.cloud.providers.gke.groups import InstanceGroup
     from scaler.model.pools import Autoscaling, Change, Instance, PoolSpec
 
-_MASTERS = "the masters of a GKE cluster are Google's own"
+_MASTERS = "Google manages the masters of a GKE cluster"
 T = TypeVar("T")
 
 
-class Gke:
+class GkeCloud:
     """One GKE cluster."""
 
     title: ClassVar[str] = "Google GKE"
     offers: ClassVar[frozenset[Offer]] = frozenset({"autoscaler", "create", "delete", "remove-instances"})
 
-    def __init__(self, clients: Clients) -> None:
-        if not isinstance(clients.cluster, Settings):
-            raise InputError(f"cluster {clients.cluster.cluster_name} is none of GKE's")
-        self._context, self._cluster = clients, clients.cluster
-        self._calls = clients.make_calls(translate)
-        self._groups = Groups(clients, self._calls)
+    def __init__(self, context: DriverContext) -> None:
+        if not isinstance(context.cluster, Gke):
+            raise InputError(f"cluster {context.cluster.cluster_name} is of kind {context.cluster.kind}, not gke")
+        self._context, self._cluster = context, context.cluster
+        self._calls = context.make_calls(translate)
+        self._groups = InstanceGroups(context, self._calls)
         self._place = f"projects/{self._cluster.project}/locations/{self._cluster.region}"
         self._parent = f"{self._place}/clusters/{self._cluster.cluster_id}"
 
@@ -88,54 +89,54 @@ class Gke:
         response = self._calls.absolute(
             lambda: self._client.set_node_pool_size(request, retry=None, timeout=TIMEOUT_SECONDS)
         )
-        return self._begun("set-size", pool.id, response.name, target=size, before=pool.actual)
+        return self._new_operation("set-size", pool.id, response.name, target=size, before=pool.actual)
 
     def set_autoscaling(self, pool: Pool, wanted: Autoscaling) -> Operation:
         """Switch the autoscaler on with min and max for the whole pool, or off: then GKE has no min and max."""
         response = self._get(pool.id)
         if response is None:
-            raise CloudError(f"there is no pool {pool.name} any more")
+            raise CloudError(f"pool {pool.name} no longer exists")
         autoscaling = autoscaling_of(wanted, response.autoscaling)
         request = container.SetNodePoolAutoscalingRequest(name=self._name(pool.id), autoscaling=autoscaling)
-        begun = self._calls.absolute(
+        started = self._calls.absolute(
             lambda: self._client.set_node_pool_autoscaling(request, retry=None, timeout=TIMEOUT_SECONDS)
         )
-        return self._begun("set-autoscaling", pool.id, begun.name)
+        return self._new_operation("set-autoscaling", pool.id, started.name)
 
     def create_like(self, like: Pool, spec: PoolSpec) -> Operation:
         """Create a pool with all fields that GKE returns for ``like`` and accepts for a new one."""
         response = self._get(like.id)
         if response is None:
-            raise CloudError(f"there is no pool {like.name} any more")
+            raise CloudError(f"pool {like.name} no longer exists")
         count = in_each_zone(spec.size, tuple(response.locations))
-        request = container.CreateNodePoolRequest(parent=self._parent, node_pool=alike(response, like, spec, count))
-        begun = self._calls.once(lambda: self._client.create_node_pool(request, retry=None, timeout=TIMEOUT_SECONDS))
-        return self._begun("create", spec.name, begun.name, target=spec.size)
+        request = container.CreateNodePoolRequest(parent=self._parent, node_pool=copy_pool(response, like, spec, count))
+        started = self._calls.once(lambda: self._client.create_node_pool(request, retry=None, timeout=TIMEOUT_SECONDS))
+        return self._new_operation("create", spec.name, started.name, target=spec.size)
 
     def delete(self, pool: Pool) -> Operation:
         """Delete the pool; one that is being deleted already, or does not exist, is not an error."""
         request = container.DeleteNodePoolRequest(name=self._name(pool.id))
 
-        def ask() -> str:
+        def send() -> str:
             try:
                 return str(self._client.delete_node_pool(request, retry=None, timeout=TIMEOUT_SECONDS).name)
             except NotFound:
                 return ""
 
         try:
-            begun = "" if pool.state == "deleting" else self._calls.absolute(ask)
+            started = "" if pool.state == "deleting" else self._calls.absolute(send)
         except ConflictError:
             response = self._get(pool.id)
             if response is not None and response.status != Status.STOPPING:
                 raise
-            begun = ""
-        return self._begun("delete", pool.id, begun, target=0)
+            started = ""
+        return self._new_operation("delete", pool.id, started, target=0)
 
     def remove_instances(self, pool: Pool, instances: Sequence[Instance]) -> Operation:
         """Terminate these machines, with requests for each of their groups; the groups' sizes go down with them."""
         wanted = {each.id for each in instances}
-        going: list[str] = []
-        begun: list[str] = []
+        terminating: list[str] = []
+        started: list[str] = []
         pool_errors: list[PoolError] = []
         errors: list[ScalerError] = []
         requests: list[str] = []
@@ -145,32 +146,32 @@ class Gke:
                 operation = self._groups.delete(group, names, request)
             except (CloudError, UnreachableError) as e:
                 errors.append(e)
-                pool_errors += [PoolError(what=name, code=_code(e), message=e.message) for name in names]
+                pool_errors += [PoolError(what=name, code=code_of(e), message=e.message) for name in names]
                 continue
-            begun.append(f"{group.project}/{group.zone}/{operation}")
+            started.append(f"{group.project}/{group.zone}/{operation}")
             requests.append(request)
-            going += names
-        if errors and not begun:
+            terminating += names
+        if errors and not started:
             raise next((e for e in errors if isinstance(e, AmbiguousError)), errors[0])
-        listed = {*going, *(error.what for error in pool_errors)}
+        listed = {*terminating, *(error.what for error in pool_errors)}
         return Operation(
             change="remove-instances",
-            id=" ".join(begun),
+            id=" ".join(started),
             pool=pool.id,
             # A machine that is in no group does not exist any more.
-            instances=(*going, *(each.id for each in instances if each.id not in listed)),
+            instances=(*terminating, *(each.id for each in instances if each.id not in listed)),
             started=self._context.clock.now(),
             request=" ".join(requests),
             troubles=tuple(pool_errors),
         )
 
-    def _by_group(self, pool: Pool, wanted: Collection[str]) -> list[tuple[Group, list[str]]]:
+    def _by_group(self, pool: Pool, wanted: Collection[str]) -> list[tuple[InstanceGroup, list[str]]]:
         """Return the wanted machines by group, at most as many together as one request may delete."""
-        found: list[tuple[Group, list[str]]] = []
+        found: list[tuple[InstanceGroup, list[str]]] = []
         for group in groups_of(self._get(pool.id)):
-            theirs = [each.id for each in self._groups.instances(group) if each.id in wanted]
-            cuts = range(0, len(theirs), DELETED_AT_ONCE)
-            found += [(group, theirs[at : at + DELETED_AT_ONCE]) for at in cuts]
+            names = [each.id for each in self._groups.instances(group) if each.id in wanted]
+            cuts = range(0, len(names), DELETED_AT_ONCE)
+            found += [(group, names[at : at + DELETED_AT_ONCE]) for at in cuts]
         return found
 
     def masters(self) -> tuple[Instance, ...]:
@@ -184,60 +185,60 @@ class Gke:
     def poll(self, operation: Operation) -> Progress:
         """Poll an operation, or read the state of the pool if GKE has no such operation (any more)."""
         if operation.change == "remove-instances":
-            return self._removal(operation)
+            return self._removal_progress(operation)
         response = self._operation(operation.id) if operation.id else None
         if response is None:
             pool = self.pool(operation.pool)
-            return self._as_wanted(operation, pool) if pool is not None else _without(operation)
+            return self._progress_by_pool(operation, pool) if pool is not None else _progress_without_pool(operation)
         if response.status != container.Operation.Status.DONE:
             kind, status = container.Operation.Type, container.Operation.Status
-            text = f"{word(kind, response.operation_type)} is {word(status, response.status)}"
-            return Progress(state="running", told=f"{text}: {response.detail}" if response.detail else text)
+            summary = f"{enum_name(kind, response.operation_type)} is {enum_name(status, response.status)}"
+            return Progress(state="running", message=f"{summary}: {response.detail}" if response.detail else summary)
         pool_errors = errors_of(operation.pool, response)
         if operation.change in {"set-size", "create"}:
-            return self._sized(operation, pool_errors)
+            return self._size_progress(operation, pool_errors)
         if pool_errors:
-            return ended("failed", pool_errors)
+            return failure("failed", pool_errors)
         return Progress(state="done")
 
-    def _removal(self, operation: Operation) -> Progress:
+    def _removal_progress(self, operation: Operation) -> Progress:
         """Check which machines are left: Compute Engine's operation is DONE before the first machine is deleted."""
         pool_errors: list[PoolError] = []
         for each in operation.id.split():
             project, zone, name = each.split("/")
-            result = self._groups.operation(project, zone, name)
-            if result is not None and result.status != "DONE":
-                return Progress(state="running", told=f"removal in {zone} is {result.status}")
-            faults = result.error.errors if result is not None else ()
+            zone_operation = self._groups.operation(project, zone, name)
+            if zone_operation is not None and zone_operation.status != "DONE":
+                return Progress(state="running", message=f"removal in {zone} is {zone_operation.status}")
+            faults = zone_operation.error.errors if zone_operation is not None else ()
             pool_errors += [PoolError(what=zone, code=fault.code, message=fault.message) for fault in faults]
         groups = groups_of(self._get(operation.pool))
         machines = [each for group in groups for each in self._groups.instances(group)]
         left = [each for each in machines if each.id in operation.instances]
         stay = [each for each in left if each.state != "leaving"] if operation.id else []
         if len(left) > len(stay):
-            return Progress(state="running", told=f"{len(left) - len(stay)} machines are leaving")
+            return Progress(state="running", message=f"{len(left) - len(stay)} machines are leaving")
         if not left:
             return Progress(state="done")
-        skipped = "Compute Engine did not end it, as it was no machine of the group that could be ended"
+        skipped = "Compute Engine skipped it: the group has no such machine that can be deleted"
         pool_errors += [PoolError(what=each.id, code="SKIPPED", message=skipped) for each in stay]
-        return ended("partial" if len(stay) < len(operation.instances) else "failed", pool_errors)
+        return failure("partial" if len(stay) < len(operation.instances) else "failed", pool_errors)
 
-    def _as_wanted(self, operation: Operation, pool: Pool) -> Progress:
+    def _progress_by_pool(self, operation: Operation, pool: Pool) -> Progress:
         """Return the progress of a change that has no operation, by the state of the pool."""
         if operation.change == "delete" or pool.state in {"changing", "deleting"}:
-            return Progress(state="running", told=f"pool {pool.name} is {pool.told}")
+            return Progress(state="running", message=f"pool {pool.name} is {pool.told}")
         if pool.state == "failed":
-            return ended("failed", pool.troubles)
+            return failure("failed", pool.troubles)
         if operation.change == "set-autoscaling":
             return Progress(state="done")
-        moving = [each for each in self.instances(pool) if each.state in {"starting", "leaving"}]
-        if pool.target != operation.target or moving:
+        changing = [each for each in self.instances(pool) if each.state in {"starting", "leaving"}]
+        if pool.target != operation.target or changing:
             return Progress(
-                state="running", told=f"{pool.actual} machines of {pool.target}, {len(moving)} on their way"
+                state="running", message=f"{pool.actual} machines of {pool.target}, {len(changing)} starting or leaving"
             )
-        return self._sized(operation, [])
+        return self._size_progress(operation, [])
 
-    def _sized(self, operation: Operation, pool_errors: Sequence[PoolError]) -> Progress:
+    def _size_progress(self, operation: Operation, pool_errors: Sequence[PoolError]) -> Progress:
         """Return the result of a resize after GKE has finished.
 
         If machines could not be started, it has not succeeded, even if GKE reports success.
@@ -248,34 +249,34 @@ class Gke:
         if not pool_errors and not reasons:
             return Progress(state="done")
         alive = sum(each.state in {"running", "starting"} for each in machines)
-        arrived = alive > int(operation.more.get("before", "0"))
-        return ended("partial" if arrived else "failed", [*pool_errors, *reasons])
+        partly = alive > int(operation.more.get("before", "0"))
+        return failure("partial" if partly else "failed", [*pool_errors, *reasons])
 
     @cached_property
     def _client(self) -> container.ClusterManagerClient:
         endpoint = self._context.endpoint("gke")
         where = urlsplit(endpoint)
         if where.scheme == "http" or where.path:
-            raise InputError(f"endpoint of gke: {endpoint}: Google's SDK talks TLS to a host and port only")
+            raise InputError(f"endpoint of gke: {endpoint}: Google's SDK accepts only a host and a port, with TLS")
         options = {"api_endpoint": where.netloc} if where.netloc else None
         return container.ClusterManagerClient(transport=self._cluster.transport, client_options=options)
 
     def _get(self, pool_id: str) -> container.NodePool | None:
         request = container.GetNodePoolRequest(name=self._name(pool_id))
-        return self._found(lambda: self._client.get_node_pool(request, retry=None, timeout=TIMEOUT_SECONDS))
+        return self._if_found(lambda: self._client.get_node_pool(request, retry=None, timeout=TIMEOUT_SECONDS))
 
     def _operation(self, name: str) -> container.Operation | None:
         request = container.GetOperationRequest(name=f"{self._place}/operations/{name}")
-        return self._found(lambda: self._client.get_operation(request, retry=None, timeout=TIMEOUT_SECONDS))
+        return self._if_found(lambda: self._client.get_operation(request, retry=None, timeout=TIMEOUT_SECONDS))
 
-    def _found(self, act: Callable[[], T]) -> T | None:
-        def ask() -> T | None:
+    def _if_found(self, read: Callable[[], T]) -> T | None:
+        def send() -> T | None:
             try:
-                return act()
+                return read()
             except NotFound:
                 return None
 
-        return self._calls.read(ask)
+        return self._calls.read(send)
 
     def _name(self, pool_id: str) -> str:
         return f"{self._parent}/nodePools/{pool_id}"
@@ -283,22 +284,18 @@ class Gke:
     def _pool(self, response: container.NodePool) -> Pool:
         return pool_of(response, [self._groups.sizes(group) for group in groups_of(response)])
 
-    def _begun(
+    def _new_operation(
         self, change: Change, pool: str, name: str, *, target: int | None = None, before: int | None = None
     ) -> Operation:
         more = {} if before is None else {"before": str(before)}
         return Operation(change=change, id=name, pool=pool, target=target, started=self._context.clock.now(), more=more)
 
 
-def _without(operation: Operation) -> Progress:
+def _progress_without_pool(operation: Operation) -> Progress:
     """Return the progress of a change of a pool that does not exist."""
     if operation.change == "delete":
         return Progress(state="done")
-    return Progress(state="running" if operation.change == "create" else "failed", told="there is no such pool")
+    return Progress(state="running" if operation.change == "create" else "failed", message="there is no such pool")
 
 
-def _code(error: ScalerError) -> str:
-    return error.code if isinstance(error, CloudError) and not isinstance(error, AmbiguousError) else error.kind
-
-
-DRIVER = Gke
+DRIVER = GkeCloud

@@ -83,11 +83,11 @@ def translate(error: Exception) -> ScalerError | None:
     if isinstance(error, requests.RequestException):
         return _of_connection(error)
     if isinstance(error, api.GoogleAPICallError):
-        return _of_answer(error)
+        return _of_response(error)
     if isinstance(error, api.GoogleAPIError):
         return CloudError(str(error))
     if isinstance(error, ValidationError):
-        return AmbiguousError(f"Google answered what cannot be read: {error}")
+        return AmbiguousError(f"Google's response is invalid: {error}")
     return None
 
 
@@ -104,43 +104,43 @@ def cause_of(texts: Iterable[str]) -> Cause:
 
 def _of_credentials(error: auth.GoogleAuthError) -> ScalerError:
     if isinstance(error, auth.TransportError):
-        return UnreachableError(f"no token to be had: {error}", hint=CHAIN)
+        return UnreachableError(f"cannot get a token: {error}", hint=CHAIN)
     return CredentialsError(f"no credentials for Google: {error}", hint=CHAIN, code=type(error).__name__)
 
 
 def _of_connection(error: requests.RequestException) -> ScalerError:
-    result = str(error)
+    message = str(error)
     if isinstance(error, requests.exceptions.SSLError):
-        never = bool(_TLS.search(result))
+        never_sent = bool(_TLS.search(message))
     elif isinstance(error, requests.ConnectTimeout | requests.exceptions.ProxyError):
-        never = True
+        never_sent = True
     else:
         # urllib3 reports a refused connection and an unknown name as MaxRetryError, a reset as ProtocolError.
         reason = getattr(error.args[0], "reason", None) if error.args else None
-        never = type(reason).__name__ in {"NewConnectionError", "NameResolutionError", "ConnectTimeoutError"}
-    if never:
-        return UnreachableError(f"Google does not answer: {result}", hint="address, network, SSL roots")
-    return AmbiguousError(f"the connection to Google broke: {result}")
+        never_sent = type(reason).__name__ in {"NewConnectionError", "NameResolutionError", "ConnectTimeoutError"}
+    if never_sent:
+        return UnreachableError(f"Google does not answer: {message}", hint="check endpoints, proxy and CAs")
+    return AmbiguousError(f"the connection to Google broke: {message}")
 
 
-def _of_answer(error: api.GoogleAPICallError) -> ScalerError:
-    response = _details_of(error)
-    if _PLUGIN in response.message:
-        return CredentialsError(f"no token for Google: {response.message}", hint=CHAIN, code=response.code)
+def _of_response(error: api.GoogleAPICallError) -> ScalerError:
+    details = _details_of(error)
+    if _PLUGIN in details.message:
+        return CredentialsError(f"no token for Google: {details.message}", hint=CHAIN, code=details.code)
     if _is_grpc(error) and isinstance(error, api.ServerError | api.Cancelled):
         # gRPC itself has set this status, since there was no response.
-        if _NEVER_SENT.search(response.message):
-            return UnreachableError(f"GKE does not answer: {response.message}", hint="address, network, SSL roots")
-        if _BROKEN.search(response.message) or isinstance(error, api.GatewayTimeout | api.Cancelled):
-            return AmbiguousError(f"the connection to GKE broke: {response.message}", code=response.code)
-    kind = _kind(response)
+        if _NEVER_SENT.search(details.message):
+            return UnreachableError(f"GKE does not answer: {details.message}", hint="check endpoints, proxy and CAs")
+        if _BROKEN.search(details.message) or isinstance(error, api.GatewayTimeout | api.Cancelled):
+            return AmbiguousError(f"the connection to GKE broke: {details.message}", code=details.code)
+    kind = _kind(details)
     hint = CHAIN if kind is CredentialsError else ""
-    transient = kind is CloudError and response.http >= _SERVER_ERRORS
-    return kind(response.message, hint=hint, code=response.code, request=response.request, transient=transient)
+    transient = kind is CloudError and details.http >= _SERVER_ERRORS
+    return kind(details.message, hint=hint, code=details.code, request=details.request, transient=transient)
 
 
-def _kind(value: _Details) -> type[CloudError]:
-    text = f"{value.reason} {value.message}"
+def _kind(details: _Details) -> type[CloudError]:
+    text = f"{details.reason} {details.message}"
     for pattern, kind in (
         (_CONFLICT, ConflictError),
         (_THROTTLED, ThrottledError),
@@ -149,13 +149,13 @@ def _kind(value: _Details) -> type[CloudError]:
     ):
         if pattern.search(text):
             return kind
-    if value.http in {requests.codes.conflict, requests.codes.precondition_failed} and "exists" not in text.lower():
+    if details.http in {requests.codes.conflict, requests.codes.precondition_failed} and "exists" not in text.lower():
         return ConflictError
     return {
         int(requests.codes.unauthorized): CredentialsError,
         int(requests.codes.forbidden): CredentialsError,
         int(requests.codes.too_many_requests): ThrottledError,
-    }.get(value.http, CloudError)
+    }.get(details.http, CloudError)
 
 
 def _is_grpc(error: api.GoogleAPICallError) -> bool:

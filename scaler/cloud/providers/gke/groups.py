@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
     import requests
 
-    from scaler.cloud.providers import Clients
+    from scaler.cloud.providers import DriverContext
     from scaler.cloud.retry import Calls
 
 HOST = "compute.googleapis.com"
@@ -35,44 +35,44 @@ TIMEOUT_SECONDS = 60.0
 DELETED_AT_ONCE = 1000
 PAGE = 500
 _URL = re.compile(r"/projects/([^/]+)/zones/([^/]+)/instanceGroup(?:Manager)?s/([^/]+)$")
-_MAKING = {"CREATING", "CREATING_WITHOUT_RETRIES", "RECREATING"}
-_ENDING = {"DELETING", "ABANDONING", "STOPPING", "SUSPENDING"}
-_COMING = {"", "PENDING", "PROVISIONING", "STAGING", "REPAIRING"}
-T = TypeVar("T", bound="_Answer")
+_CREATING = {"CREATING", "CREATING_WITHOUT_RETRIES", "RECREATING"}
+_LEAVING = {"DELETING", "ABANDONING", "STOPPING", "SUSPENDING"}
+_STARTING = {"", "PENDING", "PROVISIONING", "STAGING", "REPAIRING"}
+T = TypeVar("T", bound="_Response")
 
 
-class _Answer(BaseModel):
+class _Response(BaseModel):
     """A part of a response of Compute Engine, with only the fields that scaler needs."""
 
     model_config = ConfigDict(frozen=True, extra="ignore", alias_generator=to_camel, populate_by_name=True)
 
 
-class Fault(_Answer):
+class Fault(_Response):
     """One error."""
 
     code: str = ""
     message: str = ""
 
 
-class Faults(_Answer):
+class Faults(_Response):
     """Several errors."""
 
     errors: tuple[Fault, ...] = ()
 
 
-class Attempt(_Answer):
+class LastAttempt(_Response):
     """The result of the last attempt to create a machine."""
 
     errors: Faults = Faults()
 
 
-class Managed(_Answer):
+class ManagedInstance(_Response):
     """One machine of a group; it has a name and a URL before it exists."""
 
     instance: str
     current_action: str = "NONE"
     instance_status: str = ""
-    last_attempt: Attempt = Attempt()
+    last_attempt: LastAttempt = LastAttempt()
 
     @property
     def name(self) -> str:
@@ -80,21 +80,21 @@ class Managed(_Answer):
         return self.instance.rsplit("/", 1)[-1]
 
 
-class Listed(_Answer):
+class InstancePage(_Response):
     """One page of machines."""
 
-    managed_instances: tuple[Managed, ...] = ()
+    managed_instances: tuple[ManagedInstance, ...] = ()
     next_page_token: str = ""
 
 
-class Manager(_Answer):
+class GroupManager(_Response):
     """A group; ``current_actions`` counts its machines by the action in progress."""
 
     target_size: int = 0
     current_actions: dict[str, int] = Field(default={})
 
 
-class ZoneOperation(_Answer):
+class ZoneOperation(_Response):
     """An operation of Compute Engine in one zone."""
 
     name: str = ""
@@ -102,7 +102,7 @@ class ZoneOperation(_Answer):
     error: Faults = Faults()
 
 
-class Group(NamedTuple):
+class InstanceGroup(NamedTuple):
     """The project, the zone and the name of a group."""
 
     project: str
@@ -110,7 +110,7 @@ class Group(NamedTuple):
     name: str
 
     @classmethod
-    def at(cls, url: str) -> Group:
+    def at(cls, url: str) -> InstanceGroup:
         """Return the group of that URL; raises CloudError if it is not the URL of a group."""
         found = _URL.search(url)
         if not found:
@@ -118,28 +118,28 @@ class Group(NamedTuple):
         return cls(*found.groups())
 
 
-class Groups:
+class InstanceGroups:
     """Send requests to Compute Engine; a group that does not exist (any more) counts as empty."""
 
-    def __init__(self, clients: Clients, calls: Calls) -> None:
-        self._base = f"{clients.endpoint('compute') or f'https://{HOST}'}/compute/v1"
+    def __init__(self, context: DriverContext, calls: Calls) -> None:
+        self._base = f"{context.endpoint('compute') or f'https://{HOST}'}/compute/v1"
         self._calls = calls
 
-    def sizes(self, group: Group) -> tuple[int, int]:
+    def sizes(self, group: InstanceGroup) -> tuple[int, int]:
         """Return the target size, and the number of machines without those that failed."""
-        found = self._calls.read(lambda: self._found(Manager, "GET", _path(group)))
+        found = self._calls.read(lambda: self._if_found(GroupManager, "GET", _path(group)))
         if found is None:
             return 0, 0
-        if found.current_actions and not any(found.current_actions.get(to_camel(each.lower())) for each in _MAKING):
+        if found.current_actions and not any(found.current_actions.get(to_camel(each.lower())) for each in _CREATING):
             return found.target_size, sum(found.current_actions.values())
         return found.target_size, sum(each.state != "failed" for each in self.instances(group))
 
-    def instances(self, group: Group) -> list[Instance]:
+    def instances(self, group: InstanceGroup) -> list[Instance]:
         """Return the machines of a group; follows every page."""
         path, found, token = f"{_path(group)}/listManagedInstances", list[Instance](), ""
         while True:
             params: dict[str, str] = {"maxResults": str(PAGE)} | ({"pageToken": token} if token else {})
-            page = self._calls.read(partial(self._found, Listed, "POST", path, params))
+            page = self._calls.read(partial(self._if_found, InstancePage, "POST", path, params))
             if page is None:
                 return found
             found += [_instance(group, each) for each in page.managed_instances]
@@ -147,7 +147,7 @@ class Groups:
             if not token:
                 return found
 
-    def delete(self, group: Group, names: Sequence[str], request: str) -> str:
+    def delete(self, group: InstanceGroup, names: Sequence[str], request: str) -> str:
         """Start to terminate these machines and to lower the group's size; return the operation's name.
 
         ``request`` is a UUID: the API runs a request with the same UUID only once. A machine that does not exist any
@@ -156,12 +156,12 @@ class Groups:
         urls = [f"zones/{group.zone}/instances/{name}" for name in names]
         body = {"instances": urls, "skipInstancesOnValidationError": True}
         path, params = f"{_path(group)}/deleteInstances", {"requestId": request}
-        return self._calls.absolute(lambda: self._ask(ZoneOperation, "POST", path, params, body)).name
+        return self._calls.absolute(lambda: self._send(ZoneOperation, "POST", path, params, body)).name
 
     def operation(self, project: str, zone: str, name: str) -> ZoneOperation | None:
         """Return an operation of that zone; None if it does not exist any more."""
         path = f"/projects/{project}/zones/{zone}/operations/{name}"
-        return self._calls.read(lambda: self._found(ZoneOperation, "GET", path))
+        return self._calls.read(lambda: self._if_found(ZoneOperation, "GET", path))
 
     @cached_property
     def _session(self) -> AuthorizedSession:
@@ -169,13 +169,13 @@ class Groups:
         credentials, _ = google.auth.default(default_scopes=SCOPES)
         return AuthorizedSession(credentials, max_refresh_attempts=0, default_host=HOST)  # type: ignore[no-untyped-call]
 
-    def _found(self, kind: type[T], method: str, path: str, params: Mapping[str, str] | None = None) -> T | None:
+    def _if_found(self, kind: type[T], method: str, path: str, params: Mapping[str, str] | None = None) -> T | None:
         try:
-            return self._ask(kind, method, path, params)
+            return self._send(kind, method, path, params)
         except NotFound:
             return None
 
-    def _ask(
+    def _send(
         self,
         kind: type[T],
         method: str,
@@ -183,26 +183,26 @@ class Groups:
         params: Mapping[str, str] | None = None,
         body: Mapping[str, Any] | None = None,
     ) -> T:
-        answer: requests.Response = self._session.request(  # type: ignore[no-untyped-call]
+        response: requests.Response = self._session.request(  # type: ignore[no-untyped-call]
             method, self._base + path, params=params, json=body, timeout=TIMEOUT_SECONDS
         )
-        if not answer.ok:
-            raise from_http_response(answer)  # type: ignore[no-untyped-call]
-        return kind.model_validate_json(answer.content)
+        if not response.ok:
+            raise from_http_response(response)  # type: ignore[no-untyped-call]
+        return kind.model_validate_json(response.content)
 
 
-def _path(group: Group) -> str:
+def _path(group: InstanceGroup) -> str:
     return f"/projects/{group.project}/zones/{group.zone}/instanceGroupManagers/{group.name}"
 
 
-def _instance(group: Group, response: Managed) -> Instance:
+def _instance(group: InstanceGroup, response: ManagedInstance) -> Instance:
     action, status, faults = response.current_action, response.instance_status, response.last_attempt.errors.errors
     reason = None
-    if action in _MAKING and faults:
+    if action in _CREATING and faults:
         state, reason = "failed", PoolError(what=response.name, code=faults[0].code, message=faults[0].message)
-    elif action in _ENDING:
+    elif action in _LEAVING:
         state = "leaving"
-    elif action in _MAKING or status in _COMING:
+    elif action in _CREATING or status in _STARTING:
         state = "starting"
     else:
         state = "running" if status == "RUNNING" else "leaving"

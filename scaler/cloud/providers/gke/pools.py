@@ -8,7 +8,7 @@ import grpc
 from google.cloud import container_v1 as container
 
 from scaler.cloud.providers.gke.errors import cause_of
-from scaler.cloud.providers.gke.groups import Group
+from scaler.cloud.providers.gke.groups import InstanceGroup
 from scaler.errors import InputError
 from scaler.model.pools import Pool, PoolError, Progress
 
@@ -58,7 +58,7 @@ def pool_of(response: container.NodePool, sizes: Sequence[tuple[int, int]]) -> P
         max=most,
         autoscaled=response.autoscaling.enabled,
         state=_STATES.get(response.status, "changing"),
-        told=word(Status, response.status),
+        told=enum_name(Status, response.status),
         zones=tuple(response.locations),
         per_zone=len(response.locations) > 1,
         machine=response.config.machine_type,
@@ -68,9 +68,9 @@ def pool_of(response: container.NodePool, sizes: Sequence[tuple[int, int]]) -> P
     )
 
 
-def groups_of(response: container.NodePool | None) -> list[Group]:
+def groups_of(response: container.NodePool | None) -> list[InstanceGroup]:
     """Return the instance groups of a pool; none if the pool does not exist."""
-    return [Group.at(url) for url in response.instance_group_urls] if response is not None else []
+    return [InstanceGroup.at(url) for url in response.instance_group_urls] if response is not None else []
 
 
 def in_each_zone(size: int, zones: Sequence[str]) -> int:
@@ -111,10 +111,10 @@ def autoscaling_of(wanted: Autoscaling, now: container.NodePoolAutoscaling) -> c
     )
 
 
-def alike(response: container.NodePool, like: Pool, spec: PoolSpec, count: int) -> container.NodePool:
+def copy_pool(response: container.NodePool, like: Pool, spec: PoolSpec, count: int) -> container.NodePool:
     """Return a new pool with the fields of ``response``, which is ``like``, and ``count`` nodes in each zone."""
-    made = container.NodePool(response)
-    raw = container.NodePool.pb(made)
+    copy = container.NodePool(response)
+    raw = container.NodePool.pb(copy)
     for name in _OUTPUT_ONLY:
         raw.ClearField(name)
     for part, name in _OUTPUT_ONLY_INSIDE:
@@ -122,20 +122,20 @@ def alike(response: container.NodePool, like: Pool, spec: PoolSpec, count: int) 
             getattr(raw, part).ClearField(name)
     for name in [name for name in raw.config.resource_labels if name.startswith(_OWN_LABELS)]:
         del raw.config.resource_labels[name]
-    made.name, made.initial_node_count = spec.name, count
+    copy.name, copy.initial_node_count = spec.name, count
     bounds = spec.bounds_like(like)
     if spec.autoscaling is not None or not like.has(bounds):
-        made.autoscaling = autoscaling_of(bounds, response.autoscaling)
-    return made
+        copy.autoscaling = autoscaling_of(bounds, response.autoscaling)
+    return copy
 
 
-def word(kind: type[IntEnum], value: int) -> str:
+def enum_name(kind: type[IntEnum], value: int) -> str:
     """Return Google's name for a value; the number if this SDK does not have the value yet."""
     return next((each.name for each in kind if each == value), str(int(value)))
 
 
 def _pool_error(what: str, condition: container.StatusCondition) -> PoolError:
-    old = word(container.StatusCondition.Code, condition.code) if condition.code else ""
+    old = enum_name(container.StatusCondition.Code, condition.code) if condition.code else ""
     return PoolError(what=what, code=old or _CODES.get(condition.canonical_code, ""), message=condition.message)
 
 
@@ -155,7 +155,7 @@ def errors_of(pool: str, response: container.Operation) -> list[PoolError]:
     return [PoolError(what=pool, message=response.status_message), *found] if response.status_message else found
 
 
-def ended(state: str, pool_errors: Sequence[PoolError]) -> Progress:
+def failure(state: str, pool_errors: Sequence[PoolError]) -> Progress:
     """Return the progress of an operation that did not succeed, with the cause from its errors."""
     cause = cause_of(f"{error.code} {error.message}" for error in pool_errors)
     return Progress(state="partial" if state == "partial" else "failed", cause=cause, troubles=tuple(pool_errors))

@@ -19,14 +19,14 @@ from tencentcloud.tke.v20180525.tke_client import TkeClient as TkeClient2018
 from tencentcloud.tke.v20220501.tke_client import TkeClient as TkeClient2022
 
 from scaler.cloud.providers.tke import api
-from scaler.cloud.providers.tke.removal import removed
+from scaler.cloud.providers.tke.removal import terminate
 from scaler.errors import CapacityError, CloudError, CredentialsError, NotOfferedError, QuotaError
 from scaler.model.pools import Instance, Operation, Pool, PoolError, Progress
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
 
-    from scaler.cloud.providers import Clients, Offer
+    from scaler.cloud.providers import DriverContext, Offer
     from scaler.model.pools import Autoscaling, Change, PoolSpec
 
 LABEL = "tke.cloud.tencent.com/nodepool-id"
@@ -45,7 +45,7 @@ _COPIED_NATIVE = (
 T = TypeVar("T", bound=api.Response)
 
 
-class Tke:
+class TkeCloud:
     """One TKE cluster."""
 
     title: ClassVar[str] = "Tencent Cloud TKE"
@@ -53,16 +53,15 @@ class Tke:
         {"autoscaler", "create", "delete", "remove-instances", "add-masters"}
     )
 
-    def __init__(self, clients: Clients) -> None:
-        self._context = clients
-        self._cluster = clients.cluster.cluster_id
-        self._calls = clients.make_calls(api.translate)
+    def __init__(self, context: DriverContext) -> None:
+        self._context = context
+        self._cluster = context.cluster.cluster_id
+        self._calls = context.make_calls(api.translate)
         self._clients: dict[str, Any] = {}
 
     def pools(self) -> tuple[Pool, ...]:
         """Return the regular and native pools; super nodes and machines of other owners have no size to set."""
-        items = [pool for page in self._pool_pages({}) for pool in page]
-        return tuple(_pool(each) for each in items if each.type in {REGULAR, NATIVE})
+        return tuple(_pool(each) for page in self._pool_pages({}) for each in page if each.type in {REGULAR, NATIVE})
 
     def pool(self, pool_id: str) -> Pool | None:
         """Return one pool."""
@@ -81,27 +80,27 @@ class Tke:
             action, version, params = "ScaleNodePool", TkeClient2022, {"Replicas": size}
         else:
             action, version, params = "ModifyNodePoolDesiredCapacityAboutAsg", TkeClient2018, {"DesiredCapacity": size}
-        broken = [each.id for each in self.instances(pool) if each.state == "failed"]
-        done = self._write(version, action, {"NodePoolId": pool.id, **params})
-        return self._operation("set-size", pool.id, done, target=size, more={"failed": " ".join(broken)})
+        failed = [each.id for each in self.instances(pool) if each.state == "failed"]
+        response = self._write(version, action, {"NodePoolId": pool.id, **params})
+        return self._operation("set-size", pool.id, response, target=size, more={"failed": " ".join(failed)})
 
     def set_autoscaling(self, pool: Pool, wanted: Autoscaling) -> Operation:
         """Set min and max size and the autoscaler; TKE refuses them in one request with the size."""
         if self._is_native(pool):
             scaling = {"MinReplicas": wanted.min, "MaxReplicas": wanted.max}
             native = {"EnableAutoscaling": wanted.on, "Scaling": scaling}
-            done = self._write(TkeClient2022, "ModifyNodePool", {"NodePoolId": pool.id, "Native": native})
+            response = self._write(TkeClient2022, "ModifyNodePool", {"NodePoolId": pool.id, "Native": native})
         else:
             bounds = {"EnableAutoscale": wanted.on, "MinNodesNum": wanted.min, "MaxNodesNum": wanted.max}
-            done = self._write(TkeClient2018, "ModifyClusterNodePool", {"NodePoolId": pool.id, **bounds})
-        return self._operation("set-autoscaling", pool.id, done)
+            response = self._write(TkeClient2018, "ModifyClusterNodePool", {"NodePoolId": pool.id, **bounds})
+        return self._operation("set-autoscaling", pool.id, response)
 
     def create_like(self, like: Pool, spec: PoolSpec) -> Operation:
         """Create a native pool like another one; a regular pool's scaling group is not returned by TKE's API."""
         if not self._is_native(like):
             raise NotOfferedError(
                 f"pool {like.name} is a regular one: TKE does not return its scaling group, so it cannot be copied",
-                hint="make it in the console, or copy a native pool",
+                hint="create it in the console, or copy a native pool",
             )
         raw = self._raw(like.id)
         native = {name: raw["Native"][name] for name in _COPIED_NATIVE if raw["Native"].get(name) is not None}
@@ -114,41 +113,45 @@ class Tke:
         }
         common = {name: raw[name] for name in _COPIED if raw.get(name) is not None}
         params = {"Name": spec.name, "Type": NATIVE, **common, "Native": native}
-        done = self._calls.once(lambda: self._call(TkeClient2022, "CreateNodePool", params, api.Done))
-        return self._operation("create", done.node_pool_id or spec.name, done, target=spec.size)
+        response = self._calls.once(lambda: self._call(TkeClient2022, "CreateNodePool", params, api.WriteResponse))
+        return self._operation("create", response.node_pool_id or spec.name, response, target=spec.size)
 
     def delete(self, pool: Pool) -> Operation:
         """Delete a pool with its machines."""
         if self._is_native(pool):
-            done = self._write(TkeClient2022, "DeleteNodePool", {"NodePoolId": pool.id})
+            response = self._write(TkeClient2022, "DeleteNodePool", {"NodePoolId": pool.id})
         else:
             params = {"NodePoolIds": [pool.id], "KeepInstance": False}
-            done = self._write(TkeClient2018, "DeleteClusterNodePool", params)
-        return self._operation("delete", pool.id, done, target=0)
+            response = self._write(TkeClient2018, "DeleteClusterNodePool", params)
+        return self._operation("delete", pool.id, response, target=0)
 
     def remove_instances(self, pool: Pool, instances: Sequence[Instance]) -> Operation:
         """Terminate these machines; a native pool's size goes down with them."""
         if self._is_native(pool):
             params = {"MachineNames": [each.id for each in instances], "EnableScaleDown": True}
-            done = self._calls.once(lambda: self._call(TkeClient2022, "DeleteClusterMachines", params, api.Done))
-            return self._operation("remove-instances", pool.id, done, instances=[each.id for each in instances])
+            response = self._calls.once(
+                lambda: self._call(TkeClient2022, "DeleteClusterMachines", params, api.WriteResponse)
+            )
+            return self._operation("remove-instances", pool.id, response, instances=[each.id for each in instances])
 
-        def send(names: list[str], force: bool) -> api.Deleted:  # noqa: FBT001 - as the API's own
+        def send(names: list[str], force: bool) -> api.DeleteResponse:  # noqa: FBT001 - as the API's own
             params = {
                 "InstanceIds": names,
                 "InstanceDeleteMode": "terminate",
                 **({"ForceDelete": True} if force else {}),
             }
-            return self._calls.once(partial(self._call, TkeClient2018, "DeleteClusterInstances", params, api.Deleted))
+            return self._calls.once(
+                partial(self._call, TkeClient2018, "DeleteClusterInstances", params, api.DeleteResponse)
+            )
 
-        ended = removed(instances, send)
+        result = terminate(instances, send)
         return Operation(
             change="remove-instances",
             pool=pool.id,
-            instances=ended.going,
+            instances=result.terminated,
             started=self._context.clock.now(),
-            request=" ".join(ended.requests),
-            troubles=ended.troubles,
+            request=" ".join(result.requests),
+            troubles=result.troubles,
         )
 
     def masters(self) -> tuple[Instance, ...]:
@@ -159,12 +162,16 @@ class Tke:
     def add_masters(self, machines: Sequence[str]) -> Operation:
         """Add existing CVMs as masters; TKE reinstalls their operating system."""
         masters = self.masters()
-        there = len([each for each in masters if each.state != "failed"])
-        broken = [each.id for each in masters if each.state == "failed"]
+        count = len([each for each in masters if each.state != "failed"])
+        failed = [each.id for each in masters if each.state == "failed"]
         one = {"NodeRole": "MASTER_ETCD", "ExistedInstancesPara": {"InstanceIds": list(machines)}}
         params = {"ExistedInstancesForNode": [one]}
-        done = self._calls.once(lambda: self._call(TkeClient2018, "ScaleOutClusterMaster", params, api.Done))
-        return self._operation("add-masters", "", done, target=there + len(machines), more={"failed": " ".join(broken)})
+        response = self._calls.once(
+            lambda: self._call(TkeClient2018, "ScaleOutClusterMaster", params, api.WriteResponse)
+        )
+        return self._operation(
+            "add-masters", "", response, target=count + len(machines), more={"failed": " ".join(failed)}
+        )
 
     def poll(self, operation: Operation) -> Progress:
         """Return the progress of a change, from the state of the pool and its machines."""
@@ -175,27 +182,31 @@ class Tke:
             return Progress(state="running" if response else "done")
         pool = _pool(response) if response else None
         if pool is None:
-            return Progress(state="failed", told=f"there is no pool {operation.pool}", cause="cloud")
-        there = self.instances(pool)
+            return Progress(state="failed", message=f"there is no pool {operation.pool}", cause="cloud")
+        instances = self.instances(pool)
         if operation.change == "remove-instances":
-            left = [each.id for each in there if each.id in operation.instances]
-            return Progress(state="running" if left else "done", told=f"instances not terminated yet: {len(left)}")
+            left = [each.id for each in instances if each.id in operation.instances]
+            return Progress(state="running" if left else "done", message=f"instances not terminated yet: {len(left)}")
         if pool.state == "changing":
-            return Progress(state="running", told=f"pool {pool.name} is {pool.told}")
-        return Progress(state="done") if operation.change == "set-autoscaling" else _sized(operation, pool, there)
+            return Progress(state="running", message=f"pool {pool.name} is {pool.told}")
+        return (
+            Progress(state="done")
+            if operation.change == "set-autoscaling"
+            else _size_progress(operation, pool, instances)
+        )
 
     def _poll_masters(self, operation: Operation) -> Progress:
-        there = self.masters()
+        instances = self.masters()
         # Masters that had failed before are not this operation's.
         before = operation.more.get("failed", "").split()
-        failed = [each.reason for each in there if each.state == "failed" and each.reason and each.id not in before]
-        running = sum(each.state == "running" for each in there)
-        settled = not any(each.state == "starting" for each in there)
+        failed = [each.reason for each in instances if each.state == "failed" and each.reason and each.id not in before]
+        running = sum(each.state == "running" for each in instances)
+        settled = not any(each.state == "starting" for each in instances)
         if running >= (operation.target or 0):
             return Progress(state="done")
         if failed and settled:
             return Progress(state="failed", cause="cloud", troubles=tuple(failed))
-        return Progress(state="running", told=f"{running} of {operation.target} masters run")
+        return Progress(state="running", message=f"{running} of {operation.target} masters run")
 
     def _must_be_independent(self) -> None:
         params = {"ClusterIds": [self._cluster]}
@@ -205,8 +216,8 @@ class Tke:
         kind = response.clusters[0].cluster_type if response.clusters else ""
         if kind != "INDEPENDENT_CLUSTER":
             raise NotOfferedError(
-                f"masters of a {kind or 'managed'} are not offered by this provider: they are the cloud's own",
-                hint="TKE's independent clusters have masters that are yours",
+                f"masters of a {kind or 'managed'} are not offered by this provider: the cloud manages them",
+                hint="masters can be added only to an independent cluster",
             )
 
     def _is_native(self, pool: Pool) -> bool:
@@ -217,18 +228,20 @@ class Tke:
         return next((pool for pool in found if pool_id in {pool.node_pool_id, pool.name}), None)
 
     def _raw(self, pool_id: str) -> dict[str, Any]:
-        response = self._calls.read(lambda: self._sent(TkeClient2022, "DescribeNodePools", self._of(_by_id(pool_id))))
+        response = self._calls.read(
+            lambda: self._send(TkeClient2022, "DescribeNodePools", self._with_cluster(_by_id(pool_id)))
+        )
         found: list[dict[str, Any]] = response["NodePools"]
         pool = next((pool for pool in found if pool["NodePoolId"] == pool_id), None)
         if pool is None:
-            raise CloudError(f"there is no pool {pool_id} any more")
+            raise CloudError(f"pool {pool_id} no longer exists")
         return pool
 
     def _pool_pages(self, more: Mapping[str, Any]) -> Iterator[tuple[api.NodePool, ...]]:
         yield from self._pages(TkeClient2022, "DescribeNodePools", more, api.NodePools, lambda page: page.node_pools)
 
-    def _machines(self, more: Mapping[str, Any], version: type[Any] = TkeClient2018) -> Iterator[api.Instance]:
-        def of(page: api.Instances) -> tuple[api.Instance, ...]:
+    def _machines(self, more: Mapping[str, Any], version: type[Any] = TkeClient2018) -> Iterator[api.ClusterInstance]:
+        def of(page: api.Instances) -> tuple[api.ClusterInstance, ...]:
             return page.instance_set
 
         for page in self._pages(version, "DescribeClusterInstances", more, api.Instances, of):
@@ -252,22 +265,21 @@ class Tke:
             if len(page) < PAGE:
                 return
 
-    def _write(self, version: type[Any], action: str, params: Mapping[str, Any]) -> api.Done:
-        return self._calls.absolute(lambda: self._call(version, action, params, api.Done))
+    def _write(self, version: type[Any], action: str, params: Mapping[str, Any]) -> api.WriteResponse:
+        return self._calls.absolute(lambda: self._call(version, action, params, api.WriteResponse))
 
     def _call(
         self, version: type[Any], action: str, params: Mapping[str, Any], kind: type[T], *, bare: bool = False
     ) -> T:
-        return kind.model_validate(self._sent(version, action, dict(params) if bare else self._of(params)))
+        return kind.model_validate(self._send(version, action, dict(params) if bare else self._with_cluster(params)))
 
-    def _of(self, params: Mapping[str, Any]) -> dict[str, Any]:
+    def _with_cluster(self, params: Mapping[str, Any]) -> dict[str, Any]:
         return {"ClusterId": self._cluster, **params}
 
-    def _sent(self, version: type[Any], action: str, params: dict[str, Any]) -> dict[str, Any]:
+    def _send(self, version: type[Any], action: str, params: dict[str, Any]) -> dict[str, Any]:
         """Make one request; parameters are sent as they are given, since the SDK's models would add to them."""
-        answer = json.loads(self._client(version).call(action, params))
-        result: dict[str, Any] = answer["Response"]
-        return result
+        response: dict[str, Any] = json.loads(self._client(version).call(action, params))["Response"]
+        return response
 
     def _client(self, version: type[Any]) -> Any:  # noqa: ANN401 - the SDK has no types
         if version.__module__ not in self._clients:
@@ -287,9 +299,9 @@ class Tke:
             environment.get(f"TENCENTCLOUD_{name}", "") for name in ("SECRET_ID", "SECRET_KEY", "TOKEN")
         )
         # The SDK's own chain omits the token of temporary credentials.
-        return Credential(key, secret, token) if key and secret and token else self._found()
+        return Credential(key, secret, token) if key and secret and token else self._default_credential()
 
-    def _found(self) -> Any:  # noqa: ANN401 - as above
+    def _default_credential(self) -> Any:  # noqa: ANN401 - as above
         try:
             found = DefaultCredentialProvider().get_credential()
         except OSError:  # the end of its chain, in a pod without TKE's variables
@@ -302,7 +314,7 @@ class Tke:
         self,
         change: Change,
         pool: str,
-        done: api.Done,
+        response: api.WriteResponse,
         *,
         target: int | None = None,
         instances: Sequence[str] = (),
@@ -314,7 +326,7 @@ class Tke:
             target=target,
             instances=tuple(instances),
             started=self._context.clock.now(),
-            request=done.request_id,
+            request=response.request_id,
             more=more or {},
         )
 
@@ -350,7 +362,7 @@ def _pool(response: api.NodePool) -> Pool:
     )
 
 
-def _instance(response: api.Instance) -> Instance:
+def _instance(response: api.ClusterInstance) -> Instance:
     leaving = response.native.machine_state == "Deleting"
     state = "leaving" if leaving else _MACHINES.get(response.instance_state, "starting")
     # A regular machine has the ID of its CVM; a native one has a name instead, and the CVM's ID in another field.
@@ -369,25 +381,27 @@ def _instance(response: api.Instance) -> Instance:
     )
 
 
-def _sized(operation: Operation, pool: Pool, there: Sequence[Instance]) -> Progress:
+def _size_progress(operation: Operation, pool: Pool, instances: Sequence[Instance]) -> Progress:
     """Return the progress of a resize, by the state of the machines.
 
     It ends when no machine is starting or leaving, and as many as wanted run or failed to start.
     """
     old = set(operation.more.get("failed", "").split())
-    running = [each for each in there if each.state == "running"]
-    failed = [each for each in there if each.state == "failed" and each.id not in old]
-    text = f"{len(running)} of {pool.target} machines run"
-    if any(each.state in {"starting", "leaving"} for each in there):
-        return Progress(state="running", told=text)
+    running = [each for each in instances if each.state == "running"]
+    failed = [each for each in instances if each.state == "failed" and each.id not in old]
+    summary = f"{len(running)} of {pool.target} machines run"
+    if any(each.state in {"starting", "leaving"} for each in instances):
+        return Progress(state="running", message=summary)
     if len(running) == pool.target:
-        return Progress(state="done", told=text)
+        return Progress(state="done", message=summary)
     if failed and len(running) + len(failed) >= pool.target:
         pool_errors = tuple(each.reason or PoolError(what=each.id, message="failed") for each in failed)
-        causes = {api.meaning(word) for error in pool_errors for word in error.message.replace(":", " ").split()}
+        causes = {api.kind_of(word) for error in pool_errors for word in error.message.replace(":", " ").split()}
         cause = "sold-out" if CapacityError in causes else "quota" if QuotaError in causes else "cloud"
-        return Progress.model_validate({"state": "partial", "told": text, "cause": cause, "troubles": pool_errors})
-    return Progress(state="running", told=text)
+        return Progress.model_validate(
+            {"state": "partial", "message": summary, "cause": cause, "troubles": pool_errors}
+        )
+    return Progress(state="running", message=summary)
 
 
-DRIVER = Tke
+DRIVER = TkeCloud

@@ -26,7 +26,7 @@ CHAIN = (
     "role of the CVM or pod that this runs in"
 )
 # The first match counts: RequestLimitExceeded is throttling, and not a quota like LimitExceeded.
-_MEANINGS: tuple[tuple[str, type[CloudError]], ...] = (
+_KINDS: tuple[tuple[str, type[CloudError]], ...] = (
     (r"^RequestLimitExceeded", ThrottledError),
     (r"^(AuthFailure|UnauthorizedOperation|InvalidCredential)", CredentialsError),
     (r"NodePoolStateNotNormal|ClusterState|TaskAlreadyRunning|^ResourceInUse", ConflictError),
@@ -37,24 +37,24 @@ _NEVER_SENT = re.compile(r"refused|NewConnectionError|NameResolution|Name or ser
 _TRANSIENT = ("InternalError", "ServerNetworkError")
 
 
-def meaning(code: str) -> type[CloudError]:
+def kind_of(code: str) -> type[CloudError]:
     """Return the error class for a code of TKE."""
-    return next((kind for pattern, kind in _MEANINGS if re.search(pattern, code)), CloudError)
+    return next((kind for pattern, kind in _KINDS if re.search(pattern, code)), CloudError)
 
 
 def translate(error: Exception) -> ScalerError | None:
     """Return the error for an exception of the SDK; None if it is not from the SDK."""
     if isinstance(error, ValueError):
-        return AmbiguousError(f"TKE answered what is not its JSON: {error}")
+        return AmbiguousError(f"TKE's response is not JSON: {error}")
     if not isinstance(error, TencentCloudSDKException):
         return None
     code, request = str(error.get_code() or ""), str(error.get_request_id() or "")
     message = f"TKE: {_text(error.get_message())}"
     if code == "ClientNetworkError":
         if _NEVER_SENT.search(message):
-            return UnreachableError(message, hint="check region, endpoints and the way to the cloud")
+            return UnreachableError(message, hint="check region, endpoints, network and proxy")
         return AmbiguousError(message, hint="see what was done: scaler status", code=code)
-    kind = meaning(code)
+    kind = kind_of(code)
     if kind is CredentialsError or code == "ClientSideError":
         return CredentialsError(message, hint=f"credentials come from {CHAIN}", code=code, request=request)
     transient = kind is CloudError and code.startswith(_TRANSIENT)
@@ -146,7 +146,7 @@ class NativeMachine(Response):
     zone: str = ""
 
 
-class Instance(Response):
+class ClusterInstance(Response):
     """A machine of the cluster; ``instance_id`` of a native one is its name in the pool, ``np-…``."""
 
     instance_id: str
@@ -159,11 +159,11 @@ class Instance(Response):
 class Instances(Response):
     """One page of machines."""
 
-    instance_set: tuple[Instance, ...] = ()
+    instance_set: tuple[ClusterInstance, ...] = ()
     total_count: int = 0
 
 
-class Deleted(Response):
+class DeleteResponse(Response):
     """The result of a removal; the HTTP status is that of a success, even if machines failed."""
 
     succ_instance_ids: tuple[str, ...] = ()
@@ -172,7 +172,7 @@ class Deleted(Response):
     request_id: str = ""
 
 
-class Done(Response):
+class WriteResponse(Response):
     """The response to a write: the ID of the request, and that of a pool that was created."""
 
     request_id: str = ""

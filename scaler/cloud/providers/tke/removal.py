@@ -4,28 +4,29 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
+from scaler.cloud.retry import code_of
 from scaler.errors import AmbiguousError, CloudError, ScalerError
 from scaler.model.pools import PoolError
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
-    from scaler.cloud.providers.tke.api import Deleted
+    from scaler.cloud.providers.tke.api import DeleteResponse
     from scaler.model.pools import Instance
 
 # The API's own limit for the machines of one request.
 AT_ONCE = 100
 
 
-class Removal(NamedTuple):
+class RemovalResult(NamedTuple):
     """The IDs of removed machines, the errors of the others, and the IDs of the requests that were answered."""
 
-    going: tuple[str, ...]
+    terminated: tuple[str, ...]
     troubles: tuple[PoolError, ...]
     requests: tuple[str, ...]
 
 
-def removed(instances: Sequence[Instance], send: Callable[[list[str], bool], Deleted]) -> Removal:
+def terminate(instances: Sequence[Instance], send: Callable[[list[str], bool], DeleteResponse]) -> RemovalResult:
     """Terminate machines by ``send``, which takes their IDs and whether to use force; return the results.
 
     An error is reported for the machines of its request; those of an earlier request are terminated nevertheless. An
@@ -34,31 +35,31 @@ def removed(instances: Sequence[Instance], send: Callable[[list[str], bool], Del
     AmbiguousError.
     """
     batches = list(_batches(instances))
-    going: list[str] = []
-    troubles: list[PoolError] = []
+    terminated: list[str] = []
+    pool_errors: list[PoolError] = []
     requests: list[str] = []
     errors: list[ScalerError] = []
     for at, (names, force) in enumerate(batches):
         try:
-            result = send(names, force)
+            response = send(names, force)
         except ScalerError as e:
             own = isinstance(e, AmbiguousError) or type(e) is CloudError
-            hit = names if own else [name for left, _ in batches[at:] for name in left]
+            affected = names if own else [name for left, _ in batches[at:] for name in left]
             errors.append(e)
-            troubles += [PoolError(what=name, code=_code(e), message=e.message) for name in hit]
+            pool_errors += [PoolError(what=name, code=code_of(e), message=e.message) for name in affected]
             if not own:
                 break
             continue
-        requests.append(result.request_id)
-        going += [name for name in names if name not in result.failed_instance_ids]
-        troubles += [
-            PoolError(what=name, code="FailedInstanceIds", message=f"TKE did not end it (request {result.request_id})")
-            for name in result.failed_instance_ids
+        requests.append(response.request_id)
+        terminated += [name for name in names if name not in response.failed_instance_ids]
+        pool_errors += [
+            PoolError(what=name, code="FailedInstanceIds", message=f"not terminated (request {response.request_id})")
+            for name in response.failed_instance_ids
         ]
     unknown = [isinstance(e, AmbiguousError) for e in errors]
     if errors and not requests and (all(unknown) or not any(unknown)):
         raise errors[0]
-    return Removal(tuple(going), tuple(troubles), tuple(requests))
+    return RemovalResult(tuple(terminated), tuple(pool_errors), tuple(requests))
 
 
 def _batches(instances: Sequence[Instance]) -> Iterator[tuple[list[str], bool]]:
@@ -67,9 +68,3 @@ def _batches(instances: Sequence[Instance]) -> Iterator[tuple[list[str], bool]]:
         names = [each.id for each in instances if (each.state != "running") is force]
         for at in range(0, len(names), AT_ONCE):
             yield names[at : at + AT_ONCE], force
-
-
-def _code(error: ScalerError) -> str:
-    if isinstance(error, AmbiguousError):
-        return AmbiguousError.kind
-    return (error.code if isinstance(error, CloudError) else "") or error.kind

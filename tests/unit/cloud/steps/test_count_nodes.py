@@ -1,4 +1,4 @@
-"""Which nodes a change of a pool tells that came and went."""
+"""Which nodes a change of a pool reports as added and removed."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from scaler.cloud import recipes
 from scaler.cloud.steps import count_nodes
 from scaler.engine.run import Engine
 from scaler.gateways import kube
+from scaler.gateways.kube import resources
 from scaler.model.pools import PoolSpec
 from scaler.plan.plan import StepSpec
 from scaler.plan.pool_plan import PoolPlan, Unit, Wants
@@ -41,7 +42,7 @@ class Rig:
         web = self.cloud.web
         return recipes.grow("prod", web, size).wanting(there=there, provider_picks=size < web.target)
 
-    def told(self, plan: PoolPlan) -> dict[str, Any]:
+    def run(self, plan: PoolPlan) -> dict[str, Any]:
         return pool_outcome.data(plan, Engine(self.context(plan), [self]).run())
 
     def context(self, plan: PoolPlan) -> CloudContext:
@@ -61,53 +62,53 @@ class Smaller(FakeCloud):
     """Ends the first machine, by its own choice."""
 
     def set_size(self, pool: Pool, size: int) -> Operation:
-        self._kube.delete("nodes", [self.machines.pop(0)])
+        self._kube.delete(resources.NODES, [self.machines.pop(0)])
         return super().set_size(pool, size)
 
 
-def test_the_nodes_that_came_are_told_by_their_names() -> None:
+def test_reports_added_nodes_by_name() -> None:
     rig = Rig()
-    told = rig.told(rig.plan(4, rig.uids()))
-    assert (told["added"], told["removed"], told["changed"]) == (["web-3", "web-4"], [], True)
+    data = rig.run(rig.plan(4, rig.uids()))
+    assert (data["added"], data["removed"], data["changed"]) == (["web-3", "web-4"], [], True)
     assert rig.noted == [rig.uids()]
 
 
-def test_where_some_do_not_come_those_that_did_are_told() -> None:
+def test_reports_the_added_nodes_of_a_partial_resize() -> None:
     rig = Rig(Slow)
     there = rig.uids()
-    told = rig.told(rig.plan(4, there))
-    assert (told["added"], told["changed"]) == (["web-3"], True)
-    assert "web" in told["failed"]
+    data = rig.run(rig.plan(4, there))
+    assert (data["added"], data["changed"]) == (["web-3"], True)
+    assert "web" in data["failed"]
     assert rig.noted[-1] == {name: uid for name, uid in rig.uids().items() if name != "web-4"}
 
 
-def test_a_node_that_the_cloud_ended_is_told_too() -> None:
+def test_reports_a_node_that_the_cloud_terminated() -> None:
     rig = Rig(Smaller)
-    told = rig.told(rig.plan(1, rig.uids()))
-    assert (told["added"], told["removed"]) == ([], ["web-1"])
+    data = rig.run(rig.plan(1, rig.uids()))
+    assert (data["added"], data["removed"]) == ([], ["web-1"])
 
 
-def test_a_node_that_came_under_an_old_name_came_and_went() -> None:
+def test_a_new_node_with_an_old_name_is_added_and_removed() -> None:
     rig = Rig()
-    told = rig.told(rig.plan(3, {**rig.uids(), "web-1": "another"}))
-    assert (sorted(told["added"]), told["removed"]) == (["web-1", "web-3"], ["web-1"])
+    data = rig.run(rig.plan(3, {**rig.uids(), "web-1": "another"}))
+    assert (sorted(data["added"]), data["removed"]) == (["web-1", "web-3"], ["web-1"])
 
 
-def test_where_nobody_looked_before_nothing_is_told() -> None:
+def test_reports_nothing_if_the_plan_lacks_the_earlier_nodes() -> None:
     rig = Rig()
-    told = rig.told(rig.plan(3, None))
-    assert (told["added"], told["removed"], rig.noted) == ([], [], [])
+    data = rig.run(rig.plan(3, None))
+    assert (data["added"], data["removed"], rig.noted) == ([], [], [])
 
 
-def test_a_node_that_was_given_back_did_not_come() -> None:
+def test_a_rolled_back_node_is_not_added() -> None:
     rig = Rig()
     context = rig.context(rig.plan(4, {"a": "1"}))
-    count_nodes.count(context, {"b": "2", "c": "3"}, {"a": "1", "b": "2", "c": "3"})
-    count_nodes.ended(context, ["c"])
+    count_nodes.report_changes(context, {"b": "2", "c": "3"}, {"a": "1", "b": "2", "c": "3"})
+    count_nodes.report_terminated(context, ["c"])
     assert context.measures == {"added": {"b": "2"}, "removed": []}
 
 
-def test_a_pool_that_is_deleted_tells_its_nodes_and_not_itself() -> None:
+def test_deleting_a_pool_reports_only_its_nodes() -> None:
     units = (Unit(name="web-1", what="node"), Unit(name="web", what="pool", id="np-1"))
     steps = (StepSpec(step="pool_nodes_ready", hosts=("web",)),)
     plan = PoolPlan(change="pool-delete", cluster="prod", hosts=units, steps=steps, leaves="workers", wants=Wants())
@@ -117,14 +118,16 @@ def test_a_pool_that_is_deleted_tells_its_nodes_and_not_itself() -> None:
     assert pool_outcome.data(plan, outcome)["removed"] == ["web-1"]
 
 
-def test_a_node_whose_machine_leaves_is_not_counted_as_there() -> None:
+def test_a_node_whose_machine_is_leaving_is_not_counted() -> None:
     rig = Rig()
     instances = [each.model_copy(update={"state": "leaving"}) for each in rig.cloud.instances(WEB)[:1]]
     nodes = kube.nodes(rig.kube)
-    assert count_nodes.there([*instances, *rig.cloud.instances(WEB)[1:]], nodes) == {"web-2": rig.uids()["web-2"]}
+    assert count_nodes.current_uids([*instances, *rig.cloud.instances(WEB)[1:]], nodes) == {
+        "web-2": rig.uids()["web-2"]
+    }
 
 
-def test_a_pool_that_is_made_has_nothing_but_new_nodes() -> None:
+def test_all_nodes_of_a_new_pool_are_added() -> None:
     rig = Rig()
-    told = rig.told(recipes.create("prod", WEB, PoolSpec(name="web", size=2), there=rig.cloud.web))
-    assert (told["added"], told["removed"]) == (["web-1", "web-2"], [])
+    data = rig.run(recipes.create("prod", WEB, PoolSpec(name="web", size=2), there=rig.cloud.web))
+    assert (data["added"], data["removed"]) == (["web-1", "web-2"], [])

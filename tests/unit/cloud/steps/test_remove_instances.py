@@ -1,4 +1,4 @@
-"""What becomes of a Node whose machine the cloud was asked to end, and of its pool's size."""
+"""The Node and the pool's size after a request to terminate a machine."""
 
 from __future__ import annotations
 
@@ -79,11 +79,11 @@ class Rig:
     def seen(self, *names: str) -> dict[str, Seen]:
         return {name: Seen(uid=self.kube.of("Node")[name]["metadata"]["uid"]) for name in names}
 
-    def ran(self, plan: PoolPlan) -> Outcome:
+    def run(self, plan: PoolPlan) -> Outcome:
         cluster = CloudCluster(directory=Path(), settings=SETTINGS)
         return Engine(context(self.cloud, plan, self.kube, cluster=cluster, version="1.20.2"), []).run()
 
-    def closed(self) -> set[str]:
+    def cordoned(self) -> set[str]:
         return {name for name, node in self.kube.of("Node").items() if node["spec"].get("unschedulable")}
 
 
@@ -96,44 +96,44 @@ def operation(*troubles: PoolError) -> Operation:
     return Operation(change="remove-instances", pool=WEB.id, instances=("i-1",), started=BEGIN, troubles=troubles)
 
 
-def test_a_node_whose_machine_the_cloud_refused_to_end_is_open_again(rig: Rig) -> None:
+def test_uncordons_a_node_if_the_cloud_refuses_to_terminate_it(rig: Rig) -> None:
     refused = operation(PoolError(what="i-1", code="Refused", message="it is protected"))
     rig.cloud.answers = lambda *_: refused
-    outcome = rig.ran(rig.removal("web-1"))
+    outcome = rig.run(rig.removal("web-1"))
     assert (outcome.failed, outcome.left) == ({"web-1": "i-1: it is protected (Refused)"}, {})
-    assert rig.closed() == set()
+    assert rig.cordoned() == set()
 
 
-def test_a_node_whose_machine_may_be_ending_stays_closed(rig: Rig) -> None:
+def test_a_node_stays_cordoned_after_an_ambiguous_termination(rig: Rig) -> None:
     def lost(*_: object) -> Operation:
         raise AmbiguousError("the connection broke")
 
     rig.cloud.answers = lost
-    outcome = rig.ran(rig.removal("web-1"))
+    outcome = rig.run(rig.removal("web-1"))
     assert isinstance(outcome.causes["web-1"], AmbiguousError)
     assert "may be in progress" in outcome.left["web-1"]
-    assert rig.closed() == {"web-1"}
+    assert rig.cordoned() == {"web-1"}
 
 
-def test_one_of_several_of_which_nobody_knows_stays_closed(rig: Rig) -> None:
-    told = operation(
+def test_only_the_ambiguous_one_of_several_nodes_stays_cordoned(rig: Rig) -> None:
+    response = operation(
         PoolError(what="i-1", code=AmbiguousError.kind, message="the connection broke"),
         PoolError(what="i-2", code="Refused", message="it is protected"),
     )
-    rig.cloud.answers = lambda *_: told
-    assert set(rig.ran(rig.removal("web-1", "web-2")).left) == {"web-1"}
-    assert rig.closed() == {"web-1"}
+    rig.cloud.answers = lambda *_: response
+    assert set(rig.run(rig.removal("web-1", "web-2")).left) == {"web-1"}
+    assert rig.cordoned() == {"web-1"}
 
 
-def test_a_node_whose_machine_takes_too_long_to_end_stays_closed(rig: Rig) -> None:
+def test_a_node_stays_cordoned_if_its_termination_times_out(rig: Rig) -> None:
     rig.cloud.answers = lambda *_: operation()
     rig.cloud.polled = Progress(state="running")
-    assert set(rig.ran(rig.removal("web-1")).left) == {"web-1"}
-    assert rig.closed() == {"web-1"}
+    assert set(rig.run(rig.removal("web-1")).left) == {"web-1"}
+    assert rig.cordoned() == {"web-1"}
 
 
 @pytest.mark.parametrize(
-    ("target", "others", "asked"),
+    ("target", "others", "requested"),
     [
         # The removal has not lowered it: that is asked for.
         (3, 0, [2]),
@@ -142,28 +142,26 @@ def test_a_node_whose_machine_takes_too_long_to_end_stays_closed(rig: Rig) -> No
         (7, 0, []),
     ],
 )
-def test_a_size_is_lowered_only_where_no_machine_ends_by_it(
-    rig: Rig, target: int, others: int, asked: list[int]
+def test_lowers_the_size_only_if_that_terminates_no_machine(
+    rig: Rig, target: int, others: int, requested: list[int]
 ) -> None:
     def ended(*_: object) -> Operation:
         rig.cloud.end(["web-1"], target, others=others)
         return operation()
 
     rig.cloud.answers = ended
-    assert rig.ran(rig.removal("web-1")).made == ("web-1",)
-    assert rig.cloud.sizes == asked
+    assert rig.run(rig.removal("web-1")).made == ("web-1",)
+    assert rig.cloud.sizes == requested
 
 
 @pytest.mark.parametrize("autoscaler", ["", "keep"])
-def test_what_has_started_in_place_of_a_machine_is_not_the_clouds_to_choose_from(
-    rig: Rig, autoscaler: Autoscaler
-) -> None:
+def test_does_not_lower_the_size_after_replacements_have_started(rig: Rig, autoscaler: Autoscaler) -> None:
     def ended(*_: object) -> Operation:
         rig.cloud.end(["web-1"], 3, others=1)
         return operation()
 
     rig.cloud.answers = ended
-    outcome = rig.ran(rig.removal("web-1", autoscaler=autoscaler))
+    outcome = rig.run(rig.removal("web-1", autoscaler=autoscaler))
     assert rig.cloud.sizes == []
     if autoscaler:
         assert outcome.made == ("web-1",)
@@ -172,29 +170,29 @@ def test_what_has_started_in_place_of_a_machine_is_not_the_clouds_to_choose_from
         assert "scaler scale --pool web --to 2" in outcome.failed["web-1"]
 
 
-def test_the_nodes_of_a_pool_that_the_cloud_does_not_delete_are_open_again(rig: Rig) -> None:
+def test_uncordons_the_nodes_if_the_cloud_refuses_to_delete_their_pool(rig: Rig) -> None:
     rig.cloud.deletion = ConflictError("it is being changed")
-    outcome = rig.ran(rig.deletion())
-    assert (outcome.made, outcome.left, rig.closed()) == ((), {}, set())
+    outcome = rig.run(rig.deletion())
+    assert (outcome.made, outcome.left, rig.cordoned()) == ((), {}, set())
     assert {type(cause) for cause in outcome.causes.values()} == {ConflictError}
 
 
 @pytest.mark.parametrize("lost", [True, False])
-def test_the_nodes_of_a_pool_that_may_be_on_its_way_out_stay_closed(rig: Rig, *, lost: bool) -> None:
+def test_nodes_stay_cordoned_if_their_pool_may_be_deleting(rig: Rig, *, lost: bool) -> None:
     rig.cloud.deletion = AmbiguousError("the connection broke") if lost else None
     rig.cloud.polled = Progress(state="running")
-    outcome = rig.ran(rig.deletion())
+    outcome = rig.run(rig.deletion())
     assert set(outcome.left) == {"web-1", "web-2", "web-3", "web"}
-    assert rig.closed() == {"web-1", "web-2", "web-3"}
+    assert rig.cordoned() == {"web-1", "web-2", "web-3"}
 
 
-def test_where_one_node_of_a_pool_cannot_be_emptied_all_are_open_again_and_nothing_is_asked(rig: Rig) -> None:
+def test_a_failed_drain_uncordons_all_nodes_and_keeps_the_pool(rig: Rig) -> None:
     rig.kube.add_pod("held", node="web-2")
     rig.kube.pod_ends = lambda _: False
     rig.cloud.deletion = ConflictError("nobody asks")
-    outcome = rig.ran(rig.deletion())
+    outcome = rig.run(rig.deletion())
     assert (outcome.made, set(outcome.failed), outcome.left) == ((), {"web-2"}, {})
-    assert rig.closed() == set()
-    told = pool_outcome.error(outcome)
-    assert told
-    assert told.message.startswith("0 of 1 hosts succeeded")
+    assert rig.cordoned() == set()
+    error = pool_outcome.error(outcome)
+    assert error
+    assert error.message.startswith("0 of 1 hosts succeeded")

@@ -1,4 +1,4 @@
-"""What ``--verify`` proves on a managed cluster, and what becomes of a node that fails."""
+"""What ``--verify`` tests on a managed cluster, and what happens to a node that fails."""
 
 from __future__ import annotations
 
@@ -19,11 +19,9 @@ from scaler.plan.pool_plan import Verify
 from scaler.verify.objects import verification_namespace
 from tests.fakes.clock import FakeClock
 from tests.fakes.cloud import WEB, FakeCloud, context
-from tests.fakes.kube import FakeKube, all_well
+from tests.fakes.kube import FakeKube, Request, all_well
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from scaler.cloud.steps.base import CloudContext
     from scaler.engine.run import Outcome
     from scaler.plan.pool_plan import PoolPlan
@@ -61,7 +59,7 @@ class Rig:
         cluster = CloudCluster(directory=Path(), settings=SETTINGS)
         return context(self.cloud, plan, self.kube, cluster=cluster, version="1.20.2")
 
-    def ran(self, plan: PoolPlan) -> Outcome:
+    def run(self, plan: PoolPlan) -> Outcome:
         return Engine(self.context(plan), []).run()
 
     def fails(self, *names: str) -> None:
@@ -72,30 +70,30 @@ class Rig:
             else all_well(node, script)
         )
 
-    def proven_on(self) -> set[str]:
-        return {told["spec"]["nodeName"] for told in self.kube.ever if told["kind"] == "Pod"} - {"old-1"}
+    def tested_nodes(self) -> set[str]:
+        return {created["spec"]["nodeName"] for created in self.kube.ever if created["kind"] == "Pod"} - {"old-1"}
 
 
 def error(outcome: Outcome) -> PartialError:
-    told = pool_outcome.error(outcome)
-    assert isinstance(told, PartialError)
-    return told
+    failure = pool_outcome.error(outcome)
+    assert isinstance(failure, PartialError)
+    return failure
 
 
-def test_the_new_nodes_are_proven_with_an_old_one_and_nothing_stays() -> None:
+def test_tests_new_nodes_against_old_ones_and_cleans_up() -> None:
     rig = Rig()
-    assert rig.ran(rig.plan(4)).made == ("web",)
-    pods = [told for told in rig.kube.ever if told["kind"] == "Pod"]
+    assert rig.run(rig.plan(4)).made == ("web",)
+    pods = [created for created in rig.kube.ever if created["kind"] == "Pod"]
     # Those of the pool that were there before are old ones too.
     assert {pod["spec"]["nodeName"] for pod in pods} == {"old-1", "web-1", "web-2", "web-3", "web-4"}
     assert {pod["spec"]["containers"][0]["image"] for pod in pods} == {IMAGE}
     assert (rig.kube.of("Pod"), set(rig.kube.of("Namespace"))) == ({}, {"default", "kube-system"})
 
 
-def test_a_node_that_was_there_before_is_not_judged() -> None:
+def test_an_old_node_cannot_fail_the_tests() -> None:
     rig = Rig()
     rig.fails("web-1")
-    assert rig.ran(rig.plan(3)).failed == {}
+    assert rig.run(rig.plan(3)).failed == {}
 
 
 def test_a_node_that_came_back_under_an_old_name_is_new() -> None:
@@ -103,41 +101,38 @@ def test_a_node_that_came_back_under_an_old_name_is_new() -> None:
     plan = rig.plan(3)
     rig.kube.add_node("web-1", labels={WEB.label: WEB.value})
     rig.fails("web-1")
-    assert "web-1: reaches-old-node: no bytes came" in error(rig.ran(plan)).message
+    assert "web-1: reaches-old-node: no bytes came" in error(rig.run(plan)).message
 
 
-def test_a_node_that_fails_is_told_with_its_reason_and_that_it_stays() -> None:
+def test_a_failed_node_is_reported_with_its_reason_and_stays() -> None:
     rig = Rig()
     rig.fails("web-4")
-    told = error(rig.ran(rig.plan(4)))
-    assert told.message == (
-        "pool web: 1 of 2 nodes failed the checks of a join\nweb-4: reaches-old-node: no bytes came"
-    )
-    assert "they stay" in told.hint
-    assert "scaler remove-node web-4" in told.hint
+    failure = error(rig.run(rig.plan(4)))
+    assert failure.message == ("pool web: 1 of 2 nodes failed the smoke tests\nweb-4: reaches-old-node: no bytes came")
+    assert "the nodes stay" in failure.hint
+    assert "scaler remove-node web-4" in failure.hint
     assert (rig.cloud.web.target, rig.cloud.sizes) == (4, [4])
 
 
-def test_a_pod_that_does_not_start_is_told_for_its_node() -> None:
+def test_a_pod_that_does_not_start_fails_its_node() -> None:
     rig = Rig()
     rig.kube.pod_starts = lambda node: node != "web-3"
     assert (
         "web-3: exec-answers: the pod does not run after 60 s: Failed: no such image"
-        in error(rig.ran(rig.plan(4))).message
+        in error(rig.run(rig.plan(4))).message
     )
 
 
-def test_a_rollback_empties_and_ends_the_nodes_that_failed_and_no_others() -> None:
+def test_a_rollback_drains_and_terminates_only_the_failed_nodes() -> None:
     rig = Rig()
     rig.fails("web-3")
 
-    def comes(argv: Sequence[str]) -> str | None:
-        if argv[0] == "cordon" and "app" not in rig.kube.of("Pod"):
+    def start_pod_on_cordon(request: Request) -> None:
+        if request[:2] == ("patch", "Node") and "app" not in rig.kube.of("Pod"):
             rig.kube.add_pod("app", "web-3", "ReplicaSet/app")
-        return None
 
-    rig.kube.refuse = comes
-    outcome = rig.ran(rig.plan(4, rollback=True))
+    rig.kube.refuse = start_pod_on_cordon
+    outcome = rig.run(rig.plan(4, rollback=True))
     assert "drained and terminated" in error(outcome).hint
     assert outcome.left == {}
     assert rig.kube.evicted == ["app"]
@@ -146,63 +141,62 @@ def test_a_rollback_empties_and_ends_the_nodes_that_failed_and_no_others() -> No
     assert "web-3" not in rig.kube.of("Node")
 
 
-def test_a_node_that_cannot_be_emptied_stays_closed_and_that_is_told() -> None:
+def test_a_node_that_cannot_be_drained_stays_cordoned_and_is_reported() -> None:
     rig = Rig()
     rig.fails("web-3")
     rig.kube.pod_ends = lambda _: False
 
-    def comes(argv: Sequence[str]) -> str | None:
-        if argv[0] == "cordon":
+    def start_pod_on_cordon(request: Request) -> None:
+        if request[:2] == ("patch", "Node"):
             rig.kube.add_pod("app", "web-3", "ReplicaSet/app")
-        return None
 
-    rig.kube.refuse = comes
-    outcome = rig.ran(rig.plan(4, rollback=True))
+    rig.kube.refuse = start_pod_on_cordon
+    outcome = rig.run(rig.plan(4, rollback=True))
     assert "web-3: not drained after 30 s" in outcome.left["web"]
     assert "left as it is" in error(outcome).message
     assert "web-3" in rig.cloud.machines
     assert rig.kube.of("Node")["web-3"]["spec"]["unschedulable"] is True
 
 
-def test_where_no_node_is_new_all_of_the_pool_are_proven_and_none_is_ever_ended() -> None:
+def test_without_new_nodes_all_are_tested_and_none_is_terminated() -> None:
     rig = Rig()
     rig.fails("web-2")
     plan = recipes.grow("prod", rig.cloud.web, 2, rollback=True, settled=True, verify=Verify(which="all"))
-    outcome = rig.ran(plan)
+    outcome = rig.run(plan)
     assert "1 of 2 nodes failed" in error(outcome).message
-    assert "they stay" in error(outcome).hint
-    assert rig.proven_on() == {"web-1", "web-2"}
+    assert "the nodes stay" in error(outcome).hint
+    assert rig.tested_nodes() == {"web-1", "web-2"}
     assert (rig.cloud.machines, rig.cloud.sizes) == (["web-1", "web-2"], [])
     assert pool_outcome.data(plan, outcome)["changed"] is False
 
 
-def test_what_keeps_anything_from_being_proven_is_partial_too_and_nothing_is_ended() -> None:
+def test_tests_that_cannot_run_are_a_partial_result_and_terminate_nothing() -> None:
     rig = Rig()
-    rig.kube.refuse = lambda argv: "denied by policy" if list(argv[:2]) == ["apply", "Pod"] else None
-    told = error(rig.ran(rig.plan(3, rollback=True)))
-    assert "smoke tests could not run" in told.message
-    assert "denied by policy" in told.message
+    rig.kube.refuse = lambda request: "denied by policy" if request[:2] == ("create", "Pod") else None
+    failure = error(rig.run(rig.plan(3, rollback=True)))
+    assert "smoke tests could not run" in failure.message
+    assert "denied by policy" in failure.message
     assert rig.cloud.machines == ["web-1", "web-2", "web-3"]
 
 
-def test_a_pool_without_nodes_has_nothing_to_prove() -> None:
+def test_a_pool_without_nodes_is_not_tested() -> None:
     rig = Rig(0)
     plan = recipes.create("prod", WEB, PoolSpec(name="web", size=0), there=rig.cloud.web, verify=True)
     assert STEP.apply(rig.context(plan), plan.hosts) == {}
-    assert verification_namespace("r") not in {told["metadata"]["name"] for told in rig.kube.ever}
+    assert verification_namespace("r") not in {created["metadata"]["name"] for created in rig.kube.ever}
 
 
-def test_all_nodes_of_a_pool_that_was_made_are_new() -> None:
+def test_all_nodes_of_a_new_pool_are_new() -> None:
     rig = Rig(2)
     plan = recipes.create("prod", WEB, PoolSpec(name="web", size=2), there=rig.cloud.web, verify=True)
     assert [spec.step for spec in plan.steps] == ["pool_nodes_ready", "pool_nodes_verified"]
-    assert rig.ran(plan).made == ("web",)
-    assert rig.proven_on() == {"web-1", "web-2"}
+    assert rig.run(plan).made == ("web",)
+    assert rig.tested_nodes() == {"web-1", "web-2"}
 
 
-@pytest.mark.parametrize(("which", "said"), [("new", "each of its new nodes"), ("all", "each node of it")])
-def test_what_the_step_says_names_the_image_the_nodes_and_every_check(which: str, said: str) -> None:
+@pytest.mark.parametrize(("which", "phrase"), [("new", "each new node"), ("all", "each node of the pool")])
+def test_the_description_names_the_image_the_nodes_and_every_check(which: str, phrase: str) -> None:
     plan = recipes.grow("prod", WEB, 3, verify=Verify.model_validate({"which": which}))
-    (told,) = STEP.describe(plan, SETTINGS)
-    for word in (IMAGE, said, "exec-answers", "service-answers", "reaches-old-node", "reached-from-old-node"):
-        assert word in told
+    description = " ".join(STEP.describe(plan, SETTINGS))
+    for word in (IMAGE, phrase, "exec-answers", "service-answers", "reaches-old-node", "reached-from-old-node"):
+        assert word in description

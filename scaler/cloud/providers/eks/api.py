@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 import boto3
 from botocore.config import Config
 
-from scaler.cloud.providers.eks import nodegroup as told
+from scaler.cloud.providers.eks import responses
 from scaler.cloud.providers.eks.errors import missing, translate
 from scaler.errors import CloudError
 from scaler.model.clouds import Eks
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from mypy_boto3_eks import EKSClient
     from mypy_boto3_eks.type_defs import NodegroupScalingConfigTypeDef
 
-    from scaler.cloud.providers import Clients
+    from scaler.cloud.providers import DriverContext
 
 # The number of groups that Auto Scaling returns for one request by default.
 _GROUPS = 50
@@ -30,13 +30,13 @@ _PAGE = 100
 CONNECT_SECONDS, READ_SECONDS = 10, 60
 
 
-class Wire:
+class EksApi:
     """Read and change the nodegroups of one cluster; raises the same errors as ``Calls``."""
 
-    def __init__(self, clients: Clients) -> None:
-        self._context = clients
-        self.calls = clients.make_calls(translate)
-        self.cluster = clients.cluster.cluster_id
+    def __init__(self, context: DriverContext) -> None:
+        self._context = context
+        self.calls = context.make_calls(translate)
+        self.cluster = context.cluster.cluster_id
 
     @cached_property
     def eks(self) -> EKSClient:
@@ -62,28 +62,33 @@ class Wire:
         ):
             yield from page["nodegroups"]
 
-    def described(self, name: str) -> Mapping[str, Any] | None:
+    def describe(self, name: str) -> Mapping[str, Any] | None:
         """Return a nodegroup as EKS describes it; None where there is none."""
         try:
-            answer = self.calls.read(lambda: self.eks.describe_nodegroup(clusterName=self.cluster, nodegroupName=name))
+            response = self.calls.read(
+                lambda: self.eks.describe_nodegroup(clusterName=self.cluster, nodegroupName=name)
+            )
         except CloudError as e:
             if missing(e):
                 return None
             raise
-        return answer["nodegroup"]
+        return response["nodegroup"]
 
-    def nodegroup(self, name: str) -> told.Nodegroup | None:
+    def nodegroup(self, name: str) -> responses.Nodegroup | None:
         """Return a nodegroup; None where there is none."""
-        found = self.described(name)
-        return told.nodegroup(found) if found else None
+        found = self.describe(name)
+        return responses.read_nodegroup(found) if found else None
 
-    def groups(self, nodegroups: Sequence[told.Nodegroup]) -> list[told.Group]:
+    def groups(self, nodegroups: Sequence[responses.Nodegroup]) -> list[responses.ScalingGroup]:
         """Return the groups below each of these nodegroups, in their order."""
-        names = [name for one in nodegroups for name in one.groups]
+        names = [name for nodegroup in nodegroups for name in nodegroup.groups]
         found: dict[str, Mapping[str, Any]] = {}
         for at in range(0, len(names), _GROUPS):
             found |= {group["AutoScalingGroupName"]: group for group in self._groups(names[at : at + _GROUPS])}
-        return [told.group([found[name] for name in one.groups if name in found]) for one in nodegroups]
+        return [
+            responses.read_groups([found[name] for name in nodegroup.groups if name in found])
+            for nodegroup in nodegroups
+        ]
 
     def _groups(self, names: list[str]) -> Iterator[Mapping[str, Any]]:
         for page in self._pages(
@@ -91,25 +96,25 @@ class Wire:
         ):
             yield from page["AutoScalingGroups"]
 
-    def activities(self, one: told.Nodegroup, since: datetime) -> list[told.Activity]:
+    def activities(self, nodegroup: responses.Nodegroup, since: datetime) -> list[responses.Activity]:
         """Return the scaling activities of a nodegroup that began at ``since`` or later."""
-        return [activity for name in one.groups for activity in self._activities(name, since)]
+        return [activity for name in nodegroup.groups for activity in self._activities(name, since)]
 
-    def _activities(self, group: str, since: datetime) -> Iterator[told.Activity]:
+    def _activities(self, group: str, since: datetime) -> Iterator[responses.Activity]:
         for page in self._pages(
             lambda more: self.scaling.describe_scaling_activities(AutoScalingGroupName=group, MaxRecords=_PAGE, **more),
             "NextToken",
         ):
-            found = [told.activity(activity) for activity in page["Activities"]]
+            found = [responses.read_activity(activity) for activity in page["Activities"]]
             yield from (activity for activity in found if activity.started >= since)
             # The newest come first.
             if found and found[-1].started < since:
                 return
 
-    def _pages(self, ask: Callable[[dict[str, Any]], Mapping[str, Any]], token: str) -> Iterator[Mapping[str, Any]]:
+    def _pages(self, send: Callable[[dict[str, Any]], Mapping[str, Any]], token: str) -> Iterator[Mapping[str, Any]]:
         more: dict[str, Any] = {}
         while True:
-            page = self.calls.read(partial(ask, more))
+            page = self.calls.read(partial(send, more))
             yield page
             if not page.get(token):
                 return
@@ -118,14 +123,14 @@ class Wire:
     def update(self, name: str, update: str) -> Mapping[str, Any] | None:
         """Return an update; None if EKS does not have it any more."""
         try:
-            answer = self.calls.read(
+            response = self.calls.read(
                 lambda: self.eks.describe_update(name=self.cluster, updateId=update, nodegroupName=name)
             )
         except CloudError as e:
             if missing(e):
                 return None
             raise
-        return answer["update"]
+        return response["update"]
 
     def scale(self, name: str, scaling: NodegroupScalingConfigTypeDef) -> Mapping[str, Any]:
         """Set the fields in ``scaling``, and nothing else; by their token, all retries are one request to EKS."""
@@ -155,7 +160,7 @@ class Wire:
                 return None
             raise
 
-    def end(self, instance: str) -> Mapping[str, Any]:
+    def terminate(self, instance: str) -> Mapping[str, Any]:
         """Terminate one instance and lower its group's size with it."""
         return self.calls.once(
             lambda: self.scaling.terminate_instance_in_auto_scaling_group(
@@ -164,9 +169,9 @@ class Wire:
         )
 
 
-def request_of(answer: Mapping[str, Any] | None) -> str:
+def request_of(response: Mapping[str, Any] | None) -> str:
     """Return the ID of the request that belongs to this response."""
-    return str(answer["ResponseMetadata"].get("RequestId", "")) if answer else ""
+    return str(response["ResponseMetadata"].get("RequestId", "")) if response else ""
 
 
 def _config() -> Config:

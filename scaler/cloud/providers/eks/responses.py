@@ -42,7 +42,7 @@ class Nodegroup(Value):
     issues: tuple[PoolError, ...]
 
 
-class Group(Value):
+class ScalingGroup(Value):
     """All Auto Scaling groups of one nodegroup: AWS creates one, and documents that there may be several."""
 
     desired: int = 0
@@ -64,7 +64,7 @@ class Activity(Value):
     error: PoolError
 
 
-def nodegroup(data: Mapping[str, Any]) -> Nodegroup:
+def read_nodegroup(data: Mapping[str, Any]) -> Nodegroup:
     """Read EKS' response to DescribeNodegroup."""
     scaling = data.get("scalingConfig", {})
     issues = data.get("health", {}).get("issues", [])
@@ -81,16 +81,16 @@ def nodegroup(data: Mapping[str, Any]) -> Nodegroup:
     )
 
 
-def group(data: Sequence[Mapping[str, Any]]) -> Group:
+def read_groups(data: Sequence[Mapping[str, Any]]) -> ScalingGroup:
     """Read the groups that DescribeAutoScalingGroups returned for one nodegroup."""
-    return Group(
+    return ScalingGroup(
         desired=sum(one["DesiredCapacity"] for one in data),
         zones=tuple(sorted({zone for one in data for zone in one["AvailabilityZones"]})),
         instances=tuple(_instance(instance) for one in data for instance in one.get("Instances", [])),
     )
 
 
-def activity(data: Mapping[str, Any]) -> Activity:
+def read_activity(data: Mapping[str, Any]) -> Activity:
     """Read one activity of DescribeScalingActivities."""
     message = data.get("StatusMessage", "")
     ended = data["StatusCode"] in _ENDS
@@ -104,7 +104,7 @@ def activity(data: Mapping[str, Any]) -> Activity:
     )
 
 
-def errors(data: Iterable[Mapping[str, Any]]) -> tuple[PoolError, ...]:
+def read_errors(data: Iterable[Mapping[str, Any]]) -> tuple[PoolError, ...]:
     """Read the errors of an update that failed."""
     return tuple(
         PoolError(
@@ -116,7 +116,7 @@ def errors(data: Iterable[Mapping[str, Any]]) -> tuple[PoolError, ...]:
     )
 
 
-def recent(activities: Iterable[Activity], now: datetime) -> tuple[PoolError, ...]:
+def recent_failures(activities: Iterable[Activity], now: datetime) -> tuple[PoolError, ...]:
     """Return why instances are missing now, each reason once."""
     return distinct(one.error for one in activities if one.failed and one.started >= now - RECENT)
 
@@ -126,29 +126,29 @@ def distinct(pool_errors: Iterable[PoolError]) -> tuple[PoolError, ...]:
     return tuple(dict.fromkeys(pool_errors))
 
 
-def pool(one: Nodegroup, below: Group, failures: tuple[PoolError, ...]) -> Pool:
+def pool_of(nodegroup: Nodegroup, group: ScalingGroup, failures: tuple[PoolError, ...]) -> Pool:
     """Return the pool for a nodegroup and the group below it.
 
     The target is the group's own size: removals and autoscalers change it, and EKS' size follows later. While EKS is
     changing the nodegroup, the target is EKS' size, and the group follows.
     """
-    state = _STATES.get(one.status, "changing")
+    state = _STATES.get(nodegroup.status, "changing")
     return Pool(
-        id=one.name,
-        name=one.name,
-        target=below.desired if one.groups and state != "changing" else one.desired,
-        actual=len(below.instances),
-        min=one.min,
-        max=one.max,
+        id=nodegroup.name,
+        name=nodegroup.name,
+        target=group.desired if nodegroup.groups and state != "changing" else nodegroup.desired,
+        actual=len(group.instances),
+        min=nodegroup.min,
+        max=nodegroup.max,
         # EKS tags every group for the Cluster Autoscaler, even if none runs, so its API does not show whether one does.
         autoscaled=False,
         state=state,
-        told=one.status,
-        zones=below.zones,
-        machine=one.machine,
+        told=nodegroup.status,
+        zones=group.zones,
+        machine=nodegroup.machine,
         label=LABEL,
-        value=one.name,
-        troubles=distinct((*one.issues, *failures)),
+        value=nodegroup.name,
+        troubles=distinct((*nodegroup.issues, *failures)),
     )
 
 
@@ -161,11 +161,11 @@ def _instance(data: Mapping[str, Any]) -> Instance:
     zone, instance = data["AvailabilityZone"], data["InstanceId"]
     # The AWS cloud provider writes this format into the Node.
     return Instance(
-        id=instance, provider_id=f"aws:///{zone}/{instance}", state=_life(data["LifecycleState"]), zone=zone
+        id=instance, provider_id=f"aws:///{zone}/{instance}", state=_state_of(data["LifecycleState"]), zone=zone
     )
 
 
-def _life(text: str) -> Literal["running", "starting", "leaving"]:
+def _state_of(text: str) -> Literal["running", "starting", "leaving"]:
     word = text.split(":", maxsplit=1)[0]
     if word in {"Pending", "Warmed"}:
         return "starting"

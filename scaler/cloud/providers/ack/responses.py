@@ -54,10 +54,10 @@ def pool_of(response: Any) -> Pool:  # noqa: ANN401 - as above
         response.scaling_group,
         response.auto_scaling,
     )
-    word = (status.state if status else "") or ""
-    broken = (status and status.failed_nodes) or 0
-    actual = max(((status and status.total_nodes) or 0) - broken, 0)
-    state: State = _STATES.get(word.lower(), "changing")
+    status_name = (status.state if status else "") or ""
+    failed = (status and status.failed_nodes) or 0
+    actual = max(((status and status.total_nodes) or 0) - failed, 0)
+    state: State = _STATES.get(status_name.lower(), "changing")
     autoscaled = bool(scaling and scaling.enable)
     return Pool(
         id=info.nodepool_id,
@@ -67,20 +67,20 @@ def pool_of(response: Any) -> Pool:  # noqa: ANN401 - as above
         min=(scaling.min_instances or 0) if autoscaled else None,
         max=(scaling.max_instances or 0) if autoscaled else None,
         autoscaled=autoscaled,
-        state="degraded" if state == "ready" and broken else state,
-        told=word,
+        state="degraded" if state == "ready" and failed else state,
+        told=status_name,
         machine=", ".join((group and group.instance_types) or ()),
         label=LABEL,
         value=info.nodepool_id,
-        troubles=(PoolError(message=f"{broken} nodes could not be created"),) if broken else (),
+        troubles=(PoolError(message=f"{failed} nodes could not be created"),) if failed else (),
     )
 
 
 def instance_of(response: Any) -> Instance:  # noqa: ANN401 - as above
     """Return the machine in ACK's response."""
-    word = (response.state or response.instance_status or "").lower()
-    state = _MACHINES.get(word, "starting")
-    result = response.error_message or (f"it is {word}" if state == "failed" else "")
+    status_name = (response.state or response.instance_status or "").lower()
+    state = _MACHINES.get(status_name, "starting")
+    reason = response.error_message or (f"it is {status_name}" if state == "failed" else "")
     return Instance.model_validate(
         {
             "id": response.instance_id or response.node_name,
@@ -88,48 +88,53 @@ def instance_of(response: Any) -> Instance:  # noqa: ANN401 - as above
             "provider_id": f".{response.instance_id}" if (response.instance_id or "").startswith("i-") else "",
             "node": response.node_name or "",
             "state": state,
-            "reason": PoolError(what=response.instance_id or "", message=result) if result else None,
+            "reason": PoolError(what=response.instance_id or "", message=reason) if reason else None,
         }
     )
 
 
-def made_at(response: Any) -> datetime | None:  # noqa: ANN401 - as above
+def created_at(response: Any) -> datetime | None:  # noqa: ANN401 - as above
     """Return when a machine was created; None if ACK does not report that."""
     try:
-        made = datetime.fromisoformat(response.creation_time or "")
+        created = datetime.fromisoformat(response.creation_time or "")
     except ValueError:
         return None
-    return made if made.tzinfo else None
+    return created if created.tzinfo else None
 
 
 def progress_of(task: Any) -> Progress:  # noqa: ANN401 - as above
     """Return the progress of a task; one that succeeded without some of its machines is ``partial``."""
-    word = (task.state or "").lower()
-    if word not in _SUCCEEDED | _FAILED:
-        return Progress(state="running", told=" ".join(filter(None, (task.task_type, word, task.current_stage))))
+    status_name = (task.state or "").lower()
+    if status_name not in _SUCCEEDED | _FAILED:
+        return Progress(
+            state="running", message=" ".join(filter(None, (task.task_type, status_name, task.current_stage)))
+        )
     results = task.task_result or []
     refused = [each.data or "" for each in results if each.status == "failed"]
-    if word in _SUCCEEDED and not refused:
-        return Progress(state="done", told=word)
+    if status_name in _SUCCEEDED and not refused:
+        return Progress(state="done", message=status_name)
     code, message = (task.error.code or "", task.error.message or "") if task.error else ("", "")
-    items = [each for each in task.events or [] if (each.level or "").lower() == "error"]
-    result = [PoolError(code=each.reason or "", message=each.message or word) for each in items]
+    error_events = [each for each in task.events or [] if (each.level or "").lower() == "error"]
+    pool_errors = [PoolError(code=each.reason or "", message=each.message or status_name) for each in error_events]
     if message or code:
-        result.insert(0, PoolError(code=code, message=message or code))
-    result = result or [PoolError(message=f"the task {task.task_id} ended as {word}")]
+        pool_errors.insert(0, PoolError(code=code, message=message or code))
+    pool_errors = pool_errors or [PoolError(message=f"the task {task.task_id} ended as {status_name}")]
     by_machine = [
-        PoolError(what=name, code=result[0].code, message=_about(name, items) or result[0].message) for name in refused
+        PoolError(
+            what=name, code=pool_errors[0].code, message=_message_about(name, error_events) or pool_errors[0].message
+        )
+        for name in refused
     ]
-    arrived = word in _SUCCEEDED or any(each.status == "success" for each in results)
+    partly = status_name in _SUCCEEDED or any(each.status == "success" for each in results)
     return Progress(
-        state="partial" if arrived else "failed",
-        told=word,
-        cause=errors.cause(result[0].code, result[0].message),
-        troubles=tuple(by_machine or result),
+        state="partial" if partly else "failed",
+        message=status_name,
+        cause=errors.cause(pool_errors[0].code, pool_errors[0].message),
+        troubles=tuple(by_machine or pool_errors),
     )
 
 
-def _about(name: str, events: Sequence[Any]) -> str:
+def _message_about(name: str, events: Sequence[Any]) -> str:
     return next((each.message for each in events if name and name in (each.message or "")), "")
 
 
@@ -142,19 +147,19 @@ def pool_body(like: Any, spec: PoolSpec) -> dict[str, Any]:  # noqa: ANN401 - as
     name = like.nodepool_info.name
     if (like.nodepool_info.type or _STANDARD) != _STANDARD:
         raise NotOfferedError(
-            f"pool {name} is of type {like.nodepool_info.type}: its nodes are not ACK's to make",
-            hint="make the pool in ACK's console",
+            f"pool {name} is of type {like.nodepool_info.type}: ACK does not create its nodes",
+            hint="create the pool in ACK's console",
         )
     group = like.scaling_group
     if group is None or (not group.key_pair and group.login_password):
         raise NotOfferedError(
             f"pool {name} has a password for its nodes, and ACK does not return it",
-            hint="make the pool in ACK's console, or give that one a key pair",
+            hint="create the pool in ACK's console, or give that one a key pair",
         )
     body: dict[str, Any] = _without_empty(models.CreateClusterNodePoolRequest().from_map(like.to_map()).to_map())
     for field in (*_NOT_STANDARD, "max_nodes"):
         body.pop(field, None)
-    _tidy(body["scaling_group"])
+    _drop_unaccepted_fields(body["scaling_group"])
     body["nodepool_info"]["name"] = spec.name
     body["scaling_group"]["desired_size"] = spec.size
     body.pop("auto_scaling", None)
@@ -166,14 +171,14 @@ def pool_body(like: Any, spec: PoolSpec) -> dict[str, Any]:  # noqa: ANN401 - as
 
 def scaling_body(response: Any, *, low: int, high: int) -> dict[str, Any]:  # noqa: ANN401 - as above
     """Return the autoscaler settings of a pool with this min and max; all other settings stay."""
-    there = _without_empty(response.auto_scaling.to_map()) if response.auto_scaling else {}
-    if there.get("eip_bandwidth") == 0:
-        del there["eip_bandwidth"]
+    current = _without_empty(response.auto_scaling.to_map()) if response.auto_scaling else {}
+    if current.get("eip_bandwidth") == 0:
+        del current["eip_bandwidth"]
     # ACK might reset a field that is left out, such as the type, to its default.
-    return {**there, "enable": True, "min_instances": low, "max_instances": high}
+    return {**current, "enable": True, "min_instances": low, "max_instances": high}
 
 
-def _tidy(group: dict[str, Any]) -> None:
+def _drop_unaccepted_fields(group: dict[str, Any]) -> None:
     group.pop("login_password", None)
     if group.get("security_group_ids"):
         group.pop("security_group_id", None)
