@@ -18,9 +18,7 @@ SERVER_NAME, CLIENT_NAME = "scaler-autoscaler", "cluster-autoscaler"
 
 
 def make(directory: Path, hosts: Sequence[str], now: datetime) -> list[Path]:
-    """Write ``server`` and ``client``, each as .crt and .key, to ``directory``.
-
-    If there is a CA already, it is used again.
+    """Write ``server`` and ``client``, each as .crt and .key, to ``directory``; an existing CA is used again.
 
     ``hosts`` are the names and addresses at which the autoscaler reaches the server. Returns the files.
     """
@@ -41,13 +39,13 @@ def _ca(directory: Path, now: datetime) -> tuple[Pair, list[Path]]:
     certificate, key = directory / "ca.crt", directory / "ca.key"
     if certificate.exists() != key.exists():
         one, other = (certificate, key) if certificate.exists() else (key, certificate)
-        raise InputError(f"{one} is there, and {other} is not", hint="bring it back, or choose an empty directory")
+        raise InputError(f"{one} exists, but {other} is missing", hint="restore it, or choose an empty directory")
     if certificate.exists():
         found = Pair(certificate.read_bytes(), key.read_bytes())
         check_ca(str(directory), found, now)
         return found, []
-    made = new_ca("scaler-autoscaler-ca", now)
-    return made, _write(directory, "ca", made)
+    ca = new_ca("scaler-autoscaler-ca", now)
+    return ca, _write(directory, "ca", ca)
 
 
 def _write(directory: Path, name: str, pair: Pair) -> list[Path]:

@@ -12,7 +12,7 @@ from scaler.errors import UnreachableError
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
-    from scaler.autoscaler.model import Ended, Named, Snapshot, State
+    from scaler.autoscaler.model import NodeReference, RunResult, Snapshot, State
     from scaler.autoscaler.state_file import StateFile
     from scaler.gateways.clock import Clock
 
@@ -23,29 +23,29 @@ STALE = timedelta(minutes=2)
 class Groups:
     """The groups of one cluster: the last snapshot, and the state of the autoscaler's requests."""
 
-    def __init__(self, book: StateFile, clock: Clock) -> None:
-        self._book = book
+    def __init__(self, state_file: StateFile, clock: Clock) -> None:
+        self._file = state_file
         self._clock = clock
         self._snapshot: Snapshot | None = None
         # The error of the last attempt to read the cluster, or an empty string.
         self.error = ""
 
     @contextmanager
-    def both(self) -> Iterator[tuple[Snapshot, State]]:
+    def locked(self) -> Iterator[tuple[Snapshot, State]]:
         """Yield the snapshot and the state, and prevent changes until the end of the block."""
-        with self._book.locked() as state:
+        with self._file.locked() as state:
             if self._snapshot is None:
-                raise UnreachableError(self.fresh())
+                raise UnreachableError(self.why_stale())
             yield self._snapshot, state
 
-    def saw(self, snapshot: Snapshot) -> None:
+    def update(self, snapshot: Snapshot) -> None:
         """Replace the snapshot, and remove the requests that it shows to be complete."""
-        with self._book.locked():
-            self._book.change(lambda state: node_groups.settled(snapshot, state))
+        with self._file.locked():
+            self._file.change(lambda state: node_groups.settle(snapshot, state))
             self._snapshot = snapshot
             self.error = ""
 
-    def fresh(self) -> str:
+    def why_stale(self) -> str:
         """Return why the snapshot cannot be used for changes, or an empty string if it can."""
         reason = f": {self.error}" if self.error else ""
         if self._snapshot is None:
@@ -61,37 +61,41 @@ class Groups:
         """Cancel requests of ``group`` for machines that have not joined."""
         self._change(lambda snapshot, state: node_groups.decrease(snapshot, state, group, delta))
 
-    def delete(self, group: str, named: Sequence[Named]) -> None:
+    def delete(self, group: str, nodes: Sequence[NodeReference]) -> None:
         """Request the removal of machines from ``group``."""
-        self._change(lambda snapshot, state: node_groups.delete(snapshot, state, group, named, self._clock.now()))
+        self._change(lambda snapshot, state: node_groups.delete(snapshot, state, group, nodes, self._clock.now()))
 
     @property
-    def waits(self) -> bool:
+    def has_work(self) -> bool:
         """Return whether a run can begin."""
-        with self.both() as (snapshot, state):
+        with self.locked() as (snapshot, state):
             return node_groups.next_batch(snapshot, state, self._clock.now()) != state
 
     def begin(self) -> State:
         """Begin the next run if there is one, and return the state."""
         return self._change(lambda snapshot, state: node_groups.next_batch(snapshot, state, self._clock.now()))
 
-    def staying(self, result: Ended) -> tuple[str, ...]:
+    def not_removed(self, result: RunResult) -> tuple[str, ...]:
         """Return the machines that the ended run should have removed, and that stay."""
-        with self.both() as (snapshot, before):
-            return node_groups.staying(before, node_groups.ended(snapshot, before, result, self._clock.now()))
+        with self.locked() as (snapshot, before):
+            return node_groups.not_removed(
+                before, node_groups.finish_batch(snapshot, before, result, self._clock.now())
+            )
 
-    def ended(self, result: Ended) -> State:
+    def finish(self, result: RunResult) -> State:
         """Process the result of the run. The snapshot must be newer than its end."""
-        return self._change(lambda snapshot, state: node_groups.ended(snapshot, state, result, self._clock.now()))
+        return self._change(
+            lambda snapshot, state: node_groups.finish_batch(snapshot, state, result, self._clock.now())
+        )
 
     @property
     def state(self) -> State:
         """Return the current state."""
-        return self._book.state
+        return self._file.state
 
-    def _change(self, how: Callable[[Snapshot, State], State]) -> State:
-        with self.both() as (snapshot, _):
-            why = self.fresh()
+    def _change(self, transition: Callable[[Snapshot, State], State]) -> State:
+        with self.locked() as (snapshot, _):
+            why = self.why_stale()
             if why:
                 raise UnreachableError(why, hint="nothing was changed")
-            return self._book.change(lambda state: how(snapshot, state))
+            return self._file.change(lambda state: transition(snapshot, state))

@@ -29,12 +29,12 @@ FLAGS = (
 )
 
 
-class Unit(NamedTuple):
+class ServiceUnit(NamedTuple):
     """A systemd unit, its path, and the user that runs it."""
 
     path: Path
     text: str
-    doer: Who
+    service_user: Who
 
     @property
     def name(self) -> str:
@@ -42,88 +42,81 @@ class Unit(NamedTuple):
         return self.path.name
 
 
-def unit(cluster: Cluster, how: How, *, user: str, directory: Path) -> Unit:
+def unit(cluster: Cluster, options: How, *, user: str, directory: Path) -> ServiceUnit:
     """Return the unit that serves ``cluster`` with this scaler program, and with scaler's current state and cache."""
     must_have_pools(cluster)
-    files = [path.resolve() for path in how.certificates or ()]
-    argv = [
-        *scaler_process.program(),
-        "autoscaler",
-        "serve",
-        "--cluster",
-        str(cluster.directory),
-        "--listen",
-        str(how.listen),
-    ]
-    if how.certificates is None:
+    files = [path.resolve() for path in options.certificates or ()]
+    argv = [*scaler_process.program(), "autoscaler", "serve", "--cluster", str(cluster.directory)]
+    argv += ["--listen", str(options.listen)]
+    if options.certificates is None:
         argv.append("--insecure-loopback")
     else:
         for option, path in zip(("--cert", "--key", "--client-ca"), files, strict=True):
             argv += [option, str(path)]
-    argv += ["--metrics-listen", str(how.metrics)] if how.metrics else []
-    argv += how.drain.options()
-    doer = who(user)
+    argv += ["--metrics-listen", str(options.metrics)] if options.metrics else []
+    argv += options.drain.options()
+    service_user = who(user)
     edited = file.resolve().parent if (file := cluster.settings.installer_inventory) else None
     text = render(
         "autoscaler/scaler-autoscaler.service.j2",
         cluster=cluster.name,
         command=" ".join(map(units.argument, argv)),
-        **doer.unit(
+        **service_user.unit(
             reads=[*scaler_process.directories(), *files],
-            writes=[cluster.directory, doer.state, doer.cache],
+            writes=[cluster.directory, service_user.state, service_user.cache],
             optional=edited,
         ),
     )
-    return Unit(directory / f"scaler-autoscaler-{cluster.name}.service", text, doer)
+    return ServiceUnit(directory / f"scaler-autoscaler-{cluster.name}.service", text, service_user)
 
 
-def install(made: Unit, *, now: bool) -> None:
+def install(service: ServiceUnit, *, now: bool) -> None:
     """Write the unit. With ``now``, also enable it, and start or restart it."""
-    if now or made.path.parent == units.SYSTEM:
+    if now or service.path.parent == units.SYSTEM:
         units.require_systemd()
     # The service does not start if one of its paths does not exist.
-    units.own(made.doer.user, [made.doer.state, made.doer.cache], mode=0o700)
+    units.own(service.service_user.user, [service.service_user.state, service.service_user.cache], mode=0o700)
     try:
-        units.write(made.path, made.text)
+        units.write(service.path, service.text)
     except OSError as e:
-        raise InputError(f"{made.path} cannot be written: {e.strerror}", hint="see --directory") from e
+        raise InputError(f"{service.path} cannot be written: {e.strerror}", hint="see --directory") from e
     if now:
-        for argv in commands(made):
+        for argv in commands(service):
             run(argv, timeout=180)
 
 
-def commands(made: Unit) -> list[list[str]]:
+def commands(service: ServiceUnit) -> list[list[str]]:
     """Return the commands that enable the unit, and start or restart it with this text."""
-    verbs = (["daemon-reload"], ["enable", made.name], ["restart", made.name])
+    verbs = (["daemon-reload"], ["enable", service.name], ["restart", service.name])
     return [["systemctl", *words] for words in verbs]
 
 
-def cloud_config(how: How) -> str:
+def cloud_config(options: How) -> str:
     """Return the YAML file for the Cluster Autoscaler's --cloud-config."""
-    lines = [f'address: "{_called(how)}"']
-    if how.certificates is not None:
+    lines = [f'address: "{_client_address(options)}"']
+    if options.certificates is not None:
         lines += [f"key: {_MOUNTED}/client.key", f"cert: {_MOUNTED}/client.crt", f"cacert: {_MOUNTED}/ca.crt"]
     # Calls are answered immediately. Only a disk that is slow to flush can delay them.
     return "\n".join([*lines, "grpc_timeout: 10s", ""])
 
 
-def _called(how: How) -> Endpoint:
+def _client_address(options: How) -> Endpoint:
     """Return the address to call. A server that listens on all addresses is called by a name of its certificate."""
-    if how.certificates is None or how.listen.host not in ("0.0.0.0", "::"):  # noqa: S104 - nothing listens here
-        return how.listen
-    names = sorted(carried(how.certificates.certificate.read_bytes()))
-    outside = (each for each in (how.listen._replace(host=name) for name in names) if not each.is_loopback)
-    return next(outside, how.listen)
+    if options.certificates is None or options.listen.host not in ("0.0.0.0", "::"):  # noqa: S104 - nothing listens here
+        return options.listen
+    names = sorted(carried(options.certificates.certificate.read_bytes()))
+    outside = (each for each in (options.listen._replace(host=name) for name in names) if not each.is_loopback)
+    return next(outside, options.listen)
 
 
-def next_steps(made: Unit, how: How, *, written: bool, started: bool) -> Sequence[str]:
+def next_steps(service: ServiceUnit, options: How, *, written: bool, started: bool) -> Sequence[str]:
     """Return the lines of output: what was written and started, and the next steps."""
-    here = [] if started else ["", "Start it:", *(f"    {' '.join(argv)}" for argv in commands(made))]
-    first = f"wrote {made.path}" if written else f"# {made.path}\n{made.text}"
-    config = [f"    {line}" for line in cloud_config(how).splitlines()]
+    start_lines = [] if started else ["", "Start it:", *(f"    {' '.join(argv)}" for argv in commands(service))]
+    first = f"wrote {service.path}" if written else f"# {service.path}\n{service.text}"
+    config = [f"    {line}" for line in cloud_config(options).splitlines()]
     return [
         first + (", and started it" if started else ""),
-        *here,
+        *start_lines,
         "",
         "The Cluster Autoscaler's cloud-config:",
         *config,

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from scaler.autoscaler.externalgrpc.server import Call
     from scaler.autoscaler.groups import Groups
     from scaler.autoscaler.model import Snapshot, State
-    from scaler.autoscaler.worker import Worker
+    from scaler.autoscaler.worker import RequestWorker
 
 
 Labels = tuple[tuple[str, str], ...]
@@ -27,19 +27,19 @@ Sample = tuple[Labels, float]
 
 _PREFIX = "scaler_autoscaler_"
 _ABOUT = {
-    f"{_PREFIX}group_min": "gauge: The least size of a group.",
-    f"{_PREFIX}group_max": "gauge: The biggest size of a group.",
-    f"{_PREFIX}group_target": "gauge: The size that a group comes to.",
+    f"{_PREFIX}group_min": "gauge: The minimum size of a group.",
+    f"{_PREFIX}group_max": "gauge: The maximum size of a group.",
+    f"{_PREFIX}group_target": "gauge: The target size of a group.",
     f"{_PREFIX}group_standby": "gauge: Idle hosts of the pool on standby.",
     f"{_PREFIX}group_ready": "gauge: Workers of the pool whose Nodes are Ready.",
-    f"{_PREFIX}machines": "gauge: Machines of a group by state; failed are those that did not come.",
-    f"{_PREFIX}hosts_in_trouble": "gauge: Hosts that failed lately.",
-    f"{_PREFIX}run_going": "gauge: Whether a run goes on.",
+    f"{_PREFIX}machines": "gauge: Machines of a group by state; failed are those that did not join.",
+    f"{_PREFIX}hosts_in_trouble": "gauge: Hosts that failed recently.",
+    f"{_PREFIX}run_going": "gauge: Whether a run is in progress.",
     f"{_PREFIX}calls_total": "counter: Calls by method and gRPC status.",
-    f"{_PREFIX}call_seconds_total": "counter: How long calls took together.",
+    f"{_PREFIX}call_seconds_total": "counter: Total duration of calls.",
     f"{_PREFIX}runs_total": "counter: Runs by command and exit code.",
-    f"{_PREFIX}run_seconds_total": "counter: How long runs took together.",
-    f"{_PREFIX}seen_timestamp_seconds": "gauge: When the cluster was seen last.",
+    f"{_PREFIX}run_seconds_total": "counter: Total duration of runs.",
+    f"{_PREFIX}seen_timestamp_seconds": "gauge: When the cluster was last read.",
 }
 
 
@@ -74,43 +74,43 @@ class Counters:
             return found
 
 
-def pages(groups: Groups, counters: Counters, worker: Worker) -> dict[str, Callable[[], Page]]:
+def pages(groups: Groups, counters: Counters, worker: RequestWorker) -> dict[str, Callable[[], Page]]:
     """Return the pages of the HTTP server, by path."""
 
     def metrics() -> Page:
         samples = counters.samples()
         try:
-            with groups.both() as (snapshot, state):
-                samples |= _seen(snapshot, state)
+            with groups.locked() as (snapshot, state):
+                samples |= _cluster_samples(snapshot, state)
         except ScalerError:
             # There is no snapshot yet, so there are no metrics of the cluster.
             pass
-        shown = Metrics(_ABOUT)
+        exposition = Metrics(_ABOUT)
         for name, values in samples.items():
             for labels, value in sorted(values):
-                shown.add(f"{_PREFIX}{name}", dict(labels), value)
-        return Page(200, shown.text())
+                exposition.add(f"{_PREFIX}{name}", dict(labels), value)
+        return Page(200, exposition.text())
 
     def healthy() -> Page:
         return Page(200, "ok\n") if worker.alive else Page(500, "a thread has ended\n")
 
     def ready() -> Page:
-        why = groups.fresh()
+        why = groups.why_stale()
         return Page(503, f"{why}\n") if why else healthy()
 
     return {"/metrics": metrics, "/healthz": healthy, "/readyz": ready}
 
 
-def _seen(snapshot: Snapshot, state: State) -> dict[str, list[Sample]]:
+def _cluster_samples(snapshot: Snapshot, state: State) -> dict[str, list[Sample]]:
     found: defaultdict[str, list[Sample]] = defaultdict(list)
-    wished = {request.host for request in state.wishes}
+    requested = {request.host for request in state.wishes}
     for group in node_groups.groups(snapshot):
         labels = (("group", group),)
         least, most = node_groups.bounds(snapshot, group)
         found["group_min"].append((labels, least))
         found["group_max"].append((labels, most))
         found["group_target"].append((labels, node_groups.target(snapshot, state, group)))
-        standby = sum(host.name not in wished for host in snapshot.cluster.waiting(group))
+        standby = sum(host.name not in requested for host in snapshot.cluster.waiting(group))
         found["group_standby"].append((labels, standby))
         nodes = [snapshot.node(host.name) for host in snapshot.cluster.working(group)]
         found["group_ready"].append((labels, sum(bool(node and node.ready) for node in nodes)))
@@ -132,15 +132,15 @@ class Page(NamedTuple):
 
 
 @contextmanager
-def shown(host: str, port: int, pages: Mapping[str, Callable[[], Page]]) -> Iterator[int]:
+def serve_pages(host: str, port: int, pages: Mapping[str, Callable[[], Page]]) -> Iterator[int]:
     """Serve ``pages`` at ``host``, each generated on request. Yield the port, which is a free one if ``port`` is 0."""
 
     class Handler(BaseHTTPRequestHandler):
         timeout = 10
 
         def do_GET(self) -> None:
-            made = pages.get(self.path.partition("?")[0])
-            page = made() if made else Page(404, "not found\n")
+            render = pages.get(self.path.partition("?")[0])
+            page = render() if render else Page(404, "not found\n")
             body = page.text.encode()
             self.send_response(page.status)
             self.send_header("Content-Type", "text/plain; version=0.0.4; charset=utf-8")
@@ -159,7 +159,7 @@ def shown(host: str, port: int, pages: Mapping[str, Callable[[], Page]]) -> Iter
     try:
         server = Server((host, port), Handler)
     except OSError as e:
-        raise InputError(f"{host}:{port} cannot be listened on: {e.strerror}") from e
+        raise InputError(f"cannot listen on {host}:{port}: {e.strerror}") from e
     thread = threading.Thread(target=server.serve_forever, daemon=True)
     thread.start()
     try:

@@ -40,7 +40,7 @@ class Snapshot(Value):
         return (node.spec.provider_id if node else "") or f"{SCHEME}{self.cluster.name}/{host}"
 
 
-class Request(Value):
+class MachineRequest(Value):
     """A request to add a machine to its group, or with ``out`` to remove it.
 
     A machine that did not join has ``error`` and ``code``, until the autoscaler cancels the request. With ``short``,
@@ -80,21 +80,21 @@ class State(Value):
     """The state that survives a restart. It is on the disk before a request is confirmed."""
 
     version: Literal[1] = 1
-    wishes: tuple[Request, ...] = ()
+    wishes: tuple[MachineRequest, ...] = ()
     batch: Batch | None = None
     troubles: dict[str, Failure] = Field(default={})
     missed: int = Field(default=0, ge=0)
 
-    def request(self, host: str) -> Request | None:
+    def request(self, host: str) -> MachineRequest | None:
         """Return the request for ``host``, if there is one."""
         return next((request for request in self.wishes if request.host == host), None)
 
-    def goes(self, host: str) -> bool:
+    def is_in_run(self, host: str) -> bool:
         """Return whether ``host`` is part of the run in progress."""
         return self.batch is not None and host in self.batch.hosts
 
 
-class Instance(Value):
+class GroupInstance(Value):
     """A machine of a group, as reported to the autoscaler."""
 
     id: str
@@ -105,14 +105,14 @@ class Instance(Value):
     short: bool = False
 
 
-class Named(Value):
+class NodeReference(Value):
     """A Node as identified by the autoscaler. For a machine without a Node, both fields are the machine's ID."""
 
     id: str = ""
     name: str = ""
 
 
-class Ended(Value):
+class RunResult(Value):
     """The result of a run: its exit code, the error of each failed host, and the error of the run itself."""
 
     exit_code: int

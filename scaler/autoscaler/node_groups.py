@@ -14,7 +14,7 @@ from __future__ import annotations
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Literal, NamedTuple
 
-from scaler.autoscaler.model import SCHEME, Batch, Failure, Instance, Request, State
+from scaler.autoscaler.model import SCHEME, Batch, Failure, GroupInstance, MachineRequest, State
 from scaler.errors import GuardError
 from scaler.plan.drain.annotations import of_node
 from scaler.plan.standby import Candidate, pick
@@ -22,7 +22,7 @@ from scaler.plan.standby import Candidate, pick
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
-    from scaler.autoscaler.model import Ended, Named, Snapshot, Verb
+    from scaler.autoscaler.model import NodeReference, RunResult, Snapshot, Verb
     from scaler.model.inventory import Host
 
 # Error codes of machines that did not join. The autoscaler counts errors by code.
@@ -33,12 +33,12 @@ GONE = "host-gone"
 INTERRUPTED = -1
 _LOCKED, _UNREACHABLE, _ABORTED = 6, 7, 10
 _REFUSED = {3, 4}
-_AGAIN = timedelta(seconds=5)
-_REST, _LONGEST_REST = timedelta(seconds=30), timedelta(minutes=15)
+_RETRY_AFTER = timedelta(seconds=5)
+_BACKOFF, _MAX_BACKOFF = timedelta(seconds=30), timedelta(minutes=15)
 _TRIES = 20
 
 
-class RefusedError(GuardError):
+class CallRefusedError(GuardError):
     """The autoscaler requested something impossible; ``status`` is the gRPC status for it."""
 
     def __init__(
@@ -53,8 +53,8 @@ class RefusedError(GuardError):
 class Bounds(NamedTuple):
     """The minimum and the maximum size of a group."""
 
-    least: int
-    most: int
+    min: int
+    max: int
 
 
 def groups(snapshot: Snapshot) -> tuple[str, ...]:
@@ -68,30 +68,30 @@ def bounds(snapshot: Snapshot, group: str) -> Bounds:
     Without a max, it is the number of machines that the inventory has for the group.
     """
     if group not in snapshot.cluster.settings.pools:
-        raise RefusedError("NOT_FOUND", f"cluster {snapshot.cluster.name} has no pool {group!r}")
+        raise CallRefusedError("NOT_FOUND", f"cluster {snapshot.cluster.name} has no pool {group!r}")
     pool, cluster = snapshot.cluster.settings.pools[group], snapshot.cluster
     hosts = {host.name for host in (*cluster.working(group), *cluster.waiting(group))}
     return Bounds(pool.min, len(hosts) if pool.max is None else pool.max)
 
 
-def instances(snapshot: Snapshot, state: State, group: str) -> tuple[Instance, ...]:
+def instances(snapshot: Snapshot, state: State, group: str) -> tuple[GroupInstance, ...]:
     """Return the machines of ``group``: those that are running, are joining, did not join, or are being removed."""
     bounds(snapshot, group)
     found = []
     for host in snapshot.cluster.working(group):
         request = state.request(host.name)
-        now: Literal["running", "deleting"] = "deleting" if request and request.out else "running"
-        found.append(Instance(id=snapshot.id_of(host.name), host=host.name, state=now))
+        status: Literal["running", "deleting"] = "deleting" if request and request.out else "running"
+        found.append(GroupInstance(id=snapshot.id_of(host.name), host=host.name, state=status))
     working = {instance.host for instance in found}
     for request in state.wishes:
         if request.group == group and request.host not in working:
-            data = {"code": request.code, "error": request.error, "short": request.short}
+            error_fields = {"code": request.code, "error": request.error, "short": request.short}
             found.append(
-                Instance(
+                GroupInstance(
                     id=snapshot.id_of(request.host),
                     host=request.host,
                     state="deleting" if request.out else "creating",
-                    **data,
+                    **error_fields,
                 )
             )
     return tuple(found)
@@ -102,20 +102,20 @@ def target(snapshot: Snapshot, state: State, group: str) -> int:
     return sum(instance.state != "deleting" for instance in instances(snapshot, state, group))
 
 
-def group_of(snapshot: Snapshot, state: State, named: Named) -> str:
+def group_of(snapshot: Snapshot, state: State, node: NodeReference) -> str:
     """Return the group of a Node or machine, or an empty string if it is in none."""
     for group in groups(snapshot):
-        if _found(instances(snapshot, state, group), named):
+        if _find(instances(snapshot, state, group), node):
             return group
     return ""
 
 
-def _found(among: Iterable[Instance], named: Named) -> Instance | None:
+def _find(among: Iterable[GroupInstance], node: NodeReference) -> GroupInstance | None:
     """Find a machine by ID, or by name if the Node has no ID. So a Node with the same name elsewhere does not match."""
     for instance in among:
-        if instance.id in {named.id, named.name}:
+        if instance.id in {node.id, node.name}:
             return instance
-        if named.name == instance.host and not named.id:
+        if node.name == instance.host and not node.id:
             return instance
     return None
 
@@ -126,41 +126,41 @@ def increase(snapshot: Snapshot, state: State, group: str, delta: int, now: date
     If there are too few, those are added, and the rest is reported as machines that did not join.
     """
     if delta < 1:
-        raise RefusedError("INVALID_ARGUMENT", f"group {group}: an increase by {delta} is none")
-    size, most = target(snapshot, state, group), bounds(snapshot, group).most
+        raise CallRefusedError("INVALID_ARGUMENT", f"group {group}: the increase must be at least 1, not {delta}")
+    size, most = target(snapshot, state, group), bounds(snapshot, group).max
     if size + delta > most:
-        raise RefusedError("OUT_OF_RANGE", f"group {group} has size {size} and max {most}: {delta} more are too many")
+        raise CallRefusedError("OUT_OF_RANGE", f"group {group} has size {size} and max {most}: cannot add {delta}")
     hosts = _pick(snapshot, state, group, delta)
     if not hosts:
-        raise RefusedError(
+        raise CallRefusedError(
             "RESOURCE_EXHAUSTED", f"group {group}: no host of the pool is on standby; {delta} more were requested"
         )
     short = delta - len(hosts)
     why = f"the pool had {len(hosts)} hosts on standby when {delta} were requested"
     missing = [
-        Request(host=f"missing:{group}:{number}", group=group, since=now, code=SHORT, error=why, short=True)
+        MachineRequest(host=f"missing:{group}:{number}", group=group, since=now, code=SHORT, error=why, short=True)
         for number in range(state.missed + 1, state.missed + short + 1)
     ]
-    coming = [Request(host=host.name, group=group, since=now) for host in hosts]
+    joining = [MachineRequest(host=host.name, group=group, since=now) for host in hosts]
     return state.model_copy(
-        update={"wishes": (*state.wishes, *coming, *missing), "missed": state.missed + len(missing)}
+        update={"wishes": (*state.wishes, *joining, *missing), "missed": state.missed + len(missing)}
     )
 
 
 def _pick(snapshot: Snapshot, state: State, group: str, count: int) -> tuple[Host, ...]:
     """Choose hosts on standby. Those that failed recently or already have a Node come last."""
     cluster = snapshot.cluster
-    taken = {request.host for request in state.wishes}
-    free = [host for host in cluster.waiting(group) if host.name not in taken]
-    there = [*cluster.working(), *(host for host in cluster.waiting() if host.name in taken)]
+    reserved = {request.host for request in state.wishes}
+    free = [host for host in cluster.waiting(group) if host.name not in reserved]
+    placed = [*cluster.working(), *(host for host in cluster.waiting() if host.name in reserved)]
     doubtful = {host.name for host in free if host.name in state.troubles or snapshot.node(host.name) is not None}
-    preferred = pick([Candidate(host) for host in free if host.name not in doubtful], there, {}, count).hosts
+    preferred = pick([Candidate(host) for host in free if host.name not in doubtful], placed, {}, count).hosts
     others = [
         Candidate(host, doubts=state.troubles[host.name].times if host.name in state.troubles else 1)
         for host in free
         if host.name in doubtful
     ]
-    return (*preferred, *pick(others, [*there, *preferred], {}, count - len(preferred)).hosts)
+    return (*preferred, *pick(others, [*placed, *preferred], {}, count - len(preferred)).hosts)
 
 
 def decrease(snapshot: Snapshot, state: State, group: str, delta: int) -> State:
@@ -169,115 +169,112 @@ def decrease(snapshot: Snapshot, state: State, group: str, delta: int) -> State:
     A request that is part of the run in progress cannot be cancelled.
     """
     if delta > -1:
-        raise RefusedError(
-            "INVALID_ARGUMENT", f"group {group}: the target is decreased by a negative number, not by {delta}"
-        )
-    size, least = target(snapshot, state, group), bounds(snapshot, group).least
-    mine = [
+        raise CallRefusedError("INVALID_ARGUMENT", f"group {group}: the decrease must be negative, not {delta}")
+    size, least = target(snapshot, state, group), bounds(snapshot, group).min
+    pending = [
         request
         for request in state.wishes
-        if request.group == group and not request.out and not _there(snapshot, request.host)
+        if request.group == group and not request.out and not _is_in_cluster(snapshot, request.host)
     ]
-    open_ = sorted(
-        (request for request in mine if not state.goes(request.host)),
+    cancellable = sorted(
+        (request for request in pending if not state.is_in_run(request.host)),
         key=lambda request: (not request.error, not request.short, -request.since.timestamp()),
     )
-    if len(open_) < -delta:
-        raise RefusedError(
+    if len(cancellable) < -delta:
+        raise CallRefusedError(
             "FAILED_PRECONDITION",
-            f"group {group}: {-delta} are to be cancelled, and {len(open_)} have not begun; "
-            "machines that are there leave by name only",
+            f"group {group}: cannot cancel {-delta} requests, only {len(cancellable)} have not started; "
+            "existing machines are removed only by name",
         )
-    back = open_[:-delta]
-    if size + delta < least and any(not request.error for request in back):
-        raise _below(group, size, least, -delta)
-    return _without(state, {request.host for request in back})
+    cancelled = cancellable[:-delta]
+    if size + delta < least and any(not request.error for request in cancelled):
+        raise _below_min(group, size, least, -delta)
+    return _without(state, {request.host for request in cancelled})
 
 
-def delete(snapshot: Snapshot, state: State, group: str, named: Sequence[Named], now: datetime) -> State:
-    """Request the removal of the machines ``named``.
+def delete(snapshot: Snapshot, state: State, group: str, nodes: Sequence[NodeReference], now: datetime) -> State:
+    """Request the removal of the machines ``nodes``.
 
     If one of them cannot be removed, none is, and RefusedError has the reason.
     """
     among, leaving = instances(snapshot, state, group), []
-    for each in named:
-        instance = _found(among, each)
+    for each in nodes:
+        instance = _find(among, each)
         if instance is None:
-            raise RefusedError("INVALID_ARGUMENT", f"{each.name or each.id} is not a machine of group {group}")
+            raise CallRefusedError("INVALID_ARGUMENT", f"{each.name or each.id} is not a machine of group {group}")
         if instance.state != "deleting" and instance not in leaving:
             leaving.append(instance)
-    size, least = target(snapshot, state, group), bounds(snapshot, group).least
+    size, least = target(snapshot, state, group), bounds(snapshot, group).min
     # Machines that did not join do not count for the group's min.
     fewer = sum(not instance.error for instance in leaving)
     if fewer and size - fewer < least:
-        raise _below(group, size, least, fewer)
+        raise _below_min(group, size, least, fewer)
     ready = sum(_ready(snapshot, instance) for instance in among)
-    going = sum(_ready(snapshot, instance) for instance in leaving)
-    if going and ready - going < least:
+    ready_leaving = sum(_ready(snapshot, instance) for instance in leaving)
+    if ready_leaving and ready - ready_leaving < least:
         # Machines that are joining or not Ready may never become Ready, so they cannot replace one that is.
-        raise RefusedError(
+        raise CallRefusedError(
             "FAILED_PRECONDITION",
-            f"group {group} has {ready} Ready machines and min {least}: {going} fewer Ready ones are too many",
+            f"group {group} has {ready} Ready machines and min {least}: cannot remove {ready_leaving} of them",
         )
     for instance in leaving:
         node = snapshot.node(instance.host) if instance.state == "running" else None
         if protection := node and next(of_node(node), None):
-            raise RefusedError("FAILED_PRECONDITION", f"{instance.host} stays: {protection.display_name}")
+            raise CallRefusedError("FAILED_PRECONDITION", f"{instance.host} stays: {protection.display_name}")
         failure = state.troubles.get(instance.host)
         if instance.state == "running" and failure and failure.until > now:
-            raise RefusedError(
+            raise CallRefusedError(
                 "FAILED_PRECONDITION",
-                f"{instance.host} could not be removed just now: {failure.why}; "
-                f"it may be tried again at {failure.until:%H:%M:%S} UTC",
+                f"{instance.host} failed to be removed: {failure.why}; retry after {failure.until:%H:%M:%S} UTC",
             )
     hosts = {instance.host for instance in leaving}
     removals = [
-        Request(host=instance.host, group=group, out=True, since=now)
+        MachineRequest(host=instance.host, group=group, out=True, since=now)
         for instance in leaving
-        if _there(snapshot, instance.host) or state.goes(instance.host)
+        if _is_in_cluster(snapshot, instance.host) or state.is_in_run(instance.host)
     ]
     kept = _without(state, hosts)
     return kept.model_copy(update={"wishes": (*kept.wishes, *removals)})
 
 
-def _ready(snapshot: Snapshot, instance: Instance) -> bool:
+def _ready(snapshot: Snapshot, instance: GroupInstance) -> bool:
     """Return whether the machine is a worker that stays, and its Node was Ready in the snapshot."""
     node = snapshot.node(instance.host)
     return instance.state == "running" and node is not None and node.ready
 
 
-def _below(group: str, size: int, least: int, fewer: int) -> RefusedError:
-    return RefusedError(
-        "FAILED_PRECONDITION", f"group {group} has {size} machines and min {least}: {fewer} fewer are too many"
+def _below_min(group: str, size: int, least: int, fewer: int) -> CallRefusedError:
+    return CallRefusedError(
+        "FAILED_PRECONDITION", f"group {group} has {size} machines and min {least}: cannot remove {fewer}"
     )
 
 
-def settled(snapshot: Snapshot, state: State) -> State:
+def settle(snapshot: Snapshot, state: State) -> State:
     """Remove completed requests, and set the error of those whose machine can no longer join."""
-    wishes = []
+    requests = []
     for request in state.wishes:
-        new = _settled(snapshot, state, request)
+        new = _settle_request(snapshot, state, request)
         if new is not None:
-            wishes.append(new)
+            requests.append(new)
     # A failure is removed when its host has joined or left, or long after its back-off.
-    done = {request.host for request in state.wishes} - {request.host for request in wishes}
-    troubles = {
+    done = {request.host for request in state.wishes} - {request.host for request in requests}
+    failures = {
         host: failure
         for host, failure in state.troubles.items()
-        if host not in done and snapshot.at - failure.until < _LONGEST_REST
+        if host not in done and snapshot.at - failure.until < _MAX_BACKOFF
     }
-    if tuple(wishes) == state.wishes and troubles == state.troubles:
+    if tuple(requests) == state.wishes and failures == state.troubles:
         return state
-    return state.model_copy(update={"wishes": tuple(wishes), "troubles": troubles})
+    return state.model_copy(update={"wishes": tuple(requests), "troubles": failures})
 
 
-def _settled(snapshot: Snapshot, state: State, request: Request) -> Request | None:
+def _settle_request(snapshot: Snapshot, state: State, request: MachineRequest) -> MachineRequest | None:
     if request.out:
-        return request if _there(snapshot, request.host) or state.goes(request.host) else None
+        return request if _is_in_cluster(snapshot, request.host) or state.is_in_run(request.host) else None
     if any(host.name == request.host for host in snapshot.cluster.working()):
         return None
-    waits = any(host.name == request.host for host in snapshot.cluster.waiting(request.group))
-    if waits or request.error or state.goes(request.host):
+    on_standby = any(host.name == request.host for host in snapshot.cluster.waiting(request.group))
+    if on_standby or request.error or state.is_in_run(request.host):
         return request
     why = f"{request.host} is not on standby in pool {request.group} any more"
     return request.model_copy(update={"code": GONE, "error": why})
@@ -295,7 +292,7 @@ def next_batch(snapshot: Snapshot, state: State, now: datetime) -> State:
         for request in state.wishes
         if not request.error
         and (request.not_before is None or request.not_before <= now)
-        and _doable(snapshot, request)
+        and _can_run(snapshot, request)
     ]
     if not ready:
         return state
@@ -307,55 +304,55 @@ def next_batch(snapshot: Snapshot, state: State, now: datetime) -> State:
     )
 
 
-def _doable(snapshot: Snapshot, request: Request) -> bool:
-    waits = any(host.name == request.host for host in snapshot.cluster.waiting(request.group))
-    return _there(snapshot, request.host) if request.out else waits
+def _can_run(snapshot: Snapshot, request: MachineRequest) -> bool:
+    on_standby = any(host.name == request.host for host in snapshot.cluster.waiting(request.group))
+    return _is_in_cluster(snapshot, request.host) if request.out else on_standby
 
 
-def ended(snapshot: Snapshot, state: State, result: Ended, now: datetime) -> State:
+def finish_batch(snapshot: Snapshot, state: State, result: RunResult, now: datetime) -> State:
     """Process the result of a run. ``snapshot`` is newer than its end, and shows which hosts have joined or left."""
     batch = state.batch
     if batch is None:
         return state
-    state = settled(snapshot, state.model_copy(update={"batch": None}))
+    state = settle(snapshot, state.model_copy(update={"batch": None}))
     for host in batch.hosts:
         request = state.request(host)
         # A request that the autoscaler has reversed in the meantime did not fail. It waits for its own run.
         if request is not None and request.out == (batch.verb == "remove-node"):
-            state = _failed(state, request, result, batch, now)
+            state = _record_failure(state, request, result, batch, now)
     return state
 
 
-def staying(before: State, after: State) -> tuple[str, ...]:
+def not_removed(before: State, after: State) -> tuple[str, ...]:
     """Return the machines that should have been removed, and stay because that failed."""
     leaving = (request.host for request in before.wishes if request.out)
     return tuple(host for host in leaving if after.request(host) is None and host in after.troubles)
 
 
-def _failed(state: State, request: Request, result: Ended, batch: Batch, now: datetime) -> State:
+def _record_failure(state: State, request: MachineRequest, result: RunResult, batch: Batch, now: datetime) -> State:
     why = result.failed.get(request.host, "")
     if not why:
         tries = request.tries + 1
-        again = request.model_copy(update={"tries": tries, "not_before": now + _AGAIN})
+        retry = request.model_copy(update={"tries": tries, "not_before": now + _RETRY_AFTER})
         if result.exit_code in {_LOCKED, _ABORTED}:
-            return _replaced(state, again)
+            return _with_request(state, retry)
         if (result.exit_code in {0, _UNREACHABLE} or result.exit_code < 0) and tries < _TRIES:
-            return _replaced(state, again)
+            return _with_request(state, retry)
         if len(batch.hosts) > 1 and result.exit_code in _REFUSED:
             # If one host fails preflight, all are refused. Retry each host by itself to find out which one it is.
-            return _replaced(state, again.model_copy(update={"alone": True, "not_before": None}))
+            return _with_request(state, retry.model_copy(update={"alone": True, "not_before": None}))
     code = "host-failed" if why else result.kind or "run-failed"
     why = why or result.message or f"the run ended with exit code {result.exit_code}"
     times = state.troubles[request.host].times + 1 if request.host in state.troubles else 1
-    rest = min(_REST * 2 ** min(times - 1, 10), _LONGEST_REST)
-    failure = Failure(times=times, why=why, until=now + rest)
+    backoff = min(_BACKOFF * 2 ** min(times - 1, 10), _MAX_BACKOFF)
+    failure = Failure(times=times, why=why, until=now + backoff)
     state = state.model_copy(update={"troubles": {**state.troubles, request.host: failure}})
     if request.out:
         return _without(state, {request.host})
-    return _replaced(state, request.model_copy(update={"code": code, "error": why}))
+    return _with_request(state, request.model_copy(update={"code": code, "error": why}))
 
 
-def _there(snapshot: Snapshot, host: str) -> bool:
+def _is_in_cluster(snapshot: Snapshot, host: str) -> bool:
     """Return whether ``host`` is in the cluster: as a worker in the inventory, or as a Node."""
     return snapshot.node(host) is not None or any(host == other.name for other in snapshot.cluster.working())
 
@@ -364,9 +361,9 @@ def _without(state: State, hosts: set[str]) -> State:
     return state.model_copy(update={"wishes": tuple(request for request in state.wishes if request.host not in hosts)})
 
 
-def _replaced(state: State, request: Request) -> State:
-    wishes = tuple(request if other.host == request.host else other for other in state.wishes)
-    return state.model_copy(update={"wishes": wishes})
+def _with_request(state: State, request: MachineRequest) -> State:
+    requests = tuple(request if other.host == request.host else other for other in state.wishes)
+    return state.model_copy(update={"wishes": requests})
 
 
 def missing_ids(snapshot: Snapshot) -> dict[str, str]:

@@ -38,8 +38,10 @@ def template(snapshot: Snapshot, group: str) -> Template | None:
     cluster = snapshot.cluster
     pool, settings = cluster.settings.pools[group], cluster.settings
     hosts = (*cluster.waiting(group), *cluster.working(group))
-    data = pool.resources | {name: item for name, item in (("cpu", pool.cpu), ("memory", pool.memory)) if item}
-    capacity, allocatable = ({"pods": PODS, **item, **data} for item in _measured(snapshot, cluster.working(group)))
+    declared = pool.resources | {name: size for name, size in (("cpu", pool.cpu), ("memory", pool.memory)) if size}
+    capacity, allocatable = (
+        {"pods": PODS, **measured, **declared} for measured in _measured(snapshot, cluster.working(group))
+    )
     if not {"cpu", "memory"} <= set(allocatable):
         return None
     name = f"{group}-template"

@@ -11,10 +11,10 @@ from contextlib import ExitStack
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.autoscaler.groups import Groups
-from scaler.autoscaler.metrics import shown
+from scaler.autoscaler.metrics import Counters, pages, serve_pages
 from scaler.autoscaler.poller import Poller
-from scaler.autoscaler.state_file import StateFile, only_server
-from scaler.autoscaler.worker import Clients, Drain, Worker
+from scaler.autoscaler.state_file import StateFile, lock_server
+from scaler.autoscaler.worker import Drain, RequestWorker, WorkerClients
 from scaler.errors import InputError, ScalerError
 from scaler.gateways.clock import SystemClock
 from scaler.gateways.local.scaler_process import ScalerProcess
@@ -29,12 +29,12 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster
 
 
-VARIABLE = "NOTIFY_SOCKET"
+NOTIFY_VARIABLE = "NOTIFY_SOCKET"
 
 
 def notify(message: str) -> bool:
     """Send ``message``, like READY=1. Return False if there is no socket."""
-    path = os.environ.get(VARIABLE, "")
+    path = os.environ.get(NOTIFY_VARIABLE, "")
     if not path:
         return False
     # A path that begins with @ is in the abstract namespace.
@@ -45,7 +45,7 @@ def notify(message: str) -> bool:
 
 
 LISTEN = "127.0.0.1:8086"
-_LOOK_SECONDS = 1.0
+_CHECK_SECONDS = 1.0
 
 
 class Endpoint(NamedTuple):
@@ -106,7 +106,7 @@ def certificates(given: dict[str, Path | None], listen: Endpoint, *, insecure_lo
     paths = [path for path in given.values() if path is not None]
     if missing:
         raise InputError(
-            f"{', '.join(missing)} missing: the autoscaler and scaler show each other certificates",
+            f"{', '.join(missing)} missing: the autoscaler and scaler use mutual TLS",
             hint="create them: scaler autoscaler certificates --out DIRECTORY --host HOST; "
             "for a trial on one machine use --insecure-loopback",
         )
@@ -124,40 +124,41 @@ def must_have_pools(cluster: Cluster) -> None:
         )
 
 
-def serve(named: str, cluster: Cluster, how: How, say: Callable[[str], None]) -> None:
+def serve(argument: str, cluster: Cluster, options: How, say: Callable[[str], None]) -> None:
     """Serve until SIGTERM or SIGINT. Then finish the running calls, and stop a run in progress as with Ctrl-C."""
-    from scaler.autoscaler.externalgrpc.server import listening  # noqa: PLC0415 - as above
-    from scaler.autoscaler.metrics import Counters, pages  # noqa: PLC0415 - as above
-    from scaler.autoscaler.service import Answers  # noqa: PLC0415 - grpc is an extra
+    from scaler.autoscaler.externalgrpc.server import listening  # noqa: PLC0415 - grpc is an extra
+    from scaler.autoscaler.service import ProviderService  # noqa: PLC0415 - grpc is an extra
 
     must_have_pools(cluster)
     clock, counters, signals = SystemClock(), Counters(), Signals()
-    with only_server(cluster.name), ExitStack() as clients:
+    with lock_server(cluster.name), ExitStack() as stack:
         groups = Groups(StateFile(cluster.name), clock)
-        poller = Poller(named, cluster, clock)
-        snapshot = Clients(poller.inspect, poller.reopen, ScalerProcess, clock)
-        worker = Worker(named, cluster.name, groups, snapshot, how.drain, say=say, ran=counters.run)
-        clients.enter_context(signals.heard_by(worker.stop))
-        if how.metrics:
-            port = clients.enter_context(shown(how.metrics.host, how.metrics.port, pages(groups, counters, worker)))
-            say(f"metrics at http://{how.metrics._replace(port=port)}/metrics")
-        answers = Answers(groups, clock, worker.wake)
+        poller = Poller(argument, cluster, clock)
+        clients = WorkerClients(poller.inspect, poller.untaint, ScalerProcess, clock)
+        worker = RequestWorker(argument, cluster.name, groups, clients, options.drain, say=say, count_run=counters.run)
+        stack.enter_context(signals.handled_by(worker.stop))
+        if options.metrics:
+            port = stack.enter_context(
+                serve_pages(options.metrics.host, options.metrics.port, pages(groups, counters, worker))
+            )
+            say(f"metrics at http://{options.metrics._replace(port=port)}/metrics")
+        service = ProviderService(groups, clock, worker.wake)
         try:
-            with listening(str(how.listen), how.certificates, answers, counters.call) as port:
+            with listening(str(options.listen), options.certificates, service, counters.call) as port:
                 worker.start()
-                where = how.listen._replace(port=port)
-                say(f"cluster {cluster.name}: the Cluster Autoscaler is answered at {where}")
-                notify(f"READY=1\nSTATUS=answering at {where}")
-                while not signals.came.wait(_LOOK_SECONDS):
+                where = options.listen._replace(port=port)
+                say(f"cluster {cluster.name}: listening for the Cluster Autoscaler at {where}")
+                notify(f"READY=1\nSTATUS=listening at {where}")
+                while not signals.received.wait(_CHECK_SECONDS):
                     if not worker.alive:
                         raise ScalerError("a thread of the server has ended; see above", hint="systemd restarts it")
-                notify("STOPPING=1\nSTATUS=finishing what was begun")
-                say("stopping: calls are finished, and a run that goes on stops in order")
+                notify("STOPPING=1\nSTATUS=finishing calls and the current run")
+                say("stopping: finishing calls, and stopping the current run cleanly")
         finally:
             # After a signal, the worker is stopping already. A second stop would abort the run.
-            if not signals.came.is_set():
+            if not signals.received.is_set():
                 worker.stop()
-            while not worker.join(_LOOK_SECONDS):
+            while not worker.join(_CHECK_SECONDS):
                 pass
     say("stopped")
 
@@ -166,17 +167,17 @@ class Signals:
     """Handles SIGTERM and SIGINT, and passes each of them on."""
 
     def __init__(self) -> None:
-        self.came = threading.Event()
+        self.received = threading.Event()
 
-    def heard_by(self, hear: Callable[[], None]) -> ExitStack:
-        """Call ``hear`` for each signal, in a thread of its own, until the end of the block."""
+    def handled_by(self, handler: Callable[[], None]) -> ExitStack:
+        """Call ``handler`` for each signal, in a thread of its own, until the end of the block."""
         stack = ExitStack()
 
-        def come(_number: int, _frame: FrameType | None) -> None:
-            self.came.set()
-            # The signal may have interrupted code that holds the locks that ``hear`` needs.
-            threading.Thread(target=hear, daemon=True).start()
+        def receive(_number: int, _frame: FrameType | None) -> None:
+            self.received.set()
+            # The signal may have interrupted code that holds the locks that ``handler`` needs.
+            threading.Thread(target=handler, daemon=True).start()
 
         for number in (signal.SIGTERM, signal.SIGINT):
-            stack.callback(signal.signal, number, signal.signal(number, come))
+            stack.callback(signal.signal, number, signal.signal(number, receive))
         return stack

@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING, Any
 
 from scaler.autoscaler import node_groups
 from scaler.autoscaler.externalgrpc.messages import message
-from scaler.autoscaler.externalgrpc.node import marshalled
-from scaler.autoscaler.model import Named
+from scaler.autoscaler.externalgrpc.node import encode_node
+from scaler.autoscaler.model import NodeReference
 from scaler.autoscaler.node_template import template
 from scaler.model.machine_pools import GPU_LABEL
 
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from scaler.autoscaler.groups import Groups
-    from scaler.autoscaler.model import Instance, Snapshot, State
+    from scaler.autoscaler.model import GroupInstance, Snapshot, State
     from scaler.gateways.clock import Clock
 
 _STATES = {"running": 1, "creating": 2, "deleting": 3}
@@ -25,7 +25,7 @@ Message = Any
 """A message of the protocol; its class is made from the definition when scaler runs."""
 
 
-class Answers:
+class ProviderService:
     """The methods of the gRPC service. Each takes and returns a message, and never waits for a run."""
 
     def __init__(self, groups: Groups, clock: Clock, wake: Callable[[], None]) -> None:
@@ -35,24 +35,24 @@ class Answers:
 
     def NodeGroups(self, _: Message) -> Message:
         """Return the groups and their bounds."""
-        with self._groups.both() as (snapshot, state):
-            items = [_group(snapshot, state, name) for name in node_groups.groups(snapshot)]
-        return message("NodeGroupsResponse")(nodeGroups=items)
+        with self._groups.locked() as (snapshot, state):
+            groups = [_group(snapshot, state, name) for name in node_groups.groups(snapshot)]
+        return message("NodeGroupsResponse")(nodeGroups=groups)
 
     def NodeGroupForNode(self, request: Message) -> Message:
         """Return the group of a Node, or an empty one if it is in none."""
-        with self._groups.both() as (snapshot, state):
-            name = node_groups.group_of(snapshot, state, _named(request.node))
+        with self._groups.locked() as (snapshot, state):
+            name = node_groups.group_of(snapshot, state, _reference(request.node))
             group = _group(snapshot, state, name) if name else message("NodeGroup")()
         return message("NodeGroupForNodeResponse")(nodeGroup=group)
 
     def PricingNodePrice(self, _: Message) -> Message:
         """Refuse: there are no prices."""
-        raise NotImplementedError("one's own machines have no price")
+        raise NotImplementedError("self-managed machines have no price")
 
     def PricingPodPrice(self, _: Message) -> Message:
         """Refuse: there are no prices."""
-        raise NotImplementedError("one's own machines have no price")
+        raise NotImplementedError("self-managed machines have no price")
 
     def GPULabel(self, _: Message) -> Message:
         """Return the label of Nodes with a GPU."""
@@ -61,7 +61,7 @@ class Answers:
     def GetAvailableGPUTypes(self, _: Message) -> Message:
         """Return the types of GPUs in the labels of all pools."""
         response = message("GetAvailableGPUTypesResponse")()
-        with self._groups.both() as (snapshot, _state):
+        with self._groups.locked() as (snapshot, _state):
             kinds = {pool.labels.get(GPU_LABEL, "") for pool in snapshot.cluster.settings.pools.values()}
         for kind in sorted(kinds - {""}):
             response.gpuTypes[kind].SetInParent()
@@ -78,7 +78,7 @@ class Answers:
 
     def NodeGroupTargetSize(self, request: Message) -> Message:
         """Return the target size of a group."""
-        with self._groups.both() as (snapshot, state):
+        with self._groups.locked() as (snapshot, state):
             size = node_groups.target(snapshot, state, request.id)
         return message("NodeGroupTargetSizeResponse")(targetSize=size)
 
@@ -90,7 +90,7 @@ class Answers:
 
     def NodeGroupDeleteNodes(self, request: Message) -> Message:
         """Request the removal of machines. When this returns, the request is on the disk."""
-        self._groups.delete(request.id, [_named(node) for node in request.nodes])
+        self._groups.delete(request.id, [_reference(node) for node in request.nodes])
         self._wake()
         return message("NodeGroupDeleteNodesResponse")()
 
@@ -101,20 +101,20 @@ class Answers:
 
     def NodeGroupNodes(self, request: Message) -> Message:
         """Return the machines of a group, with the errors of those that did not join."""
-        with self._groups.both() as (snapshot, state):
+        with self._groups.locked() as (snapshot, state):
             found = node_groups.instances(snapshot, state, request.id)
         return message("NodeGroupNodesResponse")(instances=[_instance(each) for each in found])
 
     def NodeGroupTemplateNodeInfo(self, request: Message) -> Message:
         """Return the template for a new Node of a group, in the fields of both old and new autoscalers."""
-        with self._groups.both() as (snapshot, _):
+        with self._groups.locked() as (snapshot, _):
             node_groups.bounds(snapshot, request.id)
-            made = template(snapshot, request.id)
-        if made is None:
+            node_template = template(snapshot, request.id)
+        if node_template is None:
             raise NotImplementedError(
                 f"pool {request.id} has neither cpu nor memory in the inventory, and no Ready node to read them from"
             )
-        node = marshalled(made, self._clock.now())
+        node = encode_node(node_template, self._clock.now())
         return message("NodeGroupTemplateNodeInfoResponse")(nodeInfo=node, nodeBytes=node)
 
     def NodeGroupGetOptions(self, request: Message) -> Message:
@@ -123,7 +123,7 @@ class Answers:
         Some versions of the autoscaler have options without a field in this message. If any option were returned, they
         would set those to zero.
         """
-        with self._groups.both() as (snapshot, _):
+        with self._groups.locked() as (snapshot, _):
             node_groups.bounds(snapshot, request.id)
         return message("NodeGroupAutoscalingOptionsResponse")()
 
@@ -136,14 +136,14 @@ def _group(snapshot: Snapshot, state: State, name: str) -> Message:
     return message("NodeGroup")(id=name, minSize=least, maxSize=most, debug=debug)
 
 
-def _named(node: Message) -> Named:
-    return Named(id=node.providerID, name=node.name)
+def _reference(node: Message) -> NodeReference:
+    return NodeReference(id=node.providerID, name=node.name)
 
 
-def _instance(value: Instance) -> Message:
-    status = message("InstanceStatus")(instanceState=_STATES[value.state])
-    if value.error:
-        status.errorInfo.errorCode = value.code
-        status.errorInfo.errorMessage = value.error
-        status.errorInfo.instanceErrorClass = _OUT_OF_RESOURCES if value.short else _OTHER
-    return message("Instance")(id=value.id, status=status)
+def _instance(instance: GroupInstance) -> Message:
+    status = message("InstanceStatus")(instanceState=_STATES[instance.state])
+    if instance.error:
+        status.errorInfo.errorCode = instance.code
+        status.errorInfo.errorMessage = instance.error
+        status.errorInfo.instanceErrorClass = _OUT_OF_RESOURCES if instance.short else _OTHER
+    return message("Instance")(id=instance.id, status=status)

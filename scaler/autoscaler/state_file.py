@@ -20,15 +20,15 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 
-def ledger_path(cluster: str) -> Path:
+def state_path(cluster: str) -> Path:
     """Return the path of the state of ``cluster``."""
     return state_dir() / cluster / "autoscaler.json"
 
 
 @contextmanager
-def only_server(cluster: str) -> Iterator[None]:
+def lock_server(cluster: str) -> Iterator[None]:
     """Prevent a second server of ``cluster`` on this machine. The lock ends with the process."""
-    path = ledger_path(cluster).with_suffix(".lock")
+    path = state_path(cluster).with_suffix(".lock")
     writable(path.parent)
     descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
     try:
@@ -36,7 +36,7 @@ def only_server(cluster: str) -> Iterator[None]:
     except BlockingIOError:
         os.close(descriptor)
         raise LockedError(
-            f"an autoscaler's server for cluster {cluster} runs on this machine already",
+            f"the autoscaler server for cluster {cluster} is already running on this machine",
             hint=f"stop that one first: systemctl stop scaler-autoscaler-{cluster}, or end its process",
         ) from None
     try:
@@ -49,7 +49,7 @@ class StateFile:
     """The state, in memory and on the disk. A change takes effect only after it is on the disk."""
 
     def __init__(self, cluster: str) -> None:
-        self._path = ledger_path(cluster)
+        self._path = state_path(cluster)
         self._lock = threading.RLock()
         self._state = _read(self._path)
 
@@ -64,19 +64,19 @@ class StateFile:
         with self._lock:
             yield self._state
 
-    def change(self, how: Callable[[State], State]) -> State:
-        """Replace the state by the result of ``how``, one change after the other; return the new one.
+    def change(self, transition: Callable[[State], State]) -> State:
+        """Replace the state by the result of ``transition``, one change after the other; return the new one.
 
         If the new state cannot be written, nothing is changed and ScalerError is raised.
         """
         with self._lock:
-            new = how(self._state)
+            new = transition(self._state)
             if new != self._state:
                 try:
                     write_atomically(self._path, new.model_dump_json(indent=1).encode(), mode=0o600)
                 except OSError as e:
                     raise ScalerError(
-                        f"{self._path} cannot be written: {e.strerror}", hint="make room; nothing was changed"
+                        f"{self._path} cannot be written: {e.strerror}", hint="free disk space; nothing was changed"
                     ) from e
                 self._state = new
             return new
@@ -91,6 +91,6 @@ def _read(path: Path) -> State:
         return State.model_validate_json(text)
     except ValidationError as e:
         raise InputError(
-            f"{path} is not a state of this scaler: {e.errors()[0]['msg']}",
+            f"{path} is not a valid state file: {e.errors()[0]['msg']}",
             hint="move it away; the autoscaler repeats its pending requests",
         ) from e

@@ -5,7 +5,7 @@ from __future__ import annotations
 import threading
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.autoscaler.model import Ended
+from scaler.autoscaler.model import RunResult
 from scaler.autoscaler.node_groups import INTERRUPTED
 from scaler.engine import lock
 from scaler.errors import ScalerError
@@ -37,47 +37,44 @@ class Drain(NamedTuple):
 
     def options(self) -> list[str]:
         """Return the options for draining that the server itself was started with."""
-        lines = ["--timeout", self.timeout, *(["--force"] if self.force else [])]
-        return [*lines, "--delete-emptydir-data"] if self.delete_emptydir_data else lines
+        flags = {"--force": self.force, "--delete-emptydir-data": self.delete_emptydir_data}
+        return ["--timeout", self.timeout, *(flag for flag, given in flags.items() if given)]
 
 
-class Clients(NamedTuple):
+class WorkerClients(NamedTuple):
     """Functions that read the cluster, remove the autoscaler's taint from Nodes that stay, and start runs; a clock."""
 
     inspect: Callable[[], Snapshot]
-    reopen: Callable[[Sequence[str]], None]
+    untaint: Callable[[Sequence[str]], None]
     start: Callable[[Sequence[str]], Process]
     clock: Clock
 
 
-class Worker:
+class RequestWorker:
     """Two threads beside the server's calls: one polls the cluster, the other one runs the requests.
 
-    ``named`` is the cluster as in the option --cluster, ``cluster`` its own name. ``ran`` is called after each run with
-    its verb, its exit code and its duration in seconds. ``gather`` is how many seconds to wait for more requests before
-    a run.
+    ``argument`` is the cluster as in the option --cluster, ``cluster`` its own name. ``count_run`` is called after each
+    run with its verb, its exit code and its duration in seconds.
     """
 
     def __init__(
         self,
-        named: str,
+        argument: str,
         cluster: str,
         groups: Groups,
-        clients: Clients,
+        clients: WorkerClients,
         drain: Drain,
         *,
         say: Callable[[str], None],
-        ran: Callable[[str, int, float], None] = lambda *_: None,
-        gather: float = _GATHER_SECONDS,
+        count_run: Callable[[str, int, float], None] = lambda *_: None,
     ) -> None:
-        self._named = named
+        self._argument = argument
         self._cluster = cluster
         self._groups = groups
         self._clients = clients
         self._drain = drain
         self._say = say
-        self._ran = ran
-        self._gather = gather
+        self._count_run = count_run
         self._reading = threading.Lock()
         self._stopping = threading.Event()
         self._poll_wanted, self._work_wanted = threading.Event(), threading.Event()
@@ -87,7 +84,7 @@ class Worker:
             threading.Thread(target=self._forever, args=(act, wanted), name=title, daemon=True)
             for title, act, wanted in (
                 ("poll", self._poll, self._poll_wanted),
-                ("work", self._work_on, self._work_wanted),
+                ("work", self._work, self._work_wanted),
             )
         ]
 
@@ -128,7 +125,7 @@ class Worker:
         """Take a new snapshot now, or raise the error that prevents it. Only one snapshot is taken at a time."""
         with self._reading:
             try:
-                self._groups.saw(self._clients.inspect())
+                self._groups.update(self._clients.inspect())
             except ScalerError as e:
                 self._groups.error = e.message
                 raise
@@ -138,7 +135,7 @@ class Worker:
             try:
                 seconds = act()
             except ScalerError as e:
-                self._say(f"{e.message}; tried again")
+                self._say(f"{e.message}; retrying")
                 seconds = _IDLE_SECONDS
             wanted.wait(seconds)
             wanted.clear()
@@ -155,15 +152,15 @@ class Worker:
         self._work_wanted.set()
         return _IDLE_SECONDS
 
-    def _work_on(self) -> float:
+    def _work(self) -> float:
         """Do one run if there is one to do. Return the seconds until the next check."""
-        if lock.inspect(self._cluster) is not None or self._groups.fresh():
+        if lock.inspect(self._cluster) is not None or self._groups.why_stale():
             return _BUSY_SECONDS
         if self._groups.state.batch is not None:
             # The server was killed during this run. The process of the run has ended too, since the lock is free.
-            self._say(f"{_text(self._groups.state.batch)} was interrupted; reading the hosts' state")
-            self._finish(Ended(exit_code=INTERRUPTED, message="the server was killed meanwhile"))
-        if self._groups.waits and self._stopping.wait(self._gather):
+            self._say(f"{_command(self._groups.state.batch)} was interrupted; reading the hosts' state")
+            self._finish(RunResult(exit_code=INTERRUPTED, message="the server was killed during the run"))
+        if self._groups.has_work and self._stopping.wait(_GATHER_SECONDS):
             return 0
         batch = self._groups.begin().batch
         if batch is None:
@@ -172,7 +169,7 @@ class Worker:
         return 0
 
     def _run(self, batch: Batch) -> None:
-        self._say(f"{_text(batch)} begins")
+        self._say(f"{_command(batch)} started")
         began = self._clients.clock.monotonic()
         with self._starting:
             if self._stopping.is_set():
@@ -181,15 +178,15 @@ class Worker:
         result = self._child.wait()
         with self._starting:
             self._child = None
-        took = self._clients.clock.monotonic() - began
-        ended = read(result)
-        self._say(f"{_text(batch)} ended with exit code {result.exit_code} after {took:.0f} s {ended.message}".rstrip())
+        seconds = self._clients.clock.monotonic() - began
+        end = result_of(result)
+        self._say(f"{_command(batch)} ended with exit code {end.exit_code} after {seconds:.0f} s {end.message}".strip())
         for each in result.later:
             self._say(f"later: {each}")
-        self._ran(batch.verb, result.exit_code, took)
-        self._finish(ended)
+        self._count_run(batch.verb, result.exit_code, seconds)
+        self._finish(end)
 
-    def _finish(self, ended: Ended) -> None:
+    def _finish(self, end: RunResult) -> None:
         """Take a snapshot after a run, then process the result.
 
         Until both have succeeded, the run counts as in progress.
@@ -197,10 +194,10 @@ class Worker:
         while True:
             try:
                 self.inspect()
-                self._clients.reopen(self._groups.staying(ended))
-                self._groups.ended(ended)
+                self._clients.untaint(self._groups.not_removed(end))
+                self._groups.finish(end)
             except ScalerError as e:
-                self._say(f"{e.message}; tried again")
+                self._say(f"{e.message}; retrying")
                 # On the disk the run is still in progress, so the next start continues here.
                 if self._stopping.wait(_BUSY_SECONDS):
                     return
@@ -208,17 +205,17 @@ class Worker:
                 return
 
     def _argv(self, batch: Batch) -> list[str]:
-        common = ["--cluster", self._named, "--yes", "--output", "json"]
+        common = ["--cluster", self._argument, "--yes", "--output", "json"]
         if batch.verb == "add-node":
             return ["add-node", *batch.hosts, "--keep-going", *common]
         return ["remove-node", *batch.hosts, *self._drain.argv(len(batch.hosts)), *common]
 
 
-def read(result: CommandResult) -> Ended:
+def result_of(result: CommandResult) -> RunResult:
     """Return how a run ended for the hosts of its batch."""
     failed = {str(host): str(why) for host, why in (result.data.get("failed") or {}).items()}
-    return Ended(exit_code=result.exit_code, failed=failed, kind=result.error.kind, message=result.error.message)
+    return RunResult(exit_code=result.exit_code, failed=failed, kind=result.error.kind, message=result.error.message)
 
 
-def _text(batch: Batch) -> str:
+def _command(batch: Batch) -> str:
     return f"{batch.verb} {' '.join(batch.hosts)}"

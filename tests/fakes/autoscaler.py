@@ -21,7 +21,7 @@ class Client:
         request, response = methods()[method]
         call: Any = self._channel.unary_unary(
             f"/{SERVICE}/{method}",
-            request_serializer=lambda made: made.SerializeToString(),
+            request_serializer=lambda message: message.SerializeToString(),
             response_deserializer=response.FromString,
         )
         return call(request(**fields), timeout=5)

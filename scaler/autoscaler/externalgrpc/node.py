@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 _Node = message("Node", "scaler.kubernetes")
 
 
-def marshalled(template: Template, now: datetime) -> bytes:
+def encode_node(template: Template, now: datetime) -> bytes:
     """Return the Node of ``template``, Ready since ``now``, encoded as core.v1.Node."""
     node = _Node()
     node.metadata.name = template.name
@@ -22,8 +22,11 @@ def marshalled(template: Template, now: datetime) -> bytes:
     node.spec.providerID = template.id
     for taint in template.taints:
         node.spec.taints.add(key=taint.key, value=taint.value, effect=taint.effect)
-    for resources, item in ((node.status.capacity, template.capacity), (node.status.allocatable, template.allocatable)):
-        for name, quantity in item.items():
+    for resources, quantities in (
+        (node.status.capacity, template.capacity),
+        (node.status.allocatable, template.allocatable),
+    ):
+        for name, quantity in quantities.items():
             resources[name].string = quantity
     ready = node.status.conditions.add(type="Ready", status="True", reason="Template")
     for at in (ready.lastHeartbeatTime, ready.lastTransitionTime):

@@ -1,4 +1,4 @@
-"""The gRPC server that the Cluster Autoscaler calls, with mutual TLS. Each call runs one method of ``answers``."""
+"""The gRPC server that the Cluster Autoscaler calls, with mutual TLS. Each call runs one method of ``service``."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import grpc
 
 from scaler.autoscaler.externalgrpc.messages import SERVICE, methods
-from scaler.autoscaler.node_groups import RefusedError
+from scaler.autoscaler.node_groups import CallRefusedError
 from scaler.errors import InputError, ScalerError
 from scaler.pki import bundles
 
@@ -32,13 +32,13 @@ class Certificates(NamedTuple):
 
     def read(self) -> tuple[bytes, bytes, bytes]:
         """Return the content of all three files. Raise InputError if one cannot be read."""
-        items = []
+        contents = []
         for path in self:
             try:
-                items.append(path.read_bytes())
+                contents.append(path.read_bytes())
             except OSError as e:
                 raise InputError(f"{path} cannot be read: {e.strerror}") from e
-        return items[0], items[1], items[2]
+        return contents[0], contents[1], contents[2]
 
 
 class Call(NamedTuple):
@@ -51,11 +51,11 @@ class Call(NamedTuple):
 
 @contextmanager
 def listening(
-    address: str, certificates: Certificates | None, answers: object, heard: Callable[[Call], None]
+    address: str, certificates: Certificates | None, service: object, count_call: Callable[[Call], None]
 ) -> Iterator[int]:
     """Answer calls at ``address`` until the end of the block, then finish those that are running; yield the port.
 
-    ``answers`` has a method for each method of the service. Without ``certificates``, anyone who reaches the address
+    ``service`` has a method for each method of the service. Without ``certificates``, anyone who reaches the address
     can call.
     """
     server = grpc.server(
@@ -63,14 +63,14 @@ def listening(
         # Otherwise two servers could listen at the same address. Each would get some of the calls, without any error.
         options=[("grpc.so_reuseport", 0)],
     )
-    server.add_generic_rpc_handlers((_handler(answers, heard),))
+    server.add_generic_rpc_handlers((_handler(service, count_call),))
     try:
         if certificates is None:
             port = server.add_insecure_port(address)
         else:
             port = server.add_secure_port(address, _credentials(certificates))
     except RuntimeError as e:
-        raise InputError(f"{address} cannot be listened on: {e}", hint="is another server there already?") from e
+        raise InputError(f"cannot listen on {address}: {e}", hint="check whether another server uses this port") from e
     server.start()
     try:
         yield port
@@ -88,7 +88,7 @@ def _credentials(certificates: Certificates) -> grpc.ServerCredentials:
         return grpc.ssl_server_certificate_configuration([(key, certificate)], bundles.as_pem(*cas) or client_ca)
 
     def stamps() -> tuple[tuple[int, int], ...]:
-        return tuple((item.st_mtime_ns, item.st_ino) for item in map(os.stat, certificates))
+        return tuple((stat.st_mtime_ns, stat.st_ino) for stat in map(os.stat, certificates))
 
     seen = stamps()
 
@@ -109,31 +109,31 @@ def _credentials(certificates: Certificates) -> grpc.ServerCredentials:
     return grpc.dynamic_ssl_server_credentials(configuration(), renewed, require_client_authentication=True)
 
 
-def _handler(answers: object, heard: Callable[[Call], None]) -> grpc.GenericRpcHandler:
+def _handler(service: object, count_call: Callable[[Call], None]) -> grpc.GenericRpcHandler:
     handlers: dict[str, grpc.RpcMethodHandler[Any, Any]] = {}
     for name, (request, _) in methods().items():
         handlers[name] = grpc.unary_unary_rpc_method_handler(
-            _answering(name, getattr(answers, name), heard),
+            _method_handler(name, getattr(service, name), count_call),
             request_deserializer=request.FromString,
             response_serializer=lambda response: response.SerializeToString(),
         )
     return grpc.method_handlers_generic_handler(SERVICE, handlers)
 
 
-def _answering(
-    name: str, answer: Callable[[Any], Any], heard: Callable[[Call], None]
+def _method_handler(
+    name: str, method: Callable[[Any], Any], count_call: Callable[[Call], None]
 ) -> Callable[[Any, grpc.ServicerContext], Any]:
     """Return the handler for a method.
 
     RefusedError has its own status; any other error means that nothing was changed.
     """
 
-    def answering(request: Any, context: grpc.ServicerContext) -> Any:  # noqa: ANN401 - messages are made from data
+    def handle(request: Any, context: grpc.ServicerContext) -> Any:  # noqa: ANN401 - messages are made from data
         began, code, why = time.monotonic(), grpc.StatusCode.OK, ""
         response = None
         try:
-            response = answer(request)
-        except RefusedError as e:
+            response = method(request)
+        except CallRefusedError as e:
             code, why = grpc.StatusCode[e.status], e.message
         except NotImplementedError as e:
             code, why = grpc.StatusCode.UNIMPLEMENTED, str(e)
@@ -141,9 +141,9 @@ def _answering(
             code, why = grpc.StatusCode.UNAVAILABLE, f"{e.message} ({e.hint})" if e.hint else e.message
         except Exception as e:  # noqa: BLE001 - report an internal error to the caller, and keep serving
             code, why = grpc.StatusCode.INTERNAL, f"internal error: {type(e).__name__}: {e}"
-        heard(Call(name, code.name, time.monotonic() - began))
+        count_call(Call(name, code.name, time.monotonic() - began))
         if code is not grpc.StatusCode.OK:
             context.abort(code, why)
         return response
 
-    return answering
+    return handle

@@ -19,7 +19,7 @@ from tests.unit import examples
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from scaler.autoscaler.install import Unit
+    from scaler.autoscaler.install import ServiceUnit
 
 CLUSTER = examples.cluster(settings=examples.settings(pools={"web": {}}))
 PLAIN = How(Endpoint("127.0.0.1", 8086), None)
@@ -31,7 +31,7 @@ def _places(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("SCALER_CACHE_DIR", str(tmp_path / "cache"))
 
 
-def made(tmp_path: Path, how: How = PLAIN, user: str = "root") -> Unit:
+def service_unit(tmp_path: Path, how: How = PLAIN, user: str = "root") -> ServiceUnit:
     return install.unit(CLUSTER, how, user=user, directory=tmp_path / "units")
 
 
@@ -41,12 +41,12 @@ def written(tmp_path: Path) -> Path:
     certificates.make(pki, ["10.0.0.5"], datetime.now(UTC))
     files = Certificates(pki / "server.crt", pki / "server.key", pki / "ca.crt")
     how = How(Endpoint("10.0.0.5", 8086), files, Endpoint("127.0.0.1", 8087), Drain("10m", delete_emptydir_data=True))
-    unit = made(tmp_path, how)
+    unit = service_unit(tmp_path, how)
     install.install(unit, now=False)
     return unit.path
 
 
-def test_the_unit_starts_the_server_with_what_was_said(written: Path, tmp_path: Path) -> None:
+def test_the_unit_starts_the_server_with_the_given_options(written: Path, tmp_path: Path) -> None:
     command = re.search(r"^ExecStart=(.+)$", written.read_text(), re.MULTILINE)
     assert command
     argv = command[1].split()
@@ -63,7 +63,7 @@ def test_the_unit_starts_the_server_with_what_was_said(written: Path, tmp_path: 
     assert argv[13:] == ["--metrics-listen", "127.0.0.1:8087", "--timeout", "10m", "--delete-emptydir-data"]
 
 
-def test_the_places_that_it_writes_to_are_there_and_named(written: Path, tmp_path: Path) -> None:
+def test_writable_paths_exist_and_are_in_the_unit(written: Path, tmp_path: Path) -> None:
     found = re.findall(r"^ReadWritePaths=(.+)$", written.read_text(), re.MULTILINE)
     assert found == ["/inv", f"{tmp_path}/state", f"{tmp_path}/cache"]
     assert (tmp_path / "state").is_dir()
@@ -72,36 +72,36 @@ def test_the_places_that_it_writes_to_are_there_and_named(written: Path, tmp_pat
 
 def test_systemd_understands_the_unit_and_finds_it_hardened(written: Path) -> None:
     assert run(["systemd-analyze", "verify", str(written)], timeout=120).err == ""
-    told = run(["systemd-analyze", "security", "--offline=true", "--no-pager", str(written)], timeout=120)
-    level = re.search(r"Overall exposure level for \S+: (\S+) (\S+)", told.out)
+    analysis = run(["systemd-analyze", "security", "--offline=true", "--no-pager", str(written)], timeout=120)
+    level = re.search(r"Overall exposure level for \S+: (\S+) (\S+)", analysis.out)
     assert level
     assert float(level[1]) < 3
     assert level[2] == "OK"
 
 
 @pytest.mark.parametrize(
-    ("word", "told"),
+    ("word", "quoted"),
     [("plain/path", "plain/path"), ("a b", '"a b"'), ('a"b', '"a\\"b"'), ("100%", "100%%"), ("$HOME", "$$HOME")],
 )
-def test_a_word_stays_one_word_whatever_is_in_it(word: str, told: str) -> None:
-    assert units.argument(word) == told
+def test_arguments_are_quoted(word: str, quoted: str) -> None:
+    assert units.argument(word) == quoted
 
 
-def test_a_variable_is_filled_in_only_where_systemd_does_it() -> None:
+def test_a_dollar_is_escaped_only_where_systemd_expands_it() -> None:
     assert units.word("/home/a$b") == "/home/a$b"
 
 
-def test_what_the_units_own_tmp_hides_is_shown_to_it(tmp_path: Path) -> None:
-    text = made(tmp_path).text
+def test_paths_in_tmp_are_bound_into_the_unit(tmp_path: Path) -> None:
+    text = service_unit(tmp_path).text
     assert f"BindPaths={tmp_path}/state\n" in text
 
 
 def test_another_user_gets_a_state_of_their_own(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("SCALER_STATE_DIR")
-    unit = made(tmp_path, user="nobody")
+    unit = service_unit(tmp_path, user="nobody")
     assert "User=nobody\n" in unit.text
-    assert "/root" not in str(unit.doer.state)
-    assert f"ReadWritePaths={unit.doer.state}\n" in unit.text
+    assert "/root" not in str(unit.service_user.state)
+    assert f"ReadWritePaths={unit.service_user.state}\n" in unit.text
 
 
 def test_the_cloud_config_is_what_the_autoscaler_reads(tmp_path: Path) -> None:
@@ -110,8 +110,8 @@ def test_the_cloud_config_is_what_the_autoscaler_reads(tmp_path: Path) -> None:
         "grpc_timeout": "10s",
     }
     files = Certificates(*(tmp_path / name for name in "abc"))
-    told = yaml.safe_load(install.cloud_config(PLAIN._replace(certificates=files)))
-    assert set(told) == {"address", "key", "cert", "cacert", "grpc_timeout"}
+    config = yaml.safe_load(install.cloud_config(PLAIN._replace(certificates=files)))
+    assert set(config) == {"address", "key", "cert", "cacert", "grpc_timeout"}
 
 
 @pytest.mark.parametrize("host", ["0.0.0.0", "::"])
@@ -122,10 +122,10 @@ def test_a_server_on_all_addresses_is_called_by_a_name_of_its_certificate(tmp_pa
     assert config["address"] == "10.0.0.5:8086"
 
 
-def test_a_unit_that_cannot_be_written_is_said(tmp_path: Path) -> None:
+def test_reports_a_unit_that_cannot_be_written(tmp_path: Path) -> None:
     (tmp_path / "units").touch()
     with pytest.raises(InputError, match="cannot be written"):
-        install.install(made(tmp_path), now=False)
+        install.install(service_unit(tmp_path), now=False)
 
 
 def test_a_cluster_without_pools_gets_no_unit(tmp_path: Path) -> None:

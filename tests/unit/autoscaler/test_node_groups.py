@@ -9,9 +9,9 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 
 from scaler.autoscaler import node_groups
-from scaler.autoscaler.model import Ended, Named, State
-from scaler.autoscaler.node_groups import INTERRUPTED, RefusedError
-from scaler.autoscaler.worker import read
+from scaler.autoscaler.model import NodeReference, RunResult, State
+from scaler.autoscaler.node_groups import INTERRUPTED, CallRefusedError
+from scaler.autoscaler.worker import result_of
 from tests.fakes.fleet import NOW, Fleet
 
 if TYPE_CHECKING:
@@ -20,62 +20,62 @@ if TYPE_CHECKING:
     from scaler.autoscaler.model import Verb
 
 
-def increased(fleet: Fleet, group: str, delta: int, ledger: State | None = None) -> State:
-    return node_groups.increase(fleet.inspect(), ledger or State(), group, delta, fleet.now)
+def increased(fleet: Fleet, group: str, delta: int, state: State | None = None) -> State:
+    return node_groups.increase(fleet.inspect(), state or State(), group, delta, fleet.now)
 
 
-def begun(fleet: Fleet, ledger: State) -> State:
-    return node_groups.next_batch(fleet.inspect(), ledger, fleet.now)
+def begun(fleet: Fleet, state: State) -> State:
+    return node_groups.next_batch(fleet.inspect(), state, fleet.now)
 
 
-def over(fleet: Fleet, ledger: State, **told: Any) -> State:
-    return node_groups.ended(fleet.inspect(), ledger, Ended(**{"exit_code": 0, **told}), fleet.now)
+def finished(fleet: Fleet, state: State, **fields: Any) -> State:
+    return node_groups.finish_batch(fleet.inspect(), state, RunResult(**{"exit_code": 0, **fields}), fleet.now)
 
 
-def carried_out(fleet: Fleet, ledger: State) -> State:
-    ledger = begun(fleet, ledger)
-    assert ledger.batch is not None
-    ended = read(fleet.run(ledger.batch.verb, ledger.batch.hosts))
-    return node_groups.ended(fleet.inspect(), ledger, ended, fleet.now)
+def executed(fleet: Fleet, state: State) -> State:
+    state = begun(fleet, state)
+    assert state.batch is not None
+    ended = result_of(fleet.run(state.batch.verb, state.batch.hosts))
+    return node_groups.finish_batch(fleet.inspect(), state, ended, fleet.now)
 
 
-def hosts(ledger: State) -> list[str]:
-    return sorted(wish.host for wish in ledger.wishes)
+def hosts(state: State) -> list[str]:
+    return sorted(request.host for request in state.wishes)
 
 
-def states(fleet: Fleet, ledger: State, group: str = "web") -> dict[str, str]:
-    return {each.host: each.state for each in node_groups.instances(fleet.inspect(), ledger, group)}
+def states(fleet: Fleet, state: State, group: str = "web") -> dict[str, str]:
+    return {each.host: each.state for each in node_groups.instances(fleet.inspect(), state, group)}
 
 
 def refusal(act: Callable[[], object]) -> str:
-    with pytest.raises(RefusedError) as e:
+    with pytest.raises(CallRefusedError) as e:
         act()
     return e.value.status
 
 
-def named(name: str) -> Named:
-    return Named(id=f"scaler://prod/{name}", name=name)
+def named(name: str) -> NodeReference:
+    return NodeReference(id=f"scaler://prod/{name}", name=name)
 
 
-def test_an_increase_takes_hosts_at_once_and_counts_them() -> None:
+def test_an_increase_reserves_hosts_at_once_and_counts_them() -> None:
     fleet = Fleet()
-    ledger = increased(fleet, "web", 2)
-    assert hosts(ledger) == ["web-2", "web-3"]
-    assert node_groups.target(fleet.inspect(), ledger, "web") == 3
-    assert states(fleet, ledger) == {"web-1": "running", "web-2": "creating", "web-3": "creating"}
+    state = increased(fleet, "web", 2)
+    assert hosts(state) == ["web-2", "web-3"]
+    assert node_groups.target(fleet.inspect(), state, "web") == 3
+    assert states(fleet, state) == {"web-1": "running", "web-2": "creating", "web-3": "creating"}
 
 
 def test_two_increases_never_take_the_same_host() -> None:
     fleet = Fleet()
-    ledger = increased(fleet, "web", 1, increased(fleet, "web", 2))
-    assert hosts(ledger) == ["web-2", "web-3", "web-4"]
+    state = increased(fleet, "web", 1, increased(fleet, "web", 2))
+    assert hosts(state) == ["web-2", "web-3", "web-4"]
 
 
-def test_an_increase_comes_true_when_the_inventory_has_the_host() -> None:
+def test_an_increase_is_complete_when_the_inventory_has_the_host() -> None:
     fleet = Fleet()
-    ledger = carried_out(fleet, increased(fleet, "web", 2))
-    assert ledger.wishes == ()
-    assert states(fleet, ledger) == {"web-1": "running", "web-2": "running", "web-3": "running"}
+    state = executed(fleet, increased(fleet, "web", 2))
+    assert state.wishes == ()
+    assert states(fleet, state) == {"web-1": "running", "web-2": "running", "web-3": "running"}
 
 
 def test_an_increase_beyond_max_is_refused() -> None:
@@ -94,55 +94,55 @@ def test_an_empty_standby_is_out_of_resources() -> None:
     assert refusal(lambda: increased(fleet, "web", 1)) == "RESOURCE_EXHAUSTED"
 
 
-def test_where_some_are_on_standby_those_come_and_the_rest_is_told_as_missing() -> None:
+def test_adds_the_standby_hosts_and_reports_the_rest_as_missing() -> None:
     fleet = Fleet(web=2)
-    ledger = increased(fleet, "web", 3)
-    found = node_groups.instances(fleet.inspect(), ledger, "web")
+    state = increased(fleet, "web", 3)
+    found = node_groups.instances(fleet.inspect(), state, "web")
     assert [(each.host, each.short, each.code) for each in found if each.state == "creating"] == [
         ("web-2", False, ""),
         ("missing:web:1", True, "out-of-standby"),
         ("missing:web:2", True, "out-of-standby"),
     ]
     gone = node_groups.delete(
-        fleet.inspect(), ledger, "web", [Named(id=each.id, name=each.id) for each in found if each.short], NOW
+        fleet.inspect(), state, "web", [NodeReference(id=each.id, name=each.id) for each in found if each.short], NOW
     )
     assert hosts(gone) == ["web-2"]
     assert hosts(increased(Fleet(web=3), "web", 2, gone)) == ["missing:web:3", "web-2", "web-3"]
 
 
-def test_what_waits_goes_in_one_run_and_what_comes_later_in_the_next() -> None:
+def test_pending_requests_share_a_run_and_later_ones_wait_for_the_next() -> None:
     fleet = Fleet()
-    ledger = begun(fleet, increased(fleet, "batch", 1, increased(fleet, "web", 1)))
-    assert ledger.batch is not None
-    assert sorted(ledger.batch.hosts) == ["batch-1", "web-2"]
-    later = increased(fleet, "web", 1, ledger)
+    state = begun(fleet, increased(fleet, "batch", 1, increased(fleet, "web", 1)))
+    assert state.batch is not None
+    assert sorted(state.batch.hosts) == ["batch-1", "web-2"]
+    later = increased(fleet, "web", 1, state)
     assert begun(fleet, later) == later
 
 
-def test_a_host_that_fails_is_told_with_its_reason_until_it_is_taken_back() -> None:
+def test_a_failed_host_is_reported_with_its_reason_until_it_is_deleted() -> None:
     fleet = Fleet()
     fleet.broken["web-2"] = "its disk is full"
-    ledger = carried_out(fleet, increased(fleet, "web", 2))
-    found = {each.host: each for each in node_groups.instances(fleet.inspect(), ledger, "web")}
+    state = executed(fleet, increased(fleet, "web", 2))
+    found = {each.host: each for each in node_groups.instances(fleet.inspect(), state, "web")}
     assert (found["web-2"].state, found["web-2"].code, found["web-2"].error) == (
         "creating",
         "host-failed",
         "its disk is full",
     )
     assert found["web-3"].state == "running"
-    assert node_groups.target(fleet.inspect(), ledger, "web") == 3
-    ledger = node_groups.delete(
-        fleet.inspect(), ledger, "web", [Named(id=found["web-2"].id, name=found["web-2"].id)], NOW
+    assert node_groups.target(fleet.inspect(), state, "web") == 3
+    state = node_groups.delete(
+        fleet.inspect(), state, "web", [NodeReference(id=found["web-2"].id, name=found["web-2"].id)], NOW
     )
-    assert (ledger.wishes, node_groups.target(fleet.inspect(), ledger, "web")) == ((), 2)
+    assert (state.wishes, node_groups.target(fleet.inspect(), state, "web")) == ((), 2)
 
 
-def test_a_host_that_failed_lately_is_the_last_to_be_taken() -> None:
+def test_a_host_that_failed_recently_is_chosen_last() -> None:
     fleet = Fleet()
     fleet.broken["web-2"] = "its disk is full"
-    ledger = node_groups.decrease(fleet.inspect(), carried_out(fleet, increased(fleet, "web", 1)), "web", -1)
-    assert hosts(increased(fleet, "web", 2, ledger)) == ["web-3", "web-4"]
-    assert hosts(increased(fleet, "web", 3, ledger)) == ["web-2", "web-3", "web-4"]
+    state = node_groups.decrease(fleet.inspect(), executed(fleet, increased(fleet, "web", 1)), "web", -1)
+    assert hosts(increased(fleet, "web", 2, state)) == ["web-3", "web-4"]
+    assert hosts(increased(fleet, "web", 3, state)) == ["web-2", "web-3", "web-4"]
 
 
 def test_a_host_on_standby_with_a_node_is_taken_after_the_others() -> None:
@@ -152,58 +152,58 @@ def test_a_host_on_standby_with_a_node_is_taken_after_the_others() -> None:
 
 
 @pytest.mark.parametrize("code", [0, 6, 7, 10, INTERRUPTED])
-def test_a_run_that_did_not_end_for_its_hosts_sake_is_tried_again_for_the_same_ones(code: int) -> None:
+def test_a_run_that_failed_for_another_reason_than_its_hosts_is_retried(code: int) -> None:
     fleet = Fleet()
-    ledger = over(fleet, begun(fleet, increased(fleet, "web", 2)), exit_code=code, message="locked")
-    assert (hosts(ledger), [wish.error for wish in ledger.wishes]) == (["web-2", "web-3"], ["", ""])
-    assert begun(fleet, ledger).batch is None
+    state = finished(fleet, begun(fleet, increased(fleet, "web", 2)), exit_code=code, message="locked")
+    assert (hosts(state), [request.error for request in state.wishes]) == (["web-2", "web-3"], ["", ""])
+    assert begun(fleet, state).batch is None
     fleet.pass_time(6)
-    again = begun(fleet, ledger).batch
+    again = begun(fleet, state).batch
     assert again is not None
     assert again.hosts == ("web-2", "web-3")
 
 
-def test_an_api_that_stays_away_is_told_in_the_end() -> None:
+def test_an_api_that_stays_unreachable_is_reported_after_the_last_retry() -> None:
     fleet = Fleet()
-    ledger = increased(fleet, "web", 1)
+    state = increased(fleet, "web", 1)
     for _ in range(20):
         fleet.pass_time(60)
-        ledger = over(fleet, begun(fleet, ledger), exit_code=7, kind="unreachable", message="the API does not answer")
-    assert [(wish.code, wish.error) for wish in ledger.wishes] == [("unreachable", "the API does not answer")]
+        state = finished(fleet, begun(fleet, state), exit_code=7, kind="unreachable", message="the API does not answer")
+    assert [(request.code, request.error) for request in state.wishes] == [("unreachable", "the API does not answer")]
 
 
-def test_hosts_that_were_refused_together_are_tried_each_by_itself() -> None:
+def test_hosts_that_were_refused_together_are_retried_one_by_one() -> None:
     fleet = Fleet(working=("web-1", "web-2", "web-3"))
     fleet.unreachable.add("web-3")
-    ledger = node_groups.delete(fleet.inspect(), State(), "web", [named("web-2"), named("web-3")], NOW)
-    ledger = carried_out(fleet, carried_out(fleet, carried_out(fleet, ledger)))
+    state = node_groups.delete(fleet.inspect(), State(), "web", [named("web-2"), named("web-3")], NOW)
+    state = executed(fleet, executed(fleet, executed(fleet, state)))
     assert fleet.working == {"web-1", "web-3"}
-    assert (ledger.wishes, states(fleet, ledger)["web-3"]) == ((), "running")
+    assert (state.wishes, states(fleet, state)["web-3"]) == ((), "running")
 
 
-def test_a_machine_that_could_not_leave_is_left_alone_for_a_while_and_longer_each_time() -> None:
+def test_a_failed_removal_backs_off_exponentially() -> None:
     fleet = Fleet(working=("web-1", "web-2"))
     fleet.broken["web-2"] = "a pod does not end"
-    ledger, rests = State(), []
+    state, rests = State(), []
     for _ in range(3):
-        ledger = carried_out(fleet, node_groups.delete(fleet.inspect(), ledger, "web", [named("web-2")], fleet.now))
-        assert states(fleet, ledger)["web-2"] == "running"
-        before = ledger
+        state = executed(fleet, node_groups.delete(fleet.inspect(), state, "web", [named("web-2")], fleet.now))
+        assert states(fleet, state)["web-2"] == "running"
+        before = state
         assert (
             refusal(lambda: node_groups.delete(fleet.inspect(), before, "web", [named("web-2")], fleet.now))  # noqa: B023
             == "FAILED_PRECONDITION"
         )
-        rests.append((ledger.troubles["web-2"].until - fleet.now).total_seconds())
-        fleet.now = ledger.troubles["web-2"].until + timedelta(seconds=1)
+        rests.append((state.troubles["web-2"].until - fleet.now).total_seconds())
+        fleet.now = state.troubles["web-2"].until + timedelta(seconds=1)
     assert rests == [30, 60, 120]
 
 
-def test_a_delete_drains_one_that_works_and_forgets_one_that_has_not_begun() -> None:
+def test_a_delete_removes_a_worker_and_cancels_a_pending_request() -> None:
     fleet = Fleet(working=("web-1", "web-2"))
-    ledger = increased(fleet, "web", 1)
-    ledger = node_groups.delete(fleet.inspect(), ledger, "web", [named("web-2"), named("web-3")], NOW)
-    assert states(fleet, ledger) == {"web-1": "running", "web-2": "deleting"}
-    assert states(fleet, carried_out(fleet, ledger)) == {"web-1": "running"}
+    state = increased(fleet, "web", 1)
+    state = node_groups.delete(fleet.inspect(), state, "web", [named("web-2"), named("web-3")], NOW)
+    assert states(fleet, state) == {"web-1": "running", "web-2": "deleting"}
+    assert states(fleet, executed(fleet, state)) == {"web-1": "running"}
     assert fleet.working == {"web-1"}
 
 
@@ -223,30 +223,30 @@ def test_a_delete_below_min_is_refused_as_a_whole() -> None:
     assert refusal(lambda: node_groups.delete(fleet.inspect(), State(), "web", both, NOW)) == "FAILED_PRECONDITION"
 
 
-def test_what_only_comes_is_nothing_that_one_that_works_may_leave_for() -> None:
+def test_joining_machines_do_not_count_for_min() -> None:
     fleet = Fleet()
-    ledger = increased(fleet, "web", 3)
+    state = increased(fleet, "web", 3)
     assert (
-        refusal(lambda: node_groups.delete(fleet.inspect(), ledger, "web", [named("web-1")], NOW))
+        refusal(lambda: node_groups.delete(fleet.inspect(), state, "web", [named("web-1")], NOW))
         == "FAILED_PRECONDITION"
     )
 
 
-def test_one_that_is_ready_does_not_leave_while_those_that_stay_are_not() -> None:
+def test_machines_that_are_not_ready_do_not_count_for_min() -> None:
     fleet = Fleet(working=("web-1", "web-2"))
     fleet.silent.add("web-2")
-    with pytest.raises(RefusedError, match="has 1 Ready machines and min 1: 1 fewer Ready ones are too many") as e:
+    with pytest.raises(CallRefusedError, match="has 1 Ready machines and min 1: cannot remove 1 of them") as e:
         node_groups.delete(fleet.inspect(), State(), "web", [named("web-1")], NOW)
     assert e.value.status == "FAILED_PRECONDITION"
-    ledger = node_groups.delete(fleet.inspect(), State(), "web", [named("web-2")], NOW)
-    assert states(fleet, ledger) == {"web-1": "running", "web-2": "deleting"}
+    state = node_groups.delete(fleet.inspect(), State(), "web", [named("web-2")], NOW)
+    assert states(fleet, state) == {"web-1": "running", "web-2": "deleting"}
     # What leaves already is not counted a second time.
-    assert refusal(lambda: node_groups.delete(fleet.inspect(), ledger, "web", [named("web-1")], NOW)) == (
+    assert refusal(lambda: node_groups.delete(fleet.inspect(), state, "web", [named("web-1")], NOW)) == (
         "FAILED_PRECONDITION"
     )
 
 
-def test_a_worker_without_a_node_is_nothing_that_one_that_is_ready_may_leave_for() -> None:
+def test_a_worker_without_a_node_does_not_count_for_min() -> None:
     fleet = Fleet(working=("web-1", "web-2", "web-3"))
     fleet.nodes.pop("web-3")
     both = [named("web-1"), named("web-2")]
@@ -254,15 +254,15 @@ def test_a_worker_without_a_node_is_nothing_that_one_that_is_ready_may_leave_for
     assert states(fleet, node_groups.delete(fleet.inspect(), State(), "web", both[:1], NOW))["web-1"] == "deleting"
 
 
-def test_one_that_is_not_ready_may_leave_for_one_that_comes_and_never_below_min() -> None:
+def test_a_joining_machine_may_replace_one_that_is_not_ready() -> None:
     fleet = Fleet()
     fleet.silent.add("web-1")
     before = State()
     assert refusal(lambda: node_groups.delete(fleet.inspect(), before, "web", [named("web-1")], NOW)) == (
         "FAILED_PRECONDITION"
     )
-    ledger = node_groups.delete(fleet.inspect(), increased(fleet, "web", 1), "web", [named("web-1")], NOW)
-    assert states(fleet, ledger) == {"web-1": "deleting", "web-2": "creating"}
+    state = node_groups.delete(fleet.inspect(), increased(fleet, "web", 1), "web", [named("web-1")], NOW)
+    assert states(fleet, state) == {"web-1": "deleting", "web-2": "creating"}
 
 
 def test_a_delete_names_machines_of_this_group_only() -> None:
@@ -274,80 +274,80 @@ def test_a_delete_names_machines_of_this_group_only() -> None:
         )
 
 
-def test_a_delete_twice_is_one() -> None:
+def test_a_delete_is_idempotent() -> None:
     fleet = Fleet(working=("web-1", "web-2"))
     once = node_groups.delete(fleet.inspect(), State(), "web", [named("web-2"), named("web-2")], NOW)
     assert node_groups.delete(fleet.inspect(), once, "web", [named("web-2")], NOW) == once
 
 
-def test_one_that_is_deleted_while_it_comes_leaves_when_it_has_come() -> None:
+def test_a_machine_that_is_deleted_while_joining_leaves_after_its_join() -> None:
     fleet = Fleet()
-    ledger = begun(fleet, increased(fleet, "web", 1))
-    ledger = node_groups.delete(fleet.inspect(), ledger, "web", [named("web-2")], NOW)
-    assert states(fleet, ledger)["web-2"] == "deleting"
+    state = begun(fleet, increased(fleet, "web", 1))
+    state = node_groups.delete(fleet.inspect(), state, "web", [named("web-2")], NOW)
+    assert states(fleet, state)["web-2"] == "deleting"
     fleet.run("add-node", ["web-2"])
-    ledger = over(fleet, ledger)
-    assert states(fleet, ledger)["web-2"] == "deleting"
-    assert states(fleet, carried_out(fleet, ledger)) == {"web-1": "running"}
+    state = finished(fleet, state)
+    assert states(fleet, state)["web-2"] == "deleting"
+    assert states(fleet, executed(fleet, state)) == {"web-1": "running"}
 
 
-def test_one_that_is_deleted_while_it_comes_and_then_does_not_come_is_forgotten() -> None:
+def test_a_machine_that_is_deleted_while_joining_and_fails_is_forgotten() -> None:
     fleet = Fleet()
-    ledger = begun(fleet, increased(fleet, "web", 1))
-    ledger = node_groups.delete(fleet.inspect(), ledger, "web", [named("web-2")], NOW)
-    assert over(fleet, ledger, exit_code=9, failed={"web-2": "broken"}).wishes == ()
+    state = begun(fleet, increased(fleet, "web", 1))
+    state = node_groups.delete(fleet.inspect(), state, "web", [named("web-2")], NOW)
+    assert finished(fleet, state, exit_code=9, failed={"web-2": "broken"}).wishes == ()
 
 
-def test_a_decrease_takes_back_what_has_not_begun_and_nothing_else() -> None:
+def test_a_decrease_cancels_only_requests_that_have_not_started() -> None:
     fleet = Fleet(working=("web-1", "web-2"))
-    ledger = increased(fleet, "web", 1, begun(fleet, increased(fleet, "web", 1)))
-    assert refusal(lambda: node_groups.decrease(fleet.inspect(), ledger, "web", -2)) == "FAILED_PRECONDITION"
-    assert refusal(lambda: node_groups.decrease(fleet.inspect(), ledger, "web", 1)) == "INVALID_ARGUMENT"
-    assert hosts(node_groups.decrease(fleet.inspect(), ledger, "web", -1)) == ["web-3"]
+    state = increased(fleet, "web", 1, begun(fleet, increased(fleet, "web", 1)))
+    assert refusal(lambda: node_groups.decrease(fleet.inspect(), state, "web", -2)) == "FAILED_PRECONDITION"
+    assert refusal(lambda: node_groups.decrease(fleet.inspect(), state, "web", 1)) == "INVALID_ARGUMENT"
+    assert hosts(node_groups.decrease(fleet.inspect(), state, "web", -1)) == ["web-3"]
     assert refusal(lambda: node_groups.decrease(fleet.inspect(), State(), "web", -1)) == "FAILED_PRECONDITION"
 
 
-def test_a_decrease_takes_back_what_failed_first_and_never_goes_below_min() -> None:
+def test_a_decrease_cancels_failed_requests_first_and_keeps_min() -> None:
     fleet = Fleet(working=(), web=3, batch=0)
     fleet.pools = {"web": {"min": 1}, "batch": {}}
     fleet.broken["web-1"] = "broken"
-    ledger = increased(fleet, "web", 1, carried_out(fleet, increased(fleet, "web", 1)))
-    assert hosts(node_groups.decrease(fleet.inspect(), ledger, "web", -1)) == ["web-2"]
-    assert refusal(lambda: node_groups.decrease(fleet.inspect(), ledger, "web", -2)) == "FAILED_PRECONDITION"
+    state = increased(fleet, "web", 1, executed(fleet, increased(fleet, "web", 1)))
+    assert hosts(node_groups.decrease(fleet.inspect(), state, "web", -1)) == ["web-2"]
+    assert refusal(lambda: node_groups.decrease(fleet.inspect(), state, "web", -2)) == "FAILED_PRECONDITION"
 
 
-def test_a_host_that_somebody_took_away_is_told() -> None:
+def test_reports_a_host_that_was_removed_from_the_inventory() -> None:
     fleet = Fleet()
-    ledger = increased(fleet, "web", 1)
+    state = increased(fleet, "web", 1)
     fleet.names.remove("web-2")
-    ledger = node_groups.settled(fleet.inspect(), ledger)
-    assert [wish.code for wish in ledger.wishes] == ["host-gone"]
+    state = node_groups.settle(fleet.inspect(), state)
+    assert [request.code for request in state.wishes] == ["host-gone"]
 
 
-def test_a_host_that_an_operator_added_meanwhile_has_come() -> None:
+def test_a_request_is_complete_if_an_operator_added_its_host() -> None:
     fleet = Fleet()
-    ledger = increased(fleet, "web", 1)
+    state = increased(fleet, "web", 1)
     fleet.run("add-node", ["web-2"])
-    assert node_groups.settled(fleet.inspect(), ledger).wishes == ()
+    assert node_groups.settle(fleet.inspect(), state).wishes == ()
 
 
 def test_a_node_is_known_by_its_id_and_by_its_name_only_without_one() -> None:
     fleet = Fleet()
-    context = fleet.inspect()
-    assert node_groups.group_of(context, State(), named("web-1")) == "web"
-    assert node_groups.group_of(context, State(), Named(name="web-1")) == "web"
-    assert node_groups.group_of(context, State(), Named(id="aws:///web-1", name="web-1")) == ""
-    assert node_groups.group_of(context, State(), Named(name="web-2")) == ""
-    assert node_groups.group_of(context, State(), Named(name="m1")) == ""
+    snapshot = fleet.inspect()
+    assert node_groups.group_of(snapshot, State(), named("web-1")) == "web"
+    assert node_groups.group_of(snapshot, State(), NodeReference(name="web-1")) == "web"
+    assert node_groups.group_of(snapshot, State(), NodeReference(id="aws:///web-1", name="web-1")) == ""
+    assert node_groups.group_of(snapshot, State(), NodeReference(name="web-2")) == ""
+    assert node_groups.group_of(snapshot, State(), NodeReference(name="m1")) == ""
 
 
-def test_nodes_without_an_id_are_to_get_one() -> None:
+def test_lists_the_nodes_that_need_a_provider_id() -> None:
     fleet = Fleet(working=("web-1", "batch-1"))
     fleet.nodes["web-1"] = {"providerID": ""}
     fleet.nodes["batch-1"] = {"providerID": "somebody://else"}
-    context = fleet.inspect()
-    assert node_groups.missing_ids(context) == {"web-1": "scaler://prod/web-1"}
-    assert [each.id for each in node_groups.instances(context, State(), "batch")] == ["somebody://else"]
+    snapshot = fleet.inspect()
+    assert node_groups.missing_ids(snapshot) == {"web-1": "scaler://prod/web-1"}
+    assert [each.id for each in node_groups.instances(snapshot, State(), "batch")] == ["somebody://else"]
 
 
 class Story(RuleBasedStateMachine):
@@ -369,7 +369,7 @@ class Story(RuleBasedStateMachine):
     def try_(self, act: Callable[[], State]) -> bool:
         try:
             self.state = State.model_validate_json(act().model_dump_json())
-        except RefusedError:
+        except CallRefusedError:
             return False
         return True
 
@@ -384,19 +384,21 @@ class Story(RuleBasedStateMachine):
         working = set(self.fleet.working)
         if self.try_(lambda: node_groups.decrease(self.fleet.inspect(), self.state, group, delta)):
             assert not any(
-                wish.out for wish in self.state.wishes if wish.host in working and not self.was_out(wish.host)
+                request.out
+                for request in self.state.wishes
+                if request.host in working and not self.was_out(request.host)
             )
 
     def was_out(self, host: str) -> bool:
-        wish = self.state.request(host)
-        return bool(wish and wish.out)
+        request = self.state.request(host)
+        return bool(request and request.out)
 
     @rule(group=st.sampled_from(["web", "batch"]), at=st.integers(0, 4))
     def delete(self, group: str, at: int) -> None:
         found = node_groups.instances(self.fleet.inspect(), self.state, group)
         if at < len(found):
-            name = Named(id=found[at].id, name=found[at].id)
-            least = node_groups.bounds(self.fleet.inspect(), group).least
+            name = NodeReference(id=found[at].id, name=found[at].id)
+            least = node_groups.bounds(self.fleet.inspect(), group).min
             before = node_groups.target(self.fleet.inspect(), self.state, group)
             if self.try_(lambda: node_groups.delete(self.fleet.inspect(), self.state, group, [name], self.fleet.now)):
                 after = node_groups.target(self.fleet.inspect(), self.state, group)
@@ -430,13 +432,13 @@ class Story(RuleBasedStateMachine):
             for host in batch.hosts:
                 self.moves(batch.verb, host)
             failed = {host: "broken" for host in batch.hosts if host in self.fleet.broken}
-            self.state = over(self.fleet, self.state, exit_code=2 if failed else 0, failed=failed)
+            self.state = finished(self.fleet, self.state, exit_code=2 if failed else 0, failed=failed)
 
     @rule()
     def killed_and_started_again(self) -> None:
         self.state = State.model_validate_json(self.state.model_dump_json())
         if self.state.batch:
-            self.state = over(self.fleet, self.state, exit_code=INTERRUPTED)
+            self.state = finished(self.fleet, self.state, exit_code=INTERRUPTED)
 
     def moves(self, verb: Verb, host: str) -> None:
         if host not in self.fleet.broken:
@@ -444,17 +446,17 @@ class Story(RuleBasedStateMachine):
 
     @invariant()
     def each_host_has_one_wish_and_is_in_its_own_group(self) -> None:
-        names = [wish.host for wish in self.state.wishes]
+        names = [request.host for request in self.state.wishes]
         assert len(names) == len(set(names))
-        assert all(wish.short or wish.host.split("-")[0] == wish.group for wish in self.state.wishes)
+        assert all(request.short or request.host.split("-")[0] == request.group for request in self.state.wishes)
 
     @invariant()
     def a_group_is_never_beyond_its_max(self) -> None:
-        context = self.fleet.inspect()
+        snapshot = self.fleet.inspect()
         for group in ("web", "batch"):
-            bounds = node_groups.bounds(context, group)
-            assert node_groups.target(context, self.state, group) <= bounds.most
-            assert sum(host.name.startswith(group) for host in context.cluster.workers) <= bounds.most
+            bounds = node_groups.bounds(snapshot, group)
+            assert node_groups.target(snapshot, self.state, group) <= bounds.max
+            assert sum(host.name.startswith(group) for host in snapshot.cluster.workers) <= bounds.max
 
     @invariant()
     def what_works_is_never_below_min(self) -> None:
@@ -463,10 +465,10 @@ class Story(RuleBasedStateMachine):
     @invariant()
     def what_works_was_asked_for(self) -> None:
         """Every worker is a running machine, or one that leaves, and in no group twice."""
-        context = self.fleet.inspect()
-        told = [each for group in ("web", "batch") for each in node_groups.instances(context, self.state, group)]
-        assert len({each.id for each in told}) == len(told)
-        assert {each.host for each in told if each.state == "running"} <= self.fleet.working
+        snapshot = self.fleet.inspect()
+        instances = [each for group in ("web", "batch") for each in node_groups.instances(snapshot, self.state, group)]
+        assert len({each.id for each in instances}) == len(instances)
+        assert {each.host for each in instances if each.state == "running"} <= self.fleet.working
 
     def teardown(self) -> None:
         """In the end all comes true: with whole hosts nothing is left to do, and the sizes are those promised."""
@@ -477,7 +479,7 @@ class Story(RuleBasedStateMachine):
         for _ in range(30):
             self.begin()
             self.finish()
-        assert [wish for wish in self.state.wishes if not wish.error] == []
+        assert [request for request in self.state.wishes if not request.error] == []
         there = {g: sum(name.startswith(g) for name in self.fleet.working) for g in promised}
         assert there == {g: promised[g] - failed[g] for g in promised}
 

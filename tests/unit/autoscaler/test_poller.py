@@ -1,53 +1,24 @@
 from __future__ import annotations
 
-import json
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import pytest
 
 from scaler.autoscaler import poller
 from scaler.autoscaler.poller import Poller
+from scaler.gateways.kube import Kube, ObjectChangedError, resources
 from tests.fakes.clock import FakeClock
 from tests.fakes.fleet import Fleet
+from tests.fakes.kube import FakeKube, Request
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
     from pathlib import Path
 
     from scaler.model.inventory import Cluster
 
 
-class Api:
-    """Nodes as an API server gives them, that take an ID once."""
-
-    def __init__(self, nodes: dict[str, str]) -> None:
-        self.nodes = nodes
-        self.patched: list[str] = []
-        self.tainted: list[str] = []
-        self.taken_off: list[str] = []
-
-    def get(self, kind: str, names: Sequence[str] = ()) -> list[dict[str, Any]]:
-        assert kind == "nodes"
-        wanted = {name: told for name, told in self.nodes.items() if not names or name in names}
-        taint = {"key": "ToBeDeletedByClusterAutoscaler", "value": "1772366400", "effect": "NoSchedule"}
-        return [
-            {
-                "metadata": {"name": name},
-                "spec": {"providerID": told, "taints": [taint] if name in self.tainted else []},
-            }
-            for name, told in wanted.items()
-        ]
-
-    def call(self, argv: Sequence[str]) -> str:
-        if argv[0] == "taint":
-            self.tainted.remove(argv[2])
-            self.taken_off.append(argv[3])
-            return ""
-        assert argv[:2] == ["patch", "node"]
-        assert self.nodes[argv[2]] == ""
-        self.nodes[argv[2]] = json.loads(argv[-1])["spec"]["providerID"]
-        self.patched.append(argv[2])
-        return ""
+MARK = {"key": "ToBeDeletedByClusterAutoscaler", "value": "1772366400", "effect": "NoSchedule"}
+DEDICATED = {"key": "dedicated", "value": "web", "effect": "NoSchedule"}
 
 
 @pytest.fixture
@@ -64,12 +35,16 @@ def reads() -> list[str]:
 
 
 @pytest.fixture
-def api() -> Api:
-    return Api({"web-1": "", "web-2": "scaler://prod/web-2", "m1": ""})
+def api() -> FakeKube:
+    kube = FakeKube(FakeClock())
+    for name, provider_id in {"web-1": "", "web-2": "scaler://prod/web-2", "m1": ""}.items():
+        kube.add_node(name)
+        kube.of("Node")[name]["spec"] = {"providerID": provider_id, "taints": [DEDICATED, MARK]}
+    return kube
 
 
 @pytest.fixture
-def lookout(inventory: Path, api: Api, reads: list[str], monkeypatch: pytest.MonkeyPatch) -> Poller:
+def polling(inventory: Path, api: FakeKube, reads: list[str], monkeypatch: pytest.MonkeyPatch) -> Poller:
     cluster = Fleet().inspect().cluster.model_copy(update={"directory": inventory})
 
     def read(name: str) -> Cluster:
@@ -77,27 +52,40 @@ def lookout(inventory: Path, api: Api, reads: list[str], monkeypatch: pytest.Mon
         return cluster
 
     monkeypatch.setattr(poller, "read_cluster", read)
-    monkeypatch.setattr(poller, "kubectl_of", lambda _: inventory / "kubectl")
-    monkeypatch.setattr(poller, "Kubectl", lambda *_: api)
+    monkeypatch.setattr(Kube, "connect", lambda _: api)
     return Poller("prod", cluster, FakeClock())
 
 
 def test_the_inventory_is_read_when_it_has_changed_and_nodes_each_time(
-    lookout: Poller, inventory: Path, api: Api, reads: list[str]
+    polling: Poller, inventory: Path, api: FakeKube, reads: list[str]
 ) -> None:
-    node = lookout.inspect().node("web-1")
+    requests: list[Request] = []
+    api.refuse = requests.append
+    node = polling.inspect().node("web-1")
     assert node
     assert node.spec.provider_id == "scaler://prod/web-1"
-    lookout.inspect()
-    assert (reads, api.patched) == (["prod"], ["web-1"])
+    polling.inspect()
+    assert (reads, [each.name for each in requests if each.verb == "patch"]) == (["prod"], ["web-1"])
     (inventory / "group_vars" / "all.yml").write_text("pools: {}\n")
-    lookout.inspect()
+    polling.inspect()
     assert reads == ["prod", "prod"]
 
 
-def test_a_node_that_stays_loses_the_autoscalers_mark_and_others_keep_it(lookout: Poller, api: Api) -> None:
-    api.tainted = ["web-1", "web-2"]
-    lookout.inspect()
-    lookout.reopen(["web-2"])
-    lookout.reopen([])
-    assert (api.tainted, api.taken_off) == (["web-1"], ["ToBeDeletedByClusterAutoscaler-"])
+def test_untaints_only_the_nodes_that_stay(polling: Poller, api: FakeKube) -> None:
+    polling.untaint(["web-2"])
+    polling.untaint([])
+    taints = {name: node["spec"]["taints"] for name, node in api.of("Node").items()}
+    assert taints == {"web-1": [DEDICATED, MARK], "web-2": [DEDICATED], "m1": [DEDICATED, MARK]}
+
+
+def test_does_not_overwrite_a_taint_that_was_added_since_the_read(polling: Poller, api: FakeKube) -> None:
+    def add_taint(request: Request) -> None:
+        if request.verb == "patch":
+            api.refuse = lambda _: None
+            api.patch(resources.NODES, "web-2", {"spec": {"taints": [DEDICATED, MARK, {**MARK, "key": "new"}]}})
+
+    api.refuse = add_taint
+    with pytest.raises(ObjectChangedError):
+        polling.untaint(["web-2"])
+    polling.untaint(["web-2"])
+    assert [taint["key"] for taint in api.of("Node")["web-2"]["spec"]["taints"]] == ["dedicated", "new"]

@@ -15,7 +15,7 @@ from scaler.autoscaler.externalgrpc.messages import message
 from scaler.autoscaler.externalgrpc.server import Certificates, listening
 from scaler.autoscaler.groups import Groups
 from scaler.autoscaler.metrics import Counters
-from scaler.autoscaler.service import Answers
+from scaler.autoscaler.service import ProviderService
 from scaler.autoscaler.state_file import StateFile
 from scaler.engine.journal import STATE_VARIABLE
 from scaler.errors import UnreachableError
@@ -33,7 +33,7 @@ class Served:
         self.fleet = fleet
         fleet.now = datetime.now(UTC)
         self.groups = Groups(StateFile("prod"), SystemClock())
-        self.groups.saw(fleet.inspect())
+        self.groups.update(fleet.inspect())
         self.counters = Counters()
         self.woken = 0
         self.pki = state / "pki"
@@ -45,7 +45,7 @@ class Served:
     @contextmanager
     def at(self, *, tls: bool = True) -> Iterator[int]:
         files = Certificates(*(self.pki / name for name in ("server.crt", "server.key", "ca.crt")))
-        answers = Answers(self.groups, SystemClock(), self.wake)
+        answers = ProviderService(self.groups, SystemClock(), self.wake)
         with listening("127.0.0.1:0", files if tls else None, answers, self.counters.call) as port:
             yield port
 
@@ -67,12 +67,12 @@ def node(name: str, **more: Any) -> Any:
 
 def test_groups_are_the_pools_with_their_bounds(served: Served) -> None:
     with served.called() as call:
-        told = call("NodeGroups").nodeGroups
-    assert [(each.id, each.minSize, each.maxSize) for each in told] == [("web", 1, 4), ("batch", 0, 3)]
-    assert told[0].debug == "pool web of cluster prod: 2 running, 0 creating, 0 deleting"
+        groups = call("NodeGroups").nodeGroups
+    assert [(each.id, each.minSize, each.maxSize) for each in groups] == [("web", 1, 4), ("batch", 0, 3)]
+    assert groups[0].debug == "pool web of cluster prod: 2 running, 0 creating, 0 deleting"
 
 
-def test_a_node_is_of_its_group_and_a_strangers_of_none(served: Served) -> None:
+def test_a_node_has_its_group_and_a_foreign_node_has_none(served: Served) -> None:
     with served.called() as call:
         assert call("NodeGroupForNode", node=node("web-1")).nodeGroup.id == "web"
         assert call("NodeGroupForNode", node=node("m1", providerID="")).nodeGroup.id == ""
@@ -92,7 +92,7 @@ def test_an_increase_is_seen_at_once_by_every_call(served: Served) -> None:
 def test_an_increase_is_on_the_disk_when_it_is_answered(served: Served) -> None:
     with served.called() as call:
         call("NodeGroupIncreaseSize", id="web", delta=1)
-    assert [wish.host for wish in StateFile("prod").state.wishes] == ["web-3"]
+    assert [request.host for request in StateFile("prod").state.wishes] == ["web-3"]
 
 
 def test_a_delete_is_seen_as_deleting_and_no_longer_counted(served: Served) -> None:
@@ -116,9 +116,9 @@ def test_each_refusal_has_its_status_and_reason(served: Served) -> None:
             assert call.refused(method, id="nobody")[0] == "NOT_FOUND"
 
 
-def test_a_standby_that_is_too_small_tells_the_class_of_its_error(served: Served) -> None:
+def test_missing_standby_hosts_have_the_error_class_out_of_resources(served: Served) -> None:
     served.fleet.names.remove("web-4")
-    served.groups.saw(served.fleet.inspect())
+    served.groups.update(served.fleet.inspect())
     with served.called() as call:
         call("NodeGroupIncreaseSize", id="web", delta=2)
         states = [each.status for each in call("NodeGroupNodes", id="web").instances]
@@ -126,25 +126,28 @@ def test_a_standby_that_is_too_small_tells_the_class_of_its_error(served: Served
         assert [(error.errorCode, error.instanceErrorClass) for error in broken] == [("out-of-standby", 1)]
 
 
-def test_no_host_on_standby_at_all_is_said_to_the_caller(served: Served) -> None:
+def test_an_increase_without_standby_hosts_is_refused(served: Served) -> None:
     served.fleet.names = [name for name in served.fleet.names if name not in {"web-3", "web-4"}]
-    served.groups.saw(served.fleet.inspect())
+    served.groups.update(served.fleet.inspect())
     with served.called() as call:
         assert call.refused("NodeGroupIncreaseSize", id="web", delta=1)[0] == "RESOURCE_EXHAUSTED"
 
 
 def test_a_template_is_the_same_for_both_generations(served: Served) -> None:
     with served.called() as call:
-        told = call("NodeGroupTemplateNodeInfo", id="web")
-        assert told.nodeInfo == told.nodeBytes
-        made = message("Node", "scaler.kubernetes").FromString(told.nodeBytes)
-        assert made.status.allocatable["cpu"].string == "4"
-        assert (made.status.capacity["memory"].string, made.status.allocatable["memory"].string) == ("9Gi", "8Gi")
+        response = call("NodeGroupTemplateNodeInfo", id="web")
+        assert response.nodeInfo == response.nodeBytes
+        template = message("Node", "scaler.kubernetes").FromString(response.nodeBytes)
+        assert template.status.allocatable["cpu"].string == "4"
+        assert (template.status.capacity["memory"].string, template.status.allocatable["memory"].string) == (
+            "9Gi",
+            "8Gi",
+        )
 
 
-def test_a_pool_of_which_nothing_is_known_has_no_template(served: Served) -> None:
+def test_a_pool_of_unknown_size_has_no_template(served: Served) -> None:
     served.fleet.pools = {"web": {}, "batch": {}}
-    served.groups.saw(served.fleet.inspect())
+    served.groups.update(served.fleet.inspect())
     with served.called() as call:
         assert call.refused("NodeGroupTemplateNodeInfo", id="batch")[0] == "UNIMPLEMENTED"
 
@@ -159,7 +162,7 @@ def test_options_are_the_autoscalers_own(served: Served) -> None:
             assert not call("NodeGroupGetOptions", id="web", **sent).HasField("nodeGroupAutoscalingOptions")
 
 
-def test_what_is_optional_is_said_to_be(served: Served) -> None:
+def test_optional_methods_are_unimplemented_or_empty(served: Served) -> None:
     with served.called() as call:
         assert call.refused("PricingNodePrice")[0] == "UNIMPLEMENTED"
         assert call.refused("PricingPodPrice")[0] == "UNIMPLEMENTED"
@@ -175,7 +178,7 @@ def test_only_pools_with_scalers_gpu_label_have_gpus(served: Served) -> None:
         "web": {"labels": {"accelerator": "huawei-Ascend910"}},
         "batch": {"labels": {"scaler.dev/gpu": "a100"}},
     }
-    served.groups.saw(served.fleet.inspect())
+    served.groups.update(served.fleet.inspect())
     with served.called() as call:
         assert list(call("GetAvailableGPUTypes").gpuTypes) == ["a100"]
 
@@ -188,8 +191,8 @@ def test_increases_at_once_never_share_a_host_nor_pass_the_max(served: Served) -
             call("NodeGroupIncreaseSize", id="batch", delta=1)
             codes.append("OK")
         except grpc.RpcError as e:
-            told: Any = e
-            codes.append(told.code().name)
+            error: Any = e
+            codes.append(error.code().name)
 
     with served.called() as call:
         threads = [threading.Thread(target=one, args=(call,)) for _ in range(8)]
@@ -201,9 +204,9 @@ def test_increases_at_once_never_share_a_host_nor_pass_the_max(served: Served) -
         assert len({each.id for each in call("NodeGroupNodes", id="batch").instances}) == 3
 
 
-def test_nothing_is_built_on_what_was_seen_long_ago(served: Served) -> None:
+def test_a_stale_snapshot_refuses_changes(served: Served) -> None:
     served.fleet.now -= timedelta(minutes=3)
-    served.groups.saw(served.fleet.inspect())
+    served.groups.update(served.fleet.inspect())
     served.groups.error = "the API server does not answer"
     with served.called() as call:
         status, why = call.refused("NodeGroupIncreaseSize", id="web", delta=1)
@@ -216,14 +219,14 @@ def test_a_cluster_that_was_never_read_is_reported_with_the_cause(
 ) -> None:
     monkeypatch.setenv(STATE_VARIABLE, str(tmp_path))
     groups = Groups(StateFile("prod"), SystemClock())
-    assert groups.fresh() == "the cluster has not been read yet"
+    assert groups.why_stale() == "the cluster has not been read yet"
     groups.error = "the API server does not answer"
     with pytest.raises(UnreachableError) as caught:
         groups.increase("web", 1)
     assert caught.value.message == "the cluster has not been read yet: the API server does not answer"
 
 
-def test_a_ledger_that_cannot_be_written_refuses(served: Served, tmp_path: Path) -> None:
+def test_a_request_is_refused_if_the_state_cannot_be_written(served: Served, tmp_path: Path) -> None:
     (tmp_path / "prod").mkdir(exist_ok=True)
     (tmp_path / "prod" / "autoscaler.json").mkdir()
     with served.called() as call:
@@ -231,7 +234,7 @@ def test_a_ledger_that_cannot_be_written_refuses(served: Served, tmp_path: Path)
         assert call("NodeGroupTargetSize", id="web").targetSize == 2
 
 
-def test_who_shows_no_certificate_or_a_strangers_is_refused(served: Served, tmp_path: Path) -> None:
+def test_refuses_clients_without_a_valid_certificate(served: Served, tmp_path: Path) -> None:
     certificates.make(tmp_path / "strangers", ["127.0.0.1"], datetime.now(UTC))
     with served.at() as port:
         ours = served.pki / "ca.crt"
@@ -246,7 +249,7 @@ def test_who_shows_no_certificate_or_a_strangers_is_refused(served: Served, tmp_
             assert Client(right)("NodeGroups").nodeGroups
 
 
-def test_certificates_that_are_renewed_hold_for_the_next_connection(served: Served) -> None:
+def test_renewed_certificates_apply_to_the_next_connection(served: Served) -> None:
     with served.at() as port:
         with channel(port, served.pki) as before:
             Client(before)("NodeGroups")
@@ -261,6 +264,6 @@ def test_calls_are_counted(served: Served) -> None:
     with served.called() as call:
         call("NodeGroups")
         call.refused("NodeGroupTargetSize", id="nobody")
-    told = served.counters.samples()["calls_total"]
-    assert ((("method", "NodeGroups"), ("code", "OK")), 1.0) in told
-    assert ((("method", "NodeGroupTargetSize"), ("code", "NOT_FOUND")), 1.0) in told
+    samples = served.counters.samples()["calls_total"]
+    assert ((("method", "NodeGroups"), ("code", "OK")), 1.0) in samples
+    assert ((("method", "NodeGroupTargetSize"), ("code", "NOT_FOUND")), 1.0) in samples

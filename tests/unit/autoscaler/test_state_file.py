@@ -4,8 +4,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.autoscaler.model import Request
-from scaler.autoscaler.state_file import StateFile, ledger_path, only_server
+from scaler.autoscaler.model import MachineRequest
+from scaler.autoscaler.state_file import StateFile, lock_server, state_path
 from scaler.engine.journal import STATE_VARIABLE
 from scaler.errors import InputError, LockedError, ScalerError
 from tests.fakes.fleet import NOW
@@ -15,11 +15,11 @@ if TYPE_CHECKING:
 
     from scaler.autoscaler.model import State
 
-WISH = Request(host="web-2", group="web", since=NOW)
+REQUEST = MachineRequest(host="web-2", group="web", since=NOW)
 
 
-def wishing(ledger: State) -> State:
-    return ledger.model_copy(update={"wishes": (*ledger.wishes, WISH)})
+def add_request(state: State) -> State:
+    return state.model_copy(update={"wishes": (*state.wishes, REQUEST)})
 
 
 @pytest.fixture(autouse=True)
@@ -27,36 +27,36 @@ def _state(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv(STATE_VARIABLE, str(tmp_path))
 
 
-def test_what_was_changed_is_there_after_a_restart_and_nobody_elses_to_read() -> None:
-    StateFile("prod").change(wishing)
-    assert StateFile("prod").state.wishes == (WISH,)
-    assert ledger_path("prod").stat().st_mode & 0o777 == 0o600
+def test_the_state_survives_a_restart_and_is_private() -> None:
+    StateFile("prod").change(add_request)
+    assert StateFile("prod").state.wishes == (REQUEST,)
+    assert state_path("prod").stat().st_mode & 0o777 == 0o600
 
 
-def test_what_does_not_change_is_not_written() -> None:
-    StateFile("prod").change(lambda ledger: ledger)
-    assert not ledger_path("prod").exists()
+def test_an_unchanged_state_is_not_written() -> None:
+    StateFile("prod").change(lambda state: state)
+    assert not state_path("prod").exists()
 
 
-def test_what_cannot_be_written_has_not_changed() -> None:
-    book = StateFile("prod")
-    ledger_path("prod").mkdir(parents=True)
+def test_a_failed_write_changes_nothing() -> None:
+    state_file = StateFile("prod")
+    state_path("prod").mkdir(parents=True)
     with pytest.raises(ScalerError, match="cannot be written"):
-        book.change(wishing)
-    assert book.state.wishes == ()
+        state_file.change(add_request)
+    assert state_file.state.wishes == ()
 
 
-def test_a_ledger_that_is_none_is_said_and_left_alone() -> None:
-    path = ledger_path("prod")
+def test_an_invalid_state_file_is_reported_and_kept() -> None:
+    path = state_path("prod")
     path.parent.mkdir(parents=True)
     path.write_text('{"version": 2}')
-    with pytest.raises(InputError, match="not a state of this scaler"):
+    with pytest.raises(InputError, match="not a valid state file"):
         StateFile("prod")
     assert path.read_text() == '{"version": 2}'
 
 
 def test_a_cluster_has_one_server_on_a_machine() -> None:
-    with only_server("prod"), only_server("other"), pytest.raises(LockedError), only_server("prod"):
+    with lock_server("prod"), lock_server("other"), pytest.raises(LockedError), lock_server("prod"):
         pass
-    with only_server("prod"):
+    with lock_server("prod"):
         pass

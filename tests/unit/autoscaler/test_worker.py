@@ -8,13 +8,13 @@ import pytest
 
 from scaler.autoscaler import node_groups, worker
 from scaler.autoscaler.groups import Groups
-from scaler.autoscaler.model import Named
+from scaler.autoscaler.model import NodeReference
 from scaler.autoscaler.state_file import StateFile
-from scaler.autoscaler.worker import Clients, Drain, Worker
+from scaler.autoscaler.worker import Drain, RequestWorker, WorkerClients
 from scaler.engine.journal import STATE_VARIABLE
 from scaler.engine.lock import locked
 from scaler.errors import UnreachableError
-from scaler.gateways.clock import SystemClock, wait_until
+from scaler.gateways.clock import SystemClock, wait_while
 from tests.fakes.fleet import FakeProcesses, Fleet
 
 if TYPE_CHECKING:
@@ -29,22 +29,21 @@ class Server:
 
     def __init__(self, fleet: Fleet) -> None:
         self.fleet = fleet
-        self.said: list[str] = []
+        self.output: list[str] = []
         self.ran: list[tuple[str, int]] = []
         self.down = ""
         self.processes = FakeProcesses(fleet)
         self.groups = Groups(StateFile("prod"), SystemClock())
-        self.reopened: list[str] = []
-        clients = Clients(self.inspect, self.reopened.extend, self.processes.start, SystemClock())
-        self.worker = Worker(
+        self.untainted: list[str] = []
+        clients = WorkerClients(self.inspect, self.untainted.extend, self.processes.start, SystemClock())
+        self.worker = RequestWorker(
             "inventories/prod",
             "prod",
             self.groups,
             clients,
             Drain("60", delete_emptydir_data=True),
-            say=self.said.append,
-            ran=lambda verb, code, _: self.ran.append((verb, code)),
-            gather=0.2,
+            say=self.output.append,
+            count_run=lambda verb, code, _: self.ran.append((verb, code)),
         )
 
     def inspect(self) -> Snapshot:
@@ -65,7 +64,10 @@ class Server:
         self.processes.go.release()
 
     def becomes(self, holds: Callable[[], bool]) -> None:
-        assert wait_until(SystemClock(), holds, timeout=20, every=0.01), (self.groups.state, self.said)
+        assert not wait_while(SystemClock(), lambda: not holds(), timeout=20, every=0.01), (
+            self.groups.state,
+            self.output,
+        )
 
     def is_idle(self) -> bool:
         return self.groups.state.batch is None and not [w for w in self.groups.state.wishes if not w.error]
@@ -75,7 +77,9 @@ class Server:
 def start(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Callable[[Fleet], Server]]:
     monkeypatch.setenv(STATE_VARIABLE, str(tmp_path))
     monkeypatch.setattr(worker, "_IDLE_SECONDS", 0.1)
-    monkeypatch.setattr(node_groups, "_AGAIN", timedelta(seconds=0.5))
+    monkeypatch.setattr(worker, "_BUSY_SECONDS", 0.1)
+    monkeypatch.setattr(worker, "_GATHER_SECONDS", 0.2)
+    monkeypatch.setattr(node_groups, "_RETRY_AFTER", timedelta(seconds=0.5))
     servers: list[Server] = []
 
     def started(fleet: Fleet) -> Server:
@@ -89,7 +93,7 @@ def start(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Callable[
             assert server.worker.join(20)
 
 
-def test_what_is_wished_is_done_by_scaler_itself(start: Callable[[Fleet], Server]) -> None:
+def test_requests_run_add_node_and_remove_node(start: Callable[[Fleet], Server]) -> None:
     server = start(Fleet()).starts()
     server.groups.increase("web", 2)
     server.worker.wake()
@@ -99,7 +103,7 @@ def test_what_is_wished_is_done_by_scaler_itself(start: Callable[[Fleet], Server
     server.run_ends()
     server.becomes(server.is_idle)
     assert server.fleet.working == {"web-1", "web-2", "web-3"}
-    server.groups.delete("web", [Named(name="web-2"), Named(name="web-3")])
+    server.groups.delete("web", [NodeReference(name="web-2"), NodeReference(name="web-3")])
     server.worker.wake()
     server.run_begins()
     how = [
@@ -118,7 +122,7 @@ def test_what_is_wished_is_done_by_scaler_itself(start: Callable[[Fleet], Server
     assert server.ran == [("add-node", 0), ("remove-node", 0)]
 
 
-def test_what_is_asked_for_one_after_the_other_is_one_batch(start: Callable[[Fleet], Server]) -> None:
+def test_consecutive_requests_are_one_batch(start: Callable[[Fleet], Server]) -> None:
     server = start(Fleet()).starts()
     for group in ("web", "batch"):
         server.groups.increase(group, 1)
@@ -129,7 +133,7 @@ def test_what_is_asked_for_one_after_the_other_is_one_batch(start: Callable[[Fle
     server.becomes(server.is_idle)
 
 
-def test_what_comes_while_a_run_goes_on_is_one_batch_after_it(start: Callable[[Fleet], Server]) -> None:
+def test_requests_during_a_run_are_one_batch_after_it(start: Callable[[Fleet], Server]) -> None:
     server = start(Fleet()).starts()
     server.groups.increase("web", 1)
     server.worker.wake()
@@ -144,12 +148,12 @@ def test_what_comes_while_a_run_goes_on_is_one_batch_after_it(start: Callable[[F
     server.becomes(server.is_idle)
 
 
-def test_while_somebody_else_holds_the_lock_nothing_is_begun(start: Callable[[Fleet], Server]) -> None:
+def test_no_run_starts_while_the_cluster_is_locked(start: Callable[[Fleet], Server]) -> None:
     server = start(Fleet())
     with locked("prod", "add-node by hand"):
         server.starts()
         server.groups.increase("web", 1)
-        assert server.worker._work_on() > 0
+        assert server.worker._work() > 0
         assert server.processes.started == []
         assert server.groups.state.batch is None
     server.worker.wake()
@@ -163,24 +167,22 @@ def killed(server: Server) -> None:
     server.worker._stopping.set()
 
 
-@pytest.mark.parametrize("came", [[], ["web-2"], ["web-2", "web-3"]])
-def test_a_server_that_was_killed_goes_on_and_adds_nothing_twice(
-    start: Callable[[Fleet], Server], came: list[str]
-) -> None:
+@pytest.mark.parametrize("joined", [[], ["web-2"], ["web-2", "web-3"]])
+def test_continues_after_a_kill_and_adds_nothing_twice(start: Callable[[Fleet], Server], joined: list[str]) -> None:
     fleet = Fleet()
     first = start(fleet).starts()
     first.groups.increase("web", 2)
     first.worker.wake()
     first.run_begins()
     killed(first)
-    for host in came:
+    for host in joined:
         fleet.moved("add-node", host)
     second = start(fleet).starts()
     second.becomes(lambda: second.groups.state.batch is None)
-    missing = [host for host in ("web-2", "web-3") if host not in came]
-    assert [wish.host for wish in second.groups.state.wishes] == missing
-    with second.groups.both() as (context, ledger):
-        assert len(context.cluster.workers) + len(ledger.wishes) == 3
+    missing = [host for host in ("web-2", "web-3") if host not in joined]
+    assert [request.host for request in second.groups.state.wishes] == missing
+    with second.groups.locked() as (snapshot, state):
+        assert len(snapshot.cluster.workers) + len(state.wishes) == 3
     if missing:
         # It rests for a moment, since what was killed with it may still be about to begin.
         second.run_begins()
@@ -193,7 +195,7 @@ def test_a_server_that_was_killed_goes_on_and_adds_nothing_twice(
     first.run_ends()
 
 
-def test_a_run_that_is_still_going_after_a_kill_is_waited_for(start: Callable[[Fleet], Server]) -> None:
+def test_waits_for_a_run_that_outlived_a_kill(start: Callable[[Fleet], Server]) -> None:
     fleet = Fleet()
     first = start(fleet).starts()
     first.groups.increase("web", 1)
@@ -203,7 +205,7 @@ def test_a_run_that_is_still_going_after_a_kill_is_waited_for(start: Callable[[F
     second = start(fleet)
     with locked("prod", "add-node web-2"):
         second.starts()
-        assert second.worker._work_on() > 0
+        assert second.worker._work() > 0
         assert second.groups.state.batch is not None
         fleet.moved("add-node", "web-2")
     second.worker.wake()
@@ -213,7 +215,7 @@ def test_a_run_that_is_still_going_after_a_kill_is_waited_for(start: Callable[[F
     first.run_ends()
 
 
-def test_a_signal_stops_the_run_in_order_and_the_next_start_goes_on(start: Callable[[Fleet], Server]) -> None:
+def test_a_signal_stops_the_run_cleanly_and_the_next_start_continues(start: Callable[[Fleet], Server]) -> None:
     fleet = Fleet()
     first = start(fleet).starts()
     first.groups.increase("web", 1)
@@ -222,7 +224,7 @@ def test_a_signal_stops_the_run_in_order_and_the_next_start_goes_on(start: Calla
     first.worker.stop()
     assert first.worker.join(20)
     assert first.ran == [("add-node", 10)]
-    assert [wish.host for wish in StateFile("prod").state.wishes] == ["web-2"]
+    assert [request.host for request in StateFile("prod").state.wishes] == ["web-2"]
     second = start(fleet).starts()
     second.run_begins()
     second.run_ends()
@@ -230,7 +232,7 @@ def test_a_signal_stops_the_run_in_order_and_the_next_start_goes_on(start: Calla
     assert fleet.working == {"web-1", "web-2"}
 
 
-def test_an_api_that_is_away_lets_the_run_be_taken_in_later(
+def test_the_result_of_a_run_is_processed_when_the_api_answers_again(
     start: Callable[[Fleet], Server],
 ) -> None:
     server = start(Fleet()).starts()
@@ -239,14 +241,14 @@ def test_an_api_that_is_away_lets_the_run_be_taken_in_later(
     server.run_begins()
     server.down = "the API server does not answer"
     server.run_ends()
-    server.becomes(lambda: any("does not answer" in line for line in server.said))
+    server.becomes(lambda: any("does not answer" in line for line in server.output))
     assert server.groups.state.batch is not None
     server.down = ""
     server.becomes(server.is_idle)
     assert server.fleet.working == {"web-1", "web-2"}
 
 
-def test_a_host_that_failed_is_told_in_the_words_of_the_run(start: Callable[[Fleet], Server]) -> None:
+def test_a_failed_host_has_the_error_of_the_run(start: Callable[[Fleet], Server]) -> None:
     fleet = Fleet()
     fleet.broken["web-2"] = "preflight: disk: 1 GB free"
     server = start(fleet).starts()
@@ -255,19 +257,19 @@ def test_a_host_that_failed_is_told_in_the_words_of_the_run(start: Callable[[Fle
     server.run_begins()
     server.run_ends()
     server.becomes(server.is_idle)
-    assert [wish.error for wish in server.groups.state.wishes] == ["preflight: disk: 1 GB free"]
+    assert [request.error for request in server.groups.state.wishes] == ["preflight: disk: 1 GB free"]
 
 
-def test_a_machine_that_could_not_leave_is_open_again(start: Callable[[Fleet], Server]) -> None:
+def test_a_machine_that_could_not_be_removed_is_untainted(start: Callable[[Fleet], Server]) -> None:
     fleet = Fleet(working=("web-1", "web-2", "web-3"))
     fleet.broken["web-2"] = "a pod does not end"
     server = start(fleet).starts()
-    server.groups.delete("web", [Named(name="web-2"), Named(name="web-3")])
+    server.groups.delete("web", [NodeReference(name="web-2"), NodeReference(name="web-3")])
     server.worker.wake()
     server.run_begins()
     server.run_ends()
     server.becomes(server.is_idle)
-    assert (server.reopened, fleet.working) == (["web-2"], {"web-1", "web-2"})
+    assert (server.untainted, fleet.working) == (["web-2"], {"web-1", "web-2"})
 
 
 def test_a_thread_that_ends_is_noticed(start: Callable[[Fleet], Server], monkeypatch: pytest.MonkeyPatch) -> None:
