@@ -12,14 +12,14 @@ from scaler.model.names import NodeName, Word
 from scaler.model.paths import AbsolutePath
 
 
-class Doing(Value):
+class BaseAction(Value):
     """An action; ``changes`` is true if it may add or remove nodes."""
 
     do: str
     changes: ClassVar[bool] = False
 
 
-class _Drains(Doing):
+class _DrainingAction(BaseAction):
     """An action that may drain nodes, with the options of a drain."""
 
     changes: ClassVar[bool] = True
@@ -30,10 +30,10 @@ class _Drains(Doing):
     allow_pending: bool = False
 
 
-class Scale(_Drains):
-    """Scale the workers of a binary cluster, or a pool of any cluster, to a number.
+class Scale(_DrainingAction):
+    """Scale the workers of a self-managed cluster, or a pool of any cluster, to a number.
 
-    ``partial`` is only for binary clusters, ``autoscaler`` and ``rollback`` are only for managed ones.
+    ``partial`` is only for self-managed clusters, ``autoscaler`` and ``rollback`` are only for managed ones.
     """
 
     do: Literal["scale"]
@@ -53,7 +53,7 @@ class Scale(_Drains):
         return self
 
 
-class AddNode(Doing):
+class AddNode(BaseAction):
     """Add named hosts as workers."""
 
     changes: ClassVar[bool] = True
@@ -63,27 +63,27 @@ class AddNode(Doing):
     keep_going: bool = False
 
 
-class RemoveNode(_Drains):
+class RemoveNode(_DrainingAction):
     """Remove named workers."""
 
     do: Literal["remove-node"]
     hosts: tuple[NodeName, ...] = Field(min_length=1)
 
 
-class Verify(Doing):
+class VerifyNodes(BaseAction):
     """Run smoke tests on the named nodes, or on all."""
 
     do: Literal["verify"]
     hosts: tuple[NodeName, ...] = ()
 
 
-class ShowStatus(Doing):
+class ShowStatus(BaseAction):
     """Report the status of the cluster."""
 
     do: Literal["status"]
 
 
-class Snapshot(Doing):
+class SaveSnapshot(BaseAction):
     """Save a snapshot of etcd on this machine and verify it."""
 
     do: Literal["snapshot"]
@@ -91,7 +91,7 @@ class Snapshot(Doing):
     directory: AbsolutePath | None = None
 
 
-class Certs(Doing):
+class Certs(BaseAction):
     """Fail if a certificate expires within ``warn_days`` days."""
 
     do: Literal["certs"]
@@ -99,6 +99,6 @@ class Certs(Doing):
 
 
 Action = Annotated[
-    Scale | AddNode | RemoveNode | Verify | ShowStatus | Snapshot | Certs,
+    Scale | AddNode | RemoveNode | VerifyNodes | ShowStatus | SaveSnapshot | Certs,
     Field(discriminator="do"),
 ]

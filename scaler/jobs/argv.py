@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.jobs.actions import AddNode, Certs, RemoveNode, Scale, ShowStatus, Snapshot, Verify
+from scaler.jobs.actions import AddNode, Certs, RemoveNode, SaveSnapshot, Scale, ShowStatus, VerifyNodes
 
 if TYPE_CHECKING:
     from scaler.jobs.actions import Action
@@ -13,12 +13,12 @@ if TYPE_CHECKING:
 def command(action: Action, cluster: str) -> tuple[str, ...]:
     """Return the arguments of ``scaler`` that run ``action`` on ``cluster`` without prompts."""
     consent = ("--yes",) if action.changes else ()
-    return (*_verb(action), "--cluster", cluster, *consent, "--output", "json")
+    return (*_arguments(action), "--cluster", cluster, *consent, "--output", "json")
 
 
-def inspect(action: Action, cluster: str) -> tuple[str, ...]:
+def plan(action: Action, cluster: str) -> tuple[str, ...]:
     """Return the arguments that only plan what ``action`` would change."""
-    return (*_verb(action), "--cluster", cluster, "--plan", "--output", "json")
+    return (*_arguments(action), "--cluster", cluster, "--plan", "--output", "json")
 
 
 def status(cluster: str) -> tuple[str, ...]:
@@ -36,7 +36,7 @@ def roll_back(run: str, cluster: str) -> tuple[str, ...]:
     return ("runs", "rollback", run, "--cluster", cluster, "--yes", "--output", "json")
 
 
-def _verb(action: Action) -> tuple[str, ...]:
+def _arguments(action: Action) -> tuple[str, ...]:
     match action:
         case Scale():
             size = (
@@ -44,27 +44,27 @@ def _verb(action: Action) -> tuple[str, ...]:
                 if action.pool is None
                 else ("--pool", action.pool, "--to", str(action.to))
             )
-            return ("scale", *size, *_how(action), *_drain(action))
+            return ("scale", *size, *_scale_options(action), *_drain_options(action))
         case AddNode():
             return ("add-node", *action.hosts, *(("--keep-going",) if action.keep_going else ()))
         case RemoveNode():
-            return ("remove-node", *action.hosts, *_drain(action))
-        case Verify():
+            return ("remove-node", *action.hosts, *_drain_options(action))
+        case VerifyNodes():
             return ("verify", *action.hosts)
-        case Snapshot():
+        case SaveSnapshot():
             place = ("--directory", str(action.directory)) if action.directory else ()
             return ("snapshot", "--keep", str(action.keep), *place)
         case ShowStatus() | Certs():
             return ("status",)
 
 
-def _how(action: Scale) -> tuple[str, ...]:
+def _scale_options(action: Scale) -> tuple[str, ...]:
     words: tuple[str, ...] = ("--partial",) if action.partial else ("--partial-shrink",)
     words += ("--autoscaler", action.autoscaler) if action.autoscaler else ()
     return (*words, *(("--rollback",) if action.rollback else ()))
 
 
-def _drain(action: Scale | RemoveNode) -> tuple[str, ...]:
+def _drain_options(action: Scale | RemoveNode) -> tuple[str, ...]:
     words: tuple[str, ...] = ("--timeout", f"{action.timeout}s") if action.timeout is not None else ()
     words += ("--force",) if action.force else ()
     words += ("--allow-pending",) if action.allow_pending else ()

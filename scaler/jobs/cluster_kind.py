@@ -2,32 +2,32 @@
 
 from __future__ import annotations
 
-from scaler.jobs.actions import Action, AddNode, Certs, Scale, Snapshot
+from scaler.jobs.actions import Action, AddNode, Certs, SaveSnapshot, Scale
 from scaler.model.clouds import BINARY
 
 
-def misfit(action: Action, kind: str, *, rolls_back: bool) -> str:
+def why_unsupported(action: Action, kind: str, *, rolls_back: bool) -> str:
     """Return why a job cannot run ``action`` on a cluster of ``kind``, or an empty string if it can."""
     if kind == BINARY:
-        return _options_of_managed(action)
+        return _why_only_managed(action)
     cluster = f"the cluster is of kind {kind}"
     why = ""
     match action:
-        case Snapshot() | Certs():
-            why = f"action {action.do} is for binary clusters, and {cluster}"
+        case SaveSnapshot() | Certs():
+            why = f"action {action.do} is for self-managed clusters, and {cluster}"
         case AddNode():
-            why = f"add-node takes hosts of binary clusters, and {cluster}; use scale with pool and to"
+            why = f"add-node takes hosts of self-managed clusters, and {cluster}; use scale with pool and to"
         case Scale() if action.workers is not None:
-            why = f"scale with workers is for binary clusters, and {cluster}; use pool and to"
+            why = f"scale with workers is for self-managed clusters, and {cluster}; use pool and to"
         case Scale(partial=True):
-            why = f"partial takes from standby, and {cluster}; leave it out"
+            why = f"partial applies to hosts on standby, and {cluster}; leave it out"
         case _ if rolls_back:
-            why = f"on_failure: roll-back is for binary clusters, and {cluster}; scale has rollback: true"
+            why = f"on_failure: roll-back is for self-managed clusters, and {cluster}; scale has rollback: true"
     return why
 
 
-def _options_of_managed(action: Action) -> str:
+def _why_only_managed(action: Action) -> str:
     if not isinstance(action, Scale):
         return ""
-    items = [key for key, value in (("autoscaler", action.autoscaler), ("rollback", action.rollback)) if value]
-    return f"{' and '.join(items)}: for pools of managed clusters, and the cluster is of kind binary" if items else ""
+    keys = [key for key, value in (("autoscaler", action.autoscaler), ("rollback", action.rollback)) if value]
+    return f"{' and '.join(keys)}: for pools of managed clusters, and the cluster is of kind binary" if keys else ""

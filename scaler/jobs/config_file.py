@@ -61,12 +61,12 @@ def read(directory: Path, cluster: str, kind: str = BINARY) -> Jobs:
     if isinstance(plain.get("jobs"), dict) and len(plain["jobs"]) > MAX_JOBS:
         raise text.over_limit(path, f"has more than {MAX_JOBS} jobs")
     try:
-        found = Jobs.model_validate(_given(plain), context={"kind": kind})
+        found = Jobs.model_validate(_without_nulls(plain), context={"kind": kind})
     except ValidationError as e:
-        findings = e.errors(include_url=False)
+        errors = e.errors(include_url=False)
         tree = safe_yaml.load_with(YAML(pure=True), path, content)
-        lines = [_message(path, tree, finding) for finding in findings]
-        raise InputError("\n".join(dict.fromkeys(lines)), hint=_suggestion(findings)) from e
+        lines = [_message(path, tree, error) for error in errors]
+        raise InputError("\n".join(dict.fromkeys(lines)), hint=_suggestion(errors)) from e
     if found.cluster not in {None, cluster}:
         raise InputError(
             f"{path}: cluster: these are the jobs of {found.cluster}, and the inventory beside them is {cluster}'s",
@@ -82,7 +82,7 @@ def _load(path: Path, content: str) -> Any:  # noqa: ANN401 - any YAML value
             del node, value
             if key in mapping:
                 raise InputError(
-                    f"{path}:{key_node.start_mark.line + 1}: {key} is there twice", hint="rename or remove one"
+                    f"{path}:{key_node.start_mark.line + 1}: {key} is defined twice", hint="rename or remove one"
                 )
             return True
 
@@ -91,17 +91,17 @@ def _load(path: Path, content: str) -> Any:  # noqa: ANN401 - any YAML value
     return safe_yaml.load_with(loader, path, content)
 
 
-def _given(node: Any) -> Any:  # noqa: ANN401 - any YAML value
+def _without_nulls(node: Any) -> Any:  # noqa: ANN401 - any YAML value
     """Return ``node`` without the keys that have no value: they are not set."""
     if isinstance(node, dict):
-        return {key: _given(value) for key, value in node.items() if value is not None}
-    return [_given(each) for each in node] if isinstance(node, list) else node
+        return {key: _without_nulls(value) for key, value in node.items() if value is not None}
+    return [_without_nulls(each) for each in node] if isinstance(node, list) else node
 
 
-def _message(path: Path, tree: Any, finding: ErrorDetails) -> str:  # noqa: ANN401 - ruamel's trees are untyped
-    where, line = _place(tree, finding)
-    value, kind = finding["input"], finding["type"]
-    message = message_of(finding)
+def _message(path: Path, tree: Any, error: ErrorDetails) -> str:  # noqa: ANN401 - ruamel's trees are untyped
+    where, line = _place(tree, error)
+    value, kind = error["input"], error["type"]
+    message = message_of(error)
     if kind == "extra_forbidden":
         message = "there is no such key"
     elif kind == "missing":
@@ -112,16 +112,16 @@ def _message(path: Path, tree: Any, finding: ErrorDetails) -> str:  # noqa: ANN4
     return f"{path}:{line}: {where}: {message}{given}" if where else f"{path}: {message}{given}"
 
 
-def _place(tree: Any, finding: ErrorDetails) -> tuple[str, int]:  # noqa: ANN401 - as above
+def _place(tree: Any, error: ErrorDetails) -> tuple[str, int]:  # noqa: ANN401 - as above
     """Return the path and the line of an error in the file. The path has no parts that exist only in the model."""
     node, line, path = tree, 1, ""
-    loc = finding["loc"]
+    loc = error["loc"]
     for number, part in enumerate(loc):
         inside = (isinstance(node, dict) and part in node) or (
             isinstance(node, list) and isinstance(part, int) and part < len(node)
         )
         if not inside:
-            if finding["type"] == "missing" and number == len(loc) - 1:
+            if error["type"] == "missing" and number == len(loc) - 1:
                 path = f"{path}.{part}" if path else str(part)
             continue
         place = node.lc.data[part] if part in (node.lc.data or {}) else None
@@ -131,15 +131,15 @@ def _place(tree: Any, finding: ErrorDetails) -> tuple[str, int]:  # noqa: ANN401
     return path, line
 
 
-def _suggestion(findings: list[ErrorDetails]) -> str:
+def _suggestion(errors: list[ErrorDetails]) -> str:
     """Return a hint with the known key or action that is closest to an unknown one."""
-    for finding in findings:
-        if finding["type"] == "extra_forbidden":
-            wrong, known = str(finding["loc"][-1]), sorted(_keys())
-        elif finding["type"] == "union_tag_invalid":
+    for error in errors:
+        if error["type"] == "extra_forbidden":
+            wrong, known = str(error["loc"][-1]), sorted(_keys())
+        elif error["type"] == "union_tag_invalid":
             wrong, known = (
-                str(finding["ctx"]["tag"]),
-                [one.strip("' ") for one in finding["ctx"]["expected_tags"].split(",")],
+                str(error["ctx"]["tag"]),
+                [one.strip("' ") for one in error["ctx"]["expected_tags"].split(",")],
             )
         else:
             continue

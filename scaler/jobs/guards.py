@@ -6,7 +6,7 @@ from datetime import timedelta
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 from zoneinfo import ZoneInfo
 
-from scaler.jobs.history import Ends, Health
+from scaler.jobs.history import CertificateExpiry, Health
 from scaler.jobs.model import DAYS
 from scaler.model.cloud_status import CloudStatus
 from scaler.model.status import Status
@@ -17,8 +17,10 @@ if TYPE_CHECKING:
 
     from scaler.jobs.model import Guards, Window
 
+_DAY = 86400.0
 
-def closed(window: Window | None, now: datetime, zone: str) -> str:
+
+def outside_window(window: Window | None, now: datetime, zone: str) -> str:
     """Return why the job may not begin ``now``, or an empty string if it may.
 
     A window whose end is before its beginning is open over midnight. It belongs to the day on which it opens.
@@ -39,10 +41,7 @@ def closed(window: Window | None, now: datetime, zone: str) -> str:
     return f"it is {here:%H:%M} in {zone}; it may begin at {window.not_before:%H:%M} or later{until}"
 
 
-_DAY = 86400.0
-
-
-class Change(NamedTuple):
+class NodeChange(NamedTuple):
     """How many nodes a plan adds and removes."""
 
     added: int = 0
@@ -54,7 +53,7 @@ class Change(NamedTuple):
         return self.added + self.removed
 
 
-class Journalled(Protocol):
+class UnfinishedRun(Protocol):
     """The properties of a run that the guards need."""
 
     @property
@@ -70,59 +69,59 @@ class Journalled(Protocol):
         """Return the change that it makes."""
 
 
-def change(data: Mapping[str, Any]) -> Change:
+def planned_change(data: Mapping[str, Any]) -> NodeChange:
     """Return the change of the plan in an envelope's ``data``. The plan for a pool has sizes, all others have hosts."""
     plan = data.get("plan") or {}
     wants = plan.get("wants") or {}
     size, before = wants.get("size"), wants.get("before")
     if size is not None and before is not None:
-        return Change(max(0, size - before), max(0, before - size))
+        return NodeChange(max(0, size - before), max(0, before - size))
     acted_on = {host for step in plan.get("steps") or () for host in step["hosts"]}
     hosts = [host["name"] for host in plan.get("hosts") or () if host["name"] in acted_on]
     if not plan.get("leaves"):
-        return Change(added=len(hosts))
+        return NodeChange(added=len(hosts))
     joins = set(plan.get("joins") or ())
-    return Change(added=sum(name in joins for name in hosts), removed=sum(name not in joins for name in hosts))
+    return NodeChange(added=sum(name in joins for name in hosts), removed=sum(name not in joins for name in hosts))
 
 
 def health(data: Mapping[str, Any]) -> Health | None:
     """Return the health in the ``data`` of ``scaler status``, for metrics and guards; None if there is no data."""
     if not data:
         return None
-    result = {key: value for key, value in data.items() if key != "problems"}
+    fields = {key: value for key, value in data.items() if key != "problems"}
     problems = tuple(each["message"] for each in data.get("problems") or () if not each.get("warning"))
-    if "region" in result:
-        return _of_cloud(CloudStatus.model_validate(result), problems)
-    seen = Status.model_validate(result)
-    members = [member.healthy for member in seen.etcd.voting_members]
+    if "region" in fields:
+        return _of_cloud(CloudStatus.model_validate(fields), problems)
+    status = Status.model_validate(fields)
+    members = [member.healthy for member in status.etcd.voting_members]
     known = [healthy for healthy in members if healthy is not None]
     # One unhealthy member is enough to know that etcd is unhealthy.
-    etcd = all(known) and bool(seen.etcd.leader) if known and (len(known) == len(members) or False in known) else None
+    etcd = all(known) and bool(status.etcd.leader) if known and (len(known) == len(members) or False in known) else None
     return Health(
-        api=seen.api,
-        nodes=None if seen.nodes is None else len(seen.nodes),
-        ready=None if seen.nodes is None else sum(node.ready for node in seen.nodes),
+        api=status.api,
+        nodes=None if status.nodes is None else len(status.nodes),
+        ready=None if status.nodes is None else sum(node.ready for node in status.nodes),
         voters=len(members) or None,
         healthy_voters=sum(known) if known else None,
         etcd_well=etcd,
-        certificates=_ends(seen, seen.at),
+        certificates=_expiries(status, status.at),
         problems=problems,
     )
 
 
-def _of_cloud(seen: CloudStatus, problems: tuple[str, ...]) -> Health:
-    ready = None if seen.pools is None else sum(pool.ready for pool in seen.pools)
-    return Health(api=seen.api, nodes=seen.nodes, ready=ready, problems=problems)
+def _of_cloud(status: CloudStatus, problems: tuple[str, ...]) -> Health:
+    ready = None if status.pools is None or status.nodes is None else sum(pool.ready for pool in status.pools)
+    return Health(api=status.api, nodes=status.nodes, ready=ready, problems=problems)
 
 
-def _ends(seen: Status, now: datetime) -> tuple[Ends, ...]:
+def _expiries(status: Status, now: datetime) -> tuple[CertificateExpiry, ...]:
     return tuple(
-        Ends(host=each.host, what=each.what, days=round(each.left(now).total_seconds() / _DAY, 2))
-        for each in seen.certificates
+        CertificateExpiry(host=each.host, what=each.what, days=round(each.left(now).total_seconds() / _DAY, 2))
+        for each in status.certificates
     )
 
 
-def too_much(guards: Guards, planned: Change) -> str:
+def exceeds_max_change(guards: Guards, planned: NodeChange) -> str:
     """Return why the change is larger than ``max_change`` allows, or an empty string if it is not."""
     if guards.max_change is None or planned.nodes <= guards.max_change:
         return ""
@@ -132,37 +131,37 @@ def too_much(guards: Guards, planned: Change) -> str:
     )
 
 
-def too_few(guards: Guards, planned: Change, seen: Health | None) -> str:
+def below_min_ready(guards: Guards, planned: NodeChange, health: Health | None) -> str:
     """Return why too few nodes are Ready for the change, or an empty string. An unknown number counts as too few."""
     if guards.min_ready is None:
         return ""
-    if seen is None or seen.ready is None:
+    if health is None or health.ready is None:
         return f"the number of Ready nodes is unknown, and min_ready is {guards.min_ready}"
-    left = seen.ready - planned.removed
+    left = health.ready - planned.removed
     if left >= guards.min_ready:
         return ""
-    going = f", {planned.removed} of them would leave" if planned.removed else ""
-    return f"{seen.ready} nodes are Ready{going}, and min_ready is {guards.min_ready}"
+    leaving = f", {planned.removed} of them would leave" if planned.removed else ""
+    return f"{health.ready} nodes are Ready{leaving}, and min_ready is {guards.min_ready}"
 
 
-def own(runs: Iterable[Journalled], job: str) -> list[str]:
+def own_runs(runs: Iterable[UnfinishedRun], job: str) -> list[str]:
     """Return the unfinished runs that ``job`` itself started."""
     return [run.name for run in runs if run.job == job]
 
 
-def foreign(guards: Guards, runs: Sequence[Journalled], job: str) -> str:
+def blocking_runs(guards: Guards, runs: Sequence[UnfinishedRun], job: str) -> str:
     """Return which unfinished runs of other jobs or persons prevent this job, or an empty string if none does."""
     others = [run for run in runs if run.job != job]
     if not guards.no_unfinished or not others:
         return ""
-    text = ", ".join(f"{run.name} ({run.change}, {f'job {run.job}' if run.job else 'by hand'})" for run in others)
-    return f"unfinished: {text}"
+    names = ", ".join(f"{run.name} ({run.change}, {f'job {run.job}' if run.job else 'by hand'})" for run in others)
+    return f"unfinished: {names}"
 
 
-def ending(seen: Health | None, days: int) -> list[str]:
+def expiring(health: Health | None, days: int) -> list[str]:
     """Return a sentence for each certificate that expires within ``days`` days."""
-    soon = [each for each in (seen.certificates if seen else ()) if each.days < days]
+    soon = [each for each in (health.certificates if health else ()) if each.days < days]
     return [
-        f"{each.what} of {each.host} " + (f"ends in {each.days:.0f} days" if each.days >= 0 else "is over")
+        f"{each.what} of {each.host} " + (f"expires in {each.days:.0f} days" if each.days >= 0 else "has expired")
         for each in sorted(soon, key=lambda each: each.days)
     ]

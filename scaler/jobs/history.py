@@ -21,10 +21,10 @@ if TYPE_CHECKING:
 
 
 Result = Literal["running", "done", "failed", "refused", "skipped", "busy", "aborted", "interrupted"]
-BAD: frozenset[Result] = frozenset({"failed", "refused", "busy", "aborted", "interrupted"})
+_NEED_ATTENTION: frozenset[Result] = frozenset({"failed", "refused", "busy", "aborted", "interrupted"})
 
 
-class Ran(Value):
+class CommandRecord(Value):
     """One command that a job ran, and how it ended."""
 
     argv: tuple[str, ...]
@@ -34,7 +34,7 @@ class Ran(Value):
     message: str = ""
 
 
-class Ends(Value):
+class CertificateExpiry(Value):
     """A certificate, and the days until it expires."""
 
     host: str
@@ -51,7 +51,7 @@ class Health(Value):
     voters: int | None = None
     healthy_voters: int | None = None
     etcd_well: bool | None = None
-    certificates: tuple[Ends, ...] = ()
+    certificates: tuple[CertificateExpiry, ...] = ()
     problems: tuple[str, ...] = ()
 
 
@@ -91,16 +91,16 @@ class Record(Value):
     later: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
     scheduled: bool = False
     pid: int = 0
-    ran: tuple[Ran, ...] = ()
+    ran: tuple[CommandRecord, ...] = ()
     health: Health | None = None
     last_success: datetime | None = None
     totals: Totals = Totals()
     told: dict[str, str] = Field(default={})
 
     @property
-    def bad(self) -> bool:
+    def needs_attention(self) -> bool:
         """Return whether the result needs attention."""
-        return self.result in BAD
+        return self.result in _NEED_ATTENTION
 
     @property
     def seconds(self) -> float:
@@ -115,12 +115,12 @@ def directory(cluster: str, job: str = "") -> Path:
 
 
 @contextmanager
-def alone(cluster: str, job: str) -> Iterator[None]:
+def locked(cluster: str, job: str) -> Iterator[None]:
     """Prevent other runs of the job at the same time. Raise BusyError if it is running already."""
     place = writable(directory(cluster, job))
-    own = FileLock(place / "lock")
+    job_lock = FileLock(place / "lock")
     try:
-        own.acquire(timeout=0)
+        job_lock.acquire(timeout=0)
     except Timeout:
         raise BusyError(
             f"job {job} of cluster {cluster} is running already", hint=f"see since when: scaler job history {job}"
@@ -128,7 +128,7 @@ def alone(cluster: str, job: str) -> Iterator[None]:
     try:
         yield
     finally:
-        own.release()
+        job_lock.release()
 
 
 def records(cluster: str, job: str) -> list[Record]:
@@ -136,14 +136,14 @@ def records(cluster: str, job: str) -> list[Record]:
 
     A run whose process has ended without a result is returned as interrupted.
     """
-    found = _written(cluster, job)
+    found = _read_records(cluster, job)
     held = bool(found) and lock.is_held(directory(cluster, job) / "lock", found[-1].pid)
-    return [*map(_settled, found[:-1]), *(found[-1:] if held else map(_settled, found[-1:]))]
+    return [*map(_as_interrupted, found[:-1]), *(found[-1:] if held else map(_as_interrupted, found[-1:]))]
 
 
-def settle(cluster: str, job: str) -> list[Record]:
+def mark_interrupted(cluster: str, job: str) -> list[Record]:
     """Mark interrupted runs as such in their records, and return those. The caller must hold the job's lock."""
-    found = [_settled(record) for record in _written(cluster, job) if record.result == "running"]
+    found = [_as_interrupted(record) for record in _read_records(cluster, job) if record.result == "running"]
     for record in found:
         write(record)
     return found
@@ -154,7 +154,7 @@ def jobs(cluster: str) -> list[str]:
     return sorted(path.name for path in directory(cluster).glob("*") if path.is_dir())
 
 
-def _written(cluster: str, job: str) -> list[Record]:
+def _read_records(cluster: str, job: str) -> list[Record]:
     found = []
     for path in sorted(directory(cluster, job).glob("*.json")):
         # The record may be from a newer version of scaler, or it was removed in the meantime.
@@ -163,12 +163,12 @@ def _written(cluster: str, job: str) -> list[Record]:
     return found
 
 
-def _settled(record: Record) -> Record:
+def _as_interrupted(record: Record) -> Record:
     if record.result != "running":
         return record
     totals = record.totals.model_copy(update={"failures": record.totals.failures + 1})
-    data = {"message": "its process ended early", "hint": "the job's next run resumes it"}
-    return record.model_copy(update={"result": "interrupted", "exit_code": 1, "totals": totals, **data})
+    messages = {"message": "its process ended early", "hint": "the job's next run resumes it"}
+    return record.model_copy(update={"result": "interrupted", "exit_code": 1, "totals": totals, **messages})
 
 
 def write(record: Record, *, keep: int = 0) -> None:

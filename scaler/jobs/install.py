@@ -15,7 +15,7 @@ from scaler.gateways.local import scaler_process, units
 from scaler.gateways.local.scaler_process import GRACE_SECONDS
 from scaler.jobs import schedule
 from scaler.jobs import service as jobs
-from scaler.jobs.actions import Snapshot
+from scaler.jobs.actions import SaveSnapshot
 from scaler.jobs.schedule import normalized
 from scaler.jobs.targets import Mail
 
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from scaler.jobs.service import Known
 
 # Seconds after a job's limit to stop its command cleanly, read the cluster's status and send notifications.
-AFTERWARDS = GRACE_SECONDS + 300
+_CLEANUP_SECONDS = GRACE_SECONDS + 300
 # The first version of systemd with LoadCredential=.
 _CREDENTIALS = 247
 _UTC = {"UTC", "Etc/UTC", "Etc/UCT", "Etc/Universal", "Etc/Zulu", "UCT", "Universal", "Zulu"}
@@ -44,13 +44,13 @@ class Change(NamedTuple):
     diff: str = ""
 
 
-def changes(known: Known, doer: Who, directory: Path, now: datetime) -> list[Change]:
+def changes(known: Known, service_user: Who, directory: Path, now: datetime) -> list[Change]:
     """Return the changes after which ``directory`` has the units of all enabled jobs, and no others of the cluster."""
     wanted = {
         directory / name: text
         for named in known.jobs.named()
         if named.job.enabled
-        for name, text in _units(known, named, doer, now).items()
+        for name, text in _units(known, named, service_user, now).items()
     }
     found = [_change(known, path, text) for path, text in wanted.items()]
     outdated = [path for path in units.of(known.cluster, directory) if path not in wanted]
@@ -78,7 +78,7 @@ def _diff(path: Path, old: str, new: str) -> str:
     return "".join(difflib.unified_diff(old.splitlines(keepends=True), new.splitlines(keepends=True), *names))
 
 
-def _units(known: Known, named: Named, doer: Who, now: datetime) -> dict[str, str]:
+def _units(known: Known, named: Named, service_user: Who, now: datetime) -> dict[str, str]:
     job, base = named.job, units.name(known.cluster, named.name)
     values = {
         "header": units.header(known.cluster),
@@ -88,14 +88,16 @@ def _units(known: Known, named: Named, doer: Who, now: datetime) -> dict[str, st
     service = render(
         "job/job.service.j2",
         **values,
-        exec_start=" ".join(map(units.argument, [*scaler_process.program(), *_words(known, named)])),
-        **doer.unit(
-            reads=scaler_process.directories(), writes=_writes(known, named, doer), optional=known.installer_directory
+        exec_start=" ".join(map(units.argument, [*scaler_process.program(), *_job_arguments(known, named)])),
+        **service_user.unit(
+            reads=scaler_process.directories(),
+            writes=_writable_paths(known, named, service_user),
+            optional=known.installer_directory,
         ),
-        own_manager=doer.own_manager,
+        own_manager=service_user.own_manager,
         credentials=_credentials(named),
         mails=any(isinstance(target, Mail) for target in named.notify),
-        start_seconds=int(job.limit + AFTERWARDS),
+        start_seconds=int(job.limit + _CLEANUP_SECONDS),
         stop_seconds=int(GRACE_SECONDS),
     )
     timer = render(
@@ -108,19 +110,19 @@ def _units(known: Known, named: Named, doer: Who, now: datetime) -> dict[str, st
     return {f"{base}.service": service, f"{base}.timer": timer}
 
 
-def _words(known: Known, named: Named) -> list[str]:
+def _job_arguments(known: Known, named: Named) -> list[str]:
     return ["job", "run", named.name, "--cluster", str(known.directory), "--scheduled"]
 
 
-def _writes(known: Known, named: Named, doer: Who) -> list[Path]:
-    places = (doer.state, doer.cache, known.directory, known.jobs.metrics, _snapshots(named))
+def _writable_paths(known: Known, named: Named, service_user: Who) -> list[Path]:
+    places = (service_user.state, service_user.cache, known.directory, known.jobs.metrics, _snapshots(named))
     return [path for path in places if path]
 
 
 def _snapshots(named: Named) -> Path | None:
     """Return the directory of the job's snapshots, or None if it is below the state directory."""
     action = named.job.action
-    return action.directory if isinstance(action, Snapshot) else None
+    return action.directory if isinstance(action, SaveSnapshot) else None
 
 
 def _credentials(named: Named) -> list[str]:
@@ -129,18 +131,22 @@ def _credentials(named: Named) -> list[str]:
     return list(dict.fromkeys(lines))
 
 
-def check_credentials(known: Known, doer: Who) -> None:
+def check_credentials(known: Known, service_user: Who) -> None:
     """Raise InputError if this machine's systemd has no credentials, and a job cannot read a secret without them."""
     version = units.systemd_version()
     if version is None or version >= _CREDENTIALS:
         return
     for named in known.jobs.named():
         for secret in (secret for target in named.notify for secret in target.secrets):
-            if named.job.enabled and secret.credential and not (secret.file and _may_read(doer.user, secret.file)):
+            if (
+                named.job.enabled
+                and secret.credential
+                and not (secret.file and _may_read(service_user.user, secret.file))
+            ):
                 raise InputError(
                     f"{known.path}: jobs.{named.name}: credential {secret.credential} needs systemd {_CREDENTIALS}, "
                     f"this machine has {version}",
-                    hint=f"use {{file: {secret.file or 'PATH'}}}, with a file that user {doer.user} can read",
+                    hint=f"use {{file: {secret.file or 'PATH'}}}, with a file that user {service_user.user} can read",
                 )
 
 
@@ -156,19 +162,21 @@ def _may_read(user: str, path: Path) -> bool:
     return bool(file.st_mode & stat.S_IRGRP) and file.st_gid in os.getgrouplist(user, entry.pw_gid)
 
 
-def apply(known: Known, doer: Who, todo: Iterable[Change], manager: units.Manager | None) -> list[Change]:
+def apply(known: Known, service_user: Who, planned: Iterable[Change], manager: units.Manager | None) -> list[Change]:
     """Write and remove the unit files, and return what was done. ``manager`` then starts the timers."""
-    done = _removed(todo, manager)
+    done = _remove_units(planned, manager)
     for change in done:
         if change.what in {"write", "change"}:
             units.write(change.path, change.text)
     if manager is None:
         return done
-    units.own(doer.user, [doer.state, doer.state / known.cluster, doer.cache], mode=0o700)
+    units.own(
+        service_user.user, [service_user.state, service_user.state / known.cluster, service_user.cache], mode=0o700
+    )
     snapshots = [_snapshots(named) for named in known.jobs.named()]
-    units.own(doer.user, filter(None, snapshots), mode=0o700)
+    units.own(service_user.user, filter(None, snapshots), mode=0o700)
     # node_exporter runs as another user.
-    units.own(doer.user, filter(None, [known.jobs.metrics]), mode=0o755)
+    units.own(service_user.user, filter(None, [known.jobs.metrics]), mode=0o755)
     if any(change.what != "keep" for change in done):
         manager.reload()
     # Start unchanged timers too: they may have been stopped by hand.
@@ -177,36 +185,35 @@ def apply(known: Known, doer: Who, todo: Iterable[Change], manager: units.Manage
     return done
 
 
-def take_out(todo: Iterable[Change], manager: units.Manager | None) -> list[Change]:
+def take_out(planned: Iterable[Change], manager: units.Manager | None) -> list[Change]:
     """Stop the timers and remove the files; return what was done."""
-    done = _removed(todo, manager)
+    done = _remove_units(planned, manager)
     if manager and done:
         manager.reload()
     return done
 
 
-def _removed(todo: Iterable[Change], manager: units.Manager | None) -> list[Change]:
+def _remove_units(planned: Iterable[Change], manager: units.Manager | None) -> list[Change]:
     """Stop the timers of removed jobs, remove their unit files, and return what was done.
 
-    The file of a running service stays. Without it, systemd would forget the time limit and stop the service after 90
-    s.
+    The file of a running service stays. Without it, systemd would forget the time limit and stop it after 90 s.
     """
-    todo = list(todo)
+    planned = list(planned)
     if manager:
-        manager.stop(_timers(todo, "remove"))
-        in_use = {change.path for change in todo if change.what == "remove" and manager.runs(change.path.name)}
-        todo = [change._replace(what="in-use") if change.path in in_use else change for change in todo]
-    for change in todo:
+        manager.stop(_timers(planned, "remove"))
+        in_use = {change.path for change in planned if change.what == "remove" and manager.runs(change.path.name)}
+        planned = [change._replace(what="in-use") if change.path in in_use else change for change in planned]
+    for change in planned:
         if change.what == "remove":
             units.remove(change.path)
-    return todo
+    return planned
 
 
-def _timers(todo: Iterable[Change], *what: str) -> list[str]:
-    return [change.path.name for change in todo if change.what in what and change.path.suffix == ".timer"]
+def _timers(planned: Iterable[Change], *what: str) -> list[str]:
+    return [change.path.name for change in planned if change.what in what and change.path.suffix == ".timer"]
 
 
-def crontab(known: Known, doer: Who) -> str:
+def crontab(known: Known, service_user: Who) -> str:
     """Return lines for a crontab that run the jobs. Raise InputError if cron does not support a job's settings."""
     lines = [f"# Jobs of cluster {known.cluster}, by scaler job install --print crontab from {known.path}"]
     for named in known.jobs.named():
@@ -221,20 +228,20 @@ def crontab(known: Known, doer: Who) -> str:
                 f"{known.path}: jobs.{named.name}: {e.message}",
                 hint=e.hint or "change its schedule, or install the jobs as systemd timers",
             ) from e
-        mine = units.own_zone()
-        if named.time_zone != mine and not {named.time_zone, mine} <= _UTC:
+        local_zone = units.own_zone()
+        if named.time_zone != local_zone and not {named.time_zone, local_zone} <= _UTC:
             raise InputError(
-                f"{known.path}: jobs.{named.name}: its time zone is {named.time_zone}, but cron here uses {mine}",
-                hint=f"set time_zone: {mine}, or install the jobs as systemd timers",
+                f"{known.path}: jobs.{named.name}: its time zone is {named.time_zone}, but cron here uses {local_zone}",
+                hint=f"set time_zone: {local_zone}, or install the jobs as systemd timers",
             )
-        words = [
+        argv = [
             "env",
-            *(f"{name}={value}" for name, value in doer.settings.items()),
+            *(f"{name}={value}" for name, value in service_user.settings.items()),
             *scaler_process.program(),
-            *_words(known, named),
+            *_job_arguments(known, named),
         ]
-        left = [f"random_delay {job.random_delay}s"] if job.random_delay else []
-        left += ["missed: catch-up"] if job.missed == "catch-up" else []
-        lines.append(f"# {named.name}" + (f" (cron has no {', no '.join(left)})" if left else ""))
-        lines.append(f"{due} {shlex.join(words)}".replace("%", "\\%"))
+        unsupported = [f"random_delay {job.random_delay}s"] if job.random_delay else []
+        unsupported += ["missed: catch-up"] if job.missed == "catch-up" else []
+        lines.append(f"# {named.name}" + (f" (cron has no {', no '.join(unsupported)})" if unsupported else ""))
+        lines.append(f"{due} {shlex.join(argv)}".replace("%", "\\%"))
     return "\n".join([*lines, ""])

@@ -25,7 +25,7 @@ _MARKUP = {
     "feishu": re.compile(r"(?<=<)(?=\s*[A-Za-z/@!])|(?<=\])(?=\()"),
     "wecom": re.compile(r"(?<=<)(?=\s*[A-Za-z/@!])|(?<=@)(?=all\b)"),
 }
-# The codes in an answer that mean too many requests, or a busy service.
+# The codes in a response that mean too many requests, or a busy service.
 _THROTTLED = {
     "dingtalk": {"-1", "130101", "410100", "660026"},
     "wecom": {"-1", "45009", "45033"},
@@ -40,22 +40,15 @@ class Post(NamedTuple):
     query: str = ""
 
 
-def wanted(record: Record, when: tuple[When, ...]) -> bool:
+def is_wanted(record: Record, when: tuple[When, ...]) -> bool:
     """Return whether a target with this ``when`` is notified about the record."""
-    return "always" in when or ("failure" in when and record.bad) or ("change" in when and record.changed)
+    return "always" in when or ("failure" in when and record.needs_attention) or ("change" in when and record.changed)
 
 
 def subject(record: Record) -> str:
     """Return the result of a job in one line."""
-    changed = " ".join(
-        filter(
-            None,
-            [
-                f"added {', '.join(record.added)}" if record.added else "",
-                f"removed {', '.join(record.removed)}" if record.removed else "",
-            ],
-        )
-    )
+    hosts = {"added": record.added, "removed": record.removed}
+    changed = " ".join(f"{verb} {', '.join(names)}" for verb, names in hosts.items() if names)
     code = f" (exit code {record.exit_code})" if record.exit_code else ""
     return f"scaler: job {record.job} on {record.cluster}: {record.result}{code}" + (f": {changed}" if changed else "")
 
@@ -77,24 +70,24 @@ def text(record: Record) -> str:
 def post(target: Webhook, record: Record, secret: str, now: datetime) -> Post:
     """Return the request for ``target``. With a ``secret`` it is signed as this kind of webhook requires."""
     markup = _MARKUP.get(target.webhook)
-    result = _cut(markup.sub("\u200b", text(record)) if markup else text(record))
+    content = _truncate(markup.sub("\u200b", text(record)) if markup else text(record))
     seconds = str(int(now.timestamp()))
     match target.webhook:
         case "slack":
-            return Post({"text": html.escape(result, quote=False), "mrkdwn": False})
+            return Post({"text": html.escape(content, quote=False), "mrkdwn": False})
         case "wecom":
-            return Post({"msgtype": "text", "text": {"content": result}})
+            return Post({"msgtype": "text", "text": {"content": content}})
         case "dingtalk":
             stamp = str(int(now.timestamp() * 1000))
             sign = _sign(secret.encode(), f"{stamp}\n{secret}".encode())
             query = urlencode({"timestamp": stamp, "sign": sign}) if secret else ""
-            return Post({"msgtype": "text", "text": {"content": result}}, query)
+            return Post({"msgtype": "text", "text": {"content": content}}, query)
         case "feishu":
             # Feishu defines the signature this way: the text is the key, and the signed message is empty.
             signed = {"timestamp": seconds, "sign": _sign(f"{seconds}\n{secret}".encode(), b"")} if secret else {}
-            return Post({**signed, "msg_type": "text", "content": {"text": result}})
+            return Post({**signed, "msg_type": "text", "content": {"text": content}})
         case "generic":
-            return Post({"text": result, **record.model_dump(mode="json")})
+            return Post({"text": content, **record.model_dump(mode="json")})
 
 
 def signature(secret: str, body: bytes) -> dict[str, str]:
@@ -102,36 +95,36 @@ def signature(secret: str, body: bytes) -> dict[str, str]:
     return {"X-Scaler-Signature": f"sha256={hmac.new(secret.encode(), body, hashlib.sha256).hexdigest()}"}
 
 
-def refusal(target: Webhook, answer: Mapping[str, Any]) -> str:
-    """Return why the receiver rejected the message, by the body of its answer; an empty string if that has no error."""
-    code = _code(target, answer)
+def refusal(target: Webhook, response: Mapping[str, Any]) -> str:
+    """Return why the receiver rejected the message, by the body of its response; empty if that has no error."""
+    code = _code(target, response)
     if code == "0":
         return ""
     if target.webhook == "feishu":
-        return f"code {code}: {answer.get('msg', answer.get('StatusMessage', ''))}"
-    return f"errcode {code}: {answer.get('errmsg', '')}"
+        return f"code {code}: {response.get('msg', response.get('StatusMessage', ''))}"
+    return f"errcode {code}: {response.get('errmsg', '')}"
 
 
-def is_throttled(target: Webhook, answer: Mapping[str, Any]) -> bool:
-    """Return whether the body of an answer says that the same request may succeed later."""
-    return _code(target, answer) in _THROTTLED.get(target.webhook, ())
+def is_throttled(target: Webhook, response: Mapping[str, Any]) -> bool:
+    """Return whether the body of a response says that the same request may succeed later."""
+    return _code(target, response) in _THROTTLED.get(target.webhook, ())
 
 
-def _code(target: Webhook, answer: Mapping[str, Any]) -> str:
+def _code(target: Webhook, response: Mapping[str, Any]) -> str:
     if target.webhook == "feishu":
-        return str(answer.get("code", answer.get("StatusCode", 0)))
-    return str(answer.get("errcode", 0)) if target.webhook in {"dingtalk", "wecom"} else "0"
+        return str(response.get("code", response.get("StatusCode", 0)))
+    return str(response.get("errcode", 0)) if target.webhook in {"dingtalk", "wecom"} else "0"
 
 
 def recipients(targets: tuple[Target, ...], record: Record) -> list[Target]:
     """Return the targets that are notified about the record."""
-    return [target for target in targets if wanted(record, target.when)]
+    return [target for target in targets if is_wanted(record, target.when)]
 
 
 def _sign(key: bytes, message: bytes) -> str:
     return base64.b64encode(hmac.new(key, message, hashlib.sha256).digest()).decode()
 
 
-def _cut(result: str) -> str:
-    raw = result.encode()
-    return result if len(raw) <= BYTES else raw[: BYTES - 3].decode(errors="ignore") + "…"
+def _truncate(content: str) -> str:
+    raw = content.encode()
+    return content if len(raw) <= BYTES else raw[: BYTES - 3].decode(errors="ignore") + "…"

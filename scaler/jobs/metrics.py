@@ -21,7 +21,7 @@ _ABOUT = {
     "scaler_job_runs_total": "counter: How often it ran.",
     "scaler_job_changes_total": "counter: How many nodes it has added and removed.",
     "scaler_job_failures_total": "counter: Number of failed runs.",
-    "scaler_cluster_api_up": "gauge: 1 where the API answered.",
+    "scaler_cluster_api_up": "gauge: 1 if the API answered.",
     "scaler_cluster_seen_timestamp_seconds": "gauge: When a job last read the cluster's status, in Unix time.",
     "scaler_cluster_nodes": "gauge: Nodes of the cluster.",
     "scaler_cluster_nodes_ready": "gauge: Nodes that are Ready.",
@@ -29,7 +29,7 @@ _ABOUT = {
     "scaler_cluster_etcd_voters": "gauge: Voting members of etcd.",
     "scaler_cluster_etcd_voters_healthy": "gauge: Healthy voting members of etcd.",
     "scaler_cluster_problems": "gauge: Problems in scaler status, without warnings.",
-    "scaler_cluster_certificate_days_left": "gauge: Days until a certificate ends.",
+    "scaler_cluster_certificate_days_left": "gauge: Days until a certificate expires.",
 }
 
 Sample = tuple[str, dict[str, str], float]
@@ -42,9 +42,9 @@ def text(cluster: str, last: Mapping[str, Record]) -> str:
         # Prometheus renames ``job`` to ``exported_job``, unless its scrape has honor_labels.
         for sample in _of_job(record, {"cluster": cluster, "job": name, "name": name}):
             metrics.add(*sample)
-    seen = [record for record in last.values() if record.health is not None and record.ended]
-    if seen:
-        newest = max(seen, key=lambda record: record.ended or record.began)
+    with_health = [record for record in last.values() if record.health is not None and record.ended]
+    if with_health:
+        newest = max(with_health, key=lambda record: record.ended or record.began)
         for sample in _of_cluster(newest, {"cluster": cluster}):
             metrics.add(*sample)
     return metrics.text()

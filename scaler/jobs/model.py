@@ -10,7 +10,7 @@ from typing import Annotated, Any, Literal
 from pydantic import AfterValidator, BeforeValidator, Field, ValidationInfo, model_validator
 
 from scaler.jobs.actions import Action
-from scaler.jobs.cluster_kind import misfit
+from scaler.jobs.cluster_kind import why_unsupported
 from scaler.jobs.schedule import zones
 from scaler.jobs.targets import Target
 from scaler.model.base import Value
@@ -22,7 +22,7 @@ DAYS: tuple[Day, ...] = ("mon", "tue", "wed", "thu", "fri", "sat", "sun")
 _DAY_NAMES = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
 # The name becomes part of the names of units, files and metrics.
 _NAME = re.compile(r"[a-z0-9](?:[-a-z0-9]{0,46}[a-z0-9])?")
-_CLOCK = re.compile(r"([01]\d|2[0-3]):[0-5]\d")
+_TIME_OF_DAY = re.compile(r"([01]\d|2[0-3]):[0-5]\d")
 MINUTES = 60
 # Control characters, halves of characters, and ends of lines and paragraphs.
 _NO_TEXT = {"Cc", "Cs", "Zl", "Zp"}
@@ -34,10 +34,10 @@ def _zone(text: str) -> str:
     return text
 
 
-def _clock(response: Any) -> Any:  # noqa: ANN401 - whatever YAML holds
+def _time_of_day(value: Any) -> Any:  # noqa: ANN401 - whatever YAML holds
     # YAML 1.1 reads 22:00 as a number in base 60.
-    text = f"{response // MINUTES:02}:{response % MINUTES:02}" if isinstance(response, int) else str(response)
-    if not _CLOCK.fullmatch(text):
+    text = f"{value // MINUTES:02}:{value % MINUTES:02}" if isinstance(value, int) else str(value)
+    if not _TIME_OF_DAY.fullmatch(text):
         raise ValueError("is not a time of day, like 22:00")
     return time.fromisoformat(text)
 
@@ -67,19 +67,19 @@ def _one_line(text: str) -> str:
 
 
 Zone = Annotated[str, AfterValidator(_zone)]
-Clock = Annotated[time, BeforeValidator(_clock)]
+TimeOfDay = Annotated[time, BeforeValidator(_time_of_day)]
 Line = Annotated[str, AfterValidator(_one_line)]
 
 
 class Window(Value):
     """When a job may begin, in the job's time zone; ``days`` are those on which the window opens."""
 
-    not_before: Clock = time(0, 0)
-    not_after: Clock | None = None
+    not_before: TimeOfDay = time(0, 0)
+    not_after: TimeOfDay | None = None
     days: Annotated[tuple[Day, ...], BeforeValidator(_days)] = DAYS
 
     @model_validator(mode="after")
-    def _it_opens(self) -> Window:
+    def _must_open(self) -> Window:
         if not self.days:
             raise ValueError("days is empty, so this job would never run")
         if self.not_after == self.not_before:
@@ -127,7 +127,7 @@ class Job(Value):
     notify: tuple[Target, ...] | None = None
 
     @model_validator(mode="after")
-    def _it_has_time(self) -> Job:
+    def _must_be_consistent(self) -> Job:
         if not self.limit:
             raise ValueError("limit 0s leaves no time to do anything")
         if self.on_failure.then == "roll-back" and not self.action.changes:
@@ -137,10 +137,10 @@ class Job(Value):
         return self
 
     @model_validator(mode="after")
-    def _is_possible_on_its_cluster(self, info: ValidationInfo) -> Job:
+    def _must_suit_cluster(self, info: ValidationInfo) -> Job:
         # The context has the kind of the inventory's cluster. Without a context, there is no check.
         kind = (info.context or {}).get("kind")
-        why = misfit(self.action, kind, rolls_back=self.on_failure.then == "roll-back") if kind else ""
+        why = why_unsupported(self.action, kind, rolls_back=self.on_failure.then == "roll-back") if kind else ""
         if why:
             raise ValueError(why)
         return self
@@ -168,7 +168,7 @@ class Jobs(Value):
     jobs: dict[str, Job] = Field(default={})
 
     @model_validator(mode="after")
-    def _names_are_names(self) -> Jobs:
+    def _must_have_valid_names(self) -> Jobs:
         for name in self.jobs:
             if not _NAME.fullmatch(name):
                 raise ValueError(

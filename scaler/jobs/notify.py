@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import json
 import re
 from email.message import EmailMessage
@@ -9,9 +10,9 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
 import httpx2 as httpx
-from tenacity import retry, retry_if_exception_type, wait_exponential
 
 from scaler.errors import InputError, ScalerError, UnreachableError
+from scaler.gateways.clock import retry
 from scaler.gateways.local.process import run
 from scaler.jobs import messages, secrets
 from scaler.jobs.targets import Mail
@@ -19,8 +20,7 @@ from scaler.jobs.targets import Mail
 if TYPE_CHECKING:
     from datetime import datetime
 
-    from tenacity import RetryCallState
-
+    from scaler.gateways.clock import Clock
     from scaler.jobs.history import Record
     from scaler.jobs.targets import Target, Webhook
 
@@ -30,57 +30,56 @@ _BUSY = 429
 _SLACK_ERROR = re.compile(r"[a-z_]{1,60}")
 
 
-def notify(target: Target, record: Record, now: datetime) -> None:
+def notify(target: Target, record: Record, clock: Clock) -> None:
     """Notify ``target`` about ``record``. If that fails, raise ScalerError with the reason, but without any secret."""
     if isinstance(target, Mail):
-        _mail(target, record, now)
+        _mail(target, record, clock.now())
     else:
-        _post(target, record, now)
+        _post(target, record, clock)
 
 
-def _post(target: Webhook, record: Record, now: datetime) -> None:
+def _post(target: Webhook, record: Record, clock: Clock) -> None:
     url = secrets.read(target.url)
     parts = urlsplit(url)
     if parts.scheme not in {"http", "https"} or not parts.hostname:
-        raise InputError(f"what {target.url.display_name} has is not an http or https address")
+        raise InputError(f"the content of {target.url.display_name} is not an http or https address")
     secret = secrets.read(target.secret) if target.secret else ""
-    post = messages.post(target, record, secret, now)
+    post = messages.post(target, record, secret, clock.now())
     if post.query:
         url += ("&" if parts.query else "?") + post.query
     body = json.dumps(post.body, ensure_ascii=False).encode()
     headers = {"Content-Type": "application/json"}
     if target.webhook == "generic" and secret:
         headers |= messages.signature(secret, body)
-    _sent(target, url, body, headers)
+    attempts = itertools.count(1)
+
+    def may_retry(error: ScalerError) -> bool:
+        # Seven attempts outlast the minute for which a receiver throttles.
+        return isinstance(error, UnreachableError) and next(attempts) < (7 if isinstance(error, _ThrottledError) else 4)
+
+    retry(clock, lambda: _send(target, url, body, headers), when=may_retry, pause=lambda attempt: 2 ** (attempt - 1))
 
 
 class _ThrottledError(UnreachableError):
     """The receiver limits the messages per second or per minute."""
 
 
-def _gives_up(state: RetryCallState) -> bool:
-    """Stop after four attempts; if the receiver throttles, only after its minute has passed."""
-    throttled = state.outcome is not None and isinstance(state.outcome.exception(), _ThrottledError)
-    return state.attempt_number >= (7 if throttled else 4)
-
-
-@retry(stop=_gives_up, wait=wait_exponential(), retry=retry_if_exception_type(UnreachableError), reraise=True)
-def _sent(target: Webhook, url: str, body: bytes, headers: dict[str, str]) -> None:
+def _send(target: Webhook, url: str, body: bytes, headers: dict[str, str]) -> None:
     """Send the request. Errors never have the address, which is a secret."""
     name = target.display_name
     try:
-        answer = httpx.post(url, content=body, headers=headers, timeout=_SECONDS, follow_redirects=False)
+        response = httpx.post(url, content=body, headers=headers, timeout=_SECONDS, follow_redirects=False)
     except (httpx.HTTPError, httpx.InvalidURL) as e:
         # httpx's own message may contain the address.
         raise UnreachableError(f"{name} does not answer: {type(e).__name__}") from None
-    fields = _fields(answer.content)
-    reasons = [] if answer.is_success else [f"HTTP status {answer.status_code}"]
-    if reasons and target.webhook == "slack" and _SLACK_ERROR.fullmatch(answer.text):
-        reasons.append(answer.text)
+    fields = _fields(response.content)
+    reasons = [] if response.is_success else [f"HTTP status {response.status_code}"]
+    if reasons and target.webhook == "slack" and _SLACK_ERROR.fullmatch(response.text):
+        reasons.append(response.text)
     reason = ", ".join(filter(None, [*reasons, messages.refusal(target, fields)]))
-    if answer.status_code == _BUSY or messages.is_throttled(target, fields):
+    if response.status_code == _BUSY or messages.is_throttled(target, fields):
         raise _ThrottledError(f"{name} is throttled: {reason}", hint="send it fewer messages, or at another minute")
-    if answer.is_server_error:
+    if response.is_server_error:
         raise UnreachableError(f"{name}: {reason}")
     if reason:
         raise ScalerError(f"{name} rejected the message: {reason}", hint="check its address, settings and secret")

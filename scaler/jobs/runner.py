@@ -21,7 +21,7 @@ from scaler.errors import (
     PreflightError,
     ScalerError,
 )
-from scaler.gateways.clock import wait_until
+from scaler.gateways.clock import wait_while
 from scaler.gateways.local.process import ProcessError
 from scaler.gateways.local.process import run as run_program
 from scaler.jobs import argv as job_argv
@@ -29,8 +29,8 @@ from scaler.jobs import guards as job_guards
 from scaler.jobs import history as job_history
 from scaler.jobs import schedule
 from scaler.jobs.actions import Certs, ShowStatus
-from scaler.jobs.history import Ran, Record, Totals
-from scaler.model.durations import as_text as in_words
+from scaler.jobs.history import CommandRecord, Record, Totals
+from scaler.model.durations import as_text
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -54,7 +54,7 @@ _RESULTS: tuple[tuple[type[ScalerError], Result], ...] = (
 )
 
 
-class Stopping(Interrupts):
+class ForwardedInterrupts(Interrupts):
     """Passes signals on to the running command: the first one stops it cleanly, the second one aborts it."""
 
     def __init__(self, commands: Commands) -> None:
@@ -68,7 +68,7 @@ class Stopping(Interrupts):
 
 
 @dataclass
-class Working:
+class JobRun:
     """A run of a job that is in progress."""
 
     named: Named
@@ -81,14 +81,14 @@ class Working:
     record: Record
     deadline: float
     lock_deadline: float | None = None
-    ran: list[Ran] = field(default_factory=list)
+    ran: list[CommandRecord] = field(default_factory=list)
     health: Health | None = None
-    seen: bool = False
+    health_is_current: bool = False
     late: bool = False
 
-    def note(self, **value: object) -> None:
+    def note(self, **fields: object) -> None:
         """Save the current state in the record, so that it is known even if the process is killed."""
-        self.record = self.record.model_copy(update={**value, "ran": tuple(self.ran)})
+        self.record = self.record.model_copy(update={**fields, "ran": tuple(self.ran)})
         job_history.write(self.record)
 
 
@@ -102,7 +102,7 @@ def begin(
     *,
     scheduled: bool,
     last: Record | None,
-) -> Working:
+) -> JobRun:
     """Write the record of a new run. The caller must hold the job's lock."""
     now = clock.now()
     argv = job_argv.command(named.job.action, str(directory))
@@ -120,29 +120,29 @@ def begin(
     )
     job_history.write(record)
     deadline = clock.monotonic() + named.job.limit
-    return Working(named, cluster, directory, clock, commands, say, Stopping(commands), record, deadline)
+    return JobRun(named, cluster, directory, clock, commands, say, ForwardedInterrupts(commands), record, deadline)
 
 
-def work(run: Working, previous: Sequence[Record]) -> None:
+def work(run: JobRun, previous: Sequence[Record]) -> None:
     """Run the job. Its result is in ``run.record``; no ScalerError is raised."""
     error: ScalerError | None = None
     with run.interrupts.listening():
         try:
-            _may_begin(run, previous)
-            _guard_before(run)
+            _must_be_due(run, previous)
+            _check_guards(run)
             _resume(run)
-            _guard_change(run)
-            _act(run)
+            _check_change(run)
+            _run_action(run)
         except ScalerError as e:
             error = e
-        if not isinstance(error, NotNowError | BusyError | AbortedError) and not run.seen:
-            _inspect(run)
-    _end(run, error)
+        if not isinstance(error, NotNowError | BusyError | AbortedError) and not run.health_is_current:
+            _read_health(run)
+    _finish(run, error)
 
 
-def _may_begin(run: Working, previous: Sequence[Record]) -> None:
+def _must_be_due(run: JobRun, previous: Sequence[Record]) -> None:
     job, now = run.named.job, run.clock.now()
-    why = job_guards.closed(job.window, now, run.named.time_zone)
+    why = job_guards.outside_window(job.window, now, run.named.time_zone)
     if why:
         raise NotNowError(f"outside its window: {why}", hint="wait for it, or change the window in jobs.yaml")
     began = next((record.began for record in reversed(previous) if record.scheduled), None)
@@ -151,19 +151,19 @@ def _may_begin(run: Working, previous: Sequence[Record]) -> None:
         raise NotNowError(f"the clock of {run.named.time_zone} was set back to a time at which the job ran already")
 
 
-def _cluster(run: Working) -> str:
+def _cluster(run: JobRun) -> str:
     """Return the value of --cluster for a hint, which is also read in notifications."""
     return shlex.quote(str(run.directory))
 
 
-def _unfinished(run: Working) -> list[history.Run]:
+def _unfinished(run: JobRun) -> list[history.Run]:
     return history.unfinished(history.runs(run.cluster))
 
 
-def _guard_before(run: Working) -> None:
+def _check_guards(run: JobRun) -> None:
     """Raise GuardError if there is an unfinished run that this job did not start, or if an alert fires."""
     guards = run.named.job.guards
-    why = job_guards.foreign(guards, _unfinished(run), run.named.name)
+    why = job_guards.blocking_runs(guards, _unfinished(run), run.named.name)
     if why:
         raise GuardError(why, hint=f"finish that run first: scaler runs list --unfinished --cluster {_cluster(run)}")
     if not guards.no_alert:
@@ -174,22 +174,22 @@ def _guard_before(run: Working) -> None:
     except ProcessError as e:
         raise GuardError(f"cannot read whether an alert fires: {e.message}", hint="see guards.no_alert") from e
     if result.status != 0:
-        words = (result.out.strip() or result.err.strip() or f"{name} ended with {result.status}").splitlines()
-        raise GuardError(f"an alert fires: {words[0]}", hint=f"the job goes on once {name} ends with 0")
+        lines = (result.out.strip() or result.err.strip() or f"{name} exited with {result.status}").splitlines()
+        raise GuardError(f"an alert fires: {lines[0]}", hint=f"the job runs again once {name} exits with 0")
 
 
-def _resume(run: Working) -> None:
+def _resume(run: JobRun) -> None:
     """Resume the runs that earlier runs of this job left incomplete."""
-    for name in job_guards.own(_unfinished(run), run.named.name):
+    for name in job_guards.own_runs(_unfinished(run), run.named.name):
         run.say(f"resuming incomplete run {name} of this job first")
         result = _call(run, job_argv.resume(name, str(run.directory)))
-        _take(run, result)
+        _record_changes(run, result)
         run.note(resumed=name)
         if result.exit_code:
             raise _error(result, f"run {name} could not be finished")
 
 
-def _guard_change(run: Working) -> None:
+def _check_change(run: JobRun) -> None:
     """Raise GuardError if the change is too large or leaves too few Ready nodes.
 
     It is only planned if a guard needs that.
@@ -197,40 +197,40 @@ def _guard_change(run: Working) -> None:
     guards, action = run.named.job.guards, run.named.job.action
     if guards.max_change is None and guards.min_ready is None:
         return
-    result = _call(run, job_argv.inspect(action, str(run.directory)))
+    result = _call(run, job_argv.plan(action, str(run.directory)))
     if result.exit_code:
-        raise _error(result, "it could not be planned")
-    planned = job_guards.change(result.data)
-    why = job_guards.too_much(guards, planned)
+        raise _error(result, "planning failed")
+    planned = job_guards.planned_change(result.data)
+    why = job_guards.exceeds_max_change(guards, planned)
     if not why and guards.min_ready is not None:
-        _inspect(run)
-        run.seen = False
-        why = job_guards.too_few(guards, planned, run.health)
+        _read_health(run)
+        run.health_is_current = False
+        why = job_guards.below_min_ready(guards, planned, run.health)
     if why:
-        raise GuardError(why, hint=f"see scaler {shlex.join(job_argv.inspect(action, str(run.directory))[:-2])}")
+        raise GuardError(why, hint=f"see scaler {shlex.join(job_argv.plan(action, str(run.directory))[:-2])}")
 
 
-def _act(run: Working) -> None:
+def _run_action(run: JobRun) -> None:
     """Run the action, with retries if the job has any.
 
     If it still fails, roll back incomplete runs if the job says so.
     """
     failure = run.named.job.on_failure
     tries = failure.retry
-    error = _try(run)
+    error = _attempt(run)
     while error is not None and tries and error.exit_code not in _FINAL and not run.interrupts.count and not run.late:
         tries -= 1
-        run.say(f"{error.message}; tried again in {in_words(failure.after)}")
-        if not _waited(run, failure.after):
+        run.say(f"{error.message}; retrying in {as_text(failure.after)}")
+        if not _wait_for_retry(run, failure.after):
             break
         try:
-            _may_begin(run, ())
-            _guard_before(run)
+            _must_be_due(run, ())
+            _check_guards(run)
             _resume(run)
         except ScalerError as e:
-            error.hint = f"not tried again: {e.message}"
+            error.hint = f"not retried: {e.message}"
             break
-        error = _try(run)
+        error = _attempt(run)
     if error is None:
         return
     if failure.then == "roll-back" and not run.interrupts.count:
@@ -238,37 +238,37 @@ def _act(run: Working) -> None:
     raise error
 
 
-def _try(run: Working) -> ScalerError | None:
+def _attempt(run: JobRun) -> ScalerError | None:
     """Run the action once; return its error, or None if it succeeded."""
     result = _call(run, job_argv.command(run.named.job.action, str(run.directory)))
     run.late = result.late
-    return _verdict(run, result)
+    return _error_of_action(run, result)
 
 
-def _verdict(run: Working, result: CommandResult) -> ScalerError | None:
+def _error_of_action(run: JobRun, result: CommandResult) -> ScalerError | None:
     """Return the error in the result of the action, or None if it succeeded."""
-    _take(run, result)
+    _record_changes(run, result)
     action, data = run.named.job.action, result.data
     if isinstance(action, ShowStatus | Certs) and data:
         try:
-            run.health, run.seen = job_guards.health(data), True
+            run.health, run.health_is_current = job_guards.health(data), True
         except ValueError as e:
             return ScalerError(f"cannot read cluster status: {e}")
     if isinstance(action, Certs) and run.health is not None:
         if not run.health.certificates:
             return PreflightError(
-                "no certificate was seen",
+                "no certificate could be read",
                 hint=f"see which hosts could not be queried, and why: scaler status --cluster {_cluster(run)}",
             )
-        soon = job_guards.ending(run.health, action.warn_days)
-        count = f"{len(soon)} certificates end" if len(soon) > 1 else "a certificate ends"
-        text = f"{count} within {action.warn_days} days: {'; '.join(soon)}"
-        return PreflightError(text, hint="renew what ends, and have its component read it again") if soon else None
+        soon = job_guards.expiring(run.health, action.warn_days)
+        count = f"{len(soon)} certificates expire" if len(soon) > 1 else "a certificate expires"
+        message = f"{count} within {action.warn_days} days: {'; '.join(soon)}"
+        return PreflightError(message, hint="renew them, and restart their components") if soon else None
     if run.interrupts.count:
         return AbortedError(f"interrupted: {result.message or 'the command had ended'}")
     if result.late:
         return ScalerError(
-            f"not done within its limit of {in_words(run.named.job.limit)}; it was stopped: {result.message}",
+            f"not done within its limit of {as_text(run.named.job.limit)}; it was stopped: {result.message}",
             hint="the job's next run resumes it",
         )
     return _error(result) if result.exit_code else None
@@ -281,9 +281,9 @@ def _error(result: CommandResult, what: str = "") -> ScalerError:
     return errors.of(result.exit_code)(message, hint=hint)
 
 
-def _roll_back(run: Working, error: ScalerError) -> None:
-    for name in reversed(job_guards.own(_unfinished(run), run.named.name)):
-        run.say(f"taking back run {name}")
+def _roll_back(run: JobRun, error: ScalerError) -> None:
+    for name in reversed(job_guards.own_runs(_unfinished(run), run.named.name)):
+        run.say(f"rolling back run {name}")
         try:
             result = _call(run, job_argv.roll_back(name, str(run.directory)))
         except ScalerError as e:
@@ -295,56 +295,56 @@ def _roll_back(run: Working, error: ScalerError) -> None:
         run.note(rolled_back=name)
 
 
-def _call(run: Working, argv: Sequence[str]) -> CommandResult:
+def _call(run: JobRun, argv: Sequence[str]) -> CommandResult:
     """Run a command. If another run has locked the cluster, wait for it as long as the job allows."""
     while True:
         if run.interrupts.count:
             raise AbortedError(f"stopped before scaler {argv[0]}")
         began = run.clock.monotonic()
         if began >= run.deadline:
-            raise ScalerError(f"its limit of {in_words(run.named.job.limit)} is over before scaler {argv[0]}")
+            raise ScalerError(f"its limit of {as_text(run.named.job.limit)} was reached before scaler {argv[0]}")
         result = run.commands.run(argv, seconds=run.deadline - began)
         took = run.clock.monotonic() - began
         name = str(result.data.get("run") or "")
-        words = Ran(
+        command = CommandRecord(
             argv=tuple(argv), exit_code=result.exit_code, seconds=round(took, 3), run=name, message=result.message
         )
         if result.exit_code != LockedError.exit_code:
             run.lock_deadline = None
-            run.ran.append(words)
+            run.ran.append(command)
             run.note(later=tuple(dict.fromkeys((*run.record.later, *result.later))))
             return result
-        _wait_for_lock(run, words)
+        _wait_for_lock(run, command)
 
 
-def _wait_for_lock(run: Working, refused: Ran) -> None:
+def _wait_for_lock(run: JobRun, refused: CommandRecord) -> None:
     now, seconds = run.clock.monotonic(), run.named.job.wait_lock
     if run.lock_deadline is None:
         run.lock_deadline = now + seconds
-        run.say(f"waiting at most {in_words(seconds)}: {refused.message}")
+        run.say(f"waiting at most {as_text(seconds)}: {refused.message}")
     if now >= run.lock_deadline:
         run.ran.append(refused)
         raise BusyError(
-            f"the cluster was not free within {in_words(seconds)}: {refused.message}",
+            f"the cluster was still locked after {as_text(seconds)}: {refused.message}",
             hint="nothing was changed; the job's next run tries again",
         )
-    here = lock.inspect(run.cluster) is not None
-    wait_until(
+    held_locally = lock.inspect(run.cluster) is not None
+    wait_while(
         run.clock,
-        lambda: bool(run.interrupts.count) or (here and lock.inspect(run.cluster) is None),
+        lambda: not run.interrupts.count and (not held_locally or lock.inspect(run.cluster) is not None),
         timeout=min(LEASE_SECONDS, run.lock_deadline - now),
         every=1.0,
     )
 
 
-def _waited(run: Working, seconds: float) -> bool:
+def _wait_for_retry(run: JobRun, seconds: float) -> bool:
     """Wait before a retry. Return False if there is no time for it, or if the job was interrupted."""
     if run.clock.monotonic() + seconds >= run.deadline:
         return False
-    return not wait_until(run.clock, lambda: bool(run.interrupts.count), timeout=seconds, every=1.0)
+    return wait_while(run.clock, lambda: not run.interrupts.count, timeout=seconds, every=1.0)
 
 
-def _take(run: Working, result: CommandResult) -> None:
+def _record_changes(run: JobRun, result: CommandResult) -> None:
     """Record what a command changed."""
     data = result.data
     added = tuple(dict.fromkeys((*run.record.added, *(data.get("added") or ()))))
@@ -352,17 +352,19 @@ def _take(run: Working, result: CommandResult) -> None:
     run.note(added=added, removed=removed, changed=run.record.changed or bool(data.get("changed")))
 
 
-def _inspect(run: Working) -> None:
+def _read_health(run: JobRun) -> None:
     """Read the status of the cluster. An unhealthy cluster is no failure of the job."""
     try:
         result = run.commands.run(job_argv.status(str(run.directory)), seconds=STATUS_SECONDS)
-        run.health, run.seen = job_guards.health(result.data), True
+        run.health, run.health_is_current = job_guards.health(result.data), True
     except (ScalerError, ValueError) as e:
         run.say(f"cannot read cluster status: {e}")
 
 
-def _end(run: Working, error: ScalerError | None) -> None:
-    result = next((item for kind, item in _RESULTS if isinstance(error, kind)), "failed") if error else "done"
+def _finish(run: JobRun, error: ScalerError | None) -> None:
+    result = (
+        next((its_result for kind, its_result in _RESULTS if isinstance(error, kind)), "failed") if error else "done"
+    )
     now, record = run.clock.now(), run.record
     bad = result not in {"done", "skipped"}
     totals = record.totals.model_copy(

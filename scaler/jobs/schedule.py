@@ -34,7 +34,7 @@ def check(schedule: str, expressions: Sequence[str]) -> None:
         if result.status != 0:
             why = result.err.strip().rpartition(": ")[2] or "unknown"
             raise InputError(
-                f"schedule {schedule!r}: is not a calendar expression of systemd's ({why})",
+                f"schedule {schedule!r}: is not a systemd calendar expression ({why})",
                 hint="like 'Mon..Fri 22:00', or cron's five fields, like '0 22 * * 1-5'",
             )
 
@@ -48,15 +48,15 @@ def normalized(expression: str) -> str:
 def following(expression: str, after: datetime, count: int = 1) -> list[datetime]:
     """Return the next ``count`` times of ``expression`` after a moment, or fewer if there are no more."""
     if (units.systemd_version() or _BASE_TIME) < _BASE_TIME:
-        return _computed(expression, after, count)
+        return _compute_times(expression, after, count)
     base = after.astimezone(UTC).strftime("%Y-%m-%d %H:%M:%S UTC")
     result = _analyze([f"--iterations={count}", f"--base-time={base}", expression])
     if result.status != 0:
-        raise InputError(f"{expression!r} is not a calendar expression of systemd's: {result.err.strip()}")
-    return [datetime.fromisoformat(item).replace(tzinfo=UTC) for item in _TIMES.findall(result.out)]
+        raise InputError(f"{expression!r} is not a systemd calendar expression: {result.err.strip()}")
+    return [datetime.fromisoformat(time).replace(tzinfo=UTC) for time in _TIMES.findall(result.out)]
 
 
-def _computed(expression: str, after: datetime, count: int) -> list[datetime]:
+def _compute_times(expression: str, after: datetime, count: int) -> list[datetime]:
     """Return the next times without systemd, whose older versions only know the first time from now on."""
     try:
         return [time.astimezone(UTC) for time in islice(TzIterator(normalized(expression), after), count)]
@@ -115,18 +115,18 @@ def calendar(schedule: str) -> tuple[str, ...]:
     if schedule.split(maxsplit=1)[0].startswith("@"):
         raise InputError(f"schedule {schedule!r}: not five fields of cron")
     try:
-        result = CronSim(schedule, datetime(2026, 1, 1, tzinfo=UTC))
+        fields = CronSim(schedule, datetime(2026, 1, 1, tzinfo=UTC))
     except CronSimError as e:
         raise InputError(f"schedule {schedule!r}: {e}", hint="cron has minute, hour, day, month, weekday") from e
-    if {day for day in result.days if not 1 <= day <= 31} or any(isinstance(day, tuple) for day in result.weekdays):  # noqa: PLR2004 - days
+    if {day for day in fields.days if not 1 <= day <= 31} or any(isinstance(day, tuple) for day in fields.weekdays):  # noqa: PLR2004 - days
         raise InputError(
-            f"schedule {schedule!r}: 'L' and '#' are not every cron's", hint="systemd has Mon *-*-1..7 and *-*~1"
+            f"schedule {schedule!r}: 'L' and '#' are not standard cron", hint="systemd has Mon *-*-1..7 and *-*~1"
         )
-    months, days = _set(result.months, range(1, 13)), _set(result.days, range(1, 32))
-    at = f"{_set(result.hours, range(24))}:{_set(result.minutes, range(60))}:00"
-    named = {int(day) % 7 for day in result.weekdays if isinstance(day, int)}
+    months, days = _calendar_list(fields.months, range(1, 13)), _calendar_list(fields.days, range(1, 32))
+    at = f"{_calendar_list(fields.hours, range(24))}:{_calendar_list(fields.minutes, range(60))}:00"
+    named = {int(day) % 7 for day in fields.weekdays if isinstance(day, int)}
     week = "" if len(named) == len(_WEEKDAYS) else ",".join(_WEEKDAYS[day] for day in sorted(named)) + " "
-    if week and days != "*" and not result.day_and:
+    if week and days != "*" and not fields.day_and:
         # If both the day and the weekday are set, cron runs on either.
         return (f"*-{months}-{days} {at}", f"{week}*-{months}-* {at}")
     return (f"{week}*-{months}-{days} {at}",)
@@ -150,7 +150,7 @@ def _range(item: re.Match[str], last: int) -> str:
     return f"{int(first)}" + (f"-{int(end)}" if end else "") + (f"/{step}" if step else "")
 
 
-def _set(values: Iterable[int], every: range) -> str:
+def _calendar_list(values: Iterable[int], every: range) -> str:
     chosen = sorted(set(values))
     return "*" if chosen == list(every) else ",".join(f"{value:02}" for value in chosen)
 
@@ -168,8 +168,8 @@ def skipped(zone: str, after: datetime, years: int = YEARS) -> Iterator[tuple[da
         leap = _offset(here, moment + step) - _offset(here, moment)
         if leap > timedelta(0):
             edge = _edge(here, moment, moment + step)
-            behind = edge.astimezone(here).replace(tzinfo=None)
-            yield behind - leap, behind
+            end_of_gap = edge.astimezone(here).replace(tzinfo=None)
+            yield end_of_gap - leap, end_of_gap
         moment += step
 
 
@@ -201,15 +201,15 @@ def caught_up(
     """
     expressions = tuple(expressions)
     found = []
-    for first, behind in skipped(zone, after, years):
+    for first, end_of_gap in skipped(zone, after, years):
         begin = first.replace(tzinfo=UTC) - timedelta(seconds=1)
         for expression in expressions:
             due = following(f"{expression} UTC", begin)
-            if due is None or due >= behind.replace(tzinfo=UTC):
+            if due is None or due >= end_of_gap.replace(tzinfo=UTC):
                 continue
-            again = following(f"{expression} UTC", behind.replace(tzinfo=UTC) - timedelta(seconds=1))
-            if again is None or again - behind.replace(tzinfo=UTC) > _HOUR:
-                found.append(f"{behind:%Y-%m-%d %H:%M:%S} {zone}")
+            again = following(f"{expression} UTC", end_of_gap.replace(tzinfo=UTC) - timedelta(seconds=1))
+            if again is None or again - end_of_gap.replace(tzinfo=UTC) > _HOUR:
+                found.append(f"{end_of_gap:%Y-%m-%d %H:%M:%S} {zone}")
     return tuple(dict.fromkeys(found))
 
 

@@ -22,7 +22,7 @@ def read(secret: Secret) -> str:
     try:
         with path.open("rb") as file:
             if os.fstat(file.fileno()).st_mode & stat.S_IROTH:
-                raise InputError(f"{path} can be read by everybody", hint=f"chmod o-r {path}")
+                raise InputError(f"{path} is world-readable", hint=f"chmod o-r {path}")
             text = file.read().decode("utf-8").strip()
     except OSError as e:
         raise InputError(f"the secret in {path} cannot be read: {e.strerror}") from e

@@ -62,11 +62,11 @@ def read(cluster: str) -> Known:
 def expressions(known: Known, named: Named) -> tuple[str, ...]:
     """Return the job's schedule as systemd calendar expressions. Raise InputError if systemd does not accept it."""
     try:
-        result = schedule.calendar(named.job.schedule)
-        schedule.check(named.job.schedule, result)
+        calendars = schedule.calendar(named.job.schedule)
+        schedule.check(named.job.schedule, calendars)
     except InputError as e:
         raise InputError(f"{known.path}: jobs.{named.name}: {e.message}", hint=e.hint) from e
-    return schedule.in_zone(result, named.time_zone)
+    return schedule.in_zone(calendars, named.time_zone)
 
 
 def timer(known: Known, named: Named, now: datetime, years: int = schedule.YEARS) -> tuple[str, ...]:
@@ -96,16 +96,16 @@ def run(
     say: Callable[[str], None],
     *,
     scheduled: bool = False,
-    send: Callable[[Target, Record, datetime], None] = notify.notify,
+    send: Callable[[Target, Record, Clock], None] = notify.notify,
 ) -> Record:
     """Run the job, save its record and send the notifications. Raise BusyError if it is running already."""
     named = known.find(name)
-    with job_history.alone(known.cluster, name):
-        interrupted = job_history.settle(known.cluster, name)
+    with job_history.locked(known.cluster, name):
+        interrupted = job_history.mark_interrupted(known.cluster, name)
         for record in interrupted:
-            job_history.write(_notified(record, named, clock, say, send))
+            job_history.write(_notify(record, named, clock, say, send))
         previous = job_history.records(known.cluster, name)
-        working = runner.begin(
+        job_run = runner.begin(
             named,
             known.cluster,
             known.directory,
@@ -115,30 +115,30 @@ def run(
             scheduled=scheduled,
             last=previous[-1] if previous else None,
         )
-        runner.work(working, previous)
-        record = _notified(working.record, named, clock, say, send)
+        runner.work(job_run, previous)
+        record = _notify(job_run.record, named, clock, say, send)
         job_history.write(record, keep=named.job.keep)
         _write_metrics(known, say)
     return record
 
 
-def _notified(
+def _notify(
     record: Record,
     named: Named,
     clock: Clock,
     say: Callable[[str], None],
-    send: Callable[[Target, Record, datetime], None],
+    send: Callable[[Target, Record, Clock], None],
 ) -> Record:
     """Send the notifications, and return the record with their results. If one fails, there is only a warning."""
-    data = {}
+    errors_by_target = {}
     for target in messages.recipients(named.notify, record):
         try:
-            send(target, record, clock.now())
-            data[target.display_name] = ""
+            send(target, record, clock)
+            errors_by_target[target.display_name] = ""
         except ScalerError as e:
-            data[target.display_name] = e.message
+            errors_by_target[target.display_name] = e.message
             say(f"warning: {target.display_name} was not notified: {e.message}")
-    return record.model_copy(update={"told": data})
+    return record.model_copy(update={"told": errors_by_target})
 
 
 def metrics(known: Known) -> str:
@@ -164,7 +164,7 @@ def error(record: Record) -> ScalerError | None:
     return errors.of(record.exit_code)(f"job {record.job}: {record.message}", hint=record.hint)
 
 
-def history(known_cluster: str, names: list[str]) -> list[Record]:
+def history(cluster: str, names: list[str]) -> list[Record]:
     """Return the records of the jobs, the newest first."""
-    found = [record for name in names for record in job_history.records(known_cluster, name)]
+    found = [record for name in names for record in job_history.records(cluster, name)]
     return sorted(found, key=lambda record: record.id, reverse=True)

@@ -19,9 +19,9 @@ _CREDENTIAL = re.compile(r"[A-Za-z0-9][-._A-Za-z0-9]{0,63}")
 _MAIL = re.compile(r"[^\s@<>,;]+@[^\s@<>,;]+|[A-Za-z_][-A-Za-z0-9_.]*")
 
 
-def _must_be_reference(response: Any) -> Any:  # noqa: ANN401 - whatever YAML holds
-    if isinstance(response, dict | Secret):
-        return response
+def _must_be_reference(value: Any) -> Any:  # noqa: ANN401 - whatever YAML holds
+    if isinstance(value, dict | Secret):
+        return value
     # The message must not contain the value: it may be the secret.
     raise ValueError("a secret must not be in this file: use {file: PATH} or {credential: NAME}")
 
@@ -42,7 +42,7 @@ class Secret(Value):
     credential: str | None = None
 
     @model_validator(mode="after")
-    def _it_is_somewhere(self) -> Secret:
+    def _must_have_location(self) -> Secret:
         if self.file is None and self.credential is None:
             raise ValueError("use file: PATH, or credential: NAME")
         if self.credential is not None and not _CREDENTIAL.fullmatch(self.credential):
@@ -55,7 +55,7 @@ class Secret(Value):
         return f"credential {self.credential}" if self.credential else str(self.file)
 
 
-Named = Annotated[Secret, BeforeValidator(_must_be_reference)]
+SecretReference = Annotated[Secret, BeforeValidator(_must_be_reference)]
 Mails = Annotated[tuple[Annotated[str, AfterValidator(_address)], ...], Field(min_length=1)]
 
 
@@ -66,12 +66,12 @@ class Webhook(Value):
     """
 
     webhook: Literal["generic", "slack", "dingtalk", "wecom", "feishu"]
-    url: Named
-    secret: Named | None = None
+    url: SecretReference
+    secret: SecretReference | None = None
     when: tuple[When, ...] = ("failure",)
 
     @model_validator(mode="after")
-    def _who_signs(self) -> Webhook:
+    def _must_support_signatures(self) -> Webhook:
         if self.secret and self.webhook in {"slack", "wecom"}:
             raise ValueError(f"{self.webhook} has no signatures; its address is its only secret")
         return self
@@ -106,8 +106,8 @@ class Mail(Value):
         return ()
 
 
-def _kind(response: Any) -> str | None:  # noqa: ANN401 - whatever YAML holds
-    keys = response if isinstance(response, dict) else vars(response) if isinstance(response, Value) else {}
+def _kind(value: Any) -> str | None:  # noqa: ANN401 - whatever YAML holds
+    keys = value if isinstance(value, dict) else vars(value) if isinstance(value, Value) else {}
     return next((f"({kind})" for kind in ("webhook", "mail") if kind in keys), None)
 
 

@@ -43,8 +43,8 @@ ACTIONS: dict[str, tuple[dict[str, Any], str]] = {
 
 
 def action(name: str) -> Action:
-    told: Action = TypeAdapter(Action).validate_python(ACTIONS[name][0])
-    return told
+    validated: Action = TypeAdapter(Action).validate_python(ACTIONS[name][0])
+    return validated
 
 
 @pytest.mark.parametrize("name", ACTIONS)
@@ -63,21 +63,21 @@ def parsed(argv: tuple[str, ...]) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize("name", sorted(set(ACTIONS) - {"verify"}))
-def test_the_command_line_takes_it_and_nobody_is_asked(name: str) -> None:
-    told = parsed(job_argv.command(action(name), "prod"))
-    assert (told["cluster"], told["output"]) == ("prod", "json")
-    assert told.get("yes", True) is True
-    assert told.get("plan", False) is False
+def test_the_command_line_accepts_the_arguments_without_a_prompt(name: str) -> None:
+    options = parsed(job_argv.command(action(name), "prod"))
+    assert (options["cluster"], options["output"]) == ("prod", "json")
+    assert options.get("yes", True) is True
+    assert options.get("plan", False) is False
 
 
 @pytest.mark.parametrize("name", ["workers", "pool", "cloud", "add", "remove"])
-def test_a_look_at_what_would_change_plans_the_same_and_consents_to_nothing(name: str) -> None:
-    look, act = parsed(job_argv.inspect(action(name), "prod")), parsed(job_argv.command(action(name), "prod"))
-    assert (look.pop("plan"), look.pop("yes"), act.pop("plan"), act.pop("yes")) == (True, False, False, True)
-    assert look == act
+def test_planning_has_the_same_options_with_plan_in_place_of_yes(name: str) -> None:
+    plan, act = parsed(job_argv.plan(action(name), "prod")), parsed(job_argv.command(action(name), "prod"))
+    assert (plan.pop("plan"), plan.pop("yes"), act.pop("plan"), act.pop("yes")) == (True, False, False, True)
+    assert plan == act
 
 
-def test_what_a_job_does_about_runs_and_how_it_looks_are_commands_too() -> None:
+def test_the_command_line_accepts_resume_rollback_and_status() -> None:
     assert parsed(job_argv.resume("r1", "prod"))["run"] == "r1"
     assert parsed(job_argv.roll_back("r1", "prod"))["yes"] is True
     assert parsed(job_argv.status("prod"))["watch"] is False

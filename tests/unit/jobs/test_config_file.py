@@ -28,9 +28,9 @@ def read(tmp_path: Path, text: str) -> Jobs:
 
 
 def refused(tmp_path: Path, text: str) -> InputError:
-    with pytest.raises(InputError) as told:
+    with pytest.raises(InputError) as raised:
         read(tmp_path, text)
-    return told.value
+    return raised.value
 
 
 def test_a_job_has_what_the_file_says_and_defaults_for_the_rest(tmp_path: Path) -> None:
@@ -42,7 +42,7 @@ def test_a_job_has_what_the_file_says_and_defaults_for_the_rest(tmp_path: Path) 
     assert (f"{named.job.window.not_before:%H:%M}", named.job.window.days) == ("20:00", DAYS)
 
 
-def test_a_job_may_have_a_time_zone_and_listeners_of_its_own(tmp_path: Path) -> None:
+def test_a_job_may_have_its_own_time_zone_and_targets(tmp_path: Path) -> None:
     text = "notify: [{mail: [ops@example.org]}]\n" + JOB
     assert [target.display_name for target in read(tmp_path, text).named()[0].notify] == ["mail to ops@example.org"]
     own = read(tmp_path, text + "    notify: []\n    time_zone: Asia/Shanghai\n").named()[0]
@@ -59,14 +59,14 @@ def test_a_key_without_a_value_is_not_set(tmp_path: Path) -> None:
     assert read(tmp_path, JOB + "    description:\n    window:\n") == read(tmp_path, JOB)
 
 
-def test_a_mistyped_colon_is_told_with_its_line(tmp_path: Path) -> None:
+def test_a_mistyped_colon_is_reported_with_its_line(tmp_path: Path) -> None:
     error = refused(tmp_path, "cluster:\xa0prod\n# All.\n" + JOB)
     assert error.message.endswith("jobs.yaml:1: 'cluster:\\xa0prod' is not 'name: value'")
     assert error.hint == "after the colon is a no-break space: type a plain one"
 
 
 @pytest.mark.parametrize(
-    ("extra", "line", "told"),
+    ("extra", "line", "expected"),
     [
         ("    windw: {}\n", 5, "jobs.down.windw: there is no such key"),
         ("    guards:\n      max_change: lots\n", 6, "jobs.down.guards.max_change: Input should be a valid integer"),
@@ -79,10 +79,10 @@ def test_a_mistyped_colon_is_told_with_its_line(tmp_path: Path) -> None:
         ("    on_failure: {retry: 1, then: pray}\n", 5, "jobs.down.on_failure.then: Input should be 'leave'"),
     ],
 )
-def test_a_mistake_is_told_with_its_line_and_path(tmp_path: Path, extra: str, line: int, told: str) -> None:
+def test_an_error_is_reported_with_its_line_and_path(tmp_path: Path, extra: str, line: int, expected: str) -> None:
     message = refused(tmp_path, JOB + extra).message
     assert f"jobs.yaml:{line}: " in message
-    assert told in message
+    assert expected in message
 
 
 @pytest.mark.parametrize(
@@ -95,12 +95,12 @@ def test_a_mistake_is_told_with_its_line_and_path(tmp_path: Path, extra: str, li
         (JOB + "    qqqq: 1\n", f"{assets.page('reference/jobs.md')} explains every key"),
     ],
 )
-def test_a_typo_is_told_with_what_was_meant(tmp_path: Path, text: str, hint: str) -> None:
+def test_a_typo_gets_a_suggestion(tmp_path: Path, text: str, hint: str) -> None:
     assert refused(tmp_path, text).hint.endswith(hint)
 
 
 @pytest.mark.parametrize(
-    ("action", "told"),
+    ("action", "expected"),
     [
         ("{do: scale}", "use workers: N, or pool: NAME and to: N"),
         ("{do: scale, pool: web}", "pool: NAME and to: N go together"),
@@ -113,40 +113,40 @@ def test_a_typo_is_told_with_what_was_meant(tmp_path: Path, text: str, hint: str
         ("status", "jobs.down.action"),
     ],
 )
-def test_an_action_that_says_too_little_or_too_much_is_refused(tmp_path: Path, action: str, told: str) -> None:
-    assert told in refused(tmp_path, JOB.replace("{do: scale, workers: 2}", action)).message
+def test_an_invalid_action_is_refused(tmp_path: Path, action: str, expected: str) -> None:
+    assert expected in refused(tmp_path, JOB.replace("{do: scale, workers: 2}", action)).message
 
 
 @pytest.mark.parametrize(
-    ("extra", "told"),
+    ("extra", "expected"),
     [
         ("    guards: {max_change: 3}\n", "changes no node"),
         ("    on_failure: {then: roll-back}\n", "changes nothing that could be rolled back"),
     ],
 )
-def test_what_makes_no_sense_for_an_action_is_refused(tmp_path: Path, extra: str, told: str) -> None:
-    assert told in refused(tmp_path, JOB.replace("scale, workers: 2", "status") + extra).message
+def test_settings_that_do_not_apply_to_an_action_are_refused(tmp_path: Path, extra: str, expected: str) -> None:
+    assert expected in refused(tmp_path, JOB.replace("scale, workers: 2", "status") + extra).message
 
 
 def test_a_secret_in_the_file_is_refused_and_not_repeated(tmp_path: Path) -> None:
-    told = refused(tmp_path, JOB + "    notify: [{webhook: slack, url: https://hooks.example.org/T0/B0/xyz}]\n")
-    assert "a secret must not be in this file" in told.message
-    assert "hooks.example.org" not in told.message + told.hint
+    error = refused(tmp_path, JOB + "    notify: [{webhook: slack, url: https://hooks.example.org/T0/B0/xyz}]\n")
+    assert "a secret must not be in this file" in error.message
+    assert "hooks.example.org" not in error.message + error.hint
 
 
 def test_a_secret_that_is_written_beside_its_place_is_not_repeated(tmp_path: Path) -> None:
     hook = "    notify: [{webhook: feishu, url: {file: /u}, secret: {value: s3cr3t}}]\n"
-    told = refused(tmp_path, JOB + hook)
-    assert "s3cr3t" not in told.message + told.hint
+    error = refused(tmp_path, JOB + hook)
+    assert "s3cr3t" not in error.message + error.hint
 
 
-def test_a_secret_for_who_cannot_sign_is_refused(tmp_path: Path) -> None:
+def test_a_secret_for_a_webhook_without_signatures_is_refused(tmp_path: Path) -> None:
     hook = "    notify: [{webhook: slack, url: {file: /u}, secret: {file: /s}}]\n"
     assert "slack has no signatures" in refused(tmp_path, JOB + hook).message
 
 
 @pytest.mark.parametrize("name", ["Down", "-a", "a_b", "a" * 49, "a b"])
-def test_a_name_that_is_none_is_refused(tmp_path: Path, name: str) -> None:
+def test_an_invalid_job_name_is_refused(tmp_path: Path, name: str) -> None:
     assert "is not a job's name" in refused(tmp_path, JOB.replace("down", f'"{name}"')).message
 
 
@@ -155,16 +155,16 @@ def test_the_jobs_of_another_cluster_are_refused(tmp_path: Path) -> None:
     assert read(tmp_path, "cluster: prod\n" + JOB).cluster == "prod"
 
 
-def test_broken_yaml_and_a_key_that_is_given_twice_are_told_with_their_line(tmp_path: Path) -> None:
+def test_invalid_yaml_and_duplicate_keys_are_reported_with_their_line(tmp_path: Path) -> None:
     assert "jobs.yaml:3" in refused(tmp_path, "jobs:\n  a: [\n").message
     assert "jobs.yaml:5" in refused(tmp_path, JOB + "    schedule: daily\n").message
 
 
-def test_a_file_that_is_not_there_is_told_with_an_example(tmp_path: Path) -> None:
-    with pytest.raises(InputError) as told:
+def test_a_missing_file_is_reported_with_an_example(tmp_path: Path) -> None:
+    with pytest.raises(InputError) as raised:
         config_file.read(tmp_path, "prod")
-    assert "cluster prod has no jobs" in told.value.message
-    assert "inventories/example/jobs.yaml" in told.value.hint
+    assert "cluster prod has no jobs" in raised.value.message
+    assert "inventories/example/jobs.yaml" in raised.value.hint
 
 
 def test_a_file_that_is_no_map_is_refused(tmp_path: Path) -> None:
@@ -182,27 +182,27 @@ POOL = "do: scale, pool: web, to: 3"
 
 @pytest.mark.parametrize("kind", ["ack", "tke", "eks", "gke", "aks"])
 @pytest.mark.parametrize(
-    ("action", "more", "told"),
+    ("action", "more", "expected"),
     [
-        ("do: snapshot", "", "action snapshot is for binary clusters, and the cluster is of kind"),
-        ("do: certs", "", "action certs is for binary clusters"),
+        ("do: snapshot", "", "action snapshot is for self-managed clusters, and the cluster is of kind"),
+        ("do: certs", "", "action certs is for self-managed clusters"),
         ("do: add-node, hosts: [n1]", "", "use scale with pool and to"),
-        ("do: scale, workers: 3", "", "scale with workers is for binary clusters"),
-        (f"{POOL}, partial: true", "", "partial takes from standby"),
-        (POOL, "on_failure: {then: roll-back}", "on_failure: roll-back is for binary clusters"),
+        ("do: scale, workers: 3", "", "scale with workers is for self-managed clusters"),
+        (f"{POOL}, partial: true", "", "partial applies to hosts on standby"),
+        (POOL, "on_failure: {then: roll-back}", "on_failure: roll-back is for self-managed clusters"),
     ],
 )
-def test_a_job_that_can_never_work_on_a_managed_cluster_is_a_mistake(
-    tmp_path: Path, kind: str, action: str, more: str, told: str
+def test_refuses_a_job_that_a_managed_cluster_does_not_support(
+    tmp_path: Path, kind: str, action: str, more: str, expected: str
 ) -> None:
     with pytest.raises(InputError) as e:
         of_kind(tmp_path, kind, action, more)
     assert "jobs.yaml:2: jobs.down: " in e.value.message
-    assert told in e.value.message
+    assert expected in e.value.message
     assert of_kind(tmp_path, "binary", action, more).jobs
 
 
-def test_what_is_for_clouds_is_a_mistake_on_a_binary_cluster(tmp_path: Path) -> None:
+def test_refuses_options_of_clouds_on_a_self_managed_cluster(tmp_path: Path) -> None:
     action = f"{POOL}, autoscaler: keep, rollback: true"
     assert of_kind(tmp_path, "tke", action).jobs
     with pytest.raises(InputError, match="autoscaler and rollback: for pools of managed clusters"):
@@ -211,7 +211,7 @@ def test_what_is_for_clouds_is_a_mistake_on_a_binary_cluster(tmp_path: Path) -> 
 
 @pytest.mark.parametrize("action", [POOL, "do: remove-node, hosts: [n1]", "do: status", "do: verify"])
 @pytest.mark.parametrize("kind", ["binary", "eks"])
-def test_what_both_kinds_can_do_is_none(tmp_path: Path, kind: str, action: str) -> None:
+def test_accepts_actions_that_both_kinds_support(tmp_path: Path, kind: str, action: str) -> None:
     assert of_kind(tmp_path, kind, action).jobs
 
 
@@ -262,9 +262,9 @@ def test_a_duration_may_have_several_units(tmp_path: Path) -> None:
     assert read(tmp_path, JOB + "    random_delay: 1h30m\n").jobs["down"].random_delay == 5400
 
 
-def test_a_job_that_is_there_twice_is_named_without_its_settings(tmp_path: Path) -> None:
+def test_a_duplicate_job_is_named_without_its_settings(tmp_path: Path) -> None:
     message = refused(tmp_path, JOB + JOB.removeprefix("jobs:\n")).message
-    assert message == f"{tmp_path}/jobs.yaml:5: down is there twice"
+    assert message == f"{tmp_path}/jobs.yaml:5: down is defined twice"
 
 
 def test_a_job_may_override_what_it_merges_from_another(tmp_path: Path) -> None:

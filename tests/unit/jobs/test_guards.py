@@ -7,8 +7,8 @@ from typing import Any, cast
 import pytest
 
 from scaler.jobs import guards as job_guards
-from scaler.jobs.guards import Change
-from scaler.jobs.history import Ends, Health
+from scaler.jobs.guards import NodeChange
+from scaler.jobs.history import CertificateExpiry, Health
 from scaler.jobs.model import Guards
 from scaler.model.status import CertificateSeen, EtcdSeen, MemberSeen, NodeSeen, Status
 
@@ -23,78 +23,80 @@ def plan(*names: str, leaves: str = "", joins: tuple[str, ...] = (), idle: tuple
 @pytest.mark.parametrize(
     ("data", "expected"),
     [
-        (plan("n1", "n2"), Change(2, 0)),
-        (plan("n1", "n2", leaves="workers"), Change(0, 2)),
-        (plan("n1", "n2", leaves="workers", joins=("n2",)), Change(1, 1)),
-        (plan("n1", idle=("n2",)), Change(1, 0)),
-        ({"plan": {"hosts": [], "steps": []}}, Change(0, 0)),
-        ({"plan": {"wants": {"pool": "web", "size": 7, "before": 4}, "hosts": [{"name": "web"}]}}, Change(3, 0)),
-        ({"plan": {"wants": {"pool": "web", "size": 1, "before": 4}, "hosts": [{"name": "web"}]}}, Change(0, 3)),
-        ({}, Change(0, 0)),
+        (plan("n1", "n2"), NodeChange(2, 0)),
+        (plan("n1", "n2", leaves="workers"), NodeChange(0, 2)),
+        (plan("n1", "n2", leaves="workers", joins=("n2",)), NodeChange(1, 1)),
+        (plan("n1", idle=("n2",)), NodeChange(1, 0)),
+        ({"plan": {"hosts": [], "steps": []}}, NodeChange(0, 0)),
+        ({"plan": {"wants": {"pool": "web", "size": 7, "before": 4}, "hosts": [{"name": "web"}]}}, NodeChange(3, 0)),
+        ({"plan": {"wants": {"pool": "web", "size": 1, "before": 4}, "hosts": [{"name": "web"}]}}, NodeChange(0, 3)),
+        ({}, NodeChange(0, 0)),
     ],
 )
-def test_what_a_plan_would_change_is_counted(data: dict[str, Any], expected: Change) -> None:
-    assert job_guards.change(data) == expected
+def test_counts_the_nodes_that_a_plan_changes(data: dict[str, Any], expected: NodeChange) -> None:
+    assert job_guards.planned_change(data) == expected
 
 
 def test_a_change_that_is_too_large_is_refused_with_both_numbers() -> None:
     guards = Guards(max_change=2)
-    assert job_guards.too_much(guards, Change(1, 1)) == ""
-    assert "change 3 nodes (add 1, remove 2), and max_change is 2" in job_guards.too_much(guards, Change(1, 2))
-    assert job_guards.too_much(Guards(), Change(100, 0)) == ""
+    assert job_guards.exceeds_max_change(guards, NodeChange(1, 1)) == ""
+    assert "change 3 nodes (add 1, remove 2), and max_change is 2" in job_guards.exceeds_max_change(
+        guards, NodeChange(1, 2)
+    )
+    assert job_guards.exceeds_max_change(Guards(), NodeChange(100, 0)) == ""
 
 
 def test_nodes_that_leave_do_not_count_as_ready() -> None:
     guards, seen = Guards(min_ready=3), Health(api=True, ready=4)
-    assert job_guards.too_few(guards, Change(0, 1), seen) == ""
-    told = job_guards.too_few(guards, Change(0, 2), seen)
-    assert told == "4 nodes are Ready, 2 of them would leave, and min_ready is 3"
+    assert job_guards.below_min_ready(guards, NodeChange(0, 1), seen) == ""
+    reason = job_guards.below_min_ready(guards, NodeChange(0, 2), seen)
+    assert reason == "4 nodes are Ready, 2 of them would leave, and min_ready is 3"
 
 
 @pytest.mark.parametrize("seen", [None, Health(), Health(api=True)])
-def test_what_nobody_told_is_not_enough(seen: Health | None) -> None:
-    assert "number of Ready nodes is unknown" in job_guards.too_few(Guards(min_ready=1), Change(), seen)
+def test_an_unknown_number_of_ready_nodes_is_too_few(seen: Health | None) -> None:
+    assert "number of Ready nodes is unknown" in job_guards.below_min_ready(Guards(min_ready=1), NodeChange(), seen)
 
 
 def runs(*owners: str) -> list[Any]:
     return [SimpleNamespace(name=f"run{n}", job=owner, change="scale") for n, owner in enumerate(owners)]
 
 
-def test_a_run_of_somebody_elses_stands_in_the_way_and_an_own_one_does_not() -> None:
-    told = runs("night", "", "morning")
-    assert job_guards.own(told, "night") == ["run0"]
-    assert job_guards.foreign(Guards(), told, "night") == (
+def test_only_unfinished_runs_of_others_block_a_job() -> None:
+    unfinished = runs("night", "", "morning")
+    assert job_guards.own_runs(unfinished, "night") == ["run0"]
+    assert job_guards.blocking_runs(Guards(), unfinished, "night") == (
         "unfinished: run1 (scale, by hand), run2 (scale, job morning)"
     )
-    assert job_guards.foreign(Guards(no_unfinished=False), told, "night") == ""
-    assert job_guards.foreign(Guards(), runs("night"), "night") == ""
+    assert job_guards.blocking_runs(Guards(no_unfinished=False), unfinished, "night") == ""
+    assert job_guards.blocking_runs(Guards(), runs("night"), "night") == ""
 
 
-def status(**told: Any) -> dict[str, Any]:
-    members = tuple(MemberSeen(name=f"m{n}", healthy=n != told.get("sick")) for n in range(3))
+def status(**etcd: Any) -> dict[str, Any]:
+    members = tuple(MemberSeen(name=f"m{n}", healthy=n != etcd.get("sick")) for n in range(3))
     seen = Status(
         cluster="prod",
         at=NOW,
         endpoint="192.0.2.1:6443",
         api=True,
         nodes=(NodeSeen(name="n1", ready=True), NodeSeen(name="n2", ready=False)),
-        etcd=EtcdSeen(members=members, leader=told.get("leader", "m0")),
+        etcd=EtcdSeen(members=members, leader=etcd.get("leader", "m0")),
         certificates=(CertificateSeen(host="m1", what="ca.crt", ends=NOW + timedelta(days=12, hours=12)),),
     )
     problems = [{"message": "bad", "next": "", "warning": False}, {"message": "meh", "next": "", "warning": True}]
     return {**seen.model_dump(mode="json"), "problems": problems}
 
 
-def test_health_is_what_status_tells() -> None:
+def test_health_is_read_from_the_status() -> None:
     seen = cast("Health", job_guards.health(status()))
     assert (seen.nodes, seen.ready, seen.voters, seen.healthy_voters, seen.etcd_well) == (2, 1, 3, 3, True)
-    assert seen.certificates == (Ends(host="m1", what="ca.crt", days=12.5),)
+    assert seen.certificates == (CertificateExpiry(host="m1", what="ca.crt", days=12.5),)
     assert seen.problems == ("bad",)
 
 
-@pytest.mark.parametrize("told", [{"sick": 1}, {"leader": ""}])
-def test_etcd_is_well_only_whole_and_led(told: dict[str, Any]) -> None:
-    assert cast("Health", job_guards.health(status(**told))).etcd_well is False
+@pytest.mark.parametrize("etcd", [{"sick": 1}, {"leader": ""}])
+def test_etcd_is_healthy_only_with_all_members_and_a_leader(etcd: dict[str, Any]) -> None:
+    assert cast("Health", job_guards.health(status(**etcd))).etcd_well is False
 
 
 def test_a_managed_cluster_has_nodes_and_no_etcd() -> None:
@@ -119,18 +121,20 @@ def test_a_managed_cluster_has_nodes_and_no_etcd() -> None:
     }
     seen = cast("Health", job_guards.health({**data, "problems": []}))
     assert (seen.nodes, seen.ready, seen.voters, seen.etcd_well) == (3, 2, None, None)
+    without_api = cast("Health", job_guards.health({**data, "api": False, "nodes": None}))
+    assert (without_api.nodes, without_api.ready) == (None, None)
 
 
-def test_nothing_told_is_nothing_known() -> None:
+def test_health_is_unknown_without_a_status() -> None:
     assert job_guards.health({}) is None
 
 
-def test_certificates_that_end_soon_are_named_the_first_to_end_at_the_head() -> None:
+def test_lists_expiring_certificates_earliest_first() -> None:
     ends = (
-        Ends(host="m1", what="a", days=40),
-        Ends(host="m2", what="b", days=20.4),
-        Ends(host="m3", what="c", days=-1),
+        CertificateExpiry(host="m1", what="a", days=40),
+        CertificateExpiry(host="m2", what="b", days=20.4),
+        CertificateExpiry(host="m3", what="c", days=-1),
     )
     seen = Health(certificates=ends)
-    assert job_guards.ending(seen, 30) == ["c of m3 is over", "b of m2 ends in 20 days"]
-    assert job_guards.ending(None, 30) == []
+    assert job_guards.expiring(seen, 30) == ["c of m3 has expired", "b of m2 expires in 20 days"]
+    assert job_guards.expiring(None, 30) == []

@@ -34,7 +34,7 @@ SNAPSHOT: dict[str, Any] = {
 
 
 class Manager(units.Manager):
-    """A systemd that notes what it is told."""
+    """A systemd that records its calls."""
 
     calls: list[tuple[str, ...]] = []  # noqa: RUF012 - cleared by the fixture
 
@@ -59,14 +59,14 @@ def place(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 def known(place: Path, cluster: str = "prod", **jobs: Any) -> Known:
-    told = {"jobs": jobs, "metrics": str(place.parent / "metrics"), "notify": []}
-    return Known(cluster, place.parent / "inventory of prod", Jobs.model_validate(told))
+    content = {"jobs": jobs, "metrics": str(place.parent / "metrics"), "notify": []}
+    return Known(cluster, place.parent / "inventory of prod", Jobs.model_validate(content))
 
 
-def install(place: Path, told: Known, *, own_manager: bool = False) -> list[tuple[str, str]]:
-    doer = who("", own_manager=own_manager)
-    todo = job_install.changes(told, doer, place, NOW)
-    done = job_install.apply(told, doer, todo, Manager(own_manager))
+def install(place: Path, jobs: Known, *, own_manager: bool = False) -> list[tuple[str, str]]:
+    service_user = who("", own_manager=own_manager)
+    todo = job_install.changes(jobs, service_user, place, NOW)
+    done = job_install.apply(jobs, service_user, todo, Manager(own_manager))
     return [(change.what, change.path.name) for change in done]
 
 
@@ -79,7 +79,7 @@ def values(text: str, key: str) -> Sequence[str]:
 
 
 @pytest.mark.parametrize("own_manager", [False, True])
-def test_systemd_finds_nothing_to_say_about_the_units(place: Path, *, own_manager: bool) -> None:
+def test_systemd_verifies_the_units(place: Path, *, own_manager: bool) -> None:
     install(place, known(place, down=DOWN, snapshot=SNAPSHOT), own_manager=own_manager)
     files = sorted(str(path) for path in place.iterdir())
     assert len(files) == 4
@@ -96,7 +96,7 @@ def test_systemd_calls_the_exposure_of_the_services_ok(place: Path) -> None:
         assert " OK " in done.stdout.splitlines()[-1]
 
 
-def test_a_service_runs_the_job_as_a_person_would_and_writes_where_it_must_only(place: Path) -> None:
+def test_a_service_runs_the_job_and_may_write_only_its_own_paths(place: Path) -> None:
     action = {"do": "snapshot", "directory": str(place.parent / "50% off")}
     install(place, known(place, snapshot={**SNAPSHOT, "action": action}))
     text = (place / "scaler-job-prod_snapshot.service").read_text()
@@ -119,7 +119,7 @@ def test_a_service_runs_the_job_as_a_person_would_and_writes_where_it_must_only(
     assert modes == {"state": 0o700, "cache": 0o700, "50% off": 0o700, "metrics": 0o755}
 
 
-def test_a_timer_catches_up_what_the_clock_skips_and_what_was_missed_or_does_not(place: Path) -> None:
+def test_a_timer_catches_up_missed_times_unless_they_are_skipped(place: Path) -> None:
     install(place, known(place, down=DOWN, snapshot=SNAPSHOT))
     down = (place / "scaler-job-prod_down.timer").read_text()
     assert values(down, "OnCalendar")[:2] == ["*-*-* 02:30:00 Europe/Berlin", "2026-03-29 03:00:00 Europe/Berlin"]
@@ -141,22 +141,22 @@ def test_credentials_are_handed_over_and_files_are_not_named(place: Path) -> Non
 
 
 def test_installed_again_nothing_changes(place: Path) -> None:
-    told = known(place, down=DOWN, snapshot=SNAPSHOT)
-    assert {what for what, _ in install(place, told)} == {"write"}
+    jobs = known(place, down=DOWN, snapshot=SNAPSHOT)
+    assert {what for what, _ in install(place, jobs)} == {"write"}
     before = {path: (path.read_bytes(), path.stat().st_mtime_ns) for path in place.iterdir()}
     Manager.calls.clear()
-    assert {what for what, _ in install(place, told)} == {"keep"}
+    assert {what for what, _ in install(place, jobs)} == {"keep"}
     assert {path: (path.read_bytes(), path.stat().st_mtime_ns) for path in place.iterdir()} == before
     timers = ("scaler-job-prod_down.timer", "scaler-job-prod_snapshot.timer")
     assert Manager.calls == [("enable", "--now", *timers)]
 
 
-def test_a_job_that_is_gone_or_off_loses_its_units_and_one_that_changed_counts_anew(place: Path) -> None:
+def test_removed_jobs_lose_their_units_and_changed_timers_restart(place: Path) -> None:
     install(place, known(place, down=DOWN, snapshot=SNAPSHOT, up={**DOWN, "schedule": "0 6 * * *"}))
     Manager.calls.clear()
-    told = install(place, known(place, down={**DOWN, "schedule": "0 3 * * *"}, up={**DOWN, "enabled": False}))
-    assert ("change", "scaler-job-prod_down.timer") in told
-    assert ("keep", "scaler-job-prod_down.service") in told
+    changes = install(place, known(place, down={**DOWN, "schedule": "0 3 * * *"}, up={**DOWN, "enabled": False}))
+    assert ("change", "scaler-job-prod_down.timer") in changes
+    assert ("keep", "scaler-job-prod_down.service") in changes
     assert {path.name for path in place.iterdir()} == {"scaler-job-prod_down.timer", "scaler-job-prod_down.service"}
     assert Manager.calls == [
         ("disable", "--now", "scaler-job-prod_snapshot.timer", "scaler-job-prod_up.timer"),
@@ -166,11 +166,11 @@ def test_a_job_that_is_gone_or_off_loses_its_units_and_one_that_changed_counts_a
     ]
 
 
-def test_a_job_that_is_gone_but_runs_keeps_its_service_until_its_end(place: Path) -> None:
+def test_a_removed_job_keeps_its_service_while_it_runs(place: Path) -> None:
     install(place, known(place, down=DOWN))
     Manager.running.add("scaler-job-prod_down.service")
-    told = install(place, known(place))
-    assert told == [("in-use", "scaler-job-prod_down.service"), ("remove", "scaler-job-prod_down.timer")]
+    changes = install(place, known(place))
+    assert changes == [("in-use", "scaler-job-prod_down.service"), ("remove", "scaler-job-prod_down.timer")]
     assert [path.name for path in place.iterdir()] == ["scaler-job-prod_down.service"]
     Manager.running.clear()
     assert install(place, known(place)) == [("remove", "scaler-job-prod_down.service")]
@@ -193,22 +193,22 @@ def test_what_install_did_not_write_is_left_alone(place: Path) -> None:
         install(place, known(place, own=DOWN))
 
 
-def test_what_would_be_written_is_shown_line_by_line(place: Path) -> None:
-    told = known(place, down=DOWN)
-    doer = who("", own_manager=False)
-    install(place, told)
-    todo = job_install.changes(known(place, down={**DOWN, "missed": "skip"}), doer, place, NOW)
+def test_a_change_has_a_diff(place: Path) -> None:
+    jobs = known(place, down=DOWN)
+    service_user = who("", own_manager=False)
+    install(place, jobs)
+    todo = job_install.changes(known(place, down={**DOWN, "missed": "skip"}), service_user, place, NOW)
     (timer,) = [change for change in todo if change.what == "change"]
     assert "-Persistent=yes\n+Persistent=no\n" in timer.diff
 
 
-def test_a_schedule_that_systemd_does_not_take_is_told_with_its_job(place: Path) -> None:
+def test_an_invalid_schedule_is_reported_with_its_job(place: Path) -> None:
     with pytest.raises(InputError, match=r"jobs\.yaml: jobs\.down: schedule 'now and then': is not"):
         install(place, known(place, down={**DOWN, "schedule": "now and then"}))
     assert list(place.iterdir()) == []
 
 
-def test_a_user_that_is_not_there_runs_nothing() -> None:
+def test_an_unknown_user_is_refused() -> None:
     with pytest.raises(InputError, match="there is no user nobody-of-that-name"):
         who("nobody-of-that-name", own_manager=False)
 
@@ -217,26 +217,26 @@ def test_a_crontab_has_a_line_for_each_job_and_says_what_cron_cannot_do(
     place: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(units, "own_zone", lambda: "Etc/UTC")
-    told = known(place, down={**DOWN, "time_zone": "UTC"}, off={**DOWN, "enabled": False})
-    _, comment, line = job_install.crontab(told, who("", own_manager=False)).splitlines()
+    jobs = known(place, down={**DOWN, "time_zone": "UTC"}, off={**DOWN, "enabled": False})
+    _, comment, line = job_install.crontab(jobs, who("", own_manager=False)).splitlines()
     assert comment == "# down (cron has no missed: catch-up)"
     assert line.startswith(f"30 2 * * * env SCALER_STATE_DIR={place.parent}/state SCALER_CACHE_DIR=")
     assert line.endswith(f" job run down --cluster '{place.parent}/inventory of prod' --scheduled")
 
 
-def test_cron_is_not_told_what_it_would_do_at_another_time(place: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_crontab_is_refused_if_its_times_would_differ(place: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(units, "own_zone", lambda: "Etc/UTC")
-    doer = who("", own_manager=False)
+    service_user = who("", own_manager=False)
     with pytest.raises(InputError, match="time zone is Europe/Berlin, but cron here uses Etc/UTC"):
-        job_install.crontab(known(place, down=DOWN), doer)
+        job_install.crontab(known(place, down=DOWN), service_user)
     with pytest.raises(InputError, match="cron cannot express"):
-        job_install.crontab(known(place, snapshot={**SNAPSHOT, "schedule": "Mon *-*-1..7 09:00"}), doer)
+        job_install.crontab(known(place, snapshot={**SNAPSHOT, "schedule": "Mon *-*-1..7 09:00"}), service_user)
 
 
 def test_cron_runs_the_jobs_of_the_example_at_their_times(place: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(units, "own_zone", lambda: "Europe/Berlin")
-    told = Known("prod", place, config_file.read(assets.INVENTORIES / "example", "example"))
-    lines = job_install.crontab(told, who("", own_manager=False)).splitlines()
+    jobs = Known("prod", place, config_file.read(assets.INVENTORIES / "example", "example"))
+    lines = job_install.crontab(jobs, who("", own_manager=False)).splitlines()
     assert [line.partition(" env ")[0] for line in lines if not line.startswith("#")] == [
         "0 20 * * 1-5",
         "0 6 * * 1-5",
@@ -247,16 +247,16 @@ def test_cron_runs_the_jobs_of_the_example_at_their_times(place: Path, monkeypat
 
 
 def test_a_drop_in_of_the_operator_s_is_read_for_all_jobs_and_left_as_it_is(place: Path) -> None:
-    told = known(place, down=DOWN)
+    jobs = known(place, down=DOWN)
     drop_in = place / "scaler-job-.service.d" / "cloud.conf"
     own = place / "scaler-job-prod_down.service.d" / "own.conf"
     for path in (drop_in, own):
         path.parent.mkdir()
         path.write_text("[Service]\nEnvironmentFile=/etc/scaler/cloud.env\nNoSuchKey=1\n")
-    assert [what for what, _ in install(place, told)] == ["write", "write"]
+    assert [what for what, _ in install(place, jobs)] == ["write", "write"]
     unit = str(place / "scaler-job-prod_down.service")
-    said = analysed("verify", "--man=no", "--recursive-errors=no", unit).stderr
+    errors = analysed("verify", "--man=no", "--recursive-errors=no", unit).stderr
     # That systemd complains of the key shows that it reads the file.
-    assert all(f"{path}:3: Unknown key" in said for path in (drop_in, own)), said
+    assert all(f"{path}:3: Unknown key" in errors for path in (drop_in, own)), errors
     left = job_install.take_out(job_install.removals(units.of("prod", place)), Manager(False))
     assert (len(left), sorted(place.iterdir())) == (2, [drop_in.parent, own.parent])

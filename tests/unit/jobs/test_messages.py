@@ -16,21 +16,21 @@ from scaler.jobs.targets import Mail, Webhook
 NOW = datetime(2026, 7, 1, 2, 0, tzinfo=UTC)
 
 
-def record(**told: Any) -> Record:
+def record(**fields: Any) -> Record:
     base: dict[str, Any] = {"id": "1", "job": "down", "cluster": "prod", "action": "scale --workers 2", "began": NOW}
-    return Record(**{**base, "ended": NOW + timedelta(seconds=90), "result": "done", **told})
+    return Record(**{**base, "ended": NOW + timedelta(seconds=90), "result": "done", **fields})
 
 
-def webhook(kind: str, **told: Any) -> Webhook:
-    return Webhook.model_validate({"webhook": kind, "url": {"file": "/url"}, **told})
+def webhook(kind: str, **fields: Any) -> Webhook:
+    return Webhook.model_validate({"webhook": kind, "url": {"file": "/url"}, **fields})
 
 
 FAILED = record(result="failed", exit_code=9, message="0 of 2 hosts succeeded", hint="repair n1")
 
 
-def test_a_failure_is_told_with_its_code_reason_and_next_move() -> None:
-    told = messages.text(FAILED)
-    assert told.splitlines()[:4] == [
+def test_a_failure_has_its_code_reason_and_hint() -> None:
+    text = messages.text(FAILED)
+    assert text.splitlines()[:4] == [
         "scaler: job down on prod: failed (exit code 9)",
         "0 of 2 hosts succeeded",
         "next: repair n1",
@@ -38,12 +38,12 @@ def test_a_failure_is_told_with_its_code_reason_and_next_move() -> None:
     ]
 
 
-def test_a_change_is_told_with_its_hosts_and_the_nodes_there_are() -> None:
+def test_a_change_has_its_hosts_and_the_number_of_nodes() -> None:
     health = Health(api=True, nodes=3, ready=3, voters=1, healthy_voters=1)
-    told = messages.text(record(changed=True, removed=("n1", "n2"), health=health))
-    assert told.startswith("scaler: job down on prod: done: removed n1, n2\n")
-    assert "took 90 s" in told
-    assert told.endswith("nodes: 3 of 3 Ready, etcd 1 of 1 healthy")
+    text = messages.text(record(changed=True, removed=("n1", "n2"), health=health))
+    assert text.startswith("scaler: job down on prod: done: removed n1, n2\n")
+    assert "took 90 s" in text
+    assert text.endswith("nodes: 3 of 3 Ready, etcd 1 of 1 healthy")
 
 
 def test_slack_gets_text() -> None:
@@ -84,8 +84,8 @@ def test_the_generic_format_is_the_whole_record() -> None:
 
 
 def test_a_long_message_is_cut_between_characters() -> None:
-    told = messages.post(webhook("wecom"), record(result="failed", message="Größe " * 1000), "", NOW)
-    content = told.body["text"]["content"]
+    post = messages.post(webhook("wecom"), record(result="failed", message="Größe " * 1000), "", NOW)
+    content = post.body["text"]["content"]
     assert len(content.encode()) <= 2048
     assert content.endswith("…")
 
@@ -102,12 +102,12 @@ def test_a_long_message_is_cut_between_characters() -> None:
         ("generic", {"code": 5}, ""),
     ],
 )
-def test_an_answer_that_refuses_with_200_is_understood(kind: str, answer: dict[str, Any], refused: str) -> None:
+def test_finds_a_rejection_in_a_response_with_status_200(kind: str, answer: dict[str, Any], refused: str) -> None:
     assert messages.refusal(webhook(kind), answer) == refused
 
 
 @pytest.mark.parametrize(
-    ("told", "heard"),
+    ("result", "notified"),
     [
         (record(), ["always"]),
         (record(changed=True), ["change", "always"]),
@@ -119,6 +119,6 @@ def test_an_answer_that_refuses_with_200_is_understood(kind: str, answer: dict[s
         (record(result="skipped"), ["always"]),
     ],
 )
-def test_who_listens_for_what_is_told_of_that(told: Record, heard: list[str]) -> None:
+def test_notifies_the_targets_that_want_the_result(result: Record, notified: list[str]) -> None:
     targets = tuple(Mail.model_validate({"mail": [when], "when": [when]}) for when in ("failure", "change", "always"))
-    assert [target.mail[0] for target in messages.recipients(targets, told) if isinstance(target, Mail)] == heard
+    assert [target.mail[0] for target in messages.recipients(targets, result) if isinstance(target, Mail)] == notified

@@ -6,7 +6,6 @@ import base64
 import hashlib
 import hmac
 import json
-from datetime import UTC, datetime
 from email import message_from_string
 from typing import TYPE_CHECKING, Any
 
@@ -17,6 +16,8 @@ from scaler.errors import InputError, ScalerError, UnreachableError
 from scaler.jobs import notify
 from scaler.jobs.history import Record
 from scaler.jobs.targets import Mail, Webhook
+from tests.fakes.clock import BEGIN, FakeClock
+from tests.servers.autoscaler import free_port
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -24,24 +25,18 @@ if TYPE_CHECKING:
     from pytest_httpserver import HTTPServer
     from werkzeug import Request
 
-NOW = datetime(2026, 7, 1, 2, 0, tzinfo=UTC)
 RECORD = Record(
     id="1",
     job="down",
     cluster="prod",
     action="scale --workers 2",
-    began=NOW,
-    ended=NOW,
+    began=BEGIN,
+    ended=BEGIN,
     result="failed",
     exit_code=9,
     message="Knoten n1 hört nicht",
 )
 OK = {"slack": "ok", "generic": "", "dingtalk": '{"errcode":0}', "wecom": '{"errcode":0}', "feishu": '{"code":0}'}
-
-
-@pytest.fixture(autouse=True)
-def _no_waiting(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(notify._sent.retry, "sleep", lambda _: None)
 
 
 def secret(path: Path, text: str) -> dict[str, str]:
@@ -51,16 +46,16 @@ def secret(path: Path, text: str) -> dict[str, str]:
 
 
 def webhook(tmp_path: Path, kind: str, url: str, signs: str = "") -> Webhook:
-    told: dict[str, Any] = {"webhook": kind, "url": secret(tmp_path / "url", url)}
+    fields: dict[str, Any] = {"webhook": kind, "url": secret(tmp_path / "url", url)}
     if signs:
-        told["secret"] = secret(tmp_path / "secret", signs)
-    return Webhook.model_validate(told)
+        fields["secret"] = secret(tmp_path / "secret", signs)
+    return Webhook.model_validate(fields)
 
 
 @pytest.mark.parametrize("kind", sorted(OK))
 def test_each_kind_is_posted_as_json_to_its_secret_address(tmp_path: Path, httpserver: HTTPServer, kind: str) -> None:
     httpserver.expect_request("/robot/send", method="POST", query_string="key=k1").respond_with_data(OK[kind])
-    notify.notify(webhook(tmp_path, kind, httpserver.url_for("/robot/send?key=k1")), RECORD, NOW)
+    notify.notify(webhook(tmp_path, kind, httpserver.url_for("/robot/send?key=k1")), RECORD, FakeClock())
     (request, _), *more = httpserver.log
     assert not more
     assert request.content_type == "application/json"
@@ -76,74 +71,81 @@ def test_dingtalks_signature_joins_the_key_that_is_in_the_address(tmp_path: Path
 
     httpserver.expect_request("/robot/send").respond_with_handler(check)
     url = httpserver.url_for("/robot/send?access_token=t%2B1")
-    notify.notify(webhook(tmp_path, "dingtalk", url, "SECx"), RECORD, NOW)
+    notify.notify(webhook(tmp_path, "dingtalk", url, "SECx"), RECORD, FakeClock())
     with pytest.raises(ScalerError, match="errcode 310000: sign not match"):
-        notify.notify(webhook(tmp_path, "dingtalk", url, "SECy"), RECORD, NOW)
+        notify.notify(webhook(tmp_path, "dingtalk", url, "SECy"), RECORD, FakeClock())
 
 
-def test_a_receiver_of_the_generic_format_can_tell_who_sent_it(tmp_path: Path, httpserver: HTTPServer) -> None:
+def test_the_generic_format_is_signed(tmp_path: Path, httpserver: HTTPServer) -> None:
     httpserver.expect_request("/hook").respond_with_data("")
-    notify.notify(webhook(tmp_path, "generic", httpserver.url_for("/hook"), "s3cr3t"), RECORD, NOW)
+    notify.notify(webhook(tmp_path, "generic", httpserver.url_for("/hook"), "s3cr3t"), RECORD, FakeClock())
     ((request, _),) = httpserver.log
     expected = hmac.new(b"s3cr3t", request.data, hashlib.sha256).hexdigest()
     assert request.headers["X-Scaler-Signature"] == f"sha256={expected}"
     assert json.loads(request.data)["job"] == "down"
 
 
-def test_a_receiver_in_trouble_is_asked_again(tmp_path: Path, httpserver: HTTPServer) -> None:
+def test_retries_after_a_server_error_and_throttling(tmp_path: Path, httpserver: HTTPServer) -> None:
     httpserver.expect_ordered_request("/hook").respond_with_data("", status=503)
     httpserver.expect_ordered_request("/hook").respond_with_data("", status=429)
     httpserver.expect_ordered_request("/hook").respond_with_data("ok")
-    notify.notify(webhook(tmp_path, "slack", httpserver.url_for("/hook")), RECORD, NOW)
+    notify.notify(webhook(tmp_path, "slack", httpserver.url_for("/hook")), RECORD, FakeClock())
     assert len(httpserver.log) == 3
 
 
-def test_a_refusal_is_told_once_and_without_the_address(tmp_path: Path, httpserver: HTTPServer) -> None:
+def test_gives_up_after_four_server_errors(tmp_path: Path, httpserver: HTTPServer) -> None:
+    httpserver.expect_request("/hook").respond_with_data("", status=503)
+    with pytest.raises(UnreachableError):
+        notify.notify(webhook(tmp_path, "slack", httpserver.url_for("/hook")), RECORD, FakeClock())
+    assert len(httpserver.log) == 4
+
+
+def test_a_rejection_is_not_retried_and_hides_the_address(tmp_path: Path, httpserver: HTTPServer) -> None:
     httpserver.expect_request("/services/s3cr3t").respond_with_data("invalid_token", status=403)
-    with pytest.raises(ScalerError, match="HTTP status 403") as told:
-        notify.notify(webhook(tmp_path, "slack", httpserver.url_for("/services/s3cr3t")), RECORD, NOW)
-    assert "s3cr3t" not in told.value.message + told.value.hint
+    with pytest.raises(ScalerError, match="HTTP status 403") as raised:
+        notify.notify(webhook(tmp_path, "slack", httpserver.url_for("/services/s3cr3t")), RECORD, FakeClock())
+    assert "s3cr3t" not in raised.value.message + raised.value.hint
     assert len(httpserver.log) == 1
 
 
 def test_a_redirect_is_not_followed(tmp_path: Path, httpserver: HTTPServer) -> None:
     httpserver.expect_request("/hook").respond_with_data("", status=302, headers={"Location": httpserver.url_for("/x")})
     with pytest.raises(ScalerError, match="HTTP status 302"):
-        notify.notify(webhook(tmp_path, "slack", httpserver.url_for("/hook")), RECORD, NOW)
+        notify.notify(webhook(tmp_path, "slack", httpserver.url_for("/hook")), RECORD, FakeClock())
     assert len(httpserver.log) == 1
 
 
-def test_nobody_who_listens_is_told_without_the_address(tmp_path: Path) -> None:
-    with pytest.raises(UnreachableError, match=r"webhook slack \(.*/url\) does not answer: ConnectError") as told:
-        notify.notify(webhook(tmp_path, "slack", "http://127.0.0.1:9/s3cr3t"), RECORD, NOW)
-    assert "s3cr3t" not in told.value.message
+def test_an_unreachable_receiver_is_reported_without_the_address(tmp_path: Path) -> None:
+    with pytest.raises(UnreachableError, match=r"webhook slack \(.*/url\) does not answer: ConnectError") as raised:
+        notify.notify(webhook(tmp_path, "slack", f"http://127.0.0.1:{free_port()}/s3cr3t"), RECORD, FakeClock())
+    assert "s3cr3t" not in raised.value.message
 
 
 @pytest.mark.parametrize("url", ["ftp://127.0.0.1/x", "hooks.slack.com/services", "http://"])
-def test_what_is_no_address_is_refused_and_not_repeated(tmp_path: Path, url: str) -> None:
-    with pytest.raises(InputError, match="is not an http or https address") as told:
-        notify.notify(webhook(tmp_path, "slack", url), RECORD, NOW)
-    assert url not in told.value.message
+def test_an_invalid_address_is_refused_and_not_printed(tmp_path: Path, url: str) -> None:
+    with pytest.raises(InputError, match="is not an http or https address") as raised:
+        notify.notify(webhook(tmp_path, "slack", url), RECORD, FakeClock())
+    assert url not in raised.value.message
 
 
-def test_a_secret_that_everybody_can_read_is_not_used(tmp_path: Path) -> None:
-    target = webhook(tmp_path, "slack", "http://127.0.0.1:9/")
+def test_a_world_readable_secret_is_refused(tmp_path: Path) -> None:
+    target = webhook(tmp_path, "slack", f"http://127.0.0.1:{free_port()}/")
     (tmp_path / "url").chmod(0o644)
-    with pytest.raises(InputError, match="can be read by everybody"):
-        notify.notify(target, RECORD, NOW)
+    with pytest.raises(InputError, match="is world-readable"):
+        notify.notify(target, RECORD, FakeClock())
 
 
 @pytest.mark.parametrize(
     ("text", "why"), [("", "is not one line"), ("a\nb", "is not one line"), (None, "cannot be read: No such file")]
 )
-def test_a_secret_that_is_none_is_refused(tmp_path: Path, text: str | None, why: str) -> None:
+def test_an_invalid_secret_is_refused(tmp_path: Path, text: str | None, why: str) -> None:
     target = webhook(tmp_path, "slack", text or "x")
     if text is None:
         (tmp_path / "url").unlink()
     else:
         (tmp_path / "url").write_text(text)
     with pytest.raises(InputError, match=why):
-        notify.notify(target, RECORD, NOW)
+        notify.notify(target, RECORD, FakeClock())
 
 
 def test_a_credential_of_systemds_comes_before_the_file(
@@ -152,10 +154,10 @@ def test_a_credential_of_systemds_comes_before_the_file(
     httpserver.expect_request("/hook").respond_with_data("ok")
     target = Webhook.model_validate({"webhook": "slack", "url": {"credential": "slack-url"}})
     with pytest.raises(InputError, match="there is no credential slack-url here"):
-        notify.notify(target, RECORD, NOW)
+        notify.notify(target, RECORD, FakeClock())
     secret(tmp_path / "slack-url", httpserver.url_for("/hook"))
     monkeypatch.setenv("CREDENTIALS_DIRECTORY", str(tmp_path))
-    notify.notify(target, RECORD, NOW)
+    notify.notify(target, RECORD, FakeClock())
     assert len(httpserver.log) == 1
 
 
@@ -168,27 +170,27 @@ def sendmail(tmp_path: Path) -> Path:
     return path
 
 
-def test_mail_goes_by_sendmail_with_its_words_intact(tmp_path: Path, sendmail: Path) -> None:
+def test_mail_is_sent_by_sendmail_unchanged(tmp_path: Path, sendmail: Path) -> None:
     target = Mail.model_validate({"mail": ["ops@example.org", "root"], "sender": "scaler@x", "sendmail": sendmail})
-    notify.notify(target, RECORD, NOW)
+    notify.notify(target, RECORD, FakeClock())
     assert (tmp_path / "argv").read_text() == "-t -i\n"
     mail = message_from_string((tmp_path / "mail").read_text())
     assert (mail["To"], mail["From"]) == ("ops@example.org, root", "scaler@x")
     assert mail["Subject"].replace("\n", "") == "scaler: job down on prod: failed (exit code 9)"
-    assert mail["Date"] == "Wed, 01 Jul 2026 02:00:00 +0000"
+    assert mail["Date"] == "Sun, 01 Mar 2026 02:00:00 +0000"
     body = mail.get_payload(decode=True)
     assert isinstance(body, bytes)
     assert "Knoten n1 hört nicht" in body.decode()
 
 
-def test_a_sendmail_that_fails_or_is_missing_is_told(tmp_path: Path, sendmail: Path) -> None:
+def test_reports_a_failing_or_missing_sendmail(tmp_path: Path, sendmail: Path) -> None:
     target = Mail.model_validate({"mail": ["ops@example.org"], "sendmail": sendmail})
     (tmp_path / "full").touch()
     with pytest.raises(ScalerError, match="exit status 1"):
-        notify.notify(target, RECORD, NOW)
+        notify.notify(target, RECORD, FakeClock())
     sendmail.unlink()
     with pytest.raises(ScalerError, match="not found on this machine"):
-        notify.notify(target, RECORD, NOW)
+        notify.notify(target, RECORD, FakeClock())
 
 
 THROTTLED = [
@@ -206,22 +208,21 @@ def test_a_throttled_message_is_sent_again(
     kind, status, body, _ = case
     httpserver.expect_ordered_request("/hook").respond_with_json(body, status=status)
     httpserver.expect_ordered_request("/hook").respond_with_data(OK[kind])
-    notify.notify(webhook(tmp_path, kind, httpserver.url_for("/hook")), RECORD, NOW)
+    notify.notify(webhook(tmp_path, kind, httpserver.url_for("/hook")), RECORD, FakeClock())
     assert len(httpserver.log) == 2
 
 
 @pytest.mark.parametrize("case", THROTTLED)
 def test_throttling_is_waited_out_for_a_minute_then_reported_with_its_code(
-    tmp_path: Path, httpserver: HTTPServer, monkeypatch: pytest.MonkeyPatch, case: tuple[str, int, object, str]
+    tmp_path: Path, httpserver: HTTPServer, case: tuple[str, int, object, str]
 ) -> None:
     kind, status, body, reason = case
-    waits: list[float] = []
-    monkeypatch.setattr(notify._sent.retry, "sleep", waits.append)
+    clock = FakeClock()
     httpserver.expect_request("/hook").respond_with_json(body, status=status)
     with pytest.raises(ScalerError, match=f"is throttled: {reason}") as error:
-        notify.notify(webhook(tmp_path, kind, httpserver.url_for("/hook")), RECORD, NOW)
+        notify.notify(webhook(tmp_path, kind, httpserver.url_for("/hook")), RECORD, clock)
     assert "secret" not in error.value.hint
-    assert 60 < sum(waits) < 70
+    assert 60 < clock.monotonic() < 70
 
 
 @pytest.mark.parametrize(
@@ -233,7 +234,7 @@ def test_a_rejection_has_the_code_of_its_body(
 ) -> None:
     httpserver.expect_request("/hook").respond_with_data(body, status=400)
     with pytest.raises(ScalerError, match=reason):
-        notify.notify(webhook(tmp_path, kind, httpserver.url_for("/hook")), RECORD, NOW)
+        notify.notify(webhook(tmp_path, kind, httpserver.url_for("/hook")), RECORD, FakeClock())
     assert len(httpserver.log) == 1
 
 
@@ -252,5 +253,5 @@ def test_text_mentions_nobody_and_links_nothing(
 ) -> None:
     httpserver.expect_request("/hook").respond_with_data(OK[kind])
     record = RECORD.model_copy(update={"message": message})
-    notify.notify(webhook(tmp_path, kind, httpserver.url_for("/hook")), record, NOW)
+    notify.notify(webhook(tmp_path, kind, httpserver.url_for("/hook")), record, FakeClock())
     assert f"\\n{sent}\\n" in httpserver.log[0][0].data.decode()

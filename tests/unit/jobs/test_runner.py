@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
     from pathlib import Path
 
+    from scaler.gateways.clock import Clock
     from scaler.jobs.history import Record
     from scaler.jobs.targets import Target
 
@@ -33,11 +34,11 @@ STATUS = {
 }
 
 
-def well(**data: Any) -> CommandResult:
+def success(**data: Any) -> CommandResult:
     return CommandResult(0, Envelope(exit_code=0, data=data))
 
 
-def bad(code: int, message: str, hint: str = "", **data: Any) -> CommandResult:
+def failed(code: int, message: str, hint: str = "", **data: Any) -> CommandResult:
     return CommandResult(
         code, Envelope(exit_code=code, data=data, error=ErrorDetail(kind="x", message=message, hint=hint))
     )
@@ -45,25 +46,25 @@ def bad(code: int, message: str, hint: str = "", **data: Any) -> CommandResult:
 
 def planned(*names: str, leaves: str = "") -> CommandResult:
     hosts = [{"name": name} for name in names]
-    return well(plan={"hosts": hosts, "steps": [{"step": "s", "hosts": list(names)}], "leaves": leaves})
+    return success(plan={"hosts": hosts, "steps": [{"step": "s", "hosts": list(names)}], "leaves": leaves})
 
 
 @dataclass
 class Scaler:
-    """A scaler that answers what it is told to; each answer of a verb is given once, the last one for good."""
+    """A scaler with prepared results; each result of a verb is returned once, the last one from then on."""
 
     clock: FakeClock
     answers: dict[str, list[CommandResult | Callable[[], CommandResult]]] = field(default_factory=dict)
-    asked: list[str] = field(default_factory=list)
+    commands: list[str] = field(default_factory=list)
     seconds: float = 10.0
     stopped: int = 0
 
     def run(self, argv: Sequence[str], *, seconds: float) -> CommandResult:
         verb = " ".join(argv[:2]) if argv[0] == "runs" else argv[0] + (" --plan" if "--plan" in argv else "")
-        self.asked.append(verb)
+        self.commands.append(verb)
         self.clock.sleep(min(self.seconds, seconds))
-        told = self.answers.get(verb) or [well(**STATUS) if verb == "status" else well(changed=False)]
-        answer = told.pop(0) if len(told) > 1 else told[0]
+        queued = self.answers.get(verb) or [success(**STATUS) if verb == "status" else success(changed=False)]
+        answer = queued.pop(0) if len(queued) > 1 else queued[0]
         return answer() if callable(answer) else answer
 
     def stop(self) -> None:
@@ -77,9 +78,9 @@ class Bench:
     directory: Path
     clock: FakeClock
     scaler: Scaler
-    said: list[str] = field(default_factory=list)
-    told: list[tuple[str, str]] = field(default_factory=list)
-    deaf: bool = False
+    output: list[str] = field(default_factory=list)
+    notified: list[tuple[str, str]] = field(default_factory=list)
+    unreachable: bool = False
 
     def run(self, *, scheduled: bool = False, metrics: Path | None = None, **job: Any) -> Record:
         whole = {"schedule": "0 20 * * *", "action": {"do": "scale", "workers": 2}, **job}
@@ -90,16 +91,16 @@ class Bench:
             "down",
             self.clock,
             cast("Commands", self.scaler),
-            self.said.append,
+            self.output.append,
             scheduled=scheduled,
-            send=self._tell,
+            send=self._notify,
         )
 
-    def _tell(self, target: Target, record: Record, now: datetime) -> None:
-        assert now >= record.began
-        if self.deaf:
+    def _notify(self, target: Target, record: Record, clock: Clock) -> None:
+        assert clock.now() >= record.began
+        if self.unreachable:
             raise UnreachableError("nobody listens")
-        self.told.append((target.display_name, record.result))
+        self.notified.append((target.display_name, record.result))
 
     @property
     def last(self) -> Record:
@@ -133,7 +134,7 @@ def unfinished(name: str, *, job: str = "", change: str = "scale") -> Callable[[
         path = journal.runs_dir("prod") / f"{name}.jsonl"
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text("".join(json.dumps(event) + "\n" for event in events))
-        return bad(-9, "killed")
+        return failed(-9, "killed")
 
     return leave
 
@@ -141,13 +142,13 @@ def unfinished(name: str, *, job: str = "", change: str = "scale") -> Callable[[
 def finished(name: str) -> Callable[[], CommandResult]:
     def finish() -> CommandResult:
         (journal.runs_dir("prod") / f"{name}.jsonl").unlink()
-        return well(added=["n1"], changed=True, run="later")
+        return success(added=["n1"], changed=True, run="later")
 
     return finish
 
 
 def test_the_action_is_the_command_that_a_person_would_type_and_its_outcome_is_kept(bench: Bench) -> None:
-    bench.scaler.answers["scale"] = [well(run="r1", removed=["n3", "n4"], changed=True)]
+    bench.scaler.answers["scale"] = [success(run="r1", removed=["n3", "n4"], changed=True)]
     record = bench.run()
     assert record.action == f"scale --workers 2 --partial-shrink --cluster {bench.directory} --yes --output json"
     assert (record.result, record.exit_code, record.removed, record.changed) == ("done", 0, ("n3", "n4"), True)
@@ -156,13 +157,13 @@ def test_the_action_is_the_command_that_a_person_would_type_and_its_outcome_is_k
     assert (record.totals.runs, record.totals.changes, record.totals.failures) == (1, 2, 0)
     assert record.health is not None
     assert record.health.ready == 4
-    assert bench.scaler.asked == ["scale", "status"]
+    assert bench.scaler.commands == ["scale", "status"]
     assert bench.last == record
-    assert bench.told == []
+    assert bench.notified == []
 
 
-def test_a_failure_has_the_commands_own_exit_code_and_words_and_is_told(bench: Bench) -> None:
-    bench.scaler.answers["scale"] = [bad(9, "0 of 2 hosts succeeded", "repair n1")]
+def test_a_failure_has_the_commands_exit_code_and_message_and_is_notified(bench: Bench) -> None:
+    bench.scaler.answers["scale"] = [failed(9, "0 of 2 hosts succeeded", "repair n1")]
     record = bench.run()
     assert (record.result, record.exit_code, record.message, record.hint) == (
         "failed",
@@ -171,31 +172,31 @@ def test_a_failure_has_the_commands_own_exit_code_and_words_and_is_told(bench: B
         "repair n1",
     )
     assert record.last_success is None
-    assert bench.told == [("mail to ops", "failed")]
-    told = service.error(record)
-    assert told is not None
-    assert (told.exit_code, told.kind, told.message) == (9, "step", "job down: 0 of 2 hosts succeeded")
+    assert bench.notified == [("mail to ops", "failed")]
+    error = service.error(record)
+    assert error is not None
+    assert (error.exit_code, error.kind, error.message) == (9, "step", "job down: 0 of 2 hosts succeeded")
 
 
-def test_counts_go_on_from_run_to_run(bench: Bench) -> None:
-    bench.scaler.answers["scale"] = [bad(9, "no"), well(added=["n1"], changed=True)]
+def test_totals_accumulate_over_runs(bench: Bench) -> None:
+    bench.scaler.answers["scale"] = [failed(9, "no"), success(added=["n1"], changed=True)]
     first, second, third = bench.run(), bench.run(), bench.run()
     assert [each.totals.runs for each in (first, second, third)] == [1, 2, 3]
     assert (third.totals.failures, third.totals.changes) == (1, 2)
     assert third.last_success == third.ended
 
 
-def test_who_could_not_be_told_changes_nothing_and_is_named(bench: Bench) -> None:
-    bench.deaf = True
-    bench.scaler.answers["scale"] = [bad(9, "no")]
+def test_a_failed_notification_is_recorded_and_keeps_the_result(bench: Bench) -> None:
+    bench.unreachable = True
+    bench.scaler.answers["scale"] = [failed(9, "no")]
     record = bench.run()
     assert (record.exit_code, record.told) == (9, {"mail to ops": "nobody listens"})
-    assert "warning: mail to ops was not notified: nobody listens" in bench.said
+    assert "warning: mail to ops was not notified: nobody listens" in bench.output
 
 
-def test_outside_its_window_nothing_is_run_and_nobody_is_woken(bench: Bench) -> None:
+def test_outside_its_window_a_job_is_skipped_without_a_notification(bench: Bench) -> None:
     record = bench.run(window={"not_before": "22:00", "not_after": "23:00"})
-    assert (record.result, record.exit_code, bench.scaler.asked, bench.told) == ("skipped", 31, [], [])
+    assert (record.result, record.exit_code, bench.scaler.commands, bench.notified) == ("skipped", 31, [], [])
     assert "it is 02:00 in UTC" in record.message
     assert record.totals.failures == 0
 
@@ -205,8 +206,8 @@ def test_a_change_that_is_too_large_is_refused_before_anything_is_changed(bench:
     record = bench.run(guards={"max_change": 2})
     assert (record.result, record.exit_code) == ("refused", 5)
     assert "max_change is 2" in record.message
-    assert "scale" not in bench.scaler.asked
-    assert bench.told == [("mail to ops", "refused")]
+    assert "scale" not in bench.scaler.commands
+    assert bench.notified == [("mail to ops", "refused")]
 
 
 def test_a_change_that_leaves_too_few_ready_nodes_is_refused(bench: Bench) -> None:
@@ -214,66 +215,66 @@ def test_a_change_that_leaves_too_few_ready_nodes_is_refused(bench: Bench) -> No
     record = bench.run(guards={"min_ready": 3})
     assert (record.result, record.exit_code) == ("refused", 5)
     assert "4 nodes are Ready, 2 of them would leave, and min_ready is 3" in record.message
-    assert "scale" not in bench.scaler.asked
+    assert "scale" not in bench.scaler.commands
 
 
-def test_a_change_within_its_guards_is_made(bench: Bench) -> None:
+def test_a_change_within_its_guards_runs(bench: Bench) -> None:
     bench.scaler.answers["scale --plan"] = [planned("n1", leaves="workers")]
     assert bench.run(guards={"min_ready": 3, "max_change": 1}).result == "done"
-    assert bench.scaler.asked == ["scale --plan", "status", "scale", "status"]
+    assert bench.scaler.commands == ["scale --plan", "status", "scale", "status"]
 
 
 def test_a_plan_that_is_refused_refuses_the_job_with_its_code(bench: Bench) -> None:
-    bench.scaler.answers["scale --plan"] = [bad(4, "n2: refused: swap")]
+    bench.scaler.answers["scale --plan"] = [failed(4, "n2: refused: swap")]
     record = bench.run(guards={"max_change": 1})
     assert (record.result, record.exit_code) == ("failed", 4)
-    assert record.message == "it could not be planned: n2: refused: swap"
+    assert record.message == "planning failed: n2: refused: swap"
 
 
 def test_an_alert_that_fires_refuses_and_a_quiet_one_does_not(bench: Bench) -> None:
     fires = ["sh", "-c", "echo 3 alerts fire; exit 1"]
     record = bench.run(guards={"no_alert": fires})
     assert (record.result, record.exit_code, record.message) == ("refused", 5, "an alert fires: 3 alerts fire")
-    assert "scale" not in bench.scaler.asked
+    assert "scale" not in bench.scaler.commands
     assert bench.run(guards={"no_alert": ["true"]}).result == "done"
 
 
 @pytest.mark.parametrize("argv", [["/nowhere/alerts"], ["sleep", "5"]])
-def test_alerts_of_which_nobody_tells_refuse(bench: Bench, argv: list[str]) -> None:
+def test_refuses_if_alerts_cannot_be_read(bench: Bench, argv: list[str]) -> None:
     record = bench.run(guards={"no_alert": argv, "alert_timeout": "1s"})
     assert (record.result, record.exit_code) == ("refused", 5)
     assert "cannot read whether an alert fires" in record.message
 
 
 @pytest.mark.parametrize("owner", ["", "morning"])
-def test_an_unfinished_run_of_somebody_elses_refuses(bench: Bench, owner: str) -> None:
+def test_an_unfinished_run_of_another_job_refuses(bench: Bench, owner: str) -> None:
     unfinished("20260301-010000-aaaa", job=owner)()
     record = bench.run()
-    assert (record.result, record.exit_code, bench.scaler.asked) == ("refused", 5, ["status"])
+    assert (record.result, record.exit_code, bench.scaler.commands) == ("refused", 5, ["status"])
     assert "20260301-010000-aaaa" in record.message
     assert bench.run(guards={"no_unfinished": False}).result == "done"
 
 
-def test_what_the_job_itself_left_half_way_is_finished_first(bench: Bench) -> None:
+def test_resumes_its_own_incomplete_run_first(bench: Bench) -> None:
     run = "20260301-010000-aaaa"
     unfinished(run, job="down")()
     bench.scaler.answers["runs resume"] = [finished(run)]
     record = bench.run()
     assert (record.result, record.resumed, record.added) == ("done", run, ("n1",))
-    assert bench.scaler.asked == ["runs resume", "scale", "status"]
+    assert bench.scaler.commands == ["runs resume", "scale", "status"]
 
 
-def test_what_cannot_be_finished_ends_the_job(bench: Bench) -> None:
+def test_a_failed_resume_fails_the_job(bench: Bench) -> None:
     run = "20260301-010000-aaaa"
     unfinished(run, job="down")()
-    bench.scaler.answers["runs resume"] = [bad(7, "n1 does not answer")]
+    bench.scaler.answers["runs resume"] = [failed(7, "n1 does not answer")]
     record = bench.run()
     assert (record.result, record.exit_code) == ("failed", 7)
     assert record.message == f"run {run} could not be finished: n1 does not answer"
-    assert "scale" not in bench.scaler.asked
+    assert "scale" not in bench.scaler.commands
 
 
-def test_a_job_whose_process_was_killed_is_interrupted_counted_and_told_at_the_next_run(bench: Bench) -> None:
+def test_a_killed_job_is_recorded_and_notified_as_interrupted_at_the_next_run(bench: Bench) -> None:
     bench.run()
     dead = bench.last.model_copy(update={"id": "20260301-015900-000000", "result": "running", "ended": None, "pid": 1})
     history.write(dead)
@@ -282,91 +283,91 @@ def test_a_job_whose_process_was_killed_is_interrupted_counted_and_told_at_the_n
     assert [each.result for each in history.records("prod", "down")] == ["interrupted", "done", "interrupted"]
     bench.clock.sleep(60)
     record = bench.run()
-    assert ("mail to ops", "interrupted") in bench.told
+    assert ("mail to ops", "interrupted") in bench.notified
     assert record.result == "done"
     assert record.totals.failures == 1
 
 
-def test_a_failed_action_is_tried_again_as_often_and_as_late_as_it_says(bench: Bench) -> None:
-    bench.scaler.answers["scale"] = [bad(7, "m1 is silent"), bad(7, "m1 is silent"), well(changed=True)]
+def test_retries_a_failed_action_as_configured(bench: Bench) -> None:
+    bench.scaler.answers["scale"] = [failed(7, "m1 is silent"), failed(7, "m1 is silent"), success(changed=True)]
     began = bench.clock.now()
     record = bench.run(on_failure={"retry": 3, "after": "10m"})
     assert (record.result, [each.exit_code for each in record.ran]) == ("done", [7, 7, 0])
     assert bench.clock.now() - began >= timedelta(minutes=20)
 
 
-def test_what_fails_to_the_end_keeps_the_last_reason(bench: Bench) -> None:
-    bench.scaler.answers["scale"] = [bad(7, "first"), bad(9, "second")]
+def test_keeps_the_reason_of_the_last_attempt(bench: Bench) -> None:
+    bench.scaler.answers["scale"] = [failed(7, "first"), failed(9, "second")]
     record = bench.run(on_failure={"retry": 1, "after": "1m"})
     assert (record.result, record.exit_code, record.message) == ("failed", 9, "second")
 
 
-def test_what_was_wrong_with_the_words_is_not_tried_again(bench: Bench) -> None:
-    bench.scaler.answers["scale"] = [bad(3, "no such pool")]
+def test_invalid_input_is_not_retried(bench: Bench) -> None:
+    bench.scaler.answers["scale"] = [failed(3, "no such pool")]
     assert bench.run(on_failure={"retry": 3}).exit_code == 3
-    assert bench.scaler.asked == ["scale", "status"]
+    assert bench.scaler.commands == ["scale", "status"]
 
 
-def test_a_try_that_the_window_does_not_allow_is_not_made(bench: Bench) -> None:
-    bench.scaler.answers["scale"] = [bad(7, "m1 is silent")]
+def test_does_not_retry_outside_the_window(bench: Bench) -> None:
+    bench.scaler.answers["scale"] = [failed(7, "m1 is silent")]
     record = bench.run(window={"not_after": "02:05"}, on_failure={"retry": 3, "after": "10m"})
     assert (record.exit_code, record.message) == (7, "m1 is silent")
-    assert "not tried again: outside its window" in record.hint
+    assert "not retried: outside its window" in record.hint
 
 
-def test_a_try_for_which_no_time_is_left_is_not_made(bench: Bench) -> None:
-    bench.scaler.answers["scale"] = [bad(7, "m1 is silent")]
+def test_does_not_retry_after_the_limit(bench: Bench) -> None:
+    bench.scaler.answers["scale"] = [failed(7, "m1 is silent")]
     assert bench.run(limit="5m", on_failure={"retry": 3, "after": "10m"}).exit_code == 7
-    assert bench.scaler.asked == ["scale", "status"]
+    assert bench.scaler.commands == ["scale", "status"]
 
 
-def test_what_a_try_left_half_way_is_finished_before_the_next(bench: Bench) -> None:
+def test_resumes_an_incomplete_attempt_before_the_retry(bench: Bench) -> None:
     run = "20260301-020000-aaaa"
-    bench.scaler.answers["scale"] = [unfinished(run, job="down"), well()]
+    bench.scaler.answers["scale"] = [unfinished(run, job="down"), success()]
     bench.scaler.answers["runs resume"] = [finished(run)]
     record = bench.run(on_failure={"retry": 1, "after": "1m"})
     assert (record.result, record.resumed) == ("done", run)
-    assert bench.scaler.asked == ["scale", "runs resume", "scale", "status"]
+    assert bench.scaler.commands == ["scale", "runs resume", "scale", "status"]
 
 
-def test_a_failed_action_is_rolled_back_where_the_job_says_so(bench: Bench) -> None:
+def test_rolls_back_a_failed_action_if_configured(bench: Bench) -> None:
     run = "20260301-020000-aaaa"
     bench.scaler.answers["scale"] = [unfinished(run, job="down")]
-    bench.scaler.answers["runs rollback"] = [well(taken_back=["n1"])]
+    bench.scaler.answers["runs rollback"] = [success(taken_back=["n1"])]
     record = bench.run(on_failure={"then": "roll-back"})
     assert (record.result, record.rolled_back) == ("failed", run)
-    assert bench.scaler.asked == ["scale", "runs rollback", "status"]
+    assert bench.scaler.commands == ["scale", "runs rollback", "status"]
 
 
-def test_a_rollback_that_is_refused_is_told(bench: Bench) -> None:
+def test_reports_a_refused_rollback(bench: Bench) -> None:
     run = "20260301-020000-aaaa"
     bench.scaler.answers["scale"] = [unfinished(run, job="down")]
-    bench.scaler.answers["runs rollback"] = [bad(2, "n1 takes pods")]
+    bench.scaler.answers["runs rollback"] = [failed(2, "n1 takes pods")]
     record = bench.run(on_failure={"then": "roll-back"})
     assert (record.rolled_back, record.hint) == ("", f"run {run} was not rolled back: n1 takes pods")
 
 
 def test_a_locked_cluster_is_waited_for(bench: Bench) -> None:
-    bench.scaler.answers["scale"] = [bad(6, "ops is at it"), bad(6, "ops is at it"), well(changed=True)]
+    bench.scaler.answers["scale"] = [failed(6, "ops is at it"), failed(6, "ops is at it"), success(changed=True)]
     record = bench.run(wait_lock="5m")
     assert (record.result, [each.exit_code for each in record.ran]) == ("done", [0])
-    assert "waiting at most 5m: ops is at it" in bench.said
+    assert "waiting at most 5m: ops is at it" in bench.output
 
 
 def test_a_cluster_that_stays_locked_ends_the_job_with_a_code_of_its_own(bench: Bench) -> None:
-    bench.scaler.answers["scale"] = [bad(6, "ops is at it")]
+    bench.scaler.answers["scale"] = [failed(6, "ops is at it")]
     began = bench.clock.now()
     record = bench.run(wait_lock="2m")
     assert (record.result, record.exit_code) == ("busy", 30)
-    assert record.message == "the cluster was not free within 2m: ops is at it"
+    assert record.message == "the cluster was still locked after 2m: ops is at it"
     assert timedelta(minutes=2) <= bench.clock.now() - began < timedelta(minutes=3)
-    assert bench.told == [("mail to ops", "busy")]
+    assert bench.notified == [("mail to ops", "busy")]
 
 
-def test_without_patience_it_leaves_at_once(bench: Bench) -> None:
-    bench.scaler.answers["scale"] = [bad(6, "ops is at it")]
+def test_does_not_wait_for_the_lock_with_wait_lock_0(bench: Bench) -> None:
+    bench.scaler.answers["scale"] = [failed(6, "ops is at it")]
     assert bench.run(wait_lock=0).exit_code == 30
-    assert bench.scaler.asked == ["scale"]
+    assert bench.scaler.commands == ["scale"]
 
 
 def test_a_lock_of_this_machine_that_becomes_free_is_seen_at_once(bench: Bench) -> None:
@@ -383,71 +384,71 @@ def test_a_lock_of_this_machine_that_becomes_free_is_seen_at_once(bench: Bench) 
         plain(seconds)
 
     bench.clock.sleep = sleep  # type: ignore[method-assign]
-    bench.scaler.answers["scale"] = [bad(6, "ops is at it"), well()]
+    bench.scaler.answers["scale"] = [failed(6, "ops is at it"), success()]
     record = bench.run(wait_lock="5m")
     assert record.result == "done"
     assert record.seconds < 15
 
 
 def test_a_job_that_runs_already_is_refused(bench: Bench) -> None:
-    with history.alone("prod", "down"), pytest.raises(BusyError, match="is running already"):
+    with history.locked("prod", "down"), pytest.raises(BusyError, match="is running already"):
         bench.run()
 
 
-def test_a_job_that_is_over_its_limit_is_told_to_stop_and_says_so(bench: Bench) -> None:
+def test_a_job_over_its_limit_is_stopped(bench: Bench) -> None:
     bench.scaler.answers["scale"] = [
         CommandResult(10, Envelope(exit_code=10, error=ErrorDetail(message="stopped")), late=True)
     ]
     record = bench.run(limit="5m", on_failure={"retry": 3, "after": "1s"})
     assert (record.result, record.exit_code) == ("failed", 1)
     assert "not done within its limit of 5m; it was stopped: stopped" in record.message
-    assert bench.scaler.asked == ["scale", "status"]
+    assert bench.scaler.commands == ["scale", "status"]
 
 
 def test_an_interrupted_job_is_neither_tried_again_nor_rolled_back(bench: Bench) -> None:
     def interrupted() -> CommandResult:
         os.kill(os.getpid(), signal.SIGTERM)
-        return bad(10, "stopped in order")
+        return failed(10, "stopped in order")
 
     bench.scaler.answers["scale"] = [interrupted]
     record = bench.run(on_failure={"retry": 3, "then": "roll-back"})
     assert (record.result, record.exit_code, bench.scaler.stopped) == ("aborted", 10, 1)
-    assert bench.scaler.asked == ["scale"]
+    assert bench.scaler.commands == ["scale"]
 
 
-def test_certificates_that_end_soon_fail_a_job_that_looks_for_them(bench: Bench) -> None:
+def test_expiring_certificates_fail_a_certs_job(bench: Bench) -> None:
     ends = {"host": "m1", "what": "ca.crt", "ends": (BEGIN + timedelta(days=20)).isoformat()}
     data: dict[str, Any] = {**STATUS, "certificates": [ends]}
-    bench.scaler.answers["status"] = [bad(4, "cluster prod is not well", **data)]
+    bench.scaler.answers["status"] = [failed(4, "cluster prod is not well", **data)]
     record = bench.run(action={"do": "certs", "warn_days": 30})
     assert (record.result, record.exit_code) == ("failed", 4)
-    assert record.message == "a certificate ends within 30 days: ca.crt of m1 ends in 20 days"
-    # Whatever else is not well is the business of a job that looks at that.
+    assert record.message == "a certificate expires within 30 days: ca.crt of m1 expires in 20 days"
+    # Other problems fail only a status job.
     assert bench.run(action={"do": "certs", "warn_days": 10}).result == "done"
     assert bench.run(action={"do": "status"}).exit_code == 4
-    assert bench.scaler.asked == ["status"] * 3
+    assert bench.scaler.commands == ["status"] * 3
 
 
-def test_a_look_at_certificates_that_sees_none_fails_the_job(bench: Bench) -> None:
-    bench.scaler.answers["status"] = [well(**STATUS)]
+def test_a_certs_job_fails_if_no_certificate_was_read(bench: Bench) -> None:
+    bench.scaler.answers["status"] = [success(**STATUS)]
     record = bench.run(action={"do": "certs"})
-    assert (record.result, record.message) == ("failed", "no certificate was seen")
+    assert (record.result, record.message) == ("failed", "no certificate could be read")
 
 
-def test_certificates_of_which_nobody_tells_fail_the_job(bench: Bench) -> None:
-    bench.scaler.answers["status"] = [bad(7, "nothing answers")]
+def test_a_certs_job_fails_without_a_status(bench: Bench) -> None:
+    bench.scaler.answers["status"] = [failed(7, "nothing answers")]
     record = bench.run(action={"do": "certs"})
     assert (record.result, record.exit_code) == ("failed", 7)
 
 
-def test_a_command_without_an_envelope_is_a_failure_with_its_last_words(bench: Bench) -> None:
+def test_a_command_without_an_envelope_fails_with_its_last_output(bench: Bench) -> None:
     bench.scaler.answers["scale"] = [CommandResult(2, None, "Usage: scaler scale\nError: no such option: --workers\n")]
     record = bench.run()
     assert (record.result, record.exit_code) == ("failed", 2)
     assert "no such option: --workers" in record.message
 
 
-def test_a_time_that_a_clock_shows_twice_is_run_once_by_timers_and_as_often_as_you_like_by_hand(bench: Bench) -> None:
+def test_a_repeated_local_time_runs_once_by_timer_and_always_by_hand(bench: Bench) -> None:
     bench.clock.jump((datetime(2026, 10, 25, 0, 30, tzinfo=UTC) - BEGIN).total_seconds())
     zone: dict[str, Any] = {"time_zone": "Europe/Berlin"}
     assert bench.run(scheduled=True, **zone).result == "done"
@@ -457,9 +458,7 @@ def test_a_time_that_a_clock_shows_twice_is_run_once_by_timers_and_as_often_as_y
     assert bench.run(**zone).result == "done"
 
 
-def test_metrics_are_written_for_every_run_and_a_place_that_is_not_there_is_only_said(
-    bench: Bench, tmp_path: Path
-) -> None:
+def test_writes_metrics_for_every_run_and_only_warns_if_that_fails(bench: Bench, tmp_path: Path) -> None:
     bench.run(metrics=tmp_path / "metrics")
     path = tmp_path / "metrics" / "scaler-prod.prom"
     assert 'scaler_job_last_result{cluster="prod",job="down",name="down",result="done"} 1' in path.read_text()
@@ -467,27 +466,27 @@ def test_metrics_are_written_for_every_run_and_a_place_that_is_not_there_is_only
     assert [each.name for each in path.parent.iterdir()] == [path.name]
     (tmp_path / "file").write_text("")
     assert bench.run(metrics=tmp_path / "file" / "x").result == "done"
-    assert any("cannot be written" in each for each in bench.said)
+    assert any("cannot be written" in each for each in bench.output)
 
 
-def test_the_oldest_records_go(bench: Bench) -> None:
+def test_deletes_the_oldest_records(bench: Bench) -> None:
     for _ in range(5):
         bench.run(keep=3)
         bench.clock.sleep(1)
     assert len(history.records("prod", "down")) == 3
 
 
-def test_a_record_that_is_not_understood_hides_no_other(bench: Bench) -> None:
+def test_an_invalid_record_hides_no_other(bench: Bench) -> None:
     bench.run()
     (history.directory("prod", "down") / "20990101-000000-000000.json").write_text("{")
     assert [each.result for each in history.records("prod", "down")] == ["done"]
 
 
-def test_nodes_of_a_cloud_s_pool_are_counted_also_where_not_all_came(bench: Bench) -> None:
+def test_counts_the_nodes_of_a_partial_resize_of_a_pool(bench: Bench) -> None:
     action = {"do": "scale", "pool": "web", "to": 5}
     bench.scaler.answers["scale"] = [
-        bad(2, "asked for 5, got 4", pool="web", added=["ip-1", "ip-2"], removed=[], changed=True),
-        well(pool="web", added=["ip-2", "ip-3"], removed=["ip-0"], changed=True),
+        failed(2, "asked for 5, got 4", pool="web", added=["ip-1", "ip-2"], removed=[], changed=True),
+        success(pool="web", added=["ip-2", "ip-3"], removed=["ip-0"], changed=True),
     ]
     record = bench.run(action=action, on_failure={"retry": 1, "after": "10s"})
     assert (record.added, record.removed, record.totals.changes) == (("ip-1", "ip-2", "ip-3"), ("ip-0",), 4)

@@ -47,32 +47,32 @@ def test_cron_means_to_systemd_what_it_means_to_cron(fields: tuple[str, ...]) ->
 
 
 @pytest.mark.parametrize(
-    ("schedule", "told"),
+    ("schedule", "message"),
     [
         ("61 * * * *", "minute"),
-        ("0 0 L * *", "not every cron's"),
-        ("0 0 * * 1#1", "not every cron's"),
+        ("0 0 L * *", "not standard cron"),
+        ("0 0 * * 1#1", "not standard cron"),
         ("a b c d e", "schedule"),
         ("Mon 02:30 Europe/Berlin", "time zone of its own"),
         ("*-*-* 02:30 UTC", "time zone of its own"),
     ],
 )
-def test_a_schedule_that_is_not_one_is_refused(schedule: str, told: str) -> None:
-    with pytest.raises(InputError, match=told):
+def test_an_invalid_schedule_is_refused(schedule: str, message: str) -> None:
+    with pytest.raises(InputError, match=message):
         job_schedule.calendar(schedule)
 
 
-def test_what_systemd_does_not_take_is_refused_in_its_words() -> None:
-    with pytest.raises(InputError, match="'every now and then': is not a calendar expression"):
+def test_a_schedule_that_systemd_rejects_is_refused() -> None:
+    with pytest.raises(InputError, match="'every now and then': is not a systemd calendar expression"):
         job_schedule.check("every now and then", job_schedule.calendar("every now and then"))
 
 
-def test_a_time_that_has_passed_for_good_has_no_next() -> None:
+def test_a_past_date_has_no_next_time() -> None:
     assert job_schedule.following("2020-01-01 00:00:00 UTC", NEW_YEAR) == []
 
 
 @pytest.mark.parametrize("schedule", ["30 2 * * *", "*-*-* 02:30"])
-def test_a_time_that_does_not_exist_is_caught_up_as_soon_as_the_clock_has_sprung(schedule: str) -> None:
+def test_a_skipped_time_is_caught_up_after_the_clock_change(schedule: str) -> None:
     # On 29 March 2026 the clock goes from 02:00 to 03:00.
     due = times(schedule, BERLIN, utc("2026-03-28T12:00"), 3, catch_up=True)
     assert due == [utc("2026-03-29T01:00"), utc("2026-03-30T00:30"), utc("2026-03-31T00:30")]
@@ -114,12 +114,12 @@ def test_a_schedule_that_is_not_due_in_that_hour_needs_no_catching_up() -> None:
         ("Australia/Lord_Howe", ("2026-10-04T02:00", "2026-10-04T02:30")),
     ],
 )
-def test_the_stretch_that_a_clock_skips_is_known(zone: str, first: tuple[str, str]) -> None:
+def test_finds_the_period_that_a_clock_skips(zone: str, first: tuple[str, str]) -> None:
     found = next(job_schedule.skipped(zone, NEW_YEAR))
     assert found == tuple(datetime.fromisoformat(each) for each in first)
 
 
-def test_a_clock_that_never_springs_skips_nothing() -> None:
+def test_a_zone_without_clock_changes_skips_nothing() -> None:
     assert list(job_schedule.skipped("Asia/Shanghai", NEW_YEAR)) == []
 
 
@@ -134,11 +134,11 @@ def test_a_clock_that_never_springs_skips_nothing() -> None:
         ("2026-07-01T00:30:05", "2026-07-01T01:30:02", False),
     ],
 )
-def test_a_timer_that_comes_again_as_the_clock_goes_back_is_known(previous: str, now: str, *, again: bool) -> None:
+def test_detects_a_time_that_repeats_after_the_clock_is_set_back(previous: str, now: str, *, again: bool) -> None:
     assert job_schedule.repeated(utc(previous), utc(now), BERLIN, timedelta(0)) is again
 
 
-def test_the_first_run_is_never_one_that_came_again() -> None:
+def test_the_first_run_is_never_a_repeat() -> None:
     assert not job_schedule.repeated(None, utc("2026-10-25T01:30"), BERLIN, timedelta(0))
 
 
