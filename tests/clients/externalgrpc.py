@@ -1,7 +1,7 @@
 """The Cluster Autoscaler's side of its cloud provider ``externalgrpc``: what it asks, in its order, what it keeps.
 
 Written from the published description alone, so that no misreading of it can stand on both sides. ``Autoscaler`` asks
-as one of a generation does and reads what that one reads; ``look`` is one turn of its main loop.
+as one of a generation does and reads what that one reads; ``inspect`` is one turn of its main loop.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
     from types import TracebackType
 
-PATIENCE_SECONDS = 5.0
+TIMEOUT_SECONDS = 5.0
 """How long the autoscaler waits for an answer, where its ``grpc_timeout`` does not say otherwise."""
 WHY_FAKE = "k8s.io/cluster-autoscaler/fake-node-reason"
 UNREGISTERED, CREATE_ERROR = "unregistered", "create-error"
@@ -27,14 +27,14 @@ OUT_OF_RESOURCES, OTHER = 1, 99
 
 @dataclass(frozen=True)
 class KubeNode:
-    """What the autoscaler tells of a Node of the cluster."""
+    """What the autoscaler sends of a Node of the cluster."""
 
     name: str
     provider_id: str = ""
     labels: Mapping[str, str] = field(default_factory=dict)
     annotations: Mapping[str, str] = field(default_factory=dict)
 
-    def told(self) -> dict[str, Any]:
+    def fields(self) -> dict[str, Any]:
         return {
             "providerID": self.provider_id,
             "name": self.name,
@@ -45,7 +45,7 @@ class KubeNode:
 
 @dataclass(frozen=True)
 class Group:
-    """A node group as it was told at the last refresh."""
+    """A node group as it was returned at the last refresh."""
 
     id: str
     min: int
@@ -65,12 +65,12 @@ class Instance:
 
     @property
     def to_register(self) -> bool:
-        """Tell whether the autoscaler waits for its Node."""
+        """Return whether the autoscaler waits for its Node."""
         return self.state != "deleting" and not self.code
 
     @property
     def failed(self) -> bool:
-        """Tell whether the autoscaler backs off from the group and deletes the instance."""
+        """Return whether the autoscaler backs off from the group and deletes the instance."""
         return self.state == "creating" and bool(self.code)
 
     def fake(self, why: str) -> KubeNode:
@@ -97,20 +97,20 @@ class Seen:
 
 
 class Calls:
-    """The service's methods over one channel, each with the autoscaler's patience."""
+    """The service's methods over one channel, each with the autoscaler's timeout."""
 
     def __init__(self, channel: grpc.Channel, seconds: float) -> None:
         self._channel, self.seconds = channel, seconds
-        self.made: list[str] = []
+        self.sent: list[str] = []
 
     def begin(self, method: str, **fields: Any) -> Any:
         """Send a request and return the call that is under way."""
-        request, answer = METHODS[method]
-        self.made.append(method)
+        request, response = METHODS[method]
+        self.sent.append(method)
         call: Any = self._channel.unary_unary(
             f"/{SERVICE}/{method}",
             request_serializer=lambda message: message.SerializeToString(),
-            response_deserializer=MESSAGES[answer].FromString,
+            response_deserializer=MESSAGES[response].FromString,
         )
         return call.future(MESSAGES[request](**fields), timeout=self.seconds)
 
@@ -125,10 +125,10 @@ class Calls:
 
 
 class Autoscaler:
-    """A Cluster Autoscaler that somebody else thinks for; it caches what the real one caches."""
+    """A Cluster Autoscaler whose decisions the test makes; it caches what the real one caches."""
 
     def __init__(
-        self, channel: grpc.Channel, generation: Generation = Generation.NEW, seconds: float = PATIENCE_SECONDS
+        self, channel: grpc.Channel, generation: Generation = Generation.NEW, seconds: float = TIMEOUT_SECONDS
     ) -> None:
         self.channel, self.generation = channel, generation
         self.calls = Calls(channel, seconds)
@@ -159,7 +159,7 @@ class Autoscaler:
 
     def groups(self) -> list[Group]:
         if self._groups is None:
-            self._groups = [_group(told) for told in self.calls("NodeGroups").nodeGroups]
+            self._groups = [_group(message) for message in self.calls("NodeGroups").nodeGroups]
         return self._groups
 
     def group(self, name: str) -> Group:
@@ -169,17 +169,17 @@ class Autoscaler:
         """Return the group of a Node; None is kept by nobody, so it is asked for each time."""
         key = node.name + node.provider_id
         if key not in self._group_of:
-            told = self.calls("NodeGroupForNode", node=node.told()).nodeGroup
-            if not told.id:
+            message = self.calls("NodeGroupForNode", node=node.fields()).nodeGroup
+            if not message.id:
                 return None
-            self._group_of[key] = _group(told)
+            self._group_of[key] = _group(message)
         return self._group_of[key]
 
     def target(self, group: str) -> int:
         return int(self.calls("NodeGroupTargetSize", id=group).targetSize)
 
     def instances(self, group: str) -> list[Instance]:
-        return [_instance(told) for told in self.calls("NodeGroupNodes", id=group).instances]
+        return [_instance(message) for message in self.calls("NodeGroupNodes", id=group).instances]
 
     def template(self, group: str) -> Any:
         """Return the Node that a new machine of the group will be, or None where the provider does not say."""
@@ -190,32 +190,32 @@ class Autoscaler:
     def options(self, group: str, defaults: Options | None = None) -> Options | None:
         """Return what the provider says of the group, or None where it does not: then the defaults hold."""
         sent = written(self.generation, defaults or Options())
-        told: Options | None = self._optional(
-            "NodeGroupGetOptions", lambda answer: read(self.generation, answer), id=group, defaults=sent
+        options: Options | None = self._optional(
+            "NodeGroupGetOptions", lambda response: read(self.generation, response), id=group, defaults=sent
         )
-        return told
+        return options
 
     def increase(self, group: str, delta: int) -> None:
         self.calls("NodeGroupIncreaseSize", id=group, delta=delta)
 
     def decrease(self, group: str, delta: int) -> None:
-        """Take back what has not come; ``delta`` is negative."""
+        """Cancel requests for machines that have not joined; ``delta`` is negative."""
         self.calls("NodeGroupDecreaseTargetSize", id=group, delta=delta)
 
     def delete(self, group: str, nodes: Iterable[KubeNode]) -> None:
-        self.calls("NodeGroupDeleteNodes", id=group, nodes=[node.told() for node in nodes])
+        self.calls("NodeGroupDeleteNodes", id=group, nodes=[node.fields() for node in nodes])
 
     def node_price(self, node: KubeNode, begin: int, end: int) -> float | None:
         """Return the price of a Node from ``begin`` to ``end``, seconds since the epoch, or None."""
-        price: float | None = self._optional("PricingNodePrice", _price, node=node.told(), **self._period(begin, end))
+        price: float | None = self._optional("PricingNodePrice", _price, node=node.fields(), **self._period(begin, end))
         return price
 
     def pod_price(self, name: str, begin: int, end: int) -> float | None:
         pod = MESSAGES["Pod"](metadata={"name": name})
-        told: dict[str, Any] = {"pod": pod} if self.generation.writes_kubernetes else {}
+        fields: dict[str, Any] = {"pod": pod} if self.generation.writes_kubernetes else {}
         if self.generation.writes_plain:
-            told["pod_bytes"] = pod.SerializeToString()
-        price: float | None = self._optional("PricingPodPrice", _price, **told, **self._period(begin, end))
+            fields["pod_bytes"] = pod.SerializeToString()
+        price: float | None = self._optional("PricingPodPrice", _price, **fields, **self._period(begin, end))
         return price
 
     def gpu_label(self) -> str:
@@ -254,7 +254,7 @@ class Autoscaler:
         )
 
     def delete_failed(self, seen: Seen) -> None:
-        """Delete what did not come, as the main loop does each turn, whatever the group's min is."""
+        """Delete the machines that failed to join, as the main loop does each turn, whatever the group's min is."""
         for name in seen.groups:
             if failed := seen.failed(name):
                 self.delete(name, [one.fake(CREATE_ERROR) for one in failed])
@@ -268,48 +268,48 @@ class Autoscaler:
             raise
 
     def _period(self, begin: int, end: int) -> dict[str, Any]:
-        told: dict[str, Any] = {}
+        fields: dict[str, Any] = {}
         if self.generation.writes_kubernetes:
-            told |= {"startTime": {"seconds": begin}, "endTime": {"seconds": end}}
+            fields |= {"startTime": {"seconds": begin}, "endTime": {"seconds": end}}
         if self.generation.writes_plain:
-            told |= {"startTimestamp": {"seconds": begin}, "endTimestamp": {"seconds": end}}
-        return told
+            fields |= {"startTimestamp": {"seconds": begin}, "endTimestamp": {"seconds": end}}
+        return fields
 
-    def _read_template(self, answer: Any) -> Any:
-        if self.generation.writes_plain and answer.nodeBytes:
-            return node(answer.nodeBytes)
-        if self.generation.writes_kubernetes and answer.HasField("nodeInfo"):
-            return answer.nodeInfo
+    def _read_template(self, response: Any) -> Any:
+        if self.generation.writes_plain and response.nodeBytes:
+            return node(response.nodeBytes)
+        if self.generation.writes_kubernetes and response.HasField("nodeInfo"):
+            return response.nodeInfo
         return None
 
 
 _STATES = ("unspecified", "running", "creating", "deleting")
 
 
-def _group(told: Any) -> Group:
-    return Group(told.id, told.minSize, told.maxSize, told.debug)
+def _group(message: Any) -> Group:
+    return Group(message.id, message.minSize, message.maxSize, message.debug)
 
 
-def _instance(told: Any) -> Instance:
-    error = told.status.errorInfo
+def _instance(message: Any) -> Instance:
+    error = message.status.errorInfo
     return Instance(
-        told.id,
-        _STATES[told.status.instanceState],
+        message.id,
+        _STATES[message.status.instanceState],
         error.errorCode,
         error.errorMessage,
         error.instanceErrorClass,
     )
 
 
-def _price(answer: Any) -> float:
-    return float(answer.price)
+def _price(response: Any) -> float:
+    return float(response.price)
 
 
-def quantities(told: Mapping[str, Any]) -> dict[str, str]:
+def quantities(resources: Mapping[str, Any]) -> dict[str, str]:
     """Return resources as Kubernetes writes them."""
-    return {name: quantity.string for name, quantity in told.items()}
+    return {name: quantity.string for name, quantity in resources.items()}
 
 
-def taints(told: Any) -> set[str]:
+def taints(message: Any) -> set[str]:
     """Return a Node's taints in kubectl's words."""
-    return {f"{taint.key}={taint.value}:{taint.effect}" for taint in told.spec.taints}
+    return {f"{taint.key}={taint.value}:{taint.effect}" for taint in message.spec.taints}

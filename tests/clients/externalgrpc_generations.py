@@ -21,12 +21,12 @@ class Generation(Enum):
 
     @property
     def writes_kubernetes(self) -> bool:
-        """Tell whether it knows the messages that are Kubernetes' own."""
+        """Return whether it knows the messages that are Kubernetes' own."""
         return self not in {Generation.GAP, Generation.NEW}
 
     @property
     def writes_plain(self) -> bool:
-        """Tell whether it knows those of Protocol Buffers, and bytes."""
+        """Return whether it knows those of Protocol Buffers, and bytes."""
         return self not in {Generation.OLDEST, Generation.OLD}
 
 
@@ -54,7 +54,7 @@ NOTHING = Options(0, 0, 0, 0, 0, 0)
 
 def written(generation: Generation, options: Options) -> Any:
     """Return options as one of ``generation`` sends them."""
-    told = MESSAGES["NodeGroupAutoscalingOptions"](
+    message = MESSAGES["NodeGroupAutoscalingOptions"](
         scaleDownUtilizationThreshold=options.utilization,
         scaleDownGpuUtilizationThreshold=options.gpu_utilization,
     )
@@ -62,43 +62,43 @@ def written(generation: Generation, options: Options) -> Any:
         old, new = _DURATIONS[name]
         nanoseconds = round(getattr(options, name) * 10**9)
         if old and generation.writes_kubernetes:
-            getattr(told, old).duration = nanoseconds
+            getattr(message, old).duration = nanoseconds
         if generation.writes_plain:
-            getattr(told, new).FromNanoseconds(nanoseconds)
+            getattr(message, new).FromNanoseconds(nanoseconds)
     for name in _SWITCHES.keys() - _lacked(generation):
-        setattr(told, _SWITCHES[name], getattr(options, name))
-    return told
+        setattr(message, _SWITCHES[name], getattr(options, name))
+    return message
 
 
-def read(generation: Generation, answer: Any) -> Options | None:
+def read(generation: Generation, response: Any) -> Options | None:
     """Return what one of ``generation`` makes of an answer; None where it has no options: then the defaults hold."""
-    if not answer.HasField("nodeGroupAutoscalingOptions"):
+    if not response.HasField("nodeGroupAutoscalingOptions"):
         return None
-    told, lacked = answer.nodeGroupAutoscalingOptions, _lacked(generation)
-    found: dict[str, Any] = {name: _duration(generation, told, name) for name in _DURATIONS.keys() - lacked}
-    found |= {name: bool(getattr(told, _SWITCHES[name])) for name in _SWITCHES.keys() - lacked}
+    message, lacked = response.nodeGroupAutoscalingOptions, _lacked(generation)
+    found: dict[str, Any] = {name: _duration(generation, message, name) for name in _DURATIONS.keys() - lacked}
+    found |= {name: bool(getattr(message, _SWITCHES[name])) for name in _SWITCHES.keys() - lacked}
     return dataclasses.replace(
         NOTHING,
-        utilization=told.scaleDownUtilizationThreshold,
-        gpu_utilization=told.scaleDownGpuUtilizationThreshold,
+        utilization=message.scaleDownUtilizationThreshold,
+        gpu_utilization=message.scaleDownGpuUtilizationThreshold,
         **found,
     )
 
 
 def _lacked(generation: Generation) -> set[str]:
-    """Return the options without a field; from a provider that tells options nothing is taken for them."""
+    """Return the options without a field; they become zero if a provider returns any options."""
     return _LACKS.get(generation, set())
 
 
-def _duration(generation: Generation, told: Any, name: str) -> float:
+def _duration(generation: Generation, message: Any, name: str) -> float:
     old, new = _DURATIONS[name]
-    if generation.writes_plain and told.HasField(new):
-        return float(getattr(told, new).ToNanoseconds() / 10**9)
+    if generation.writes_plain and message.HasField(new):
+        return float(getattr(message, new).ToNanoseconds() / 10**9)
     if not (old and generation.writes_kubernetes):
         return 0.0
-    if not told.HasField(old):
+    if not message.HasField(old):
         raise WouldCrashError(f"{old} is missing")
-    return float(getattr(told, old).duration / 10**9)
+    return float(getattr(message, old).duration / 10**9)
 
 
 _DURATIONS = {

@@ -34,17 +34,19 @@ def cache(tmp_path_factory: pytest.TempPathFactory) -> Path:
 @pytest.fixture(scope="session", params=providers.kinds())
 def server(request: pytest.FixtureRequest, api_server: ApiServer) -> Iterator[Provider]:
     """Each cloud in turn; a test of one cloud only names it by ``parametrize("server", ["gke"], indirect=True)``."""
-    made: Provider = importlib.import_module(f"tests.servers.{request.param}").SERVER(cast("Nodes", api_server.nodes))
-    yield made
-    made.close()
+    provider: Provider = importlib.import_module(f"tests.servers.{request.param}").SERVER(
+        cast("Nodes", api_server.nodes)
+    )
+    yield provider
+    provider.close()
 
 
 @pytest.fixture
 def rig(server: Provider, api_server: ApiServer, cache: Path, tmp_path: Path) -> Iterator[Rig]:
     """A cluster with the pool ``web`` of three nodes."""
-    server.forget()
+    server.clear_record()
     server.fleet.pools.clear()
-    server.fleet.seconds, server.fleet.joins = 0.1, True
+    server.fleet.seconds, server.fleet.joins = 0.05, True
     api_server.nodes.clear()
     environment = {
         "PATH": os.environ["PATH"],
@@ -52,12 +54,12 @@ def rig(server: Provider, api_server: ApiServer, cache: Path, tmp_path: Path) ->
         "SCALER_STATE_DIR": str(tmp_path / "state"),
         "SCALER_CACHE_DIR": str(cache),
         "SCALER_INVENTORIES": str(tmp_path / "inventories"),
-        "SCALER_POLL_SECONDS": "0.05",
+        "SCALER_POLL_SECONDS": "0.02",
         **server.environment(tmp_path),
     }
-    made = Rig(server, api_server, tmp_path, environment)
-    made.write_inventory()
-    made.pools["web"] = server.add_pool("web", 3, max=12)
-    server.forget()
-    yield made
-    server.forget()
+    cluster = Rig(server, api_server, tmp_path, environment)
+    cluster.write_inventory()
+    cluster.pools["web"] = server.add_pool("web", 3, max=12)
+    server.clear_record()
+    yield cluster
+    server.clear_record()

@@ -15,8 +15,8 @@ from alibabacloud_cs20151215 import models
 from alibabacloud_tea_openapi.exceptions import AlibabaCloudException
 
 from scaler.cloud import providers
-from scaler.cloud.providers import Clients
-from scaler.cloud.providers.ack.errors import family
+from scaler.cloud.providers import DriverContext
+from scaler.cloud.providers.ack.errors import kind_of
 from scaler.cloud.retry import ATTEMPTS, Calls
 from scaler.errors import (
     AmbiguousError,
@@ -29,9 +29,10 @@ from scaler.errors import (
     ThrottledError,
     UnreachableError,
 )
-from scaler.gateways.clock import SystemClock, wait_until
+from scaler.gateways.clock import SystemClock, wait_while
 from scaler.model.clouds import Ack as Settings
 from scaler.model.pools import Autoscaling, Instance, Operation, PoolSpec
+from tests.fakes.cloud import wait_for_end
 from tests.servers.ack import CLUSTER, REGION, AckServer
 from tests.servers.tls import server_tls, trusted
 
@@ -40,7 +41,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from scaler.cloud.providers import Cloud
-    from scaler.model.pools import Pool, Progress
+    from scaler.model.pools import Pool
     from tests.servers.base import FakePool, Request
 
 pytestmark = pytest.mark.cloud
@@ -62,14 +63,14 @@ class NoNodes:
 @pytest.fixture(scope="module")
 def service() -> Iterator[AckServer]:
     # One for all tests: the SDK reads every certificate of the machine for each new port that it talks to.
-    made = AckServer(NoNodes())
-    yield made
-    made.close()
+    server = AckServer(NoNodes())
+    yield server
+    server.close()
 
 
 @pytest.fixture
 def server(service: AckServer, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> AckServer:
-    service.forget()
+    service.clear_record()
     service.fleet.pools.clear()
     service.fleet.seconds = 0.02
     for name, value in service.environment(tmp_path).items():
@@ -98,7 +99,7 @@ def driver() -> Cloud:
         {"kind": "ack", "cluster_name": "shop", "region": REGION, "cluster_id": CLUSTER, "admin_kubeconfig": "/none"}
     )
     return providers.of("ack")(
-        Clients(
+        DriverContext(
             cluster=settings,
             clock=CLOCK,
             environment=os.environ,
@@ -113,23 +114,12 @@ def read(ack: Cloud, fake: FakePool) -> Pool:
     return pool
 
 
-def ended(ack: Cloud, operation: Operation) -> Progress:
-    told: list[Progress] = []
-
-    def over() -> bool:
-        told[:] = [ack.poll(operation)]
-        return told[0].state != "running"
-
-    assert wait_until(CLOCK, over, timeout=5, every=0.01)
-    return told[0]
-
-
 def hold(server: AckServer) -> None:
     """Let what begins now go on until it is let go."""
     server.fleet.seconds = 3600
 
 
-def let_go(server: AckServer) -> None:
+def release(server: AckServer) -> None:
     server.fleet.seconds = 0
     for pool in server.fleet.pools.values():
         for machine in pool.machines:
@@ -137,11 +127,11 @@ def let_go(server: AckServer) -> None:
 
 
 def only(server: AckServer, action: str) -> Request:
-    (request,) = server.asked(action)
+    (request,) = server.requests(action)
     return request
 
 
-def test_a_pool_is_told_with_its_size_and_its_label(ack: Cloud, server: AckServer, web: FakePool) -> None:
+def test_reads_size_and_label_of_a_pool(ack: Cloud, server: AckServer, web: FakePool) -> None:
     server.add_pool("batch", 0)
     pools = {pool.name: pool for pool in ack.pools()}
     assert sorted(pools) == ["batch", "web"]
@@ -152,18 +142,18 @@ def test_a_pool_is_told_with_its_size_and_its_label(ack: Cloud, server: AckServe
     assert (pool.autoscaled, pool.min, pool.max) == (False, None, None)
 
 
-def test_a_pool_that_is_not_there_is_none_and_its_instances_are_none(ack: Cloud, web: FakePool) -> None:
+def test_a_missing_pool_is_none_and_has_no_instances(ack: Cloud, web: FakePool) -> None:
     pool = read(ack, web)
     assert ack.pool("np-none") is None
     assert ack.instances(pool.model_copy(update={"id": "np-none"})) == ()
 
 
-def test_another_thing_that_is_not_there_is_an_error(server: AckServer) -> None:
+def test_a_missing_cluster_is_an_error(server: AckServer) -> None:
     del server
     other = Settings.model_validate(
         {"kind": "ack", "cluster_name": "shop", "region": REGION, "cluster_id": "c0", "admin_kubeconfig": "/none"}
     )
-    clients = Clients(other, CLOCK, os.environ, lambda translate: Calls(CLOCK, translate, pause=0.01))
+    clients = DriverContext(other, CLOCK, os.environ, lambda translate: Calls(CLOCK, translate, pause=0.01))
     with pytest.raises(CloudError):
         providers.of("ack")(clients).pool("np1")
 
@@ -176,8 +166,8 @@ def test_a_size_is_one_absolute_number_and_nothing_else(ack: Cloud, server: AckS
     assert operation.request
     assert ack.poll(operation).state == "running"
     assert read(ack, web).state == "changing"
-    let_go(server)
-    assert ended(ack, operation).state == "done"
+    release(server)
+    assert wait_for_end(ack, operation).state == "done"
     assert only(server, "ModifyClusterNodePool").body == b'{"scaling_group":{"desired_size":5}}'
     pool = read(ack, web)
     assert (pool.target, pool.actual, pool.state) == (5, 5, "ready")
@@ -185,7 +175,7 @@ def test_a_size_is_one_absolute_number_and_nothing_else(ack: Cloud, server: AckS
 
 
 def test_a_smaller_size_is_an_absolute_number_too(ack: Cloud, server: AckServer, web: FakePool) -> None:
-    assert ended(ack, ack.set_size(read(ack, web), 0)).state == "done"
+    assert wait_for_end(ack, ack.set_size(read(ack, web), 0)).state == "done"
     assert only(server, "ModifyClusterNodePool").json == {"scaling_group": {"desired_size": 0}}
     assert read(ack, web).actual == 0
 
@@ -203,8 +193,8 @@ def test_the_request_models_of_the_sdk_would_send_empty_lists_which_the_server_r
 
 def test_writes_go_where_the_sdk_would_send_them(ack: Cloud, server: AckServer, web: FakePool) -> None:
     def sent() -> set[tuple[str, str, str]]:
-        writes = [each for each in server.asked() if each.method != "GET"]
-        server.forget()
+        writes = [each for each in server.requests() if each.method != "GET"]
+        server.clear_record()
         return {(each.method, each.path, each.headers["x-acs-action"]) for each in writes}
 
     pool, inside = read(ack, web), cast("Any", ack)
@@ -232,12 +222,12 @@ def test_writes_go_where_the_sdk_would_send_them(ack: Cloud, server: AckServer, 
     theirs = sent()
     assert len(theirs) == 5
     web.more["sized_by_hand"] = True
-    ended(ack, ack.set_size(read(ack, web), 3))
+    wait_for_end(ack, ack.set_size(read(ack, web), 3))
     del web.more["sized_by_hand"]
-    ended(ack, ack.set_size(read(ack, web), 4))
-    ended(ack, ack.create_like(read(ack, web), PoolSpec(name="web2", size=0)))
-    ended(ack, ack.remove_instances(pool, ack.instances(pool)[:1]))
-    ended(ack, ack.delete(pool))
+    wait_for_end(ack, ack.set_size(read(ack, web), 4))
+    wait_for_end(ack, ack.create_like(read(ack, web), PoolSpec(name="web2", size=0)))
+    wait_for_end(ack, ack.remove_instances(pool, ack.instances(pool)[:1]))
+    wait_for_end(ack, ack.delete(pool))
     assert sent() == theirs
 
 
@@ -247,62 +237,58 @@ def test_more_than_500_nodes_at_a_time_are_refused_before_anything_is_sent(
     pool = read(ack, web)
     with pytest.raises(QuotaError, match="500 at a time"):
         ack.set_size(pool, 503)
-    assert server.asked(*WRITES) == []
+    assert server.requests(*WRITES) == []
 
 
-def test_a_pool_without_an_expected_number_is_asked_for_so_many_more(
-    ack: Cloud, server: AckServer, web: FakePool
-) -> None:
+def test_a_pool_without_a_desired_size_is_scaled_by_a_count(ack: Cloud, server: AckServer, web: FakePool) -> None:
     web.more["sized_by_hand"] = True
     pool = read(ack, web)
     assert (pool.target, pool.actual) == (2, 2)
-    assert ended(ack, ack.set_size(pool, 5)).state == "done"
+    assert wait_for_end(ack, ack.set_size(pool, 5)).state == "done"
     assert only(server, "ScaleClusterNodePool").body == b'{"count":3}'
     assert read(ack, web).target == 5
     with pytest.raises(NotOfferedError, match="no expected number"):
         ack.set_size(read(ack, web), 4)
 
 
-def test_so_many_more_are_never_asked_for_twice_after_an_unknown_outcome(
-    ack: Cloud, server: AckServer, web: FakePool
-) -> None:
+def test_scaling_by_a_count_is_not_repeated_after_a_lost_response(ack: Cloud, server: AckServer, web: FakePool) -> None:
     web.more["sized_by_hand"] = True
     pool = read(ack, web)
     server.faults.set("cut_before")
     for _ in range(2):
         with pytest.raises(AmbiguousError):
             ack.set_size(pool, 5)
-    assert len(server.asked("ScaleClusterNodePool")) == 1
+    assert len(server.requests("ScaleClusterNodePool")) == 1
 
 
-def test_so_many_more_are_asked_for_again_only_when_throttled(ack: Cloud, server: AckServer, web: FakePool) -> None:
+def test_scaling_by_a_count_is_repeated_only_when_throttled(ack: Cloud, server: AckServer, web: FakePool) -> None:
     web.more["sized_by_hand"] = True
     pool = read(ack, web)
     server.faults.set("throttle", 2)
     ack.set_size(pool, 3)
-    assert len(server.asked("ScaleClusterNodePool")) == 3
+    assert len(server.requests("ScaleClusterNodePool")) == 3
     server.faults.set("broken")
-    wait_until(CLOCK, lambda: read(ack, web).state == "ready", timeout=5, every=0.01)
+    wait_while(CLOCK, lambda: read(ack, web).state != "ready", timeout=5, every=0.01)
     with pytest.raises(AmbiguousError, match="temporarily unavailable"):
         ack.set_size(read(ack, web), 4)
-    assert len(server.asked("ScaleClusterNodePool")) == 4
+    assert len(server.requests("ScaleClusterNodePool")) == 4
 
 
-def test_so_many_more_are_not_asked_for_when_somebody_changed_the_pool(
-    ack: Cloud, server: AckServer, web: FakePool
-) -> None:
+def test_scaling_by_a_count_is_refused_if_the_pool_has_changed(ack: Cloud, server: AckServer, web: FakePool) -> None:
     web.more["sized_by_hand"] = True
     pool = read(ack, web)
     server.fleet.want(web, 4)
     with pytest.raises(ConflictError):
         ack.set_size(pool, 5)
-    assert server.asked(*WRITES) == []
+    assert server.requests(*WRITES) == []
 
 
-def test_what_is_sold_out_is_told_by_task_machine_and_pool(ack: Cloud, server: AckServer, web: FakePool) -> None:
+def test_insufficient_capacity_is_reported_by_task_machine_and_pool(
+    ack: Cloud, server: AckServer, web: FakePool
+) -> None:
     server.faults.sold_out = 2
     operation = ack.set_size(read(ack, web), 5)
-    progress = ended(ack, operation)
+    progress = wait_for_end(ack, operation)
     assert (progress.state, progress.cause) == ("partial", "sold-out")
     failed = {each.id for each in ack.instances(read(ack, web)) if each.state == "failed"}
     assert len(failed) == 2
@@ -316,9 +302,9 @@ def test_what_is_sold_out_is_told_by_task_machine_and_pool(ack: Cloud, server: A
     assert "sold out" in reasons[0].message
 
 
-def test_nothing_that_arrived_is_a_failure_and_no_part(ack: Cloud, server: AckServer, web: FakePool) -> None:
+def test_a_resize_fails_if_no_machine_starts(ack: Cloud, server: AckServer, web: FakePool) -> None:
     server.faults.sold_out = 1
-    progress = ended(ack, ack.set_size(read(ack, web), 3))
+    progress = wait_for_end(ack, ack.set_size(read(ack, web), 3))
     assert (progress.state, progress.cause) == ("failed", "sold-out")
 
 
@@ -336,17 +322,17 @@ def test_a_refusal_has_its_class_with_code_and_request(
 ) -> None:
     pool = read(ack, web)
     server.faults.set(fault, ATTEMPTS, "ModifyClusterNodePool")
-    with pytest.raises(kind) as told:
+    with pytest.raises(kind) as raised:
         ack.set_size(pool, 3)
-    assert type(told.value) is kind
-    assert told.value.code == code
-    assert told.value.request
-    assert told.value.request in told.value.message
+    assert type(raised.value) is kind
+    assert raised.value.code == code
+    assert raised.value.request
+    assert raised.value.request in raised.value.message
     tried = {"conflict": 1, "quota": 1}.get(fault, ATTEMPTS)
-    assert len(server.asked("ModifyClusterNodePool")) == tried
+    assert len(server.requests("ModifyClusterNodePool")) == tried
 
 
-def test_a_conflict_with_what_the_cloud_is_doing_is_one(ack: Cloud, server: AckServer, web: FakePool) -> None:
+def test_a_write_during_another_change_is_a_conflict(ack: Cloud, server: AckServer, web: FakePool) -> None:
     hold(server)
     pool = read(ack, web)
     ack.set_size(pool, 4)
@@ -357,53 +343,51 @@ def test_a_conflict_with_what_the_cloud_is_doing_is_one(ack: Cloud, server: AckS
 @pytest.mark.parametrize("fault", ["throttle", "broken"])
 def test_an_absolute_write_is_repeated_and_done_once(ack: Cloud, server: AckServer, web: FakePool, fault: str) -> None:
     server.faults.set(fault, 2)
-    assert ended(ack, ack.set_size(read(ack, web), 3)).state == "done"
-    bodies = [request.json for request in server.asked("ModifyClusterNodePool")]
+    assert wait_for_end(ack, ack.set_size(read(ack, web), 3)).state == "done"
+    bodies = [request.json for request in server.requests("ModifyClusterNodePool")]
     assert bodies == [{"scaling_group": {"desired_size": 3}}] * 3
     nonces = {request.headers["x-acs-signature-nonce"] for request in server.record}
     assert len(nonces) == len(server.record)
 
 
 @pytest.mark.parametrize(("fault", "target"), [("cut", 4), ("cut_before", 2)])
-def test_a_lost_answer_is_ambiguous_and_nothing_is_sent_again(
+def test_a_lost_response_is_ambiguous_and_the_request_is_not_repeated(
     ack: Cloud, server: AckServer, web: FakePool, fault: str, target: int
 ) -> None:
     pool = read(ack, web)
     server.faults.set(fault)
     with pytest.raises(AmbiguousError):
         ack.set_size(pool, 4)
-    assert len(server.asked("ModifyClusterNodePool")) == 1
+    assert len(server.requests("ModifyClusterNodePool")) == 1
     assert read(ack, web).target == target
 
 
-def test_a_read_is_repeated_whatever_broke(ack: Cloud, server: AckServer, web: FakePool) -> None:
+def test_a_read_is_repeated_after_any_error(ack: Cloud, server: AckServer, web: FakePool) -> None:
     for fault in ("throttle", "broken", "cut"):
         server.faults.set(fault, 1, "DescribeClusterNodePoolDetail")
     assert read(ack, web).target == 2
-    assert len(server.asked("DescribeClusterNodePoolDetail")) == 4
+    assert len(server.requests("DescribeClusterNodePoolDetail")) == 4
 
 
-def test_a_page_in_place_of_an_answer_is_a_failure_that_may_pass(ack: Cloud, server: AckServer) -> None:
+def test_an_html_response_is_a_transient_error(ack: Cloud, server: AckServer) -> None:
     server.page_is_broken = True
-    with pytest.raises(CloudError, match="not its JSON") as told:
+    with pytest.raises(CloudError, match="is not JSON") as raised:
         ack.pools()
-    assert told.value.transient
+    assert raised.value.transient
     assert len(server.record) == ATTEMPTS
 
 
-def test_an_answer_that_takes_too_long_is_ambiguous(
-    server: AckServer, web: FakePool, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_a_timeout_is_ambiguous(server: AckServer, web: FakePool, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("scaler.cloud.providers.ack.READ_MS", 300)
     slow = driver()
     pool = read(slow, web)
     server.faults.set("slow", 1, "DeleteClusterNodepool")
     with pytest.raises(AmbiguousError, match="timed out"):
         slow.delete(pool)
-    assert len(server.asked("DeleteClusterNodepool")) == 1
+    assert len(server.requests("DeleteClusterNodepool")) == 1
 
 
-def test_a_cloud_that_nobody_listens_for_is_unreachable(server: AckServer, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_refused_connection_is_unreachable(server: AckServer, monkeypatch: pytest.MonkeyPatch) -> None:
     del server
     with socket.socket() as taken:
         taken.bind(("127.0.0.1", 0))
@@ -412,7 +396,7 @@ def test_a_cloud_that_nobody_listens_for_is_unreachable(server: AckServer, monke
             driver().pools()
 
 
-def test_a_wrong_secret_is_an_error_of_credentials(
+def test_a_wrong_secret_is_a_credentials_error(
     server: AckServer, web: FakePool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("ALIBABA_CLOUD_ACCESS_KEY_SECRET", "another")
@@ -424,13 +408,13 @@ def test_a_wrong_secret_is_an_error_of_credentials(
 def test_no_credentials_are_an_error_that_names_the_chain(server: AckServer, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("ALIBABA_CLOUD_ACCESS_KEY_ID")
     monkeypatch.delenv("ALIBABA_CLOUD_ACCESS_KEY_SECRET")
-    with pytest.raises(CredentialsError) as told:
+    with pytest.raises(CredentialsError) as raised:
         driver().pools()
-    assert "ALIBABA_CLOUD_ACCESS_KEY_ID" in told.value.hint
+    assert "ALIBABA_CLOUD_ACCESS_KEY_ID" in raised.value.hint
     assert server.record == []
 
 
-def test_a_temporary_key_goes_with_its_token(monkeypatch: pytest.MonkeyPatch, server: AckServer) -> None:
+def test_a_temporary_key_is_sent_with_its_token(monkeypatch: pytest.MonkeyPatch, server: AckServer) -> None:
     monkeypatch.setattr(server.signatures, "token", "an-example-of-a-token")
     with pytest.raises(CredentialsError):
         driver().pools()
@@ -438,7 +422,7 @@ def test_a_temporary_key_goes_with_its_token(monkeypatch: pytest.MonkeyPatch, se
     assert driver().pools() == ()
 
 
-def test_certificates_to_trust_come_by_environment(
+def test_trusts_the_cas_from_the_environment(
     server: AckServer, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     del server
@@ -458,12 +442,12 @@ def test_machines_are_read_page_by_page(ack: Cloud, server: AckServer) -> None:
     server.add_pool("other", 5)
     found = ack.instances(read(ack, many))
     assert len({each.id for each in found}) == 303
-    asked = [request.query for request in server.asked("DescribeClusterNodes")]
-    assert [query["pageNumber"] for query in asked] == [["1"], ["2"], ["3"], ["4"]]
-    assert {(query["nodepool_id"][0], query["pageSize"][0]) for query in asked} == {(many.id, "100")}
+    queries = [request.query for request in server.requests("DescribeClusterNodes")]
+    assert [query["pageNumber"] for query in queries] == [["1"], ["2"], ["3"], ["4"]]
+    assert {(query["nodepool_id"][0], query["pageSize"][0]) for query in queries} == {(many.id, "100")}
 
 
-def test_a_machine_is_its_node_by_the_end_of_the_provider_id(ack: Cloud, web: FakePool) -> None:
+def test_matches_a_node_by_the_end_of_its_provider_id(ack: Cloud, web: FakePool) -> None:
     machine, instance = web.machines[0], ack.instances(read(ack, web))[0]
     assert (instance.node, instance.provider_id) == (machine.node, f".{machine.id}")
     for provider_id in (f"{REGION}.{machine.id}", f"alicloud://{REGION}.{machine.id}"):
@@ -473,7 +457,7 @@ def test_a_machine_is_its_node_by_the_end_of_the_provider_id(ack: Cloud, web: Fa
     assert instance.is_node(machine.node, "")
 
 
-def test_machines_end_in_one_request_without_a_drain_and_the_size_goes_down(
+def test_terminates_machines_in_one_request_without_a_drain_and_lowers_the_size(
     ack: Cloud, server: AckServer, web: FakePool
 ) -> None:
     pool = read(ack, web)
@@ -482,8 +466,8 @@ def test_machines_end_in_one_request_without_a_drain_and_the_size_goes_down(
     operation = ack.remove_instances(pool, going)
     assert operation.instances == (going[0].id,)
     assert {each.state for each in ack.instances(pool)} == {"leaving", "running"}
-    let_go(server)
-    assert ended(ack, operation).state == "done"
+    release(server)
+    assert wait_for_end(ack, operation).state == "done"
     request = only(server, "RemoveNodePoolNodes")
     assert request.query == {
         "instance_ids": [f'["{going[0].id}"]'],
@@ -494,38 +478,38 @@ def test_machines_end_in_one_request_without_a_drain_and_the_size_goes_down(
     assert (pool.target, pool.actual) == (1, 1)
 
 
-def test_a_machine_that_was_refused_is_told_and_the_others_went(ack: Cloud, server: AckServer, web: FakePool) -> None:
+def test_reports_a_refused_machine_and_terminates_the_others(ack: Cloud, server: AckServer, web: FakePool) -> None:
     pool = read(ack, web)
     stays, goes = ack.instances(pool)
     server.faults.refuse.add(stays.id)
-    progress = ended(ack, ack.remove_instances(pool, [stays, goes]))
+    progress = wait_for_end(ack, ack.remove_instances(pool, [stays, goes]))
     assert progress.state == "partial"
     assert [(error.what, error.code) for error in progress.troubles] == [(stays.id, "RemoveNodeFailed")]
     assert "deletion protection" in progress.troubles[0].message
     assert [each.id for each in ack.instances(read(ack, web))] == [stays.id]
 
 
-def test_a_removal_whose_answer_was_lost_is_not_sent_again(ack: Cloud, server: AckServer, web: FakePool) -> None:
+def test_a_removal_is_not_repeated_after_a_lost_response(ack: Cloud, server: AckServer, web: FakePool) -> None:
     pool = read(ack, web)
     for fault in ("cut", "broken"):
         server.faults.set(fault)
         with pytest.raises(AmbiguousError):
             ack.remove_instances(pool, ack.instances(pool)[:1])
         server.faults.clear()
-    assert len(server.asked("RemoveNodePoolNodes")) == 2
+    assert len(server.requests("RemoveNodePoolNodes")) == 2
 
 
-def test_more_machines_than_an_address_holds_are_refused(ack: Cloud, server: AckServer, web: FakePool) -> None:
+def test_refuses_more_machines_than_fit_in_a_url(ack: Cloud, server: AckServer, web: FakePool) -> None:
     many = [Instance(id=f"i-{number}", state="running") for number in range(101)]
     with pytest.raises(QuotaError):
         ack.remove_instances(read(ack, web), many)
-    assert server.asked("RemoveNodePoolNodes") == []
+    assert server.requests("RemoveNodePoolNodes") == []
 
 
-def test_bounds_are_set_with_what_the_autoscaler_was_told_to_be(ack: Cloud, server: AckServer, web: FakePool) -> None:
+def test_setting_limits_keeps_the_other_autoscaler_settings(ack: Cloud, server: AckServer, web: FakePool) -> None:
     web.more["auto_scaling"]["type"] = "gpu"
     operation = ack.set_autoscaling(read(ack, web), Autoscaling(on=True, min=1, max=6))
-    assert ended(ack, operation).state == "done"
+    assert wait_for_end(ack, operation).state == "done"
     assert only(server, "ModifyClusterNodePool").json == {
         "auto_scaling": {
             "enable": True,
@@ -540,18 +524,18 @@ def test_bounds_are_set_with_what_the_autoscaler_was_told_to_be(ack: Cloud, serv
     assert (pool.autoscaled, pool.min, pool.max, pool.target, pool.actual) == (True, 1, 6, 2, 2)
 
 
-def test_an_autoscaler_is_switched_off_by_that_alone(ack: Cloud, server: AckServer, web: FakePool) -> None:
-    ended(ack, ack.set_autoscaling(read(ack, web), Autoscaling(on=True, min=1, max=6)))
-    server.forget()
-    ended(ack, ack.set_autoscaling(read(ack, web), Autoscaling(on=False, min=1, max=6)))
+def test_disabling_the_autoscaler_sends_no_other_field(ack: Cloud, server: AckServer, web: FakePool) -> None:
+    wait_for_end(ack, ack.set_autoscaling(read(ack, web), Autoscaling(on=True, min=1, max=6)))
+    server.clear_record()
+    wait_for_end(ack, ack.set_autoscaling(read(ack, web), Autoscaling(on=False, min=1, max=6)))
     assert only(server, "ModifyClusterNodePool").body == b'{"auto_scaling":{"enable":false}}'
     pool = read(ack, web)
     assert (pool.autoscaled, pool.min, pool.max) == (False, None, None)
 
 
-def test_a_pool_is_made_like_another_one(ack: Cloud, server: AckServer, web: FakePool) -> None:
+def test_copies_a_pool(ack: Cloud, server: AckServer, web: FakePool) -> None:
     operation = ack.create_like(read(ack, web), PoolSpec(name="web2", size=3))
-    assert ended(ack, operation).state == "done"
+    assert wait_for_end(ack, operation).state == "done"
     body = only(server, "CreateClusterNodePool").json
     assert body["nodepool_info"] == {"name": "web2", "type": "ess", "resource_group_id": "rg-1"}
     assert body["scaling_group"] == {
@@ -571,24 +555,24 @@ def test_a_pool_is_made_like_another_one(ack: Cloud, server: AckServer, web: Fak
     }
     assert body["kubernetes_config"]["taints"] == [{"key": "only", "value": "web", "effect": "NoSchedule"}]
     assert set(body) == {"kubernetes_config", "management", "nodepool_info", "scaling_group", "tee_config"}
-    made = ack.pool(operation.pool)
-    assert made is not None
-    assert (made.name, made.target, made.actual) == ("web2", 3, 3)
+    created = ack.pool(operation.pool)
+    assert created is not None
+    assert (created.name, created.target, created.actual) == ("web2", 3, 3)
 
 
-def test_a_pool_is_made_with_the_bounds_that_were_asked_for(ack: Cloud, server: AckServer, web: FakePool) -> None:
+def test_copies_a_pool_with_the_requested_limits(ack: Cloud, server: AckServer, web: FakePool) -> None:
     spec = PoolSpec(name="web2", size=1, autoscaling=Autoscaling(on=True, min=1, max=4))
     operation = ack.create_like(read(ack, web), spec)
     assert only(server, "CreateClusterNodePool").json["auto_scaling"]["max_instances"] == 4
-    made = ack.pool(operation.pool)
-    assert made is not None
-    assert (made.autoscaled, made.min, made.max) == (True, 1, 4)
+    created = ack.pool(operation.pool)
+    assert created is not None
+    assert (created.autoscaled, created.min, created.max) == (True, 1, 4)
 
 
 def test_a_pool_like_an_autoscaled_one_is_autoscaled_around_its_size(
     ack: Cloud, server: AckServer, web: FakePool
 ) -> None:
-    ended(ack, ack.set_autoscaling(read(ack, web), Autoscaling(on=True, min=1, max=3)))
+    wait_for_end(ack, ack.set_autoscaling(read(ack, web), Autoscaling(on=True, min=1, max=3)))
     ack.create_like(read(ack, web), PoolSpec(name="web2", size=5))
     scaling = only(server, "CreateClusterNodePool").json["auto_scaling"]
     assert (scaling["enable"], scaling["min_instances"], scaling["max_instances"]) == (True, 1, 5)
@@ -599,23 +583,23 @@ def test_a_pool_like_an_autoscaled_one_is_autoscaled_around_its_size(
     [{"scaling_group": {"login_password": "******", "key_pair": ""}}, {"nodepool_info": {"type": "edge"}}],
     ids=["a password", "an edge pool"],
 )
-def test_what_ack_keeps_to_itself_cannot_be_copied(
+def test_refuses_to_copy_a_pool_with_hidden_settings(
     ack: Cloud, server: AckServer, web: FakePool, more: dict[str, dict[str, str]]
 ) -> None:
     for name, values in more.items():
         web.more[name] = {**web.more.get(name, {}), **values}
-    with pytest.raises(NotOfferedError) as told:
+    with pytest.raises(NotOfferedError) as raised:
         ack.create_like(read(ack, web), PoolSpec(name="web2", size=1))
-    assert "console" in told.value.hint
-    assert server.asked("CreateClusterNodePool") == []
+    assert "console" in raised.value.hint
+    assert server.requests("CreateClusterNodePool") == []
 
 
 @pytest.mark.parametrize("fault", ["cut", "broken"])
-def test_a_pool_is_not_made_twice(ack: Cloud, server: AckServer, web: FakePool, fault: str) -> None:
+def test_a_pool_is_not_created_twice(ack: Cloud, server: AckServer, web: FakePool, fault: str) -> None:
     server.faults.set(fault)
     with pytest.raises(AmbiguousError):
         ack.create_like(read(ack, web), PoolSpec(name="web2", size=1))
-    assert len(server.asked("CreateClusterNodePool")) == 1
+    assert len(server.requests("CreateClusterNodePool")) == 1
 
 
 def test_a_pool_is_deleted_with_its_machines(ack: Cloud, server: AckServer, web: FakePool) -> None:
@@ -627,16 +611,16 @@ def test_a_pool_is_deleted_with_its_machines(ack: Cloud, server: AckServer, web:
     assert leaving.state == "deleting"
     again = ack.delete(leaving)
     assert ack.poll(again).state == "running"
-    let_go(server)
-    assert ended(ack, operation).state == "done"
+    release(server)
+    assert wait_for_end(ack, operation).state == "done"
     assert ack.pool(web.id) is None
-    assert ended(ack, again).state == "done"
+    assert wait_for_end(ack, again).state == "done"
     gone = ack.delete(pool)
     assert ack.poll(gone).state == "done"
 
 
-def test_masters_are_told_where_they_are_the_customers(ack: Cloud, server: AckServer) -> None:
-    with pytest.raises(NotOfferedError, match="own"):
+def test_lists_the_masters_of_a_dedicated_cluster(ack: Cloud, server: AckServer) -> None:
+    with pytest.raises(NotOfferedError, match="managed by"):
         ack.masters()
     server.masters += ["m1", "m2", "m3"]
     assert [each.node for each in ack.masters()] == ["m1", "m2", "m3"]
@@ -646,28 +630,26 @@ def test_masters_are_told_where_they_are_the_customers(ack: Cloud, server: AckSe
 
 
 def lost(change: Any, pool: str, **more: Any) -> Operation:
-    """Return an operation whose answer was lost; any process may poll it."""
+    """Return an operation whose response was lost; any process may poll it."""
     return Operation(change=change, pool=pool, started=CLOCK.now(), **more)
 
 
-def test_a_size_whose_answer_was_lost_is_read_off_the_pool(ack: Cloud, server: AckServer, web: FakePool) -> None:
+def test_polls_the_pool_after_the_response_to_a_resize_was_lost(ack: Cloud, server: AckServer, web: FakePool) -> None:
     hold(server)
     operation = lost("set-size", web.id, target=4)
     server.faults.set("cut")
     with pytest.raises(AmbiguousError):
         ack.set_size(read(ack, web), 4)
     assert ack.poll(operation).state == "running"
-    let_go(server)
-    assert ended(ack, operation).state == "done"
+    release(server)
+    assert wait_for_end(ack, operation).state == "done"
     progress = ack.poll(lost("set-size", web.id, target=9))
     assert (progress.state, progress.cause) == ("failed", "conflict")
 
 
-def test_an_old_failure_is_none_of_a_new_operation_until_the_cloud_had_its_time(
-    ack: Cloud, server: AckServer, web: FakePool
-) -> None:
+def test_an_old_failure_counts_only_after_a_grace_period(ack: Cloud, server: AckServer, web: FakePool) -> None:
     server.faults.sold_out = 1
-    ended(ack, ack.set_size(read(ack, web), 4))
+    wait_for_end(ack, ack.set_size(read(ack, web), 4))
     assert ack.poll(lost("set-size", web.id, target=4)).state == "partial"
     failed = next(each for each in web.machines if each.state == "failed")
     old = (CLOCK.now() - timedelta(hours=1)).isoformat()
@@ -680,15 +662,17 @@ def test_an_old_failure_is_none_of_a_new_operation_until_the_cloud_had_its_time(
     assert [error.what for error in progress.troubles] == [failed.id]
 
 
-def test_a_new_pool_whose_answer_was_lost_is_found_by_its_name(ack: Cloud, server: AckServer, web: FakePool) -> None:
+def test_finds_a_new_pool_by_name_after_a_lost_response(ack: Cloud, server: AckServer, web: FakePool) -> None:
     server.faults.set("cut")
     with pytest.raises(AmbiguousError):
         ack.create_like(read(ack, web), PoolSpec(name="web2", size=1))
-    assert ended(ack, lost("create", "web2", target=1)).state == "done"
+    assert wait_for_end(ack, lost("create", "web2", target=1)).state == "done"
     assert ack.poll(lost("create", "web3", target=1)).state == "failed"
 
 
-def test_a_removal_whose_answer_was_lost_is_read_off_the_machines(ack: Cloud, server: AckServer, web: FakePool) -> None:
+def test_polls_the_machines_after_the_response_to_a_removal_was_lost(
+    ack: Cloud, server: AckServer, web: FakePool
+) -> None:
     pool = read(ack, web)
     hold(server)
     names = tuple(each.id for each in ack.instances(pool))
@@ -697,23 +681,23 @@ def test_a_removal_whose_answer_was_lost_is_read_off_the_machines(ack: Cloud, se
         ack.remove_instances(pool, ack.instances(pool))
     operation = lost("remove-instances", web.id, instances=names)
     assert ack.poll(operation).state == "running"
-    let_go(server)
-    assert ended(ack, operation).state == "done"
+    release(server)
+    assert wait_for_end(ack, operation).state == "done"
     other = server.add_pool("other", 1)
     still = lost("remove-instances", other.id, instances=(other.machines[0].id,))
     assert ack.poll(still).state == "failed"
 
 
-def test_a_task_that_ack_forgot_is_read_off_the_pool(ack: Cloud, server: AckServer, web: FakePool) -> None:
+def test_polls_the_pool_if_the_task_has_expired(ack: Cloud, server: AckServer, web: FakePool) -> None:
     hold(server)
     operation = ack.set_size(read(ack, web), 3)
     server.tasks.clear()
     assert ack.poll(operation).state == "running"
-    let_go(server)
-    assert ended(ack, operation).state == "done"
+    release(server)
+    assert wait_for_end(ack, operation).state == "done"
     bounds = ack.set_autoscaling(read(ack, web), Autoscaling(on=True, min=1, max=6))
     server.tasks.clear()
-    assert ended(ack, bounds).state == "done"
+    assert wait_for_end(ack, bounds).state == "done"
 
 
 @pytest.mark.parametrize(
@@ -736,5 +720,5 @@ def test_a_task_that_ack_forgot_is_read_off_the_pool(ack: Cloud, server: AckServ
         ("InternalError", "", 500, CloudError),
     ],
 )
-def test_a_code_means_one_kind_of_error(code: str, message: str, status: int, kind: type[CloudError]) -> None:
-    assert family(code, message, status) is kind
+def test_maps_error_codes_to_kinds(code: str, message: str, status: int, kind: type[CloudError]) -> None:
+    assert kind_of(code, message, status) is kind

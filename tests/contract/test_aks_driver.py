@@ -14,7 +14,7 @@ import trustme
 from azure.core.exceptions import ServiceRequestError
 from requests.exceptions import SSLError as SslError
 
-from scaler.cloud.providers import Clients, Cloud, of
+from scaler.cloud.providers import Cloud, DriverContext, of
 from scaler.cloud.providers.aks.api import translate
 from scaler.cloud.retry import ATTEMPTS, Calls
 from scaler.errors import (
@@ -30,17 +30,18 @@ from scaler.errors import (
     ThrottledError,
     UnreachableError,
 )
-from scaler.gateways.clock import SystemClock, wait_until
 from scaler.model.clouds import MANAGED
 from scaler.model.pools import Autoscaling, PoolSpec
 from tests.fakes.clock import FakeClock
+from tests.fakes.cloud import wait_for_end
 from tests.servers.aks import CLUSTER, LABEL, NODE_GROUP, QUOTA, AksServer, resource_id
+from tests.servers.autoscaler import free_port
 from tests.servers.tls import authority
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-    from scaler.model.pools import Operation, Pool, Progress
+    from scaler.model.pools import Operation, Pool
     from tests.servers.base import Request
 
 pytestmark = pytest.mark.cloud
@@ -104,40 +105,29 @@ def driver(server: AksServer, clock: FakeClock, **settings: str) -> Cloud:
     cluster = MANAGED.validate_python(
         {"cluster_name": "shop", "admin_kubeconfig": "kubeconfig", **server.variables(), **settings}
     )
-    return of("aks")(Clients(cluster, clock, os.environ, lambda translate: Calls(clock, translate)))
+    return of("aks")(DriverContext(cluster, clock, os.environ, lambda translate: Calls(clock, translate)))
 
 
-def the(cloud: Cloud, name: str = "web") -> Pool:
+def read_pool(cloud: Cloud, name: str = "web") -> Pool:
     pool = cloud.pool(name)
     assert pool
     return pool
 
 
-def ended(cloud: Cloud, operation: Operation) -> Progress:
-    last: list[Progress] = []
-
-    def over() -> bool:
-        last[:] = [cloud.poll(operation)]
-        return last[0].state != "running"
-
-    assert wait_until(SystemClock(), over, timeout=5, every=0.01)
-    return last[0]
-
-
 def written(server: AksServer, action: str = PUT) -> Request:
-    return server.asked(action)[-1]
+    return server.requests(action)[-1]
 
 
-def ask(cloud: Cloud, verb: str) -> Operation:
-    pool = the(cloud)
-    asks: dict[str, Callable[[], Operation]] = {
+def write(cloud: Cloud, verb: str) -> Operation:
+    pool = read_pool(cloud)
+    writes: dict[str, Callable[[], Operation]] = {
         "set_size": lambda: cloud.set_size(pool, 5),
         "set_autoscaling": lambda: cloud.set_autoscaling(pool, Autoscaling(on=True, min=1, max=9)),
         "create_like": lambda: cloud.create_like(pool, PoolSpec(name="web2", size=2)),
         "delete": lambda: cloud.delete(pool),
         "remove_instances": lambda: cloud.remove_instances(pool, cloud.instances(pool)[:1]),
     }
-    return asks[verb]()
+    return writes[verb]()
 
 
 @contextmanager
@@ -151,7 +141,7 @@ def taking(server: AksServer, seconds: float) -> Iterator[None]:
 @contextmanager
 def hanging_up(server: AksServer, last: bytes) -> Iterator[tuple[str, list[bytes]]]:
     """Listen as ``server`` does, and hang up when ``last`` has come, with no reset and no goodbye of TLS."""
-    asked: list[bytes] = []
+    received: list[bytes] = []
     listener = socket.create_server(("127.0.0.1", 0))
 
     def serve() -> None:
@@ -164,11 +154,11 @@ def hanging_up(server: AksServer, last: bytes) -> Iterator[tuple[str, list[bytes
                 data = b""
                 while last not in data:
                     data += secure.recv(65536)
-                asked.append(data)
+                received.append(data)
 
     thread = threading.Thread(target=serve, daemon=True)
     thread.start()
-    yield f"https://127.0.0.1:{listener.getsockname()[1]}", asked
+    yield f"https://127.0.0.1:{listener.getsockname()[1]}", received
     listener.shutdown(socket.SHUT_RDWR)
     listener.close()
     thread.join(5)
@@ -180,9 +170,9 @@ every_write = pytest.mark.parametrize("verb", WRITES)
 # What it reads
 
 
-def test_a_pool_is_told_with_its_size_zones_label_and_etag(server: AksServer, aks: Cloud) -> None:
+def test_reads_size_zones_label_and_etag_of_a_pool(server: AksServer, aks: Cloud) -> None:
     server.put("web", 3)
-    pool = the(aks)
+    pool = read_pool(aks)
     assert (pool.id, pool.name, pool.target, pool.actual) == ("web", "web", 3, 3)
     assert (pool.state, pool.told, pool.zones, pool.per_zone) == ("ready", "Succeeded", ("1", "2", "3"), False)
     assert (pool.machine, pool.label, pool.value) == ("Standard_D4lds_v5", LABEL, "web")
@@ -192,19 +182,19 @@ def test_a_pool_is_told_with_its_size_zones_label_and_etag(server: AksServer, ak
 
 def test_bounds_are_those_of_the_autoscaler(server: AksServer, aks: Cloud) -> None:
     server.put("web", 3, enableAutoScaling=True, minCount=2, maxCount=7)
-    pool = the(aks)
+    pool = read_pool(aks)
     assert (pool.min, pool.max, pool.autoscaled) == (2, 7, True)
 
 
-def test_a_pool_that_is_not_there_is_none(server: AksServer, aks: Cloud) -> None:
+def test_a_missing_pool_is_none(server: AksServer, aks: Cloud) -> None:
     server.put("web", 1)
-    pool = the(aks)
+    pool = read_pool(aks)
     server.fleet.pools.clear()
     assert aks.pool("web") is None
     assert aks.instances(pool) == ()
 
 
-def test_a_cluster_that_is_not_there_is_an_error(server: AksServer, clock: FakeClock) -> None:
+def test_a_missing_cluster_is_an_error(server: AksServer, clock: FakeClock) -> None:
     lost = driver(server, clock, cluster_id="lost")
     with pytest.raises(CloudError, match="ParentResourceNotFound") as e:
         lost.pool("web")
@@ -222,12 +212,12 @@ def test_all_pages_of_pools_are_read(server: AksServer, aks: Cloud) -> None:
 
 def test_all_pages_of_over_300_machines_are_read(server: AksServer, aks: Cloud) -> None:
     server.put("web", 301)
-    pool = the(aks)
+    pool = read_pool(aks)
     assert pool.actual == 301
-    server.forget()
+    server.clear_record()
     machines = aks.instances(pool)
     assert len({each.id for each in machines}) == 301
-    assert [each.query.get("$skipToken") for each in server.asked("Machines_List")] == [
+    assert [each.query.get("$skipToken") for each in server.requests("Machines_List")] == [
         None,
         ["1"],
         ["2"],
@@ -235,18 +225,18 @@ def test_all_pages_of_over_300_machines_are_read(server: AksServer, aks: Cloud) 
     ]
 
 
-def test_a_page_that_fails_is_asked_for_again_and_no_other(server: AksServer, aks: Cloud) -> None:
+def test_repeats_only_the_page_that_failed(server: AksServer, aks: Cloud) -> None:
     server.put("web", 250)
-    pool = the(aks)
-    server.forget()
+    pool = read_pool(aks)
+    server.clear_record()
     server.faults.set("throttle", 2, "Machines_List")
     assert len(aks.instances(pool)) == 250
-    assert len(server.asked("Machines_List")) == 5
+    assert len(server.requests("Machines_List")) == 5
 
 
-def test_a_machine_is_its_node_by_the_providers_id(server: AksServer, aks: Cloud) -> None:
+def test_matches_a_node_by_its_provider_id(server: AksServer, aks: Cloud) -> None:
     server.put("web", 2)
-    for machine in aks.instances(the(aks)):
+    for machine in aks.instances(read_pool(aks)):
         theirs = NODES.there[machine.node]
         assert NODE_GROUP in machine.provider_id
         assert NODE_GROUP not in theirs
@@ -259,13 +249,13 @@ def test_a_machine_is_its_node_by_the_providers_id(server: AksServer, aks: Cloud
 def test_a_failed_pool_is_degraded_with_the_reason(server: AksServer, aks: Cloud) -> None:
     pool = server.put("web", 2, status={"provisioningError": {"code": "SubnetIsFull", "message": "no address"}})
     pool.state = "Failed"
-    told = the(aks)
-    assert (told.state, told.told) == ("degraded", "Failed")
-    assert [each.sentence for each in told.troubles] == ["no address (SubnetIsFull)"]
+    after = read_pool(aks)
+    assert (after.state, after.told) == ("degraded", "Failed")
+    assert [each.sentence for each in after.troubles] == ["no address (SubnetIsFull)"]
 
 
 @pytest.mark.parametrize(
-    ("told", "state"),
+    ("provisioning_state", "state"),
     [
         ("Scaling", "changing"),
         ("UpgradingNodeImageVersion", "changing"),
@@ -274,15 +264,15 @@ def test_a_failed_pool_is_degraded_with_the_reason(server: AksServer, aks: Cloud
         ("Canceled", "degraded"),
     ],
 )
-def test_what_aks_is_doing_is_a_state(server: AksServer, aks: Cloud, told: str, state: str) -> None:
-    server.put("web", 1).state = told
-    pool = the(aks)
-    assert (pool.state, pool.told) == (state, told)
+def test_maps_provisioning_states(server: AksServer, aks: Cloud, provisioning_state: str, state: str) -> None:
+    server.put("web", 1).state = provisioning_state
+    pool = read_pool(aks)
+    assert (pool.state, pool.told) == (state, provisioning_state)
 
 
-def test_a_stopped_pool_says_so(server: AksServer, aks: Cloud) -> None:
+def test_a_stopped_pool_is_degraded(server: AksServer, aks: Cloud) -> None:
     server.put("web", 0, powerState={"code": "Stopped"})
-    pool = the(aks)
+    pool = read_pool(aks)
     assert (pool.state, pool.told) == ("degraded", "Stopped")
     assert "start it first" in pool.troubles[0].message
 
@@ -290,52 +280,48 @@ def test_a_stopped_pool_says_so(server: AksServer, aks: Cloud) -> None:
 def test_a_pool_of_virtual_machines_has_the_size_of_its_profile(server: AksServer, aks: Cloud) -> None:
     profile = {"scale": {"manual": [{"size": "Standard_D2s_v5", "count": 2}]}}
     server.put("web", 2, type="VirtualMachines", availabilityZones=None, virtualMachinesProfile=profile)
-    assert the(aks).target == 2
-    aks.set_size(the(aks), 4)
-    told = written(server).json["properties"]
-    assert told["virtualMachinesProfile"] == {"scale": {"manual": [{"size": "Standard_D2s_v5", "count": 4}]}}
-    assert "count" not in told
-    assert told["mode"] == "User"
+    assert read_pool(aks).target == 2
+    aks.set_size(read_pool(aks), 4)
+    properties = written(server).json["properties"]
+    assert properties["virtualMachinesProfile"] == {"scale": {"manual": [{"size": "Standard_D2s_v5", "count": 4}]}}
+    assert "count" not in properties
+    assert properties["mode"] == "User"
 
 
-def test_the_size_of_virtual_machines_is_known_where_their_autoscaler_is_not_shown(
-    server: AksServer, aks: Cloud
-) -> None:
+def test_reads_the_size_of_virtual_machines_without_their_autoscaler(server: AksServer, aks: Cloud) -> None:
     there = [{"size": "Standard_D2s_v5", "count": 2}, {"size": "Standard_D4s_v5", "count": 1}]
     pool = server.put("web", 3, type="VirtualMachines", virtualMachinesProfile={"scale": {}})
     pool.more["virtualMachineNodesStatus"] = there
-    assert the(aks).target == 3
+    assert read_pool(aks).target == 3
 
 
 def test_a_pool_of_several_machine_types_has_no_size_to_set(server: AksServer, aks: Cloud) -> None:
     groups = [{"size": "Standard_D2s_v5", "count": 1}, {"size": "Standard_D4s_v5", "count": 2}]
     server.put("web", 3, type="VirtualMachines", virtualMachinesProfile={"scale": {"manual": groups}})
-    pool = the(aks)
+    pool = read_pool(aks)
     assert pool.target == 3
     with pytest.raises(NotOfferedError, match="2 machine types"):
         aks.set_size(pool, 4)
     with pytest.raises(NotOfferedError):
         aks.set_autoscaling(pool, Autoscaling(on=True, min=1, max=2))
-    assert not server.asked(PUT)
+    assert not server.requests(PUT)
 
 
 # Which API version it names
 
 
-def test_a_cloud_that_lags_behind_is_used_with_the_version_of_the_inventory(
-    server: AksServer, clock: FakeClock
-) -> None:
+def test_uses_the_api_version_of_the_inventory(server: AksServer, clock: FakeClock) -> None:
     server.version = "2025-04-01"
     server.page = 1
     server.put("web", 3)
     lagging = driver(server, clock, api_version="2025-04-01")
-    pool = the(lagging)
+    pool = read_pool(lagging)
     assert len(lagging.instances(pool)) == 3
-    assert ended(lagging, lagging.set_size(pool, 4)).state == "done"
-    pool = the(lagging)
-    assert ended(lagging, lagging.remove_instances(pool, lagging.instances(pool)[:1])).state == "done"
-    assert ended(lagging, lagging.create_like(pool, PoolSpec(name="web2", size=1))).state == "done"
-    assert ended(lagging, lagging.delete(the(lagging, "web2"))).state == "done"
+    assert wait_for_end(lagging, lagging.set_size(pool, 4)).state == "done"
+    pool = read_pool(lagging)
+    assert wait_for_end(lagging, lagging.remove_instances(pool, lagging.instances(pool)[:1])).state == "done"
+    assert wait_for_end(lagging, lagging.create_like(pool, PoolSpec(name="web2", size=1))).state == "done"
+    assert wait_for_end(lagging, lagging.delete(read_pool(lagging, "web2"))).state == "done"
 
 
 def test_a_cloud_without_the_version_is_an_error_that_names_the_setting(server: AksServer, aks: Cloud) -> None:
@@ -345,7 +331,7 @@ def test_a_cloud_without_the_version_is_an_error_that_names_the_setting(server: 
         aks.pools()
     assert "api_version" in e.value.hint
     assert "NoRegisteredProviderFound" in e.value.message
-    assert len(server.asked("AgentPools_List")) == 1
+    assert len(server.requests("AgentPools_List")) == 1
 
 
 # What it writes
@@ -353,7 +339,7 @@ def test_a_cloud_without_the_version_is_an_error_that_names_the_setting(server: 
 
 def test_a_size_is_the_whole_pool_written_back_with_another_count_and_its_etag(server: AksServer, aks: Cloud) -> None:
     fake = server.put("web", 3)
-    pool, before = the(aks), server.written(fake)
+    pool, before = read_pool(aks), server.written(fake)
     operation = aks.set_size(pool, 5)
     request = written(server)
     assert request.headers["if-match"].strip('"') == pool.etag
@@ -362,27 +348,27 @@ def test_a_size_is_the_whole_pool_written_back_with_another_count_and_its_etag(s
     assert (operation.change, operation.pool, operation.target) == ("set-size", "web", 5)
     assert operation.id
     assert operation.request
-    assert ended(aks, operation).state == "done"
-    assert (the(aks).target, the(aks).actual, len(NODES.there)) == (5, 5, 5)
+    assert wait_for_end(aks, operation).state == "done"
+    assert (read_pool(aks).target, read_pool(aks).actual, len(NODES.there)) == (5, 5, 5)
 
 
-def test_what_is_read_only_or_rolls_nodes_back_is_not_written(server: AksServer, aks: Cloud) -> None:
+def test_omits_read_only_fields_and_the_image_version(server: AksServer, aks: Cloud) -> None:
     server.put("web", 3, status={"provisioningError": {"code": "old", "message": "old"}})
-    aks.set_size(the(aks), 2)
+    aks.set_size(read_pool(aks), 2)
     names = set(written(server).json["properties"])
-    told = {"eTag", "provisioningState", "currentOrchestratorVersion", "nodeImageVersion", "status"}
-    assert not names & told
+    read_only = {"eTag", "provisioningState", "currentOrchestratorVersion", "nodeImageVersion", "status"}
+    assert not names & read_only
 
 
-def test_a_smaller_size_takes_machines_away(server: AksServer, aks: Cloud) -> None:
+def test_a_smaller_size_terminates_machines(server: AksServer, aks: Cloud) -> None:
     server.put("web", 4)
-    assert ended(aks, aks.set_size(the(aks), 1)).state == "done"
-    assert the(aks).actual == 1
+    assert wait_for_end(aks, aks.set_size(read_pool(aks), 1)).state == "done"
+    assert read_pool(aks).actual == 1
 
 
 def test_a_pool_that_changed_since_it_was_read_is_not_written_over(server: AksServer, aks: Cloud) -> None:
     fake = server.put("web", 3)
-    pool = the(aks)
+    pool = read_pool(aks)
     fake.version += 1
     with pytest.raises(ConflictError, match="PreconditionFailed"):
         aks.set_size(pool, 5)
@@ -391,7 +377,7 @@ def test_a_pool_that_changed_since_it_was_read_is_not_written_over(server: AksSe
 
 def test_a_stale_etag_is_a_conflict_whatever_the_status(server: AksServer, aks: Cloud) -> None:
     fake = server.put("web", 3)
-    pool = the(aks)
+    pool = read_pool(aks)
     fake.version += 1
     server.stale = (409, "EtagMismatch")
     with pytest.raises(ConflictError) as e:
@@ -401,34 +387,34 @@ def test_a_stale_etag_is_a_conflict_whatever_the_status(server: AksServer, aks: 
 
 def test_bounds_and_autoscaler_are_written_and_the_size_is_not_touched(server: AksServer, aks: Cloud) -> None:
     fake = server.put("web", 3)
-    pool, before = the(aks), server.written(fake)
+    pool, before = read_pool(aks), server.written(fake)
     operation = aks.set_autoscaling(pool, Autoscaling(on=True, min=2, max=8))
     wanted = {**before, "enableAutoScaling": True, "minCount": 2, "maxCount": 8}
     assert written(server).json == {"properties": wanted}
     assert written(server).headers["if-match"].strip('"') == pool.etag
-    assert ended(aks, operation).state == "done"
-    told = the(aks)
-    assert (told.min, told.max, told.autoscaled, told.target) == (2, 8, True, 3)
+    assert wait_for_end(aks, operation).state == "done"
+    after = read_pool(aks)
+    assert (after.min, after.max, after.autoscaled, after.target) == (2, 8, True, 3)
 
 
-def test_bounds_go_with_the_autoscaler(server: AksServer, aks: Cloud) -> None:
+def test_disabling_the_autoscaler_removes_the_limits(server: AksServer, aks: Cloud) -> None:
     server.put("web", 3, enableAutoScaling=True, minCount=2, maxCount=8)
-    assert ended(aks, aks.set_autoscaling(the(aks), Autoscaling(on=False, min=2, max=8))).state == "done"
+    assert wait_for_end(aks, aks.set_autoscaling(read_pool(aks), Autoscaling(on=False, min=2, max=8))).state == "done"
     assert not {"minCount", "maxCount"} & set(written(server).json["properties"])
-    assert (the(aks).min, the(aks).autoscaled) == (None, False)
+    assert (read_pool(aks).min, read_pool(aks).autoscaled) == (None, False)
 
 
-def test_a_size_that_aks_refuses_while_its_autoscaler_is_on_is_its_own_word(server: AksServer, aks: Cloud) -> None:
+def test_reports_that_aks_refuses_a_size_while_autoscaling(server: AksServer, aks: Cloud) -> None:
     server.put("web", 3, enableAutoScaling=True, minCount=2, maxCount=8)
     server.sizes_autoscaled = False
     with pytest.raises(CloudError, match="autoscaler is enabled") as e:
-        aks.set_size(the(aks), 4)
+        aks.set_size(read_pool(aks), 4)
     assert (e.value.kind, e.value.code) == ("cloud", "BadRequest")
 
 
-def test_a_pool_is_made_like_another_one(server: AksServer, aks: Cloud) -> None:
+def test_copies_a_pool(server: AksServer, aks: Cloud) -> None:
     fake = server.put("web", 3)
-    operation = aks.create_like(the(aks), PoolSpec(name="web2", size=2))
+    operation = aks.create_like(read_pool(aks), PoolSpec(name="web2", size=2))
     request = written(server)
     wanted = {**server.written(fake), "count": 2}
     del wanted["powerState"]
@@ -436,83 +422,88 @@ def test_a_pool_is_made_like_another_one(server: AksServer, aks: Cloud) -> None:
     assert request.json == {"properties": wanted}
     assert request.headers["if-none-match"] == "*"
     assert "if-match" not in request.headers
-    assert ended(aks, operation).state == "done"
-    made = the(aks, "web2")
-    assert (made.target, made.actual, operation.pool) == (2, 2, made.id)
+    assert wait_for_end(aks, operation).state == "done"
+    created = read_pool(aks, "web2")
+    assert (created.target, created.actual, operation.pool) == (2, 2, created.id)
 
 
-def test_a_pool_is_made_with_bounds_of_its_own(server: AksServer, aks: Cloud) -> None:
+def test_copies_a_pool_with_the_requested_limits(server: AksServer, aks: Cloud) -> None:
     server.put("web", 3)
-    aks.create_like(the(aks), PoolSpec(name="web2", size=2, autoscaling=Autoscaling(on=True, min=1, max=4)))
-    told = written(server).json["properties"]
-    assert (told["count"], told["enableAutoScaling"], told["minCount"], told["maxCount"]) == (2, True, 1, 4)
+    aks.create_like(read_pool(aks), PoolSpec(name="web2", size=2, autoscaling=Autoscaling(on=True, min=1, max=4)))
+    properties = written(server).json["properties"]
+    assert (properties["count"], properties["enableAutoScaling"], properties["minCount"], properties["maxCount"]) == (
+        2,
+        True,
+        1,
+        4,
+    )
 
 
-def test_a_pool_that_is_there_is_never_made_again(server: AksServer, aks: Cloud) -> None:
+def test_never_overwrites_an_existing_pool(server: AksServer, aks: Cloud) -> None:
     server.put("web", 3)
     other = server.put("web2", 1)
     with pytest.raises(ConflictError):
-        aks.create_like(the(aks), PoolSpec(name="web2", size=2))
+        aks.create_like(read_pool(aks), PoolSpec(name="web2", size=2))
     assert other.target == 1
 
 
-def test_aks_tells_what_is_no_name(server: AksServer, aks: Cloud) -> None:
+def test_reports_an_invalid_pool_name(server: AksServer, aks: Cloud) -> None:
     server.put("web", 3)
     with pytest.raises(CloudError, match="InvalidParameter"):
-        aks.create_like(the(aks), PoolSpec(name="Not-a-name", size=2))
+        aks.create_like(read_pool(aks), PoolSpec(name="Not-a-name", size=2))
 
 
 def test_a_pool_is_deleted_with_its_machines(server: AksServer, aks: Cloud) -> None:
     server.put("web", 3)
-    pool = the(aks)
+    pool = read_pool(aks)
     operation = aks.delete(pool)
     assert written(server, DELETE).headers["if-match"].strip('"') == pool.etag
-    assert ended(aks, operation).state == "done"
+    assert wait_for_end(aks, operation).state == "done"
     assert aks.pool("web") is None
     assert not NODES.there
 
 
 def test_machines_of_a_pool_that_is_being_deleted_leave(server: AksServer, aks: Cloud) -> None:
     server.put("web", 2).state = "Deleting"
-    assert {each.state for each in aks.instances(the(aks))} == {"leaving"}
+    assert {each.state for each in aks.instances(read_pool(aks))} == {"leaving"}
 
 
-def test_a_pool_that_is_gone_or_going_is_deleted_already(server: AksServer, aks: Cloud) -> None:
+def test_deleting_a_missing_or_deleting_pool_succeeds(server: AksServer, aks: Cloud) -> None:
     server.put("web", 1)
-    pool = the(aks)
+    pool = read_pool(aks)
     first = aks.delete(pool)
     going = pool.model_copy(update={"state": "deleting"})
     again = aks.delete(going)
-    assert len(server.asked(DELETE)) == 1
-    assert (ended(aks, first).state, ended(aks, again).state) == ("done", "done")
+    assert len(server.requests(DELETE)) == 1
+    assert (wait_for_end(aks, first).state, wait_for_end(aks, again).state) == ("done", "done")
     gone = aks.delete(pool)
     assert gone.id == ""
-    assert ended(aks, gone).state == "done"
+    assert wait_for_end(aks, gone).state == "done"
 
 
-def test_given_machines_go_by_one_request_and_the_size_with_them(server: AksServer, aks: Cloud) -> None:
+def test_terminates_machines_in_one_request_and_lowers_the_size(server: AksServer, aks: Cloud) -> None:
     server.put("web", 4)
-    pool = the(aks)
+    pool = read_pool(aks)
     going = aks.instances(pool)[1:3]
     operation = aks.remove_instances(pool, going)
     assert written(server, REMOVE).json == {"machineNames": [each.id for each in going]}
-    assert len(server.asked(REMOVE)) == 1
+    assert len(server.requests(REMOVE)) == 1
     assert operation.instances == tuple(each.id for each in going)
-    assert ended(aks, operation).state == "done"
-    left = the(aks)
+    assert wait_for_end(aks, operation).state == "done"
+    left = read_pool(aks)
     assert (left.target, left.actual) == (2, 2)
     assert not {each.id for each in aks.instances(left)} & set(operation.instances)
 
 
-def test_machines_that_aks_does_not_end_are_told_one_by_one(server: AksServer, aks: Cloud) -> None:
+def test_reports_each_machine_that_was_not_terminated(server: AksServer, aks: Cloud) -> None:
     server.put("web", 4)
-    pool = the(aks)
+    pool = read_pool(aks)
     machines = aks.instances(pool)
     server.faults.refuse = {machines[1].id}
-    progress = ended(aks, aks.remove_instances(pool, machines[:3]))
+    progress = wait_for_end(aks, aks.remove_instances(pool, machines[:3]))
     assert progress.state == "partial"
     assert [(each.what, each.code) for each in progress.troubles] == [(machines[1].id, "CannotDeleteMachine")]
-    assert the(aks).actual == 2
+    assert read_pool(aks).actual == 2
 
 
 def test_masters_are_not_offered(aks: Cloud) -> None:
@@ -523,102 +514,102 @@ def test_masters_are_not_offered(aks: Cloud) -> None:
     assert aks.offers == {"autoscaler", "create", "delete", "remove-instances"}
 
 
-# What comes of it
+# Operations
 
 
-def test_an_operation_runs_until_aks_says_that_it_is_over(server: AksServer, aks: Cloud) -> None:
+def test_an_operation_runs_until_aks_reports_its_end(server: AksServer, aks: Cloud) -> None:
     server.put("web", 1)
     with taking(server, 60):
-        operation = aks.set_size(the(aks), 2)
+        operation = aks.set_size(read_pool(aks), 2)
     assert aks.poll(operation).state == "running"
-    assert the(aks).state == "changing"
+    assert read_pool(aks).state == "changing"
     with pytest.raises(ConflictError, match="in progress"):
-        aks.set_size(the(aks), 3)
+        aks.set_size(read_pool(aks), 3)
 
 
-def test_an_operation_is_asked_by_another_process(server: AksServer, aks: Cloud, clock: FakeClock) -> None:
+def test_another_process_can_poll_an_operation(server: AksServer, aks: Cloud, clock: FakeClock) -> None:
     server.put("web", 1)
-    operation = aks.set_size(the(aks), 2)
+    operation = aks.set_size(read_pool(aks), 2)
     journal = operation.model_dump_json(exclude_defaults=True)
     again = type(operation).model_validate_json(journal)
-    assert ended(driver(server, clock), again).state == "done"
-    asked = server.asked("Operations_Get")[-1]
-    assert asked.path.endswith(operation.id)
-    assert asked.query["api-version"] == ["2016-03-30"]
+    assert wait_for_end(driver(server, clock), again).state == "done"
+    request = server.requests("Operations_Get")[-1]
+    assert request.path.endswith(operation.id)
+    assert request.query["api-version"] == ["2016-03-30"]
 
 
-def test_a_part_of_a_size_is_told_with_the_reason(server: AksServer, aks: Cloud) -> None:
+def test_reports_a_partial_resize_with_the_reason(server: AksServer, aks: Cloud) -> None:
     server.put("web", 2)
     server.faults.sold_out = 3
-    progress = ended(aks, aks.set_size(the(aks), 10))
-    assert (progress.state, progress.cause, progress.told) == ("partial", "sold-out", "7 of 10 machines are there")
+    progress = wait_for_end(aks, aks.set_size(read_pool(aks), 10))
+    assert (progress.state, progress.cause, progress.message) == ("partial", "sold-out", "7 of 10 machines")
     assert progress.troubles[0].code == "ReconcileVMSSAgentPoolFailed"
     assert "AllocationFailed" in progress.troubles[0].message
-    pool = the(aks)
+    pool = read_pool(aks)
     assert (pool.target, pool.actual, pool.state) == (10, 7, "degraded")
-    assert ended(aks, aks.set_size(pool, 7)).state == "done"
-    assert (the(aks).state, the(aks).troubles) == ("ready", ())
+    assert wait_for_end(aks, aks.set_size(pool, 7)).state == "done"
+    assert (read_pool(aks).state, read_pool(aks).troubles) == ("ready", ())
 
 
-def test_a_size_of_which_nothing_came_has_failed(server: AksServer, aks: Cloud) -> None:
+def test_a_resize_fails_if_no_machine_starts(server: AksServer, aks: Cloud) -> None:
     server.put("web", 2)
     server.faults.sold_out = 3
     server.failure = QUOTA
-    progress = ended(aks, aks.set_size(the(aks), 5))
+    progress = wait_for_end(aks, aks.set_size(read_pool(aks), 5))
     assert (progress.state, progress.cause) == ("failed", "quota")
 
 
-def test_a_reason_may_stand_in_the_details(server: AksServer, aks: Cloud) -> None:
+def test_reads_the_reason_from_the_details(server: AksServer, aks: Cloud) -> None:
     server.put("web", 2)
     server.faults.sold_out = 1
     server.failure = ("CreateVMSSAgentPoolFailed", "We are unable to serve this request.")
     server.details = [{"code": "OverconstrainedZonalAllocationRequest", "message": "zone 2 is full", "target": "2"}]
-    progress = ended(aks, aks.set_size(the(aks), 4))
+    progress = wait_for_end(aks, aks.set_size(read_pool(aks), 4))
     assert (progress.state, progress.cause) == ("partial", "sold-out")
     assert progress.troubles[1].sentence == "2: zone 2 is full (OverconstrainedZonalAllocationRequest)"
-    assert the(aks).troubles == progress.troubles
+    assert read_pool(aks).troubles == progress.troubles
 
 
-def test_a_pool_of_which_nothing_came_has_failed(server: AksServer, aks: Cloud) -> None:
+def test_a_new_pool_fails_if_no_machine_starts(server: AksServer, aks: Cloud) -> None:
     server.put("web", 2)
     server.faults.sold_out = 2
-    progress = ended(aks, aks.create_like(the(aks), PoolSpec(name="web2", size=2)))
+    progress = wait_for_end(aks, aks.create_like(read_pool(aks), PoolSpec(name="web2", size=2)))
     assert (progress.state, progress.cause) == ("failed", "sold-out")
 
 
 @pytest.mark.parametrize("verb", WRITES)
-def test_an_operation_that_aks_has_forgotten_is_read_off_the_pool(server: AksServer, aks: Cloud, verb: str) -> None:
+def test_polls_the_pool_if_the_operation_has_expired(server: AksServer, aks: Cloud, verb: str) -> None:
     server.put("web", 3)
-    operation = ask(aks, verb)
-    ended(aks, operation)
+    operation = write(aks, verb)
+    wait_for_end(aks, operation)
     server.forget_operations()
-    assert ended(aks, operation).state == "done"
+    assert wait_for_end(aks, operation).state == "done"
 
 
 @pytest.mark.parametrize("verb", WRITES)
-def test_an_operation_whose_answer_was_lost_is_read_off_the_pool(server: AksServer, aks: Cloud, verb: str) -> None:
+def test_polls_the_pool_after_a_lost_response(server: AksServer, aks: Cloud, verb: str) -> None:
     server.put("web", 3)
-    operation = ask(aks, verb).model_copy(update={"id": "", "more": {}})
-    assert ended(aks, operation).state == "done"
+    operation = write(aks, verb).model_copy(update={"id": "", "more": {}})
+    assert wait_for_end(aks, operation).state == "done"
 
 
-def test_a_pool_at_rest_that_is_short_of_machines_is_the_end_of_a_lost_operation(server: AksServer, aks: Cloud) -> None:
+def test_an_idle_pool_that_lacks_machines_ends_a_lost_operation(server: AksServer, aks: Cloud) -> None:
     server.put("web", 2)
     server.faults.sold_out = 1
-    operation = aks.set_size(the(aks), 4)
-    ended(aks, operation)
-    progress = ended(aks, operation.model_copy(update={"id": "", "more": {}}))
+    operation = aks.set_size(read_pool(aks), 4)
+    wait_for_end(aks, operation)
+    progress = wait_for_end(aks, operation.model_copy(update={"id": "", "more": {}}))
     assert (progress.state, progress.cause) == ("partial", "sold-out")
     assert progress.troubles
 
 
 def test_a_lost_removal_that_left_machines_has_failed_for_them(server: AksServer, aks: Cloud) -> None:
     server.put("web", 4)
-    machines = aks.instances(the(aks))
+    machines = aks.instances(read_pool(aks))
     server.faults.refuse = {machines[0].id}
-    operation = aks.remove_instances(the(aks), machines[:2])
-    ended(aks, operation)
-    progress = ended(aks, operation.model_copy(update={"id": "", "more": {}}))
+    operation = aks.remove_instances(read_pool(aks), machines[:2])
+    wait_for_end(aks, operation)
+    progress = wait_for_end(aks, operation.model_copy(update={"id": "", "more": {}}))
     assert progress.state == "partial"
     assert [each.what for each in progress.troubles] == [machines[0].id]
 
@@ -631,65 +622,65 @@ def test_a_write_that_is_throttled_is_repeated(server: AksServer, aks: Cloud, cl
     server.put("web", 3)
     server.faults.set("throttle", 2)
     before = clock.monotonic()
-    ask(aks, verb)
-    assert len(server.asked(WRITES[verb])) == 3
+    write(aks, verb)
+    assert len(server.requests(WRITES[verb])) == 3
     assert clock.monotonic() - before == 3
 
 
 @every_write
-def test_a_write_that_stays_throttled_ends(server: AksServer, aks: Cloud, verb: str) -> None:
+def test_gives_up_on_a_write_that_stays_throttled(server: AksServer, aks: Cloud, verb: str) -> None:
     server.put("web", 3)
     server.faults.set("throttle", 99)
     with pytest.raises(ThrottledError, match="TooManyRequests, request ") as e:
-        ask(aks, verb)
+        write(aks, verb)
     assert e.value.request
-    assert len(server.asked(WRITES[verb])) == ATTEMPTS
+    assert len(server.requests(WRITES[verb])) == ATTEMPTS
 
 
 @every_write
-def test_a_write_in_conflict_is_told_and_sent_once(server: AksServer, aks: Cloud, verb: str) -> None:
+def test_a_conflict_is_reported_and_not_repeated(server: AksServer, aks: Cloud, verb: str) -> None:
     server.put("web", 3)
     server.faults.set("conflict")
     with pytest.raises(ConflictError, match="in progress") as e:
-        ask(aks, verb)
+        write(aks, verb)
     assert e.value.code == "OperationNotAllowed"
     assert e.value.request
-    assert len(server.asked(WRITES[verb])) == 1
+    assert len(server.requests(WRITES[verb])) == 1
 
 
 @pytest.mark.parametrize("verb", ["set_size", "create_like"])
-def test_a_quota_is_told(server: AksServer, aks: Cloud, verb: str) -> None:
+def test_reports_an_exceeded_quota(server: AksServer, aks: Cloud, verb: str) -> None:
     server.put("web", 3)
     server.faults.set("quota")
     with pytest.raises(QuotaError) as e:
-        ask(aks, verb)
+        write(aks, verb)
     assert e.value.code == "ErrCode_InsufficientVCPUQuota"
     assert e.value.request
 
 
-def test_a_machine_type_that_is_not_to_be_had_is_sold_out(server: AksServer, aks: Cloud) -> None:
+def test_an_unavailable_machine_type_is_insufficient_capacity(server: AksServer, aks: Cloud) -> None:
     server.put("web", 3)
     server.limit = ("SkuNotAvailable", "The requested VM size is not available in location westus2.")
     server.faults.set("quota")
     with pytest.raises(CapacityError) as e:
-        aks.set_size(the(aks), 4)
+        aks.set_size(read_pool(aks), 4)
     assert e.value.code == "SkuNotAvailable"
 
 
 @pytest.mark.parametrize("verb", ["set_size", "set_autoscaling", "create_like", "delete"])
-def test_an_absolute_write_is_repeated_behind_a_server_error(server: AksServer, aks: Cloud, verb: str) -> None:
+def test_an_absolute_write_is_repeated_after_a_server_error(server: AksServer, aks: Cloud, verb: str) -> None:
     server.put("web", 3)
     server.faults.set("broken")
-    ask(aks, verb)
-    assert len(server.asked(WRITES[verb])) == 2
+    write(aks, verb)
+    assert len(server.requests(WRITES[verb])) == 2
 
 
-def test_a_removal_is_not_repeated_behind_a_server_error(server: AksServer, aks: Cloud) -> None:
+def test_a_removal_is_not_repeated_after_a_server_error(server: AksServer, aks: Cloud) -> None:
     server.put("web", 3)
     server.faults.set("broken")
     with pytest.raises(AmbiguousError, match="InternalServerError"):
-        ask(aks, "remove_instances")
-    assert len(server.asked(REMOVE)) == 1
+        write(aks, "remove_instances")
+    assert len(server.requests(REMOVE)) == 1
 
 
 @pytest.mark.parametrize(
@@ -701,110 +692,112 @@ def test_a_removal_is_not_repeated_behind_a_server_error(server: AksServer, aks:
         if (verb, fault) != ("remove_instances", "cut")
     ],
 )
-def test_a_write_whose_answer_is_lost_is_ambiguous_and_sent_once(
+def test_a_write_with_a_lost_response_is_ambiguous_and_sent_once(
     server: AksServer, aks: Cloud, verb: str, fault: str
 ) -> None:
     server.put("web", 3)
     server.faults.set(fault)
     with pytest.raises(AmbiguousError):
-        ask(aks, verb)
-    assert len(server.asked(WRITES[verb])) == 1
+        write(aks, verb)
+    assert len(server.requests(WRITES[verb])) == 1
 
 
-def test_a_removal_whose_answer_is_lost_is_what_aks_is_at_work_with(server: AksServer, aks: Cloud) -> None:
+def test_a_changing_pool_shows_that_a_removal_with_a_lost_response_has_started(server: AksServer, aks: Cloud) -> None:
     server.put("web", 3)
     server.faults.set("cut")
     with taking(server, 1):
-        operation = ask(aks, "remove_instances")
+        operation = write(aks, "remove_instances")
     assert (operation.id, len(operation.instances)) == ("", 1)
-    assert ended(aks, operation).state == "done"
-    assert len(server.asked(REMOVE)) == 1
-    assert (the(aks).target, the(aks).actual) == (2, 2)
+    assert wait_for_end(aks, operation).state == "done"
+    assert len(server.requests(REMOVE)) == 1
+    assert (read_pool(aks).target, read_pool(aks).actual) == (2, 2)
 
 
-def test_a_connection_that_ends_without_a_word_is_ambiguous_too(server: AksServer, clock: FakeClock) -> None:
+def test_a_closed_connection_is_ambiguous(server: AksServer, clock: FakeClock) -> None:
     server.put("web", 3)
     cloud = driver(server, clock)
-    pool = the(cloud)
-    with hanging_up(server, b"\r\n\r\n") as (url, asked):
+    pool = read_pool(cloud)
+    with hanging_up(server, b"\r\n\r\n") as (url, received):
         cloud._client._config.base_url = url  # type: ignore[attr-defined]
         with pytest.raises(AmbiguousError):
             cloud.delete(pool)
-    assert [each.split()[0] for each in asked] == [b"DELETE"]
+    assert [each.split()[0] for each in received] == [b"DELETE"]
 
 
 @pytest.mark.parametrize(
-    ("broken", "told"),
+    ("broken", "kind"),
     [
         (SslError("EOF occurred in violation of protocol"), AmbiguousError),
         (SslError("[SSL: CERTIFICATE_VERIFY_FAILED]"), UnreachableError),
         (ConnectionRefusedError("refused"), UnreachableError),
     ],
 )
-def test_what_breaks_within_tls_may_have_been_sent(broken: Exception, told: type[ScalerError]) -> None:
-    assert type(translate(ServiceRequestError(str(broken), error=broken))) is told
+def test_a_tls_error_after_the_handshake_is_ambiguous(broken: Exception, kind: type[ScalerError]) -> None:
+    assert type(translate(ServiceRequestError(str(broken), error=broken))) is kind
 
 
-def test_an_answer_that_is_no_json_leaves_open_what_was_done() -> None:
+def test_a_response_that_is_not_json_is_ambiguous() -> None:
     assert type(translate(json.JSONDecodeError("x", "", 0))) is AmbiguousError
 
 
-def test_a_defect_of_ours_is_not_the_clouds() -> None:
+def test_an_internal_error_is_not_translated() -> None:
     assert translate(KeyError("x")) is None
 
 
-def test_an_answer_of_a_gateways_is_a_server_error(server: AksServer, aks: Cloud) -> None:
+def test_a_gateways_response_is_a_server_error(server: AksServer, aks: Cloud) -> None:
     server.put("web", 3)
-    pool = the(aks)
+    pool = read_pool(aks)
     machines = aks.instances(pool)
     server.gateway = True
     server.faults.set("broken", 2)
-    assert ended(aks, aks.set_size(pool, 4)).state == "done"
+    assert wait_for_end(aks, aks.set_size(pool, 4)).state == "done"
     server.faults.set("broken", ATTEMPTS)
     with pytest.raises(AmbiguousError, match="502"):
         aks.remove_instances(pool, machines[:1])
 
 
-def test_a_read_is_repeated_whatever_broke(server: AksServer, aks: Cloud) -> None:
+def test_a_read_is_repeated_after_any_error(server: AksServer, aks: Cloud) -> None:
     server.put("web", 3)
     for fault in ("cut", "broken", "throttle"):
         server.faults.set(fault, 1, "AgentPools_Get")
-    assert the(aks).target == 3
+    assert read_pool(aks).target == 3
 
 
-def test_a_poll_that_breaks_is_repeated(server: AksServer, aks: Cloud) -> None:
+def test_a_failed_poll_is_repeated(server: AksServer, aks: Cloud) -> None:
     server.put("web", 3)
-    operation = aks.set_size(the(aks), 4)
+    operation = aks.set_size(read_pool(aks), 4)
     server.faults.set("broken", 2, "Operations_Get")
-    assert ended(aks, operation).state == "done"
+    assert wait_for_end(aks, operation).state == "done"
 
 
 def test_the_sdk_repeats_nothing_by_itself(server: AksServer, aks: Cloud) -> None:
     server.put("web", 3)
     for fault in ("throttle", "broken", "cut"):
-        server.forget()
+        server.clear_record()
         server.faults.set(fault, ATTEMPTS, "AgentPools_Get")
         with pytest.raises(CloudError):
             aks.pool("web")
-        assert len(server.asked("AgentPools_Get")) == ATTEMPTS
+        assert len(server.requests("AgentPools_Get")) == ATTEMPTS
 
 
-def test_a_caller_who_may_not_is_told_so(server: AksServer, aks: Cloud) -> None:
+def test_a_missing_permission_is_a_credentials_error(server: AksServer, aks: Cloud) -> None:
     server.put("web", 3)
     server.allowed = False
     with pytest.raises(CredentialsError, match="AuthorizationFailed, request ") as e:
         aks.pools()
     assert "DefaultAzureCredential" in e.value.hint
-    assert len(server.asked("AgentPools_List")) == 1
+    assert len(server.requests("AgentPools_List")) == 1
 
 
-def test_a_wrong_secret_is_told(server: AksServer, clock: FakeClock, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_wrong_secret_is_a_credentials_error(
+    server: AksServer, clock: FakeClock, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setenv("AZURE_CLIENT_SECRET", "wrong")
     with pytest.raises(CredentialsError, match="AADSTS7000215"):
         driver(server, clock).pools()
 
 
-def test_no_credentials_are_told_in_one_line(
+def test_missing_credentials_are_reported_in_one_line(
     server: AksServer, clock: FakeClock, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.delenv("AZURE_CLIENT_SECRET")
@@ -812,13 +805,13 @@ def test_no_credentials_are_told_in_one_line(
         driver(server, clock).pools()
     assert "\n" not in e.value.message
     assert "AZURE_CLIENT_ID" in e.value.hint
-    assert not server.asked("AgentPools_List")
+    assert not server.requests("AgentPools_List")
 
 
-def test_a_cloud_that_does_not_listen_is_unreachable(server: AksServer, clock: FakeClock) -> None:
+def test_a_refused_connection_is_unreachable(server: AksServer, clock: FakeClock) -> None:
     unheard = driver(server, clock)
     unheard.pools()
-    unheard._client._config.base_url = "https://127.0.0.1:1"  # type: ignore[attr-defined]
+    unheard._client._config.base_url = f"https://127.0.0.1:{free_port()}"  # type: ignore[attr-defined]
     with pytest.raises(UnreachableError):
         unheard.pools()
 
@@ -839,7 +832,7 @@ def test_a_driver_of_another_kind_is_refused(server: AksServer, clock: FakeClock
     settings: dict[str, Any] = {"cluster_name": "x", "admin_kubeconfig": "k", "region": "r", "cluster_id": CLUSTER}
     cluster = MANAGED.validate_python({**settings, "kind": "tke"})
     with pytest.raises(InputError):
-        of("aks")(Clients(cluster, clock, os.environ, lambda translate: Calls(clock, translate)))
+        of("aks")(DriverContext(cluster, clock, os.environ, lambda translate: Calls(clock, translate)))
     assert not server.record
 
 
@@ -871,12 +864,12 @@ def test_the_server_refuses_bodies_as_aks_does(
         client.agent_pools.begin_create_or_update("rg", CLUSTER, "web", json.dumps(body).encode(), polling=False)
 
 
-def test_the_server_wants_its_version_and_a_token(server: AksServer, aks: Cloud) -> None:
+def test_the_server_requires_its_api_version_and_a_token(server: AksServer, aks: Cloud) -> None:
     pool = server.put("web", 1)
     path = f"/subscriptions/{server.variables()['subscription']}/resourceGroups/rg/providers"
     url = f"{server.url}{path}/Microsoft.ContainerService/managedClusters/{CLUSTER}/agentPools/{pool.name}"
-    the(aks)
-    token = server.asked("AgentPools_Get")[-1].headers["authorization"]
+    read_pool(aks)
+    token = server.requests("AgentPools_Get")[-1].headers["authorization"]
     trusting = ssl.create_default_context(cadata=authority().cert_pem.bytes().decode())
     with httpx.Client(verify=trusting, trust_env=False) as http:
         assert http.get(f"{url}?api-version=2026-08-01").status_code == 401

@@ -1,4 +1,4 @@
-"""No machine of a cloud ends that the plan does not name, and none stays that was reported as ended."""
+"""Only machines that the plan names are terminated, and none runs that was reported as terminated."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 pytestmark = pytest.mark.cloud
 
-# The three zones of each cloud whose API tells in which zone a machine is.
+# The three zones of each cloud whose API reports the zone of a machine.
 ZONES = {
     "aks": ("1", "2", "3"),
     "eks": ("eu-central-1a", "eu-central-1b", "eu-central-1c"),
@@ -43,7 +43,7 @@ def in_first_zone(rig: Rig, pool: FakePool) -> list[str]:
 
 
 @pytest.mark.parametrize("server", ["aks", "eks"], indirect=True)
-def test_a_smaller_size_leaves_the_zones_even_where_a_whole_zone_is_unhealthy(rig: Rig) -> None:
+def test_a_smaller_size_keeps_the_zones_even_if_a_whole_zone_is_unhealthy(rig: Rig) -> None:
     pool = zonal(rig, 6)
     there = {machine.id: machine for machine in pool.machines}
     for name in in_first_zone(rig, pool):
@@ -51,54 +51,54 @@ def test_a_smaller_size_leaves_the_zones_even_where_a_whole_zone_is_unhealthy(ri
         rig.api.nodes.remove(name)
         provider_id = rig.provider.fleet.provider_id(machine)
         rig.api.nodes.add(name, provider_id, {pool.label: pool.value}, ready=False)
-    told = rig.told("scale", "--pool", "zonal", "--to", "4", "--yes")
+    envelope = rig.run("scale", "--pool", "zonal", "--to", "4", "--yes")
     assert spread(pool) == [2, 1, 1]
-    assert there.keys() - {machine.id for machine in pool.machines} == set(rig.ended())
-    assert told["data"]["plan"]["warnings"] == []
+    assert there.keys() - {machine.id for machine in pool.machines} == set(rig.terminated())
+    assert envelope["data"]["plan"]["warnings"] == []
 
 
 @ZONAL
-def test_given_nodes_that_leave_the_zones_uneven_are_warned_of(rig: Rig) -> None:
+def test_warns_if_removing_given_nodes_makes_the_zones_uneven(rig: Rig) -> None:
     pool = zonal(rig, 6)
     first = in_first_zone(rig, pool)
-    one = rig.told("remove-node", first[0], "--plan")["data"]["plan"]["warnings"]
-    (both,) = rig.told("remove-node", *first, "--plan")["data"]["plan"]["warnings"]
+    one = rig.run("remove-node", first[0], "--plan")["data"]["plan"]["warnings"]
+    (both,) = rig.run("remove-node", *first, "--plan")["data"]["plan"]["warnings"]
     assert one == []
     assert f"0 in {ZONES[rig.provider.kind][0]}" in both
 
 
 @GKE
-def test_a_size_that_would_end_nodes_of_the_fullest_zone_is_refused(rig: Rig) -> None:
+def test_refuses_a_size_that_would_terminate_nodes_of_the_fullest_zone(rig: Rig) -> None:
     pool = zonal(rig, 12)
     first = in_first_zone(rig, pool)
     others = [machine.node for machine in pool.machines if machine.node not in first]
     per_zone = {zone: [m.node for m in pool.machines if m.zone == zone] for zone in ZONES["gke"][1:]}
     leaving = [node for nodes in per_zone.values() for node in nodes[1:]]
-    rig.told("remove-node", *leaving, "--max-unavailable", "6", "--yes")
+    rig.run("remove-node", *leaving, "--max-unavailable", "6", "--yes")
     assert spread(pool) == [4, 1, 1]
     for command in (("scale", "--pool", "zonal", "--to", "9"), ("add-node", "--pool", "zonal", "--count", "3")):
-        told = rig.told(*command, "--yes", ends=5)
+        envelope = rig.run(*command, "--yes", exit_code=5)
         assert (
             "3 in each zone, and zone europe-west3-a has 4: the cloud would terminate the rest"
-            in told["error"]["message"]
+            in envelope["error"]["message"]
         )
-        assert "ask for 12" in told["error"]["hint"]
+        assert "ask for 12" in envelope["error"]["hint"]
     assert rig.sizes() == []
     # What the hint names makes room.
-    in_the_way = told["error"]["hint"].removesuffix(" --cluster prod").split()[-1]
+    in_the_way = envelope["error"]["hint"].removesuffix(" --cluster prod").split()[-1]
     assert in_the_way in first
-    rig.told("remove-node", in_the_way, "--yes")
-    rig.told("scale", "--pool", "zonal", "--to", "9", "--yes")
+    rig.run("remove-node", in_the_way, "--yes")
+    rig.run("scale", "--pool", "zonal", "--to", "9", "--yes")
     assert spread(pool) == [3, 3, 3]
     assert set(others) - set(leaving) <= rig.ready(pool)
 
 
 @GKE
-def test_of_zones_that_are_sized_alike_any_node_can_leave_and_the_fullest_zones_give(rig: Rig) -> None:
+def test_any_node_can_leave_equal_zones_and_shrinking_starts_with_the_fullest(rig: Rig) -> None:
     pool = zonal(rig, 6)
-    rig.told("remove-node", pool.machines[0].node, "--yes")
+    rig.run("remove-node", pool.machines[0].node, "--yes")
     assert (pool.target, len(rig.ready(pool))) == (5, 5)
-    rig.told("scale", "--pool", "zonal", "--to", "3", "--yes")
+    rig.run("scale", "--pool", "zonal", "--to", "3", "--yes")
     assert spread(pool) == [1, 1, 1]
     assert rig.sizes() == []
 
@@ -106,10 +106,10 @@ def test_of_zones_that_are_sized_alike_any_node_can_leave_and_the_fullest_zones_
 @TKE
 def test_a_native_pool_grows_and_loses_the_machine_of_the_given_node(rig: Rig) -> None:
     pool = rig.provider.add_pool("fast", 2, more={"type": "Native", "native": NATIVE})
-    rig.told("scale", "--pool", "fast", "--to", "3", "--yes")
+    rig.run("scale", "--pool", "fast", "--to", "3", "--yes")
     leaving = pool.machines[0]
-    rig.told("remove-node", leaving.node, "--yes")
-    assert rig.ended() == [leaving.id]
+    rig.run("remove-node", leaving.node, "--yes")
+    assert rig.terminated() == [leaving.id]
     assert (pool.target, len(pool.machines), len(rig.ready(pool))) == (2, 2, 2)
 
 
@@ -119,12 +119,12 @@ def test_a_node_is_not_reported_as_removed_while_its_machine_may_run(rig: Rig) -
     rig.api.nodes.remove(lost.node)
     rig.api.nodes.add("renamed", "other://machine", {pool.label: pool.value})
     for command in (("remove-node", "renamed"), ("scale", "--pool", "web", "--to", "2")):
-        told = rig.told(*command, "--yes", ends=5)
-        assert "which machine node renamed runs on is not clear" in told["error"]["message"]
-        assert lost.id in told["error"]["message"]
-    assert rig.ended() == []
+        envelope = rig.run(*command, "--yes", exit_code=5)
+        assert "cannot identify the machine of node renamed" in envelope["error"]["message"]
+        assert lost.id in envelope["error"]["message"]
+    assert rig.terminated() == []
     rig.api.nodes.remove("renamed")
     # A machine without a Node is removed by its own ID.
-    rig.told("remove-node", lost.id, "--yes")
-    assert rig.ended() == [lost.id]
+    rig.run("remove-node", lost.id, "--yes")
+    assert rig.terminated() == [lost.id]
     assert kept.node in rig.ready(pool)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import os
 import socket
-import time
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -14,7 +13,7 @@ from urllib.parse import parse_qsl
 import httpx2 as httpx
 import pytest
 
-from scaler.cloud.providers import Clients, of
+from scaler.cloud.providers import DriverContext, of
 from scaler.cloud.retry import ATTEMPTS, Calls
 from scaler.errors import (
     AmbiguousError,
@@ -30,18 +29,19 @@ from scaler.errors import (
 from scaler.gateways.clock import SystemClock
 from scaler.model.clouds import Eks
 from scaler.model.pools import Autoscaling, Operation, PoolSpec
+from tests.fakes.cloud import wait_for_end
 from tests.servers.eks import LABEL, EksServer
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from scaler.cloud.providers import Cloud
-    from scaler.model.pools import Pool, Progress
+    from scaler.model.pools import Pool
     from tests.servers.base import Request
 
 pytestmark = pytest.mark.cloud
 
-UPDATE, END = "UpdateNodegroupConfig", "TerminateInstanceInAutoScalingGroup"
+UPDATE, TERMINATE = "UpdateNodegroupConfig", "TerminateInstanceInAutoScalingGroup"
 HOURS = 3600
 CLUSTER = Eks(
     kind="eks",
@@ -72,34 +72,26 @@ def driver(started: EksServer) -> Cloud:  # noqa: ARG001 - its environment
 
 @pytest.fixture
 def aws(started: EksServer) -> EksServer:
-    """Begin anew, with a cloud that takes no time."""
+    """Reset to a cloud that takes no time."""
     started.reset()
     started.fleet.seconds = 0
     return started
 
 
 @pytest.fixture
-def eks(aws: EksServer, driver: Cloud) -> Cloud:  # noqa: ARG001 - it begins anew
+def eks(aws: EksServer, driver: Cloud) -> Cloud:  # noqa: ARG001 - it resets the server
     return driver
 
 
 def make(cluster: Eks = CLUSTER) -> Cloud:
     clock = SystemClock()
-    return of("eks")(Clients(cluster, clock, os.environ, lambda translate: Calls(clock, translate, pause=0.001)))
+    return of("eks")(DriverContext(cluster, clock, os.environ, lambda translate: Calls(clock, translate, pause=0.001)))
 
 
-def there(eks: Cloud, name: str = "web") -> Pool:
+def read_pool(eks: Cloud, name: str = "web") -> Pool:
     pool = eks.pool(name)
     assert pool is not None
     return pool
-
-
-def ended(eks: Cloud, operation: Operation) -> Progress:
-    deadline = time.monotonic() + 10
-    while (progress := eks.poll(operation)).state == "running":
-        assert time.monotonic() < deadline, progress
-        time.sleep(0.02)
-    return progress
 
 
 def form(request: Request) -> dict[str, str]:
@@ -110,7 +102,7 @@ def hours_ago(hours: int) -> str:
     return (datetime.now(UTC) - timedelta(hours=hours)).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
-# What is there
+# Reading
 
 
 def test_a_pool_has_the_numbers_of_the_nodegroup_and_of_the_group_below(aws: EksServer, eks: Cloud) -> None:
@@ -127,27 +119,27 @@ def test_a_pool_has_the_numbers_of_the_nodegroup_and_of_the_group_below(aws: Eks
 def test_the_tags_that_eks_sets_itself_are_no_autoscaler(aws: EksServer, eks: Cloud) -> None:
     pool = aws.add_pool("web", 1)
     assert "k8s.io/cluster-autoscaler/enabled" in {tag["Key"] for tag in aws.moto.group(pool).tags}
-    assert not there(eks).autoscaled
+    assert not read_pool(eks).autoscaled
     assert "autoscaler" not in eks.offers
 
 
-def test_a_nodegroup_that_is_not_there_is_none(eks: Cloud) -> None:
+def test_a_missing_nodegroup_is_none(eks: Cloud) -> None:
     assert eks.pool("web") is None
 
 
-def test_a_cluster_that_is_not_there_is_an_error(aws: EksServer) -> None:
+def test_a_missing_cluster_is_an_error(aws: EksServer) -> None:
     aws.add_pool("web", 1)
     elsewhere = make(CLUSTER.model_copy(update={"cluster_id": "other"}))
-    with pytest.raises(CloudError, match="No cluster found") as told:
+    with pytest.raises(CloudError, match="No cluster found") as raised:
         elsewhere.pool("web")
-    assert told.value.code == "ResourceNotFoundException"
+    assert raised.value.code == "ResourceNotFoundException"
     with pytest.raises(CloudError, match="No cluster found"):
         elsewhere.pools()
 
 
 def test_an_instance_has_the_provider_id_that_its_node_has(aws: EksServer, eks: Cloud) -> None:
     fleet = aws.add_pool("web", 2)
-    instances = eks.instances(there(eks))
+    instances = eks.instances(read_pool(eks))
     assert {instance.provider_id for instance in instances} == {f"aws:///{m.zone}/{m.id}" for m in fleet.machines}
     assert {instance.state for instance in instances} == {"running"}
     assert instances[0].is_node("any", instances[0].provider_id)
@@ -167,7 +159,7 @@ def test_machines_become_nodes_with_the_label_of_their_nodegroup(
 
     monkeypatch.setattr(aws.fleet, "nodes", Nodes())
     aws.add_pool("web", 2)
-    assert added == [(instance.provider_id, {LABEL: "web"}) for instance in eks.instances(there(eks))]
+    assert added == [(instance.provider_id, {LABEL: "web"}) for instance in eks.instances(read_pool(eks))]
 
 
 def test_all_pages_are_read(aws: EksServer, eks: Cloud) -> None:
@@ -175,10 +167,10 @@ def test_all_pages_are_read(aws: EksServer, eks: Cloud) -> None:
         aws.add_pool(f"small-{number:03}", 0)
     aws.add_pool("web", 300)
     assert len(eks.pools()) == 106
-    assert len(aws.asked("ListNodegroups")) == 2
+    assert len(aws.requests("ListNodegroups")) == 2
     # 50 names of groups are what one request takes.
-    assert len(aws.asked("DescribeAutoScalingGroups")) == 3
-    assert len({instance.id for instance in eks.instances(there(eks))}) == 300
+    assert len(aws.requests("DescribeAutoScalingGroups")) == 3
+    assert len({instance.id for instance in eks.instances(read_pool(eks))}) == 300
 
 
 # Size
@@ -188,90 +180,90 @@ def test_all_pages_are_read(aws: EksServer, eks: Cloud) -> None:
 def test_a_size_is_an_absolute_number_and_all_that_is_sent(aws: EksServer, eks: Cloud, size: int) -> None:
     aws.add_pool("web", 3)
     aws.fleet.seconds = HOURS
-    operation = eks.set_size(there(eks), size)
-    (sent,) = aws.asked(UPDATE)
+    operation = eks.set_size(read_pool(eks), size)
+    (sent,) = aws.requests(UPDATE)
     body = sent.json
     assert body.pop("clientRequestToken")
     assert body == {"scalingConfig": {"desiredSize": size}}
     assert operation.request
-    assert there(eks).state == "changing"
+    assert read_pool(eks).state == "changing"
     assert eks.poll(operation).state == "running"
-    aws.let_pass()
-    assert ended(eks, operation).state == "done"
-    pool = there(eks)
+    aws.finish_all()
+    assert wait_for_end(eks, operation).state == "done"
+    pool = read_pool(eks)
     assert (pool.target, pool.actual, pool.state) == (size, size, "ready")
 
 
-def test_another_process_polls_what_this_one_began(aws: EksServer, eks: Cloud) -> None:
+def test_another_process_can_poll_an_operation(aws: EksServer, eks: Cloud) -> None:
     aws.add_pool("web", 1)
-    kept = eks.set_size(there(eks), 2).model_dump_json()
-    assert ended(make(), Operation.model_validate_json(kept)).state == "done"
+    kept = eks.set_size(read_pool(eks), 2).model_dump_json()
+    assert wait_for_end(make(), Operation.model_validate_json(kept)).state == "done"
 
 
-def test_an_operation_whose_answer_was_lost_is_polled_by_what_is_there(aws: EksServer, eks: Cloud) -> None:
+def test_polls_the_pool_after_a_lost_response(aws: EksServer, eks: Cloud) -> None:
     aws.add_pool("web", 1)
     lost = Operation(change="set-size", pool="web", target=2, started=datetime.now(UTC))
     assert eks.poll(lost).state == "running"
-    eks.set_size(there(eks), 2)
-    assert ended(eks, lost).state == "done"
+    eks.set_size(read_pool(eks), 2)
+    assert wait_for_end(eks, lost).state == "done"
 
 
-def test_a_size_that_somebody_else_set_is_a_conflict(aws: EksServer, eks: Cloud) -> None:
+def test_a_size_that_another_client_set_is_a_conflict(aws: EksServer, eks: Cloud) -> None:
     fleet = aws.add_pool("web", 1)
-    operation = eks.set_size(there(eks), 2)
+    operation = eks.set_size(read_pool(eks), 2)
     aws.fleet.want(fleet, 4)
-    progress = ended(eks, operation)
+    progress = wait_for_end(eks, operation)
     assert (progress.state, progress.cause) == ("failed", "conflict")
     assert "by someone else to 4" in progress.troubles[0].message
 
 
-def test_what_is_outside_the_bounds_is_refused_in_the_words_of_eks(aws: EksServer, eks: Cloud) -> None:
+def test_reports_that_eks_refuses_a_size_outside_the_limits(aws: EksServer, eks: Cloud) -> None:
     aws.add_pool("web", 3, min=2, max=4)
-    with pytest.raises(CloudError, match="desiredSize can't be greater than maxSize 4") as told:
-        eks.set_size(there(eks), 5)
-    assert told.value.code == "InvalidParameterException"
-    assert type(told.value) is CloudError
+    with pytest.raises(CloudError, match="desiredSize can't be greater than maxSize 4") as raised:
+        eks.set_size(read_pool(eks), 5)
+    assert raised.value.code == "InvalidParameterException"
+    assert type(raised.value) is CloudError
 
 
 # Machines that do not start
 
 
-def test_what_could_not_start_is_told_with_its_zones(aws: EksServer, eks: Cloud) -> None:
+def test_reports_failed_launches_with_their_zones(aws: EksServer, eks: Cloud) -> None:
     aws.add_pool("web", 1)
     aws.faults.sold_out = 2
-    progress = ended(eks, eks.set_size(there(eks), 6))
+    progress = wait_for_end(eks, eks.set_size(read_pool(eks), 6))
     assert (progress.state, progress.cause) == ("partial", "sold-out")
-    assert progress.told == "4 of 6 instances"
+    assert progress.message == "4 of 6 instances"
     assert {error.code for error in progress.troubles} == {"InsufficientInstanceCapacity"}
     assert all(error.what.startswith("eu-central-1") for error in progress.troubles)
-    pool = there(eks)
+    pool = read_pool(eks)
     assert (pool.state, pool.told, pool.target, pool.actual) == ("degraded", "DEGRADED", 6, 4)
     assert "InsufficientInstanceCapacity" in {error.code for error in pool.troubles}
 
 
-def test_where_none_started_the_change_has_failed(aws: EksServer, eks: Cloud) -> None:
+def test_a_resize_fails_if_no_machine_starts(aws: EksServer, eks: Cloud) -> None:
     aws.add_pool("web", 1)
     aws.faults.sold_out = 2
-    progress = ended(eks, eks.set_size(there(eks), 3))
+    progress = wait_for_end(eks, eks.set_size(read_pool(eks), 3))
     assert (progress.state, progress.cause) == ("failed", "sold-out")
 
 
 def test_a_degraded_nodegroup_takes_the_next_change(aws: EksServer, eks: Cloud) -> None:
     aws.add_pool("web", 1)
     aws.faults.sold_out = 2
-    ended(eks, eks.set_size(there(eks), 4))
-    assert ended(eks, eks.set_size(there(eks), 2)).state == "done"
+    wait_for_end(eks, eks.set_size(read_pool(eks), 4))
+    assert wait_for_end(eks, eks.set_size(read_pool(eks), 2)).state == "done"
     # As AWS leaves it: the issue stays, though nothing is missing.
-    assert there(eks).state == "degraded"
+    assert read_pool(eks).state == "degraded"
 
 
-def test_failures_from_before_are_none_of_this_change(aws: EksServer, eks: Cloud) -> None:
+def test_earlier_failures_do_not_fail_a_new_operation(aws: EksServer, eks: Cloud) -> None:
     fleet = aws.add_pool("web", 1)
     aws.faults.sold_out = 1
-    ended(eks, eks.set_size(there(eks), 2))
+    wait_for_end(eks, eks.set_size(read_pool(eks), 2))
     for activity in fleet.more["activities"]:
         activity |= {"StartTime": hours_ago(2), "EndTime": hours_ago(2)}
-    assert {error.code for error in there(eks).troubles} == {"AsgInstanceLaunchFailures"}
+    assert {error.code for error in read_pool(eks).troubles} == {"AsgInstanceLaunchFailures"}
     late = Operation(change="set-size", pool="web", target=2, started=datetime.now(UTC))
     assert eks.poll(late).state == "running"
 
@@ -279,122 +271,122 @@ def test_failures_from_before_are_none_of_this_change(aws: EksServer, eks: Cloud
 def test_all_pages_of_failures_are_read(aws: EksServer, eks: Cloud) -> None:
     aws.add_pool("web", 0)
     aws.faults.sold_out = 120
-    progress = ended(eks, eks.set_size(there(eks), 120))
+    progress = wait_for_end(eks, eks.set_size(read_pool(eks), 120))
     assert progress.state == "failed"
-    tokens = [form(request).get("NextToken") for request in aws.asked("DescribeScalingActivities")]
+    tokens = [form(request).get("NextToken") for request in aws.requests("DescribeScalingActivities")]
     assert tokens[-2:] == [None, "100"]
 
 
 # Faults of the cloud
 
 
-def test_a_throttled_change_is_repeated_as_one_and_the_same_request(aws: EksServer, eks: Cloud) -> None:
+def test_a_throttled_write_is_repeated_with_the_same_token(aws: EksServer, eks: Cloud) -> None:
     aws.add_pool("web", 1)
-    pool = there(eks)
+    pool = read_pool(eks)
     aws.faults.set("throttle", 2)
     eks.set_size(pool, 2)
-    sent = aws.asked(UPDATE)
+    sent = aws.requests(UPDATE)
     assert len(sent) == 3
     assert len({request.json["clientRequestToken"] for request in sent}) == 1
 
 
-def test_who_is_throttled_for_good_is_told(aws: EksServer, eks: Cloud) -> None:
+def test_gives_up_on_a_read_that_stays_throttled(aws: EksServer, eks: Cloud) -> None:
     aws.faults.set("throttle", 100, "DescribeNodegroup")
-    with pytest.raises(ThrottledError) as told:
+    with pytest.raises(ThrottledError) as raised:
         eks.pool("web")
-    assert told.value.code == "ThrottlingException"
-    assert told.value.request
+    assert raised.value.code == "ThrottlingException"
+    assert raised.value.request
     # The SDK repeats nothing by itself.
-    assert len(aws.asked("DescribeNodegroup")) == ATTEMPTS
+    assert len(aws.requests("DescribeNodegroup")) == ATTEMPTS
 
 
-def test_a_conflict_is_told_and_not_repeated(aws: EksServer, eks: Cloud) -> None:
+def test_a_conflict_is_reported_and_not_repeated(aws: EksServer, eks: Cloud) -> None:
     aws.add_pool("web", 1)
-    pool = there(eks)
+    pool = read_pool(eks)
     aws.fleet.seconds = HOURS
     eks.set_size(pool, 2)
-    with pytest.raises(ConflictError, match="not in Active State") as told:
+    with pytest.raises(ConflictError, match="not in Active State") as raised:
         eks.set_size(pool, 3)
-    assert told.value.code == "ResourceInUseException"
-    assert told.value.request in told.value.message
-    assert len(aws.asked(UPDATE)) == 2
+    assert raised.value.code == "ResourceInUseException"
+    assert raised.value.request in raised.value.message
+    assert len(aws.requests(UPDATE)) == 2
 
 
-def test_a_limit_is_told(aws: EksServer, eks: Cloud) -> None:
+def test_reports_an_exceeded_quota(aws: EksServer, eks: Cloud) -> None:
     aws.add_pool("web", 1)
     aws.faults.set("quota")
-    with pytest.raises(QuotaError, match="limit exceeded") as told:
-        eks.set_size(there(eks), 2)
-    assert (told.value.code, bool(told.value.request)) == ("ResourceLimitExceededException", True)
+    with pytest.raises(QuotaError, match="limit exceeded") as raised:
+        eks.set_size(read_pool(eks), 2)
+    assert (raised.value.code, bool(raised.value.request)) == ("ResourceLimitExceededException", True)
 
 
-def test_a_read_and_an_absolute_change_are_repeated_behind_a_5xx(aws: EksServer, eks: Cloud) -> None:
+def test_reads_and_absolute_writes_are_repeated_after_a_5xx(aws: EksServer, eks: Cloud) -> None:
     aws.add_pool("web", 1)
     aws.faults.set("broken", 1, "DescribeNodegroup")
     aws.faults.set("broken", 1, UPDATE)
     aws.faults.set("broken", 1, "DescribeAutoScalingGroups")
-    assert ended(eks, eks.set_size(there(eks), 2)).state == "done"
-    assert len(aws.asked(UPDATE)) == 2
+    assert wait_for_end(eks, eks.set_size(read_pool(eks), 2)).state == "done"
+    assert len(aws.requests(UPDATE)) == 2
 
 
-def test_a_5xx_for_good_is_an_error_of_the_cloud(aws: EksServer, eks: Cloud) -> None:
+def test_a_lasting_5xx_is_a_cloud_error(aws: EksServer, eks: Cloud) -> None:
     aws.faults.set("broken", 100, "ListNodegroups")
-    with pytest.raises(CloudError) as told:
+    with pytest.raises(CloudError) as raised:
         eks.pools()
-    assert told.value.transient
-    assert told.value.code == "ServiceUnavailableException"
+    assert raised.value.transient
+    assert raised.value.code == "ServiceUnavailableException"
 
 
 @pytest.mark.parametrize(("fault", "target"), [("cut", 2), ("cut_before", 1)])
-def test_a_change_whose_answer_is_lost_is_sent_once(aws: EksServer, eks: Cloud, fault: str, target: int) -> None:
+def test_a_write_with_a_lost_response_is_sent_once(aws: EksServer, eks: Cloud, fault: str, target: int) -> None:
     aws.add_pool("web", 1)
-    pool = there(eks)
+    pool = read_pool(eks)
     aws.faults.set(fault)
     with pytest.raises(AmbiguousError):
         eks.set_size(pool, 2)
-    assert len(aws.asked(UPDATE)) == 1
-    assert there(eks).target == target
+    assert len(aws.requests(UPDATE)) == 1
+    assert read_pool(eks).target == target
 
 
-def test_a_change_whose_answer_does_not_come_is_sent_once(aws: EksServer, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_write_that_times_out_is_sent_once(aws: EksServer, monkeypatch: pytest.MonkeyPatch) -> None:
     eks = make()
-    monkeypatch.setattr("scaler.cloud.providers.eks.wire.READ_SECONDS", 0.5)
+    monkeypatch.setattr("scaler.cloud.providers.eks.api.READ_SECONDS", 0.5)
     aws.add_pool("web", 1)
-    pool = there(eks)
+    pool = read_pool(eks)
     aws.faults.slow_seconds = 1
     with pytest.raises(AmbiguousError, match="Read timeout"):
         eks.set_size(pool, 2)
     aws.faults.slow_seconds = 0
-    assert len(aws.asked(UPDATE)) == 1
+    assert len(aws.requests(UPDATE)) == 1
 
 
-def test_a_read_whose_answer_is_lost_is_repeated(aws: EksServer, eks: Cloud) -> None:
+def test_a_read_with_a_lost_response_is_repeated(aws: EksServer, eks: Cloud) -> None:
     aws.add_pool("web", 1)
     aws.faults.set("cut", 1, "DescribeNodegroup")
-    assert there(eks).target == 1
+    assert read_pool(eks).target == 1
 
 
 def test_without_credentials_the_chain_is_named(aws: EksServer, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("AWS_ACCESS_KEY_ID")
     monkeypatch.delenv("AWS_SECRET_ACCESS_KEY")
-    with pytest.raises(CredentialsError) as told:
+    with pytest.raises(CredentialsError) as raised:
         make().pools()
-    assert "AWS_ACCESS_KEY_ID" in told.value.hint
-    assert not aws.asked()
+    assert "AWS_ACCESS_KEY_ID" in raised.value.hint
+    assert not aws.requests()
 
 
 @pytest.mark.parametrize(
     ("name", "code"),
     [("AWS_ACCESS_KEY_ID", "UnrecognizedClientException"), ("AWS_SECRET_ACCESS_KEY", "InvalidSignatureException")],
 )
-def test_a_wrong_key_is_an_error_of_credentials(
+def test_a_wrong_key_is_a_credentials_error(
     aws: EksServer, monkeypatch: pytest.MonkeyPatch, name: str, code: str
 ) -> None:
     monkeypatch.setenv(name, "wrong")
-    with pytest.raises(CredentialsError) as told:
+    with pytest.raises(CredentialsError) as raised:
         make().pools()
-    assert told.value.code == code
-    assert len(aws.asked()) == 1
+    assert raised.value.code == code
+    assert len(aws.requests()) == 1
 
 
 def test_a_profile_is_read_from_the_files_of_aws(
@@ -405,22 +397,22 @@ def test_a_profile_is_read_from_the_files_of_aws(
     file.write_text(f"[ops]\naws_access_key_id = {aws.key}\naws_secret_access_key = {aws.secret}\n")
     monkeypatch.setenv("AWS_SHARED_CREDENTIALS_FILE", str(file))
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", "wrong")
-    assert there(make(CLUSTER.model_copy(update={"profile": "ops"}))).target == 1
+    assert read_pool(make(CLUSTER.model_copy(update={"profile": "ops"}))).target == 1
     with pytest.raises(CredentialsError, match="nobody"):
         make(CLUSTER.model_copy(update={"profile": "nobody"})).pools()
 
 
-def test_the_sdks_own_variables_say_where_aws_is(aws: EksServer, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_honours_the_sdks_endpoint_variable(aws: EksServer, monkeypatch: pytest.MonkeyPatch) -> None:
     aws.add_pool("web", 1)
     monkeypatch.delenv("SCALER_ENDPOINT_EKS")
     monkeypatch.delenv("SCALER_ENDPOINT_AUTOSCALING")
     monkeypatch.setenv("AWS_ENDPOINT_URL", aws.url)
-    assert there(make()).target == 1
+    assert read_pool(make()).target == 1
 
 
-def test_where_nobody_listens_nothing_was_sent(aws: EksServer, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_refused_connection_is_unreachable(aws: EksServer, monkeypatch: pytest.MonkeyPatch) -> None:
     aws.add_pool("web", 1)
-    pool = there(make())
+    pool = read_pool(make())
     with socket.socket() as free:
         free.bind(("127.0.0.1", 0))
         monkeypatch.setenv("SCALER_ENDPOINT_EKS", f"http://127.0.0.1:{free.getsockname()[1]}")
@@ -431,30 +423,30 @@ def test_where_nobody_listens_nothing_was_sent(aws: EksServer, monkeypatch: pyte
 # Removal of given machines
 
 
-def test_exactly_these_machines_go_and_the_size_with_them(aws: EksServer, eks: Cloud) -> None:
+def test_terminates_exactly_the_given_machines_and_lowers_the_size(aws: EksServer, eks: Cloud) -> None:
     aws.add_pool("web", 4)
-    pool = there(eks)
+    pool = read_pool(eks)
     first, *rest, last = eks.instances(pool)
     aws.fleet.seconds = HOURS
     operation = eks.remove_instances(pool, [first, last])
-    sent = [form(request) for request in aws.asked(END)]
+    sent = [form(request) for request in aws.requests(TERMINATE)]
     assert sent == [
-        {"Action": END, "Version": "2011-01-01", "InstanceId": id_, "ShouldDecrementDesiredCapacity": "true"}
+        {"Action": TERMINATE, "Version": "2011-01-01", "InstanceId": id_, "ShouldDecrementDesiredCapacity": "true"}
         for id_ in (first.id, last.id)
     ]
     assert (operation.instances, operation.target, operation.troubles) == ((first.id, last.id), 2, ())
     assert {instance.state for instance in eks.instances(pool) if instance.id in operation.instances} == {"leaving"}
     assert eks.poll(operation).state == "running"
-    aws.let_pass()
-    assert ended(eks, operation).state == "done"
+    aws.finish_all()
+    assert wait_for_end(eks, operation).state == "done"
     assert {instance.id for instance in eks.instances(pool)} == {instance.id for instance in rest}
-    assert there(eks).target == 2
-    assert not aws.asked(UPDATE)
+    assert read_pool(eks).target == 2
+    assert not aws.requests(UPDATE)
 
 
-def test_what_aws_refuses_at_the_minimum_is_a_trouble_of_that_machine(aws: EksServer, eks: Cloud) -> None:
+def test_a_refusal_at_min_size_is_an_error_of_that_machine(aws: EksServer, eks: Cloud) -> None:
     aws.add_pool("web", 2, min=1)
-    pool = there(eks)
+    pool = read_pool(eks)
     one, two = eks.instances(pool)
     operation = eks.remove_instances(pool, [one, two])
     assert (operation.instances, operation.target) == ((one.id,), 1)
@@ -463,62 +455,62 @@ def test_what_aws_refuses_at_the_minimum_is_a_trouble_of_that_machine(aws: EksSe
     assert "desiredSize equals minSize (1)" in error.message
 
 
-def test_the_others_go_where_one_is_refused(aws: EksServer, eks: Cloud) -> None:
+def test_terminates_the_other_machines_if_one_is_refused(aws: EksServer, eks: Cloud) -> None:
     aws.add_pool("web", 3)
-    pool = there(eks)
+    pool = read_pool(eks)
     one, two, three = eks.instances(pool)
     aws.faults.refuse.add(two.id)
     operation = eks.remove_instances(pool, [one, two, three])
     assert operation.instances == (one.id, three.id)
     assert [error.what for error in operation.troubles] == [two.id]
-    assert ended(eks, operation).state == "done"
+    assert wait_for_end(eks, operation).state == "done"
     assert [instance.id for instance in eks.instances(pool)] == [two.id]
 
 
 @pytest.mark.parametrize("fault", ["cut", "broken"])
-def test_a_removal_of_which_nobody_knows_is_sent_once(aws: EksServer, eks: Cloud, fault: str) -> None:
+def test_an_ambiguous_removal_is_sent_once(aws: EksServer, eks: Cloud, fault: str) -> None:
     aws.add_pool("web", 3)
-    pool = there(eks)
+    pool = read_pool(eks)
     aws.faults.set(fault)
     with pytest.raises(AmbiguousError):
         eks.remove_instances(pool, eks.instances(pool)[:1])
-    assert len(aws.asked(END)) == 1
+    assert len(aws.requests(TERMINATE)) == 1
 
 
-def test_one_of_several_of_which_nobody_knows_is_a_trouble(aws: EksServer, eks: Cloud) -> None:
+def test_one_ambiguous_removal_of_several_is_an_error_of_that_machine(aws: EksServer, eks: Cloud) -> None:
     aws.add_pool("web", 3)
-    pool = there(eks)
+    pool = read_pool(eks)
     one, two, _ = eks.instances(pool)
     aws.faults.set("cut")
     operation = eks.remove_instances(pool, [one, two])
     assert operation.instances == (two.id,)
     assert [(error.what, error.code) for error in operation.troubles] == [(one.id, "ambiguous")]
-    assert [form(request)["InstanceId"] for request in aws.asked(END)] == [one.id, two.id]
+    assert [form(request)["InstanceId"] for request in aws.requests(TERMINATE)] == [one.id, two.id]
 
 
 def test_a_throttled_removal_is_repeated(aws: EksServer, eks: Cloud) -> None:
     aws.add_pool("web", 2)
-    pool = there(eks)
+    pool = read_pool(eks)
     aws.faults.set("throttle")
     operation = eks.remove_instances(pool, eks.instances(pool)[:1])
     assert len(operation.instances) == 1
-    assert len(aws.asked(END)) == 2
+    assert len(aws.requests(TERMINATE)) == 2
 
 
-def test_a_conflict_ends_the_row_and_is_raised_where_nothing_was_done(aws: EksServer, eks: Cloud) -> None:
+def test_a_conflict_stops_the_removals_and_is_raised_if_none_succeeded(aws: EksServer, eks: Cloud) -> None:
     aws.add_pool("web", 3)
-    pool = there(eks)
+    pool = read_pool(eks)
     one, two, three = eks.instances(pool)
     aws.faults.set("conflict")
-    with pytest.raises(ConflictError) as told:
+    with pytest.raises(ConflictError) as raised:
         eks.remove_instances(pool, [one, two])
-    assert told.value.code == "ScalingActivityInProgress"
-    aws.forget()
+    assert raised.value.code == "ScalingActivityInProgress"
+    aws.clear_record()
     aws.faults.refuse.add(one.id)
-    aws.faults.set("throttle", 100, END)
+    aws.faults.set("throttle", 100, TERMINATE)
     with pytest.raises(ThrottledError):
         eks.remove_instances(pool, [one, two, three])
-    assert len(aws.asked(END)) == ATTEMPTS
+    assert len(aws.requests(TERMINATE)) == ATTEMPTS
 
 
 # Bounds
@@ -526,35 +518,35 @@ def test_a_conflict_ends_the_row_and_is_raised_where_nothing_was_done(aws: EksSe
 
 def test_bounds_are_set_without_a_size(aws: EksServer, eks: Cloud) -> None:
     aws.add_pool("web", 3, min=1, max=5)
-    operation = eks.set_autoscaling(there(eks), Autoscaling(on=False, min=2, max=8))
-    assert aws.asked(UPDATE)[0].json["scalingConfig"] == {"minSize": 2, "maxSize": 8}
-    assert ended(eks, operation).state == "done"
-    pool = there(eks)
+    operation = eks.set_autoscaling(read_pool(eks), Autoscaling(on=False, min=2, max=8))
+    assert aws.requests(UPDATE)[0].json["scalingConfig"] == {"minSize": 2, "maxSize": 8}
+    assert wait_for_end(eks, operation).state == "done"
+    pool = read_pool(eks)
     assert (pool.min, pool.max, pool.target) == (2, 8, 3)
     lost = Operation(change="set-autoscaling", pool="web", started=datetime.now(UTC), more={"minSize": "3"})
     assert eks.poll(lost).state == "running"
     assert eks.poll(lost.model_copy(update={"more": {"minSize": "2", "maxSize": "8"}})).state == "done"
 
 
-def test_bounds_without_the_size_are_refused_in_the_words_of_eks(aws: EksServer, eks: Cloud) -> None:
+def test_reports_that_eks_refuses_limits_that_exclude_the_size(aws: EksServer, eks: Cloud) -> None:
     aws.add_pool("web", 4)
     with pytest.raises(CloudError, match="Minimum capacity 8 can't be greater than desired size 4"):
-        eks.set_autoscaling(there(eks), Autoscaling(on=False, min=8, max=9))
+        eks.set_autoscaling(read_pool(eks), Autoscaling(on=False, min=8, max=9))
 
 
-def test_a_maximum_of_nothing_is_refused_before_anything_is_sent(aws: EksServer, eks: Cloud) -> None:
+def test_max_0_is_refused_before_anything_is_sent(aws: EksServer, eks: Cloud) -> None:
     aws.add_pool("web", 0)
-    pool = there(eks)
-    aws.forget()
+    pool = read_pool(eks)
+    aws.clear_record()
     with pytest.raises(InputError, match="max 0"):
         eks.set_autoscaling(pool, Autoscaling(on=False, min=0, max=0))
-    assert not aws.asked()
+    assert not aws.requests()
 
 
-# Making and deleting
+# Creating and deleting
 
 
-def test_a_pool_is_made_like_another(aws: EksServer, eks: Cloud) -> None:
+def test_copies_a_pool(aws: EksServer, eks: Cloud) -> None:
     aws.add_pool("web", 2, min=1, max=5)
     one = aws.moto.nodegroup("web")
     one.update_config, one.node_repair_config = {"maxUnavailable": 2}, {"enabled": True}
@@ -563,7 +555,7 @@ def test_a_pool_is_made_like_another(aws: EksServer, eks: Cloud) -> None:
     assert like is not None
     aws.fleet.seconds = HOURS
     operation = eks.create_like(like, PoolSpec(name="web2", size=3))
-    (sent,) = aws.asked("CreateNodegroup")
+    (sent,) = aws.requests("CreateNodegroup")
     body = sent.json
     assert body.pop("clientRequestToken")
     assert body == {
@@ -585,18 +577,18 @@ def test_a_pool_is_made_like_another(aws: EksServer, eks: Cloud) -> None:
         "nodeRepairConfig": {"enabled": True},
     }
     assert (operation.pool, operation.target) == ("web2", 3)
-    assert there(eks, "web2").state == "changing"
-    aws.let_pass()
-    assert ended(eks, operation).state == "done"
-    assert (there(eks, "web2").target, there(eks, "web2").actual) == (3, 3)
+    assert read_pool(eks, "web2").state == "changing"
+    aws.finish_all()
+    assert wait_for_end(eks, operation).state == "done"
+    assert (read_pool(eks, "web2").target, read_pool(eks, "web2").actual) == (3, 3)
 
 
-def test_what_a_launch_template_says_is_not_said_twice(aws: EksServer, eks: Cloud) -> None:
+def test_omits_the_fields_that_a_launch_template_sets(aws: EksServer, eks: Cloud) -> None:
     aws.add_pool("web", 1)
     one = aws.moto.nodegroup("web")
     one.launch_template, one.ami_type = {"id": "lt-1", "name": "nodes", "version": "7"}, "CUSTOM"
-    eks.create_like(there(eks), PoolSpec(name="web2", size=0, autoscaling=Autoscaling(on=False, min=0, max=4)))
-    body = aws.asked("CreateNodegroup")[0].json
+    eks.create_like(read_pool(eks), PoolSpec(name="web2", size=0, autoscaling=Autoscaling(on=False, min=0, max=4)))
+    body = aws.requests("CreateNodegroup")[0].json
     assert body["launchTemplate"] == {"id": "lt-1", "version": "7"}
     assert not {"diskSize", "remoteAccess", "version", "releaseVersion"} & set(body)
     assert body["scalingConfig"] == {"minSize": 0, "maxSize": 4, "desiredSize": 0}
@@ -605,41 +597,41 @@ def test_what_a_launch_template_says_is_not_said_twice(aws: EksServer, eks: Clou
 def test_a_name_that_is_taken_is_a_conflict(aws: EksServer, eks: Cloud) -> None:
     aws.add_pool("web", 1)
     with pytest.raises(ConflictError, match="already exists"):
-        eks.create_like(there(eks), PoolSpec(name="web", size=1))
+        eks.create_like(read_pool(eks), PoolSpec(name="web", size=1))
 
 
 def test_a_pool_whose_machines_do_not_start_has_failed(aws: EksServer, eks: Cloud) -> None:
     aws.add_pool("web", 1)
     aws.faults.sold_out = 2
-    progress = ended(eks, eks.create_like(there(eks), PoolSpec(name="web2", size=2)))
-    assert (progress.state, progress.cause, progress.told) == ("failed", "sold-out", "EKS: CREATE_FAILED")
-    assert there(eks, "web2").state == "failed"
+    progress = wait_for_end(eks, eks.create_like(read_pool(eks), PoolSpec(name="web2", size=2)))
+    assert (progress.state, progress.cause, progress.message) == ("failed", "sold-out", "EKS: CREATE_FAILED")
+    assert read_pool(eks, "web2").state == "failed"
 
 
 def test_a_pool_is_deleted_with_its_machines(aws: EksServer, eks: Cloud) -> None:
     aws.add_pool("web", 2)
     aws.fleet.seconds = HOURS
-    operation = eks.delete(there(eks))
-    assert there(eks).state == "deleting"
-    eks.delete(there(eks))
-    assert len(aws.asked("DeleteNodegroup")) == 1
+    operation = eks.delete(read_pool(eks))
+    assert read_pool(eks).state == "deleting"
+    eks.delete(read_pool(eks))
+    assert len(aws.requests("DeleteNodegroup")) == 1
     assert eks.poll(operation).state == "running"
-    aws.let_pass()
-    assert ended(eks, operation).state == "done"
+    aws.finish_all()
+    assert wait_for_end(eks, operation).state == "done"
     assert eks.pool("web") is None
 
 
-def test_to_delete_what_is_gone_is_done(aws: EksServer, eks: Cloud) -> None:
+def test_deleting_a_missing_pool_succeeds(aws: EksServer, eks: Cloud) -> None:
     aws.add_pool("web", 0)
-    pool = there(eks)
-    ended(eks, eks.delete(pool))
-    assert ended(eks, eks.delete(pool)).state == "done"
+    pool = read_pool(eks)
+    wait_for_end(eks, eks.delete(pool))
+    assert wait_for_end(eks, eks.delete(pool)).state == "done"
     assert eks.instances(pool) == ()
 
 
 def test_masters_are_not_offered(eks: Cloud) -> None:
     for ask in (eks.masters, lambda: eks.add_masters(["i-1"])):
-        with pytest.raises(NotOfferedError, match="AWS' own"):
+        with pytest.raises(NotOfferedError, match="AWS manages"):
             ask()
 
 
@@ -653,14 +645,14 @@ def test_masters_are_not_offered(eks: Cloud) -> None:
         ({"Authorization": "AWS4-HMAC-SHA256 nonsense"}, {}, 403),
     ],
 )
-def test_the_server_takes_nothing_unsigned(
+def test_the_server_refuses_unsigned_requests(
     aws: EksServer, headers: dict[str, str], body: dict[str, Any], status: int
 ) -> None:
     url = f"{aws.url}/clusters/prod/node-groups/web/update-config"
     assert httpx.post(url, headers=headers, json=body, trust_env=False).status_code == status
 
 
-def test_the_server_takes_no_parameter_that_the_specification_has_not(aws: EksServer) -> None:
+def test_the_server_validates_parameters_by_the_specification(aws: EksServer) -> None:
     aws.add_pool("web", 1)
     from botocore.session import Session  # noqa: PLC0415 - heavy: only where the server is
 
@@ -675,9 +667,9 @@ def _unchecked() -> Any:
     return Config(parameter_validation=False, retries={"total_max_attempts": 1})
 
 
-def test_a_request_of_the_record_is_what_came(aws: EksServer, eks: Cloud) -> None:
+def test_the_server_records_requests_unchanged(aws: EksServer, eks: Cloud) -> None:
     aws.add_pool("web", 1)
-    eks.set_size(there(eks), 1)
-    (sent,) = aws.asked(UPDATE)
+    eks.set_size(read_pool(eks), 1)
+    (sent,) = aws.requests(UPDATE)
     assert sent.path == "/clusters/prod/node-groups/web/update-config"
     assert json.loads(sent.body) == sent.json

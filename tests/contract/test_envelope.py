@@ -46,40 +46,40 @@ PLAN |= {"balancer_files"}
 
 @pytest.fixture
 def live(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeSession:
-    made = session(tmp_path, hosts("n1", "n2"), standby=hosts("n1", "n2"))
+    fake = session(tmp_path, hosts("n1", "n2"), standby=hosts("n1", "n2"))
 
     monkeypatch.setenv("SCALER_STATE_DIR", str(tmp_path / "state"))
-    monkeypatch.setattr(sessions, "read_cluster", lambda _: made.cluster)
-    monkeypatch.setattr(sessions, "opened", lambda _: Opened(made))
-    return made
+    monkeypatch.setattr(sessions, "read_cluster", lambda _: fake.cluster)
+    monkeypatch.setattr(sessions, "opened", lambda _: Opened(fake))
+    return fake
 
 
-def invoked(*argv: str, output: str = "json") -> Result:
+def add_node(*argv: str, output: str = "json") -> Result:
     return CliRunner().invoke(app, ["add-node", *argv, "--cluster", "prod", "--output", output])
 
 
 def envelope(result: Result) -> dict[str, Any]:
     """Return the one line of standard output, its keys and types checked."""
     (line,) = result.stdout.splitlines()
-    told: dict[str, Any] = json.loads(line)
-    expected = TYPES if told["ok"] else {**TYPES, "error": dict}
-    assert {key: type(value) for key, value in told.items()} == expected
-    assert told["schema"] == "scaler/v1"
-    assert told["command"] == "add-node"
-    assert told["exit_code"] == result.exit_code
-    assert told["ok"] == (result.exit_code == 0)
-    if not told["ok"]:
-        assert {key: type(value) for key, value in told["error"].items()} == dict.fromkeys(
+    output: dict[str, Any] = json.loads(line)
+    expected = TYPES if output["ok"] else {**TYPES, "error": dict}
+    assert {key: type(value) for key, value in output.items()} == expected
+    assert output["schema"] == "scaler/v1"
+    assert output["command"] == "add-node"
+    assert output["exit_code"] == result.exit_code
+    assert output["ok"] == (result.exit_code == 0)
+    if not output["ok"]:
+        assert {key: type(value) for key, value in output["error"].items()} == dict.fromkeys(
             ("kind", "message", "hint"), str
         )
-    return told
+    return output
 
 
 @pytest.mark.usefixtures("live")
 def test_success() -> None:
-    told = envelope(invoked("n1", "n2", "--yes"))
-    assert told["exit_code"] == 0
-    data = told["data"]
+    output = envelope(add_node("n1", "n2", "--yes"))
+    assert output["exit_code"] == 0
+    data = output["data"]
     assert {key: type(value) for key, value in data.items()} == DATA
     assert set(data["plan"]) == PLAN
     assert data["added"] == ["n1", "n2"]
@@ -90,7 +90,7 @@ def test_success() -> None:
 
 @pytest.mark.usefixtures("live")
 def test_a_plan_changes_nothing_and_has_no_run() -> None:
-    data = envelope(invoked("n1", "--plan"))["data"]
+    data = envelope(add_node("n1", "--plan"))["data"]
     assert {key: type(value) for key, value in data.items()} == {**DATA, "run": type(None)}
     assert data["changed"] is False
     assert data["added"] == []
@@ -99,58 +99,58 @@ def test_a_plan_changes_nothing_and_has_no_run() -> None:
 
 def test_partial(live: FakeSession) -> None:
     live.fakes.playbooks.fails["worker_install.yml", "n2"] = "no room"
-    told = envelope(invoked("n1", "n2", "--yes"))
-    assert (told["exit_code"], told["error"]["kind"]) == (2, "partial")
-    assert told["data"]["added"] == ["n1"]
-    assert told["data"]["failed"] == {"n2": "no room"}
-    assert {key: type(value) for key, value in told["data"].items()} == DATA
+    output = envelope(add_node("n1", "n2", "--yes"))
+    assert (output["exit_code"], output["error"]["kind"]) == (2, "partial")
+    assert output["data"]["added"] == ["n1"]
+    assert output["data"]["failed"] == {"n2": "no room"}
+    assert {key: type(value) for key, value in output["data"].items()} == DATA
 
 
 def test_all_failed(live: FakeSession) -> None:
     live.fakes.playbooks.fails["worker_install.yml", "n1"] = "no room"
     live.fakes.playbooks.fails["worker_remove.yml", "n1"] = "gone"
-    told = envelope(invoked("n1", "--yes"))
-    assert (told["exit_code"], told["error"]["kind"]) == (9, "step")
-    assert told["data"]["added"] == []
-    assert set(told["data"]["left"]) == {"n1"}
-    assert "run the same command again" in told["error"]["hint"]
+    output = envelope(add_node("n1", "--yes"))
+    assert (output["exit_code"], output["error"]["kind"]) == (9, "step")
+    assert output["data"]["added"] == []
+    assert set(output["data"]["left"]) == {"n1"}
+    assert "run the same command again" in output["error"]["hint"]
 
 
 def test_preflight_refusal(live: FakeSession) -> None:
     live.fakes.ssh.machines["n1"].facts = facts(live.fakes.hosts[0], swaps=["/dev/sda2"])
-    told = envelope(invoked("n1", "--yes"))
-    assert (told["exit_code"], told["error"]["kind"], told["data"]) == (4, "preflight", {})
-    assert "n1: refused: swap: swap is on: /dev/sda2" in told["error"]["message"]
+    output = envelope(add_node("n1", "--yes"))
+    assert (output["exit_code"], output["error"]["kind"], output["data"]) == (4, "preflight", {})
+    assert "n1: refused: swap: swap is on: /dev/sda2" in output["error"]["message"]
     assert live.fakes.kube.of("Node").keys() == {"m1", "w1"}
 
 
 @pytest.mark.usefixtures("live")
 def test_input_error() -> None:
-    told = envelope(invoked("999.1.1.1", "--name", "n7"))
-    assert (told["exit_code"], told["error"]["kind"], told["data"]) == (3, "input", {})
+    output = envelope(add_node("999.1.1.1", "--name", "n7"))
+    assert (output["exit_code"], output["error"]["kind"], output["data"]) == (3, "input", {})
 
 
-def test_defect(live: FakeSession, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_internal_error(live: FakeSession, monkeypatch: pytest.MonkeyPatch) -> None:
     def broken(_: str) -> Cluster:
         raise ZeroDivisionError("of scaler's own")
 
     del live
     monkeypatch.setattr(sessions, "read_cluster", broken)
-    result = invoked("n1")
-    told = envelope(result)
-    assert (told["exit_code"], told["error"]["kind"], told["data"]) == (1, "error", {})
-    assert told["error"]["message"] == "internal error: ZeroDivisionError: of scaler's own"
+    result = add_node("n1")
+    output = envelope(result)
+    assert (output["exit_code"], output["error"]["kind"], output["data"]) == (1, "error", {})
+    assert output["error"]["message"] == "internal error: ZeroDivisionError: of scaler's own"
     assert "Traceback" in result.stderr
 
 
 @pytest.mark.usefixtures("live")
 def test_json_lines_end_with_the_envelope() -> None:
-    result = invoked("n1", "--yes", output="jsonl")
-    told = [json.loads(line) for line in result.stdout.splitlines()]
-    assert told[-1]["schema"] == "scaler/v1"
-    assert told[-1]["data"]["added"] == ["n1"]
-    assert all("kind" in line for line in told[:-1])
-    kinds = [line["kind"] for line in told[:-1] if line["kind"].startswith("run-")]
+    result = add_node("n1", "--yes", output="jsonl")
+    lines = [json.loads(line) for line in result.stdout.splitlines()]
+    assert lines[-1]["schema"] == "scaler/v1"
+    assert lines[-1]["data"]["added"] == ["n1"]
+    assert all("kind" in line for line in lines[:-1])
+    kinds = [line["kind"] for line in lines[:-1] if line["kind"].startswith("run-")]
     assert kinds == ["run-started", "run-ended"]
 
 
@@ -180,18 +180,18 @@ CODES = {
 }
 
 
-@pytest.mark.parametrize(("kind", "ends"), CODES.items())
+@pytest.mark.parametrize(("kind", "expected"), CODES.items())
 def test_each_class_of_error_has_its_exit_code(
-    kind: type[errors.ScalerError], ends: tuple[int, str], live: FakeSession, monkeypatch: pytest.MonkeyPatch
+    kind: type[errors.ScalerError], expected: tuple[int, str], live: FakeSession, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def refused(_: str) -> Cluster:
         raise kind("what", hint="next")
 
     del live
     monkeypatch.setattr(sessions, "read_cluster", refused)
-    told = envelope(invoked("n1"))
-    assert (told["exit_code"], told["error"]["kind"]) == ends
-    assert told["error"] == {"kind": ends[1], "message": "what", "hint": "next"}
+    output = envelope(add_node("n1"))
+    assert (output["exit_code"], output["error"]["kind"]) == expected
+    assert output["error"] == {"kind": expected[1], "message": "what", "hint": "next"}
 
 
 def test_every_class_of_error_is_in_this_contract() -> None:
@@ -199,7 +199,7 @@ def test_every_class_of_error_is_in_this_contract() -> None:
     assert found == set(CODES)
 
 
-def test_no_answer_and_an_interruption_are_aborted(capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_declined_prompt_and_an_interruption_are_aborted(capsys: pytest.CaptureFixture[str]) -> None:
     import typer  # noqa: PLC0415
 
     for raised in (typer.Abort(), KeyboardInterrupt()):

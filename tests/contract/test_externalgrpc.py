@@ -38,16 +38,16 @@ BY_GROUP = [method for method in METHODS if method.startswith("NodeGroup") and m
 @pytest.fixture(scope="module")
 def served(api_server: ApiServer, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Served]:
     """A server that no test of this module brings to a change."""
-    with Served(api_server, tmp_path_factory.mktemp("served")) as made:
-        made.until(lambda: made.node("w1").provider_id)
-        yield made
-        assert not made.runs()
+    with Served(api_server, tmp_path_factory.mktemp("served")) as server:
+        server.until(lambda: server.node("w1").provider_id)
+        yield server
+        assert not server.runs()
 
 
 @pytest.fixture
 def autoscaler(served: Served) -> Iterator[Autoscaler]:
-    with served.autoscaler() as made:
-        yield made
+    with served.autoscaler() as client:
+        yield client
 
 
 def refusal(call: Callable[..., object], *args: Any, **fields: Any) -> grpc.StatusCode:
@@ -59,10 +59,10 @@ def refusal(call: Callable[..., object], *args: Any, **fields: Any) -> grpc.Stat
 
 
 @every_generation
-def test_a_turn_of_the_main_loop_finds_pools_machines_and_nodes(served: Served, generation: Generation) -> None:
+def test_one_autoscaler_loop_finds_pools_machines_and_nodes(served: Served, generation: Generation) -> None:
     with served.autoscaler(generation) as autoscaler:
         seen = autoscaler.inspect(served.nodes())
-        assert autoscaler.calls.made[:2] == ["Refresh", "NodeGroups"]
+        assert autoscaler.calls.sent[:2] == ["Refresh", "NodeGroups"]
     assert {(group.id, group.min, group.max) for group in seen.groups.values()} == {("web", 1, 4), ("batch", 0, 1)}
     assert seen.targets == {"web": 1, "batch": 0}
     assert seen.instances == {"web": [Instance("scaler://prod/w1", "running")], "batch": []}
@@ -70,7 +70,7 @@ def test_a_turn_of_the_main_loop_finds_pools_machines_and_nodes(served: Served, 
     assert seen.unregistered == {"web": [], "batch": []}
 
 
-def test_every_method_of_the_description_is_there(autoscaler: Autoscaler) -> None:
+def test_every_required_method_is_implemented(autoscaler: Autoscaler) -> None:
     absent = set()
     for method in METHODS:
         try:
@@ -84,18 +84,18 @@ def test_every_method_of_the_description_is_there(autoscaler: Autoscaler) -> Non
 @pytest.mark.parametrize(
     "path", [f"/{SERVICE}/NodeGroupCreate", f"/{SERVICE.replace('v1', 'v2')}/Refresh", "/Refresh", "/"]
 )
-def test_what_is_no_method_is_unimplemented(autoscaler: Autoscaler, path: str) -> None:
+def test_an_unknown_method_is_unimplemented(autoscaler: Autoscaler, path: str) -> None:
     assert refusal(autoscaler.calls.raw, path) is Code.UNIMPLEMENTED
 
 
-def test_bytes_that_are_no_message_are_refused_and_do_no_harm(autoscaler: Autoscaler) -> None:
+def test_invalid_messages_are_refused_and_change_nothing(autoscaler: Autoscaler) -> None:
     for garbage in (b"\xff", b"\x0a\xff\xff\xff\xff\x0f", b"\x0a\x02\xc3\x28"):
         code = refusal(autoscaler.calls.raw, f"/{SERVICE}/NodeGroupTargetSize", garbage)
         assert code in {Code.INTERNAL, Code.INVALID_ARGUMENT, Code.UNKNOWN}
     assert autoscaler.target("web") == 1
 
 
-def test_a_field_that_the_server_does_not_know_is_passed_over(autoscaler: Autoscaler) -> None:
+def test_unknown_fields_are_ignored(autoscaler: Autoscaler) -> None:
     request = MESSAGES["NodeGroupTargetSizeRequest"](id="web").SerializeToString()
     answer = autoscaler.calls.raw(f"/{SERVICE}/NodeGroupTargetSize", request + b"\xfa\x06\x02hi")
     assert MESSAGES["NodeGroupTargetSizeResponse"].FromString(answer).targetSize == 1
@@ -119,31 +119,31 @@ def test_a_template_is_the_node_that_a_machine_will_be(served: Served, generatio
 def test_a_real_api_server_takes_the_template_as_a_node(served: Served, autoscaler: Autoscaler) -> None:
     template = autoscaler.template("web")
     template.metadata.name = "out-of-the-template"
-    told = served.http.post("/api/v1/nodes", content=enveloped(template.SerializeToString()), headers=PROTOBUF)
+    response = served.http.post("/api/v1/nodes", content=enveloped(template.SerializeToString()), headers=PROTOBUF)
     try:
-        assert told.status_code == httpx.codes.CREATED, told.content
-        made = served.http.get("/api/v1/nodes/out-of-the-template").json()
+        assert response.status_code == httpx.codes.CREATED, response.content
+        created = served.http.get("/api/v1/nodes/out-of-the-template").json()
     finally:
         served.http.delete("/api/v1/nodes/out-of-the-template")
-    assert made["metadata"]["labels"]["disk"] == "ssd"
-    assert made["spec"]["taints"] == [{"key": "dedicated", "value": "web", "effect": "NoSchedule"}]
-    assert made["status"]["capacity"].items() >= {"cpu": "8", "memory": "32Gi"}.items()
+    assert created["metadata"]["labels"]["disk"] == "ssd"
+    assert created["spec"]["taints"] == [{"key": "dedicated", "value": "web", "effect": "NoSchedule"}]
+    assert created["status"]["capacity"].items() >= {"cpu": "8", "memory": "32Gi"}.items()
 
 
 def test_the_client_reads_a_node_as_a_real_api_server_writes_it(served: Served) -> None:
-    told = served.http.get("/api/v1/nodes/w1", headers=PROTOBUF).raise_for_status()
-    read = node(opened(told.content))
+    response = served.http.get("/api/v1/nodes/w1", headers=PROTOBUF).raise_for_status()
+    read = node(opened(response.content))
     assert (read.metadata.name, read.metadata.labels["disk"]) == ("w1", "ssd")
     assert (read.spec.providerID, quantities(read.status.capacity)["memory"]) == ("scaler://prod/w1", "7Gi")
     assert {c.type: c.status for c in read.status.conditions}["Ready"] == "True"
 
 
-def test_of_a_pool_that_nobody_knows_there_is_no_template(autoscaler: Autoscaler) -> None:
+def test_a_pool_of_unknown_size_has_no_template(autoscaler: Autoscaler) -> None:
     assert autoscaler.template("batch") is None
 
 
 @every_generation
-def test_what_the_autoscaler_was_told_holds_for_every_group(served: Served, generation: Generation) -> None:
+def test_the_autoscalers_default_options_apply_to_every_group(served: Served, generation: Generation) -> None:
     # One that has no field for an option takes nothing for it as soon as a provider says anything.
     defaults = Options(0.7, 0.6, 61.5, 62, 63, 64, zero_or_max=True, ignore_daemon_sets=True, partial=True)
     with served.autoscaler(generation) as autoscaler:
@@ -151,11 +151,11 @@ def test_what_the_autoscaler_was_told_holds_for_every_group(served: Served, gene
             assert (autoscaler.options(group, defaults) or defaults) == defaults
 
 
-def test_accelerators_are_told_once(autoscaler: Autoscaler) -> None:
+def test_gpu_types_are_requested_once(autoscaler: Autoscaler) -> None:
     for _ in range(2):
         assert autoscaler.gpu_label() == "scaler.dev/gpu"
         assert autoscaler.gpu_types() == {"nvidia-t4"}
-    assert sorted(autoscaler.calls.made) == ["GPULabel", "GetAvailableGPUTypes"]
+    assert sorted(autoscaler.calls.sent) == ["GPULabel", "GetAvailableGPUTypes"]
 
 
 @every_generation
@@ -165,7 +165,7 @@ def test_there_are_no_prices(served: Served, generation: Generation) -> None:
         assert autoscaler.pod_price("p", BEGIN, END) is None
 
 
-def test_an_autoscaler_that_ends_does_not_end_the_server(served: Served, autoscaler: Autoscaler) -> None:
+def test_cleanup_does_not_stop_the_server(served: Served, autoscaler: Autoscaler) -> None:
     autoscaler.cleanup()
     with served.autoscaler() as another:
         assert another.inspect().targets["web"] == 1
@@ -191,17 +191,17 @@ def test_a_node_is_of_the_group_of_its_machine(autoscaler: Autoscaler, node: Kub
     assert (found.id if found else "") == group
 
 
-def test_a_node_is_asked_for_once_between_two_refreshes(served: Served, autoscaler: Autoscaler) -> None:
+def test_the_group_of_a_node_is_requested_once_between_refreshes(served: Served, autoscaler: Autoscaler) -> None:
     for _ in range(3):
         autoscaler.group_of(served.node("w1"))
-    assert autoscaler.calls.made == ["NodeGroupForNode"]
+    assert autoscaler.calls.sent == ["NodeGroupForNode"]
 
 
 @pytest.mark.parametrize("method", BY_GROUP)
 @pytest.mark.parametrize("group", ["nobody", "", "Web", "web "])
-def test_a_group_that_is_not_there_is_not_found(autoscaler: Autoscaler, method: str, group: str) -> None:
+def test_an_unknown_group_is_not_found(autoscaler: Autoscaler, method: str, group: str) -> None:
     fields: dict[str, Any] = {"NodeGroupIncreaseSize": {"delta": 1}, "NodeGroupDecreaseTargetSize": {"delta": -1}}
-    fields["NodeGroupDeleteNodes"] = {"nodes": [KubeNode("w1", "scaler://prod/w1").told()]}
+    fields["NodeGroupDeleteNodes"] = {"nodes": [KubeNode("w1", "scaler://prod/w1").fields()]}
     assert refusal(autoscaler.calls, method, id=group, **fields.get(method, {})) is Code.NOT_FOUND
 
 
@@ -224,7 +224,7 @@ def test_a_group_that_is_not_there_is_not_found(autoscaler: Autoscaler, method: 
         ("delete", [KubeNode("w1", "scaler://prod/w1"), KubeNode("nobody")], Code.INVALID_ARGUMENT),
     ],
 )
-def test_what_must_not_be_is_refused_and_changes_nothing(
+def test_invalid_requests_are_refused_and_change_nothing(
     autoscaler: Autoscaler, call: str, argument: Any, code: grpc.StatusCode
 ) -> None:
     assert refusal(getattr(autoscaler, call), "web", argument) is code
@@ -236,7 +236,7 @@ def test_a_machine_of_another_group_is_not_deleted(autoscaler: Autoscaler) -> No
     assert refusal(autoscaler.delete, "batch", [KubeNode("w1", "scaler://prod/w1")]) is Code.INVALID_ARGUMENT
 
 
-def test_a_refusal_says_why(autoscaler: Autoscaler) -> None:
+def test_a_refusal_has_the_reason(autoscaler: Autoscaler) -> None:
     with pytest.raises(grpc.RpcError) as refused:
         autoscaler.increase("web", 4)
     details = refused.value.details() or ""
@@ -253,7 +253,7 @@ WRONG: dict[str, Callable[[Served], Autoscaler]] = {
 
 
 @pytest.mark.parametrize("which", WRONG)
-def test_who_shows_no_good_certificate_is_not_heard(served: Served, autoscaler: Autoscaler, which: str) -> None:
+def test_refuses_clients_without_a_valid_certificate(served: Served, autoscaler: Autoscaler, which: str) -> None:
     assert autoscaler.target("web") == 1
     before = served.calls()
     with WRONG[which](served) as wrong:

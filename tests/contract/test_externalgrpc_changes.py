@@ -1,4 +1,4 @@
-"""Machines come and go as an autoscaler wishes, or do not come, and it is told so that it backs off."""
+"""Machines join and leave at an autoscaler's request; failures are reported, so that it backs off."""
 
 from __future__ import annotations
 
@@ -32,14 +32,14 @@ Code = grpc.StatusCode
 @pytest.fixture
 def begin(api_server: ApiServer, tmp_path: Path) -> Iterator[Callable[..., Served]]:
     """Start the server of a cluster with the given pools, workers and hosts on standby."""
-    made: list[Served] = []
+    servers: list[Served] = []
 
-    def _begin(**how: Any) -> Served:
-        made.append(Served(api_server, tmp_path, **how).__enter__())
-        return made[0]
+    def _begin(**options: Any) -> Served:
+        servers.append(Served(api_server, tmp_path, **options).__enter__())
+        return servers[0]
 
     yield _begin
-    for one in made:
+    for one in servers:
         one.__exit__(None, None, None)
         assert not one.overlaps()
 
@@ -63,7 +63,7 @@ def host_of(instance: Instance) -> str:
     return instance.id.rpartition("/")[2]
 
 
-def test_machines_come_and_go(begin: Callable[..., Served]) -> None:
+def test_machines_join_and_leave(begin: Callable[..., Served]) -> None:
     served = begin()
     served.hold()
     with served.autoscaler() as autoscaler:
@@ -71,38 +71,38 @@ def test_machines_come_and_go(begin: Callable[..., Served]) -> None:
         assert autoscaler.target("web") == 3
         assert states(autoscaler) == ["creating", "creating", "running"]
         seen = autoscaler.inspect(served.nodes())
-        come = {host_of(one) for one in seen.unregistered["web"] if one.state == "creating"}
-        assert len(come) == 2
-        assert come < {"s1", "s2", "s3", "s4", "s5"}
+        joined = {host_of(one) for one in seen.unregistered["web"] if one.state == "creating"}
+        assert len(joined) == 2
+        assert joined < {"s1", "s2", "s3", "s4", "s5"}
         assert all(autoscaler.group_of(one.fake(UNREGISTERED)) for one in seen.unregistered["web"])
 
         served.release()
         served.until(lambda: states(autoscaler) == ["running"] * 3)
-        served.until(lambda: all(served.node(name).provider_id for name in come))
-        assert served.group("workers") == {"w1", *come}
+        served.until(lambda: all(served.node(name).provider_id for name in joined))
+        assert served.group("workers") == {"w1", *joined}
         seen = autoscaler.inspect(served.nodes())
         assert (seen.targets["web"], seen.unregistered["web"]) == (3, [])
-        assert [seen.group_of[name] for name in sorted(come)] == ["web", "web"]
+        assert [seen.group_of[name] for name in sorted(joined)] == ["web", "web"]
 
         served.hold()
-        gone = served.node(min(come))
-        autoscaler.delete("web", [gone, gone])
+        leaving = served.node(min(joined))
+        autoscaler.delete("web", [leaving, leaving])
         assert autoscaler.target("web") == 2
         assert states(autoscaler) == ["deleting", "running", "running"]
         served.release()
         served.until(lambda: states(autoscaler) == ["running", "running"])
-        assert gone.name in served.group("standby")
-        assert gone.name not in {one.name for one in served.nodes()}
+        assert leaving.name in served.group("standby")
+        assert leaving.name not in {one.name for one in served.nodes()}
         autoscaler.refresh()
-        assert autoscaler.group_of(gone) is None
+        assert autoscaler.group_of(leaving) is None
     add, remove = served.runs()
-    assert (add["verb"], set(add["hosts"])) == ("add-node", come)
-    assert (remove["verb"], remove["hosts"]) == ("remove-node", [gone.name])
+    assert (add["verb"], set(add["hosts"])) == ("add-node", joined)
+    assert (remove["verb"], remove["hosts"]) == ("remove-node", [leaving.name])
     assert "--to-standby" in remove["argv"]
 
 
 @pytest.mark.long
-def test_a_template_is_told_by_a_node_where_the_pool_does_not_say(begin: Callable[..., Served]) -> None:
+def test_a_template_takes_missing_resources_from_a_node(begin: Callable[..., Served]) -> None:
     served = begin()
     with served.autoscaler() as autoscaler:
         assert autoscaler.template("batch") is None
@@ -111,16 +111,14 @@ def test_a_template_is_told_by_a_node_where_the_pool_does_not_say(begin: Callabl
         autoscaler.refresh()
         served.until(lambda: served.node("b1").provider_id)
         served.until(lambda: autoscaler.fresh().template("batch"))
-        told = quantities(autoscaler.template("batch").status.capacity)
-        assert (told["cpu"], told["memory"]) == ("3", "7Gi")
+        capacity = quantities(autoscaler.template("batch").status.capacity)
+        assert (capacity["cpu"], capacity["memory"]) == ("3", "7Gi")
 
 
 @pytest.mark.parametrize(
     "smallest", [pytest.param(1, id="above-min"), pytest.param(3, id="below-min", marks=pytest.mark.long)]
 )
-def test_what_did_not_come_is_told_and_deleted_and_another_is_taken(
-    begin: Callable[..., Served], smallest: int
-) -> None:
+def test_a_failed_machine_is_reported_deleted_and_replaced(begin: Callable[..., Served], smallest: int) -> None:
     served = begin(pools={"web": {**POOLS["web"], "min": smallest}}, standby={"s1": "web", "s2": "web"})
     for host in ("s1", "s2"):
         served.fail(host, f"{host} has a swap file")
@@ -147,7 +145,7 @@ def test_what_did_not_come_is_told_and_deleted_and_another_is_taken(
 
 
 @pytest.mark.long
-def test_of_a_batch_the_good_ones_come(begin: Callable[..., Served]) -> None:
+def test_one_failed_host_does_not_stop_the_others_of_a_batch(begin: Callable[..., Served]) -> None:
     served = begin(standby={"s1": "web", "s2": "web", "s3": "web"})
     served.fail("s2", "no disk")
     with served.autoscaler() as autoscaler:
@@ -159,7 +157,7 @@ def test_of_a_batch_the_good_ones_come(begin: Callable[..., Served]) -> None:
 
 
 @pytest.mark.long
-def test_one_more_than_there_are_is_out_of_resources(begin: Callable[..., Served]) -> None:
+def test_more_than_the_standby_hosts_is_out_of_resources(begin: Callable[..., Served]) -> None:
     served = begin(pools={"web": {**POOLS["web"], "max": 9}}, standby={"s1": "web"})
     with served.autoscaler() as autoscaler:
         autoscaler.increase("web", 2)
@@ -179,7 +177,7 @@ def test_one_more_than_there_are_is_out_of_resources(begin: Callable[..., Served
 
 @pytest.mark.usefixtures("operators_state")
 @pytest.mark.long
-def test_what_has_not_begun_is_taken_back_and_nothing_else(begin: Callable[..., Served]) -> None:
+def test_a_decrease_cancels_only_requests_that_have_not_started(begin: Callable[..., Served]) -> None:
     served = begin()
     with served.autoscaler() as autoscaler, lock.locked("prod", "an operator's change"):
         autoscaler.increase("web", 3)
@@ -202,7 +200,7 @@ def operators_state(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.long
-def test_a_batch_that_is_refused_is_told_by_the_kind_of_its_error(begin: Callable[..., Served]) -> None:
+def test_a_refused_batch_is_reported_with_its_error_kind(begin: Callable[..., Served]) -> None:
     served = begin()
     served.refuse("preflight")
     with served.autoscaler() as autoscaler:
@@ -214,13 +212,13 @@ def test_a_batch_that_is_refused_is_told_by_the_kind_of_its_error(begin: Callabl
 
 
 @pytest.mark.long
-def test_what_an_operator_does_meanwhile_counts_at_once(begin: Callable[..., Served]) -> None:
+def test_changes_by_an_operator_count_at_once(begin: Callable[..., Served]) -> None:
     served = begin()
     with served.autoscaler() as autoscaler:
         autoscaler.increase("web", 1)
         served.until(lambda: states(autoscaler) == ["running", "running"])
-        (come,) = served.group("workers") - {"w1"}
-        served.operator("remove-node", come)
+        (joined,) = served.group("workers") - {"w1"}
+        served.operator("remove-node", joined)
         served.until(lambda: autoscaler.fresh().target("web") == 1)
         served.operator("add-node", "s5")
         served.until(lambda: autoscaler.fresh().target("web") == 2)

@@ -2,19 +2,22 @@
 
 from __future__ import annotations
 
+import json
+import os
 import socket
 import threading
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import chdir, contextmanager
 from typing import TYPE_CHECKING
+from unittest.mock import patch
 
 import grpc
 import pytest
 
-from scaler.gateways.local.process import run
+from scaler.gateways.parallel import Threads
 from tests.clients.externalgrpc import Autoscaler, KubeNode
 from tests.servers.autoscaled import POOLS, Served
 from tests.servers.autoscaler import free_port
+from tests.servers.rig import run_here
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -30,12 +33,12 @@ STANDBY = {**{f"s{n}": "web" for n in range(1, 9)}, **{f"b{n}": "batch" for n in
 
 @pytest.fixture
 def served(api_server: ApiServer, tmp_path: Path) -> Iterator[Served]:
-    with Served(api_server, tmp_path, pools=MANY, standby=STANDBY) as made:
-        yield made
-    assert not made.overlaps()
+    with Served(api_server, tmp_path, pools=MANY, standby=STANDBY) as server:
+        yield server
+    assert not server.overlaps()
 
 
-def ended(call: Callable[..., object], *args: object) -> grpc.StatusCode:
+def status_of(call: Callable[..., object], *args: object) -> grpc.StatusCode:
     """Return how a call ended."""
     try:
         call(*args)
@@ -54,11 +57,11 @@ def all_running(autoscaler: Autoscaler, count: int, group: str = "web") -> Calla
 
 
 def answers(autoscaler: Autoscaler) -> Callable[[], bool]:
-    return lambda: ended(autoscaler.refresh) is Code.OK
+    return lambda: status_of(autoscaler.refresh) is Code.OK
 
 
 @pytest.mark.long
-def test_many_at_once_never_go_beyond_max_nor_take_a_host_twice(served: Served) -> None:
+def test_concurrent_increases_never_exceed_max_or_share_a_host(served: Served) -> None:
     served.hold()
     clients = [served.autoscaler() for _ in range(12)]
     ready = threading.Barrier(len(clients))
@@ -68,14 +71,14 @@ def test_many_at_once_never_go_beyond_max_nor_take_a_host_twice(served: Served) 
     def increase(client: Autoscaler) -> grpc.StatusCode:
         client.target("web")
         ready.wait(timeout=60)
-        return ended(client.increase, "web", 1)
+        return status_of(client.increase, "web", 1)
 
     def watch() -> None:
         with served.autoscaler() as watcher:
             while not over.is_set():
                 sizes.append(watcher.target("web"))
 
-    with ThreadPoolExecutor(len(clients) + 1) as pool:
+    with Threads(len(clients) + 1) as pool:
         watching = pool.submit(watch)
         codes = list(pool.map(increase, clients))
         over.set()
@@ -95,7 +98,7 @@ def test_many_at_once_never_go_beyond_max_nor_take_a_host_twice(served: Served) 
 
 
 @pytest.mark.long
-def test_increases_and_deletions_of_two_groups_at_once_end_where_they_add_up(served: Served) -> None:
+def test_concurrent_increases_and_deletions_in_two_groups_are_consistent(served: Served) -> None:
     with served.autoscaler() as autoscaler:
         autoscaler.increase("web", 4)
         autoscaler.increase("batch", 2)
@@ -113,9 +116,9 @@ def test_increases_and_deletions_of_two_groups_at_once_end_where_they_add_up(ser
                     lambda: one.delete("batch", batch),
                     lambda: one.increase("batch", 1),
                 ]
-                return ended(todo[number])
+                return status_of(todo[number])
 
-        with ThreadPoolExecutor(5) as pool:
+        with Threads(5) as pool:
             codes = list(pool.map(change, range(5)))
         assert codes[0] is Code.OK
         assert codes[1] is Code.OK or codes[2] is Code.OK
@@ -176,19 +179,19 @@ class Wire:
 
 @contextmanager
 def wire(port: int) -> Iterator[Wire]:
-    made = Wire(port)
+    connection = Wire(port)
     try:
-        yield made
+        yield connection
     finally:
-        made.close()
+        connection.close()
 
 
-def test_a_call_whose_answer_is_lost_has_been_done_once_or_not_at_all(served: Served) -> None:
+def test_a_call_with_a_lost_response_is_applied_at_most_once(served: Served) -> None:
     served.hold()
     with wire(served.port) as cable, served.autoscaler(port=cable.port) as far, served.autoscaler() as near:
         assert far.target("web") == 1
         cable.cut_on_answer = True
-        assert ended(far.increase, "web", 2) is Code.UNAVAILABLE
+        assert status_of(far.increase, "web", 2) is Code.UNAVAILABLE
         cable.cut_on_answer = False
         served.until(answers(far))
         assert far.target("web") == near.target("web") == len(ids(near))
@@ -202,7 +205,7 @@ def test_a_call_whose_answer_is_lost_has_been_done_once_or_not_at_all(served: Se
 
 
 @pytest.mark.long
-def test_a_caller_that_goes_away_leaves_a_server_that_goes_on(served: Served) -> None:
+def test_the_server_continues_after_a_cancelled_call(served: Served) -> None:
     served.hold()
     with served.autoscaler() as near:
         for _ in range(3):
@@ -218,7 +221,7 @@ def test_a_caller_that_goes_away_leaves_a_server_that_goes_on(served: Served) ->
         assert len(set(served.given())) == len(served.given()) == near.target("web") - 1
 
 
-def test_killed_in_the_middle_of_an_increase_it_goes_on(served: Served) -> None:
+def test_an_increase_continues_after_a_kill(served: Served) -> None:
     served.hold()
     with served.autoscaler() as autoscaler:
         autoscaler.increase("web", 2)
@@ -226,7 +229,7 @@ def test_killed_in_the_middle_of_an_increase_it_goes_on(served: Served) -> None:
         autoscaler.increase("web", 1)
         before = ids(autoscaler)
         served.kill()
-        assert ended(autoscaler.refresh) is Code.UNAVAILABLE
+        assert status_of(autoscaler.refresh) is Code.UNAVAILABLE
         served.start()
         served.until(answers(autoscaler))
         assert autoscaler.target("web") == 4
@@ -239,7 +242,7 @@ def test_killed_in_the_middle_of_an_increase_it_goes_on(served: Served) -> None:
 
 
 @pytest.mark.long
-def test_killed_in_the_middle_of_a_deletion_it_goes_on(served: Served) -> None:
+def test_a_deletion_continues_after_a_kill(served: Served) -> None:
     with served.autoscaler() as autoscaler:
         autoscaler.increase("web", 2)
         served.until(all_running(autoscaler, 3))
@@ -259,18 +262,18 @@ def test_killed_in_the_middle_of_a_deletion_it_goes_on(served: Served) -> None:
 
 
 @pytest.mark.long
-def test_what_was_answered_with_yes_outlives_a_kill(served: Served) -> None:
+def test_accepted_requests_survive_a_kill(served: Served) -> None:
     served.hold()
     agreed = threading.Semaphore(0)
 
     def increase(client: Autoscaler) -> grpc.StatusCode:
-        code = ended(client.increase, "web", 1)
+        code = status_of(client.increase, "web", 1)
         if code is Code.OK:
             agreed.release()
         return code
 
     clients = [served.autoscaler() for _ in range(8)]
-    with ThreadPoolExecutor(len(clients)) as pool:
+    with Threads(len(clients)) as pool:
         calls = [pool.submit(increase, client) for client in clients]
         for _ in range(2):
             assert agreed.acquire(timeout=30)
@@ -289,7 +292,7 @@ def test_what_was_answered_with_yes_outlives_a_kill(served: Served) -> None:
 
 
 @pytest.mark.long
-def test_asked_to_end_it_ends_in_order_and_goes_on_later(served: Served) -> None:
+def test_stops_cleanly_on_sigterm_and_continues_at_the_next_start(served: Served) -> None:
     served.hold()
     with served.autoscaler() as autoscaler:
         autoscaler.increase("web", 1)
@@ -302,15 +305,16 @@ def test_asked_to_end_it_ends_in_order_and_goes_on_later(served: Served) -> None
         served.until(all_running(autoscaler, 2))
 
 
+def refusal_of(served: Served, *options: str) -> tuple[object, str]:
+    """Return the exit code and the error's kind of a server that does not start."""
+    argv = served.command("--listen", f"127.0.0.1:{free_port()}", *options, "--output", "json")[len(served.program) :]
+    with chdir(served.home), patch.dict(os.environ, served.environment):
+        code, output = run_here(argv)
+    return code, json.loads(output)["error"]["kind"]
+
+
 def test_one_cluster_has_one_server(served: Served) -> None:
-    done = run(
-        served.command("--listen", f"127.0.0.1:{free_port()}", *served.secured),
-        cwd=served.home,
-        env=served.environment,
-        check=False,
-        timeout=60,
-    )
-    assert done.status == 6
+    assert refusal_of(served, *served.secured) == (6, "locked")
 
 
 @pytest.mark.parametrize(
@@ -325,41 +329,38 @@ def test_one_cluster_has_one_server(served: Served) -> None:
     ],
     ids=["nothing", "everywhere", "no-ca", "not-the-keys", "missing", "no-certificate"],
 )
-def test_without_certificates_it_does_not_start(api_server: ApiServer, tmp_path: Path, options: list[str]) -> None:
-    made = Served(api_server, tmp_path)
+def test_does_not_start_without_valid_certificates(api_server: ApiServer, tmp_path: Path, options: list[str]) -> None:
     argv = [option.format(port=free_port()) for option in options]
-    done = run(made.command(*argv), cwd=tmp_path, env=made.environment, check=False, timeout=60)
-    assert done.status == 3
-    assert done.err.strip()
+    assert refusal_of(Served(api_server, tmp_path), *argv) == (3, "input")
 
 
-def test_on_loopback_it_may_be_tried_without_certificates(api_server: ApiServer, tmp_path: Path) -> None:
-    made = Served(api_server, tmp_path)
-    made.start(["--insecure-loopback"])
-    with made.in_plain_text() as autoscaler:
-        assert autoscaler.inspect(made.nodes()).targets["web"] == 1
-    assert made.stop() == 0
+def test_starts_without_certificates_on_loopback(api_server: ApiServer, tmp_path: Path) -> None:
+    server = Served(api_server, tmp_path)
+    server.start(["--insecure-loopback"])
+    with server.in_plain_text() as autoscaler:
+        assert autoscaler.inspect(server.nodes()).targets["web"] == 1
+    assert server.stop() == 0
 
 
-def test_while_the_cluster_was_never_seen_nothing_is_answered(api_server: ApiServer, tmp_path: Path) -> None:
+def test_calls_are_unavailable_until_the_cluster_was_read(api_server: ApiServer, tmp_path: Path) -> None:
     nowhere = tmp_path / "nowhere.kubeconfig"
     text = api_server.kubeconfig.read_text()
     nowhere.write_text(text.replace(api_server.url, f"https://127.0.0.1:{free_port()}"))
-    made = Served(api_server, tmp_path, kubeconfig=nowhere)
-    made.spawn()
-    with made.autoscaler() as autoscaler:
-        made.until(made.alive)
-        assert not made.ready()
+    server = Served(api_server, tmp_path, kubeconfig=nowhere)
+    server.spawn()
+    with server.autoscaler() as autoscaler:
+        server.until(server.alive)
+        assert not server.ready()
         for call in (autoscaler.groups, lambda: autoscaler.increase("web", 1), lambda: autoscaler.instances("web")):
-            assert ended(call) is Code.UNAVAILABLE
+            assert status_of(call) is Code.UNAVAILABLE
         nowhere.write_text(text)
-        made.until(made.ready)
-        assert autoscaler.inspect(made.nodes()).targets["web"] == 1
-    assert made.stop() == 0
-    assert not made.runs()
+        server.until(server.ready)
+        assert autoscaler.inspect(server.nodes()).targets["web"] == 1
+    assert server.stop() == 0
+    assert not server.runs()
 
 
-def test_a_machine_is_deleted_once_by_many(served: Served) -> None:
+def test_concurrent_deletions_remove_a_machine_once(served: Served) -> None:
     with served.autoscaler() as autoscaler:
         autoscaler.increase("web", 2)
         served.until(all_running(autoscaler, 3))
@@ -369,9 +370,9 @@ def test_a_machine_is_deleted_once_by_many(served: Served) -> None:
 
         def delete(_: int) -> grpc.StatusCode:
             with served.autoscaler() as client:
-                return ended(client.delete, "web", [KubeNode(one.name, one.provider_id)])
+                return status_of(client.delete, "web", [KubeNode(one.name, one.provider_id)])
 
-        with ThreadPoolExecutor(6) as pool:
+        with Threads(6) as pool:
             codes = list(pool.map(delete, range(6)))
         assert Code.OK in codes
         assert autoscaler.target("web") == 2

@@ -12,7 +12,7 @@ import httpx2 as httpx
 import pytest
 
 from scaler.gateways import kube
-from scaler.gateways.clock import SystemClock, wait_until
+from scaler.gateways.clock import SystemClock, wait_while
 from scaler.gateways.kube import pods
 from scaler.plan.drain.forecast import forecast
 from scaler.plan.drain.obstacles import Cause
@@ -26,7 +26,6 @@ if TYPE_CHECKING:
 
 pytestmark = pytest.mark.cloud
 
-SEEDS = range(80)
 GPU = "example.test/gpu"
 DEDICATED = {"key": "dedicated", "value": "db", "effect": "NoSchedule"}
 PODS, CLAIMS = "/api/v1/namespaces/default/pods", "/api/v1/namespaces/default/persistentvolumeclaims"
@@ -110,7 +109,7 @@ class Api:
         trust = ssl.create_default_context(cafile=str(directory / "roots.pem"))
         headers = {"Authorization": f"Bearer {kubernetes.TOKEN}"}
         self.http = httpx.Client(base_url=server.url, headers=headers, verify=trust, trust_env=False, timeout=60)
-        self.kube = kube.Kubectl(server.kubectl, server.kubeconfig, directory / "cache")
+        self.kube = kube.Kube.connect(server.kubeconfig)
 
     def create(self, path: str, *objects: Json) -> None:
         for each in objects:
@@ -152,7 +151,7 @@ class Api:
         self.create(
             PODS, pod(name, name, {"containers": [container({})], "tolerations": [taint], "volumes": claimed(name)})
         )
-        assert wait_until(SystemClock(), lambda: self.states()[name] == "bound", timeout=120, every=0.05)
+        assert not wait_while(SystemClock(), lambda: self.states()[name] != "bound", timeout=120, every=0.05)
 
     def states(self) -> dict[str, str]:
         def state(item: Json) -> str:
@@ -169,7 +168,7 @@ class Api:
             chosen = {HOSTNAME: nodes[each["metadata"]["name"]]} if nodes else {}
             spec = {**each["spec"], "nodeName": "", "nodeSelector": {**each["spec"].get("nodeSelector", {}), **chosen}}
             self.create(PODS, {**each, "spec": spec})
-        assert wait_until(SystemClock(), lambda: all(self.states().values()), timeout=120, every=0.05)
+        assert not wait_while(SystemClock(), lambda: not all(self.states().values()), timeout=120, every=0.05)
         return [name for name, state in self.states().items() if state == "pending"]
 
 
@@ -181,9 +180,10 @@ def api(tmp_path: Path) -> Iterator[Api]:
             yield client
 
 
-def test_the_plan_never_refuses_what_fits_and_never_passes_what_lacks_resources(api: Api) -> None:
+@pytest.mark.parametrize("seeds", [30, pytest.param(80, marks=pytest.mark.long)])
+def test_the_plan_never_refuses_what_fits_and_never_passes_what_lacks_resources(api: Api, seeds: int) -> None:
     verdicts: Counter[str] = Counter()
-    for seed in SEEDS:
+    for seed in range(seeds):
         case = random_case(seed)
         api.load(case)
         result = forecast(pods.workload(api.kube, kube.nodes(api.kube)), case.leaving, Drain())
@@ -199,4 +199,4 @@ def test_the_plan_never_refuses_what_fits_and_never_passes_what_lacks_resources(
         planned = {each.name: each.room_on for each in result.pods}
         assert api.recreate(evicted, planned) == [], f"seed {seed}: there is no room where the plan has found it"
     logging.getLogger(__name__).info("verdicts: %s", dict(verdicts))
-    assert min(verdicts["refused"], verdicts["fits"]) >= len(SEEDS) // 10
+    assert min(verdicts["refused"], verdicts["fits"]) >= seeds // 10

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from scaler.cloud import providers
-from scaler.cloud.providers.tke import Tke
+from scaler.cloud.providers.tke import TkeCloud
 from scaler.cloud.retry import Calls
 from scaler.errors import AmbiguousError, CredentialsError, NotOfferedError
 from scaler.model.clouds import MANAGED
@@ -24,7 +24,7 @@ pytestmark = pytest.mark.cloud
 
 
 class NoNodes:
-    """A cluster that nobody looks at."""
+    """A cluster whose Nodes no test reads."""
 
     def add(self, name: str, provider_id: str, labels: dict[str, str]) -> None:
         """Forget it."""
@@ -35,36 +35,36 @@ class NoNodes:
 
 @pytest.fixture
 def server() -> Iterator[TkeServer]:
-    made = TkeServer(NoNodes())
-    made.fleet.seconds = 0
-    yield made
-    made.close()
+    server = TkeServer(NoNodes())
+    server.fleet.seconds = 0
+    yield server
+    server.close()
 
 
-def driver(server: TkeServer, home: Path, **more: str) -> Tke:
+def driver(server: TkeServer, home: Path, **more: str) -> TkeCloud:
     clock = FakeClock()
     settings = {**server.variables(), "cluster_name": "prod", "admin_kubeconfig": home}
-    clients = providers.Clients(
+    clients = providers.DriverContext(
         cluster=MANAGED.validate_python(settings),
         clock=clock,
         environment={**server.environment(home), **more},
         make_calls=lambda translate: Calls(clock, translate),
     )
-    return Tke(clients)
+    return TkeCloud(clients)
 
 
 @pytest.fixture
-def tke(server: TkeServer, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Tke:
+def tke(server: TkeServer, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> TkeCloud:
     for name, value in server.environment(tmp_path).items():
         monkeypatch.setenv(name, value)
     return driver(server, tmp_path)
 
 
 def bodies(server: TkeServer) -> list[tuple[str, Any]]:
-    return [(request.action, request.json) for request in server.asked() if server.writes(request)]
+    return [(request.action, request.json) for request in server.requests() if server.writes(request)]
 
 
-def test_a_size_goes_out_alone(tke: Tke, server: TkeServer) -> None:
+def test_a_resize_sends_only_the_size(tke: TkeCloud, server: TkeServer) -> None:
     pool = server.add_pool("web", 3)
     operation = tke.set_size(tke.pools()[0], 5)
     wanted = {"ClusterId": server.cluster_id, "NodePoolId": pool.id, "DesiredCapacity": 5}
@@ -72,7 +72,7 @@ def test_a_size_goes_out_alone(tke: Tke, server: TkeServer) -> None:
     assert (operation.target, operation.id, operation.request != "") == (5, "", True)
 
 
-def test_bounds_go_out_without_a_size(tke: Tke, server: TkeServer) -> None:
+def test_limits_are_sent_without_a_size(tke: TkeCloud, server: TkeServer) -> None:
     pool = server.add_pool("web", 3)
     tke.set_autoscaling(tke.pools()[0], Autoscaling(on=True, min=2, max=9))
     wanted = {
@@ -85,7 +85,7 @@ def test_bounds_go_out_without_a_size(tke: Tke, server: TkeServer) -> None:
     assert bodies(server) == [("ModifyClusterNodePool", wanted)]
 
 
-def test_a_native_pool_has_calls_of_its_own(tke: Tke, server: TkeServer) -> None:
+def test_a_native_pool_has_calls_of_its_own(tke: TkeCloud, server: TkeServer) -> None:
     pool = server.add_pool("fast", 2, more={"type": "Native", "native": NATIVE})
     seen = tke.pools()[0]
     tke.set_size(seen, 4)
@@ -101,7 +101,7 @@ def test_a_native_pool_has_calls_of_its_own(tke: Tke, server: TkeServer) -> None
 
 @pytest.mark.parametrize("more", [{}, {"type": "Native", "native": NATIVE}])
 def test_each_machine_is_the_one_of_its_node_whatever_the_node_is_called(
-    tke: Tke, server: TkeServer, more: dict[str, Any]
+    tke: TkeCloud, server: TkeServer, more: dict[str, Any]
 ) -> None:
     pool = server.add_pool("web", 3, **({"more": more} if more else {}))
     machines = tke.instances(tke.pools()[0])
@@ -111,7 +111,7 @@ def test_each_machine_is_the_one_of_its_node_whatever_the_node_is_called(
     assert {each.zone for each in machines} == ({"a"} if more else {""})
 
 
-def test_a_native_pool_is_copied_and_a_regular_one_is_not(tke: Tke, server: TkeServer) -> None:
+def test_a_native_pool_is_copied_and_a_regular_one_is_not(tke: TkeCloud, server: TkeServer) -> None:
     server.add_pool("fast", 2, more={"type": "Native", "native": NATIVE})
     server.add_pool("web", 1)
     pools = {pool.name: pool for pool in tke.pools()}
@@ -124,29 +124,29 @@ def test_a_native_pool_is_copied_and_a_regular_one_is_not(tke: Tke, server: TkeS
         tke.create_like(pools["web"], PoolSpec(name="more", size=3))
 
 
-def test_a_pool_like_an_autoscaled_one_is_autoscaled_around_its_size(tke: Tke, server: TkeServer) -> None:
+def test_a_pool_like_an_autoscaled_one_is_autoscaled_around_its_size(tke: TkeCloud, server: TkeServer) -> None:
     server.add_pool("fast", 2, min=2, max=4, autoscaled=True, more={"type": "Native", "native": NATIVE})
     for name, size, bounds in (("bigger", 6, (2, 6)), ("smaller", 1, (1, 4))):
-        server.forget()
+        server.clear_record()
         tke.create_like(tke.pools()[0], PoolSpec(name=name, size=size))
         native = bodies(server)[0][1]["Native"]
         scaling = native["Scaling"]
         assert (native["EnableAutoscaling"], scaling["MinReplicas"], scaling["MaxReplicas"]) == (True, *bounds)
         assert scaling["CreatePolicy"] == "ZoneEquality"
-    made = {pool.name: pool for pool in tke.pools()}["bigger"]
-    assert (made.autoscaled, made.min, made.max) == (True, 2, 6)
+    created = {pool.name: pool for pool in tke.pools()}["bigger"]
+    assert (created.autoscaled, created.min, created.max) == (True, 2, 6)
 
 
-def test_a_pool_is_made_with_bounds_of_its_own(tke: Tke, server: TkeServer) -> None:
+def test_copies_a_pool_with_the_requested_limits(tke: TkeCloud, server: TkeServer) -> None:
     server.add_pool("fast", 2, min=2, max=4, autoscaled=True, more={"type": "Native", "native": NATIVE})
     spec = PoolSpec(name="faster", size=3, autoscaling=Autoscaling(on=False, min=0, max=9))
     tke.create_like(tke.pools()[0], spec)
     native = bodies(server)[0][1]["Native"]
-    told = (native["EnableAutoscaling"], native["Scaling"]["MinReplicas"], native["Scaling"]["MaxReplicas"])
-    assert told == (False, 0, 9)
+    autoscaling = (native["EnableAutoscaling"], native["Scaling"]["MinReplicas"], native["Scaling"]["MaxReplicas"])
+    assert autoscaling == (False, 0, 9)
 
 
-def test_a_machine_that_is_not_up_yet_is_ended_by_force(tke: Tke, server: TkeServer) -> None:
+def test_a_starting_machine_is_terminated_by_force(tke: TkeCloud, server: TkeServer) -> None:
     pool = server.add_pool("web", 2)
     server.fleet.seconds = 60
     server.fleet.want(pool, 3)
@@ -155,7 +155,7 @@ def test_a_machine_that_is_not_up_yet_is_ended_by_force(tke: Tke, server: TkeSer
     assert [body.get("ForceDelete") for _, body in bodies(server)] == [None, True]
 
 
-def test_a_machine_that_is_refused_is_told(tke: Tke, server: TkeServer) -> None:
+def test_reports_a_refused_machine(tke: TkeCloud, server: TkeServer) -> None:
     pool = server.add_pool("web", 3)
     server.faults.refuse = {pool.machines[0].id}
     seen = tke.pools()[0]
@@ -164,7 +164,7 @@ def test_a_machine_that_is_refused_is_told(tke: Tke, server: TkeServer) -> None:
     assert operation.instances == (pool.machines[1].id,)
 
 
-def test_a_removal_whose_answer_is_a_502_is_not_repeated(tke: Tke, server: TkeServer) -> None:
+def test_a_removal_is_not_repeated_after_a_502(tke: TkeCloud, server: TkeServer) -> None:
     server.add_pool("web", 3)
     seen = tke.pools()[0]
     machines = tke.instances(seen)
@@ -174,7 +174,7 @@ def test_a_removal_whose_answer_is_a_502_is_not_repeated(tke: Tke, server: TkeSe
     assert len(bodies(server)) == 1
 
 
-def test_masters_are_added_once_and_only_to_an_independent_cluster(tke: Tke, server: TkeServer) -> None:
+def test_masters_are_added_once_and_only_to_an_independent_cluster(tke: TkeCloud, server: TkeServer) -> None:
     with pytest.raises(NotOfferedError):
         tke.masters()
     server.cluster_type = "INDEPENDENT_CLUSTER"
@@ -187,10 +187,10 @@ def test_masters_are_added_once_and_only_to_an_independent_cluster(tke: Tke, ser
     ]
 
 
-def test_the_token_of_temporary_credentials_goes_out(tmp_path: Path, server: TkeServer) -> None:
+def test_a_temporary_key_is_sent_with_its_token(tmp_path: Path, server: TkeServer) -> None:
     server.add_pool("web", 1)
     driver(server, tmp_path, TENCENTCLOUD_TOKEN="temporary").pools()
-    assert server.asked()[0].headers["x-tc-token"] == "temporary"
+    assert server.requests()[0].headers["x-tc-token"] == "temporary"
 
 
 def test_a_wrong_secret_is_refused_by_the_signature(
@@ -202,10 +202,10 @@ def test_a_wrong_secret_is_refused_by_the_signature(
         driver(server, tmp_path).pools()
 
 
-def test_the_server_refuses_what_the_specification_does_not_know(server: TkeServer, tke: Tke) -> None:
+def test_the_server_refuses_what_the_specification_does_not_know(server: TkeServer, tke: TkeCloud) -> None:
     server.add_pool("web", 1)
     with pytest.raises(Exception, match="Surprise is unknown"):
-        tke._calls.read(lambda: tke._call(_client(), "DescribeNodePools", {"Surprise": 1}, _told()))
+        tke._calls.read(lambda: tke._call(_client(), "DescribeNodePools", {"Surprise": 1}, _response_model()))
 
 
 def _client() -> Any:
@@ -214,7 +214,7 @@ def _client() -> Any:
     return TkeClient
 
 
-def _told() -> Any:
-    from scaler.cloud.providers.tke.api import Done  # noqa: PLC0415
+def _response_model() -> Any:
+    from scaler.cloud.providers.tke.api import WriteResponse  # noqa: PLC0415
 
-    return Done
+    return WriteResponse

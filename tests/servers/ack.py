@@ -1,4 +1,4 @@
-"""ACK on loopback: the ROA routes of version 2015-12-15, with tasks, as the vendor's SDK and its comments tell them.
+"""ACK on loopback: the ROA routes of version 2015-12-15, with tasks, as the vendor's SDK describes them.
 
 What nobody outside Alibaba Cloud knows is decided in the strict way: an empty list is refused, unknown fields too.
 """
@@ -16,7 +16,7 @@ from uuid import uuid4
 from alibabacloud_cs20151215 import models
 
 from tests.servers.ack_checks import RefusedError, Signatures, wrong
-from tests.servers.base import Answer, CloudServer, FakePool, Fleet, Machine, Nodes
+from tests.servers.base import CloudServer, FakePool, Fleet, Machine, Nodes, Reply
 
 if TYPE_CHECKING:
     import ssl
@@ -71,7 +71,7 @@ class Task:
 
 
 def settings() -> dict[str, Any]:
-    """Return what a standard pool is told to be, with all the empty things that ACK tells too."""
+    """Return the settings of a standard pool, with the empty fields that ACK returns too."""
     return {
         "auto_scaling": {
             "type": "cpu",
@@ -135,7 +135,7 @@ class AckServer(CloudServer):
         self.tasks: dict[str, Task] = {}
         self.masters: list[str] = []
         self.seen: dict[str, str] = {}
-        """When each machine was made, by its ID, as it was first told."""
+        """The creation time of each machine, by its ID."""
         self.page_is_broken = False
         """Let a gateway answer in place of ACK, with a page."""
         super().__init__(tls=tls)
@@ -155,25 +155,25 @@ class AckServer(CloudServer):
             "ALIBABA_CLOUD_ECS_METADATA_DISABLED": "true",
         }
 
-    def stranger(self) -> dict[str, str]:
-        """Return the secret of somebody whom the cloud does not know."""
+    def wrong_credentials(self) -> dict[str, str]:
+        """Return the secret that the cloud rejects."""
         return {"ALIBABA_CLOUD_ACCESS_KEY_SECRET": "another"}
 
     def add_pool(self, name: str, size: int, **more: Any) -> FakePool:
-        """Let there be a pool with ``size`` machines that run."""
+        """Add a pool with ``size`` machines that run."""
         return self.fleet.put(self._pool(name, size, settings(), **more))
 
-    def size_asked(self, request: Request) -> int:
+    def requested_size(self, request: Request) -> int:
         """Return the absolute size that a request asked for."""
         return int(request.json["scaling_group"]["desired_size"])
 
     def removed(self, request: Request) -> list[str]:
-        """Return the machines that a request ends."""
+        """Return the machines that a request terminates."""
         return list(json.loads(request.query["instance_ids"][0]))
 
-    def forget(self) -> None:
+    def clear_record(self) -> None:
         """Begin a new record, with nothing going wrong or going on."""
-        super().forget()
+        super().clear_record()
         self.tasks.clear()
         self.masters.clear()
         self.page_is_broken = False
@@ -181,20 +181,20 @@ class AckServer(CloudServer):
     def action(self, request: Request) -> str:
         return self._route(request)[0]
 
-    def fault(self, fault: str, request: Request) -> Answer:
+    def fault(self, fault: str, request: Request) -> Reply:
         del request
         return self._error(*_FAULTS[fault])
 
-    def answer(self, request: Request) -> Answer:
+    def respond(self, request: Request) -> Reply:
         if self.page_is_broken:
-            return Answer(502, b"<html>502 Bad Gateway</html>", {"Content-Type": "text/html"})
+            return Reply(502, b"<html>502 Bad Gateway</html>", {"Content-Type": "text/html"})
         slow = self.faults.take("slow", [self.action(request)])
         if slow:
             time.sleep(SLOW_SECONDS)
         self.fleet.settle()
         try:
             # Nobody listens any more to an answer that was slow.
-            return Answer(200, self._done(request), cut=slow)
+            return Reply(200, self._done(request), cut=slow)
         except RefusedError as e:
             return self._error(e.status, e.code, e.message)
 
@@ -239,7 +239,7 @@ class AckServer(CloudServer):
         running = any(each.state in {"starting", "leaving"} for each in found.machines if self._is_there(each))
         results = [{"data": each.id, "status": self._result(each)} for each in found.machines]
         results += [{"data": each, "status": "failed"} for each in found.refused]
-        told: dict[str, Any] = {
+        fields: dict[str, Any] = {
             "cluster_id": CLUSTER,
             "created": "2026-03-01T02:00:00+08:00",
             "current_stage": "join_nodes",
@@ -251,13 +251,13 @@ class AckServer(CloudServer):
             "events": [],
         }
         if failed and not running:
-            told["error"] = {"code": "OperationDenied.NoStock", "message": NO_STOCK}
+            fields["error"] = {"code": "OperationDenied.NoStock", "message": NO_STOCK}
         if found.refused:
-            told["events"] = [
+            fields["events"] = [
                 {"level": "ERROR", "reason": "RemoveNodeFailed", "message": f"{each}: deletion protection is on"}
                 for each in found.refused
             ]
-        return told
+        return fields
 
     def _ModifyClusterNodePool(self, request: Request, pool: str) -> Any:  # noqa: N802 - as above
         body = self._body(request, models.ModifyClusterNodePoolRequest)
@@ -291,12 +291,12 @@ class AckServer(CloudServer):
             raise RefusedError(400, "InvalidParameter", "internet_max_bandwidth_out is 1 to 100")
         if any(tag["key"].startswith(("aliyun", "acs:")) for tag in group.get("tags", [])):
             raise RefusedError(400, "InvalidParameter", "tags: a key that is reserved")
-        made = self._pool(body["nodepool_info"]["name"], 0, body)
-        size = self._size(made, group.pop("desired_size"))
-        self.fleet.pools[made.id] = made
+        created = self._pool(body["nodepool_info"]["name"], 0, body)
+        size = self._size(created, group.pop("desired_size"))
+        self.fleet.pools[created.id] = created
         if body.get("auto_scaling"):
-            self._bounded(made, body["auto_scaling"])
-        return {"nodepool_id": made.id, **self._sized(made, size)}
+            self._bounded(created, body["auto_scaling"])
+        return {"nodepool_id": created.id, **self._sized(created, size)}
 
     def _DeleteClusterNodepool(self, request: Request, pool: str) -> Any:  # noqa: N802 - as above
         found = self._found(pool)
@@ -354,9 +354,9 @@ class AckServer(CloudServer):
         return size
 
     def _body(self, request: Request, model: type) -> dict[str, Any]:
-        said = list(wrong(model, request.json))
-        if said:
-            raise RefusedError(400, "InvalidParameter", "; ".join(said))
+        problems = list(wrong(model, request.json))
+        if problems:
+            raise RefusedError(400, "InvalidParameter", "; ".join(problems))
         return dict(request.json)
 
     def _flag(self, request: Request, name: str) -> bool:
@@ -377,17 +377,17 @@ class AckServer(CloudServer):
             raise RefusedError(400, "InvalidStatus.Forbidden", f"cannot operate nodepool where state is {word}")
         return found
 
-    def _pool(self, name: str, size: int, said: dict[str, Any], **more: Any) -> FakePool:
+    def _pool(self, name: str, size: int, given: dict[str, Any], **more: Any) -> FakePool:
         pool_id = f"np{uuid4().hex}"
-        return FakePool(pool_id, name, LABEL, pool_id, size, more=said, **more)
+        return FakePool(pool_id, name, LABEL, pool_id, size, more=given, **more)
 
     def _told(self, pool: FakePool) -> dict[str, Any]:
         count = {word: sum(each.state == word for each in pool.machines) for word in (*_WORDS, "running", "failed")}
         size = {} if pool.more.get("sized_by_hand") else {"desired_size": pool.target}
-        said = {name: value for name, value in pool.more.items() if name != "sized_by_hand"}
+        stored = {name: value for name, value in pool.more.items() if name != "sized_by_hand"}
         bounds = {"enable": pool.autoscaled, "min_instances": pool.min, "max_instances": pool.max}
         return {
-            **said,
+            **stored,
             "auto_scaling": {**pool.more.get("auto_scaling", {}), **bounds},
             "nodepool_info": {
                 "type": "ess",
@@ -452,8 +452,8 @@ class AckServer(CloudServer):
                 return action, found.groupdict()
         return "Unknown", {}
 
-    def _error(self, status: int, code: str, message: str) -> Answer:
-        return Answer(status, {"code": code, "message": message, "requestId": self._id(), "status": status})
+    def _error(self, status: int, code: str, message: str) -> Reply:
+        return Reply(status, {"code": code, "message": message, "requestId": self._id(), "status": status})
 
     def _id(self, prefix: str = "") -> str:
         return f"{prefix}-{uuid4().hex}" if prefix else str(uuid4()).upper()

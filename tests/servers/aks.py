@@ -18,7 +18,7 @@ from azure.mgmt.containerservice.models import AgentPool, AgentPoolDeleteMachine
 
 from tests.servers.aks_entra import CLIENT, SECRET, TENANT, Entra
 from tests.servers.aks_models import wrong
-from tests.servers.base import Answer, CloudServer, FakePool, Fleet, Machine, pages
+from tests.servers.base import CloudServer, FakePool, Fleet, Machine, Reply, pages
 from tests.servers.tls import server_tls, trusted
 
 if TYPE_CHECKING:
@@ -65,7 +65,7 @@ class Refused(Exception):  # noqa: N818 - it is an answer, not a defect
 
     def __init__(self, status: int, code: str, message: str, **headers: str) -> None:
         super().__init__(message)
-        self.answer = Answer(status, {"error": {"code": code, "message": message}}, headers)
+        self.respond = Reply(status, {"error": {"code": code, "message": message}}, headers)
 
 
 _USUAL: dict[str, Any] = {
@@ -164,7 +164,7 @@ class AksServer(CloudServer):
         self.lowers = True
         """Whether ending machines lowers their pool's count."""
         self.sizes_autoscaled = True
-        """Whether a size is taken while the autoscaler is on, as nobody outside knows for sure."""
+        """Whether a size is taken while the autoscaler is on, which is not documented."""
 
     def variables(self) -> dict[str, object]:
         """Return what the inventory has of the cluster."""
@@ -185,33 +185,33 @@ class AksServer(CloudServer):
             "NO_PROXY": "127.0.0.1",
         }
 
-    def stranger(self) -> dict[str, str]:
-        """Return the secret of somebody whom Entra does not know."""
+    def wrong_credentials(self) -> dict[str, str]:
+        """Return the secret that Entra rejects."""
         return {"AZURE_CLIENT_SECRET": "another"}
 
     def add_pool(self, name: str, size: int, **more: Any) -> FakePool:
-        """Let there be a pool with ``size`` machines; ``more`` are fields of ``FakePool``."""
+        """Add a pool with ``size`` machines; ``more`` are fields of ``FakePool``."""
         pool = self._new(name, {**_USUAL, "count": size})
         for field_name, value in more.items():
             setattr(pool, field_name, value)
         return self.fleet.put(pool)
 
     def put(self, name: str, size: int, **properties: Any) -> FakePool:
-        """Let there be a pool with ``size`` machines, told by AKS' own ``properties``."""
+        """Add a pool with ``size`` machines, with AKS' own ``properties``."""
         return self.fleet.put(self._new(name, {**_USUAL, **properties, "count": size}))
 
-    def size_asked(self, request: Request) -> int:
+    def requested_size(self, request: Request) -> int:
         """Return the absolute size that a request asked for."""
         return _count(request.json["properties"])
 
     def removed(self, request: Request) -> list[str]:
-        """Return the machines that a request ends."""
+        """Return the machines that a request terminates."""
         return list(request.json["machineNames"])
 
     def reset(self) -> None:
-        """Begin anew: no pools, no operations, no record, no faults."""
+        """Reset: no pools, no operations, no record, no faults."""
         with self._lock:
-            self.forget()
+            self.clear_record()
             self.fleet.pools.clear()
             self._work.clear()
             self._as_usual()
@@ -226,9 +226,9 @@ class AksServer(CloudServer):
     def writes(self, request: Request) -> bool:
         return request.action.startswith("AgentPools_") and request.method != "GET"
 
-    def fault(self, fault: str, request: Request) -> Answer:
+    def fault(self, fault: str, request: Request) -> Reply:
         if fault == "broken" and self.gateway:
-            return Answer(502, b"<html>Bad Gateway</html>", {"Content-Type": "text/html"})
+            return Reply(502, b"<html>Bad Gateway</html>", {"Content-Type": "text/html"})
         pool = self._part(request)[0] or "web"
         status, code, message = {
             "throttle": (429, "TooManyRequests", "The request is being throttled. Try again later."),
@@ -241,18 +241,18 @@ class AksServer(CloudServer):
             "broken": (500, "InternalServerError", "Encountered internal server error."),
         }[fault]
         headers = {"Retry-After": "1"} if fault == "throttle" else {}
-        return self._with_id(Refused(status, code, message, **headers).answer)
+        return self._with_id(Refused(status, code, message, **headers).respond)
 
-    def answer(self, request: Request) -> Answer:
+    def respond(self, request: Request) -> Reply:
         self._settle()
         try:
             return self._with_id(self._answered(request))
         except Refused as e:
-            return self._with_id(e.answer)
+            return self._with_id(e.respond)
 
-    def _answered(self, request: Request) -> Answer:
+    def _answered(self, request: Request) -> Reply:
         if request.action in {"Discovery", "Token"}:
-            return self.entra.answer(request)
+            return self.entra.respond(request)
         self._must_be_known(request)
         if request.action == "Operations_Get":
             return self._operation(request)
@@ -264,9 +264,9 @@ class AksServer(CloudServer):
             )
             raise Refused(400, "NoRegisteredProviderFound", text)
         name, _ = self._part(request)
-        answers: dict[str, Callable[[str, Request], Answer]] = {
+        answers: dict[str, Callable[[str, Request], Reply]] = {
             "AgentPools_List": self._list,
-            "AgentPools_Get": lambda name, _: Answer(body=self._told(self._pool(name))),
+            "AgentPools_Get": lambda name, _: Reply(body=self._describe(self._pool(name))),
             "AgentPools_CreateOrUpdate": self._create_or_update,
             "AgentPools_Delete": self._delete,
             "Machines_List": self._machines,
@@ -277,7 +277,7 @@ class AksServer(CloudServer):
             raise Refused(404, "ParentResourceNotFound", text)
         return answers[request.action](name, request)
 
-    def _with_id(self, answer: Answer) -> Answer:
+    def _with_id(self, answer: Reply) -> Reply:
         return answer._replace(headers={"x-ms-request-id": str(uuid.uuid4()), **answer.headers})
 
     def _must_be_known(self, request: Request) -> None:
@@ -316,7 +316,7 @@ class AksServer(CloudServer):
         writable = {name: value for name, value in pool.more.items() if name != "status"}
         return {**writable, "count": pool.target, "enableAutoScaling": pool.autoscaled, **bounds}
 
-    def _told(self, pool: FakePool) -> dict[str, Any]:
+    def _describe(self, pool: FakePool) -> dict[str, Any]:
         properties = {
             **pool.more,
             **self.written(pool),
@@ -335,13 +335,13 @@ class AksServer(CloudServer):
         return pool
 
     def _keep(self, pool: FakePool, properties: dict[str, Any]) -> None:
-        """Let the pool be told by these properties and no others: a PUT replaces, what is left out is gone."""
+        """Set the properties of the pool: a PUT replaces all of them."""
         pool.more = {name: value for name, value in properties.items() if name not in _KEPT_BY_POOL}
         pool.autoscaled = bool(properties.get("enableAutoScaling"))
         if pool.autoscaled:
             pool.min, pool.max = properties["minCount"], properties["maxCount"]
 
-    def _page(self, items: Iterable[Any], request: Request, *, empty: bool = False) -> Answer:
+    def _page(self, items: Iterable[Any], request: Request, *, empty: bool = False) -> Reply:
         """Return one page; after the last one an ``empty`` one may come."""
         cut = [*pages(list(items), self.page), *([[]] if empty else [])]
         number = int(request.query.get("$skipToken", ["0"])[0])
@@ -349,17 +349,17 @@ class AksServer(CloudServer):
         if number + 1 < len(cut):
             query = urlencode({"$skipToken": number + 1, "api-version": self.version})
             body["nextLink"] = f"{self.url}{request.path}?{query}"
-        return Answer(body=body)
+        return Reply(body=body)
 
-    def _list(self, _: str, request: Request) -> Answer:
+    def _list(self, _: str, request: Request) -> Reply:
         # The real service was seen to name a next page where there is nothing more.
-        return self._page([self._told(pool) for pool in self.fleet.pools.values()], request, empty=True)
+        return self._page([self._describe(pool) for pool in self.fleet.pools.values()], request, empty=True)
 
-    def _machines(self, name: str, request: Request) -> Answer:
+    def _machines(self, name: str, request: Request) -> Reply:
         pool = self._pool(name)
         kind = "Microsoft.ContainerService/managedClusters/agentPools/machines"
 
-        def told(machine: Machine) -> dict[str, Any]:
+        def describe(machine: Machine) -> dict[str, Any]:
             addresses = [] if machine.state == "starting" else [{"family": "IPv4", "ip": "10.224.0.8"}]
             return {
                 "id": f"{_CLUSTER}/agentPools/{name}/machines/{machine.id}",
@@ -370,9 +370,9 @@ class AksServer(CloudServer):
             }
 
         # A scale set that gets no capacity has no instance to show for it.
-        return self._page([told(machine) for machine in pool.machines if not machine.reason], request)
+        return self._page([describe(machine) for machine in pool.machines if not machine.reason], request)
 
-    def _create_or_update(self, name: str, request: Request) -> Answer:
+    def _create_or_update(self, name: str, request: Request) -> Reply:
         if why := wrong(AgentPool, request.json):
             raise Refused(400, "UnmarshalError", f"Unmarshal encountered error: {why}")
         wanted = request.json.get("properties") or {}
@@ -391,7 +391,7 @@ class AksServer(CloudServer):
             pool.version += 1
         moved = {machine.id for machine in pool.machines if machine.id not in there or machine.state == "leaving"}
         headers = self._begin(pool, kind, moved)
-        return Answer(200 if old else 201, self._told(pool), headers)
+        return Reply(200 if old else 201, self._describe(pool), headers)
 
     def _must_match(self, request: Request, pool: FakePool | None) -> None:
         asked, status_and_code = request.headers.get("if-match", "").strip('"'), self.stale
@@ -428,17 +428,17 @@ class AksServer(CloudServer):
         if old is not None and wanted.get("vmSize") != old.more.get("vmSize"):
             raise Refused(400, "PropertyChangeNotAllowed", "Changing property 'properties.vmSize' is not allowed.")
 
-    def _delete(self, name: str, request: Request) -> Answer:
+    def _delete(self, name: str, request: Request) -> Reply:
         pool = self.fleet.pools.get(name)
         if pool is None:
-            return Answer(204)
+            return Reply(204)
         self._must_match(request, pool)
         self._must_be_free(pool)
         for machine in pool.machines:
             self.fleet.leave(machine)
-        return Answer(202, None, self._begin(pool, "Deleting", {machine.id for machine in pool.machines}))
+        return Reply(202, None, self._begin(pool, "Deleting", {machine.id for machine in pool.machines}))
 
-    def _delete_machines(self, name: str, request: Request) -> Answer:
+    def _delete_machines(self, name: str, request: Request) -> Reply:
         if why := wrong(AgentPoolDeleteMachinesParameter, request.json):
             raise Refused(400, "UnmarshalError", f"Unmarshal encountered error: {why}")
         pool, names = self._pool(name), list(request.json.get("machineNames") or [])
@@ -459,7 +459,7 @@ class AksServer(CloudServer):
             details = [{"code": "CannotDeleteMachine", "message": "The VM is locked.", "target": each} for each in kept]
             text = f"{len(kept)} of {len(names)} machines could not be deleted."
             work.error = {"code": "DeleteMachinesFailed", "message": text, "details": details}
-        return Answer(202, None, headers)
+        return Reply(202, None, headers)
 
     def _begin(self, pool: FakePool, kind: str, machines: set[str]) -> dict[str, str]:
         pool.state = "Updating" if kind == "Deleting machines" else kind
@@ -469,7 +469,7 @@ class AksServer(CloudServer):
         query = urlencode({"api-version": OPERATIONS_VERSION, "t": "638623592593723046", "h": _signature(work.id)})
         return {"Azure-AsyncOperation": f"{self.url}{_OPERATIONS}/{work.id}?{query}", "Retry-After": "30"}
 
-    def _operation(self, request: Request) -> Answer:
+    def _operation(self, request: Request) -> Reply:
         self._must_have_version(request, OPERATIONS_VERSION)
         name = request.path.rpartition("/")[2]
         if request.query.get("h") != [_signature(name)]:
@@ -479,7 +479,7 @@ class AksServer(CloudServer):
             raise Refused(404, "NotFound", f"The entity {name} was not found.")
         body = {"name": work.id, "status": work.status, "startTime": "2026-03-01T02:00:00.8880677Z"}
         headers = {"Retry-After": "30"} if work.status == "InProgress" else {}
-        return Answer(body=body | ({"error": work.error} if work.status == "Failed" else {}), headers=headers)
+        return Reply(body=body | ({"error": work.error} if work.status == "Failed" else {}), headers=headers)
 
     def forget_operations(self) -> None:
         """Let no operation be known any more, as the real service does after some days."""

@@ -7,7 +7,7 @@ import time
 from typing import TYPE_CHECKING
 from urllib.parse import parse_qs
 
-from tests.servers.base import Answer
+from tests.servers.base import Reply
 
 if TYPE_CHECKING:
     from tests.servers.base import Request
@@ -23,12 +23,12 @@ class Entra:
         self._resource = resource
         self._until: dict[str, float] = {}
 
-    def answer(self, request: Request) -> Answer:
+    def respond(self, request: Request) -> Reply:
         """Return a token, or where tokens are to be had."""
         if request.method == "POST":
             return self._token(request)
         where = f"{self._resource}/{TENANT}"
-        return Answer(
+        return Reply(
             body={
                 "issuer": f"{where}/v2.0",
                 "authorization_endpoint": f"{where}/oauth2/v2.0/authorize",
@@ -37,18 +37,18 @@ class Entra:
         )
 
     def knows(self, request: Request) -> bool:
-        """Tell whether the request's token is one of ours, and still good."""
+        """Return whether the request's token is one of ours, and still good."""
         token = request.headers.get("authorization", "").removeprefix("Bearer ")
         return self._until.get(token, 0) > time.monotonic()
 
-    def _token(self, request: Request) -> Answer:
+    def _token(self, request: Request) -> Reply:
         form = {name: values[0] for name, values in parse_qs(request.body.decode()).items()}
         if (form.get("client_id"), form.get("client_secret")) != (CLIENT, SECRET):
             text = "AADSTS7000215: Invalid client secret provided."
-            return Answer(401, {"error": "invalid_client", "error_description": text})
+            return Reply(401, {"error": "invalid_client", "error_description": text})
         if (form.get("grant_type"), form.get("scope")) != ("client_credentials", f"{self._resource}/.default"):
             text = f"AADSTS500011: The resource principal named {form.get('scope')} was not found."
-            return Answer(400, {"error": "invalid_resource", "error_description": text})
+            return Reply(400, {"error": "invalid_resource", "error_description": text})
         token = secrets.token_urlsafe()
         self._until[token] = time.monotonic() + SECONDS
-        return Answer(body={"token_type": "Bearer", "expires_in": SECONDS, "access_token": token})
+        return Reply(body={"token_type": "Bearer", "expires_in": SECONDS, "access_token": token})

@@ -29,11 +29,11 @@ def _fields(model: Any) -> dict[str, tuple[Any, list[str]]]:
     return {field._rest_name: (hints[name], field._visibility or []) for name, field in rest.items()}
 
 
-def wrong(model: Any, told: Any, where: str = "") -> str:
-    """Return what is wrong with ``told`` as a write of ``model``, empty where nothing is."""
-    if not isinstance(told, dict):
+def wrong(model: Any, body: Any, where: str = "") -> str:
+    """Return what is wrong with ``body`` as a write of ``model``, empty where nothing is."""
+    if not isinstance(body, dict):
         return f"{where or 'the body'} is no object"
-    for name, value in told.items():
+    for name, value in body.items():
         path = f"{where}.{name}" if where else name
         if name not in _fields(model):
             return f"{path} is not a field"

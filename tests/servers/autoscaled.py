@@ -1,4 +1,4 @@
-"""A cluster whose pools an autoscaler moves: a real API server, an inventory, and a stand-in for what changes hosts."""
+"""A cluster that an autoscaler resizes: a real API server, an inventory, and a stand-in for what changes hosts."""
 
 from __future__ import annotations
 
@@ -11,9 +11,6 @@ from typing import TYPE_CHECKING, Any, Self
 import httpx2 as httpx
 
 from scaler.gateways.local.process import run
-from scaler.gateways.local.store import cache_dir
-from scaler.lab.components.store import architecture_here
-from scaler.lab.leaf import SUMS
 from tests.clients.externalgrpc import KubeNode
 from tests.servers import standin
 from tests.servers.autoscaler import COMMAND, SECONDS, Server
@@ -39,10 +36,19 @@ POOLS: dict[str, Any] = {
     "batch": {"min": 0},
 }
 STANDBY = {**{f"s{number}": "web" for number in range(1, 6)}, "b1": "batch", "x1": ""}
+_SHORT_PAUSES = """
+from scaler.autoscaler import node_groups, worker
+worker._IDLE_SECONDS /= 10
+worker._BUSY_SECONDS /= 10
+worker._GATHER_SECONDS /= 10
+node_groups._RETRY_AFTER /= 10
+"""
 
 
 class Served(Server):
-    """The server of a cluster with worker w1 and hosts on standby, each told with its pool; "" is none."""
+    """The server of a cluster with worker w1 and hosts on standby, each with its pool; "" is none."""
+
+    program = (*COMMAND[:2], _SHORT_PAUSES + COMMAND[2])
 
     def __init__(
         self,
@@ -53,23 +59,23 @@ class Served(Server):
         standby: dict[str, str] | None = None,
         kubeconfig: Path | None = None,
     ) -> None:
-        self.told = home / "standin"
+        self.standin_dir = home / "standin"
         environment = {
             "SCALER_STATE_DIR": str(home / "state"),
-            standin.HOME: str(self.told),
-            "PYTHONPATH": os.pathsep.join(filter(None, (str(self.told), os.environ.get("PYTHONPATH", "")))),
+            standin.HOME: str(self.standin_dir),
+            "PYTHONPATH": os.pathsep.join(filter(None, (str(self.standin_dir), os.environ.get("PYTHONPATH", "")))),
         }
         super().__init__(CLUSTER, home, environment)
         self.api, self.pools = api, pools or POOLS
-        (self.told / "fail").mkdir(parents=True)
-        (self.told / "sitecustomize.py").write_text(standin.HOOK)
+        (self.standin_dir / "fail").mkdir(parents=True)
+        (self.standin_dir / "sitecustomize.py").write_text(standin.HOOK)
         self._write_variables(kubeconfig or api.kubeconfig)
         self._write_hosts({"w1": "web"}, standby or STANDBY)
-        authority = api.kubeconfig.with_name("roots.pem")
-        self._tell_standin(authority)
+        ca = api.kubeconfig.with_name("roots.pem")
+        self._configure_standin(ca)
         self.http = httpx.Client(
             base_url=api.url,
-            verify=ssl.create_default_context(cafile=str(authority)),
+            verify=ssl.create_default_context(cafile=str(ca)),
             headers={"Authorization": f"Bearer {TOKEN}"},
             trust_env=False,
             timeout=10,
@@ -88,7 +94,7 @@ class Served(Server):
         self.release()
         if self.process and self.process.poll() is None:
             self.stop()
-        self.until(lambda: not (self.told / "at-work").exists())
+        self.until(lambda: not (self.standin_dir / "at-work").exists())
         self.http.close()
 
     @property
@@ -97,21 +103,21 @@ class Served(Server):
 
     def hold(self) -> None:
         """Let runs go no further than their beginning."""
-        (self.told / "hold").touch()
+        (self.standin_dir / "hold").touch()
 
     def release(self) -> None:
-        (self.told / "hold").unlink(missing_ok=True)
+        (self.standin_dir / "hold").unlink(missing_ok=True)
 
     def fail(self, host: str, why: str) -> None:
         """Let each run fail on ``host``; "" lets it be."""
         if why:
-            (self.told / "fail" / host).write_text(why)
+            (self.standin_dir / "fail" / host).write_text(why)
         else:
-            (self.told / "fail" / host).unlink()
+            (self.standin_dir / "fail" / host).unlink()
 
     def refuse(self, kind: str) -> None:
         """Let each run be refused as a whole, by this kind of error."""
-        (self.told / "refuse").write_text(kind)
+        (self.standin_dir / "refuse").write_text(kind)
 
     def operator(self, verb: str, host: str) -> None:
         """Do by hand what the server has others do, as soon as the cluster's lock is free."""
@@ -133,40 +139,34 @@ class Served(Server):
         return set(json.loads(self.hosts_file.read_text())["all"]["children"][name]["hosts"])
 
     def nodes(self) -> list[KubeNode]:
-        """Return the cluster's Nodes as an autoscaler tells of them."""
-        told = self.http.get(NODES).raise_for_status().json()["items"]
+        """Return the cluster's Nodes as an autoscaler sends them."""
+        items = self.http.get(NODES).raise_for_status().json()["items"]
         return [
             KubeNode(one["metadata"]["name"], one["spec"].get("providerID", ""), one["metadata"]["labels"])
-            for one in told
+            for one in items
         ]
 
     def node(self, name: str) -> KubeNode:
         return next(one for one in self.nodes() if one.name == name)
 
     def all_known(self) -> bool:
-        """Tell whether each Node but the master's has its machine's ID."""
+        """Return whether each Node but the master's has its machine's ID."""
         return all(one.provider_id for one in self.nodes() if one.name != "m1")
 
     def _write_variables(self, kubeconfig: Path) -> None:
-        store, architecture = cache_dir() / "store", architecture_here()
-        version = self.api.kubectl.parents[1].name
-        leaf = f"kubernetes/{version}/linux-{architecture}"
-        sums = [line.split("  ") for line in (store / leaf / SUMS).read_text().splitlines()]
         directory = self.hosts_file.parent
         (directory / "group_vars").mkdir(parents=True)
-        (directory / "binaries.sha256").write_text("".join(f"{sha}  {leaf}/{name}\n" for sha, name in sums))
         variables = {
             "cluster_name": CLUSTER,
-            "kubernetes_version": version.removeprefix("v"),
-            "kubernetes_arch": architecture,
+            "kubernetes_version": self.api.kubectl.parents[1].name.removeprefix("v"),
             "etcd_version": "3.4.23",
-            # An inventory has no address of loopback; nobody goes to these, and kubectl goes where its kubeconfig says.
+            # Inventories refuse loopback; this one is not used: requests go to the server in the kubeconfig.
             "api_endpoint": "192.0.2.1:6443",
             "pod_cidr": "10.244.0.0/16",
             "service_cidr": "10.9.0.0/24",
             "cluster_dns": "10.9.0.10",
             "admin_kubeconfig": str(kubeconfig),
-            "binaries": str(store),
+            "binaries": str(self.home / "no-binaries"),
             "pools": self.pools,
         }
         (directory / "group_vars" / "all.yml").write_text(json.dumps(variables))
@@ -187,12 +187,12 @@ class Served(Server):
         children = {name: {"hosts": members} for name, members in groups.items()}
         self.hosts_file.write_text(json.dumps({"all": {"children": children}}))
 
-    def _tell_standin(self, authority: Path) -> None:
-        told = {"hosts": str(self.hosts_file), "cluster": CLUSTER, "pools": self.pools}
-        told |= {"url": self.api.url, "token": TOKEN, "authority": str(authority)}
-        (self.told / "told.json").write_text(json.dumps(told))
+    def _configure_standin(self, ca: Path) -> None:
+        settings = {"hosts": str(self.hosts_file), "cluster": CLUSTER, "pools": self.pools}
+        settings |= {"url": self.api.url, "token": TOKEN, "authority": str(ca)}
+        (self.standin_dir / "settings.json").write_text(json.dumps(settings))
 
     def _lines(self, name: str) -> list[dict[str, Any]]:
         with contextlib.suppress(FileNotFoundError):
-            return [json.loads(line) for line in (self.told / name).read_text().splitlines()]
+            return [json.loads(line) for line in (self.standin_dir / name).read_text().splitlines()]
         return []

@@ -7,7 +7,6 @@ import signal
 import socket
 import subprocess
 import sys
-import time
 from datetime import UTC, datetime, timedelta
 from functools import cache
 from typing import TYPE_CHECKING
@@ -16,6 +15,7 @@ import grpc
 import httpx2 as httpx
 import trustme
 
+from scaler.gateways.clock import SystemClock, wait_while
 from tests.clients.externalgrpc import Autoscaler
 from tests.clients.externalgrpc_generations import Generation
 
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 SECONDS = 60
 # Of a call: a busy machine is no reason to fail, and a call that waits for a run that is held would wait for ever.
-PATIENCE = 20
+CALL_SECONDS = 20
 CALLS = "scaler_autoscaler_calls_total"
 COMMAND = (sys.executable, "-c", "from scaler.cli.main import main; main()")
 # A client of a server that is killed and comes again tries again soon, and never by a proxy.
@@ -80,10 +80,14 @@ def free_port() -> int:
 class Server:
     """The server of one cluster, its files in ``home``."""
 
+    program = COMMAND
+
     def __init__(self, cluster: str, home: Path, environment: Mapping[str, str]) -> None:
         self.cluster, self.home, self._environment = cluster, home, environment
-        self.port, self.looks = free_port(), free_port()
+        self.port, self.metrics_port = free_port(), free_port()
         self.process: subprocess.Popen[bytes] | None = None
+        # For plain HTTP, so it loads no CAs.
+        self._pages = httpx.Client(base_url=f"http://127.0.0.1:{self.metrics_port}", verify=False, trust_env=False)
         leaf = authority().issue_cert("127.0.0.1", "localhost")
         leaf.private_key_pem.write_to_path(home / "server.key")
         (home / "server.key").chmod(0o600)
@@ -102,7 +106,7 @@ class Server:
 
     def command(self, *options: str) -> list[str]:
         """Return the command line that serves."""
-        return [*COMMAND, "autoscaler", "serve", "--cluster", self.cluster, *options]
+        return [*self.program, "autoscaler", "serve", "--cluster", self.cluster, *options]
 
     def start(self, how: Sequence[str] | None = None) -> None:
         """Start it, and wait until it says that it is ready."""
@@ -111,7 +115,7 @@ class Server:
 
     def spawn(self, how: Sequence[str] | None = None) -> None:
         """Start it; ``how`` stands in place of the options of the certificates."""
-        listen = ("--listen", f"127.0.0.1:{self.port}", "--metrics-listen", f"127.0.0.1:{self.looks}")
+        listen = ("--listen", f"127.0.0.1:{self.port}", "--metrics-listen", f"127.0.0.1:{self.metrics_port}")
         with (self.home / "log").open("ab") as out:
             self.process = subprocess.Popen(
                 self.command(*listen, *(self.secured if how is None else how)),
@@ -122,10 +126,10 @@ class Server:
             )
 
     def ready(self) -> bool:
-        return self._says("readyz")
+        return self._is_ok("readyz")
 
     def alive(self) -> bool:
-        return self._says("healthz")
+        return self._is_ok("healthz")
 
     def kill(self) -> None:
         """End it as a power cut does."""
@@ -151,26 +155,23 @@ class Server:
     ) -> Autoscaler:
         """Return an autoscaler that calls it; ``port`` is that of a wire between the two."""
         target = f"127.0.0.1:{port or self.port}"
-        return Autoscaler(grpc.secure_channel(target, how or credentials(), options=CHANNEL), generation, PATIENCE)
+        return Autoscaler(grpc.secure_channel(target, how or credentials(), options=CHANNEL), generation, CALL_SECONDS)
 
     def in_plain_text(self) -> Autoscaler:
-        return Autoscaler(grpc.insecure_channel(f"127.0.0.1:{self.port}", options=CHANNEL), seconds=PATIENCE)
+        return Autoscaler(grpc.insecure_channel(f"127.0.0.1:{self.port}", options=CHANNEL), seconds=CALL_SECONDS)
 
     def calls(self) -> float:
         """Return how many calls the server counts."""
-        told = httpx.get(f"http://127.0.0.1:{self.looks}/metrics", trust_env=False, timeout=5).raise_for_status().text
-        return sum(float(line.split()[-1]) for line in told.splitlines() if line.startswith(CALLS))
+        text = self._pages.get("/metrics").raise_for_status().text
+        return sum(float(line.split()[-1]) for line in text.splitlines() if line.startswith(CALLS))
 
-    def until(self, there: Callable[[], object], seconds: float = SECONDS) -> None:
+    def until(self, condition: Callable[[], object], seconds: float = SECONDS) -> None:
         """Wait until something is there; fail with the server's log."""
-        end = time.monotonic() + seconds
-        while not there():
-            assert time.monotonic() < end, self.log()
-            time.sleep(0.05)
+        assert not wait_while(SystemClock(), lambda: not condition(), timeout=seconds, every=0.05), self.log()
 
-    def _says(self, page: str) -> bool:
+    def _is_ok(self, page: str) -> bool:
         assert self.process is None or self.process.poll() is None, self.log()
         try:
-            return httpx.get(f"http://127.0.0.1:{self.looks}/{page}", trust_env=False, timeout=5).is_success
+            return self._pages.get(page).is_success
         except httpx.TransportError:
             return False

@@ -1,6 +1,6 @@
 """What the clouds' servers of the tests share: a listener on loopback, a record, faults, machines that become Nodes.
 
-A server is a subclass of ``CloudServer``: ``answer`` takes a request and returns the cloud's answer, with a real
+A server is a subclass of ``CloudServer``: ``respond`` takes a request and returns the cloud's answer, with a real
 signature checked and real parameters validated. It keeps its pools in a ``Fleet``. Tests set faults on ``faults`` and
 read ``record``; the command line under test sees only the listener.
 """
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class Request:
-    """One request as it came; ``action`` is what the cloud calls it, told by the server for faults and record."""
+    """One request as it came; ``action`` is what the cloud calls it, for faults and the record."""
 
     method: str
     path: str
@@ -43,7 +43,7 @@ class Request:
         return json.loads(self.body or b"{}")
 
 
-class Answer(NamedTuple):
+class Reply(NamedTuple):
     """What goes back; ``cut`` closes the connection without a word, after all that the request did was done."""
 
     status: int = 200
@@ -73,7 +73,7 @@ class Faults:
             self._left[fault, action] = times
 
     def take(self, fault: str, actions: Sequence[str]) -> bool:
-        """Tell whether ``fault`` comes now for any of these, "" for those of no action, and count it."""
+        """Return whether ``fault`` comes now for any of these, "" for those of no action, and count it."""
         with self._lock:
             for action in actions:
                 if self._left[fault, action] > 0:
@@ -82,7 +82,7 @@ class Faults:
         return False
 
     def clear(self) -> None:
-        """Let nothing go wrong any more."""
+        """Clear all faults."""
         with self._lock:
             self._left.clear()
             self.refuse.clear()
@@ -93,10 +93,10 @@ class Nodes(Protocol):
     """Where machines appear as Nodes."""
 
     def add(self, name: str, provider_id: str, labels: dict[str, str]) -> None:
-        """Let the Node be there, Ready."""
+        """Create the Node, Ready."""
 
     def remove(self, name: str) -> None:
-        """Let it be gone."""
+        """Delete the Node."""
 
 
 class ApiNodes:
@@ -124,30 +124,30 @@ class ApiNodes:
             "spec": {"providerID": provider_id},
             "status": {"conditions": [condition], "nodeInfo": _INFO},
         }
-        told = self._http.post("/api/v1/nodes", json=node)
-        if told.status_code != httpx.codes.CONFLICT:
-            told.raise_for_status()
+        response = self._http.post("/api/v1/nodes", json=node)
+        if response.status_code != httpx.codes.CONFLICT:
+            response.raise_for_status()
 
     def remove(self, name: str) -> None:
-        told = self._http.delete(f"/api/v1/nodes/{name}")
-        if told.status_code != httpx.codes.NOT_FOUND:
-            told.raise_for_status()
+        response = self._http.delete(f"/api/v1/nodes/{name}")
+        if response.status_code != httpx.codes.NOT_FOUND:
+            response.raise_for_status()
 
     def names(self, selector: str = "") -> set[str]:
-        told = self._http.get("/api/v1/nodes", params={"labelSelector": selector} if selector else {})
-        return {node["metadata"]["name"] for node in told.json()["items"]}
+        response = self._http.get("/api/v1/nodes", params={"labelSelector": selector} if selector else {})
+        return {node["metadata"]["name"] for node in response.json()["items"]}
 
-    def closed(self) -> set[str]:
-        """Return the Nodes that no pod is to come to."""
-        told = self._http.get("/api/v1/nodes", params={"fieldSelector": "spec.unschedulable=true"})
-        return {node["metadata"]["name"] for node in told.json()["items"]}
+    def cordoned(self) -> set[str]:
+        """Return the names of the cordoned Nodes."""
+        response = self._http.get("/api/v1/nodes", params={"fieldSelector": "spec.unschedulable=true"})
+        return {node["metadata"]["name"] for node in response.json()["items"]}
 
     def autoscaled(self, *groups: str) -> None:
         """Let a Cluster Autoscaler have written its status just now, with these groups."""
-        told = "".join(f"- name: {group}\n  health:\n    status: Healthy\n" for group in groups)
+        listed = "".join(f"- name: {group}\n  health:\n    status: Healthy\n" for group in groups)
         now = time.strftime("%Y-%m-%d %H:%M:%S.190150095 +0000 UTC", time.gmtime())
         metadata = {"name": _STATUS, "annotations": {"cluster-autoscaler.kubernetes.io/last-updated": now}}
-        data = {"status": f"time: {now}\nautoscalerStatus: Running\nnodeGroups:\n{told}"}
+        data = {"status": f"time: {now}\nautoscalerStatus: Running\nnodeGroups:\n{listed}"}
         status = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data}
         self._http.post(_CONFIG_MAPS, json=status).raise_for_status()
 
@@ -200,12 +200,12 @@ class FakePool:
 
     @property
     def busy(self) -> bool:
-        """Tell whether a machine is on its way somewhere."""
+        """Return whether a machine is on its way somewhere."""
         return any(machine.state in {"starting", "leaving"} for machine in self.machines)
 
 
 class Fleet:
-    """All pools of one cloud; time passes when it is looked at, so that tests need no threads of theirs."""
+    """All pools of one cloud; due changes happen when it is read, so that tests need no threads of theirs."""
 
     def __init__(
         self,
@@ -221,19 +221,19 @@ class Fleet:
         self.joins = True
         """Whether a machine that runs becomes a Node."""
         self.nodes, self._faults, self.provider_id, self._prefix = nodes, faults, provider_id, prefix
-        self._made = 0
+        self._started = 0
         self._ahead = 0.0
 
     def now(self) -> float:
         """Return the time by which everything comes to its end."""
         return time.monotonic() + self._ahead
 
-    def let_pass(self) -> None:
-        """Let a day pass, so that everything that was begun comes to its end now."""
+    def finish_all(self) -> None:
+        """Advance the time by a day, so that all operations end now."""
         self._ahead += 86400
 
     def put(self, pool: FakePool, size: int | None = None) -> FakePool:
-        """Let ``pool`` be there with all its machines running, as if it had long been."""
+        """Add ``pool`` with all its machines running."""
         self.pools[pool.id] = pool
         for _ in range(pool.target if size is None else size):
             self._start(pool).due = 0
@@ -252,7 +252,7 @@ class Fleet:
             self.leave(machine)
 
     def leave(self, machine: Machine) -> None:
-        """Begin to end one machine."""
+        """Start to terminate one machine."""
         machine.state, machine.due = "leaving", self.now() + self.seconds
 
     def delete(self, pool: FakePool) -> None:
@@ -273,11 +273,11 @@ class Fleet:
         now = self.now()
         for pool in self.pools.values():
             for machine in [m for m in pool.machines if m.state in {"starting", "leaving"} and m.due <= now]:
-                self._come_to(pool, machine)
+                self._complete(pool, machine)
         for pool in [pool for pool in self.pools.values() if pool.state == "deleting" and not pool.machines]:
             del self.pools[pool.id]
 
-    def _come_to(self, pool: FakePool, machine: Machine) -> None:
+    def _complete(self, pool: FakePool, machine: Machine) -> None:
         if machine.state == "leaving":
             pool.machines.remove(machine)
             self.nodes.remove(machine.node)
@@ -289,11 +289,11 @@ class Fleet:
                 self.nodes.add(machine.node, self.provider_id(machine), {pool.label: pool.value})
 
     def _start(self, pool: FakePool) -> Machine:
-        self._made += 1
-        zone = pool.zones[self._made % len(pool.zones)]
+        self._started += 1
+        zone = pool.zones[self._started % len(pool.zones)]
         machine = Machine(
-            f"{self._prefix}{self._made:08x}",
-            f"{pool.name}-{self._made:04d}",
+            f"{self._prefix}{self._started:08x}",
+            f"{pool.name}-{self._started:04d}",
             zone,
             due=self.now() + self.seconds,
         )
@@ -320,23 +320,23 @@ class Provider(Protocol):
     def environment(self, home: Path) -> dict[str, str]:
         """Return the variables by which the command line finds this server, and who it is; ``home`` is for files."""
 
-    def stranger(self) -> dict[str, str]:
-        """Return variables over those, of somebody whom the cloud does not know."""
+    def wrong_credentials(self) -> dict[str, str]:
+        """Return variables with credentials that the cloud rejects."""
 
     def add_pool(self, name: str, size: int, **more: Any) -> FakePool:
-        """Let there be a pool with ``size`` machines that run; ``more`` are fields of ``FakePool``."""
+        """Add a pool with ``size`` machines that run; ``more`` are fields of ``FakePool``."""
 
-    def size_asked(self, request: Request) -> int:
+    def requested_size(self, request: Request) -> int:
         """Return the size of the whole pool that a request of ``sizes`` asked for."""
 
     def removed(self, request: Request) -> list[str]:
         """Return the IDs of the machines that a request of ``removals`` ends."""
 
-    def asked(self, *actions: str) -> list[Request]:
+    def requests(self, *actions: str) -> list[Request]:
         """Return the requests of these actions, or all, in order."""
 
-    def forget(self) -> None:
-        """Begin a new record without faults."""
+    def clear_record(self) -> None:
+        """Clear the record and the faults."""
 
     def close(self) -> None:
         """End."""
@@ -382,29 +382,29 @@ class CloudServer:
         return f"{request.method} {request.path}"
 
     def writes(self, request: Request) -> bool:
-        """Tell whether the request changes something; faults without an action hit only these."""
+        """Return whether the request changes something; faults without an action hit only these."""
         return request.method not in {"GET", "HEAD"}
 
-    def answer(self, request: Request) -> Answer:
+    def respond(self, request: Request) -> Reply:
         """Do what the request asks."""
         raise NotImplementedError
 
-    def fault(self, fault: str, request: Request) -> Answer:
+    def fault(self, fault: str, request: Request) -> Reply:
         """Return the cloud's own answer for ``throttle``, ``conflict``, ``quota`` or ``broken``."""
         raise NotImplementedError
 
-    def asked(self, *actions: str) -> list[Request]:
+    def requests(self, *actions: str) -> list[Request]:
         """Return the requests of these actions, or all, in order."""
         with self._lock:
             return [request for request in self.record if not actions or request.action in actions]
 
-    def forget(self) -> None:
-        """Begin a new record without faults."""
+    def clear_record(self) -> None:
+        """Clear the record and the faults."""
         with self._lock:
             self.record.clear()
             self.faults.clear()
 
-    def answered(self, request: Request) -> Answer:
+    def respond_with_faults(self, request: Request) -> Reply:
         """Return the answer, with the faults that are due."""
         with self._lock:
             self.record.append(request)
@@ -414,9 +414,9 @@ class CloudServer:
                 if self._hit(fault, request):
                     return self.fault(fault, request)
             if self._hit("cut_before", request):
-                return Answer(cut=True)
-            answer = self.answer(request)
-            return answer._replace(cut=True) if self._hit("cut", request) else answer
+                return Reply(cut=True)
+            reply = self.respond(request)
+            return reply._replace(cut=True) if self._hit("cut", request) else reply
 
     def _hit(self, fault: str, request: Request) -> bool:
         return self.faults.take(fault, [request.action, *([""] if self.writes(request) else [])])
@@ -428,18 +428,18 @@ class CloudServer:
         query = parse_qs(where.query, keep_blank_values=True)
         bare = Request(handler.command, where.path, query, headers, body, time.monotonic())
         request = Request(**{**bare.__dict__, "action": self.action(bare)})
-        answer = self.answered(request)
-        if answer.cut:
+        reply = self.respond_with_faults(request)
+        if reply.cut:
             # A reset, as of a load balancer that dies: the client cannot take it for an answer without a body.
             linger = struct.pack("ii", 1, 0)
             handler.connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, linger)
             handler.close_connection = True
             handler.connection.close()
             return
-        out = b"" if answer.body is None else answer.body
+        out = b"" if reply.body is None else reply.body
         data = out if isinstance(out, bytes) else json.dumps(out).encode()
-        handler.send_response(answer.status)
-        for name, value in {"Content-Type": "application/json", **answer.headers}.items():
+        handler.send_response(reply.status)
+        for name, value in {"Content-Type": "application/json", **reply.headers}.items():
             handler.send_header(name, value)
         handler.send_header("Content-Length", str(len(data)))
         handler.end_headers()

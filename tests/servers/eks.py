@@ -2,7 +2,7 @@
 
 moto keeps nodegroups, groups and instances, and writes most answers. Laid over it: signatures and parameters are
 checked; a nodegroup is CREATING, UPDATING or DELETING for a time and takes no change meanwhile; updates can be asked
-about; min, max and size are judged together; a removal below the minimum is refused; launches fail and are told of as
+about; min, max and size are judged together; a removal below the minimum is refused; launches fail and are reported as
 scaling activities and as a DEGRADED nodegroup. What AWS' documents do not say is as guessed as the driver is.
 """
 
@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 from urllib.parse import parse_qs
 from xml.sax.saxutils import escape
 
-from tests.servers.base import Answer, CloudServer, FakePool
+from tests.servers.base import CloudServer, FakePool, Reply
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -87,35 +87,35 @@ class EksServer(CloudServer):
             "SCALER_ENDPOINT_AUTOSCALING": self.url,
         }
 
-    def stranger(self) -> dict[str, str]:
-        """Return the credentials of somebody whom AWS does not know."""
+    def wrong_credentials(self) -> dict[str, str]:
+        """Return the credentials that AWS rejects."""
         return {"AWS_SECRET_ACCESS_KEY": "wrong"}
 
     def add_pool(self, name: str, size: int, **more: Any) -> FakePool:
-        """Let there be a nodegroup with all its machines."""
+        """Add a nodegroup with all its machines."""
         with self._lock:
             return self.fleet.put(FakePool(name, name, LABEL, name, size, **more))
 
-    def size_asked(self, request: Request) -> int:
+    def requested_size(self, request: Request) -> int:
         """Return the size that an update asked for, -1 where it was of bounds alone."""
         return int(request.json["scalingConfig"].get("desiredSize", -1))
 
     def removed(self, request: Request) -> list[str]:
-        """Return the instance that a termination ends."""
+        """Return the instance that a request terminates."""
         return parse_qs(request.body.decode())["InstanceId"]
 
     def reset(self) -> None:
-        """Begin anew: a cluster without nodegroups, no record, no faults."""
+        """Reset: a cluster without nodegroups, no record, no faults."""
         with self._lock:
-            self.forget()
+            self.clear_record()
             self.moto.reset()
             self.fleet.pools.clear()
             self._updates: dict[str, dict[str, Any]] = {}
             self._tokens: dict[str, Any] = {}
 
-    def let_pass(self) -> None:
-        """Let all that takes its time come to its end now."""
-        self.fleet.let_pass()
+    def finish_all(self) -> None:
+        """End all operations now."""
+        self.fleet.finish_all()
 
     def action(self, request: Request) -> str:
         return self._spec.operation(request)
@@ -123,11 +123,11 @@ class EksServer(CloudServer):
     def writes(self, request: Request) -> bool:
         return request.action in _WRITES
 
-    def fault(self, fault: str, request: Request) -> Answer:
+    def fault(self, fault: str, request: Request) -> Reply:
         service = "autoscaling" if _is_form(request) else "eks"
         return _refusal(service, *_FAULTS[service][fault])
 
-    def answer(self, request: Request) -> Answer:
+    def respond(self, request: Request) -> Reply:
         service = "autoscaling" if _is_form(request) else "eks"
         try:
             self._verify(request, self.key, self.secret, self.region)
@@ -135,7 +135,7 @@ class EksServer(CloudServer):
             self._find_cluster(call)
             self.fleet.settle()
             self._tell()
-            own: Callable[[Call, Request], Answer] | None = getattr(self, f"_{call.operation}", None)
+            own: Callable[[Call, Request], Reply] | None = getattr(self, f"_{call.operation}", None)
             return own(call, request) if own else self._moto(request)
         except self._refused as e:
             return _refusal(service, e.status, e.code, e.message, **e.more)
@@ -161,14 +161,14 @@ class EksServer(CloudServer):
         """Let moto's nodegroups say what the fleet is; their size follows the groups' when these have come to rest."""
         for pool in self.fleet.pools.values():
             if not pool.busy:
-                pool.more["told"] = pool.target
+                pool.more["desired"] = pool.target
             one = self.moto.nodegroup(pool.id)
             one.status = self.status(pool)
             one.health = {"issues": pool.more["issues"]}
-            one.scaling_config = {"minSize": pool.min, "maxSize": pool.max, "desiredSize": pool.more["told"]}
+            one.scaling_config = {"minSize": pool.min, "maxSize": pool.max, "desiredSize": pool.more["desired"]}
 
-    def _moto(self, request: Request) -> Answer:
-        answer = self.moto.answer(request)
+    def _moto(self, request: Request) -> Reply:
+        answer = self.moto.respond(request)
         return answer._replace(headers={**answer.headers, "x-amzn-RequestId": str(uuid.uuid4())})
 
     def _find_cluster(self, call: Call) -> None:
@@ -204,7 +204,7 @@ class EksServer(CloudServer):
         if wrong:
             raise self._refused(400, "InvalidParameterException", wrong)
 
-    def _CreateNodegroup(self, call: Call, request: Request) -> Answer:  # noqa: N802 - AWS' name, as of those below
+    def _CreateNodegroup(self, call: Call, request: Request) -> Reply:  # noqa: N802 - AWS' name, as of those below
         token = call.params.get("clientRequestToken", "")
         if token not in self._tokens:
             scaling = {"minSize": 1, "maxSize": 2, "desiredSize": 2} | call.params.get("scalingConfig", {})
@@ -217,10 +217,10 @@ class EksServer(CloudServer):
             one = self.moto.nodegroup(name)
             one.update_config = call.params.get("updateConfig")
             one.node_repair_config = call.params.get("nodeRepairConfig")
-            pool = self.fleet.put(FakePool(name, name, LABEL, name, 0, low, high), made=True)
+            pool = self.fleet.put(FakePool(name, name, LABEL, name, 0, low, high), created=True)
             pool.more["new"] = True
             self.fleet.want(pool, size)
-            pool.more["told"] = size
+            pool.more["desired"] = size
             self._tokens[token] = name
         self._tell()
         where = f"/clusters/{self.cluster}/node-groups/{self._tokens[token]}"
@@ -228,7 +228,7 @@ class EksServer(CloudServer):
         asked = {**request.__dict__, "method": "GET", "path": where, "body": b"", "headers": got}
         return self._moto(type(request)(**asked))
 
-    def _UpdateNodegroupConfig(self, call: Call, request: Request) -> Answer:  # noqa: ARG002, N802
+    def _UpdateNodegroupConfig(self, call: Call, request: Request) -> Reply:  # noqa: ARG002, N802
         pool = self._pool(call)
         token = call.params.get("clientRequestToken", "")
         if token not in self._tokens:
@@ -239,7 +239,7 @@ class EksServer(CloudServer):
             low, high = asked.get("minSize", pool.min), asked.get("maxSize", pool.max)
             self._judge(low, high, size)
             pool.min, pool.max = low, high
-            pool.more |= {"until": self.fleet.now() + self.fleet.seconds, "told": size}
+            pool.more |= {"until": self.fleet.now() + self.fleet.seconds, "desired": size}
             names = {"minSize": "MinSize", "maxSize": "MaxSize", "desiredSize": "DesiredSize"}
             update = {
                 "id": str(uuid.uuid4()),
@@ -255,7 +255,7 @@ class EksServer(CloudServer):
             self._tokens[token] = update
         return _json({"update": self._tokens[token]})
 
-    def _DescribeUpdate(self, call: Call, request: Request) -> Answer:  # noqa: ARG002, N802
+    def _DescribeUpdate(self, call: Call, request: Request) -> Reply:  # noqa: ARG002, N802
         kept = self._updates.get(call.params["updateId"])
         if kept is None or kept["pool"] != call.params.get("nodegroupName"):
             message = f"No update found for ID: {call.params['updateId']}"
@@ -265,7 +265,7 @@ class EksServer(CloudServer):
             update["status"] = "Successful"
         return _json({"update": update})
 
-    def _DeleteNodegroup(self, call: Call, request: Request) -> Answer:  # noqa: N802
+    def _DeleteNodegroup(self, call: Call, request: Request) -> Reply:  # noqa: N802
         pool = self._pool(call)
         if pool.state == "deleting":
             message = f"Nodegroup {pool.id} is being deleted"
@@ -275,13 +275,13 @@ class EksServer(CloudServer):
         asked = {**request.__dict__, "method": "GET"}
         return self._moto(type(request)(**asked))
 
-    def _DescribeAutoScalingGroups(self, call: Call, request: Request) -> Answer:  # noqa: N802
+    def _DescribeAutoScalingGroups(self, call: Call, request: Request) -> Reply:  # noqa: N802
         most = int(call.params.get("MaxRecords", 50))
         if most > 100 or len(call.params.get("AutoScalingGroupNames", [])) > most:
             raise self._refused(400, "ValidationError", f"only {most} names may be given")
         return self._moto(request)
 
-    def _DescribeScalingActivities(self, call: Call, request: Request) -> Answer:  # noqa: ARG002, N802
+    def _DescribeScalingActivities(self, call: Call, request: Request) -> Reply:  # noqa: ARG002, N802
         group, most = call.params.get("AutoScalingGroupName"), int(call.params.get("MaxRecords", 100))
         if most > 100:
             raise self._refused(400, "ValidationError", "MaxRecords may be 100")
@@ -292,7 +292,7 @@ class EksServer(CloudServer):
         token = f"<NextToken>{at + most}</NextToken>" if at + most < len(every) else ""
         return _result("DescribeScalingActivities", f"<Activities>{shown}</Activities>{token}")
 
-    def _TerminateInstanceInAutoScalingGroup(self, call: Call, request: Request) -> Answer:  # noqa: ARG002, N802
+    def _TerminateInstanceInAutoScalingGroup(self, call: Call, request: Request) -> Reply:  # noqa: ARG002, N802
         name = call.params.get("InstanceId", "")
         found = self.fleet.machine(name)
         if not found or found[1].state not in {"starting", "running"}:
@@ -329,25 +329,25 @@ def _is_form(request: Request) -> bool:
     return request.headers.get("content-type", "").startswith("application/x-www-form-urlencoded")
 
 
-def _json(body: Any) -> Answer:
-    return Answer(200, body, {"x-amzn-RequestId": str(uuid.uuid4())})
+def _json(body: Any) -> Reply:
+    return Reply(200, body, {"x-amzn-RequestId": str(uuid.uuid4())})
 
 
-def _refusal(service: str, status: int, code: str, message: str, **more: str) -> Answer:
+def _refusal(service: str, status: int, code: str, message: str, **more: str) -> Reply:
     request = str(uuid.uuid4())
     if service == "eks":
-        return Answer(status, {"message": message, **more}, {"x-amzn-ErrorType": code, "x-amzn-RequestId": request})
+        return Reply(status, {"message": message, **more}, {"x-amzn-ErrorType": code, "x-amzn-RequestId": request})
     blame = "Sender" if status < 500 else "Receiver"
     error = f"<Error><Type>{blame}</Type><Code>{code}</Code><Message>{escape(message)}</Message></Error>"
     body = f'<ErrorResponse xmlns="{_NAMESPACE}">{error}<RequestId>{request}</RequestId></ErrorResponse>'
-    return Answer(status, body.encode(), {"Content-Type": "text/xml"})
+    return Reply(status, body.encode(), {"Content-Type": "text/xml"})
 
 
-def _result(operation: str, inner: str) -> Answer:
+def _result(operation: str, inner: str) -> Reply:
     about = f"<ResponseMetadata><RequestId>{uuid.uuid4()}</RequestId></ResponseMetadata>"
     result = f"<{operation}Result>{inner}</{operation}Result>{about}"
     body = f'<{operation}Response xmlns="{_NAMESPACE}">{result}</{operation}Response>'
-    return Answer(200, body.encode(), {"Content-Type": "text/xml"})
+    return Reply(200, body.encode(), {"Content-Type": "text/xml"})
 
 
 def _xml(activity: dict[str, Any]) -> str:

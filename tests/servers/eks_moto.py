@@ -13,12 +13,13 @@ from functools import cache
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlencode
 
+from botocore import loaders, session
 from moto.backends import get_backend
 from moto.eks import models, utils
 from moto.moto_server.werkzeug_app import DomainDispatcherApplication, create_backend_app
 from werkzeug.test import EnvironBuilder, run_wsgi_app
 
-from tests.servers.base import Answer, FakePool, Fleet, Machine
+from tests.servers.base import FakePool, Fleet, Machine, Reply
 
 if TYPE_CHECKING:
     from tests.servers.base import Faults, Nodes, Request
@@ -33,13 +34,15 @@ SOLD_OUT = (
 
 
 class Moto:
-    """moto's server without its listener, and the doors behind it."""
+    """moto's server without its listener, and its backends."""
 
     def __init__(self, region: str, cluster: str) -> None:
         self.cluster = cluster
-        # It reads all regions of the world anew for each role.
+        # It reads all regions again for each role.
         vars(models)["validate_role_arn"] = cache(utils.validate_role_arn)
-        # Its hundreds of images take seconds, and nobody looks at one.
+        # Each new session of boto3 would read the specifications of its services again.
+        vars(session)["create_loader"] = cache(loaders.create_loader)
+        # Its hundreds of images take seconds, and no test needs one.
         os.environ["MOTO_EC2_LOAD_DEFAULT_AMIS"] = "false"
         # moto's types are looser than its values.
         self.eks: Any = get_backend("eks")[ACCOUNT][region]
@@ -61,7 +64,7 @@ class Moto:
             "nodes", "ami-0123456789abcdef0", None, "", "", [], "", "m5.large", False, None, None, False, False, []
         )
 
-    def answer(self, request: Request) -> Answer:
+    def respond(self, request: Request) -> Reply:
         """Let moto answer a request as it came."""
         builder = EnvironBuilder(
             path=request.path,
@@ -72,8 +75,8 @@ class Moto:
         )
         body, status, headers = run_wsgi_app(self._app, builder.get_environ(), buffered=True)
         kept = {"x-amzn-errortype", "content-type"}
-        told = {name: value for name, value in headers.items() if name.lower() in kept}
-        return Answer(int(status.split()[0]), b"".join(body), told)
+        kept_headers = {name: value for name, value in headers.items() if name.lower() in kept}
+        return Reply(int(status.split()[0]), b"".join(body), kept_headers)
 
     def keep(self, names: set[str]) -> None:
         """Let only these nodegroups be there."""
@@ -96,7 +99,7 @@ class Moto:
                 "k8s.io/cluster-autoscaler/enabled": "true",
                 f"k8s.io/cluster-autoscaler/{self.cluster}": "owned",
             }
-            told = [
+            tag_list = [
                 {
                     "Key": key,
                     "Value": value,
@@ -108,7 +111,7 @@ class Moto:
             ]
             subnets = ",".join(self.subnets[zone] for zone in pool.zones)
             self.scaling.create_auto_scaling_group(
-                name, [], 0, pool.max, pool.min, "nodes", {}, subnets, None, None, "EC2", [], [], None, [], told
+                name, [], 0, pool.max, pool.min, "nodes", {}, subnets, None, None, "EC2", [], [], None, [], tag_list
             )
         return self.scaling.autoscaling_groups[name]
 
@@ -120,16 +123,16 @@ class MotoFleet(Fleet):
         super().__init__(nodes, faults, lambda machine: f"aws:///{machine.zone}/{machine.id}")
         self._moto = moto
 
-    def put(self, pool: FakePool, size: int | None = None, *, made: bool = False) -> FakePool:
-        """Let ``pool`` be there, as a nodegroup of moto's, which a request may have ``made``."""
-        self._moto.keep({*self.pools, pool.id} if made else set(self.pools))
+    def put(self, pool: FakePool, size: int | None = None, *, created: bool = False) -> FakePool:
+        """Let ``pool`` be there, as a nodegroup of moto's, which a request may have ``created``."""
+        self._moto.keep({*self.pools, pool.id} if created else set(self.pools))
         if not set(pool.zones) <= set(self._moto.subnets):
             pool.zones = tuple(self._moto.subnets)
         if not self._moto.nodegroup(pool.id):
             scaling = {"minSize": pool.min, "maxSize": pool.max, "desiredSize": pool.target}
             subnets = [self._moto.subnets[zone] for zone in pool.zones]
             self._moto.eks.create_nodegroup(self._moto.cluster, ROLE, pool.id, subnets, scaling, labels={"team": "web"})
-        pool.more |= {"told": pool.target, "issues": [], "activities": []}
+        pool.more |= {"desired": pool.target, "issues": [], "activities": []}
         super().put(pool, size)
         pool.more["activities"].clear()
         return pool
@@ -142,7 +145,7 @@ class MotoFleet(Fleet):
                 self._forget(pool, machine)
 
     def leave(self, machine: Machine) -> None:
-        """Begin to end one machine."""
+        """Start to terminate one machine."""
         super().leave(machine)
         found = self.machine(machine.id)
         if found and (state := self._state(found[0], machine)):
@@ -216,8 +219,8 @@ def _end(pool: FakePool, machine: Machine) -> None:
             activity |= {"EndTime": _now(), "Progress": "100", "StatusCode": "Successful"}
             if machine.reason:
                 reason = machine.reason.format(zone=machine.zone)
-                told = "Launching a new EC2 instance.  Status Reason: " + reason
-                activity |= {"StatusCode": "Failed", "StatusMessage": reason[:255], "Description": told}
+                description = "Launching a new EC2 instance.  Status Reason: " + reason
+                activity |= {"StatusCode": "Failed", "StatusMessage": reason[:255], "Description": description}
 
 
 def _now() -> str:

@@ -97,7 +97,7 @@ class Spec:
 
 
 def verify(request: Request, key: str, secret: str, region: str) -> None:
-    """Make the signature anew; raises Refused, as AWS does, where it is not the same."""
+    """Compute the signature again; raises Refused, as AWS does, where it is not the same."""
     rest = not request.body.startswith(b"Action=")
     found = _SCOPE.fullmatch(request.headers.get("authorization", ""))
     if not found:

@@ -17,7 +17,7 @@ from google.cloud import container_v1 as container
 from google.protobuf import json_format
 
 from tests.servers import gke_compute as compute
-from tests.servers.base import Answer, CloudServer, FakePool, Request
+from tests.servers.base import CloudServer, FakePool, Reply, Request
 from tests.servers.gke_compute import CLUSTER, PROJECT, Compute, GroupFleet
 from tests.servers.gke_wire import GrpcDoor, RefusedError, ServiceAccount
 from tests.servers.tls import server_tls, trusted
@@ -106,10 +106,10 @@ class Work:
     error: dict[str, Any] | None = None
 
     @property
-    def told(self) -> dict[str, Any]:
+    def message(self) -> dict[str, Any]:
         kind, status = TYPES[self.action], "DONE" if self.over else "RUNNING"
-        told: dict[str, Any] = {"name": self.name, "operationType": kind, "status": status, "location": REGION}
-        return told | ({"error": self.error} if self.error else {})
+        fields: dict[str, Any] = {"name": self.name, "operationType": kind, "status": status, "location": REGION}
+        return fields | ({"error": self.error} if self.error else {})
 
 
 class GkeServer(CloudServer):
@@ -129,7 +129,7 @@ class GkeServer(CloudServer):
         self.transport = transport
         self._files = TemporaryDirectory()
         self._scratch = Path(self._files.name)
-        self._grpc = GrpcDoor(MESSAGES, self.answered)
+        self._grpc = GrpcDoor(MESSAGES, self.respond_with_faults)
 
     def variables(self) -> dict[str, object]:
         """Return what the inventory has of the cluster."""
@@ -148,27 +148,27 @@ class GkeServer(CloudServer):
             "SCALER_ENDPOINT_COMPUTE": self.url,
         }
 
-    def stranger(self) -> dict[str, str]:
-        """Return the credentials of somebody whom the cloud does not know."""
+    def wrong_credentials(self) -> dict[str, str]:
+        """Return the credentials that the cloud rejects."""
         return {"GOOGLE_APPLICATION_CREDENTIALS": str(ServiceAccount().write(self._scratch / "stranger.json"))}
 
     def add_pool(self, name: str, size: int, **more: Any) -> FakePool:
-        """Let there be a pool with ``size`` machines, in one zone where ``zones`` says nothing else."""
+        """Add a pool with ``size`` machines, in one zone where ``zones`` says nothing else."""
         return self.fleet.put(FakePool(name, name, LABEL, name, size, **({"zones": ZONES[:1]} | more)))
 
-    def size_asked(self, request: Request) -> int:
+    def requested_size(self, request: Request) -> int:
         """Return the size of the whole pool that a request asked for; on the wire is that of a zone."""
-        asked = self._asked(request)
-        zones = self.fleet.pools[asked["name"].rsplit("/", 1)[-1]].zones
-        return int(asked.get("nodeCount", 0)) * len(zones)
+        body = self._asked(request)
+        zones = self.fleet.pools[body["name"].rsplit("/", 1)[-1]].zones
+        return int(body.get("nodeCount", 0)) * len(zones)
 
     def removed(self, request: Request) -> list[str]:
-        """Return the machines that a request ends."""
+        """Return the machines that a request terminates."""
         return [url.rsplit("/", 1)[-1] for url in request.json["instances"]]
 
-    def forget(self) -> None:
+    def clear_record(self) -> None:
         """Begin a new record, with nothing going wrong or going on."""
-        super().forget()
+        super().clear_record()
         self.works.clear()
         self.tells_failures, self.compute.page = True, compute.MOST_ON_A_PAGE
 
@@ -187,18 +187,18 @@ class GkeServer(CloudServer):
     def writes(self, request: Request) -> bool:
         return request.action in WRITES
 
-    def answer(self, request: Request) -> Answer:
+    def respond(self, request: Request) -> Reply:
         try:
             audience = "compute" if request.action.startswith("compute.") else "container"
             self.account.check(request.headers.get("authorization", ""), f"https://{audience}.googleapis.com/")
             self._settle()
             if audience == "compute":
-                return Answer(body=self.compute.answer(request))
-            return Answer(body=self._container(request))
+                return Reply(body=self.compute.respond(request))
+            return Reply(body=self._container(request))
         except RefusedError as e:
             return self._refused(request, e)
 
-    def fault(self, fault: str, request: Request) -> Answer:
+    def fault(self, fault: str, request: Request) -> Reply:
         metric = (
             "Quota exceeded for quota metric 'Cluster write requests' and limit 'Cluster write requests per minute'"
         )
@@ -221,8 +221,8 @@ class GkeServer(CloudServer):
             }
         return self._refused(request, refusals[fault])
 
-    def _refused(self, request: Request, refusal: RefusedError) -> Answer:
-        answer = refusal.answer
+    def _refused(self, request: Request, refusal: RefusedError) -> Reply:
+        answer = refusal.respond
         if request.path.startswith("/google."):
             return answer
         error = dict(answer.body["error"])
@@ -236,8 +236,8 @@ class GkeServer(CloudServer):
         return answer._replace(body={"error": error})
 
     def _container(self, request: Request) -> dict[str, Any]:
-        asked = self._asked(request)
-        where = asked.get("parent") or asked.get("name", "")
+        body = self._asked(request)
+        where = body.get("parent") or body.get("name", "")
         if not where.startswith(f"{PARENT}/nodePools/" if "/nodePools/" in where else (PARENT, f"{PLACE}/operations/")):
             raise RefusedError("NOT_FOUND", f"Not found: {where}.")
         if request.action == LIST:
@@ -246,7 +246,7 @@ class GkeServer(CloudServer):
             work = self.works.get(where.rsplit("/", 1)[-1])
             if work is None:
                 raise RefusedError("NOT_FOUND", f"Not found: {where}.")
-            return work.told
+            return work.message
         pool = self.fleet.pools.get(where.rsplit("/", 1)[-1])
         if request.action != CREATE and pool is None:
             raise RefusedError("NOT_FOUND", f"Not found: {where}.")
@@ -256,7 +256,7 @@ class GkeServer(CloudServer):
             if not work.over:
                 text = f"Cluster is running incompatible operation {work.name}."
                 raise RefusedError("FAILED_PRECONDITION", text, "CLUSTER_ALREADY_HAS_OPERATION")
-        return self._write(request.action, asked, pool).told
+        return self._write(request.action, body, pool).message
 
     def _asked(self, request: Request) -> dict[str, Any]:
         """Return what is asked for; a field that the message does not have is refused."""
@@ -274,16 +274,16 @@ class GkeServer(CloudServer):
             raise RefusedError("INVALID_ARGUMENT", f"Invalid JSON payload received: {e}") from e
         return dict(json_format.MessageToDict(message))
 
-    def _write(self, action: str, asked: dict[str, Any], pool: FakePool | None) -> Work:
+    def _write(self, action: str, body: dict[str, Any], pool: FakePool | None) -> Work:
         if pool is None:
-            pool = self._create(asked["nodePool"])
+            pool = self._create(body["nodePool"])
         elif action == SIZE:
-            count = asked.get("nodeCount", 0)
+            count = body.get("nodeCount", 0)
             if not 0 <= count <= _MOST_IN_A_ZONE:
                 raise RefusedError("INVALID_ARGUMENT", f"Node count {count} is not between 0 and {_MOST_IN_A_ZONE}.")
             self.fleet.want_in_each_zone(pool, count)
         elif action == AUTOSCALING:
-            self._autoscale(pool, asked.get("autoscaling", EMPTY))
+            self._autoscale(pool, body.get("autoscaling", EMPTY))
         else:
             self.fleet.want_in_each_zone(pool, 0)
         work = Work(f"operation-{time.monotonic_ns()}", action, pool.id, self.fleet.now() + self.fleet.seconds)
@@ -300,7 +300,7 @@ class GkeServer(CloudServer):
         if name in self.fleet.pools:
             raise RefusedError("ALREADY_EXISTS", f"Already exists: {PARENT}/nodePools/{name}.")
         zones = tuple(wanted.get("locations", ZONES))
-        pool = FakePool(name, name, LABEL, name, 0, zones=zones, more={"told": wanted})
+        pool = FakePool(name, name, LABEL, name, 0, zones=zones, more={"fields": wanted})
         self._autoscale(pool, wanted.get("autoscaling", EMPTY))
         self.fleet.put(pool, 0)
         self.fleet.want_in_each_zone(pool, count)
@@ -331,7 +331,7 @@ class GkeServer(CloudServer):
             "version": "1.33.5-gke.1080000",
             "maxPodsConstraint": {"maxPodsPerNode": "110"},
             "management": {"autoUpgrade": True, "autoRepair": True},
-            **pool.more.get("told", EMPTY),
+            **pool.more.get("fields", EMPTY),
             "name": pool.name,
             "locations": list(pool.zones),
             "autoscaling": autoscaling,

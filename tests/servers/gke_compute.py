@@ -76,7 +76,7 @@ class GroupFleet(Fleet):
         pool.target, pool.version = count * len(pool.zones), pool.version + 1
 
     def end(self, pool: FakePool, machine: Machine) -> None:
-        """End one machine, and let the size of its group go down."""
+        """Terminate one machine, and let the size of its group go down."""
         pool.more["targets"][machine.zone] -= 1
         pool.target -= 1
         self._away(pool, machine)
@@ -120,7 +120,7 @@ class Compute:
         self._operations: dict[str, tuple[str, float]] = {}
         self._done: dict[str, dict[str, Any]] = {}
 
-    def answer(self, request: Request) -> dict[str, Any]:
+    def respond(self, request: Request) -> dict[str, Any]:
         name = action(request)
         unknown = set(request.query) - _PARAMETERS[name]
         if unknown:
@@ -171,8 +171,8 @@ class Compute:
         start = int(request.query.get("pageToken", ["0"])[0])
         end = start + min(most, self.page)
         machines = [each for each in pool.machines if each.zone == zone]
-        told: dict[str, Any] = {"managedInstances": [_managed(each) for each in machines[start:end]]}
-        return told | ({"nextPageToken": str(end)} if end < len(machines) else {})
+        fields: dict[str, Any] = {"managedInstances": [_managed(each) for each in machines[start:end]]}
+        return fields | ({"nextPageToken": str(end)} if end < len(machines) else {})
 
     def _delete(self, request: Request, pool: FakePool, zone: str) -> dict[str, Any]:
         body, token = request.json, request.query.get("requestId", [""])[0]
@@ -207,7 +207,7 @@ def _is(path: re.Pattern[str], name: str) -> bool:
 
 
 def _managed(machine: Machine) -> dict[str, Any]:
-    told: dict[str, Any] = {
+    fields: dict[str, Any] = {
         "instance": f"{SITE}/projects/{PROJECT}/zones/{machine.zone}/instances/{machine.id}",
         "name": machine.id,
         "targetStatus": "RUNNING",
@@ -215,8 +215,8 @@ def _managed(machine: Machine) -> dict[str, Any]:
     if machine.state == "failed":
         message = f"The zone 'projects/{PROJECT}/zones/{machine.zone}' does not have enough resources: sold out"
         errors = [{"code": machine.reason, "message": message}]
-        return told | {"currentAction": "CREATING", "lastAttempt": {"errors": {"errors": errors}}}
+        return fields | {"currentAction": "CREATING", "lastAttempt": {"errors": {"errors": errors}}}
     action_, status = {"starting": ("CREATING", "STAGING"), "leaving": ("DELETING", "STOPPING")}.get(
         machine.state, ("NONE", "RUNNING")
     )
-    return told | {"currentAction": action_, "instanceStatus": status}
+    return fields | {"currentAction": action_, "instanceStatus": status}

@@ -18,7 +18,7 @@ from google.protobuf import any_pb2, json_format
 from google.rpc import error_details_pb2, status_pb2  # type: ignore[import-untyped]
 from grpc_status import rpc_status
 
-from tests.servers.base import Answer, Request
+from tests.servers.base import Reply, Request
 from tests.servers.tls import certificate
 
 if TYPE_CHECKING:
@@ -41,19 +41,19 @@ _HOUR = 3600
 
 
 class RefusedError(Exception):
-    """A request that is not done: gRPC's word for why, what a person is told, and the ErrorInfo's reason."""
+    """A request that is not done: gRPC's status, the message, and the ErrorInfo's reason."""
 
     def __init__(self, status: str, message: str, reason: str = "", *, http: int = 0) -> None:
         super().__init__(message)
         self.status, self.message, self.reason, self.http = status, message, reason, http or CODES[status]
 
     @property
-    def answer(self) -> Answer:
+    def respond(self) -> Reply:
         """The answer, as JSON has it."""
         info = {"@type": "type.googleapis.com/google.rpc.ErrorInfo", "reason": self.reason, "domain": _domain()}
-        told = {"@type": "type.googleapis.com/google.rpc.RequestInfo", "requestId": f"req-{time.monotonic_ns():x}"}
+        fields = {"@type": "type.googleapis.com/google.rpc.RequestInfo", "requestId": f"req-{time.monotonic_ns():x}"}
         error = {"code": self.http, "message": self.message, "status": self.status}
-        return Answer(self.http, {"error": {**error, "details": [*([info] if self.reason else []), told]}})
+        return Reply(self.http, {"error": {**error, "details": [*([info] if self.reason else []), fields]}})
 
 
 def _domain() -> str:
@@ -74,7 +74,7 @@ class ServiceAccount:
         pem = self._key.private_bytes(
             serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
         )
-        told = {
+        fields = {
             "type": "service_account",
             "project_id": "shop-prod",
             "private_key_id": self.key_id,
@@ -83,7 +83,7 @@ class ServiceAccount:
             "client_id": "1",
             "token_uri": "https://127.0.0.1:9/token",
         }
-        path.write_text(json.dumps(told))
+        path.write_text(json.dumps(fields))
         return path
 
     def check(self, authorization: str, audience: str) -> None:
@@ -168,7 +168,7 @@ class Wire:
 class GrpcDoor:
     """Takes gRPC requests and hands them on as JSON; ``messages`` are the request and answer of each method."""
 
-    def __init__(self, messages: Mapping[str, tuple[Any, Any]], answered: Callable[[Request], Answer]) -> None:
+    def __init__(self, messages: Mapping[str, tuple[Any, Any]], answered: Callable[[Request], Reply]) -> None:
         self._answered = answered
         self._server = grpc.server(futures.ThreadPoolExecutor(8))
         handlers = {name: self._handler(name, *kinds) for name, kinds in messages.items()}

@@ -4,20 +4,22 @@ from __future__ import annotations
 
 import contextlib
 import importlib
+import io
 import json
 import os
 import subprocess
 import sys
-import threading
-import time
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 from unittest.mock import patch
 
-from typer.testing import CliRunner
+import pytest
+from typer.main import get_command
 
 from scaler.cli.main import app
+from scaler.gateways.clock import SystemClock, wait_while
+from scaler.gateways.parallel import Threads
 from tests.released.shape import assert_keeps
 
 if TYPE_CHECKING:
@@ -27,6 +29,8 @@ if TYPE_CHECKING:
     from tests.servers.kubernetes import ApiServer
 
 ROOT = Path(__file__).parents[2]
+# Built once: that takes longer than most commands.
+COMMAND_LINE = get_command(app)
 
 # Commands whose output is compared with that of an earlier release.
 KEPT = {
@@ -35,6 +39,13 @@ KEPT = {
     "pool show": "cloud-pool-show",
     "scale": "cloud-change",
 }
+
+
+def run_here(argv: list[str]) -> tuple[object, str]:
+    """Run a command in this process; return its exit code and its standard output."""
+    with contextlib.redirect_stdout(io.StringIO()) as output, pytest.raises(SystemExit) as raised:
+        COMMAND_LINE.main(argv, prog_name="scaler")
+    return raised.value.code, output.getvalue()
 
 
 @dataclass
@@ -46,13 +57,14 @@ class Rig:
     home: Path
     environment: dict[str, str]
     wait_seconds: int = 60
+    kubeconfig: Path | None = None
     pools: dict[str, FakePool] = field(default_factory=dict)
 
     def write_inventory(self) -> None:
         variables = {
             "cluster_name": "prod",
-            "admin_kubeconfig": str(self.api.kubeconfig),
-            "kubectl": str(self.api.kubectl),
+            "admin_kubeconfig": str(self.kubeconfig or self.api.kubeconfig),
+            "kubectl": "no-such-program",
             "wait_seconds": self.wait_seconds,
             **self.provider.variables(),
         }
@@ -62,8 +74,8 @@ class Rig:
             "".join(f"{name}: {json.dumps(value)}\n" for name, value in variables.items())
         )
 
-    def told(self, *argv: str, ends: int = 0) -> dict[str, Any]:
-        """Run a command that ends with ``ends``, and return its envelope.
+    def run(self, *argv: str, exit_code: int = 0) -> dict[str, Any]:
+        """Run a command that exits with ``exit_code``, and return its envelope.
 
         It runs in this process, which has imported the cloud's SDK already.
         """
@@ -71,10 +83,10 @@ class Rig:
             if credentials := sys.modules.get("alibabacloud_credentials.utils.auth_util"):
                 # This SDK reads the environment only when it is imported.
                 importlib.reload(credentials)
-            done = CliRunner().invoke(app, _json(argv))
-        assert done.exit_code == ends, f"{done.stdout}\n{done.stderr}"
-        envelope = cast("dict[str, Any]", json.loads(done.stdout.splitlines()[-1]))
-        if not ends and (known := KEPT.get(envelope["command"])):
+            code, output = run_here(_json(argv))
+        assert code == exit_code, output
+        envelope = cast("dict[str, Any]", json.loads(output.splitlines()[-1]))
+        if not exit_code and (known := KEPT.get(envelope["command"])):
             assert_keeps(known, envelope)
         return envelope
 
@@ -83,49 +95,47 @@ class Rig:
         """Run a command as a process of its own, as a user does, and kill it in the end."""
         program = [sys.executable, "-c", "from scaler.cli.main import main; main()", *_json(argv)]
         environment = {**self.environment, "PYTHONPATH": str(ROOT)}
-        with subprocess.Popen(program, env=environment, cwd=self.home, stdout=subprocess.PIPE, text=True) as started:
+        with subprocess.Popen(program, env=environment, cwd=self.home, stdout=subprocess.PIPE, text=True) as process:
             try:
-                yield started
+                yield process
             finally:
-                started.kill()
+                process.kill()
 
-    def waited_in_vain(self) -> None:
-        """Let a run ask for 5 nodes, and end before the cloud has made them."""
+    def time_out_a_run(self) -> None:
+        """Request 5 nodes in a run that times out before the cloud has started them."""
         self.provider.fleet.seconds = 3600
         self.wait_seconds = 1
         self.write_inventory()
-        self.told("scale", "--pool", "web", "--to", "5", "--yes", ends=21)
+        self.run("scale", "--pool", "web", "--to", "5", "--yes", exit_code=21)
         self.wait_seconds = 60
         self.write_inventory()
 
-    def until(self, there: Callable[[], object]) -> None:
-        """Wait until something is ``there``."""
-        end = time.monotonic() + 60
-        while not there() and time.monotonic() < end:
-            time.sleep(0.02)
-        assert there()
+    def until(self, condition: Callable[[], object]) -> None:
+        assert not wait_while(SystemClock(), lambda: not condition(), timeout=60, every=0.02)
 
-    @contextlib.contextmanager
-    def meanwhile(self, there: Callable[[], object], act: Callable[[], None]) -> Iterator[None]:
-        """Let ``act`` happen once something is ``there``, while a command runs."""
+    def resume(self) -> dict[str, Any]:
+        """Resume the last run; the cloud finishes its work only after the run has begun to wait for it."""
+        # More requests than it takes to plan.
+        waiting = len(self.provider.requests()) + 40
 
-        def wait() -> None:
-            self.until(there)
-            act()
+        def finish() -> None:
+            self.until(lambda: len(self.provider.requests()) > waiting)
+            self.provider.fleet.finish_all()
 
-        thread = threading.Thread(target=wait)
-        thread.start()
-        yield
-        thread.join()
+        with Threads(1) as pool:
+            pool.submit(finish)
+            return self.run("runs", "resume", "--yes")
 
     def sizes(self) -> list[int]:
         """Return the sizes that were requested, in order, also by requests that were refused."""
-        return [self.provider.size_asked(request) for request in self.provider.asked(*self.provider.sizes)]
+        return [self.provider.requested_size(request) for request in self.provider.requests(*self.provider.sizes)]
 
-    def ended(self) -> list[str]:
+    def terminated(self) -> list[str]:
         """Return the IDs of the machines that were removed by name, in order."""
         return [
-            name for request in self.provider.asked(*self.provider.removals) for name in self.provider.removed(request)
+            name
+            for request in self.provider.requests(*self.provider.removals)
+            for name in self.provider.removed(request)
         ]
 
     def ready(self, pool: FakePool) -> set[str]:

@@ -2,7 +2,7 @@
 
 It takes the cluster's own lock, moves hosts in the inventory, makes and deletes Nodes in a real API server, and ends as
 scaler does, with its envelope. A test steers it by files in its directory: while ``hold`` is there it goes no further,
-``fail/HOST`` has why a host fails, ``refuse`` the kind of error by which a whole run is refused. ``runs`` tells what it
+``fail/HOST`` has why a host fails, ``refuse`` the kind of error by which a whole run is refused. ``runs`` lists what
 was requested, ``overlaps`` when two were at work at once, which the lock must not let happen.
 """
 
@@ -44,8 +44,8 @@ LABELS = {"kubernetes.io/os": "linux", "kubernetes.io/arch": "amd64"}
 def main(argv: list[str]) -> int:
     """Do as scaler would have done; return its exit code."""
     home = Path(os.environ[HOME])
-    told = json.loads((home / "told.json").read_text())
-    hosts = Path(told["hosts"])
+    settings = json.loads((home / "settings.json").read_text())
+    hosts = Path(settings["hosts"])
     tree = json.loads(hosts.read_text())["all"]["children"]
     known = {name for group in tree.values() for name in group["hosts"]}
     verb, names = argv[0], [name for name in argv[1:] if name in known]
@@ -53,15 +53,15 @@ def main(argv: list[str]) -> int:
     if verb not in {"add-node", "remove-node"} or not names:
         return _end(verb, 3, kind="input", message=f"the stand-in knows no {' '.join(argv)}")
     try:
-        with lock.locked(told["cluster"], verb):
-            return _change(home, told, verb, names)
+        with lock.locked(settings["cluster"], verb):
+            return _change(home, settings, verb, names)
     except LockedError as e:
         return _end(verb, CODES["locked"], kind="locked", message=e.message)
     except KeyboardInterrupt:
         return _end(verb, CODES["aborted"], kind="aborted", message="stopped in order")
 
 
-def _change(home: Path, told: dict[str, Any], verb: str, names: list[str]) -> int:
+def _change(home: Path, settings: dict[str, Any], verb: str, names: list[str]) -> int:
     mine = home / "at-work"
     try:
         mine.touch(exist_ok=False)
@@ -75,7 +75,7 @@ def _change(home: Path, told: dict[str, Any], verb: str, names: list[str]) -> in
             return _end(verb, CODES[kind], kind=kind, message="refused by the test")
         failed = {name: (home / "fail" / name).read_text() for name in names if (home / "fail" / name).exists()}
         done = [name for name in names if name not in failed]
-        _move(told, verb, done)
+        _move(settings, verb, done)
     finally:
         mine.unlink(missing_ok=True)
     code = 0 if not failed else 2 if done else 9
@@ -84,20 +84,22 @@ def _change(home: Path, told: dict[str, Any], verb: str, names: list[str]) -> in
     return _end(verb, code, kind=kind, message=message, **{result: done}, failed=failed)
 
 
-def _move(told: dict[str, Any], verb: str, names: list[str]) -> None:
+def _move(settings: dict[str, Any], verb: str, names: list[str]) -> None:
     """Move hosts in the inventory, and let their Nodes come or go first, as scaler does."""
-    hosts = Path(told["hosts"])
+    hosts = Path(settings["hosts"])
     inventory = json.loads(hosts.read_text())
     tree = inventory["all"]["children"]
     here, there = ("standby", "workers") if verb == "add-node" else ("workers", "standby")
-    trust = ssl.create_default_context(cafile=told["authority"])
-    token = {"Authorization": f"Bearer {told['token']}"}
-    with httpx.Client(base_url=told["url"], verify=trust, trust_env=False, headers=token) as api:
+    trust = ssl.create_default_context(cafile=settings["authority"])
+    token = {"Authorization": f"Bearer {settings['token']}"}
+    with httpx.Client(base_url=settings["url"], verify=trust, trust_env=False, headers=token) as api:
         for name in names:
             if name in tree[here]["hosts"]:
                 tree[there]["hosts"][name] = tree[here]["hosts"].pop(name)
             if verb == "add-node":
-                api.post("/api/v1/nodes", json=node(name, tree[there]["hosts"][name].get("pool", ""), told["pools"]))
+                api.post(
+                    "/api/v1/nodes", json=node(name, tree[there]["hosts"][name].get("pool", ""), settings["pools"])
+                )
             else:
                 api.delete(f"/api/v1/nodes/{name}")
     beside = hosts.with_suffix(".new")

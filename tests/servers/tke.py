@@ -9,7 +9,7 @@ import time
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from tests.servers import specs
-from tests.servers.base import Answer, CloudServer, FakePool, Fleet, Machine, Request
+from tests.servers.base import CloudServer, FakePool, Fleet, Machine, Reply, Request
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 LABEL = "tke.cloud.tencent.com/nodepool-id"
 SOLD_OUT = "ResourceInsufficient.SpecifiedInstanceType: S5.LARGE8 is sold out in zone 3"
-# What a native pool is told to be.
+# The settings of a native pool.
 NATIVE = {
     "SubnetIds": ["subnet-1"],
     "InstanceChargeType": "POSTPAID_BY_HOUR",
@@ -61,7 +61,7 @@ class TkeServer(CloudServer):
         self.fleet = TkeFleet(nodes, self.faults, self._provider_id, prefix="ins-")
         self.cluster_type = "MANAGED_CLUSTER"
         self.lowers = True
-        """Whether a removal lowers the size, as nobody outside knows for sure."""
+        """Whether a removal lowers the size, which is not documented."""
         self.masters: list[Machine] = []
         self._numbers = itertools.count(1)
         self._specs = {
@@ -82,12 +82,12 @@ class TkeServer(CloudServer):
             "SCALER_ENDPOINT_TKE": self.url,
         }
 
-    def stranger(self) -> dict[str, str]:
-        """Return the credentials of somebody whom the cloud does not know."""
+    def wrong_credentials(self) -> dict[str, str]:
+        """Return the credentials that the cloud rejects."""
         return {"TENCENTCLOUD_SECRET_KEY": "wrong"}
 
     def add_pool(self, name: str, size: int, **more: Any) -> FakePool:
-        """Let there be a pool with ``size`` machines."""
+        """Add a pool with ``size`` machines."""
         number = next(self._numbers)
         pool = FakePool(
             id=f"np-{number:08x}",
@@ -101,17 +101,17 @@ class TkeServer(CloudServer):
             setattr(pool, field, value)
         return self.fleet.put(pool)
 
-    def size_asked(self, request: Request) -> int:
+    def requested_size(self, request: Request) -> int:
         """Return the absolute size that a request asked for."""
         return int(request.json.get("DesiredCapacity", request.json.get("Replicas")))
 
     def removed(self, request: Request) -> list[str]:
-        """Return the machines that a request ends."""
+        """Return the machines that a request terminates."""
         return list(request.json.get("InstanceIds") or request.json["MachineNames"])
 
-    def forget(self) -> None:
+    def clear_record(self) -> None:
         """Begin a new record, of a managed cluster's."""
-        super().forget()
+        super().clear_record()
         self.masters.clear()
         self.cluster_type = "MANAGED_CLUSTER"
 
@@ -121,9 +121,9 @@ class TkeServer(CloudServer):
     def writes(self, request: Request) -> bool:
         return not request.action.startswith("Describe")
 
-    def fault(self, fault: str, request: Request) -> Answer:
+    def fault(self, fault: str, request: Request) -> Reply:
         if fault == "broken":
-            return Answer(502, b"Bad Gateway", {"Content-Type": "text/html"})
+            return Reply(502, b"Bad Gateway", {"Content-Type": "text/html"})
         codes = {
             "throttle": ("RequestLimitExceeded", "Your current request times equals to `21` in a second"),
             "conflict": ("ResourceUnavailable.NodePoolStateNotNormal", "the node pool is being updated"),
@@ -132,7 +132,7 @@ class TkeServer(CloudServer):
         del request
         return self._refused(*codes[fault])
 
-    def answer(self, request: Request) -> Answer:
+    def respond(self, request: Request) -> Reply:
         wrong = self._wrong_signature(request) or self._wrong_parameters(request)
         if wrong:
             return self._refused(*wrong)
@@ -140,21 +140,21 @@ class TkeServer(CloudServer):
         # Both versions of the API have this one, with other filters and answers.
         newer = request.action == "DescribeClusterInstances" and request.headers["x-tc-version"] == "2022-05-01"
         name = "_instances_of_2022" if newer else f"_{request.action}"
-        act: Callable[[dict[str, Any]], dict[str, Any] | Answer] = getattr(self, name)
-        told = act(request.json)
-        return told if isinstance(told, Answer) else self._told(told)
+        act: Callable[[dict[str, Any]], dict[str, Any] | Reply] = getattr(self, name)
+        fields = act(request.json)
+        return fields if isinstance(fields, Reply) else self._reply(fields)
 
-    def _told(self, told: dict[str, Any]) -> Answer:
-        return Answer(body={"Response": {**told, "RequestId": f"request-{next(self._numbers):06d}"}})
+    def _reply(self, fields: dict[str, Any]) -> Reply:
+        return Reply(body={"Response": {**fields, "RequestId": f"request-{next(self._numbers):06d}"}})
 
-    def _refused(self, code: str, message: str) -> Answer:
-        return self._told({"Error": {"Code": code, "Message": message}})
+    def _refused(self, code: str, message: str) -> Reply:
+        return self._reply({"Error": {"Code": code, "Message": message}})
 
     def _provider_id(self, machine: Machine) -> str:
         return f"qcloud:///100003/{instance_id(machine)}"
 
     def _wrong_signature(self, request: Request) -> tuple[str, str] | None:
-        told = request.headers.get("authorization", "")
+        given = request.headers.get("authorization", "")
         stamp = int(request.headers.get("x-tc-timestamp", "0"))
         if abs(time.time() - stamp) > 300:
             return "AuthFailure.SignatureExpire", "the signature has expired"
@@ -169,7 +169,7 @@ class TkeServer(CloudServer):
             key = hmac.new(key, part.encode(), hashlib.sha256).digest()
         signature = hmac.new(key, text.encode(), hashlib.sha256).hexdigest()
         wanted = f"TC3-HMAC-SHA256 Credential={_KEY_ID}/{scope}, SignedHeaders=content-type;host, Signature={signature}"
-        return None if told == wanted else ("AuthFailure.SignatureFailure", "the signature is not right")
+        return None if given == wanted else ("AuthFailure.SignatureFailure", "the signature is not right")
 
     def _wrong_parameters(self, request: Request) -> tuple[str, str] | None:
         spec = self._specs.get(request.headers.get("x-tc-version", ""))
@@ -180,17 +180,17 @@ class TkeServer(CloudServer):
         wrong = list(_wrong(spec["objects"], spec["actions"][request.action]["input"], request.json, ""))
         return ("InvalidParameter", "; ".join(wrong)) if wrong else None
 
-    def _DescribeClusters(self, told: dict[str, Any]) -> dict[str, Any]:  # noqa: N802 - the API's own names, here and below
-        assert told["ClusterIds"] == [self.cluster_id]
+    def _DescribeClusters(self, params: dict[str, Any]) -> dict[str, Any]:  # noqa: N802 - the API's own names, here and below
+        assert params["ClusterIds"] == [self.cluster_id]
         cluster = {"ClusterId": self.cluster_id, "ClusterType": self.cluster_type, "ClusterStatus": "Running"}
         return {"TotalCount": 1, "Clusters": [cluster]}
 
-    def _DescribeNodePools(self, told: dict[str, Any]) -> dict[str, Any]:  # noqa: N802
+    def _DescribeNodePools(self, params: dict[str, Any]) -> dict[str, Any]:  # noqa: N802
         pools = list(self.fleet.pools.values())
-        for each in told.get("Filters", []):
+        for each in params.get("Filters", []):
             assert each["Name"] == "NodePoolsId"
             pools = [pool for pool in pools if pool.id in each["Values"]]
-        page = _page(pools, told)
+        page = _page(pools, params)
         return {"TotalCount": len(pools), "NodePools": [self._pool(pool) for pool in page]}
 
     def _pool(self, pool: FakePool) -> dict[str, Any]:
@@ -224,20 +224,20 @@ class TkeServer(CloudServer):
         }
         return {**common, "Regular": regular, "Native": None}
 
-    def _DescribeClusterInstances(self, told: dict[str, Any]) -> dict[str, Any]:  # noqa: N802
-        if told.get("InstanceRole") == "MASTER_ETCD":
+    def _DescribeClusterInstances(self, params: dict[str, Any]) -> dict[str, Any]:  # noqa: N802
+        if params.get("InstanceRole") == "MASTER_ETCD":
             found: list[tuple[FakePool | None, Machine]] = [(None, machine) for machine in self.masters]
         else:
-            wanted = {value for each in told["Filters"] for value in each["Values"]}
+            wanted = {value for each in params["Filters"] for value in each["Values"]}
             found = [(p, m) for p in self.fleet.pools.values() if p.id in wanted for m in p.machines]
-        page = [self._machine(pool, machine) for pool, machine in _page(found, told)]
+        page = [self._machine(pool, machine) for pool, machine in _page(found, params)]
         return {"TotalCount": len(found), "InstanceSet": page}
 
-    def _instances_of_2022(self, told: dict[str, Any]) -> dict[str, Any]:
-        (wanted,) = told["Filters"]
+    def _instances_of_2022(self, params: dict[str, Any]) -> dict[str, Any]:
+        (wanted,) = params["Filters"]
         assert wanted["Name"] == "NodePoolIds"
         found = [(p, m) for p in self.fleet.pools.values() if p.id in wanted["Values"] for m in p.machines]
-        page = [self._machine(pool, machine) | self._native(pool, machine) for pool, machine in _page(found, told)]
+        page = [self._machine(pool, machine) | self._native(pool, machine) for pool, machine in _page(found, params)]
         return {"TotalCount": len(found), "InstanceSet": page, "Errors": []}
 
     def _native(self, pool: FakePool, machine: Machine) -> dict[str, Any]:
@@ -261,13 +261,13 @@ class TkeServer(CloudServer):
             "NodePoolId": pool.id if pool else None,
         }
 
-    def _ModifyNodePoolDesiredCapacityAboutAsg(self, told: dict[str, Any]) -> dict[str, Any] | Answer:  # noqa: N802
-        return self._resized(told["NodePoolId"], told["DesiredCapacity"])
+    def _ModifyNodePoolDesiredCapacityAboutAsg(self, params: dict[str, Any]) -> dict[str, Any] | Reply:  # noqa: N802
+        return self._resized(params["NodePoolId"], params["DesiredCapacity"])
 
-    def _ScaleNodePool(self, told: dict[str, Any]) -> dict[str, Any] | Answer:  # noqa: N802
-        return self._resized(told["NodePoolId"], told["Replicas"])
+    def _ScaleNodePool(self, params: dict[str, Any]) -> dict[str, Any] | Reply:  # noqa: N802
+        return self._resized(params["NodePoolId"], params["Replicas"])
 
-    def _resized(self, pool_id: str, size: int) -> dict[str, Any] | Answer:
+    def _resized(self, pool_id: str, size: int) -> dict[str, Any] | Reply:
         pool = self.fleet.pools[pool_id]
         if pool.busy:
             return self._refused("ResourceUnavailable.NodePoolStateNotNormal", "the node pool is being updated")
@@ -276,22 +276,22 @@ class TkeServer(CloudServer):
         self.fleet.want(pool, size, sold_out=SOLD_OUT)
         return {}
 
-    def _ModifyClusterNodePool(self, told: dict[str, Any]) -> dict[str, Any]:  # noqa: N802
-        pool = self.fleet.pools[told["NodePoolId"]]
-        pool.min, pool.max, pool.autoscaled = told["MinNodesNum"], told["MaxNodesNum"], told["EnableAutoscale"]
+    def _ModifyClusterNodePool(self, params: dict[str, Any]) -> dict[str, Any]:  # noqa: N802
+        pool = self.fleet.pools[params["NodePoolId"]]
+        pool.min, pool.max, pool.autoscaled = params["MinNodesNum"], params["MaxNodesNum"], params["EnableAutoscale"]
         return {}
 
-    def _ModifyNodePool(self, told: dict[str, Any]) -> dict[str, Any]:  # noqa: N802
-        pool, native = self.fleet.pools[told["NodePoolId"]], told["Native"]
+    def _ModifyNodePool(self, params: dict[str, Any]) -> dict[str, Any]:  # noqa: N802
+        pool, native = self.fleet.pools[params["NodePoolId"]], params["Native"]
         pool.min, pool.max = native["Scaling"]["MinReplicas"], native["Scaling"]["MaxReplicas"]
         pool.autoscaled = native["EnableAutoscaling"]
         return {}
 
-    def _CreateNodePool(self, told: dict[str, Any]) -> dict[str, Any]:  # noqa: N802
-        native = dict(told["Native"])
+    def _CreateNodePool(self, params: dict[str, Any]) -> dict[str, Any]:  # noqa: N802
+        native = dict(params["Native"])
         size, scaling = native.pop("Replicas"), native["Scaling"]
         pool = self.add_pool(
-            told["Name"],
+            params["Name"],
             0,
             min=scaling["MinReplicas"],
             max=scaling["MaxReplicas"],
@@ -301,22 +301,22 @@ class TkeServer(CloudServer):
         self.fleet.want(pool, size)
         return {"NodePoolId": pool.id}
 
-    def _DeleteNodePool(self, told: dict[str, Any]) -> dict[str, Any]:  # noqa: N802
-        return self._deleted(told["NodePoolId"])
+    def _DeleteNodePool(self, params: dict[str, Any]) -> dict[str, Any]:  # noqa: N802
+        return self._deleted(params["NodePoolId"])
 
-    def _DeleteClusterNodePool(self, told: dict[str, Any]) -> dict[str, Any]:  # noqa: N802
-        assert told["KeepInstance"] is False
-        (pool_id,) = told["NodePoolIds"]
+    def _DeleteClusterNodePool(self, params: dict[str, Any]) -> dict[str, Any]:  # noqa: N802
+        assert params["KeepInstance"] is False
+        (pool_id,) = params["NodePoolIds"]
         return self._deleted(pool_id)
 
     def _deleted(self, pool_id: str) -> dict[str, Any]:
         self.fleet.delete(self.fleet.pools[pool_id])
         return {}
 
-    def _DeleteClusterInstances(self, told: dict[str, Any]) -> dict[str, Any]:  # noqa: N802
-        assert told["InstanceDeleteMode"] == "terminate"
+    def _DeleteClusterInstances(self, params: dict[str, Any]) -> dict[str, Any]:  # noqa: N802
+        assert params["InstanceDeleteMode"] == "terminate"
         lists: dict[str, list[str]] = {"Succ": [], "Failed": [], "NotFound": []}
-        for name in told["InstanceIds"]:
+        for name in params["InstanceIds"]:
             found = self.fleet.machine(name)
             which = "NotFound" if found is None else "Failed" if name in self.faults.refuse else "Succ"
             lists[which].append(name)
@@ -325,17 +325,17 @@ class TkeServer(CloudServer):
                 found[0].target -= self.lowers
         return {f"{name}InstanceIds": names for name, names in lists.items()}
 
-    def _DeleteClusterMachines(self, told: dict[str, Any]) -> dict[str, Any]:  # noqa: N802
-        assert told["EnableScaleDown"] is True
-        for name in told["MachineNames"]:
+    def _DeleteClusterMachines(self, params: dict[str, Any]) -> dict[str, Any]:  # noqa: N802
+        assert params["EnableScaleDown"] is True
+        for name in params["MachineNames"]:
             found = self.fleet.machine(name)
             if found:
                 self.fleet.leave(found[1])
                 found[0].target -= 1
         return {}
 
-    def _ScaleOutClusterMaster(self, told: dict[str, Any]) -> dict[str, Any]:  # noqa: N802
-        for each in told["ExistedInstancesForNode"]:
+    def _ScaleOutClusterMaster(self, params: dict[str, Any]) -> dict[str, Any]:  # noqa: N802
+        for each in params["ExistedInstancesForNode"]:
             assert each["NodeRole"] == "MASTER_ETCD"
             for name in each["ExistedInstancesPara"]["InstanceIds"]:
                 self.add_master(name)
@@ -348,13 +348,13 @@ class TkeServer(CloudServer):
         self.fleet.nodes.add(machine.node, self._provider_id(machine), {"node-role.kubernetes.io/master": ""})
 
 
-def _page(found: list[Any], told: dict[str, Any]) -> list[Any]:
-    assert told.get("Limit", 20) <= 100
-    return found[told.get("Offset", 0) :][: told.get("Limit", 20)]
+def _page(found: list[Any], params: dict[str, Any]) -> list[Any]:
+    assert params.get("Limit", 20) <= 100
+    return found[params.get("Offset", 0) :][: params.get("Limit", 20)]
 
 
 def _wrong(objects: dict[str, Any], name: str, value: dict[str, Any], where: str) -> Iterator[str]:
-    """Tell what of ``value`` the specification does not know, misses, or wants to be of another type."""
+    """Return what of ``value`` the specification does not know, misses, or wants to be of another type."""
     members = {member["name"]: member for member in objects[name]["members"]}
     yield from (f"{where}{key} is unknown" for key in value.keys() - members.keys())
     for key, member in members.items():

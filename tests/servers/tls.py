@@ -11,6 +11,9 @@ import trustme
 if TYPE_CHECKING:
     from pathlib import Path
 
+# A name that only a proxy of the tests resolves.
+BEHIND_PROXY = "api.cluster.test"
+
 
 @cache
 def authority() -> trustme.CA:
@@ -19,7 +22,7 @@ def authority() -> trustme.CA:
 
 @cache
 def certificate() -> trustme.LeafCert:
-    return authority().issue_cert("127.0.0.1")
+    return authority().issue_cert("127.0.0.1", BEHIND_PROXY)
 
 
 def server_tls() -> ssl.SSLContext:
