@@ -29,7 +29,6 @@ ABSENT = {
     "dns-outside",
     "load-balancer",
     "network-policy",
-    "probe-grpc",
     "volume-claim",
 }
 CNI = "/etc/cni/net.d/10-routed.conflist"
