@@ -26,16 +26,16 @@ class Command(Value):
 
 
 def judge(
-    seen: ClusterReading, *, etcd: bool, model: WorkerModel | None = None, front: str = ""
+    snapshot: ClusterReading, *, etcd: bool, model: WorkerModel | None = None, front: str = ""
 ) -> tuple[Command, ...]:
     """Return what each command can do on the cluster; ``etcd``: its members can be queried.
 
     ``front`` is why its load balancers cannot be changed.
     """
     unknown = "" if etcd else "etcd's certificates were not found, so its state is unknown"
-    refusal = _no_join(seen, own_files=model is None)
-    join = refusal or _new_nodes(model)
-    masters = _no_masters(seen) or unknown or front
+    refusal = _join_refusal(snapshot, own_files=model is None)
+    join = refusal or _describe_new_nodes(model)
+    masters = _control_plane_refusal(snapshot) or unknown or front
     return (
         Command(name="status", why=unknown),
         Command(name="lint"),
@@ -48,16 +48,16 @@ def judge(
     )
 
 
-def _no_masters(seen: ClusterReading) -> str:
-    installer = recognised(seen)
+def _control_plane_refusal(snapshot: ClusterReading) -> str:
+    installer = recognised(snapshot)
     if installer and installer.control_plane:
         return installer.control_plane
-    if any("kube-apiserver" in master.facts.contained for master in seen.masters):
+    if any("kube-apiserver" in master.facts.contained for master in snapshot.masters):
         return "the control plane runs in containers, not as systemd services"
-    return _no_join(seen, own_files=False)
+    return _join_refusal(snapshot, own_files=False)
 
 
-def _new_nodes(model: WorkerModel | None) -> str:
+def _describe_new_nodes(model: WorkerModel | None) -> str:
     if model is None:
         return "new nodes get scaler's own units and settings, not those of the existing nodes"
     secret = ", ".join(path for path, file in model.files.items() if file.secret)
@@ -66,19 +66,19 @@ def _new_nodes(model: WorkerModel | None) -> str:
     return f"new nodes are like {model.reference}" + (f", once you have {' and '.join(first)}" if first else "")
 
 
-def _no_join(seen: ClusterReading, *, own_files: bool) -> str:
+def _join_refusal(snapshot: ClusterReading, *, own_files: bool) -> str:
     """Return why a new node with scaler's ``own_files``, or the model's, would not be Ready; empty if it can be."""
-    if seen.api.kubeadm:
+    if snapshot.api.kubeadm:
         return ""
-    for master in seen.masters:
-        if why := _refused_by(master, own_files=own_files):
+    for master in snapshot.masters:
+        if why := _refusal_of_master(master, own_files=own_files):
             return why
-    if own_files and not seen.api.daemonsets:
+    if own_files and not snapshot.api.daemonsets:
         return "the cluster has no DaemonSet that sets up the pod network on a new node"
     return ""
 
 
-def _refused_by(master: HostReading, *, own_files: bool) -> str:
+def _refusal_of_master(master: HostReading, *, own_files: bool) -> str:
     server, manager = master.running("kube-apiserver"), master.running("kube-controller-manager")
     tokens = server.flag("enable-bootstrap-token-auth") if server else None
     if own_files and server and (tokens is None or tokens.value.lower() == "false"):

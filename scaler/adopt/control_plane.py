@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster, Host
 
 
-class Front(NamedTuple):
+class FoundBalancers(NamedTuple):
     """The variables about load balancers, their hosts, and why masters cannot be changed, if so."""
 
     variables: tuple[Variable, ...]
@@ -35,10 +35,10 @@ class Front(NamedTuple):
     refusal: str = ""
 
 
-def inspect(ssh: Ssh, login: Login, seen: ClusterReading, endpoint: str, named: Sequence[Host]) -> Front:
+def inspect(ssh: Ssh, login: Login, snapshot: ClusterReading, endpoint: str, named: Sequence[Host]) -> FoundBalancers:
     """Search the cluster's hosts, and those that the operator has ``named``, for load balancers."""
-    masters = {host.name: host.address for host in seen.masters}
-    hosts = {host.name: login.host(host.name, host.address) for host in seen.hosts} | {
+    masters = {host.name: host.address for host in snapshot.masters}
+    hosts = {host.name: login.host(host.name, host.address) for host in snapshot.hosts} | {
         host.name: host for host in named
     }
     results = on_each(hosts.values(), lambda host: in_place.find(ssh, host, masters))
@@ -49,7 +49,7 @@ def inspect(ssh: Ssh, login: Login, seen: ClusterReading, endpoint: str, named: 
                 f"--loadbalancer {host.address}: {results[host.name] or 'no load balancer there names a master'}"
             )
     source = next((f"{path} on {name}" for name, path in files.items()), "no load balancer was found")
-    servers = {h.name: endpoint_of(unit.api.server) for h in seen.hosts if (unit := h.unit("kubelet")) and unit.api}
+    servers = {h.name: endpoint_of(unit.api.server) for h in snapshot.hosts if (unit := h.unit("kubelet")) and unit.api}
     local = [
         port
         for name, (server, port) in servers.items()
@@ -63,18 +63,18 @@ def inspect(ssh: Ssh, login: Login, seen: ClusterReading, endpoint: str, named: 
             source=source,
         ),
     ]
-    fronts = {host.name: host.address for host in (named if local else map(hosts.__getitem__, files))}
+    balancers = {host.name: host.address for host in (named if local else map(hosts.__getitem__, files))}
     address, refusal = endpoint.rpartition(":")[0], ""
     if local:
         variables.append(Variable(name="local_api_port", value=local[0], source="the kubelets' kubeconfig"))
         if without := ", ".join(sorted(servers.keys() - files.keys())):
             refusal = f"the nodes use local load balancers, but no HAProxy or nginx runs as a service on {without}"
-    elif address not in {alias for name in (*masters, *fronts) for alias in hosts[name].aliases}:
-        if holder := next((name for name in fronts if address in interfaces(ssh, hosts[name])), ""):
+    elif address not in {alias for name in (*masters, *balancers) for alias in hosts[name].aliases}:
+        if holder := next((name for name in balancers if address in interfaces(ssh, hosts[name])), ""):
             variables.append(Variable(name="vip", value=address, source=f"a second address of {holder}"))
         elif not named:
             refusal = f"the load balancers at {endpoint} are unknown: name each one with adopt --loadbalancer"
-    return Front(tuple(variables), fronts, refusal)
+    return FoundBalancers(tuple(variables), balancers, refusal)
 
 
 def fetch_keys(ssh: Ssh, cluster: Cluster) -> Iterator[str]:

@@ -15,10 +15,9 @@ from scaler.gateways.local.text import read_utf8
 from scaler.model.names import ARCHITECTURES
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
+    from collections.abc import Iterable, Mapping
     from pathlib import Path
 
-    from scaler.adopt.commands import Command
     from scaler.adopt.hosts import Login
     from scaler.adopt.model import ClusterReading, Variable
 
@@ -31,13 +30,12 @@ _COMPONENTS = {"etcd": "etcd", "etcdctl": "etcd", "etcdutl": "etcd", "containerd
 _KUBERNETES = ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubelet", "kube-proxy", "kubectl")
 
 
-def variables_file(variables: Iterable[Variable], commands: Sequence[Command], login: Login) -> str:
-    """Return ``group_vars/all.yml``."""
+def variables_file(variables: Iterable[Variable], refused: Mapping[str, str], login: Login) -> str:
+    """Return ``group_vars/all.yml``; ``refused`` are the commands that do not work, each with the reason."""
     parts = [_HEADER]
     for each in variables:
         note = f"; {each.note}" if each.note else ""
         parts.append(_entry(each.name, each.value, f"{each.source}{note}"))
-    refused = {each.name: each.why for each in commands if not each.works}
     if refused:
         parts.append(_entry("refused_commands", refused, "Commands that scaler refuses on this cluster, and why"))
     parts.append(_entry("ansible_user", login.user, "--user"))
@@ -75,10 +73,12 @@ def _entry(name: str, value: object, comment: str) -> str:
     return f"# {' '.join(comment.split())}\n{text}"
 
 
-def hosts_file(groups: Mapping[str, Mapping[str, str]], seen: ClusterReading, login: Login) -> str:
+def hosts_file(groups: Mapping[str, Mapping[str, str]], snapshot: ClusterReading, login: Login) -> str:
     """Return ``hosts.yml`` with the hosts of each group, their addresses, and architectures that differ."""
-    others = set(ARCHITECTURES.values()) - {seen.masters[0].arch}
-    archs = {node.internal_ip: node.arch for node in seen.api.nodes} | {host.address: host.arch for host in seen.hosts}
+    others = set(ARCHITECTURES.values()) - {snapshot.masters[0].arch}
+    archs = {node.internal_ip: node.arch for node in snapshot.api.nodes} | {
+        host.address: host.arch for host in snapshot.hosts
+    }
 
     def variables(name: str, address: str) -> dict[str, str]:
         target = login.target(name, address)
@@ -93,10 +93,10 @@ def hosts_file(groups: Mapping[str, Mapping[str, str]], seen: ClusterReading, lo
     return f"# The hosts of the cluster. scaler changes this file when nodes join and leave.\n{text}"
 
 
-def manifest(seen: ClusterReading, versions: Mapping[str, str], architecture: str, kubectl: str) -> str:
+def manifest(snapshot: ClusterReading, versions: Mapping[str, str], architecture: str, kubectl: str) -> str:
     """Return ``binaries.sha256``: the digests of the cluster's binaries, and of this machine's ``kubectl``."""
     digests = {("kubectl", architecture): (kubectl, "the store")}
-    for host in seen.hosts:
+    for host in snapshot.hosts:
         for name, binary in host.facts.binaries.items():
             digests.setdefault((name, host.arch), (binary.sha256, f"{binary.path} on {host.name}"))
     lines = ["# SHA-256 of the binaries that the cluster runs, by their path in the store.\n"]

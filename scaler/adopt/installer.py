@@ -17,22 +17,22 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
     from scaler.adopt.model import ClusterReading
-    from scaler.drivers.installer.base import Installer
+    from scaler.drivers.installer.base import ClusterTool
     from scaler.model.inventory import Cluster
 
 
-def recognised(seen: ClusterReading) -> Installer | None:
+def recognised(snapshot: ClusterReading) -> ClusterTool | None:
     """Return the installer by what it left on the hosts and in the API."""
-    markers = {marker for host in seen.hosts for marker in host.facts.markers}
-    return installers.by_markers(markers, kubeadm=seen.api.kubeadm)
+    markers = {marker for host in snapshot.hosts for marker in host.facts.markers}
+    return installers.by_markers(markers, kubeadm=snapshot.api.kubeadm)
 
 
-def variables(seen: ClusterReading, path: Path | None) -> Iterator[Variable]:
+def variables(snapshot: ClusterReading, path: Path | None) -> Iterator[Variable]:
     """Yield the installer, and its inventory ``path``, which also shows an installer that left nothing on hosts."""
-    found = recognised(seen)
+    found = recognised(snapshot)
     if path and not (found and found.groups):
         found = installers.by_groups(inventory.read(path).groups)
-        if found is None or found.uses_kubeadm is not seen.api.kubeadm:
+        if found is None or found.uses_kubeadm is not snapshot.api.kubeadm:
             raise InputError(
                 f"--installer-inventory {path}: neither the hosts nor its groups show that kubeasz or kubespray built "
                 "this cluster",
@@ -40,7 +40,7 @@ def variables(seen: ClusterReading, path: Path | None) -> Iterator[Variable]:
             )
         yield Variable(name="installer", value=found.name, source=f"the groups in {path}")
     elif found:
-        left = ((marker, host) for host in seen.hosts for marker in host.facts.markers if marker in found.markers)
+        left = ((marker, host) for host in snapshot.hosts for marker in host.facts.markers if marker in found.markers)
         places = (f"{marker.partition(':')[0]} on {host.name}" for marker, host in left)
         yield Variable(name="installer", value=found.name, source=next(places, "ConfigMap kube-system/kubeadm-config"))
     if path:

@@ -44,7 +44,7 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster, Host
 
 APISERVER = "kube-apiserver"
-# Of more workers only so many are read; all others are in the inventory too.
+# At most this many workers are read; all others are in the inventory too.
 SAMPLE = 20
 
 
@@ -106,7 +106,7 @@ def adopt(
     missing = [parent for parent in target.parents if not parent.exists()]
     try:
         with new_directory(target) as partial:
-            found = _read(address, name, partial, login, accept, progress, choices)
+            found = _read_cluster(address, name, partial, login, accept, progress, choices)
             progress("checking the new inventory")
             cluster = inventory.read(partial)
             found = found._replace(warnings=(*found.warnings, *installer.warnings(cluster)))
@@ -138,7 +138,7 @@ def refresh(
         # Masters that scaler added have no administrator's kubeconfig.
         with suppress(OSError):
             shutil.copy(cluster.settings.admin_kubeconfig, private / "admin.kubeconfig")
-        found = _read(own.address, cluster.name, private, login, accept, progress, choices)
+        found = _read_cluster(own.address, cluster.name, private, login, accept, progress, choices)
     cluster = installer.record(cluster, found.variables, progress)
     if choices.reference and found.workers.model:
         progress(
@@ -151,7 +151,7 @@ def refresh(
     return cluster, (*different, *of_workers(cluster, found.workers.read))
 
 
-def _read(
+def _read_cluster(
     address: str,
     name: str,
     directory: Path,
@@ -164,7 +164,7 @@ def _read(
         # A wrong path is refused before any host is contacted.
         read_inventory(choices.installer_inventory)
     given, address = hosts.targets(choices.ssh_addresses), canonical(address)
-    first = login._replace(targets={}).host(name_of(address), address)
+    first = login._replace(targets={}).host(_provisional_name(address), address)
     known_hosts, reached = directory / "known_hosts", hosts.reached_at(address)
     for error in hosts.trust(login, {first.name: [first.address]}, known_hosts, accept)[1].values():
         raise UnreachableError(error.message, hint="check address, port and sshd")
@@ -173,31 +173,33 @@ def _read(
         master = hosts.read(ssh, first, "administrators binaries").model_copy(update={"address": reached})
         _must_be_a_master(master)
         version = _version(master)
-        kubectl = _kubectl(ssh, first, master, version, progress)
+        kubectl = _fetch_kubectl(ssh, first, master, version, progress)
         kube = _connect(master, directory / "admin.kubeconfig", kubectl, choices.administrator)
         progress("reading Nodes, Services and DaemonSets from the API")
         api = _api(kube)
         master = master.model_copy(update={"address": _cluster_address(ssh, first, master, api)})
-        login = _with_given(login, given, api, master).with_targets({master.address: first.address})
-        seen, groups, login = _hosts(ssh, login, api, master, known_hosts, accept, progress, choices.reference)
-        found = (*variables.every(name, seen), *installer.variables(seen, choices.installer_inventory))
+        login = _with_ssh_addresses(login, given, api, master).with_targets({master.address: first.address})
+        snapshot, groups, login = _read_hosts(ssh, login, api, master, known_hosts, accept, progress, choices.reference)
+        found = (*variables.discover(name, snapshot), *installer.variables(snapshot, choices.installer_inventory))
         _use_endpoint(directory / "admin.kubeconfig", found, kube)
         values = {each.name: each.value for each in found}
         progress("building the worker model")
-        built = workers.inspect(ssh, login, seen, str(values["pod_cidr"]), choices.reference)
+        built = workers.inspect(ssh, login, snapshot, str(values["pod_cidr"]), choices.reference)
         if built.model:
             secret_files.write(directory / secret_files.PLACE, built.model)
             found += (
                 Variable(name="worker_model", value=secret_files.PLACE, source=f"the files of {built.model.reference}"),
             )
-        named = _named(ssh, login, seen, choices.loadbalancers, known_hosts, accept)
+        named = _named_load_balancers(ssh, login, snapshot, choices.loadbalancers, known_hosts, accept)
         login = login.with_targets({host.address: host.connection.address for host in named})
-        front = control_plane.inspect(ssh, login, seen, str(values["api_endpoint"]), named)
-        found += front.variables
-        groups = ({"loadbalancers": front.hosts} if front.hosts else {}) | groups
-        can = commands.judge(seen, etcd="etcd_client" in values, model=built.model, front=front.refusal)
-        _write(directory, seen, groups, found, can, login, kubectl)
-        return Adopted(directory, version, groups, found, can, (*_warnings(seen, found), *built.errors), built)
+        balancers = control_plane.inspect(ssh, login, snapshot, str(values["api_endpoint"]), named)
+        found += balancers.variables
+        groups = ({"loadbalancers": balancers.hosts} if balancers.hosts else {}) | groups
+        supported = commands.judge(snapshot, etcd="etcd_client" in values, model=built.model, front=balancers.refusal)
+        _write_inventory(directory, snapshot, groups, found, supported, login, kubectl)
+        return Adopted(
+            directory, version, groups, found, supported, (*_warnings(snapshot, found), *built.errors), built
+        )
 
 
 def _cluster_address(ssh: ParamikoSsh, host: Host, master: HostReading, api: ApiReading) -> str:
@@ -209,7 +211,7 @@ def _cluster_address(ssh: ParamikoSsh, host: Host, master: HostReading, api: Api
     return next((address for address in api.masters if address in own), master.address)
 
 
-def _with_given(login: Login, given: Mapping[str, str], api: ApiReading, master: HostReading) -> Login:
+def _with_ssh_addresses(login: Login, given: Mapping[str, str], api: ApiReading, master: HostReading) -> Login:
     """Return ``login`` with the ``given`` addresses for SSH; raises InputError for a name that no Node has."""
     nodes = {node.name: node.internal_ip for node in api.nodes} | {master.facts.hostname: master.address}
     for name in given:
@@ -229,16 +231,16 @@ def _fetch_keys(cluster: Cluster, choices: Choices, progress: Callable[[str], No
             progress(line)
 
 
-def _named(
-    ssh: ParamikoSsh, login: Login, seen: ClusterReading, given: tuple[str, ...], known_hosts: Path, accept: Accept
+def _named_load_balancers(
+    ssh: ParamikoSsh, login: Login, snapshot: ClusterReading, given: tuple[str, ...], known_hosts: Path, accept: Accept
 ) -> list[Host]:
     """Return the hosts at the ``given`` addresses, by the names that they have in the cluster or give themselves."""
-    addresses, names = list(map(hosts.resolved, given)), {host.address: host.name for host in seen.hosts}
+    addresses, names = list(map(hosts.resolved, given)), {host.address: host.name for host in snapshot.hosts}
     as_given = {
         address: canonical(each) for address, each in zip(addresses, given, strict=True) if address not in names
     }
     login = login._replace(targets={**as_given, **login.targets})
-    new = {name_of(address): address for address in as_given}
+    new = {_provisional_name(address): address for address in as_given}
     tried = {name: [login.target(name, address)] for name, address in new.items()}
     for name, error in hosts.trust(login, tried, known_hosts, accept)[1].items():
         raise hosts.unreachable(new[name], error)
@@ -249,7 +251,7 @@ def _named(
     return [login.host(names[address], address) for address in addresses]
 
 
-def name_of(address: str) -> str:
+def _provisional_name(address: str) -> str:
     """Return a name for a host whose own name is not known yet."""
     return address.replace(":", "-").strip("-") if ":" in address else address
 
@@ -283,48 +285,50 @@ def _own_architecture(master: HostReading) -> str:
     return ARCHITECTURES.get(platform.machine(), master.arch)
 
 
-def _kubectl(ssh: ParamikoSsh, host: Host, master: HostReading, version: str, progress: Callable[[str], None]) -> Path:
+def _fetch_kubectl(
+    ssh: ParamikoSsh, host: Host, master: HostReading, version: str, progress: Callable[[str], None]
+) -> Path:
     """Return the cluster's kubectl on this machine; copy it from the master if the store does not have it."""
     own = _own_architecture(master)
     path = cache_dir() / "store" / Binary("kubernetes", version, own, "kubectl").path
     if path.is_file():
         return path
-    there = master.facts.binaries.get("kubectl")
-    if there is None or own != master.arch:
+    binary = master.facts.binaries.get("kubectl")
+    if binary is None or own != master.arch:
         raise PreflightError(
             f"{master.facts.hostname} has no kubectl for {own} beside its components",
             hint=f"put kubectl {version} to {path} on this machine, and run the same command again",
         )
     progress(f"copying kubectl {version} from {master.facts.hostname}")
     path.parent.mkdir(parents=True, exist_ok=True)
-    ssh.fetch(host, there.path, path)
+    ssh.fetch(host, binary.path, path)
     path.chmod(0o755)
     return path
 
 
 def _connect(master: HostReading, target: Path, kubectl: Path, given: Administrator | None) -> Kube:
     """Write an administrator's kubeconfig to ``target``, and return a client that uses it with this master."""
-    wrong = []
-    chosen: tuple[str, Administrator] | None = None
+    errors = []
+    chosen = ""
     for each in [given] if given else master.facts.administrators:
         try:
             text = kubeconfigs.portable(each, _server(master), kubeconfigs.server_name(master))
         except InputError as e:
-            wrong.append(e.message)
+            errors.append(e.message)
             continue
-        if chosen is None or kubeconfigs.is_administrator(text):
-            chosen = text, each
-            if kubeconfigs.is_administrator(text):
-                break
-    if chosen is None and not target.exists():
+        if kubeconfigs.is_administrator(text):
+            chosen = text
+            break
+        chosen = chosen or text
+    if not chosen and not target.exists():
         raise PreflightError(
             f"{master.facts.hostname} has no administrator's kubeconfig: "
-            + ("; ".join(wrong) or "/root/.kube/config and /etc/kubernetes/admin.conf do not exist"),
+            + ("; ".join(errors) or "/root/.kube/config and /etc/kubernetes/admin.conf do not exist"),
             hint="run the same command with --kubeconfig FILE, an administrator's kubeconfig on this machine, like the "
             "admin.kubeconfig of an earlier inventory; nothing was written",
         )
     if chosen:
-        write_atomically(target, chosen[0].encode(), mode=0o600)
+        write_atomically(target, chosen.encode(), mode=0o600)
     return Kubectl(kubectl, target, cache_dir() / "kubectl" / "adopt")
 
 
@@ -350,7 +354,7 @@ def _api(kube: Kube) -> ApiReading:
     return api_reading(version, objects)
 
 
-def _hosts(
+def _read_hosts(
     ssh: ParamikoSsh,
     login: Login,
     api: ApiReading,
@@ -365,7 +369,7 @@ def _hosts(
     Returns them, the inventory's groups, and the login with the addresses at which SSH answered.
     """
     main = master.address
-    masters = list(dict.fromkeys([main, *(address for address in api.masters)]))
+    masters = list(dict.fromkeys([main, *api.masters]))
     members = [kubeconfigs.endpoint_of(url)[0] for url in _etcd_servers(master)]
     members = [main if is_loopback(each) else hosts.resolved(each) for each in members]
     nodes = {node.internal_ip: node.name for node in api.nodes if node.internal_ip}
@@ -396,7 +400,7 @@ def _hosts(
     # A master that is no Node has only the name that it gives itself.
     names |= {a: r.facts.hostname for a, r in by_address.items() if a not in nodes}
     named = {a: r.model_copy(update={"name": names.get(a, r.name)}) for a, r in by_address.items()}
-    seen = ClusterReading(
+    snapshot = ClusterReading(
         api=api,
         masters=tuple(named[address] for address in masters),
         etcd=tuple(named[address] for address in dict.fromkeys(members)),
@@ -404,7 +408,7 @@ def _hosts(
         away={name: error.message for name, error in errors.items()} | away,
     )
     groups = {"masters": masters, "etcd": list(dict.fromkeys(members)), "workers": workers}
-    return seen, {group: {names[a]: a for a in every} for group, every in groups.items()} | {"standby": {}}, login
+    return snapshot, {group: {names[a]: a for a in every} for group, every in groups.items()} | {"standby": {}}, login
 
 
 def _etcd_servers(master: HostReading) -> tuple[str, ...]:
@@ -425,28 +429,29 @@ def _use_endpoint(path: Path, found: tuple[Variable, ...], kube: Kube) -> None:
     write_atomically(path, config.encode(), mode=0o600)
 
 
-def _write(
+def _write_inventory(
     directory: Path,
-    seen: ClusterReading,
+    snapshot: ClusterReading,
     groups: Mapping[str, Mapping[str, str]],
     found: tuple[Variable, ...],
-    can: tuple[Command, ...],
+    supported: tuple[Command, ...],
     login: Login,
     kubectl: Path,
 ) -> None:
     values = {each.name: str(each.value) for each in found}
     known = {name: values.get(f"{name}_version", "") for name in ("kubernetes", "etcd", "containerd")}
-    own = _own_architecture(seen.masters[0])
-    write_atomically(directory / "group_vars" / "all.yml", files.variables_file(found, can, login).encode())
-    write_atomically(directory / "binaries.sha256", files.manifest(seen, known, own, sha256(kubectl)).encode())
-    write_atomically(directory / "hosts.yml", files.hosts_file(groups, seen, login).encode())
+    own = _own_architecture(snapshot.masters[0])
+    refused = {each.name: each.why for each in supported if not each.works}
+    write_atomically(directory / "group_vars" / "all.yml", files.variables_file(found, refused, login).encode())
+    write_atomically(directory / "binaries.sha256", files.manifest(snapshot, known, own, sha256(kubectl)).encode())
+    write_atomically(directory / "hosts.yml", files.hosts_file(groups, snapshot, login).encode())
 
 
-def _warnings(seen: ClusterReading, found: tuple[Variable, ...]) -> Iterator[str]:
+def _warnings(snapshot: ClusterReading, found: tuple[Variable, ...]) -> Iterator[str]:
     """Yield what the operator should know: hosts that were not read, and units that differ from what runs."""
-    for name, why in seen.away.items():
+    for name, why in snapshot.away.items():
         yield f"{name} could not be read: {why}"
-    for host in seen.hosts:
+    for host in snapshot.hosts:
         for unit in host.set_up.units:
             running, disk = host.running(unit.component), host.on_disk(unit.component)
             if running is None or disk is None:

@@ -28,30 +28,30 @@ DEFAULT_SERVICES = "10.0.0.0/24"
 _LOOPBACK = ("https://127.0.0.1:2379", "https://0.0.0.0:2379", "https://[::]:2379", "https://localhost:2379")
 
 
-def every(name: str, seen: ClusterReading) -> tuple[Variable, ...]:
+def discover(name: str, snapshot: ClusterReading) -> tuple[Variable, ...]:
     """Return all variables of the cluster that is to be called ``name``.
 
     Raises PreflightError if something is missing that no inventory can do without.
     """
     return (
         Variable(name="cluster_name", value=name, source="--name"),
-        *_versions(seen),
-        endpoint(seen),
-        *_networks(seen),
-        *_dns(seen),
-        *_network_driver(seen),
-        *_runtime(seen),
-        *_binaries(seen),
-        *etcd_client(seen),
-        *_masters_take_pods(seen),
+        *_versions(snapshot),
+        endpoint(snapshot),
+        *_networks(snapshot),
+        *_dns(snapshot),
+        *_network_driver(snapshot),
+        *_runtime(snapshot),
+        *_binaries(snapshot),
+        *etcd_client(snapshot),
+        *_masters_take_pods(snapshot),
     )
 
 
-def endpoint(seen: ClusterReading) -> Variable:
+def endpoint(snapshot: ClusterReading) -> Variable:
     """Return HOST:PORT of the API for this machine and for new nodes."""
-    first = seen.masters[0]
+    first = snapshot.masters[0]
     fallback = join_host_port(first.address, API_PORT)
-    for host in (*seen.workers, *seen.masters):
+    for host in (*snapshot.workers, *snapshot.masters):
         unit = host.unit("kubelet")
         if unit is None or unit.api is None:
             continue
@@ -66,11 +66,11 @@ def endpoint(seen: ClusterReading) -> Variable:
     return Variable(name="api_endpoint", value=fallback, source=f"address of {first.name}")
 
 
-def _versions(seen: ClusterReading) -> Iterator[Variable]:
-    yield Variable(name="kubernetes_version", value=release(seen.api.version), source="/version of the API server")
-    first = seen.masters[0]
+def _versions(snapshot: ClusterReading) -> Iterator[Variable]:
+    yield Variable(name="kubernetes_version", value=release(snapshot.api.version), source="/version of the API server")
+    first = snapshot.masters[0]
     yield Variable(name="kubernetes_arch", value=first.arch, source=f"uname -m on {first.name}")
-    for host in seen.etcd:
+    for host in snapshot.etcd:
         unit = host.unit("etcd")
         if version := release(unit.running or unit.version) if unit else host.facts.etcd_tag:
             yield Variable(name="etcd_version", value=version, source=f"the running etcd on {host.name}")
@@ -81,18 +81,18 @@ def _versions(seen: ClusterReading) -> Iterator[Variable]:
     )
 
 
-def _networks(seen: ClusterReading) -> Iterator[Variable]:
-    services, source = _flag(seen, "kube-apiserver", "service-cluster-ip-range")
-    address = next((s.address for s in seen.api.services if (s.namespace, s.name) == ("default", "kubernetes")), "")
+def _networks(snapshot: ClusterReading) -> Iterator[Variable]:
+    services, source = _flag(snapshot, "kube-apiserver", "service-cluster-ip-range")
+    address = next((s.address for s in snapshot.api.services if (s.namespace, s.name) == ("default", "kubernetes")), "")
     note = ""
     if not services:
         services, source = DEFAULT_SERVICES, "default of the API server, which has no --service-cluster-ip-range"
     chosen, note = _one_family(services, address)
     if address and ip_address(address) not in ip_network(chosen):
         note = f"but Service default/kubernetes has {address}"
-    pods, pods_from = _flag(seen, "kube-controller-manager", "cluster-cidr")
+    pods, pods_from = _flag(snapshot, "kube-controller-manager", "cluster-cidr")
     if not pods:
-        pods, pods_from = _flag(seen, "kube-proxy", "cluster-cidr", "clusterCIDR")
+        pods, pods_from = _flag(snapshot, "kube-proxy", "cluster-cidr", "clusterCIDR")
     if not pods:
         raise PreflightError(
             "the pod network is unknown: neither kube-controller-manager nor kube-proxy has --cluster-cidr",
@@ -100,16 +100,16 @@ def _networks(seen: ClusterReading) -> Iterator[Variable]:
         )
     pod_network, pod_note = _one_family(pods, address)
     yield Variable(name="pod_cidr", value=pod_network, source=pods_from, note=pod_note)
-    yield _mask(seen, pod_network)
+    yield _mask(snapshot, pod_network)
     yield Variable(name="service_cidr", value=chosen, source=source, note=note)
 
 
-def _mask(seen: ClusterReading, pods: str) -> Variable:
-    known = next((cidr for node in seen.api.nodes if (cidr := node.spec.pod_cidr)), "")
+def _mask(snapshot: ClusterReading, pods: str) -> Variable:
+    known = next((cidr for node in snapshot.api.nodes if (cidr := node.spec.pod_cidr)), "")
     if known and ip_network(known).version == ip_network(pods).version:
         length = ip_network(known).prefixlen
         return Variable(name="pod_cidr_node_mask", value=length, source="spec.podCIDR of the Nodes")
-    given, source = _flag(seen, "kube-controller-manager", "node-cidr-mask-size")
+    given, source = _flag(snapshot, "kube-controller-manager", "node-cidr-mask-size")
     default = 24 if ip_network(pods).version == 4 else 64  # noqa: PLR2004 - the version of IP
     length = int(given) if given.isdigit() else default
     return Variable(name="pod_cidr_node_mask", value=length, source=source or "default of Kubernetes")
@@ -120,18 +120,22 @@ def _one_family(networks: str, service: str) -> tuple[str, str]:
     try:
         parts = [ip_network(part.strip(), strict=False) for part in networks.split(",")]
     except ValueError as e:
-        raise PreflightError(f"a component runs with a network that is none: {e}", hint="nothing was written") from e
+        raise PreflightError(f"a component runs with an invalid network: {e}", hint="nothing was written") from e
     version = ip_address(service).version if service else parts[0].version
     found = next((part for part in parts if part.version == version), parts[0])
     return str(found), f"the cluster is dual-stack: {networks}; scaler uses this one" if len(parts) > 1 else ""
 
 
-def _dns(seen: ClusterReading) -> Iterator[Variable]:
+def _dns(snapshot: ClusterReading) -> Iterator[Variable]:
     found = next(
-        (s for s in seen.api.services if s.namespace == "kube-system" and DNS_PORT in s.ports and s.address != "None"),
+        (
+            s
+            for s in snapshot.api.services
+            if s.namespace == "kube-system" and DNS_PORT in s.ports and s.address != "None"
+        ),
         None,
     )
-    given, where = _kubelets(seen, "cluster-dns", "clusterDNS")
+    given, where = _kubelet_setting(snapshot, "cluster-dns", "clusterDNS")
     if found:
         note = f"kubelets write {given} into pods ({where})" if given and found.address not in given.split(",") else ""
         source = f"Service kube-system/{found.name}"
@@ -140,35 +144,35 @@ def _dns(seen: ClusterReading) -> Iterator[Variable]:
         note = "no Service in kube-system has port 53"
         yield Variable(name="cluster_dns", value=given.split(",")[0], source=where, note=note)
     else:
-        services = _flag(seen, "kube-apiserver", "service-cluster-ip-range")[0] or DEFAULT_SERVICES
+        services = _flag(snapshot, "kube-apiserver", "service-cluster-ip-range")[0] or DEFAULT_SERVICES
         network = ip_network(_one_family(services, "")[0])
         note = "the cluster has no DNS Service, and kubelets name none"
         yield Variable(name="cluster_dns", value=str(network[10]), source="the usual address", note=note)
-    domain, source = _kubelets(seen, "cluster-domain", "clusterDomain")
+    domain, source = _kubelet_setting(snapshot, "cluster-domain", "clusterDomain")
     if domain:
         yield Variable(name="cluster_domain", value=domain.rstrip("."), source=source)
 
 
-def _network_driver(seen: ClusterReading) -> Iterator[Variable]:
-    driver = next(((DAEMONSETS[each], each) for each in seen.api.daemonsets if each in DAEMONSETS), None)
+def _network_driver(snapshot: ClusterReading) -> Iterator[Variable]:
+    driver = next(((DAEMONSETS[each], each) for each in snapshot.api.daemonsets if each in DAEMONSETS), None)
     if driver:
         yield Variable(name="cni", value=driver[0], source=f"DaemonSet {driver[1]}")
     else:
-        host = next(iter((*seen.workers, *seen.masters)))
+        host = next(iter((*snapshot.workers, *snapshot.masters)))
         files = ", ".join(host.facts.networks) or "no file"
         note = f"{files} in /etc/cni/net.d of {host.name}"
         yield Variable(name="cni", value="none", source="no DaemonSet of a network that scaler knows", note=note)
-    for host in (*seen.workers, *seen.masters):
+    for host in (*snapshot.workers, *snapshot.masters):
         if mode := "none" if "kube-proxy" in host.facts.pods else host.facts.proxy_mode:
             yield Variable(name="kube_proxy_mode", value=mode, source=f"the running kube-proxy on {host.name}")
             return
 
 
-def _runtime(seen: ClusterReading) -> Iterator[Variable]:
-    driver, source = _kubelets(seen, "cgroup-driver", "cgroupDriver")
+def _runtime(snapshot: ClusterReading) -> Iterator[Variable]:
+    driver, source = _kubelet_setting(snapshot, "cgroup-driver", "cgroupDriver")
     note = "" if driver else "default of the kubelet"
     yield Variable(name="cgroup_driver", value=driver or "cgroupfs", source=source or "kubelet", note=note)
-    for host in (*seen.workers, *seen.masters):
+    for host in (*snapshot.workers, *snapshot.masters):
         runtime = host.running("containerd")
         if runtime is None:
             continue
@@ -182,27 +186,27 @@ def _runtime(seen: ClusterReading) -> Iterator[Variable]:
                 value = field.value.strip("[]").split(",")[0].strip(" \"'")
                 yield Variable(name=name, value=value, source=f"{field.place.file} on {host.name}")
         break
-    if image := _busybox(seen):
+    if image := _busybox(snapshot):
         yield Variable(name="verify_image", value=image, source="an image that is on every Node; for smoke tests")
 
 
-def _busybox(seen: ClusterReading) -> str:
+def _busybox(snapshot: ClusterReading) -> str:
     """Return an image of busybox that every Node has already, with a tag."""
-    lists = [set(images) for images in seen.api.images.values()]
+    lists = [set(images) for images in snapshot.api.images.values()]
     common = sorted(set.intersection(*lists)) if lists else []
     return next((each for each in common if re.search(r"(^|/)busybox:[\w.-]+$", each)), "")
 
 
-def _binaries(seen: ClusterReading) -> Iterator[Variable]:
-    for host in (*seen.workers, *seen.masters):
+def _binaries(snapshot: ClusterReading) -> Iterator[Variable]:
+    for host in (*snapshot.workers, *snapshot.masters):
         if kubelet := host.facts.binaries.get("kubelet"):
             yield Variable(name="bin_dir", value=_directory(kubelet.path), source=f"the running kubelet on {host.name}")
             return
 
 
-def etcd_client(seen: ClusterReading) -> Iterator[Variable]:
+def etcd_client(snapshot: ClusterReading) -> Iterator[Variable]:
     """Yield how scaler queries a member of etcd on its own host: with the files that the member itself uses."""
-    for host in seen.etcd:
+    for host in snapshot.etcd:
         member = host.running("etcd")
         if member is None:
             continue
@@ -235,21 +239,21 @@ _ETCD_FILES = {
 }
 
 
-def _masters_take_pods(seen: ClusterReading) -> Iterator[Variable]:
-    nodes = [node for host in seen.masters if (node := seen.api.node_at(host.address))]
+def _masters_take_pods(snapshot: ClusterReading) -> Iterator[Variable]:
+    nodes = [node for host in snapshot.masters if (node := snapshot.api.node_at(host.address))]
     if not nodes:
         yield Variable(name="masters_are_nodes", value=False, source="no Node has the address of a master")
-    elif all(_open(node) for node in nodes):
+    elif all(_takes_pods(node) for node in nodes):
         yield Variable(name="master_is_worker", value=True, source="the masters' Nodes have no taint, and take pods")
 
 
-def _open(node: Node) -> bool:
+def _takes_pods(node: Node) -> bool:
     return not node.spec.unschedulable and all(taint.effect == "PreferNoSchedule" for taint in node.spec.taints)
 
 
-def _flag(seen: ClusterReading, component: str, flag: str, field: str = "") -> tuple[str, str]:
+def _flag(snapshot: ClusterReading, component: str, flag: str, field: str = "") -> tuple[str, str]:
     """Return the value of a setting and where it was read: of the first host on which the component runs."""
-    for host in seen.hosts:
+    for host in snapshot.hosts:
         running = host.running(component)
         setting = running.value(flag, field) if running else None
         if setting and setting.value:
@@ -257,10 +261,10 @@ def _flag(seen: ClusterReading, component: str, flag: str, field: str = "") -> t
     return "", ""
 
 
-def _kubelets(seen: ClusterReading, flag: str, field: str) -> tuple[str, str]:
+def _kubelet_setting(snapshot: ClusterReading, flag: str, field: str) -> tuple[str, str]:
     """Return a setting of the workers' kubelets, or of the masters' if there are no workers."""
-    of_workers = _flag(seen.model_copy(update={"masters": (), "etcd": ()}), "kubelet", flag, field)
-    return of_workers if of_workers[0] else _flag(seen, "kubelet", flag, field)
+    of_workers = _flag(snapshot.model_copy(update={"masters": (), "etcd": ()}), "kubelet", flag, field)
+    return of_workers if of_workers[0] else _flag(snapshot, "kubelet", flag, field)
 
 
 def _directory(path: str) -> str:

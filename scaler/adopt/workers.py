@@ -6,7 +6,7 @@ from statistics import mode
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import PreflightError, ScalerError
-from scaler.gateways.ssh import each
+from scaler.gateways.parallel import run_each
 from scaler.install.reference import worker
 from scaler.install.reference.build import build
 from scaler.install.reference.control_plane import of_flags
@@ -28,15 +28,17 @@ class Workers(NamedTuple):
     errors: tuple[str, ...] = ()
 
 
-def inspect(ssh: Ssh, login: Login, seen: ClusterReading, pod_network: str, reference: str) -> Workers:
-    """Read the Ready workers of ``seen``, and build the model of ``reference`` or of their majority."""
-    nodes = {host.name: node for host in seen.workers if (node := seen.api.node_at(host.address)) and node.ready}
+def inspect(ssh: Ssh, login: Login, snapshot: ClusterReading, pod_network: str, reference: str) -> Workers:
+    """Read the Ready workers of ``snapshot``, and build the model of ``reference`` or of their majority."""
+    nodes = {
+        host.name: node for host in snapshot.workers if (node := snapshot.api.node_at(host.address)) and node.ready
+    }
 
-    def one(name: str) -> Worker:
+    def read_worker(name: str) -> Worker:
         host = login.host(name, nodes[name].internal_ip)
-        return worker.read(ssh, host, nodes[name], pod_network, daemonset=seen.api.network_daemonset)
+        return worker.read(ssh, host, nodes[name], pod_network, daemonset=snapshot.api.network_daemonset)
 
-    results = each(nodes, one).values()
+    results = run_each(nodes, read_worker).values()
     read = tuple(item for item in results if not isinstance(item, ScalerError))
     errors = tuple(item.message for item in results if isinstance(item, ScalerError))
     # A model has the programs of one architecture.
@@ -46,17 +48,17 @@ def inspect(ssh: Ssh, login: Login, seen: ClusterReading, pod_network: str, refe
     if others := ", ".join(name for name, other in archs.items() if other != arch):
         errors += (f"the worker model is for {arch}; not compared, since their architecture differs: {others}",)
     try:
-        model = build(alike, control_plane(seen), reference) if read or reference else None
+        model = build(alike, control_plane(snapshot), reference) if read or reference else None
     except PreflightError as e:
         if reference:
             raise
         return Workers(read, None, (*errors, e.message))
-    names = [node.name for node in seen.api.nodes] + [host.name for host in seen.hosts]
+    names = [node.name for node in snapshot.api.nodes] + [host.name for host in snapshot.hosts]
     return Workers(read, model and model.with_nodes(names), errors)
 
 
-def control_plane(seen: ClusterReading) -> ControlPlane:
+def control_plane(snapshot: ClusterReading) -> ControlPlane:
     """Return what the masters do for a new node."""
-    running = [filter(None, map(master.running, CONTROL_PLANE)) for master in seen.masters]
+    running = [filter(None, map(master.running, CONTROL_PLANE)) for master in snapshot.masters]
     flags = [{flag.name: flag.value for component in each for flag in component.flags} for each in running]
-    return of_flags(flags, network_daemonset=seen.api.network_daemonset)
+    return of_flags(flags, network_daemonset=snapshot.api.network_daemonset)

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.drivers import installer as installers
 from scaler.drivers.installer import inventory
 from scaler.drivers.installer.base import Change
 from scaler.drivers.installer.compare import differences
-from scaler.drivers.installer.update import Update, by_hand, usual_lines
+from scaler.drivers.installer.update import Update, manual_edit_message, usual_lines
 from scaler.engine import history
 from scaler.errors import InputError, ScalerError
 from scaler.plan.plan import Plan
@@ -18,8 +18,8 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from scaler.app.session import Session
-    from scaler.drivers.installer.base import Installer
-    from scaler.drivers.installer.update import Line, State
+    from scaler.drivers.installer.base import ClusterTool
+    from scaler.drivers.installer.update import InventoryLine, State
     from scaler.engine.events import Event
     from scaler.model.inventory import Cluster, Host
 
@@ -33,23 +33,31 @@ _JOINED = {
 _OWN_INVENTORY = {"inventory_written", "inventory_pruned"}
 
 
-def opened(cluster: Cluster, installer: Installer, path: Path) -> inventory.Inventory:
+def opened(cluster: Cluster, installer: ClusterTool, path: Path) -> inventory.Inventory:
     """Read the inventory ``path`` of ``installer``; raises InputError if it is not that of ``cluster``."""
     found = inventory.Inventory(installer, inventory.read(path))
     found.must_be_of(cluster.hosts().values())
     return found
 
 
+class _Edit(NamedTuple):
+    changes: Sequence[Change]
+    file: inventory.Inventory
+    lines: tuple[InventoryLine, ...]
+    content: str
+
+
 class Tracker:
     """An observer that learns which hosts a run changes, to update the installer's inventory when it ends."""
 
-    def __init__(self, session: Session, plan: Plan, installer: Installer) -> None:
+    def __init__(self, session: Session, plan: Plan, installer: ClusterTool) -> None:
         self._session, self._plan, self._installer = session, plan, installer
         self._cluster = session.cluster
         self._shared = installers.is_shared(self._cluster, installer)
         self._path = installers.path_of(self._cluster, installer)
         self._completed: dict[str, set[str]] = {}
-        self._earlier = self._of_earlier_runs()
+        self._earlier = self._earlier_changes()
+        self._last_edit: _Edit | None = None
 
     def hear(self, event: Event) -> None:
         """Record the steps that succeed."""
@@ -66,13 +74,12 @@ class Tracker:
         if not changes:
             return None
         if path is None:
-            return self._without_file("planned", "this change makes its inventory out of date", changes)
+            return self._manual_update("planned", "this change makes its inventory out of date", changes)
         wait = f"Do not run {self._installer.commands} until the change is complete"
         if self._shared:
             return self._update("planned", f"{path} is scaler's inventory too. {wait}.", changes)
         try:
-            file = opened(self._cluster, self._installer, path)
-            lines, _ = file.changed(changes)
+            _, file, lines, _ = self._edit(path, changes)
             if lines:
                 file.must_be_writable()
         except InputError as e:
@@ -90,17 +97,16 @@ class Tracker:
         if not changes:
             return None
         if path is None:
-            return self._without_file("pending", "its inventory no longer matches the cluster", changes)
+            return self._manual_update("pending", "its inventory no longer matches the cluster", changes)
         if self._shared:
-            return self._of_shared(path, changes)
+            return self._shared_update(path, changes)
         lines = tuple(usual_lines(self._installer, changes))
         try:
-            file = opened(self._cluster, self._installer, path)
-            lines, content = file.changed(changes)
+            _, file, lines, content = self._edit(path, changes)
             backup = file.write(content) if lines else None
         except (ScalerError, OSError) as e:
             why = e.message if isinstance(e, ScalerError) else f"{e.filename or path}: {e.strerror}"
-            message = f"its inventory was not edited: {why}. {by_hand(self._installer, path)}"
+            message = f"its inventory was not edited: {why}. {manual_edit_message(self._installer, path)}"
             return self._update("pending", message, changes, lines)
         if backup is None and self._plan.empty:
             return None
@@ -110,6 +116,13 @@ class Tracker:
         done = self._update("done", message, changes, lines)
         notes = (*self._other_differences(file, changes), *done.notes)
         return done.model_copy(update={"backup": str(backup or ""), "notes": notes})
+
+    def _edit(self, path: Path, changes: Sequence[Change]) -> _Edit:
+        """Return the edit for ``changes``; that of the plan is used again unless the hosts or the file differ."""
+        if not (self._last_edit and self._last_edit.changes == changes and self._last_edit.file.is_current()):
+            file = opened(self._cluster, self._installer, path)
+            self._last_edit = _Edit(changes, file, *file.edit(changes))
+        return self._last_edit
 
     def _other_differences(self, file: inventory.Inventory, changes: Sequence[Change]) -> Iterator[str]:
         """Yield a warning if ``file`` was out of date before this change."""
@@ -122,13 +135,13 @@ class Tracker:
                 "compare it with the cluster: scaler status"
             )
 
-    def _without_file(self, state: State, what: str, changes: Sequence[Change]) -> Update:
+    def _manual_update(self, state: State, what: str, changes: Sequence[Change]) -> Update:
         if not self._installer.groups:
             return self._update(state, "it has no inventory to change", changes)
         lines = tuple(usual_lines(self._installer, changes))
-        return self._update(state, f"{what}. {by_hand(self._installer, None)}", changes, lines)
+        return self._update(state, f"{what}. {manual_edit_message(self._installer, None)}", changes, lines)
 
-    def _of_shared(self, path: Path, changes: Sequence[Change]) -> Update:
+    def _shared_update(self, path: Path, changes: Sequence[Change]) -> Update:
         """Return what is left to do in an inventory that the steps of the run have written."""
         written = {name for name, steps in self._completed.items() if steps & _OWN_INVENTORY}
         listed = {role: {host.name for host in getattr(self._cluster, role)} for role in inventory.ROLES}
@@ -149,10 +162,12 @@ class Tracker:
             # An inventory that is a directory or a program; the run has checked its groups.
             lines = ()
         if lines:
-            return self._update("pending", by_hand(self._installer, path), changes, lines)
+            return self._update("pending", manual_edit_message(self._installer, path), changes, lines)
         return self._update("done", f"{path} is scaler's inventory too, and has the change", changes)
 
-    def _update(self, state: State, message: str, changes: Sequence[Change], lines: Sequence[Line] = ()) -> Update:
+    def _update(
+        self, state: State, message: str, changes: Sequence[Change], lines: Sequence[InventoryLine] = ()
+    ) -> Update:
         return Update(
             name=self._installer.name,
             state=state,
@@ -166,10 +181,10 @@ class Tracker:
         """Return the changes of the earlier runs, and those of this one once its hosts have completed ``steps``."""
         # A host that is repaired does not join.
         members = {host.name for host in getattr(self._cluster, self._plan.makes, ())}
-        own = (each for each in self._of_plan(self._plan, steps) if not (each.joins and each.host.name in members))
+        own = (each for each in self._plan_changes(self._plan, steps) if not (each.joins and each.host.name in members))
         return list((self._earlier | {each.host.name: each for each in own}).values())
 
-    def _of_earlier_runs(self) -> dict[str, Change]:
+    def _earlier_changes(self) -> dict[str, Change]:
         """Return what the runs before changed for the hosts of this command, if the inventory may lack it.
 
         A run that was killed neither edited the file nor printed the lines.
@@ -179,7 +194,7 @@ class Tracker:
             change.host.name: (run, change)
             for run in (history.runs(self._cluster.name) if named or plan.present else ())
             if isinstance(run.plan, Plan)
-            for change in self._of_plan(run.plan, run.completed)
+            for change in self._plan_changes(run.plan, run.completed)
         }
         return {
             name: change
@@ -188,7 +203,7 @@ class Tracker:
             or (name in plan.present and change.joins is not bool(plan.leaves) and (self._path or run.end is None))
         }
 
-    def _of_plan(self, plan: Plan, steps: Mapping[str, Collection[str]]) -> Iterator[Change]:
+    def _plan_changes(self, plan: Plan, steps: Mapping[str, Collection[str]]) -> Iterator[Change]:
         """Yield the hosts of ``plan`` that have joined or left once they have completed ``steps``."""
         cluster = self._cluster
         for host in plan.hosts:

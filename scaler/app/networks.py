@@ -14,7 +14,7 @@ from scaler.facts import running
 from scaler.gateways.parallel import Threads
 from scaler.model import proxy as proxies
 from scaler.model.network import Network
-from scaler.model.proxy import ExistingProxy as LivingProxy
+from scaler.model.proxy import ExistingProxy
 from scaler.plan import plan
 
 if TYPE_CHECKING:
@@ -34,7 +34,7 @@ class NetworkSnapshot(NamedTuple):
     """Hold the state of the pod network and of kube-proxy in the running cluster."""
 
     network: Network = Network()
-    proxy: LivingProxy = LivingProxy()
+    proxy: ExistingProxy = ExistingProxy()
 
     @property
     def existing_nodes(self) -> plan.ExistingNodes:
@@ -53,13 +53,13 @@ class NetworkSnapshot(NamedTuple):
 def inspect(session: Session, state: ClusterState, *, without: Collection[str] = ()) -> NetworkSnapshot:
     """Read the network from its own API, and the kube-proxy mode from Ready nodes, except those in ``without``."""
     with Threads(1) as pool:
-        pending = pool.submit(_proxy, session, state, without)
-        seen = cni.of(session.cluster.settings.cni).examine(clients(session), network(session))
+        pending = pool.submit(_read_proxy, session, state, without)
+        found = cni.of(session.cluster.settings.cni).examine(clients(session), network(session))
         proxy = pending.result()
-    if not proxy.mode and seen.replaces_proxy and not session.cluster.settings.kube_proxy_mode:
+    if not proxy.mode and found.replaces_proxy and not session.cluster.settings.kube_proxy_mode:
         # No node reported a mode, but the configuration of the network shows that it replaces kube-proxy.
         proxy = proxy.model_copy(update={"mode": "none"})
-    return NetworkSnapshot(seen, proxy)
+    return NetworkSnapshot(found, proxy)
 
 
 def network(session: Session) -> Network:
@@ -76,37 +76,37 @@ def may_leave(session: Session, names: Sequence[str], state: ClusterState) -> Ne
     """Return the network if ``names`` is not empty; raises GuardError if it does not work without these nodes."""
     if not names:
         return Network()
-    driver, seen = cni.of(session.cluster.settings.cni), network(session)
-    why = driver.may_leave(seen, names, state.nodes)
+    driver, found = cni.of(session.cluster.settings.cni), network(session)
+    why = driver.may_leave(found, names, state.nodes)
     if why:
         raise GuardError(
             why, hint=f"see {assets.page('reference/cni.md')} for what the remaining nodes need; nothing was changed"
         )
-    return seen
+    return found
 
 
-def _proxy(session: Session, state: ClusterState, without: Collection[str]) -> LivingProxy:
+def _read_proxy(session: Session, state: ClusterState, without: Collection[str]) -> ExistingProxy:
     """Return the kube-proxy mode that a Ready master reports, or if none does, a Ready worker.
 
     Masters are queried first, since among many workers one may be down.
     """
     problems: dict[str, str] = {}
-    silent: list[str] = []
+    without_proxy: list[str] = []
     for group in (session.cluster.masters, session.cluster.workers):
         found = _first_mode(
-            session, [host for host in group if _is_ready(host, state, without)][:ASKED], problems, silent
+            session, [host for host in group if _is_ready(host, state, without)][:ASKED], problems, without_proxy
         )
         if found:
             return found
-    if silent and not problems:
-        return LivingProxy(mode="none", host=", ".join(silent))
-    none = [f"{', '.join(silent)}: no kube-proxy runs there"] if silent else []
-    return LivingProxy(why="; ".join([*problems.values(), *none]) or "no node of the inventory is Ready")
+    if without_proxy and not problems:
+        return ExistingProxy(mode="none", host=", ".join(without_proxy))
+    none = [f"{', '.join(without_proxy)}: no kube-proxy runs there"] if without_proxy else []
+    return ExistingProxy(why="; ".join([*problems.values(), *none]) or "no node of the inventory is Ready")
 
 
 def _first_mode(
-    session: Session, hosts: Sequence[Host], problems: dict[str, str], silent: list[str]
-) -> LivingProxy | None:
+    session: Session, hosts: Sequence[Host], problems: dict[str, str], without_proxy: list[str]
+) -> ExistingProxy | None:
     """Return the first mode that a host reports; add hosts without kube-proxy to ``silent``, errors to ``problems``."""
     problems |= {host.name: f"{host.name}: no answer in {SECONDS:g} s" for host in hosts}
     with Threads(ASKED, leaves=True) as pool, suppress(TimeoutError):
@@ -114,27 +114,27 @@ def _first_mode(
         for future in as_completed(pending, timeout=SECONDS):
             name = pending[future]
             try:
-                value = future.result()
+                host_state = future.result()
             except ScalerError as e:
                 problems[name] = e.message
                 continue
-            if "kube-proxy" not in value.components and value.proxy_mode and not value.proxy_fails:
-                return LivingProxy(mode="none", host=name, in_pods=True)
-            if value.proxy_mode:
-                return LivingProxy(
-                    mode=value.proxy_mode,
-                    scheduler=_scheduler(value),
+            if "kube-proxy" not in host_state.components and host_state.proxy_mode and not host_state.proxy_fails:
+                return ExistingProxy(mode="none", host=name, in_pods=True)
+            if host_state.proxy_mode:
+                return ExistingProxy(
+                    mode=host_state.proxy_mode,
+                    scheduler=_scheduler(host_state),
                     host=name,
-                    fails=value.proxy_fails,
-                    without_tokens=name if value.refuses_tokens else "",
+                    fails=host_state.proxy_fails,
+                    without_tokens=name if host_state.refuses_tokens else "",
                 )
-            if value.proxy_fails:
+            if host_state.proxy_fails:
                 problems[name] = f"{name}: kube-proxy.service fails"
-            elif "kube-proxy" in value.components:
+            elif "kube-proxy" in host_state.components:
                 problems[name] = f"{name}: kube-proxy does not report its mode"
             else:
                 del problems[name]
-                silent.append(name)
+                without_proxy.append(name)
     return None
 
 
@@ -143,5 +143,5 @@ def _is_ready(host: Host, state: ClusterState, without: Collection[str]) -> bool
     return host.name not in without and node is not None and node.ready
 
 
-def _scheduler(value: running.Running) -> str:
-    return (value.proxy_scheduler or proxies.DEFAULT_SCHEDULER) if value.proxy_mode == "ipvs" else ""
+def _scheduler(host_state: running.Running) -> str:
+    return (host_state.proxy_scheduler or proxies.DEFAULT_SCHEDULER) if host_state.proxy_mode == "ipvs" else ""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from contextlib import contextmanager
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any, Protocol
 
 from scaler.errors import PreflightError
 from scaler.model.machine_pools import carried
@@ -19,11 +19,23 @@ from scaler.verify.namespace import NotAllowedError, ScratchNamespace
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from scaler.engine.runner import Runner
+    from scaler.gateways.clock import Clock
+    from scaler.gateways.kube import Kube
     from scaler.plan.plan import AnyPlan
 
 
-def predict(session: Runner, plan: AnyPlan) -> str:
+class Connected(Protocol):
+    """What this module needs of a session."""
+
+    cluster: Any
+    clock: Clock
+
+    @property
+    def kube(self) -> Kube:
+        """Return the client of the API."""
+
+
+def predict(session: Connected, plan: AnyPlan) -> str:
     """Try the test pods of a plan that is only shown, and create nothing; return a warning, or raise PreflightError."""
     if needed := _needed(session, plan):
         with _refusing(needed):
@@ -31,7 +43,7 @@ def predict(session: Runner, plan: AnyPlan) -> str:
     return ""
 
 
-def must_admit(session: Runner, plan: AnyPlan, run: str) -> str:
+def must_admit(session: Connected, plan: AnyPlan, run: str) -> str:
     """Try the test pods in a namespace like that of the ``run``; return a warning, or raise PreflightError."""
     needed = _needed(session, plan)
     if needed is None:
@@ -50,7 +62,7 @@ def must_admit(session: Runner, plan: AnyPlan, run: str) -> str:
     return warning
 
 
-def _namespace(session: Runner, run: str) -> ScratchNamespace:
+def _namespace(session: Connected, run: str) -> ScratchNamespace:
     return ScratchNamespace(session.kube, session.clock, run, session.cluster.settings.verify_pods)
 
 
@@ -59,12 +71,12 @@ def _refusing(needed: trial.Needed) -> Iterator[None]:
     try:
         yield
     except RefusedError as e:
-        # A drain goes on without its check, and warns, if the kubeconfig may not create namespaces.
+        # A drain continues without its check, and warns, if the kubeconfig may not create namespaces.
         if needed.joining or not isinstance(e, NotAllowedError):
             raise PreflightError(e.message, hint=f"{e.hint}; nothing was changed") from e
 
 
-def _needed(session: Runner, plan: AnyPlan) -> trial.Needed | None:
+def _needed(session: Connected, plan: AnyPlan) -> trial.Needed | None:
     """Return the test pods that the plan starts; None if there are none, or if there is no cluster to try them on."""
     if plan.creates_cluster or plan.without_api:
         return None

@@ -7,6 +7,8 @@ from contextlib import suppress
 from types import MappingProxyType
 from typing import TYPE_CHECKING, NamedTuple
 
+from cryptography import x509
+
 from scaler.errors import InputError, PartialError, PreflightError, ScalerError, UnreachableError
 from scaler.facts import running as masters
 from scaler.facts.components import collect, read
@@ -17,7 +19,7 @@ from scaler.gateways.local import safe_yaml
 from scaler.gateways.local.text import read as read_text
 from scaler.gateways.ssh import on_each
 from scaler.install.reference.master import CONTROL_PLANE
-from scaler.lint import expiry, rules
+from scaler.lint import rules
 from scaler.lint.rules import LintFinding, Subject
 from scaler.model import versions
 from scaler.model.state import Csr, Node
@@ -25,11 +27,13 @@ from scaler.model.versions import facts
 from scaler.pki.approval import waiting
 from scaler.plan import skew
 from scaler.plan.departure import own_servers
+from scaler.plan.health import WARN
 from scaler.preflight.parity import setups
 from scaler.preflight.parity.compare import Comparison
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
+    from datetime import datetime
     from pathlib import Path
 
     from scaler.gateways.kube import Kube
@@ -87,22 +91,22 @@ def inspect(
     progress(f"reading {', '.join(host.name for host in hosts)}")
     if expired := kubeconfig.expired(cluster.settings.admin_kubeconfig):
         progress(f"warning: {expired}")
-    requests = _requests(kube, cluster) if kube else {}
-    seen = on_each(hosts, lambda host: collect.inspect(ssh, host))
-    away = {name: item.message for name, item in seen.items() if isinstance(item, ScalerError)}
+    requests = _pending_requests(kube, cluster) if kube else {}
+    setups_by_host = on_each(hosts, lambda host: collect.inspect(ssh, host))
+    unreadable = {name: setup.message for name, setup in setups_by_host.items() if isinstance(setup, ScalerError)}
     wanted = cluster.settings.kubernetes_version
-    findings, judged = list[LintFinding](), dict[str, tuple[Component, ...]]()
-    for name, item in seen.items():
-        if isinstance(item, ScalerError):
+    findings, components = list[LintFinding](), dict[str, tuple[Component, ...]]()
+    for name, setup in setups_by_host.items():
+        if isinstance(setup, ScalerError):
             continue
-        judged[name] = tuple(_component(unit, cluster) for unit in item.units)
-        machine = item.machine.model_copy(update={"serving_request": requests.get(name, "")})
+        components[name] = tuple(_component(unit, cluster) for unit in setup.units)
+        machine = setup.machine.model_copy(update={"serving_request": requests.get(name, "")})
         # The other nodes of an adopted cluster may have certificates for decades, so nobody expects these to expire.
-        always = item.receipt and cluster.settings.worker_model is not None
+        always = setup.receipt and cluster.settings.worker_model is not None
         findings += [
-            each for unit in item.units for each in expiry.findings(name, unit, SystemClock().now(), always=always)
+            each for unit in setup.units for each in _check_expiry(name, unit, SystemClock().now(), always=always)
         ]
-        for component in judged[name]:
+        for component in components[name]:
             findings += judge(
                 name,
                 component,
@@ -111,13 +115,15 @@ def inspect(
                 machine=machine,
                 masters=own_servers(cluster, name),
             )
-    findings += _beside_each_other(judged)
-    findings += _masters_alike(ssh, hosts, judged, away, cluster.settings.control_plane_may_differ)
-    hints = dict.fromkeys(item.hint for item in seen.values() if isinstance(item, ScalerError) and item.hint)
-    return LintReport(target, judged, tuple(findings), away, tuple(hints))
+    findings += _check_skew(components)
+    findings += _compare_masters(ssh, hosts, components, unreadable, cluster.settings.control_plane_may_differ)
+    hints = dict.fromkeys(
+        setup.hint for setup in setups_by_host.values() if isinstance(setup, ScalerError) and setup.hint
+    )
+    return LintReport(target, components, tuple(findings), unreadable, tuple(hints))
 
 
-def _requests(kube: Callable[[], Kube], cluster: Cluster) -> dict[str, str]:
+def _pending_requests(kube: Callable[[], Kube], cluster: Cluster) -> dict[str, str]:
     """Return each node's request for a serving certificate that waits, and that scaler would approve."""
 
     def items(kind: str) -> list[object]:
@@ -133,20 +139,22 @@ def _requests(kube: Callable[[], Kube], cluster: Cluster) -> dict[str, str]:
 
 def _component(unit: collect.Unit, cluster: Cluster) -> Component:
     settings = cluster.settings
-    supposed = {"etcd": settings.etcd_version, "containerd": settings.containerd_version or ""}
-    made = read.of_unit(
+    assumed = {"etcd": settings.etcd_version, "containerd": settings.containerd_version or ""}
+    component = read.of_unit(
         unit.component,
         unit.files,
         environment=unit.environment,
         configs=unit.configs,
         argv=unit.argv,
-        version=unit.version or supposed.get(unit.component, settings.kubernetes_version),
+        version=unit.version or assumed.get(unit.component, settings.kubernetes_version),
         running=unit.running,
     )
     if unit.api is None:
-        return made
+        return component
     place = Place(file=unit.api.path, line=unit.api.line)
-    return made.model_copy(update={"api": Setting(name="server", value=unit.api.server, source="field", place=place)})
+    return component.model_copy(
+        update={"api": Setting(name="server", value=unit.api.server, source="field", place=place)}
+    )
 
 
 def inspect_file(path: Path, name: str, *, target: str) -> LintReport:
@@ -184,14 +192,14 @@ def judge(
     now = component.version
     found = rules.examine(host, Subject(component, now, now, kubernetes, machine, masters))
     known = {finding.key for finding in found}
-    later = _later(component.name, now, target)
+    later = _later_version(component.name, now, target)
     if later:
         subject = Subject(component, later, now, target or kubernetes, machine, masters)
         found += [finding for finding in rules.examine(host, subject) if finding.key not in known]
     return found
 
 
-def _later(name: str, now: str, target: str) -> str:
+def _later_version(name: str, now: str, target: str) -> str:
     """Return the later version to check a component for; empty if there is none, or it is not known."""
     if name == "containerd":
         return ""
@@ -203,54 +211,58 @@ def _later(name: str, now: str, target: str) -> str:
     return wanted if versions.minor(wanted) > versions.minor(now) else ""
 
 
-def _beside_each_other(judged: dict[str, tuple[Component, ...]]) -> Iterator[LintFinding]:
+def _check_skew(judged: dict[str, tuple[Component, ...]]) -> Iterator[LintFinding]:
     """Check whether the versions of all components support each other."""
-    every = [(host, component) for host, item in judged.items() for component in item]
+    every = [(host, component) for host, components in judged.items() for component in components]
     servers = [c.running or c.version for _, c in every if c.name == "kube-apiserver"]
     for host, component in every:
-        item = list[str]()
+        messages = list[str]()
         if component.name == "kube-apiserver" and component is next(c for _, c in every if c.name == component.name):
-            item += skew.of_apiservers(servers)
+            messages += skew.of_apiservers(servers)
         elif component.name in _OF_KUBERNETES - {"kube-apiserver"}:
-            item += skew.beside_apiservers(component.name, component.running or component.version, servers)
+            messages += skew.beside_apiservers(component.name, component.running or component.version, servers)
         if component.name == "kube-proxy":
             kubelet = next((c.version for c in judged[host] if c.name == "kubelet"), "")
-            item += skew.beside_kubelet(component.version, kubelet)
-        for message in item:
-            yield _of_hosts(host, component, "skew", message)
+            messages += skew.beside_kubelet(component.version, kubelet)
+        for message in messages:
+            yield _comparison_finding(host, component, "skew", message)
         if component.running and component.running != component.version:
             message = f"{component.name} runs {component.running}, a restart would run {component.version}"
-            yield _of_hosts(host, component, "skew", message, error=False)
+            yield _comparison_finding(host, component, "skew", message, error=False)
 
 
-def _masters_alike(
+def _compare_masters(
     ssh: Ssh,
     hosts: Sequence[Host],
-    judged: Mapping[str, Sequence[Component]],
-    away: dict[str, str],
+    components: Mapping[str, Sequence[Component]],
+    unreadable: dict[str, str],
     allowed: Sequence[str] = (),
 ) -> Iterator[LintFinding]:
     """Compare the flags and files of the masters with the first one's: all must accept a token that one of them signed.
 
     A master that cannot be queried is added to ``away``; one whose API server does not run is skipped.
     """
-    among = [host for host in hosts if any(each.name == masters.APISERVER for each in judged.get(host.name, ()))]
+    servers = [host for host in hosts if any(each.name == masters.APISERVER for each in components.get(host.name, ()))]
     running = dict[str, setups.Setup]()
-    for name, item in (on_each(among, lambda host: setups.read(ssh, host, CONTROL_PLANE)) if among[1:] else {}).items():
-        if isinstance(item, ScalerError):
-            away[name] = item.message
-        elif masters.APISERVER in item.found.processes:
-            running[name] = item
+    for name, setup in (
+        on_each(servers, lambda host: setups.read(ssh, host, CONTROL_PLANE)) if servers[1:] else {}
+    ).items():
+        if isinstance(setup, ScalerError):
+            unreadable[name] = setup.message
+        elif masters.APISERVER in setup.found.processes:
+            running[name] = setup
     names = list(running)
     for name in names[1:]:
         first = names[0]
-        for found in Comparison(running.values(), allowed).differences(running[name], running[first]):
-            component = next((each for each in judged[name] if each.name == found.component), judged[name][0])
+        for difference in Comparison(running.values(), allowed).differences(running[name], running[first]):
+            component = next(
+                (each for each in components[name] if each.name == difference.component), components[name][0]
+            )
             instead = f"what {first} has, or change that first: scaler adds no master beside such a difference"
-            yield _of_hosts(name, component, "alike", str(found), instead=instead)
+            yield _comparison_finding(name, component, "alike", str(difference), instead=instead)
 
 
-def _of_hosts(
+def _comparison_finding(
     host: str, component: Component, check: str, message: str, *, instead: str = "", error: bool = True
 ) -> LintFinding:
     """Return a finding that results from a comparison with other components, at the present version."""
@@ -273,14 +285,14 @@ def error(lint_report: LintReport) -> ScalerError | None:
 
     None if all hosts were read, and nothing keeps a component from starting, now or at --for.
     """
-    wrong = [f for f in lint_report.findings if f.error and (lint_report.target or lint_report.now(f))]
+    errors = [f for f in lint_report.findings if f.error and (lint_report.target or lint_report.now(f))]
     if lint_report.away and not lint_report.judged:
         return UnreachableError(
             "no host could be read: " + "; ".join(lint_report.away.values()),
             hint="; ".join(lint_report.hints) or "check this machine's network first",
         )
-    if wrong:
-        count = "1 error" if len(wrong) == 1 else f"{len(wrong)} errors"
+    if errors:
+        count = "1 error" if len(errors) == 1 else f"{len(errors)} errors"
         return PreflightError(f"{count} in how the components are set up", hint="each has what to write instead")
     if lint_report.away:
         return PartialError(
@@ -288,3 +300,24 @@ def error(lint_report: LintReport) -> ScalerError | None:
             hint="; ".join(lint_report.away.values()),
         )
     return None
+
+
+def _check_expiry(host: str, unit: collect.Unit, now: datetime, *, always: bool) -> Iterator[LintFinding]:
+    """Yield the certificates of ``unit`` that expire within 30 days, or ``always`` all of them."""
+    for path, pem in unit.certificates.items():
+        try:
+            ends = x509.load_pem_x509_certificate(pem.encode()).not_valid_after_utc
+        except ValueError:
+            continue
+        if always or ends - now < WARN:
+            yield LintFinding(
+                host=host,
+                component=unit.component,
+                check="expiry",
+                file=path,
+                line=0,
+                message=f"certificate {'expired' if ends < now else 'expires'} on {ends:%Y-%m-%d}, without renewal",
+                instead="a new certificate: remove the node and add it again",
+                error=ends < now,
+                at=unit.version,
+            )

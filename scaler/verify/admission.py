@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 
 from scaler import assets
 from scaler.errors import ScalerError
-from scaler.verify.manifests import JsonObject, Place
-from scaler.verify.resources import Quotas
+from scaler.verify.manifests import JsonObject, Placement
+from scaler.verify.quotas import Quotas
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from scaler.model.state import Taint
     from scaler.verify.namespace import ScratchNamespace
 
-    Build = Callable[[Place], list[JsonObject]]
+    Build = Callable[[Placement], list[JsonObject]]
 
 
 NAMESPACE = "test namespace"
@@ -86,14 +86,14 @@ class Admission:
         ranges = [item for each in found if each["kind"] == "LimitRange" for item in each["spec"]["limits"]]
         self.quotas = Quotas([each for each in found if each["kind"] == "ResourceQuota"])
         self._where = where
-        self._place = Place(where.namespace, "", 0, image, where.run, where.site, tuple(ranges))
-        self._forms: dict[tuple[Build, tuple[Taint, ...]], Place | str] = {}
+        self._place = Placement(where.namespace, "", 0, image, where.run, where.site, tuple(ranges))
+        self._forms: dict[tuple[Build, tuple[Taint, ...]], Placement | str] = {}
 
-    def place(self, node: str = "", number: int = 0, taints: Iterable[Taint] = (), *, bound: bool = False) -> Place:
+    def place(self, node: str = "", number: int = 0, taints: Iterable[Taint] = (), *, bound: bool = False) -> Placement:
         """Return the place of a node's objects; with ``bound``, its pods bypass the scheduler if they may."""
         return self._place._replace(node=node, number=number, taints=tuple(taints), bound=bound)
 
-    def admit(self, build: Build, place: Place) -> list[JsonObject]:
+    def admit(self, build: Build, place: Placement) -> list[JsonObject]:
         """Return the objects of ``build`` in a form that is admitted, and reserve their quota; create nothing.
 
         Raises RefusedError with the server's message if there is no such form.
@@ -109,7 +109,7 @@ class Admission:
             raise RefusedError("test pods", why)
         return objects
 
-    def _form(self, build: Build, place: Place) -> Place | str:
+    def _form(self, build: Build, place: Placement) -> Placement | str:
         """Return the first form that is admitted, or why none is.
 
         Some sites forbid nodeName, others the tolerations that the scheduler needs. A PodSecurityPolicy forbids seccomp

@@ -8,7 +8,7 @@ from scaler.model.pods import VERIFICATION
 from scaler.model.state import Taint
 from scaler.model.verify_pods import RUN_LABEL, VerifyPods
 from scaler.verify.checks import BODY_BYTES, PORT
-from scaler.verify.resources import Size, within
+from scaler.verify.quotas import Size, within
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -20,14 +20,14 @@ JsonObject = dict[str, Any]
 APP = VERIFICATION
 LOG_LINE = "scaler-verify-runs"
 # The content of a pod's volumes, which a check reads.
-CONFIG, SECRET = "told-by-a-configmap", "told-by-a-secret"
+CONFIG, SECRET = "from-a-configmap", "from-a-secret"
 CORDON = Taint(key="node.kubernetes.io/unschedulable", effect="NoSchedule")
 _NOBODY = 65534
 _SMALL: Size = {"requests": {"cpu": "1m", "memory": "8Mi"}, "limits": {"cpu": "250m", "memory": "64Mi"}}
 _TMP = "/tmp"  # noqa: S108 - inside a container
 
 
-class Place(NamedTuple):
+class Placement(NamedTuple):
     """Where a part is created: its namespace, its node, the node's number in this verification, and its image.
 
     ``ranges`` are the items of the namespace's LimitRanges, ``taints`` those of the node. A ``bound`` pod names its
@@ -70,22 +70,22 @@ def taints_of(node: Node) -> tuple[Taint, ...]:
     return tuple(dict.fromkeys([*node.spec.taints, *([CORDON] if node.spec.unschedulable else [])]))
 
 
-def metadata(place: Place, labels: Mapping[str, str]) -> JsonObject:
+def metadata(place: Placement, labels: Mapping[str, str]) -> JsonObject:
     """Return ``labels`` with the site's own labels and annotations."""
     return {"labels": {**place.site.labels, **labels}, "annotations": dict(place.site.annotations)}
 
 
-def meta(place: Place, part: str, *, name: str = "") -> JsonObject:
+def meta(place: Placement, part: str, *, name: str = "") -> JsonObject:
     """Return the metadata of a part's object; ``name`` replaces the part in its name."""
-    return {"name": place.name(name or part), "namespace": place.namespace, **metadata(place, labelled(place, part))}
+    return {"name": place.name(name or part), "namespace": place.namespace, **metadata(place, part_labels(place, part))}
 
 
-def labelled(place: Place, part: str) -> dict[str, str]:
+def part_labels(place: Placement, part: str) -> dict[str, str]:
     """Return the labels of a part of a node."""
     return {**place.labels, "part": part, "number": str(place.number)}
 
 
-def container(place: Place, name: str, script: str, *, size: Size = _SMALL, **more: Any) -> JsonObject:  # noqa: ANN401 - any field
+def container(place: Placement, name: str, script: str, *, size: Size = _SMALL, **more: Any) -> JsonObject:  # noqa: ANN401 - any field
     """Return a container that runs a shell script, within the restricted Pod Security profile.
 
     The site's settings change it; ``more`` is what the check needs, and changes it last.
@@ -106,7 +106,7 @@ def container(place: Place, name: str, script: str, *, size: Size = _SMALL, **mo
         "securityContext": security,
         "resources": within(size, place.ranges),
     }
-    result = _patched(_patched(own, place.site.container), more)
+    result = _merge_patch(_merge_patch(own, place.site.container), more)
     if _TMP in script:
         result["volumeMounts"] = [*result.get("volumeMounts", ()), {"name": f"tmp-{name}", "mountPath": _TMP}]
     return result
@@ -118,7 +118,7 @@ def server_probes(port: int = PORT) -> JsonObject:
     return {"readinessProbe": {**connect, "periodSeconds": 1}, "livenessProbe": {**connect, "failureThreshold": 30}}
 
 
-def spec(place: Place, containers: Sequence[JsonObject], **more: Any) -> JsonObject:  # noqa: ANN401 - any field
+def spec(place: Placement, containers: Sequence[JsonObject], **more: Any) -> JsonObject:  # noqa: ANN401 - any field
     """Return the spec of a pod that can only run on this node, and tolerates no more taints than that needs."""
     here = {"key": "metadata.name", "operator": "In", "values": [place.node]}
     wanted = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [{"matchFields": [here]}]}}
@@ -136,20 +136,20 @@ def spec(place: Place, containers: Sequence[JsonObject], **more: Any) -> JsonObj
         ],
         "containers": list(containers),
     }
-    result = _patched(_patched(own, place.site.spec), more)
+    result = _merge_patch(_merge_patch(own, place.site.spec), more)
     mounts = [mount["name"] for each in containers for mount in each.get("volumeMounts", ())]
     scratch = [{"name": name, "emptyDir": {"sizeLimit": "1Mi"}} for name in mounts if name.startswith("tmp-")]
     return {**result, "volumes": [*result.get("volumes", ()), *scratch]}
 
 
-def pod(place: Place, part: str, containers: Sequence[JsonObject], **more: Any) -> JsonObject:  # noqa: ANN401 - any field
+def pod(place: Placement, part: str, containers: Sequence[JsonObject], **more: Any) -> JsonObject:  # noqa: ANN401 - any field
     """Return a pod of a part."""
     return {"apiVersion": "v1", "kind": "Pod", "metadata": meta(place, part), "spec": spec(place, containers, **more)}
 
 
-def service(place: Place, part: str, name: str, **more: Any) -> JsonObject:  # noqa: ANN401 - any field
+def service(place: Placement, part: str, name: str, **more: Any) -> JsonObject:  # noqa: ANN401 - any field
     """Return a Service that selects only this node's pod of a part."""
-    what = {"selector": labelled(place, part), "ports": [{"port": PORT, "targetPort": PORT}], **more}
+    what = {"selector": part_labels(place, part), "ports": [{"port": PORT, "targetPort": PORT}], **more}
     return {"apiVersion": "v1", "kind": "Service", "metadata": meta(place, part, name=name), "spec": what}
 
 
@@ -158,14 +158,14 @@ def _toleration(taint: Taint) -> dict[str, str]:
     return {"key": taint.key, **match, "effect": taint.effect}
 
 
-def _patched(original: Mapping[str, Any], patch: Mapping[str, Any]) -> JsonObject:
+def _merge_patch(original: Mapping[str, Any], patch: Mapping[str, Any]) -> JsonObject:
     """Apply a JSON merge patch (RFC 7386)."""
     result = dict(original)
     for key, value in patch.items():
         if value is None:
             result.pop(key, None)
         elif isinstance(value, dict):
-            result[key] = _patched(result[key] if isinstance(result.get(key), dict) else {}, value)
+            result[key] = _merge_patch(result[key] if isinstance(result.get(key), dict) else {}, value)
         else:
             result[key] = value
     return result
@@ -179,7 +179,7 @@ def until_terminated(script: str, *, status: int = 0) -> str:
     return f"trap 'exit {status}' TERM; {script}; while :; do sleep 3600 & wait $!; done"
 
 
-def serving(port: int = PORT, *, before: str = "") -> str:
+def http_server(port: int = PORT, *, before: str = "") -> str:
     """Return a script that serves a body of full-sized packets, and the pod's name, over HTTP until it gets SIGTERM."""
     return (
         f"mkdir -p /tmp/www && head -c {BODY_BYTES} /dev/zero > /tmp/www/body && hostname > /tmp/www/name; {before}"

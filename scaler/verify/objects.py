@@ -7,7 +7,17 @@ from typing import TYPE_CHECKING, Any
 from scaler.model.pods import HOSTNAME
 from scaler.model.verify_pods import NAMESPACE_PREFIX
 from scaler.verify.checks import PORT
-from scaler.verify.manifests import CONFIG, SECRET, JsonObject, Place, container, metadata, pod, server_probes, serving
+from scaler.verify.manifests import (
+    CONFIG,
+    SECRET,
+    JsonObject,
+    Placement,
+    container,
+    http_server,
+    metadata,
+    pod,
+    server_probes,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
@@ -18,46 +28,46 @@ def verification_namespace(run: str) -> str:
     return f"{NAMESPACE_PREFIX}{run}"
 
 
-def open_policy(place: Place) -> list[JsonObject]:
+def open_policy(place: Placement) -> list[JsonObject]:
     """Return a NetworkPolicy that allows all traffic of the test pods, which the site's policies may deny."""
     guarded = {"key": "part", "operator": "NotIn", "values": ["guarded"]}
     selector = {"matchLabels": place.labels, "matchExpressions": [guarded]}
     spec = {"podSelector": selector, "ingress": [{}], "egress": [{}], "policyTypes": ["Ingress", "Egress"]}
-    return [_named("NetworkPolicy", place, "verify", spec=spec)]
+    return [_shared_object("NetworkPolicy", place, "verify", spec=spec)]
 
 
-def main_service(place: Place, name: str = "verify", **more: Any) -> list[JsonObject]:  # noqa: ANN401 - any field
+def main_service(place: Placement, name: str = "verify", **more: Any) -> list[JsonObject]:  # noqa: ANN401 - any field
     """Return a Service that selects the main pods of all nodes."""
     spec = {"selector": {**place.labels, "part": "main"}, "ports": [{"port": PORT, "targetPort": PORT}], **more}
-    return [_named("Service", place, name, spec=spec)]
+    return [_shared_object("Service", place, name, spec=spec)]
 
 
-def volume_content(place: Place) -> list[JsonObject]:
+def volume_content(place: Placement) -> list[JsonObject]:
     """Return the ConfigMap and the Secret that the main pods of a full verification mount."""
     return [
-        _named("ConfigMap", place, "verify", data={"told": f"{CONFIG}\n"}),
-        _named("Secret", place, "verify", stringData={"told": f"{SECRET}\n"}),
+        _shared_object("ConfigMap", place, "verify", data={"content": f"{CONFIG}\n"}),
+        _shared_object("Secret", place, "verify", stringData={"content": f"{SECRET}\n"}),
     ]
 
 
-def optional_services(place: Place, domain: str) -> dict[str, list[JsonObject]]:
+def optional_services(place: Placement, domain: str) -> dict[str, list[JsonObject]]:
     """Return the Services that only some checks need, by the name under which they need them."""
     elsewhere = {"type": "ExternalName", "externalName": f"{place.prefix}verify.{place.namespace}.svc.{domain}"}
     return {
         "affine": main_service(place, "affine", sessionAffinity="ClientIP"),
         "headless": main_service(place, "headless", clusterIP="None"),
-        "elsewhere": [_named("Service", place, "elsewhere", spec=elsewhere)],
+        "elsewhere": [_shared_object("Service", place, "elsewhere", spec=elsewhere)],
         "balanced": main_service(place, "balanced", type="LoadBalancer"),
     }
 
 
-def quick_pods(place: Place, **more: Any) -> list[JsonObject]:  # noqa: ANN401 - any field
+def quick_pods(place: Placement, **more: Any) -> list[JsonObject]:  # noqa: ANN401 - any field
     """Return the pod for the smoke tests of a join."""
-    main = container(place, "main", serving(), **server_probes())
+    main = container(place, "main", http_server(), **server_probes())
     return [pod(place, "main", [main], restartPolicy="Never", terminationGracePeriodSeconds=0, **more)]
 
 
-def free_pods(leaving: Iterable[str]) -> Callable[[Place], list[JsonObject]]:
+def free_pods(leaving: Iterable[str]) -> Callable[[Placement], list[JsonObject]]:
     """Return a function that builds a pod that the scheduler may place on any node except those ``leaving``.
 
     Several such pods are placed on different nodes if possible.
@@ -65,7 +75,7 @@ def free_pods(leaving: Iterable[str]) -> Callable[[Place], list[JsonObject]]:
     fields = [{"key": "metadata.name", "operator": "NotIn", "values": [node]} for node in sorted(leaving)]
     required = {"nodeSelectorTerms": [{"matchFields": fields}]}
 
-    def build(place: Place) -> list[JsonObject]:
+    def build(place: Placement) -> list[JsonObject]:
         term = {"labelSelector": {"matchLabels": place.labels}, "topologyKey": HOSTNAME}
         apart = {"weight": 100, "podAffinityTerm": term}
         affinity = {
@@ -77,7 +87,7 @@ def free_pods(leaving: Iterable[str]) -> Callable[[Place], list[JsonObject]]:
     return build
 
 
-def _named(kind: str, place: Place, name: str, **more: Any) -> JsonObject:  # noqa: ANN401 - any field
+def _shared_object(kind: str, place: Placement, name: str, **more: Any) -> JsonObject:  # noqa: ANN401 - any field
     meta = {"name": place.prefix + name, "namespace": place.namespace, **metadata(place, place.labels)}
     version = "networking.k8s.io/v1" if kind == "NetworkPolicy" else "v1"
     return {"apiVersion": version, "kind": kind, "metadata": meta, **more}

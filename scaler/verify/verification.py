@@ -6,31 +6,31 @@ from typing import TYPE_CHECKING, Any
 
 from scaler.errors import ScalerError
 from scaler.gateways.kube import nodes
-from scaler.gateways.parallel import Threads
+from scaler.gateways.parallel import Threads, run_each
 from scaler.model.verification import NodeResult, Result
 from scaler.model.verify_pods import RUN_LABEL
 from scaler.verify import checks
 from scaler.verify.admission import Admission, RefusedError
-from scaler.verify.checks import SIDES, Absent, ApiCheck, JoinCheck, Peer, Target
+from scaler.verify.checks import SIDES, Absent, ApiCheck, CheckTarget, JoinCheck, Peer
+from scaler.verify.context import NodeTestContext
 from scaler.verify.manifests import taints_of
 from scaler.verify.namespace import HOLDER_ANNOTATION
 from scaler.verify.objects import main_service, open_policy, optional_services, quick_pods, volume_content
 from scaler.verify.parts import PARTS
-from scaler.verify.scene import NodeTestContext
-from scaler.verify.watch import Watch
+from scaler.verify.snapshot import NamespaceSnapshot
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
     from scaler.verify.checks import Check, Facts, Side
-    from scaler.verify.manifests import Place
+    from scaler.verify.manifests import Placement
     from scaler.verify.namespace import ScratchNamespace
 
 START_SECONDS = 60.0
-UNTRIED = "not tried: no pod runs"
+_NOT_TRIED = "not tried: no pod runs"
 # The number of threads for the checks of one node: enough for all of them.
 _AT_ONCE = 64
-# Each check of a node may run a kubectl process, which needs memory.
+# Each check of a node may hold a connection to the API server.
 _NODES_AT_ONCE = 12
 # The parts that checks also use on the other nodes.
 _ON_PEERS = {"port", "ping", "host"}
@@ -56,7 +56,7 @@ class Verification:
         all_peers: bool = False,
         quick: bool = False,
     ) -> None:
-        self._space = where
+        self._namespace = where
         self._facts = facts
         self._wanted = chosen
         # The checks that run on this batch, and why the cluster refuses what the others need.
@@ -70,84 +70,90 @@ class Verification:
         # The other nodes that run a pod, and the spec of each Service.
         self._running: list[str] = []
         self._services: dict[str, dict[str, Any]] = {}
-        self._places: dict[str, Place] = {}
-        self._watch = Watch(where)
+        self._places: dict[str, Placement] = {}
+        self._snapshot = NamespaceSnapshot(where)
         self._created_at = 0.0
         self._deadline = 0.0
 
     def begin(self, holder: str = "") -> None:
         """Create the namespace and the shared objects."""
         hosts = any("host" in _parts_of(check) or "ping" in _parts_of(check) for check in self._wanted)
-        self._space.open(holder if self._space.temporary else "", privileged=hosts)
-        self._admission = Admission(self._space, self._image)
+        self._namespace.open(holder if self._namespace.temporary else "", privileged=hosts)
+        self._admission = Admission(self._namespace, self._image)
         place = self._admission.place()
         (service,) = main_service(place)
         if holder:
             service["metadata"]["annotations"][HOLDER_ANNOTATION] = holder
-        self._space.create([service, *([] if self._quick else volume_content(place))])
-        self._space.offer(open_policy(place))
+        self._namespace.create([service, *([] if self._quick else volume_content(place))])
+        self._namespace.offer(open_policy(place))
         needed = {name for check in self._wanted for name in check.needs if name != "balanced" or self._facts.balancer}
         for name, objects in optional_services(place, self._facts.domain).items():
-            if name in needed and (why := self._space.offer(objects)):
+            if name in needed and (why := self._namespace.offer(objects)):
                 self._refused_services[name] = why
         if self._admission.quotas and not self._quick:
             # Read what the shared objects have left.
-            self._admission = Admission(self._space, self._image)
+            self._admission = Admission(self._namespace, self._image)
 
     def verify(
-        self, names: Sequence[str], peers: Sequence[str], heard: Callable[[NodeResult], None]
+        self, names: Sequence[str], peers: Sequence[str], report: Callable[[NodeResult], None]
     ) -> list[NodeResult]:
-        """Run all checks on each of ``names``; each result is also passed to ``heard``.
+        """Run all checks on each of ``names``; each result is also passed to ``report``.
 
         Network checks use ``peers``, or the other nodes in ``names`` if there are no peers.
         """
-        self._deadline = self._space.clock.monotonic() + self._seconds
-        self._watch = Watch(self._space)
+        self._deadline = self._namespace.clock.monotonic() + self._seconds
+        self._snapshot = NamespaceSnapshot(self._namespace)
         self._admission.quotas.release()
-        self._locate([*names, *peers])
+        self._place_nodes([*names, *peers])
         pods, peers = self._main_pods(names, peers)
         others = self._other_parts(names, peers)
-        self._created_at = self._space.clock.monotonic()
-        self._space.create(pods)
+        self._created_at = self._namespace.clock.monotonic()
+        self._namespace.create(pods)
         with Threads(1) as pool:
-            made = pool.submit(self._space.create, others)
-            self._wait(names, peers)
-            made.result()
-        services = self._space.kube.get("services", namespace=self._space.namespace)
+            creation = pool.submit(self._namespace.create, others)
+            self._wait_for_pods(names, peers)
+            creation.result()
+        services = self._namespace.kube.get("services", namespace=self._namespace.namespace)
         self._services = {
-            each["metadata"]["name"].removeprefix(self._space.prefix): each["spec"]
+            each["metadata"]["name"].removeprefix(self._namespace.prefix): each["spec"]
             for each in services
-            if each["metadata"]["name"].startswith(self._space.prefix)
+            if each["metadata"]["name"].startswith(self._namespace.prefix)
         }
-        seen = {name: self._peer(name) for name in (*names, *peers) if self._runs(name)}
-        self._running = [name for name in peers if name in seen]
+        addresses = {name: self._peer(name) for name in (*names, *peers) if self._is_ready(name)}
+        self._running = [name for name in peers if name in addresses]
         if peers and not self._running:
-            item = "; ".join(f"{name}: {self._why(name)}" for name in peers)
-            raise ScalerError(f"no pod starts on any other node to test the network with: {item}")
-        self._watch.widen()
+            why = "; ".join(f"{name}: {self._why_not_ready(name)}" for name in peers)
+            raise ScalerError(f"no pod starts on any other node to test the network with: {why}")
+        self._snapshot.widen()
 
-        def verified(name: str) -> NodeResult:
-            with_whom = self._running or _others(name, [each for each in names if each in seen])
-            found = self._verify_node(name, [seen[each] for each in with_whom][: None if self._all_peers else 1], seen)
-            heard(found)
-            return found
+        def verify_node(name: str) -> NodeResult:
+            partners = self._running or _others(name, [each for each in names if each in addresses])
+            result = self._verify_node(
+                name, [addresses[each] for each in partners][: None if self._all_peers else 1], addresses
+            )
+            report(result)
+            return result
 
-        with Threads(min(len(names), _NODES_AT_ONCE)) as pool:
-            return list(pool.map(verified, names))
+        results = []
+        for result in run_each(names, verify_node, at_once=_NODES_AT_ONCE).values():
+            if isinstance(result, ScalerError):
+                raise result
+            results.append(result)
+        return results
 
     def end(self, names: Sequence[str]) -> None:
         """Delete the objects of a batch, so that the next one has enough resources."""
         # A quota counts a pod until it has terminated.
         wait = f"--wait={str(bool(self._admission.quotas)).lower()}"
         for name in names:
-            wanted = f"{RUN_LABEL}={self._space.run},number={self._places[name].number}"
+            wanted = f"{RUN_LABEL}={self._namespace.run},number={self._places[name].number}"
             kinds = "deployments,statefulsets,pods,services"
-            self._space.call("delete", kinds, "-l", wanted, wait, timeout=checks.DELETION_SECONDS)
+            self._namespace.call("delete", kinds, "-l", wanted, wait, timeout=checks.DELETION_SECONDS)
 
-    def _locate(self, names: Sequence[str]) -> None:
+    def _place_nodes(self, names: Sequence[str]) -> None:
         """Give each new node its number, and read its taints."""
         new = [name for name in names if name not in self._places]
-        taints = {node.name: taints_of(node) for node in nodes(self._space.kube, new)} if new else {}
+        taints = {node.name: taints_of(node) for node in nodes(self._namespace.kube, new)} if new else {}
         for name in new:
             self._places[name] = self._admission.place(name, len(self._places), taints.get(name, ()), bound=self._quick)
 
@@ -172,7 +178,9 @@ class Verification:
         objects = {}
         for part in (part for part in PARTS.values() if part.name in needed):
             on = [
-                name for name in (*names, *(peers if part.name in _ON_PEERS else ())) if part.there(self._facts, name)
+                name
+                for name in (*names, *(peers if part.name in _ON_PEERS else ()))
+                if part.supported(self._facts, name)
             ]
             try:
                 objects[part.name] = [i for name in on for i in self._admission.admit(part.objects, self._places[name])]
@@ -189,44 +197,44 @@ class Verification:
             if (refused := _parts_of(check) & self._refused.keys())
         ]
 
-    def _wait(self, names: Sequence[str], peers: Sequence[str]) -> None:
+    def _wait_for_pods(self, names: Sequence[str], peers: Sequence[str]) -> None:
         """Wait for the pods that checks connect to: on all of ``names``, and on one or all of the peers."""
         enough = all if self._all_peers else any
 
         def all_run() -> bool:
             hosts = any("host" in _parts_of(check) for check in self._chosen)
-            running = [self._runs(name) and (not hosts or self._runs(name, "host")) for name in names]
-            there = [self._runs(name) and (not hosts or self._runs(name, "host")) for name in peers]
-            return all(running) and (not peers or enough(there))
+            running = [self._is_ready(name) and (not hosts or self._is_ready(name, "host")) for name in names]
+            peers_running = [self._is_ready(name) and (not hosts or self._is_ready(name, "host")) for name in peers]
+            return all(running) and (not peers or enough(peers_running))
 
-        self._watch.until(all_run, min(START_SECONDS, self._seconds))
+        self._snapshot.until(all_run, min(START_SECONDS, self._seconds))
 
-    def _runs(self, name: str, part: str = "main") -> bool:
-        pod = self._watch.pod(self._places[name].name(part))
+    def _is_ready(self, name: str, part: str = "main") -> bool:
+        pod = self._snapshot.pod(self._places[name].name(part))
         return pod is not None and checks.is_ready(pod)
 
-    def _why(self, name: str) -> str:
-        pod = self._watch.pod(self._places[name].name("main"))
-        return self._space.why(pod) if pod else "the pod was deleted"
+    def _why_not_ready(self, name: str) -> str:
+        pod = self._snapshot.pod(self._places[name].name("main"))
+        return self._namespace.why(pod) if pod else "the pod was deleted"
 
     def _peer(self, name: str) -> Peer:
         """Return the addresses of a node's pod, and of the Service for this pod."""
         number = self._places[name].number
-        status = (self._watch.pod(self._places[name].name("main")) or {})["status"]
+        status = (self._snapshot.pod(self._places[name].name("main")) or {})["status"]
         service_ip = self._services.get(f"on-{number}", {}).get("clusterIP", "")
         ports = self._services.get(f"port-{number}", {"ports": [{}]})["ports"]
         return Peer(name, status["podIP"], status.get("hostIP", ""), service_ip, ports[0].get("nodePort", 0))
 
-    def _verify_node(self, name: str, peers: Sequence[Peer], seen: dict[str, Peer]) -> NodeResult:
-        began = self._space.clock.monotonic()
+    def _verify_node(self, name: str, peers: Sequence[Peer], addresses: dict[str, Peer]) -> NodeResult:
+        began = self._namespace.clock.monotonic()
         main = self._places[name].name("main")
-        stages = {stage: round(at - self._created_at, 2) for stage, at in self._watch.stages(main).items()}
+        stages = {stage: round(at - self._created_at, 2) for stage, at in self._snapshot.stages(main).items()}
         results = (
-            self._all(name, peers, seen[name], stages)
-            if name in seen
-            else _unstarted(self._chosen, self._why(name), self._seconds)
+            self._run_checks(name, peers, addresses[name], stages)
+            if name in addresses
+            else _results_without_pod(self._chosen, self._why_not_ready(name), self._seconds)
         )
-        seconds = self._space.clock.monotonic() - (self._created_at if name in seen else began)
+        seconds = self._namespace.clock.monotonic() - (self._created_at if name in addresses else began)
         return NodeResult(
             node=name,
             peers=tuple(peer.name for peer in peers),
@@ -235,76 +243,78 @@ class Verification:
             checks=tuple(sorted([*results, *self._not_run()], key=lambda each: (each.group, each.check))),
         )
 
-    def _all(self, name: str, peers: Sequence[Peer], own: Peer, stages: dict[str, float]) -> list[Result]:
-        main = self._watch.pod(self._places[name].name("main")) or {"spec": {"containers": []}}
-        target = Target(
+    def _run_checks(self, name: str, peers: Sequence[Peer], own: Peer, stages: dict[str, float]) -> list[Result]:
+        main = self._snapshot.pod(self._places[name].name("main")) or {"spec": {"containers": []}}
+        target = CheckTarget(
             own=own,
             service_ip=self._services["verify"]["clusterIP"],
             peers=tuple(peers),
             affine_ip=self._services.get("affine", {}).get("clusterIP", ""),
             facts=self._facts,
             number=self._places[name].number,
-            prefix=self._space.prefix,
+            prefix=self._namespace.prefix,
             resources=next((c.get("resources", {}) for c in main["spec"]["containers"] if c["name"] == "main"), {}),
         )
-        scene = NodeTestContext(self._space, self._watch, target, stages, self._deadline)
+        context = NodeTestContext(self._namespace, self._snapshot, target, stages, self._deadline)
         results: list[Result] = []
         # Large packets are sent first: later, the kernel knows the path MTU.
         for first in (True, False):
             with Threads(_AT_ONCE) as pool:
-                waiting = [pool.submit(self._lines, scene, side, first=first) for side in SIDES]
+                shell_checks = [pool.submit(self._run_side, context, side, first=first) for side in SIDES]
                 by_api = [each for each in self._chosen if isinstance(each, ApiCheck) and not each.last and not first]
-                items = [pool.submit(_inspect, each, scene) for each in by_api]
-                results += [result for each in waiting for result in each.result()]
-                results += [each.result() for each in items]
+                api_checks = [pool.submit(_run_api_check, each, context) for each in by_api]
+                results += [result for each in shell_checks for result in each.result()]
+                results += [each.result() for each in api_checks]
         last = [each for each in self._chosen if isinstance(each, ApiCheck) and each.last]
-        return results + [_inspect(each, scene) for each in last]
+        return results + [_run_api_check(each, context) for each in last]
 
-    def _lines(self, scene: NodeTestContext, side: Side, *, first: bool) -> list[Result]:
+    def _run_side(self, context: NodeTestContext, side: Side, *, first: bool) -> list[Result]:
         """Run the lines of one side; those for the peers' side run on each peer."""
-        of = checks.lines(self._chosen, side, first=first)
-        if not of:
+        lines = checks.lines(self._chosen, side, first=first)
+        if not lines:
             return []
         part, on_peers = SIDES[side]
         if not on_peers:
-            return self._run_lines(scene, of, scene.target.name(part))
-        peers = [peer.name for peer in scene.target.peers]
+            return self._run_lines(context, lines, context.target.name(part))
+        peers = [peer.name for peer in context.target.peers]
         if self._running and not self._all_peers:
-            return self._run_on_any(scene, of, part, dict.fromkeys([*peers, *self._running]))
-        result = [self._run_lines(scene, of, self._places[name].name(part), name) for name in peers]
+            return self._run_on_any(context, lines, part, dict.fromkeys([*peers, *self._running]))
+        by_peer = [self._run_lines(context, lines, self._places[name].name(part), name) for name in peers]
         # If there is no pod to run them in, the lines themselves have the reason.
-        return _worst(result) if result else checks.results(of, "", scene.target)
+        return _worst(by_peer) if by_peer else checks.results(lines, "", context.target)
 
     def _run_on_any(
-        self, scene: NodeTestContext, of: Sequence[JoinCheck], part: str, peers: Iterable[str]
+        self, context: NodeTestContext, lines: Sequence[JoinCheck], part: str, peers: Iterable[str]
     ) -> list[Result]:
         """Run lines on the first of ``peers`` where that works: a fault of theirs is not one of the verified node."""
         failures = []
         for name in peers:
             try:
-                return self._results(scene, of, self._places[name].name(part))
+                return self._run_script(context, lines, self._places[name].name(part))
             except ScalerError as e:
                 failures.append(f"{name}: {e.message}")
         raise ScalerError(f"kubectl exec works on no other node to test the network with: {'; '.join(failures)}")
 
-    def _run_lines(self, scene: NodeTestContext, of: Sequence[JoinCheck], pod: str, peer: str = "") -> list[Result]:
+    def _run_lines(
+        self, context: NodeTestContext, lines: Sequence[JoinCheck], pod: str, peer: str = ""
+    ) -> list[Result]:
         """Run lines in a pod; if that fails, they have failed, and the reason names the ``peer``."""
         try:
-            return self._results(scene, of, pod)
+            return self._run_script(context, lines, pod)
         except ScalerError as e:
             why = f"the checks do not run on {peer}: {e.message}" if peer else e.message
-            result = checks.results(of, "", scene.target)
-            return [_because(each, why) if each.outcome == "failed" else each for each in result]
+            results = checks.results(lines, "", context.target)
+            return [_with_reason(each, why) if each.outcome == "failed" else each for each in results]
 
-    def _results(self, scene: NodeTestContext, of: Sequence[JoinCheck], pod: str) -> list[Result]:
+    def _run_script(self, context: NodeTestContext, lines: Sequence[JoinCheck], pod: str) -> list[Result]:
         """Return the results of lines in a pod; raises ScalerError if they cannot run there."""
-        script = checks.script(of, scene.target)
+        script = checks.script(lines, context.target)
         if script == "true":
-            return checks.results(of, "", scene.target)
-        if why := scene.ready(pod):
+            return checks.results(lines, "", context.target)
+        if why := context.ready(pod):
             raise ScalerError(why)
         return checks.results(
-            of, scene.run(pod, script, "exec" if pod == scene.target.name("ready") else ""), scene.target
+            lines, context.run(pod, script, "exec" if pod == context.target.name("ready") else ""), context.target
         )
 
 
@@ -313,7 +323,7 @@ def reasons(result: NodeResult) -> str:
     checks_of: dict[str, list[str]] = {}
     for each in result.failed:
         checks_of.setdefault(each.reason, []).append(each.check)
-    return "; ".join(f"{', '.join(names)}: {why}" for why, names in checks_of.items() if why != UNTRIED)
+    return "; ".join(f"{', '.join(names)}: {why}" for why, names in checks_of.items() if why != _NOT_TRIED)
 
 
 def _parts_of(check: Check) -> set[str]:
@@ -328,16 +338,16 @@ def _others(name: str, names: Sequence[str]) -> list[str]:
     return [each for each in (*names[at:], *names[:at]) if each != name]
 
 
-def _inspect(check: ApiCheck, scene: NodeTestContext) -> Result:
-    began = scene.clock.monotonic()
+def _run_api_check(check: ApiCheck, context: NodeTestContext) -> Result:
+    began = context.clock.monotonic()
     try:
-        result = check.inspect(scene)
+        result = check.inspect(context)
     except ScalerError as e:
         result = e.message
     except (LookupError, TypeError, ValueError) as e:
         # For example an evicted pod, or an incomplete response: only this check fails.
         result = f"unexpected response: {type(e).__name__}: {e}"
-    seconds = round(scene.clock.monotonic() - began, 2)
+    seconds = round(context.clock.monotonic() - began, 2)
     if isinstance(result, Absent):
         return Result(check=check.name, group=check.group, outcome="not there", reason=result.what, seconds=seconds)
     outcome = "failed" if result else "passed"
@@ -345,21 +355,21 @@ def _inspect(check: ApiCheck, scene: NodeTestContext) -> Result:
     return Result(check=check.name, group=check.group, outcome=outcome, reason=reason, seconds=seconds)
 
 
-def _unstarted(chosen: Sequence[Check], why: str, seconds: float) -> list[Result]:
+def _results_without_pod(chosen: Sequence[Check], why: str, seconds: float) -> list[Result]:
     """Return the results if a node's main pod does not run: all checks have failed, and one of them has the reason."""
     explained = next((check for check in chosen if check.name == "pod-life"), chosen[0] if chosen else None)
     text = f"the pod does not run after {min(START_SECONDS, seconds):g} s: {why}"
     return [
-        Result(check=each.name, group=each.group, outcome="failed", reason=text if each is explained else UNTRIED)
+        Result(check=each.name, group=each.group, outcome="failed", reason=text if each is explained else _NOT_TRIED)
         for each in chosen
     ]
 
 
-def _because(result: Result, why: str) -> Result:
+def _with_reason(result: Result, why: str) -> Result:
     return result.model_copy(update={"reason": " ".join(why.split())})
 
 
-def _worst(items: Sequence[Sequence[Result]]) -> list[Result]:
+def _worst(by_peer: Sequence[Sequence[Result]]) -> list[Result]:
     """Return one result for each check from the results of all peers; it has failed if it failed on one of them."""
     order = {"failed": 0, "not there": 1, "passed": 2}
-    return [min(each, key=lambda result: order[result.outcome]) for each in zip(*items, strict=True)]
+    return [min(each, key=lambda result: order[result.outcome]) for each in zip(*by_peer, strict=True)]

@@ -124,29 +124,29 @@ def read(kube: Kubectl) -> Calico:
 
 
 def names(kube: Kubectl, plural: str) -> set[str]:
-    return {told["metadata"]["name"] for told in kube.get(f"{plural}.{GROUP}")}
+    return {each["metadata"]["name"] for each in kube.get(f"{plural}.{GROUP}")}
 
 
 def peers(kube: Kubectl) -> set[tuple[str, str]]:
     """Return the BGPPeers of single nodes: whose they are, and to which address."""
-    found = [told["spec"] for told in kube.get(f"bgppeers.{GROUP}")]
+    found = [each["spec"] for each in kube.get(f"bgppeers.{GROUP}")]
     return {(spec["node"], spec["peerIP"]) for spec in found if "peerIP" in spec}
 
 
-def marked(kube: Kubectl, name: str) -> tuple[str, str]:
+def reflector_marks(kube: Kubectl, name: str) -> tuple[str, str]:
     meta = kube.get("nodes", [name])[0]["metadata"]
     return meta.get("annotations", {}).get(CLUSTER_ID, ""), meta.get("labels", {}).get("route-reflector", "")
 
 
-def unfit(kube: Kubectl, joining: Host) -> list[str]:
-    return [said.message for said in DRIVER.violations(read(kube), joining, facts(), ()) if not said.warning]
+def violations(kube: Kubectl, joining: Host) -> list[str]:
+    return [each.message for each in DRIVER.violations(read(kube), joining, facts(), ()) if not each.warning]
 
 
-def test_in_a_mesh_a_join_makes_nothing_and_a_leave_leaves_nothing(kube: Kubectl) -> None:
+def test_in_a_mesh_a_join_creates_nothing_and_a_removal_deletes_the_nodes_blocks(kube: Kubectl) -> None:
     kube.create(MESH)
     kube.create([node("n1", 31)])
     assert read(kube).way.endswith("BGP full mesh, AS 64512, IP-in-IP across subnets, pool 10.244.0.0/16")
-    assert (unfit(kube, N1), DRIVER.join(clients(kube), [N1]), peers(kube)) == ([], {}, set())
+    assert (violations(kube, N1), DRIVER.join(clients(kube), [N1]), peers(kube)) == ([], {}, set())
     kube.create([*manifests.block("n1", "10.244.5.0/26", "n1", "n1"), *manifests.block("w1", "10.244.6.0/26", "w1")])
     kube.delete("nodes", ["n1"])
     assert DRIVER.leave(clients(kube), [N1]) == {}
@@ -183,10 +183,10 @@ def test_vxlan_without_bgp_has_no_peers(kube: Kubectl) -> None:
     kube.create([manifests.daemonset(), manifests.config("vxlan"), manifests.pool(vxlan="Always"), node("n1", 31)])
     network = read(kube)
     assert network.way.endswith("datastore kubernetes: VXLAN, pool 10.244.0.0/16")
-    assert (network.needs.ports, DRIVER.join(clients(kube), [N1]), unfit(kube, N1)) == ({}, {}, [])
+    assert (network.needs.ports, DRIVER.join(clients(kube), [N1]), violations(kube, N1)) == ({}, {}, [])
 
 
-def test_policy_alone_makes_and_leaves_nothing(kube: Kubectl) -> None:
+def test_policy_only_needs_no_objects(kube: Kubectl) -> None:
     kube.create([manifests.daemonset(), manifests.config("none"), node("n1", 31)])
     assert read(kube).way.endswith("policy only, on top of another network")
     assert (DRIVER.join(clients(kube), [N1]), DRIVER.leave(clients(kube), [N1])) == ({}, {})
@@ -197,18 +197,18 @@ def test_a_client_of_selected_reflectors_needs_no_peer_of_its_own(kube: Kubectl)
     kube.call(["annotate", "nodes", "m1", f"{CLUSTER_ID}=244.0.0.1"])
     kube.call(["label", "nodes", "m1", "route-reflector=true"])
     kube.create([node("n1", 31)])
-    assert (unfit(kube, N1), DRIVER.join(clients(kube), [N1]), peers(kube)) == ([], {}, set())
+    assert (violations(kube, N1), DRIVER.join(clients(kube), [N1]), peers(kube)) == ([], {}, set())
     assert read(kube).reflectors == ("m1",)
     assert "m1 is the last route reflector" in DRIVER.may_leave(read(kube), ["m1"], nodes(kube))
     assert DRIVER.may_leave(read(kube), ["w1"], nodes(kube)) == ""
 
 
-def test_a_node_that_joins_is_made_a_reflector_and_then_the_other_may_leave(kube: Kubectl) -> None:
+def test_a_reflector_may_be_removed_after_a_new_one_has_joined(kube: Kubectl) -> None:
     kube.create([*SELECTED, node("r1", 2, reflector=True), node("n1", 31)])
     joining = host("n1", 31, cni_reflector=True)
-    assert unfit(kube, joining) == []
+    assert violations(kube, joining) == []
     DRIVER.join(clients(kube), [joining])
-    assert marked(kube, "n1") == ("244.0.0.1", "true")
+    assert reflector_marks(kube, "n1") == ("244.0.0.1", "true")
     assert set(read(kube).reflectors or ()) == {"n1", "r1"}
     assert DRIVER.may_leave(read(kube), ["r1"], nodes(kube)) == ""
     DRIVER.join(clients(kube), [joining])
@@ -217,14 +217,14 @@ def test_a_node_that_joins_is_made_a_reflector_and_then_the_other_may_leave(kube
     assert read(kube).reflectors == ("r1",)
 
 
-def test_a_reflector_that_is_dead_is_none_that_stays(kube: Kubectl) -> None:
+def test_a_reflector_that_is_not_ready_does_not_count(kube: Kubectl) -> None:
     kube.create([*SELECTED, node("r1", 2, reflector=True), node("r2", 3, reflector=True, ready=False)])
     assert "r1 is the last route reflector" in DRIVER.may_leave(read(kube), ["r1"], nodes(kube))
 
 
-def test_without_a_reflector_a_node_would_have_nobody_to_talk_to(kube: Kubectl) -> None:
+def test_a_node_without_a_bgp_peer_is_refused(kube: Kubectl) -> None:
     kube.create(SELECTED)
-    assert "no BGPPeer would give it a peer" in unfit(kube, N1)[0]
+    assert "no BGPPeer would give it a peer" in violations(kube, N1)[0]
 
 
 def test_where_each_node_has_its_own_peers_the_new_one_gets_them_both_ways(kube: Kubectl) -> None:
@@ -240,7 +240,7 @@ def test_where_each_node_has_its_own_peers_the_new_one_gets_them_both_ways(kube:
     assert peers(kube) == before | both
 
 
-def test_what_a_join_made_is_taken_back_and_nothing_else(kube: Kubectl) -> None:
+def test_a_rollback_deletes_only_the_peers_of_its_node(kube: Kubectl) -> None:
     kube.create([*EXPLICIT, node("n1", 31), node("n2", 32)])
     kube.call(["annotate", "nodes", "m1", f"{CLUSTER_ID}=244.0.0.1"])
     DRIVER.join(clients(kube), [N1, N2])
@@ -249,14 +249,14 @@ def test_what_a_join_made_is_taken_back_and_nothing_else(kube: Kubectl) -> None:
     assert ("n2", "10.0.0.1") in peers(kube)
 
 
-def test_a_node_that_leaves_takes_its_peers_with_it_also_those_that_somebody_else_made(kube: Kubectl) -> None:
+def test_a_removal_also_deletes_peers_that_scaler_did_not_create(kube: Kubectl) -> None:
     kube.create(EXPLICIT)
     kube.delete("nodes", ["w1"])
     assert DRIVER.leave(clients(kube), [host("w1", 21)]) == {}
     assert peers(kube) == set()
 
 
-def test_a_block_that_another_nodes_pod_has_an_address_of_stays_and_is_told(kube: Kubectl) -> None:
+def test_a_block_that_another_node_uses_stays_and_is_reported(kube: Kubectl) -> None:
     kube.create([*MESH, *manifests.block("n1", "10.244.5.0/26", "n1", "w1")])
     assert DRIVER.leave(clients(kube), [N1]) == {
         "n1": "Calico's block 10.244.5.0/26 stays, since w1 has addresses out of it"
@@ -264,7 +264,7 @@ def test_a_block_that_another_nodes_pod_has_an_address_of_stays_and_is_told(kube
     assert names(kube, "ipamblocks") == {"10-244-5-0-26"}
 
 
-def test_a_block_that_somebody_took_meanwhile_is_left_alone(kube: Kubectl, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_block_that_changed_after_it_was_read_stays(kube: Kubectl, monkeypatch: pytest.MonkeyPatch) -> None:
     kube.create([*MESH, *manifests.block("n1", "10.244.5.0/26", "n1")])
     call = kube.call
 

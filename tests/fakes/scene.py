@@ -2,14 +2,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from scaler.verify.checks import Facts, Peer, Target, is_ready
+from scaler.verify.checks import CheckTarget, Facts, Peer, is_ready
 from tests.fakes.clock import FakeClock
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
 PEER = Peer("w1", "10.244.0.2", "10.0.0.2", "10.96.0.21", 30021)
-TARGET = Target(
+TARGET = CheckTarget(
     own=Peer("n1", "10.244.1.2", "10.0.0.11", "10.96.0.20", 30020),
     service_ip="10.96.0.99",
     peers=(PEER,),
@@ -18,11 +18,11 @@ TARGET = Target(
 )
 
 
-class FakeScene:
-    """One node's proof: pods and objects that a test sets, and what changes while a look waits.
+class FakeCheckContext:
+    """The pods and objects of one node, which a test sets and changes while a check waits.
 
-    ``answers`` says what a script prints in a pod, by part, container and script; ``passes`` is called for each second
-    that a look waits.
+    ``answers`` returns what a script prints in a pod, by part, container and script; ``passes`` is called for each second
+    that a check waits.
     """
 
     def __init__(self, **changes: Any) -> None:
@@ -30,7 +30,7 @@ class FakeScene:
         self.stages: dict[str, float] = {}
         self.clock = FakeClock()
         self.pods: dict[str, dict[str, Any]] = {}
-        self.told: dict[str, list[dict[str, Any]]] = {}
+        self.by_kind: dict[str, list[dict[str, Any]]] = {}
         self.answers: Callable[[str, str, str], str] = lambda _part, _container, _script: ""
         self.passes: Callable[[int], None] = lambda _: None
         self.called: list[tuple[str, ...]] = []
@@ -39,7 +39,7 @@ class FakeScene:
 
     def add(self, part: str, *, ready: bool = True, containers: dict[str, Any] | None = None, **more: Any) -> None:
         """Let the node's pod of a part be there."""
-        statuses = [{"name": name, "restartCount": 0, **told} for name, told in (containers or {}).items()]
+        statuses = [{"name": name, "restartCount": 0, **status} for name, status in (containers or {}).items()]
         self.pods[self._name(part)] = {
             "kind": "Pod",
             "metadata": {"name": self._name(part), "uid": more.pop("uid", f"uid-{part}"), "labels": {}},
@@ -55,7 +55,7 @@ class FakeScene:
         return self.pods.get(self._name(part))
 
     def objects(self, kind: str) -> list[dict[str, Any]]:
-        return list(self.pods.values()) if kind == "Pod" else self.told.get(kind, [])
+        return list(self.pods.values()) if kind == "Pod" else self.by_kind.get(kind, [])
 
     def ready(self, part: str) -> str:
         pod = self.pod(part)

@@ -8,7 +8,7 @@ JsonObject = dict[str, Any]
 GROUP = "crd.projectcalico.org/v1"
 
 
-def made(kind: str, name: str, spec: JsonObject) -> JsonObject:
+def custom_object(kind: str, name: str, spec: JsonObject) -> JsonObject:
     return {"apiVersion": GROUP, "kind": kind, "metadata": {"name": name}, "spec": spec}
 
 
@@ -39,19 +39,21 @@ def daemonset(version: str = "v3.26.4", namespace: str = "kube-system", **enviro
 
 def pool(cidr: str = "10.244.0.0/16", *, ipip: str = "Never", vxlan: str = "Never", **more: Any) -> JsonObject:
     spec = {"cidr": cidr, "ipipMode": ipip, "vxlanMode": vxlan, "natOutgoing": True, "blockSize": 26, **more}
-    return made("IPPool", f"pool-{cidr.replace('.', '-').replace('/', '-')}", {"nodeSelector": "all()", **spec})
+    return custom_object(
+        "IPPool", f"pool-{cidr.replace('.', '-').replace('/', '-')}", {"nodeSelector": "all()", **spec}
+    )
 
 
 def bgp(*, mesh: bool, number: int = 64512) -> JsonObject:
-    return made("BGPConfiguration", "default", {"nodeToNodeMeshEnabled": mesh, "asNumber": number})
+    return custom_object("BGPConfiguration", "default", {"nodeToNodeMeshEnabled": mesh, "asNumber": number})
 
 
 def felix(**more: Any) -> JsonObject:
-    return made("FelixConfiguration", "default", {"bpfLogLevel": "", "logSeverityScreen": "Info", **more})
+    return custom_object("FelixConfiguration", "default", {"bpfLogLevel": "", "logSeverityScreen": "Info", **more})
 
 
 def peer(name: str, **spec: Any) -> JsonObject:
-    return made("BGPPeer", name, spec)
+    return custom_object("BGPPeer", name, spec)
 
 
 def block(node: str, cidr: str, *users: str) -> list[JsonObject]:
@@ -76,9 +78,13 @@ def block(node: str, cidr: str, *users: str) -> list[JsonObject]:
     }
     affinity = {"cidr": cidr, "deleted": "false", "node": node, "state": "confirmed"}
     handles = [
-        made(
+        custom_object(
             "IPAMHandle", str(each["handle_id"]), {"block": {cidr: 1}, "deleted": False, "handleID": each["handle_id"]}
         )
         for each in attributes
     ]
-    return [made("IPAMBlock", dashed, spec), made("BlockAffinity", f"{node}-{dashed}", affinity), *handles]
+    return [
+        custom_object("IPAMBlock", dashed, spec),
+        custom_object("BlockAffinity", f"{node}-{dashed}", affinity),
+        *handles,
+    ]

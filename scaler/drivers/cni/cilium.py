@@ -35,7 +35,7 @@ class Cilium(Plain):
     def read(self, clients: Clients) -> Network:
         """Return how Cilium is set up, by cilium-config and the version of the agent's image."""
         found = daemonset.find(clients.kube, "cilium", NAMESPACES, "cilium-agent")
-        conf = daemonset.config(clients.kube, _CONFIG, found.namespace)
+        conf = daemonset.read_config_map(clients.kube, _CONFIG, found.namespace)
         replaces = conf.get("kube-proxy-replacement", "").lower() in _REPLACES
         tunnel = _tunnel(conf)
         encrypts = conf.get("enable-wireguard", "false") == "true"
@@ -58,18 +58,24 @@ class Cilium(Plain):
             tunnels=tunnels,
             one_link=direct and conf.get("direct-routing-skip-unreachable", "false") != "true",
             replaces_proxy=replaces,
-            told=() if kernel else ("Cilium's version is not in its image's tag: its kernel demand is not known",),
+            told=()
+            if kernel
+            else ("Cilium's version is not in its image's tag: the kernel that it needs is not known",),
             works=True,
         )
 
     def lacking(self, clients: Clients, hosts: Sequence[Host]) -> Mapping[str, Lacking]:
         """Check that the agent is Ready on each node, and has created its CiliumNode with the node's address."""
         found = daemonset.find(clients.kube, "cilium", NAMESPACES, "cilium-agent")
-        data = {each["metadata"]["name"]: each for each in clients.kube.get(_KIND, [host.name for host in hosts])}
+        cilium_nodes = {
+            each["metadata"]["name"]: each for each in clients.kube.get(_KIND, [host.name for host in hosts])
+        }
         lacking = {}
         for host in hosts:
-            why = daemonset.not_running(clients.kube, found, host.name)
-            addresses = [each.get("ip", "") for each in data.get(host.name, {}).get("spec", {}).get("addresses") or ()]
+            why = daemonset.why_not_ready(clients.kube, found, host.name)
+            addresses = [
+                each.get("ip", "") for each in cilium_nodes.get(host.name, {}).get("spec", {}).get("addresses") or ()
+            ]
             if not why and host.address not in addresses:
                 why = f"its CiliumNode has {', '.join(addresses) or 'no address'}, {host.address} is wanted"
             if why:

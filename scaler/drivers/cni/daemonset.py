@@ -40,34 +40,34 @@ def find(kube: Kube, name: str, namespaces: Sequence[str], container: str = "") 
     for namespace in namespaces:
         found = kube.get("daemonsets.apps", [name], namespace=namespace)
         if found:
-            return _read(kube, found[0], namespace, container)
+            return _parse(kube, found[0], namespace, container)
     raise PreflightError(
         f"there is no DaemonSet {name} in {' or '.join(namespaces)}",
         hint="correct cni in the inventory: it names the network that the cluster has; nothing was changed",
     )
 
 
-def _read(kube: Kube, data: JsonObject, namespace: str, container: str) -> DaemonSet:
-    pods = data["spec"]["template"]["spec"]["containers"]
-    main = next((each for each in pods if each["name"] == container), pods[0])
+def _parse(kube: Kube, manifest: JsonObject, namespace: str, container: str) -> DaemonSet:
+    containers = manifest["spec"]["template"]["spec"]["containers"]
+    main = next((each for each in containers if each["name"] == container), containers[0])
     maps: dict[str, Mapping[str, str]] = {}
     environment = {}
     for each in main.get("env") or ():
         reference = (each.get("valueFrom") or {}).get("configMapKeyRef")
         if reference:
             name = reference["name"]
-            maps.setdefault(name, config(kube, name, namespace))
+            maps.setdefault(name, read_config_map(kube, name, namespace))
             environment[each["name"]] = maps[name].get(reference["key"], "")
         else:
             environment[each["name"]] = str(each.get("value", ""))
-    words = (*(main.get("command") or ()), *(main.get("args") or ()))
-    status = data.get("status", {})
+    arguments = (*(main.get("command") or ()), *(main.get("args") or ()))
+    status = manifest.get("status", {})
     return DaemonSet(
-        data["metadata"]["name"],
+        manifest["metadata"]["name"],
         namespace,
         version_of(main["image"]),
         environment,
-        words,
+        arguments,
         ready=int(status.get("numberReady", 0)),
         wanted=int(status.get("desiredNumberScheduled", 0)),
     )
@@ -79,13 +79,13 @@ def version_of(image: str) -> str:
     return tag.removeprefix("v")
 
 
-def config(kube: Kube, name: str, namespace: str) -> Mapping[str, str]:
+def read_config_map(kube: Kube, name: str, namespace: str) -> Mapping[str, str]:
     """Return the data of a ConfigMap; empty if there is none."""
     found = kube.get("configmaps", [name], namespace=namespace)
     return dict(found[0].get("data") or {}) if found else {}
 
 
-def misplaced(host: Host, address: str, addresses: Mapping[str, str], nodes: Sequence[Node]) -> bool:
+def has_wrong_address(host: Host, address: str, addresses: Mapping[str, str], nodes: Sequence[Node]) -> bool:
     """Return whether the network uses another ``address`` for ``host`` than the host's own.
 
     This applies only if it uses the InternalIP of all other Ready nodes. Otherwise it runs over another interface, and
@@ -95,7 +95,7 @@ def misplaced(host: Host, address: str, addresses: Mapping[str, str], nodes: Seq
     return address != host.address if usual else not address
 
 
-def not_running(kube: Kube, daemonset: DaemonSet, node: str) -> str:
+def why_not_ready(kube: Kube, daemonset: DaemonSet, node: str) -> str:
     """Return why no pod of ``daemonset`` is Ready on ``node``; empty if one is."""
     argv = ["get", "pods", "-n", daemonset.namespace, f"--field-selector=spec.nodeName={node}", "-o", "json"]
     pods: list[dict[str, Any]] = json.loads(kube.call(argv))["items"]
@@ -105,11 +105,11 @@ def not_running(kube: Kube, daemonset: DaemonSet, node: str) -> str:
             status = pod.get("status", {})
             if any(c["type"] == "Ready" and c["status"] == "True" for c in status.get("conditions") or ()):
                 return ""
-            return f"pod {pod['metadata']['name']} is not Ready: {_why(kube, daemonset, pod)}"
+            return f"pod {pod['metadata']['name']} is not Ready: {_why_not_ready(kube, daemonset, pod)}"
     return f"no pod of DaemonSet {daemonset.namespace}/{daemonset.name} runs there"
 
 
-def _why(kube: Kube, daemonset: DaemonSet, pod: JsonObject) -> str:
+def _why_not_ready(kube: Kube, daemonset: DaemonSet, pod: JsonObject) -> str:
     """Return why a container does not run, the last line of its log, and whether it is Ready on no node at all."""
     status = pod.get("status", {})
     for each in (*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ())):
@@ -118,14 +118,17 @@ def _why(kube: Kube, daemonset: DaemonSet, pod: JsonObject) -> str:
         reason = waiting.get("reason") or ended.get("reason") or ""
         if each.get("ready") or not reason or (reason in _STARTING and not ended):
             continue
-        line = _last_line(kube, daemonset.namespace, pod["metadata"]["name"], each["name"]) if ended else ""
+        line = _last_log_line(kube, daemonset.namespace, pod["metadata"]["name"], each["name"]) if ended else ""
         why = ": ".join(filter(None, (f"container {each['name']}", reason, line or waiting.get("message", ""))))
         none = f"; it is Ready on none of {daemonset.wanted} nodes: repair the cluster's network, not this host"
         return why if daemonset.ready else why + none
-    return _probed(kube, daemonset.namespace, pod["metadata"]["name"]) or f"phase {status.get('phase', 'unknown')}"
+    return (
+        _last_probe_failure(kube, daemonset.namespace, pod["metadata"]["name"])
+        or f"phase {status.get('phase', 'unknown')}"
+    )
 
 
-def _probed(kube: Kube, namespace: str, pod: str) -> str:
+def _last_probe_failure(kube: Kube, namespace: str, pod: str) -> str:
     """Return the last line of the latest failed probe of a running pod."""
     chosen = f"--field-selector=involvedObject.name={pod},reason=Unhealthy"
     with suppress(KubeError):
@@ -135,7 +138,7 @@ def _probed(kube: Kube, namespace: str, pod: str) -> str:
     return ""
 
 
-def _last_line(kube: Kube, namespace: str, pod: str, container: str) -> str:
+def _last_log_line(kube: Kube, namespace: str, pod: str, container: str) -> str:
     with suppress(KubeError):
         return kube.call(["logs", "-n", namespace, pod, "-c", container, "--previous", "--tail=1"]).strip()
     return ""

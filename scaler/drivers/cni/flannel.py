@@ -72,9 +72,9 @@ class Flannel(Plain):
         lacking = {}
         for host in hosts:
             address, backend = addresses.get(host.name, ""), backends.get(host.name, "")
-            why = daemonset.not_running(clients.kube, found, host.name)
-            if not why and (backend != conf.backend or daemonset.misplaced(host, address, addresses, nodes)):
-                why = f"its Node says {backend or 'no backend'} at {address or 'no address'}"
+            why = daemonset.why_not_ready(clients.kube, found, host.name)
+            if not why and (backend != conf.backend or daemonset.has_wrong_address(host, address, addresses, nodes)):
+                why = f"its Node has {backend or 'no backend'} at {address or 'no address'}"
                 why += f", {conf.backend} at {host.address} is wanted"
             if why:
                 lacking[host.name] = Lacking(f"flannel: {why}")
@@ -83,19 +83,18 @@ class Flannel(Plain):
 
 def _daemonset(clients: Clients) -> daemonset.DaemonSet:
     """Return flannel's DaemonSet, by any of its names; older manifests have one for each architecture."""
-    error: PreflightError | None = None
+    errors = []
     for name in NAMES:
         try:
             return daemonset.find(clients.kube, name, NAMESPACES, "kube-flannel")
         except PreflightError as e:
-            error = error or e
-    assert error is not None  # noqa: S101 - there is a name at least
-    raise error
+            errors.append(e)
+    raise errors[0]
 
 
 def net_conf(clients: Clients, namespace: str) -> NetConf:
     """Return flannel's configuration from its ConfigMap; raises PreflightError if it cannot be read."""
-    text = daemonset.config(clients.kube, _CONFIG, namespace).get("net-conf.json", "")
+    text = daemonset.read_config_map(clients.kube, _CONFIG, namespace).get("net-conf.json", "")
     try:
         parsed = json.loads(text)
         backend = parsed.get("Backend") or {}

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 MESH_LIMIT = 100
 
 
-def last_ones(reflectors: Sequence[str], names: Sequence[str], nodes: Sequence[Node]) -> str:
+def last_reflectors_error(reflectors: Sequence[str], names: Sequence[str], nodes: Sequence[Node]) -> str:
     """Return an error if the last Ready ``reflectors`` would be removed while other nodes need them; else empty."""
     going = sorted(set(reflectors) & set(names))
     left = [node.name for node in nodes if node.name in reflectors and node.name not in names and node.ready]

@@ -48,7 +48,7 @@ class Routed(Plain):
         way = _WAYS[settings.cni_routing].format(settings.cni_as_number)
         if settings.cni_routing == "static":
             return Network(way=way, cidrs=(settings.pod_cidr,))
-        there = read_nodes(clients.kube)
+        nodes = read_nodes(clients.kube)
         what = f"cni_routing {settings.cni_routing}"
         return Network(
             way=way,
@@ -59,8 +59,8 @@ class Routed(Plain):
             ),
             cidrs=(settings.pod_cidr,),
             one_link=True,
-            reflectors=_reflectors(there) if settings.cni_routing == "bgp-reflector" else None,
-            told=reflectors.mesh_warning(len(there)) if settings.cni_routing == "bgp-mesh" else (),
+            reflectors=_reflectors(nodes) if settings.cni_routing == "bgp-reflector" else None,
+            told=reflectors.mesh_warning(len(nodes)) if settings.cni_routing == "bgp-mesh" else (),
             works=True,
         )
 
@@ -82,7 +82,7 @@ class Routed(Plain):
 
     def may_leave(self, network: Network, names: Sequence[str], nodes: Sequence[Node]) -> str:
         """Refuse to remove the last reflectors if other nodes stay."""
-        return reflectors.last_ones(network.reflectors or (), names, nodes)
+        return reflectors.last_reflectors_error(network.reflectors or (), names, nodes)
 
     def join(self, clients: Clients, hosts: Sequence[Host]) -> dict[str, str]:
         """Label the hosts with ``cni_reflector``; the BIRD of every node reads the label from the API."""
@@ -104,12 +104,12 @@ class Routed(Plain):
         argv = ["ip", "-json", "-4", "route", "show", "proto", _PROTOCOL]
         results = on_each(hosts, lambda host: clients.ssh.run(host, argv, timeout=10))
         found: dict[str, Lacking] = {}
-        for name, item in results.items():
-            if isinstance(item, ScalerError):
-                found[name] = Lacking(item.message)
+        for name, result in results.items():
+            if isinstance(result, ScalerError):
+                found[name] = Lacking(result.message)
                 continue
-            there = {route["dst"] for route in json.loads(item.out or "[]")} if item.status == 0 else set()
-            missing = sorted(node for node, cidr in wanted.items() if cidr not in there)
+            routes = {route["dst"] for route in json.loads(result.out or "[]")} if result.status == 0 else set()
+            missing = sorted(node for node, cidr in wanted.items() if cidr not in routes)
             if missing:
                 # If BIRD is down on one existing node, that is no reason to refuse a new node.
                 found[name] = Lacking(

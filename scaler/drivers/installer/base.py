@@ -1,4 +1,4 @@
-"""What scaler has to know about an installer."""
+"""What scaler has to know about the tool that built a cluster; the inventory's variables call it the installer."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ class Change(NamedTuple):
     user: str = ""
 
 
-class Installer:
+class ClusterTool:
     """A tool that builds clusters. One without ``groups`` has no inventory."""
 
     name: str
@@ -72,11 +72,11 @@ class Installer:
         raise NotImplementedError
 
 
-def hosts(changes: Iterable[Change], *roles: str, joins: bool) -> list[Host]:
+def changed_hosts(changes: Iterable[Change], *roles: str, joins: bool) -> list[Host]:
     """Return the hosts that join, or else leave, one of ``roles``."""
     return [each.host for each in changes if each.joins is joins and set(roles) & set(each.roles)]
 
 
-def names(some: Iterable[Host]) -> str:
+def host_names(hosts: Iterable[Host]) -> str:
     """Return the names of hosts for a message."""
-    return ", ".join(host.name for host in some)
+    return ", ".join(host.name for host in hosts)

@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
     from scaler.drivers.installer.inventory import Inventory
-    from scaler.drivers.installer.update import Line
+    from scaler.drivers.installer.update import InventoryLine
     from scaler.model.inventory import Host
 
 # More lines are only counted.
@@ -20,7 +20,7 @@ _SHOWN = 12
 
 def differences(
     file: Inventory, members: Mapping[str, Sequence[Host]], possible: Mapping[str, Sequence[Host]]
-) -> Iterator[Line]:
+) -> Iterator[InventoryLine]:
     """Yield the lines to change so that ``file`` has the ``members`` of each role; ``possible`` ones may stay."""
     listed = {role: set(file.hosts(role)) for role in ROLES}
     # A master is a node whether or not it is among the workers, and scaler may not know that a node is a master.
@@ -34,7 +34,7 @@ def differences(
                 yield file.missing(role, Change(host, joins=True, roles=(role,)))
 
 
-def summary(lines: Sequence[Line]) -> str:
+def summary(lines: Sequence[InventoryLine]) -> str:
     """Return ``lines`` as one line of text."""
     more = [f"and {len(lines) - _SHOWN} more"] if len(lines) > _SHOWN else []
     return "; ".join([*(each.text() for each in lines[:_SHOWN]), *more])

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from yaml import YAMLError
 
-from scaler.drivers.installer.update import Line
+from scaler.drivers.installer.update import InventoryLine
 from scaler.errors import InputError
 from scaler.gateways.inventory import limits, ranges, sources, writing
 from scaler.gateways.inventory.entries import Entries
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
     from pathlib import Path
 
-    from scaler.drivers.installer.base import Change, Installer, Variables
+    from scaler.drivers.installer.base import Change, ClusterTool, Variables
     from scaler.gateways.inventory.writing import File
     from scaler.model.inventory import Host
 
@@ -35,7 +35,7 @@ _BACKUP = ".scaler.bak"
 _SHOWN = ("k8s_nodename", "ansible_host", "ip", "ip6", "etcd_member_name", "ansible_port", "ansible_user")
 
 
-class Document(NamedTuple):
+class InventoryFile(NamedTuple):
     """An inventory as it was read. Bytes of ``content`` that are not UTF-8, as in old comments, are surrogates."""
 
     path: Path
@@ -53,7 +53,7 @@ class Document(NamedTuple):
         return IniFile(self.content) if self.ini else YamlFile(self.content)
 
 
-def read(path: Path) -> Document:
+def read(path: Path) -> InventoryFile:
     """Read the inventory ``path``; raises InputError if it is not one file in INI format or YAML."""
     try:
         if not stat.S_ISREG(path.stat().st_mode):
@@ -69,13 +69,13 @@ def read(path: Path) -> Document:
         raise InputError(f"{path} is {kind.value}, which scaler cannot edit")
     entries = Entries()
     (entries.add_ini if ini else entries.add_yaml)(path, plain)
-    return Document(path, content, ini, entries)
+    return InventoryFile(path, content, ini, entries)
 
 
 class Inventory:
     """The hosts in the inventory of ``installer``, and their roles."""
 
-    def __init__(self, installer: Installer, document: Document) -> None:
+    def __init__(self, installer: ClusterTool, document: InventoryFile) -> None:
         self.installer, self.path, self._document = installer, document.path, document
         self._members = limits.members(document.entries)
         self._variables: dict[str, dict[str, str]] = {}
@@ -125,16 +125,16 @@ class Inventory:
                 return
         raise InputError(f"{self.path} is the inventory of another cluster: none of its addresses is in this one")
 
-    def line(self, role: str, name: str) -> Line:
+    def line(self, role: str, name: str) -> InventoryLine:
         """Return the line to delete for the host ``name`` with ``role``."""
         return self._line(self._group(role), name, self._variables[name], joins=False)
 
-    def missing(self, role: str, change: Change) -> Line:
+    def missing(self, role: str, change: Change) -> InventoryLine:
         """Return the line to add for a host that lacks ``role``."""
         name, variables = self._entry(change)
         return self._line(self._group(role), name, variables, joins=True)
 
-    def changed(self, changes: Sequence[Change]) -> tuple[tuple[Line, ...], str]:
+    def edit(self, changes: Sequence[Change]) -> tuple[tuple[InventoryLine, ...], str]:
         """Return the lines that ``changes`` need, and the text with them; raises InputError if that is not safe."""
         old, new = self._document.file(), self._document.file()
         try:
@@ -146,7 +146,11 @@ class Inventory:
             raise InputError(f"{self.path} cannot be changed without changing other hosts")
         return lines, str(new)
 
-    def corrections(self, changes: Sequence[Change]) -> Iterator[Line]:
+    def is_current(self) -> bool:
+        """Return whether the file still has the content that was read."""
+        return self.path.read_bytes().decode(errors="surrogateescape") == self._document.content
+
+    def corrections(self, changes: Sequence[Change]) -> Iterator[InventoryLine]:
         """Yield the lines that ``changes`` still need, also for a host with a name that the installer cannot use."""
         for change in changes:
             name, (usual, variables) = self.find(change.host), self.installer.entry(change)
@@ -171,12 +175,12 @@ class Inventory:
         path, old = self.path.resolve(), self._document.content.encode(errors="surrogateescape")
         backup, known = path.with_name(path.name + _BACKUP), path.stat()
         write_atomically(backup, old, mode=stat.S_IMODE(known.st_mode), owner=(known.st_uid, known.st_gid))
-        if path.read_bytes() != old:
+        if not self.is_current():
             raise InputError(f"{self.path} was changed after it was read")
         replace(path, content.encode(errors="surrogateescape"))
         return backup
 
-    def _add(self, file: File, change: Change) -> Iterator[Line]:
+    def _add(self, file: File, change: Change) -> Iterator[InventoryLine]:
         """Add a host at the end of its groups; its first line has the variables."""
         self._must_not_conflict(change)
         name, variables = self._entry(change)
@@ -201,7 +205,7 @@ class Inventory:
         if extra := self._roles(file, name) - had - {*change.roles, "workers"}:
             raise InputError(f"{self.path}: {name} would also be in [{self._group(min(extra))}], through a child group")
 
-    def _delete(self, file: File, change: Change) -> Iterator[Line]:
+    def _delete(self, file: File, change: Change) -> Iterator[InventoryLine]:
         """Delete a host from its groups, and its definition if it is in no other group."""
         if not (name := self.find(change.host)):
             return
@@ -247,7 +251,7 @@ class Inventory:
             return known, {key: value for key, value in variables.items() if key in needed}
         return name, variables
 
-    def _line(self, group: str, name: str, variables: Variables, *, joins: bool) -> Line:
+    def _line(self, group: str, name: str, variables: Variables, *, joins: bool) -> InventoryLine:
         shown = {key: value for key, value in variables.items() if key in _SHOWN}
         if self._document.ini:
             # A port is read as text, and is written without quotes.
@@ -255,7 +259,7 @@ class Inventory:
             line = self.installer.ini_line(name, shown | ({"ansible_port": int(port)} if port.isdigit() else {}))
         else:
             line = Entry.of(name, shown).lines[0]
-        return Line(action="add" if joins else "delete", group=group, host=name, line=line)
+        return InventoryLine(action="add" if joins else "delete", group=group, host=name, line=line)
 
     def _target(self, name: str) -> str:
         variables = self._variables[name]

@@ -10,13 +10,13 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
     from pathlib import Path
 
-    from scaler.drivers.installer.base import Change, Installer
+    from scaler.drivers.installer.base import Change, ClusterTool
 
 # planned: the cluster has not changed yet. pending: the operator has to make the changes. done: the file has them.
 State = Literal["planned", "pending", "done"]
 
 
-class Line(Value):
+class InventoryLine(Value):
     """The ``line`` of a ``host`` in a ``group`` of the inventory, without variables that could be secret."""
 
     action: Literal["add", "delete"]
@@ -38,7 +38,7 @@ class Update(Value):
     inventory: str = ""
     backup: str = ""
     message: str
-    lines: tuple[Line, ...] = ()
+    lines: tuple[InventoryLine, ...] = ()
     notes: tuple[str, ...] = ()
 
     @property
@@ -47,17 +47,17 @@ class Update(Value):
         return "\n  ".join([self.message, *(each.text(done=self.state == "done") for each in self.lines), *self.notes])
 
 
-def usual_lines(installer: Installer, changes: Iterable[Change]) -> Iterator[Line]:
+def usual_lines(installer: ClusterTool, changes: Iterable[Change]) -> Iterator[InventoryLine]:
     """Yield the lines for an inventory that scaler cannot read, as they are in the installer's examples."""
     for change in changes:
         name, variables = installer.entry(change)
         for number, role in enumerate(role for role in change.roles if role in installer.groups):
             line = installer.ini_line(name, {} if number else variables)
-            yield Line(
+            yield InventoryLine(
                 action="add" if change.joins else "delete", group=installer.groups[role][0], host=name, line=line
             )
 
 
-def by_hand(installer: Installer, path: Path | None) -> str:
+def manual_edit_message(installer: ClusterTool, path: Path | None) -> str:
     """Return the sentence before lines that the operator has to change."""
     return f"Do not run {installer.commands} until you have made these changes in {path or installer.usual_path}:"

@@ -35,7 +35,7 @@ class _Backend(ApiObject):
     up: bool
 
 
-class _Answer(ApiObject):
+class _Response(ApiObject):
     backends: tuple[_Backend, ...]
 
 
@@ -60,13 +60,13 @@ class External(ByConfiguration):
 
     def serving(self, clients: Clients, balancer: Balancer) -> tuple[Backend, ...]:
         """Return the backends that the program reports."""
-        result = _request(clients, "get")
+        output = _request(clients, "get")
         try:
-            answer = _Answer.model_validate_json(result)
+            response = _Response.model_validate_json(output)
         except ValidationError as e:
             why = e.errors(include_url=False)[0]["msg"]
             raise StepError(f"{balancer.name}: loadbalancer_command answered 'get' with no backends: {why}") from e
-        return tuple(Backend(each.address, up=each.up) for each in answer.backends)
+        return tuple(Backend(each.address, up=each.up) for each in response.backends)
 
     def probe(self, clients: Clients, balancer: Balancer) -> str:
         """Return no error: the step that changes the load balancer probes the API through its endpoint itself."""
@@ -94,9 +94,9 @@ def _request(clients: Clients, action: str, **more: Any) -> str:  # noqa: ANN401
     try:
         return run(list(settings.loadbalancer_command), stdin=json.dumps(request), timeout=SECONDS).out
     except ProcessError as e:
-        result = e.completed.err.strip() if e.completed else ""
+        stderr = e.completed.err.strip() if e.completed else ""
         raise StepError(
-            f"loadbalancer_command failed to {action}: {result or e.message}",
+            f"loadbalancer_command failed to {action}: {stderr or e.message}",
             hint="run it by hand with this on its standard input: " + json.dumps(request),
         ) from e
 

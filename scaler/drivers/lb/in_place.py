@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 SAVED = "/var/lib/scaler/saved"
 
 
-class Program(Value):
+class RunningBalancer(Value):
     """A running load balancer: its files, the command that validates them, and the shell line that reloads it."""
 
     unit: str
@@ -29,17 +29,17 @@ class Program(Value):
     reload: str
 
 
-class _Programs(Value):
-    running: tuple[Program, ...]
+class _RunningBalancers(Value):
+    running: tuple[RunningBalancer, ...]
 
 
-def find(ssh: Ssh, host: Host, known: Mapping[str, str]) -> list[tuple[Program, str]]:
+def find(ssh: Ssh, host: Host, known: Mapping[str, str]) -> list[tuple[RunningBalancer, str]]:
     """Return each load balancer on ``host`` with the file that has one of the ``known`` hosts as a backend."""
     found = host_script.output_of(
         ssh,
         host,
         ["-"],
-        _Programs,
+        _RunningBalancers,
         failed="its load balancer could not be read",
         nonsense="unexpected output about its load balancer",
         stdin=host_script.script("balancer"),
@@ -62,7 +62,7 @@ class InPlace:
 
     def files_on(self, clients: Clients, host: Host) -> list[str]:
         """Return the files on ``host`` that name masters."""
-        return [path for _, path in _found(clients, host)]
+        return [path for _, path in _must_find(clients, host)]
 
     def validate(self, clients: Clients, balancers: Sequence[Balancer], masters: Sequence[Host]) -> dict[str, str]:
         """Let each program validate the file that it would get."""
@@ -75,12 +75,12 @@ class InPlace:
     def serving(self, clients: Clients, balancer: Balancer) -> tuple[Backend, ...]:
         """Return the servers in the files, and whether each answers this host."""
         host, known = on(balancer), clients.masters_by_name
-        texts = [program.files[path] for program, path in _found(clients, host)]
+        texts = [program.files[path] for program, path in _must_find(clients, host)]
         addresses = dict.fromkeys(address for text in texts for address in backend_lines.backends(text, known))
-        asks = [https.Request(address=address, port=API_SERVER_PORT, ca=clients.ca) for address in addresses]
-        answers = zip(addresses, https.send(clients.ssh, host, asks, seconds=3), strict=True)
+        requests = [https.Request(address=address, port=API_SERVER_PORT, ca=clients.ca) for address in addresses]
+        responses = zip(addresses, https.send(clients.ssh, host, requests, seconds=3), strict=True)
         return tuple(
-            Backend(address, up=not each.anonymous_error, told=each.anonymous_error) for address, each in answers
+            Backend(address, up=not each.anonymous_error, told=each.anonymous_error) for address, each in responses
         )
 
     def set_aside(self, clients: Clients, balancer: Balancer, masters: Sequence[Host], master: Host) -> None:
@@ -98,11 +98,11 @@ class InPlace:
         places = [("127.0.0.1", settings.local_api_port)]
         if host in clients.cluster.loadbalancers:
             places = [(address, settings.api_port) for address in (host.address, settings.vip) if address]
-        asks = [https.Request(address=address, port=port) for address, port in places]
-        return min(each.anonymous_error for each in https.send(clients.ssh, host, asks))
+        requests = [https.Request(address=address, port=port) for address, port in places]
+        return min(each.anonymous_error for each in https.send(clients.ssh, host, requests))
 
 
-def _found(clients: Clients, host: Host) -> list[tuple[Program, str]]:
+def _must_find(clients: Clients, host: Host) -> list[tuple[RunningBalancer, str]]:
     found = find(clients.ssh, host, clients.masters_by_name)
     if not found:
         raise StepError(
@@ -116,7 +116,7 @@ def _write(
     clients: Clients, host: Host, masters: Sequence[Host], *, aside: Sequence[str] = (), only_validate: bool = False
 ) -> None:
     wanted = {master.name: master.address for master in masters}
-    for program, path in _found(clients, host):
+    for program, path in _must_find(clients, host):
         if not program.reload:
             raise StepError(f"{program.unit} cannot be reloaded: give it an ExecReload")
         old = program.files[path]

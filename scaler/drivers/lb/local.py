@@ -42,8 +42,8 @@ class Local(WithSocket):
     def probe(self, clients: Clients, balancer: Balancer) -> str:
         """Request /readyz through 127.0.0.1 of the worker."""
         port = clients.cluster.settings.local_api_port
-        ask = https.Request(address="127.0.0.1", port=port, ca=clients.ca)
-        return https.send(clients.ssh, on(balancer), [ask])[0].error
+        request = https.Request(address="127.0.0.1", port=port, ca=clients.ca)
+        return https.send(clients.ssh, on(balancer), [request])[0].error
 
 
 DRIVER = Local()

@@ -28,11 +28,11 @@ class Nginx(OnHosts):
             raise StepError(f"{balancer.name}: {self.configuration} cannot be read: {result.err.strip()}")
         known = clients.masters_by_name
         addresses = backend_lines.backends(result.out, known, SECTION) or backend_lines.backends(result.out, known)
-        asks = [https.Request(address=address, port=API_SERVER_PORT, ca=clients.ca) for address in addresses]
-        answers = https.send(clients.ssh, host, asks) if asks else []
+        requests = [https.Request(address=address, port=API_SERVER_PORT, ca=clients.ca) for address in addresses]
+        responses = https.send(clients.ssh, host, requests) if requests else []
         return tuple(
-            Backend(address, up=not answer.error, told=answer.error)
-            for address, answer in zip(addresses, answers, strict=True)
+            Backend(address, up=not response.error, told=response.error)
+            for address, response in zip(addresses, responses, strict=True)
         )
 
 

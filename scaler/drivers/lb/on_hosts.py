@@ -51,24 +51,24 @@ class OnHosts(ByConfiguration):
     def probe(self, clients: Clients, balancer: Balancer) -> str:
         """Request /readyz through the load balancer, from its own host."""
         settings, host = clients.cluster.settings, on(balancer)
-        ask = https.Request(address=host.address, port=settings.api_port, name=settings.api_host, ca=clients.ca)
-        return https.send(clients.ssh, host, [ask])[0].error
+        request = https.Request(address=host.address, port=settings.api_port, name=settings.api_host, ca=clients.ca)
+        return https.send(clients.ssh, host, [request])[0].error
 
     def variables(self, clients: Clients, host: Host, masters: Sequence[Host]) -> dict[str, Any]:
         """Return the role's variables for ``host``."""
-        data: dict[str, Any] = {"lb_masters": [{"name": m.name, "address": m.address} for m in masters]}
+        values: dict[str, Any] = {"lb_masters": [{"name": m.name, "address": m.address} for m in masters]}
         if clients.cluster.settings.vip:
-            data |= self._keepalived(clients, host)
-        return data
+            values |= self._keepalived(clients, host)
+        return values
 
     def _keepalived(self, clients: Clients, host: Host) -> dict[str, Any]:
-        everyone = clients.cluster.loadbalancers
-        rank = [other.name for other in everyone].index(host.name)
-        others = [other.address for other in everyone if other.name != host.name]
-        data = {"keepalived_priority": 150 - rank, "keepalived_peers": others or _former_peers(clients, host)}
+        hosts = clients.cluster.loadbalancers
+        rank = [other.name for other in hosts].index(host.name)
+        others = [other.address for other in hosts if other.name != host.name]
+        values = {"keepalived_priority": 150 - rank, "keepalived_peers": others or _former_peers(clients, host)}
         if "keepalived_interface" not in host.variables:
-            data["keepalived_interface"] = interface_of(clients.ssh, host, host.address)
-        return {name: value for name, value in data.items() if name not in host.variables}
+            values["keepalived_interface"] = interface_of(clients.ssh, host, host.address)
+        return {name: value for name, value in values.items() if name not in host.variables}
 
     def _play(
         self, clients: Clients, balancers: Sequence[Balancer], masters: Sequence[Host], *, check: bool
@@ -79,8 +79,8 @@ class OnHosts(ByConfiguration):
         )
         failures = {
             name: f"SELinux keeps {self.title} from port {API_SERVER_PORT}: setsebool -P {self.selinux_boolean} on"
-            for name, item in confined.items()
-            if not isinstance(item, ScalerError) and item.status == 0
+            for name, result in confined.items()
+            if not isinstance(result, ScalerError) and result.status == 0
         }
         free = [host for host in hosts if host.name not in failures]
         variables = {host.name: self.variables(clients, host, masters) for host in free}
@@ -105,13 +105,13 @@ class WithSocket(OnHosts):
     def put(self, clients: Clients, balancers: Sequence[Balancer], masters: Sequence[Host]) -> dict[str, str]:
         """Place the configuration, and end the drain of each master in the running process, reloaded or not."""
         failures = super().put(clients, balancers, masters)
-        value = [on(balancer) for balancer in balancers if balancer.name not in failures]
-        for host, result in on_each(value, lambda host: self._ready(clients, host, masters)).items():
+        updated = [on(balancer) for balancer in balancers if balancer.name not in failures]
+        for host, result in on_each(updated, lambda host: self._end_drains(clients, host, masters)).items():
             if isinstance(result, ScalerError):
                 failures[host] = result.message
         return failures
 
-    def _ready(self, clients: Clients, host: Host, masters: Sequence[Host]) -> None:
+    def _end_drains(self, clients: Clients, host: Host, masters: Sequence[Host]) -> None:
         servers = haproxy.servers(clients.ssh, host, self.socket)
         if {_address(server) for server in servers} == {master.address for master in masters}:
             for server in servers:
@@ -132,8 +132,8 @@ class WithSocket(OnHosts):
 
     def serving(self, clients: Clients, balancer: Balancer) -> tuple[Backend, ...]:
         """Return the servers of the running process; one is up when its own check of /readyz has passed."""
-        result = haproxy.servers(clients.ssh, on(balancer), self.socket)
-        return tuple(Backend(_address(each), up=each.up, told=each.told) for each in result)
+        servers = haproxy.servers(clients.ssh, on(balancer), self.socket)
+        return tuple(Backend(_address(each), up=each.up, told=each.told) for each in servers)
 
     def set_aside(self, clients: Clients, balancer: Balancer, masters: Sequence[Host], master: Host) -> None:
         """Drain the master: its connections stay, and new ones go to the others."""

@@ -45,7 +45,7 @@ class Subject(NamedTuple):
     masters: Mapping[str, str] = {}
 
 
-class Violation(NamedTuple):
+class Problem(NamedTuple):
     """A finding as a check returns it; with a ``warning`` the component still runs as before."""
 
     message: str
@@ -55,11 +55,16 @@ class Violation(NamedTuple):
     warning: bool = False
 
 
-class Check(NamedTuple):
+class LintCheck(NamedTuple):
     """A family of rules."""
 
     name: str
-    inspect: Callable[[Subject], Iterable[Violation]]
+    inspect: Callable[[Subject], Iterable[Problem]]
+
+
+def checks() -> list[LintCheck]:
+    """Return the ``CHECKS`` of all modules, sorted by name."""
+    return sorted((check for module in found(__name__, "CHECKS").values() for check in module), key=lambda c: c.name)
 
 
 def examine(host: str, subject: Subject) -> list[LintFinding]:
@@ -69,14 +74,14 @@ def examine(host: str, subject: Subject) -> list[LintFinding]:
             host=host,
             component=subject.component.name,
             check=check.name,
-            file=item.place.file,
-            line=item.place.line,
-            message=item.message,
-            since=item.since,
-            instead=item.instead,
-            error=not item.warning,
+            file=problem.place.file,
+            line=problem.place.line,
+            message=problem.message,
+            since=problem.since,
+            instead=problem.instead,
+            error=not problem.warning,
             at=subject.at,
         )
-        for check in found(__name__, "CHECK").values()
-        for item in check.inspect(subject)
+        for check in checks()
+        for problem in check.inspect(subject)
     ]

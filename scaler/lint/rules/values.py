@@ -1,64 +1,129 @@
-"""Find values that a version rejects, or interprets in another way: plugins, proxy modes, providers, runtimes."""
+"""Check the values of settings: defaults that change, feature gates, and values that a version rejects."""
 
 from __future__ import annotations
 
 import fnmatch
 from typing import TYPE_CHECKING
 
-from scaler.lint.rules import Check, Subject, Violation
+from scaler.lint.rules import LintCheck, Problem, Subject
 from scaler.model.versions import facts, reached
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from scaler.facts.components.model import Setting
-    from scaler.model.versions import Row
+    from scaler.facts.components.model import Component, Place, Setting
+    from scaler.model.versions import Default, Row
 
 
-def _check(subject: Subject) -> Iterator[Violation]:
+def _default_applies(subject: Subject, row: Default) -> bool:
+    component, machine = subject.component, subject.machine
+    if row.component != component.name or not reached(subject.at, row.since):
+        return False
+    # The setting may be in the unit or in the configuration file, and only one of them may have been read.
+    known = bool(component.files or not row.field) if component.flags else bool(row.field and component.files)
+    if not known or component.value(row.flag, row.field):
+        return False
+    if row.where and not component.flag(row.where):
+        return False
+    if row.cgroup and (machine is None or machine.cgroup != row.cgroup):
+        return False
+    return row.effect != "changed" or not reached(subject.now, row.since)
+
+
+def _check_defaults(subject: Subject) -> Iterator[Problem]:
+    """Find settings that are not set, and whose default changes with the version."""
+    for row in facts().defaults:
+        if _default_applies(subject, row):
+            name = row.field or f"--{row.flag}"
+            message = f"{name} is not set: from {row.since} on that means {row.means}"
+            if row.effect == "fatal":
+                message += f", and {row.component} does not start on this host"
+            where = subject.component.files[0].place if row.field and subject.component.files else None
+            place = where or subject.component.place
+            yield Problem(message, place, row.since, row.instead, row.effect != "fatal")
+
+
+def _feature_gates(component: Component) -> Iterator[tuple[str, str, Place]]:
+    """Yield each feature gate with its value; etcd has its own gates."""
+    if component.name in {"etcd", "containerd"}:
+        return
+    for setting in component.settings:
+        if setting.source == "flag" and setting.name == "feature-gates":
+            for item in setting.items:
+                gate, _, value = item.partition("=")
+                yield gate, value, setting.place
+        elif setting.source == "field" and setting.name.startswith("featureGates."):
+            yield setting.name.partition(".")[2], setting.value, setting.place
+
+
+def _check_gates(subject: Subject) -> Iterator[Problem]:
+    """Find feature gates that a version does not have, or does not allow to be disabled: both are fatal."""
+    effect = f"{subject.component.name} does not start with it"
+    for gate, value, place in _feature_gates(subject.component):
+        row = facts().gates.get(gate)
+        if row is None:
+            continue
+        if reached(subject.at, row.removed):
+            yield Problem(
+                f"feature gate {gate} was removed in {row.removed}: {effect}", place, row.removed, row.instead
+            )
+        elif row.since and not reached(subject.at, row.since):
+            yield Problem(
+                f"feature gate {gate} is known from {row.since} on only: {effect}", place, row.since, row.instead
+            )
+        elif reached(subject.at, row.changed) and value.lower() == "false":
+            message = f"feature gate {gate} cannot be switched off from {row.changed} on: {effect}"
+            yield Problem(message, place, row.changed, row.instead)
+
+
+def _check_values(subject: Subject) -> Iterator[Problem]:
+    """Find values that a version rejects, or interprets in another way: plugins, proxy modes, providers, runtimes."""
     component = subject.component
     of_flags = facts().values.get(component.name, {})
     for flag in component.flags:
-        yield from _judged(subject, flag, of_flags.get(flag.name, {}))
+        yield from _check_setting(subject, flag, of_flags.get(flag.name, {}))
     for file in component.files:
         of_fields = facts().values.get(file.kind, {})
         for field in file.fields:
-            yield from _judged(subject, field, of_fields.get(field.name, {}))
+            yield from _check_setting(subject, field, of_fields.get(field.name, {}))
 
 
-def _is(value: str, pattern: str) -> bool:
+def _matches(value: str, pattern: str) -> bool:
     if pattern.startswith("!"):
         return value not in {pattern[1:], ""}
     return fnmatch.fnmatchcase(value, pattern)
 
 
-def _judged(subject: Subject, setting: Setting, rows: dict[str, Row]) -> Iterator[Violation]:
+def _check_setting(subject: Subject, setting: Setting, rows: dict[str, Row]) -> Iterator[Problem]:
     for item in setting.items:
         for pattern, row in rows.items():
-            if _is(item, pattern):
-                yield from _value(subject, setting, item, row)
+            if _matches(item, pattern):
+                yield from _check_value(subject, setting, item, row)
 
 
-def _value(subject: Subject, setting: Setting, item: str, row: Row) -> Iterator[Violation]:
-    text, name = f"{setting.display_name} {item}", subject.component.name
+def _check_value(subject: Subject, setting: Setting, value: str, row: Row) -> Iterator[Problem]:
+    shown, name = f"{setting.display_name} {value}", subject.component.name
     if reached(subject.at, row.removed):
-        yield Violation(
-            f"{text}: not taken from {row.removed} on; {name} does not start", setting.place, row.removed, row.instead
+        yield Problem(
+            f"{shown}: not accepted from {row.removed} on; {name} does not start",
+            setting.place,
+            row.removed,
+            row.instead,
         )
         return
     if row.since and not reached(subject.at, row.since):
-        yield Violation(
-            f"{text}: taken from {row.since} on only; {name} does not start", setting.place, row.since, row.instead
+        yield Problem(
+            f"{shown}: accepted from {row.since} on only; {name} does not start", setting.place, row.since, row.instead
         )
         return
     if reached(subject.at, row.changed) and not reached(subject.now, row.changed):
-        yield Violation(
-            f"{text}: means something else from {row.changed} on", setting.place, row.changed, row.instead, True
+        yield Problem(
+            f"{shown}: means something else from {row.changed} on", setting.place, row.changed, row.instead, True
         )
     if reached(subject.at, row.deprecated):
-        until = f", and not taken from {row.removed} on" if row.removed else ""
-        message = f"{text}: deprecated since {row.deprecated}{until}"
-        yield Violation(message, setting.place, row.deprecated, row.instead, True)
+        until = f", and not accepted from {row.removed} on" if row.removed else ""
+        message = f"{shown}: deprecated since {row.deprecated}{until}"
+        yield Problem(message, setting.place, row.deprecated, row.instead, True)
 
 
-CHECK = Check("values", _check)
+CHECKS = (LintCheck("defaults", _check_defaults), LintCheck("gates", _check_gates), LintCheck("values", _check_values))

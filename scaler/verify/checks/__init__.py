@@ -54,8 +54,8 @@ class Absent(NamedTuple):
     what: str
 
 
-OTHER_NODE = Absent("no other Ready node to talk to")
-NO_DNS = Absent("no Service of DNS in this cluster")
+OTHER_NODE = Absent("no other Ready node to connect to")
+NO_DNS = Absent("no DNS Service in this cluster")
 
 
 class Facts(NamedTuple):
@@ -83,7 +83,7 @@ class Peer(NamedTuple):
     node_port: int = 0
 
 
-class Target(NamedTuple):
+class CheckTarget(NamedTuple):
     """What a check in one node's pod may connect to; ``own`` is the node itself, as its peers reach it.
 
     ``prefix`` begins the names of all test objects. ``resources`` are the requests and limits of the main pod.
@@ -116,17 +116,17 @@ class JoinCheck(NamedTuple):
 
     name: str
     side: Side
-    line: Callable[[Target], str | Absent]
+    line: Callable[[CheckTarget], str | Absent]
     group: Group = "network"
     full: bool = True
     first: bool = False
     needs: tuple[str, ...] = ()
 
 
-class TestContext(Protocol):
+class CheckContext(Protocol):
     """What a check that reads the API may use while one node is verified."""
 
-    target: Target
+    target: CheckTarget
     stages: dict[str, float]
 
     def pod(self, part: str) -> dict[str, Any] | None:
@@ -162,13 +162,15 @@ class ApiCheck(NamedTuple):
 
     name: str
     group: Group
-    inspect: Callable[[TestContext], str | Absent]
+    inspect: Callable[[CheckContext], str | Absent]
     needs: tuple[str, ...] = ("main",)
     full: bool = True
     last: bool = False
 
 
 Check = JoinCheck | ApiCheck
+# Scripts may still name this one, which tests nothing. It is not listed, and is reported only if it is named.
+_GRPC = ApiCheck("probe-grpc", "probes", lambda _: Absent("gRPC probes are not tested"))
 
 
 def fetch(address: str, what: str, port: int = PORT) -> str:
@@ -184,7 +186,7 @@ def fetch(address: str, what: str, port: int = PORT) -> str:
     )
 
 
-def name_of(address: str, port: int = PORT) -> str:
+def fetch_pod_name(address: str, port: int = PORT) -> str:
     """Return a command that prints the name of the pod that responds at ``address``."""
     return f"printf 'GET /name HTTP/1.0\\r\\n\\r\\n' | nc -w 3 {address} {port} 2>/dev/null | tail -n 1"
 
@@ -208,7 +210,7 @@ def is_ready(pod: Mapping[str, Any]) -> bool:
     return ready and "deletionTimestamp" not in pod["metadata"]
 
 
-def each_peer(target: Target, line: Callable[[Peer], str]) -> str | Absent:
+def each_peer(target: CheckTarget, line: Callable[[Peer], str]) -> str | Absent:
     """Return a line that does the same for each peer, and fails if one fails."""
     if not target.peers:
         return OTHER_NODE
@@ -225,7 +227,7 @@ def chosen(only: Sequence[str] = (), skip: Sequence[str] = ()) -> tuple[Check, .
     """Return the checks with these names or groups, without those to skip; raises InputError if a name is unknown."""
     everything = checks(full=True)
     known = {each.name for each in everything} | {each.group for each in everything} | {JOIN}
-    wrong = [word for word in (*only, *skip) if word not in known]
+    wrong = [word for word in (*only, *skip) if word not in {*known, _GRPC.name}]
     if wrong:
         raise InputError(
             f"there is no check {', '.join(wrong)}", hint=f"one of {', '.join(sorted(known))}; docs: reference/checks"
@@ -234,18 +236,19 @@ def chosen(only: Sequence[str] = (), skip: Sequence[str] = ()) -> tuple[Check, .
     def named(check: Check, words: Sequence[str]) -> bool:
         return check.name in words or check.group in words or (JOIN in words and not check.full)
 
+    everything += (_GRPC,) if _GRPC.name in only else ()
     return tuple(each for each in everything if (not only or named(each, only)) and not named(each, skip))
 
 
-def lines(of: Iterable[Check], side: Side, *, first: bool = False) -> tuple[JoinCheck, ...]:
+def lines(selected: Iterable[Check], side: Side, *, first: bool = False) -> tuple[JoinCheck, ...]:
     """Return those of the checks that are shell lines for ``side``."""
-    return tuple(each for each in of if isinstance(each, JoinCheck) and (each.side, each.first) == (side, first))
+    return tuple(each for each in selected if isinstance(each, JoinCheck) and (each.side, each.first) == (side, first))
 
 
-def script(of: Iterable[JoinCheck], target: Target) -> str:
+def script(selected: Iterable[JoinCheck], target: CheckTarget) -> str:
     """Return one script that runs all lines at once; each prints ``name<TAB>status<TAB>reason<TAB>began<TAB>ended``."""
     parts = []
-    for check in of:
+    for check in selected:
         line = check.line(target)
         if isinstance(line, str):
             parts.append(
@@ -259,18 +262,18 @@ _OUTCOMES: Mapping[str, Outcome] = {"0": "passed", str(NOT_THERE): "not there"}
 _TIME = re.compile(r"[0-9.]+")
 
 
-def results(of: Iterable[JoinCheck], printed: str, target: Target) -> list[Result]:
+def results(selected: Iterable[JoinCheck], output: str, target: CheckTarget) -> list[Result]:
     """Return the result of each line from the output of a script; a check without output has failed."""
-    data = {line.partition("\t")[0]: line.split("\t")[1:] for line in printed.splitlines()}
-    return [_result(check, data.get(check.name), check.line(target)) for check in of]
+    fields_by_check = {line.partition("\t")[0]: line.split("\t")[1:] for line in output.splitlines()}
+    return [_result(check, fields_by_check.get(check.name), check.line(target)) for check in selected]
 
 
-def _result(check: JoinCheck, items: list[str] | None, line: str | Absent) -> Result:
+def _result(check: JoinCheck, fields: list[str] | None, line: str | Absent) -> Result:
     if isinstance(line, Absent):
         return Result(check=check.name, group=check.group, outcome="not there", reason=line.what)
-    if items is None:
+    if fields is None:
         return Result(check=check.name, group=check.group, outcome="failed", reason="no result")
-    status, reason, *times = [*items, "", ""][: max(len(items), 2)]
+    status, reason, *times = [*fields, "", ""][: max(len(fields), 2)]
     outcome = _OUTCOMES.get(status, "failed")
     # The output of a check that passed is not needed.
     reason = "" if outcome == "passed" else reason

@@ -6,7 +6,7 @@ import re
 from typing import Any
 
 from scaler.model.resources import ONE, amount
-from scaler.verify.checks import MAIN_SIZE, Absent, ApiCheck, JoinCheck, Target, TestContext
+from scaler.verify.checks import MAIN_SIZE, Absent, ApiCheck, CheckContext, CheckTarget, JoinCheck
 
 
 def misplaced(path: str, pod_uid: str) -> str:
@@ -24,12 +24,12 @@ def misplaced(path: str, pod_uid: str) -> str:
     return "" if below == f"pod{pod_uid}" else "the container is not inside of its pod's control group"
 
 
-def _cgroup_driver(scene: TestContext) -> str:
-    pod = scene.pod("main") or {}
+def _cgroup_driver(context: CheckContext) -> str:
+    pod = context.pod("main") or {}
     container = re.sub(".*//", "", pod["status"]["containerStatuses"][0]["containerID"])
-    if why := scene.ready("host"):
+    if why := context.ready("host"):
         return why
-    output = scene.run(
+    output = context.run(
         "host", f"grep -hs {container} /proc/[0-9]*/cgroup | grep -E '^[0-9]+:(.*memory.*)?:' | head -n 1"
     )
     path = output.strip().rpartition(":/")[2] if ":cri-containerd:" not in output else output.strip().partition(":/")[2]
@@ -54,7 +54,7 @@ _SHARES = '[ "$w" = 51 ] || { echo "the CPU request is $w shares, not 51"; exit 
 _LARGEST_PAGE = 65536
 
 
-def _cgroup_limits(target: Target) -> str | Absent:
+def _cgroup_limits(target: CheckTarget) -> str | Absent:
     limits = target.resources.get("limits", {})
     if not {"cpu", "memory"} <= limits.keys():
         return Absent("the test pod has no limits of CPU and memory")
@@ -76,47 +76,39 @@ _CPU_STAT = (
 )
 
 
-def _cpu_throttled(scene: TestContext) -> str:
-    def runs() -> bool:
-        statuses = (scene.pod("limits") or {}).get("status", {}).get("containerStatuses", ())
-        return any(each["name"] == "burner" and "running" in each["state"] for each in statuses)
-
-    if not scene.until(runs, _SECONDS):
+def _cpu_throttled(context: CheckContext) -> str:
+    if not context.until(lambda: "running" in _state(context, "burner"), _SECONDS):
         return "the container that uses the processor does not run"
-    text = ""
+    outputs = []
 
     def throttled() -> bool:
-        nonlocal text
-        text = scene.run("limits", _CPU_STAT, "burner")
-        counts = [line.split()[1] for line in text.splitlines() if line.startswith("nr_throttled ")]
-        return any(int(count) > 0 for count in counts)
+        outputs.append(context.run("limits", _CPU_STAT, "burner"))
+        return any(int(count) for count in re.findall(r"^nr_throttled (\d+)", outputs[-1], re.MULTILINE))
 
-    if scene.until(throttled, 10):
+    if context.until(throttled, 10):
         return ""
-    return (
-        f"a container with a limit of 50 thousandths of a CPU that uses all it gets was never held back: {text.split()}"
-    )
+    return f"a busy container with a CPU limit of 50m was never throttled: {outputs[-1].split()}"
 
 
 # 128 plus the number of SIGKILL.
 _SIGKILLED = 137
 
 
-def _oom_kill(scene: TestContext) -> str:
-    if not scene.until(lambda: "terminated" in _state(scene, "eater"), _SECONDS):
+def _oom_kill(context: CheckContext) -> str:
+    if not context.until(lambda: "terminated" in _state(context, "eater"), _SECONDS):
         return f"a container with a limit of 32 MiB that takes 512 MiB was not killed within {_SECONDS:g} s"
-    ended = _state(scene, "eater")["terminated"]
+    ended = _state(context, "eater")["terminated"]
     # containerd may notice the exit before the reason, and then reports "Error" (its issue 8180). The signal still
     # comes from the kernel, since nothing else kills this container.
     if ended.get("reason") != "OOMKilled" and ended["exitCode"] != _SIGKILLED:
         return f"a container took more memory than its limit and ended with {ended.get('reason')} {ended['exitCode']}"
-    if "running" not in _state(scene, "burner"):
+    if "running" not in _state(context, "burner"):
         return "another container of the pod ended with it"
     return ""
 
 
-def _state(scene: TestContext, name: str) -> dict[str, Any]:
-    statuses = (scene.pod("limits") or {}).get("status", {}).get("containerStatuses", ())
+def _state(context: CheckContext, name: str) -> dict[str, Any]:
+    statuses = (context.pod("limits") or {}).get("status", {}).get("containerStatuses", ())
     return next((dict(each["state"]) for each in statuses if each["name"] == name), {})
 
 

@@ -1,11 +1,51 @@
-"""Check the network between the pods and hosts of different nodes."""
+"""Check the network between the pods and hosts of different nodes, and that NetworkPolicies are enforced."""
 
 from __future__ import annotations
 
 from scaler.facts.packets import full_sized
-from scaler.verify.checks import HOST_PORT, OTHER_NODE, JoinCheck, each_peer, fetch
+from scaler.verify.checks import (
+    HOST_PORT,
+    OTHER_NODE,
+    PORT,
+    Absent,
+    ApiCheck,
+    CheckContext,
+    JoinCheck,
+    each_peer,
+    fetch,
+    fetch_pod_name,
+)
+
+# A policy engine watches pods and policies, and then writes its rules.
+_POLICY_SECONDS = 15.0
+
+
+def _network_policy(context: CheckContext) -> str | Absent:
+    if why := context.ready("guarded") or context.ready("ready"):
+        return why
+    name = context.target.name("guarded")
+    address = (context.pod("guarded") or {})["status"]["podIP"]
+    command = fetch_pod_name(address, PORT)
+
+    def allowed() -> bool:
+        return context.run("main", command).strip() == name
+
+    def blocked() -> bool:
+        return context.run("ready", command, "exec").strip() != name
+
+    if not context.until(allowed, _POLICY_SECONDS):
+        return "traffic that a NetworkPolicy allows is blocked"
+    engine = context.target.facts.policy_engine
+    if context.until(blocked, _POLICY_SECONDS if engine else 2.0):
+        return "" if allowed() else "traffic that a NetworkPolicy allows is blocked"
+    if engine:
+        return f"a NetworkPolicy blocks no traffic, though {engine} is installed"
+    return Absent("no network plugin here enforces NetworkPolicies")
+
 
 CHECKS = (
+    # A NetworkPolicy admits the pods that it names, and no others.
+    ApiCheck("network-policy", "policy", _network_policy, needs=("main", "ready", "guarded")),
     # A packet as large as the MTU of a pod's interface reaches the pods on other nodes, even if no other was sent
     # before.
     JoinCheck(

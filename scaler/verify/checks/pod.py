@@ -1,37 +1,38 @@
-"""Check the lifecycle and the volumes of a pod."""
+"""Check a pod: its lifecycle, its volumes, its namespaces, and exec, logs and port-forward."""
 
 from __future__ import annotations
 
 import ipaddress
 import shlex
 
-from scaler.verify.checks import DELETION_SECONDS, Absent, ApiCheck, JoinCheck, Target, TestContext
-from scaler.verify.manifests import CONFIG, SECRET
+from scaler.model import versions
+from scaler.verify.checks import DELETION_SECONDS, PORT, Absent, ApiCheck, CheckContext, CheckTarget, JoinCheck
+from scaler.verify.manifests import CONFIG, LOG_LINE, SECRET
 
 
-def _pod_life(scene: TestContext) -> str:
-    own = scene.target.own
-    networks = scene.target.facts.pod_networks.get(own.name, ())
+def _pod_life(context: CheckContext) -> str:
+    own = context.target.own
+    networks = context.target.facts.pod_networks.get(own.name, ())
     if networks and not any(ipaddress.ip_address(own.pod_ip) in ipaddress.ip_network(each) for each in networks):
-        return f"the pod's address {own.pod_ip} is not of {', '.join(networks)}, the node's pods' network"
-    return scene.delete_pod("main", DELETION_SECONDS)
+        return f"the pod's address {own.pod_ip} is not in {', '.join(networks)}, the node's pod network"
+    return context.delete_pod("main", DELETION_SECONDS)
 
 
-def _volume_claim(scene: TestContext) -> str | Absent:
-    if not scene.target.facts.storage_class:
+def _volume_claim(context: CheckContext) -> str | Absent:
+    if not context.target.facts.storage_class:
         return Absent("no default StorageClass in this cluster")
-    if why := scene.ready("claimed"):
-        return f"a pod with a claim of StorageClass {scene.target.facts.storage_class}: {why}"
-    output = scene.run("claimed", "echo here > /claim/it && sync && cat /claim/it").strip()
+    if why := context.ready("claimed"):
+        return f"a pod with a claim of StorageClass {context.target.facts.storage_class}: {why}"
+    output = context.run("claimed", "echo here > /claim/it && sync && cat /claim/it").strip()
     return "" if output == "here" else f"the claimed volume cannot be written: {output}"
 
 
-def _volumes(target: Target) -> str:
+def _volumes(target: CheckTarget) -> str:
     holds = {
         "the emptyDir": "echo here > /verify/scratch/it && grep -q here /verify/scratch/it",
-        "the ConfigMap's volume": f"grep -qx {shlex.quote(CONFIG)} /verify/config/told",
-        "the Secret's volume": f"grep -qx {shlex.quote(SECRET)} /verify/secret/told",
-        "the mode of the Secret's file": "[ $(stat -L -c %a /verify/secret/told) = 440 ]",
+        "the ConfigMap's volume": f"grep -qx {shlex.quote(CONFIG)} /verify/config/content",
+        "the Secret's volume": f"grep -qx {shlex.quote(SECRET)} /verify/secret/content",
+        "the mode of the Secret's file": "[ $(stat -L -c %a /verify/secret/content) = 440 ]",
         # A token has three parts in base64, separated by dots; one that is not bound does not expire.
         "the projected service account token": "grep -qE '^[^.]+[.][^.]+[.][^.]+$' /verify/projected/token",
         "the downward API's volume": f"grep -qx {target.name('main')} /verify/projected/name",
@@ -39,6 +40,59 @@ def _volumes(target: Target) -> str:
     return "; ".join(
         f"{{ {line}; }} || {{ echo {shlex.quote(f'{what} is wrong')}; exit 1; }}" for what, line in holds.items()
     )
+
+
+def _logs_answer(context: CheckContext) -> str:
+    output = context.call("logs", context.target.name("main"))
+    return "" if LOG_LINE in output else "the pod's log is empty"
+
+
+def _port_forward(context: CheckContext) -> str:
+    result = context.fetch_forwarded("main", PORT, "/name").decode(errors="replace").strip()
+    wanted = context.target.name("main")
+    return "" if result == wanted else f"{result or 'nothing'} came through the forwarded port, not {wanted}"
+
+
+_READ_NAMESPACES = "for n in pid net mnt uts ipc; do echo $n $(readlink /proc/self/ns/$n); done; echo name $(hostname)"
+
+_READ_FIRST_PROCESS = (
+    '; echo first $(tr "\\000" " " < /proc/1/cmdline | cut -c1-5); echo processes $(ls -d /proc/[0-9]* | wc -l)'
+)
+
+
+def _pod_namespaces(context: CheckContext) -> str:
+    if why := context.ready("host"):
+        return why
+    pod, host = (
+        _parse_pairs(context.run("main", _READ_NAMESPACES + _READ_FIRST_PROCESS)),
+        _parse_pairs(context.run("host", _READ_NAMESPACES)),
+    )
+    wanted = context.target.name("main")
+    if pod.get("first", "") != "sh -c":
+        return f"process 1 of the pod is not its own: {pod.get('first')}"
+    if pod.get("name") != wanted:
+        return f"the pod's host name is {pod.get('name')}, not {wanted}"
+    shared = [name for name in ("pid", "net", "mnt", "uts", "ipc") if not pod.get(name) or pod[name] == host.get(name)]
+    return f"the pod shares {', '.join(shared)} with the host or with another pod" if shared else ""
+
+
+def _parse_pairs(text: str) -> dict[str, str]:
+    return {line.partition(" ")[0]: line.partition(" ")[2] for line in text.splitlines()}
+
+
+_USER_NAMESPACES_SINCE = (1, 33)
+
+
+def _user_namespace(context: CheckContext) -> str | Absent:
+    target = context.target
+    if versions.minor(target.facts.version) < _USER_NAMESPACES_SINCE:
+        return Absent(f"Kubernetes {target.facts.version} has user namespaces off by default (on from 1.33)")
+    if target.own.name not in target.facts.user_namespaces:
+        return Absent("the node's runtime does not support user namespaces")
+    if why := context.ready("mapped"):
+        return why
+    inside, outside, _ = context.run("mapped", "cat /proc/self/uid_map").split(maxsplit=2)
+    return f"root of the pod is user {outside} of the host" if (inside, outside) == ("0", "0") else ""
 
 
 CHECKS = (
@@ -49,4 +103,14 @@ CHECKS = (
     ApiCheck("volume-claim", "pod", _volume_claim, needs=("main", "claimed")),
     # Volumes have the right content: emptyDir, ConfigMap, Secret, a projected token and the downward API.
     JoinCheck("volumes", "node", _volumes, group="pod"),
+    # A command can be run in a pod on the new node.
+    JoinCheck("exec-answers", "node", lambda _: "true", group="access", full=False),
+    # What a pod on the node printed can be read through the API.
+    ApiCheck("logs-answer", "access", _logs_answer, full=False),
+    # A port of a pod on the node answers through kubectl port-forward.
+    ApiCheck("port-forward", "access", _port_forward),
+    # A pod has processes, network, mounts and a host name of its own, and none of the host's.
+    ApiCheck("pod-namespaces", "namespaces", _pod_namespaces, needs=("main", "host")),
+    # A pod that requests a user namespace of its own is not root on the host.
+    ApiCheck("user-namespace", "namespaces", _user_namespace, needs=("main", "mapped")),
 )

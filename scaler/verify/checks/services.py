@@ -1,4 +1,4 @@
-"""Check Services: ClusterIP, NodePort, headless, external names, load balancers, session affinity."""
+"""Check Services (ClusterIP, NodePort, headless, external names, load balancers, session affinity) and DNS."""
 
 from __future__ import annotations
 
@@ -10,44 +10,44 @@ from scaler.verify.checks import (
     TIMEOUT_SECONDS,
     Absent,
     ApiCheck,
+    CheckContext,
+    CheckTarget,
     JoinCheck,
-    Target,
-    TestContext,
     each_peer,
     fetch,
-    name_of,
+    fetch_pod_name,
     resolves,
 )
 from scaler.verify.manifests import service_of
 
 
-def _headless(scene: TestContext) -> str:
-    address, name = scene.target.own.pod_ip, f"{scene.target.prefix}headless"
+def _headless(context: CheckContext) -> str:
+    address, name = context.target.own.pod_ip, f"{context.target.prefix}headless"
 
     def listed() -> bool:
-        slices = [each for each in scene.objects("EndpointSlice") if service_of(each) == name]
+        slices = [each for each in context.objects("EndpointSlice") if service_of(each) == name]
         return any(address in point["addresses"] for each in slices for point in each["endpoints"] or ())
 
-    if scene.until(listed, TIMEOUT_SECONDS):
+    if context.until(listed, TIMEOUT_SECONDS):
         return ""
-    return f"the headless Service does not list {address}, the pod on {scene.target.own.name}"
+    return f"the headless Service does not list {address}, the pod on {context.target.own.name}"
 
 
 # A cloud may take this long to create a load balancer.
 _BALANCER_SECONDS = 60
 
 
-def _load_balancer(scene: TestContext) -> str | Absent:
-    if not scene.target.facts.balancer:
+def _load_balancer(context: CheckContext) -> str | Absent:
+    if not context.target.facts.balancer:
         return Absent("no Service of this cluster has the address of a load balancer")
-    if not scene.until(lambda: bool(_address(scene)), _BALANCER_SECONDS):
+    if not context.until(lambda: bool(_address(context)), _BALANCER_SECONDS):
         return f"the Service of type LoadBalancer has no address after {_BALANCER_SECONDS} s"
-    address = _address(scene)
-    return scene.run("main", f"({fetch(address, f'the load balancer at {address}')}) || true").strip()
+    address = _address(context)
+    return context.run("main", f"({fetch(address, f'the load balancer at {address}')}) || true").strip()
 
 
-def _address(scene: TestContext) -> str:
-    parsed = json.loads(scene.call("get", "service", f"{scene.target.prefix}balanced", "--output=json"))
+def _address(context: CheckContext) -> str:
+    parsed = json.loads(context.call("get", "service", f"{context.target.prefix}balanced", "--output=json"))
     points = parsed.get("status", {}).get("loadBalancer", {}).get("ingress")
     return str(points[0].get("ip") or points[0].get("hostname") or "") if points else ""
 
@@ -56,17 +56,28 @@ def _address(scene: TestContext) -> str:
 _TIMES = 11
 
 
-def _session_affinity(target: Target) -> str | Absent:
+def _session_affinity(target: CheckTarget) -> str | Absent:
     if not target.peers:
         return Absent("only one pod to choose from, since there is no other Ready node")
-    once = name_of(target.affine_ip)
+    once = fetch_pod_name(target.affine_ip)
     return (
         f"end=$(($(date +%s) + {TIMEOUT_SECONDS})); "
         f'until n=$({once}); [ "$n" ] || [ "$(date +%s)" -ge $end ]; do sleep 0.5; done; '
         f'[ "$n" ] || {{ echo "the Service at {target.affine_ip} does not answer"; exit 1; }}; '
         f"for _ in $(seq {_TIMES - 1}); do m=$({once}); "
-        f'[ "$m" = "$n" ] || {{ echo "one client came to $n and then to ${{m:-nobody}}"; exit 1; }}; done'
+        f'[ "$m" = "$n" ] || {{ echo "one client reached $n and then ${{m:-no pod}}"; exit 1; }}; done'
     )
+
+
+def _dns_statefulset(context: CheckContext) -> str | Absent:
+    if not context.target.facts.dns:
+        return NO_DNS
+    name = f"{context.target.name('ordered')}-1"
+    if why := context.ready(name):
+        return why
+    address = (context.pod(name) or {})["status"]["podIP"]
+    full = name + "." + context.target.domain_name(f"ordered-{context.target.number}")
+    return context.run("main", f"({resolves(full, address)}) || true").strip()
 
 
 CHECKS = (
@@ -148,4 +159,33 @@ CHECKS = (
     ),
     # A Service with session affinity leads one client to one pod, each time.
     JoinCheck("session-affinity", "node", _session_affinity, group="services", needs=("affine",)),
+    # The name of a headless Service resolves to the addresses of its pods.
+    JoinCheck(
+        "dns-headless",
+        "node",
+        lambda t: resolves(t.domain_name("headless"), t.own.pod_ip) if t.facts.dns else NO_DNS,
+        group="dns",
+        needs=("headless",),
+    ),
+    # Names outside of the cluster resolve, if the operator gave any.
+    JoinCheck(
+        "dns-outside",
+        "node",
+        lambda t: (
+            NO_DNS
+            if not t.facts.dns
+            else "; ".join(f"({resolves(f'{name}.')}) || exit 1" for name in t.facts.outside)
+            or Absent("no outside name was given with --outside")
+        ),
+        group="dns",
+    ),
+    # The name of a Service resolves to its ClusterIP, with the DNS server that pods on this node use.
+    JoinCheck(
+        "dns-service",
+        "node",
+        lambda t: resolves(t.domain_name("verify"), t.service_ip) if t.facts.dns else NO_DNS,
+        group="dns",
+    ),
+    # The name of a StatefulSet's pod resolves to its address.
+    ApiCheck("dns-statefulset", "dns", _dns_statefulset, needs=("main", "ordered")),
 )

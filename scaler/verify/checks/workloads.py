@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from typing import Any
 
-from scaler.verify.checks import DELETION_SECONDS, ApiCheck, TestContext, is_ready
+from scaler.verify.checks import DELETION_SECONDS, ApiCheck, CheckContext, is_ready
 
 _SECONDS = 45.0
 
 
-def _deployment_rolls(scene: TestContext) -> str:
-    name = scene.target.name("rolled")
+def _deployment_rolls(context: CheckContext) -> str:
+    name = context.target.name("rolled")
 
     def status() -> dict[str, Any]:
-        found = [each for each in scene.objects("Deployment") if each["metadata"]["name"] == name]
+        found = [each for each in context.objects("Deployment") if each["metadata"]["name"] == name]
         return {"wanted": found[0]["metadata"]["generation"], **found[0].get("status", {})} if found else {}
 
     def done(generation: int) -> bool:
@@ -21,60 +21,56 @@ def _deployment_rolls(scene: TestContext) -> str:
         counts = [result.get(count, 0) for count in ("replicas", "updatedReplicas", "availableReplicas")]
         return result.get("observedGeneration", 0) >= generation and counts == [1, 1, 1]
 
-    if not scene.until(lambda: done(1), _SECONDS):
+    if not context.until(lambda: done(1), _SECONDS):
         return f"a Deployment of one pod did not become available within {_SECONDS:g} s"
-    before = _pods(scene, name)
-    scene.call("set", "env", f"deployment/{name}", "VERSION=2")
-    if not scene.until(lambda: done(2), _SECONDS):
+    before = _pods(context, name)
+    context.call("set", "env", f"deployment/{name}", "VERSION=2")
+    if not context.until(lambda: done(2), _SECONDS):
         return f"a Deployment was not rolled to its new version within {_SECONDS:g} s"
     # pod-life measures how long a deletion takes, once no other check keeps the node busy.
-    if not scene.until(lambda: not before & _pods(scene, name), _SECONDS):
-        return "the pod of a Deployment that was rolled is the old one"
+    if not context.until(lambda: not before & _pods(context, name), _SECONDS):
+        return "the old pod of a Deployment still runs after its rollout"
     return ""
 
 
-def _pods(scene: TestContext, name: str) -> set[str]:
+def _pods(context: CheckContext, name: str) -> set[str]:
     """Return the Deployment's pods that are not being deleted."""
     return {
         each["metadata"]["uid"]
-        for each in scene.objects("Pod")
+        for each in context.objects("Pod")
         if each["metadata"].get("labels", {}).get("part") == "rolled"
         and each["metadata"]["labels"]["number"] == name.rpartition("-")[2]
         and "deletionTimestamp" not in each["metadata"]
     }
 
 
-def _statefulset_orders(scene: TestContext) -> str:
-    first, second = (f"{scene.target.name('ordered')}-{ordinal}" for ordinal in (0, 1))
-    early = False
+def _statefulset_orders(context: CheckContext) -> str:
+    first, second = (f"{context.target.name('ordered')}-{ordinal}" for ordinal in (0, 1))
 
     def first_ready() -> bool:
-        nonlocal early
-        one, two = scene.pod(first), scene.pod(second)
-        ready = one is not None and is_ready(one)
-        early = early or (two is not None and not ready)
-        return ready
+        pod = context.pod(first)
+        return pod is not None and is_ready(pod)
 
-    if not scene.until(first_ready, _SECONDS):
+    if not context.until(lambda: first_ready() or context.pod(second) is not None, _SECONDS):
         return f"the first pod of a StatefulSet is not Ready after {_SECONDS:g} s"
-    if early:
-        return "the second pod of a StatefulSet was there before the first one was Ready"
-    if why := scene.ready(second):
+    if not first_ready():
+        return "the second pod of a StatefulSet was created before the first one was Ready"
+    if why := context.ready(second):
         return f"the second pod of a StatefulSet: {why}"
     for name in (first, second):
-        output = scene.run(name, "hostname").strip()
+        output = context.run(name, "hostname").strip()
         if output != name:
-            return f"pod {name} of a StatefulSet takes itself for {output}"
-    before = (scene.pod(first) or {})["metadata"]["uid"]
-    scene.call("delete", "pod", first, "--wait=false")
+            return f"pod {name} of a StatefulSet has the host name {output}"
+    before = (context.pod(first) or {})["metadata"]["uid"]
+    context.call("delete", "pod", first, "--wait=false")
 
-    def back() -> bool:
-        found = scene.pod(first)
+    def replaced() -> bool:
+        found = context.pod(first)
         return found is not None and found["metadata"]["uid"] != before and is_ready(found)
 
     # The new pod has the name of the old one, so it is created once that is deleted.
     seconds = DELETION_SECONDS + _SECONDS
-    if not scene.until(back, seconds):
+    if not context.until(replaced, seconds):
         return f"pod {first} of a StatefulSet was deleted, and not replaced within {seconds:g} s"
     return ""
 

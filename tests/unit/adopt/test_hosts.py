@@ -68,14 +68,14 @@ def test_a_wrong_ssh_address_is_refused(option: str) -> None:
 
 def test_the_inventory_has_both_addresses_and_each_architecture() -> None:
     master, worker = reading("m1", MASTER), reading("w1", WORKER, "aarch64")
-    seen = ClusterReading(api=ApiReading(version="", nodes=(NODE,)), masters=(master,), etcd=(), workers=(worker,))
+    snapshot = ClusterReading(api=ApiReading(version="", nodes=(NODE,)), masters=(master,), etcd=(), workers=(worker,))
     groups = {"masters": {"m1": MASTER}, "workers": {"w1": WORKER}}
-    text = files.hosts_file(groups, seen, LOGIN.with_targets({WORKER: "w1.example"}))
+    text = files.hosts_file(groups, snapshot, LOGIN.with_targets({WORKER: "w1.example"}))
     assert [group["hosts"] for group in yaml.safe_load(text)["all"]["children"].values()] == [
         {"m1": {"ansible_host": MASTER}},
         {"w1": {"ansible_host": "w1.example", "node_ip": WORKER, "kubernetes_arch": "arm64"}},
     ]
-    lines = files.manifest(seen, {"kubernetes": "1.30.4"}, "arm64", "own").splitlines()
+    lines = files.manifest(snapshot, {"kubernetes": "1.30.4"}, "arm64", "own").splitlines()
     assert [line.replace("kubernetes/v1.30.4/", "") for line in lines if not line.startswith("#")] == [
         "own  linux-arm64/kubectl",
         "of-m1  linux-amd64/kubelet",

@@ -17,12 +17,12 @@ if TYPE_CHECKING:
     from scaler.adopt.model import ClusterReading, Variable
 
 
-def found(seen: ClusterReading) -> dict[str, Variable]:
-    return {each.name: each for each in variables.every("prod", seen)}
+def found(snapshot: ClusterReading) -> dict[str, Variable]:
+    return {each.name: each for each in variables.discover("prod", snapshot)}
 
 
-def value(seen: ClusterReading, name: str) -> Any:
-    return found(seen)[name].value
+def value(snapshot: ClusterReading, name: str) -> Any:
+    return found(snapshot)[name].value
 
 
 def test_the_values_are_those_of_the_running_cluster() -> None:
@@ -53,8 +53,8 @@ def test_the_values_are_those_of_the_running_cluster() -> None:
 
 def test_a_load_balancer_on_each_host_is_no_endpoint_for_this_machine() -> None:
     listener = {"address": "127.0.0.1", "port": 8443, "program": "nginx", "unit": "kube-nginx"}
-    seen = readings.cluster(server="https://127.0.0.1:8443", worker={"listeners": [listener]})
-    endpoint = found(seen)["api_endpoint"]
+    snapshot = readings.cluster(server="https://127.0.0.1:8443", worker={"listeners": [listener]})
+    endpoint = found(snapshot)["api_endpoint"]
     assert endpoint.value == "10.0.0.1:6443"
     assert endpoint.note == "kubelets use 127.0.0.1:8443, a load balancer on each host (kube-nginx); this is m1"
 
@@ -81,15 +81,15 @@ def test_settings_of_etcd_may_be_in_its_environment_only() -> None:
     given_there = {f"ETCD_{name}": path for name, path in names.items()} | {
         "ETCD_LISTEN_CLIENT_URLS": "https://10.0.0.1:2379,https://127.0.0.1:2379"
     }
-    seen = readings.cluster(etcd="/opt/kubernetes/bin/etcd", master={"etcd_environment": given_there})
-    client = value(seen, "etcd_client")
+    snapshot = readings.cluster(etcd="/opt/kubernetes/bin/etcd", master={"etcd_environment": given_there})
+    client = value(snapshot, "etcd_client")
     assert client == {"ca": "/ssl/ca.pem", "certificate": "/ssl/a.pem", "key": "/ssl/a-key.pem", "loopback": True}
 
 
 def test_etcd_without_tls_cannot_be_queried_and_the_reason_is_given() -> None:
-    seen = readings.cluster(etcd="/usr/local/bin/etcd --listen-client-urls=http://127.0.0.1:2379")
-    assert "etcd_client" not in found(seen)
-    can = {each.name: each for each in commands.judge(seen, etcd=False)}
+    snapshot = readings.cluster(etcd="/usr/local/bin/etcd --listen-client-urls=http://127.0.0.1:2379")
+    assert "etcd_client" not in found(snapshot)
+    can = {each.name: each for each in commands.judge(snapshot, etcd=False)}
     assert not can["snapshot"].works
     assert can["status"].works
     assert "etcd" in can["status"].why
@@ -104,8 +104,8 @@ def test_a_cluster_without_bootstrap_tokens_refuses_new_nodes_with_the_flag() ->
     manager = f"{readings.MANAGER} --cluster-signing-cert-file=/ssl/ca.pem"
     api = readings.api(daemonsets=["calico-node"])
     for flag, works in (("", False), (" --enable-bootstrap-token-auth", True)):
-        seen = readings.cluster(apiserver=readings.APISERVER + flag, manager=manager, api=api)
-        can = {each.name: each for each in commands.judge(seen, etcd=True)}
+        snapshot = readings.cluster(apiserver=readings.APISERVER + flag, manager=manager, api=api)
+        can = {each.name: each for each in commands.judge(snapshot, etcd=True)}
         assert can["add-node"].works is works
         assert ("--enable-bootstrap-token-auth" in can["add-node"].why) is not works
         assert can["add-master"].works
@@ -114,8 +114,8 @@ def test_a_cluster_without_bootstrap_tokens_refuses_new_nodes_with_the_flag() ->
 
 def test_a_network_that_was_set_up_by_hand_refuses_new_nodes() -> None:
     manager = f"{readings.MANAGER} --cluster-signing-cert-file=/ssl/ca.pem"
-    seen = readings.cluster(apiserver=f"{readings.APISERVER} --enable-bootstrap-token-auth=true", manager=manager)
-    can = {each.name: each for each in commands.judge(seen, etcd=True)}
+    snapshot = readings.cluster(apiserver=f"{readings.APISERVER} --enable-bootstrap-token-auth=true", manager=manager)
+    can = {each.name: each for each in commands.judge(snapshot, etcd=True)}
     assert not can["add-node"].works
     assert "no DaemonSet" in can["add-node"].why
 
@@ -131,7 +131,7 @@ def test_any_flag_gives_a_value_or_a_clear_error(flag: str, text: str) -> None:
 def test_an_api_server_whose_certificate_lacks_its_address_is_read_by_name_and_gets_no_nodes() -> None:
     pem = trustme.CA().issue_cert("server.kubernetes.local").cert_chain_pems[0].bytes().decode()
     apiserver = f"{readings.APISERVER} --enable-bootstrap-token-auth --tls-cert-file=/api.crt"
-    seen = readings.cluster(apiserver=apiserver, master={"certificates": {"/api.crt": [pem]}})
-    can = {each.name: each for each in commands.judge(seen, etcd=False)}
+    snapshot = readings.cluster(apiserver=apiserver, master={"certificates": {"/api.crt": [pem]}})
+    can = {each.name: each for each in commands.judge(snapshot, etcd=False)}
     assert "is for server.kubernetes.local, not for its address" in can["add-node"].why
     assert [name for name in can if can[name].works] == ["status", "lint", "verify", "kubectl", "remove-node"]

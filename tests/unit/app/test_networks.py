@@ -23,30 +23,30 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host
 
 
-def looked(made: Any, **more: Any) -> networks.NetworkSnapshot:
-    return networks.inspect(made, kube.inspect(made.kube), **more)
+def inspect(session: Any, **more: Any) -> networks.NetworkSnapshot:
+    return networks.inspect(session, kube.inspect(session.kube), **more)
 
 
-def test_the_mode_is_a_living_nodes_own(tmp_path: Path) -> None:
-    made = sessions.session(tmp_path, hosts("n1"))
-    machine = made.fakes.ssh.machines["m1"]
+def test_the_mode_is_read_from_a_ready_node(tmp_path: Path) -> None:
+    session = sessions.session(tmp_path, hosts("n1"))
+    machine = session.fakes.ssh.machines["m1"]
     machine.proxy_mode = "ipvs"
-    assert looked(made).existing_nodes.follows == {"kube_proxy_mode": "ipvs", "kube_proxy_ipvs_scheduler": "rr"}
+    assert inspect(session).existing_nodes.follows == {"kube_proxy_mode": "ipvs", "kube_proxy_ipvs_scheduler": "rr"}
     machine.proxy_scheduler = "sh"
-    assert looked(made).existing_nodes.follows["kube_proxy_ipvs_scheduler"] == "sh"
+    assert inspect(session).existing_nodes.follows["kube_proxy_ipvs_scheduler"] == "sh"
 
 
-def test_a_master_that_does_not_answer_is_no_reason_not_to_know(tmp_path: Path) -> None:
-    made = sessions.session(tmp_path, hosts("n1"), workers=(sessions_host("w1", 2),))
-    made.fakes.ssh.machines["m1"].unreachable = True
-    made.fakes.ssh.machines["w1"].proxy_mode = "nftables"
-    assert looked(made).proxy.host == "w1"
-    assert looked(made, without=["w1"]).proxy.why.startswith("m1: SSH does not answer")
+def test_another_node_is_queried_if_a_master_does_not_answer(tmp_path: Path) -> None:
+    session = sessions.session(tmp_path, hosts("n1"), workers=(sessions_host("w1", 2),))
+    session.fakes.ssh.machines["m1"].unreachable = True
+    session.fakes.ssh.machines["w1"].proxy_mode = "nftables"
+    assert inspect(session).proxy.host == "w1"
+    assert inspect(session, without=["w1"]).proxy.why.startswith("m1: SSH does not answer")
 
 
 def test_a_node_that_hangs_is_not_waited_for(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    made = sessions.session(tmp_path, hosts("n1"), workers=(sessions_host("w1", 2),))
-    made.fakes.ssh.machines["w1"].proxy_mode = "ipvs"
+    session = sessions.session(tmp_path, hosts("n1"), workers=(sessions_host("w1", 2),))
+    session.fakes.ssh.machines["w1"].proxy_mode = "ipvs"
     hanging = Event()
 
     def hangs(machine: Host, argv: list[str], _: str) -> SshResult | None:
@@ -54,66 +54,70 @@ def test_a_node_that_hangs_is_not_waited_for(tmp_path: Path, monkeypatch: pytest
             hanging.wait()
         return None
 
-    made.fakes.ssh.programs.append(hangs)
+    session.fakes.ssh.programs.append(hangs)
     monkeypatch.setattr(networks, "SECONDS", 2)
     try:
-        assert looked(made).proxy.host == "w1"
+        assert inspect(session).proxy.host == "w1"
         monkeypatch.setattr(networks, "SECONDS", 0.05)
-        assert looked(made, without=["w1"]).proxy.why == "m1: no answer in 0.05 s"
-        plan = add_node.prepare(made, hosts("n1"), keep_going=False, progress=lambda _: None).plan
+        assert inspect(session, without=["w1"]).proxy.why == "m1: no answer in 0.05 s"
+        plan = add_node.prepare(session, hosts("n1"), keep_going=False, progress=lambda _: None).plan
     finally:
         hanging.set()
     assert not plan.empty
 
 
 def test_where_no_node_answers_a_node_is_added_with_the_default_and_a_warning(tmp_path: Path) -> None:
-    made = sessions.session(tmp_path, hosts("n1"))
-    made.fakes.ssh.machines["m1"].unreachable = True
-    plan = add_node.prepare(made, hosts("n1"), keep_going=False, progress=lambda _: None).plan
+    session = sessions.session(tmp_path, hosts("n1"))
+    session.fakes.ssh.machines["m1"].unreachable = True
+    plan = add_node.prepare(session, hosts("n1"), keep_going=False, progress=lambda _: None).plan
     assert plan.follows == {}
     assert [w for w in plan.warnings if "SSH does not answer" in w and w.endswith("it gets iptables")]
 
 
-def test_where_no_node_answers_the_network_tells_that_it_stands_in(
+def test_if_no_node_answers_the_network_shows_that_it_replaces_kube_proxy(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    made = sessions.session(tmp_path, hosts("n1"))
-    made.fakes.ssh.machines["m1"].unreachable = True
+    session = sessions.session(tmp_path, hosts("n1"))
+    session.fakes.ssh.machines["m1"].unreachable = True
     monkeypatch.setattr(networks, "network", lambda _: Network(way="cilium", replaces_proxy=True))
-    plan = add_node.prepare(made, hosts("n1"), keep_going=False, progress=lambda _: None).plan
+    plan = add_node.prepare(session, hosts("n1"), keep_going=False, progress=lambda _: None).plan
     assert plan.follows == {"kube_proxy_mode": "none"}
     assert [w for w in plan.warnings if w.endswith("it gets none")]
 
 
 def test_nodes_without_a_kube_proxy_have_none(tmp_path: Path) -> None:
-    made = sessions.session(tmp_path, hosts("n1"))
-    made.fakes.ssh.machines["m1"].running.discard("kube-proxy.service")
-    assert looked(made).existing_nodes.follows == {"kube_proxy_mode": "none"}
+    session = sessions.session(tmp_path, hosts("n1"))
+    session.fakes.ssh.machines["m1"].running.discard("kube-proxy.service")
+    assert inspect(session).existing_nodes.follows == {"kube_proxy_mode": "none"}
 
 
 @pytest.mark.parametrize(("configured", "follows"), [("nftables", {"kube_proxy_mode": "nftables"}), ("", {})])
 def test_a_kube_proxy_that_keeps_exiting_is_reported_and_not_taken_for_none(
     tmp_path: Path, configured: str, follows: dict[str, str]
 ) -> None:
-    made = sessions.session(tmp_path, hosts("n1"))
+    session = sessions.session(tmp_path, hosts("n1"))
     answer = json.dumps({"components": {}, "certificates": {}, "proxy_mode": configured, "proxy_fails": True})
-    made.fakes.ssh.programs.append(lambda _, argv, __: SshResult(0, answer, "") if "proxyMode" in str(argv) else None)
-    assert looked(made).existing_nodes.follows == follows
-    assert [text for text in (*looked(made).warnings, looked(made).proxy.why) if "kube-proxy.service fails" in text]
+    session.fakes.ssh.programs.append(
+        lambda _, argv, __: SshResult(0, answer, "") if "proxyMode" in str(argv) else None
+    )
+    assert inspect(session).existing_nodes.follows == follows
+    assert [
+        text for text in (*inspect(session).warnings, inspect(session).proxy.why) if "kube-proxy.service fails" in text
+    ]
 
 
 def test_the_plan_gives_a_new_node_what_the_old_ones_have(tmp_path: Path) -> None:
-    made = sessions.session(tmp_path, hosts("n1"))
-    made.fakes.ssh.machines["m1"].proxy_mode = "ipvs"
-    plan = add_node.prepare(made, hosts("n1"), keep_going=False, progress=lambda _: None).plan
+    session = sessions.session(tmp_path, hosts("n1"))
+    session.fakes.ssh.machines["m1"].proxy_mode = "ipvs"
+    plan = add_node.prepare(session, hosts("n1"), keep_going=False, progress=lambda _: None).plan
     assert plan.follows["kube_proxy_mode"] == "ipvs"
 
 
-def test_an_inventory_that_says_another_mode_is_refused(tmp_path: Path) -> None:
-    made = sessions.session(tmp_path, hosts("n1"), kube_proxy_mode="iptables")
-    made.fakes.ssh.machines["m1"].proxy_mode = "ipvs"
+def test_an_inventory_with_another_mode_is_refused(tmp_path: Path) -> None:
+    session = sessions.session(tmp_path, hosts("n1"), kube_proxy_mode="iptables")
+    session.fakes.ssh.machines["m1"].proxy_mode = "ipvs"
     with pytest.raises(PreflightError, match="kube_proxy_mode is iptables in the inventory, and ipvs on m1"):
-        add_node.prepare(made, hosts("n1"), keep_going=False, progress=lambda _: None)
+        add_node.prepare(session, hosts("n1"), keep_going=False, progress=lambda _: None)
 
 
 def sessions_host(name: str, number: int) -> Any:

@@ -78,25 +78,25 @@ def use(live: FakeSession, installer: str, path: Path | None = None) -> None:
 
 @pytest.fixture
 def live(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeSession:
-    made = session(tmp_path, NEW, standby=NEW, workers=(context.host("w1", 2),))
-    hosts = made.cluster.hosts()
+    fake = session(tmp_path, NEW, standby=NEW, workers=(context.host("w1", 2),))
+    hosts = fake.cluster.hosts()
 
     @contextmanager
     def opened(_cluster: Cluster) -> Iterator[FakeSession]:
-        made.clock.sleep(1)
-        path = made.cluster.hosts_file
+        fake.clock.sleep(1)
+        path = fake.cluster.hosts_file
         before, _, after = path.read_text().partition("standby")
         workers = tuple(host for name, host in hosts.items() if name != "m1" and name in before)
         standby = tuple(host for name, host in hosts.items() if name in after)
         update = {"hosts_digest": inventory.digest(path), "workers": workers, "standby": standby}
-        made.cluster = made.cluster.model_copy(update=update)
-        yield made
+        fake.cluster = fake.cluster.model_copy(update=update)
+        yield fake
 
     monkeypatch.setenv("SCALER_STATE_DIR", str(tmp_path / "state"))
-    monkeypatch.setattr(sessions, "read_cluster", lambda _: made.cluster)
+    monkeypatch.setattr(sessions, "read_cluster", lambda _: fake.cluster)
     monkeypatch.setattr(sessions, "opened", opened)
-    use(made, "kubeasz")
-    return made
+    use(fake, "kubeasz")
+    return fake
 
 
 @pytest.fixture
@@ -225,7 +225,7 @@ def test_a_wrong_file_is_refused_before_any_change(live: FakeSession, file: Path
     assert "n1" not in live.fakes.kube.of("Node")
 
 
-def test_a_failed_edit_prints_the_lines_and_the_same_command_makes_it(
+def test_a_failed_edit_prints_the_lines_and_the_same_command_retries_it(
     live: FakeSession, file: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     use(live, "kubeasz", file)
@@ -357,9 +357,9 @@ class Masters:
         monkeypatch.setattr(sessions, "opened", lambda _: nullcontext(self._session()))
 
     def _session(self) -> FakeSession:
-        made = self.plane.session()
-        made.cluster = with_settings(made.cluster, **self.settings)
-        return made
+        fake = self.plane.session()
+        fake.cluster = with_settings(fake.cluster, **self.settings)
+        return fake
 
 
 def master(action: str, number: int) -> list[tuple[str, str, str]]:

@@ -37,7 +37,7 @@ class Hosts:
         self.more_config: dict[str, str] = {}
         self.versions: dict[str, str] = {}
 
-    def said(self, host: Host, argv: list[str], stdin: str) -> SshResult | None:
+    def respond(self, host: Host, argv: list[str], stdin: str) -> SshResult | None:
         if argv[-1] != "-" or "units" not in stdin:
             return None
         if host.name in self.away:
@@ -70,12 +70,12 @@ MACHINE = {"cgroup": 2, "kernel": "6.1.0", "containerd": "1.6.20~ds1", "runc": "
 
 @pytest.fixture
 def hosts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Hosts:
-    made, told = session(tmp_path, context.hosts("n1"), standby=context.hosts("n1")), Hosts()
-    made.fakes.ssh.programs.append(told.said)
-    made.fakes.ssh.machines |= {name: FakeMachine({}) for name in made.cluster.hosts()}
-    monkeypatch.setattr(sessions, "read_cluster", lambda _: made.cluster)
-    monkeypatch.setattr(sessions, "opened", lambda _: Opened(made))
-    return told
+    fake, fake_hosts = session(tmp_path, context.hosts("n1"), standby=context.hosts("n1")), Hosts()
+    fake.fakes.ssh.programs.append(fake_hosts.respond)
+    fake.fakes.ssh.machines |= {name: FakeMachine({}) for name in fake.cluster.hosts()}
+    monkeypatch.setattr(sessions, "read_cluster", lambda _: fake.cluster)
+    monkeypatch.setattr(sessions, "opened", lambda _: Opened(fake))
+    return fake_hosts
 
 
 def invoked(*argv: str) -> Result:
@@ -83,9 +83,9 @@ def invoked(*argv: str) -> Result:
 
 
 def findings(done: Result) -> list[tuple[str, str, int, bool, bool]]:
-    told = json.loads(done.stdout)
-    assert told["exit_code"] == done.exit_code
-    return [(f["host"], f["file"], f["line"], f["error"], f["now"]) for f in told["data"]["findings"]]
+    envelope = json.loads(done.stdout)
+    assert envelope["exit_code"] == done.exit_code
+    return [(f["host"], f["file"], f["line"], f["error"], f["now"]) for f in envelope["data"]["findings"]]
 
 
 def test_what_scaler_set_up_is_clean(hosts: Hosts) -> None:
@@ -112,7 +112,7 @@ def test_three_planted_errors_are_found_with_host_and_line(hosts: Hosts) -> None
     assert findings(done) == [("m1", CONFIG, length + 1, True, True)]
 
 
-def test_what_breaks_at_the_next_minor_is_told_and_counts_with_for_alone(hosts: Hosts) -> None:
+def test_errors_at_the_next_minor_are_reported_and_fail_only_with_for(hosts: Hosts) -> None:
     hosts.version = "1.25.3"
     hosts.drop_ins["m1"] = [
         {"path": f"{KUBELET}.d/x.conf", "text": "[Service]\nExecStart=\nExecStart=/usr/bin/kubelet --logtostderr\n"}
@@ -128,14 +128,14 @@ def test_what_breaks_at_the_next_minor_is_told_and_counts_with_for_alone(hosts: 
     assert (done.exit_code, "✗" in done.stdout) == (4, True)
 
 
-def test_a_host_that_cannot_be_looked_at_is_told_beside_the_others(hosts: Hosts) -> None:
+def test_an_unreadable_host_is_reported_beside_the_others(hosts: Hosts) -> None:
     hosts.away.add("m1")
     done = invoked("--cluster", "prod")
     assert done.exit_code in {2, 7}
     assert "m1 not read: m1: its units could not be read" in done.stdout
 
 
-def test_versions_that_do_not_fit_each_other_are_told(hosts: Hosts) -> None:
+def test_version_skew_is_reported(hosts: Hosts) -> None:
     hosts.versions = {"kubelet": "1.21.0", "kube-scheduler": "1.20.2"}
     done = invoked("m1", "--cluster", "prod", "--output", "json")
     messages = [f["message"] for f in json.loads(done.stdout)["data"]["findings"] if f["check"] == "skew"]
@@ -156,7 +156,7 @@ def test_versions_that_do_not_fit_each_other_are_told(hosts: Hosts) -> None:
         (["--file", "/etc/hosts", "--for", "1.30", "--component", "kubectl"], "--component kubectl is none of"),
     ],
 )
-def test_what_makes_no_sense_is_refused(
+def test_invalid_options_are_refused(
     hosts: Hosts, argv: list[str], message: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.delenv("SCALER_CLUSTER", raising=False)
@@ -165,7 +165,7 @@ def test_what_makes_no_sense_is_refused(
     assert message in done.stderr.replace("\n", " ")
 
 
-def test_a_file_alone_says_whose_it_is_or_is_told(tmp_path: Path) -> None:
+def test_the_component_of_a_file_is_detected_or_given(tmp_path: Path) -> None:
     unit, config, environment = tmp_path / "x.service", tmp_path / "x.yaml", tmp_path / "default"
     unit.write_text("[Service]\nExecStart=/usr/bin/kube-scheduler --port=0\n")
     config.write_text("apiVersion: kubescheduler.config.k8s.io/v1beta1\nkind: KubeSchedulerConfiguration\n")

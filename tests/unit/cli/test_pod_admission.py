@@ -131,7 +131,7 @@ def test_a_refusal_comes_before_any_change_with_the_setting_that_helps(
     site.must_pass(*argv, how)
 
 
-def test_a_drain_goes_on_with_a_warning_if_no_namespace_may_be_created(site: Site) -> None:
+def test_a_drain_continues_with_a_warning_if_no_namespace_may_be_created(site: Site) -> None:
     site.require("Namespace", lambda _: False)
     assert "was not checked" in site.must_pass(*REMOVE)["data"]["warnings"][0]
 

@@ -26,7 +26,7 @@ WORKER, MASTER = ("workers",), ("masters", "etcd")
 
 def edit(path: Path, installer: str, *changes: Change) -> list[str]:
     file = Inventory(INSTALLERS[installer], read(path))
-    lines, content = file.changed(changes)
+    lines, content = file.edit(changes)
     file.write(content)
     return [line.text() for line in lines]
 

@@ -6,7 +6,6 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from scaler.discovery import found
 from scaler.facts.components import read
 from scaler.facts.components.model import Machine, Text
 from scaler.lint import rules
@@ -30,17 +29,17 @@ def unit(name: str, *flags: str) -> str:
     return "\n".join(["[Service]", f"ExecStart=/usr/bin/{name} \\", *(f"  {flag} \\" for flag in every), "", ""])
 
 
-def said(
+def lint(
     name: str, text: str, at: str, *, now: str = "", config: str = "", machine: Machine | None = HOST, etc: str = ""
 ) -> list[rules.LintFinding]:
     """Return what is found in a unit, or in a configuration beside it, at version ``at``."""
     configs = {"/config": config} if config else {}
-    made = read.of_unit(name, [Text(path="/unit", text=text)], environment={}, configs=configs)
-    return rules.examine("n1", rules.Subject(made, at, now or at, etc or at, machine))
+    component = read.of_unit(name, [Text(path="/unit", text=text)], environment={}, configs=configs)
+    return rules.examine("n1", rules.Subject(component, at, now or at, etc or at, machine))
 
 
 class Row(NamedTuple):
-    """A setting in line 3, the last version that is content with it, the first that is not, and what is said."""
+    """A setting in line 3, the last version that is content with it, the first that is not, and the message."""
 
     component: str
     flag: str
@@ -80,9 +79,9 @@ ROWS = [
 @pytest.mark.parametrize("row", ROWS, ids=lambda row: f"{row.component}{row.flag.partition('=')[0]}-{row.since}")
 def test_a_flag_is_found_from_its_version_on_with_its_line(row: Row) -> None:
     text = unit(row.component, row.flag)
-    found = [f for f in said(row.component, text, row.since, config="") if row.message in f.message]
+    found = [f for f in lint(row.component, text, row.since, config="") if row.message in f.message]
     assert [(f.file, f.line, f.error) for f in found] == [("/unit", 3, row.error)]
-    before = said(row.component, text, row.until)
+    before = lint(row.component, text, row.until)
     assert [f.message for f in before if f.line == 3] == []
 
 
@@ -92,11 +91,11 @@ def test_a_flag_is_found_from_its_version_on_with_its_line(row: Row) -> None:
         ("kubelet", f"{KUBELET}containerRuntimeEndpoint: unix:///x\n", "1.26", 3, "known from 1.27 on only"),
         ("kubelet", f"{KUBELET}clusterDns: [a]\n", "1.30", 3, "no version knows the field clusterDns"),
         ("kubelet", f"{KUBELET}featureGates:\n  NodeLease: true\n", "1.23", 4, "gate NodeLease was removed"),
-        ("kubelet", f"{KUBELET}runOnce: true\n", "1.32", 3, "runOnce true: not taken from 1.32"),
+        ("kubelet", f"{KUBELET}runOnce: true\n", "1.32", 3, "runOnce true: not accepted from 1.32"),
         ("kubelet", f"{KUBELET}a: [\n", "1.30", 4, "is not YAML"),
         ("kubelet", KUBELET.replace("v1beta1", "v1"), "1.30", 1, "no version knows kubelet.config.k8s.io/v1"),
         ("kubelet", PROXY, "1.30", 0, "kubelet reads KubeletConfiguration"),
-        ("kube-proxy", f"{PROXY}mode: nftables\n", "1.28", 3, "nftables: taken from 1.29 on only"),
+        ("kube-proxy", f"{PROXY}mode: nftables\n", "1.28", 3, "nftables: accepted from 1.29 on only"),
         ("kube-proxy", f"{PROXY}mode: ipvs\nconntrack:\n  tcpBeLiberal: true\n", "1.28", 5, "known from 1.29"),
         ("kube-scheduler", f"{SCHEDULER}v1beta2\n", "1.28", 2, "v1beta2 is removed in 1.28"),
         ("kube-scheduler", f"{SCHEDULER}v1\n", "1.24", 2, "v1 is known from 1.25 on only"),
@@ -104,14 +103,14 @@ def test_a_flag_is_found_from_its_version_on_with_its_line(row: Row) -> None:
         ("kube-scheduler", f"{SCHEDULER}v1\nparalelism: 4\n", "1.30", 3, "no version knows the field paralelism"),
     ],
 )
-def test_a_file_is_judged_by_its_kind(name: str, text: str, at: str, line: int, message: str) -> None:
-    found = [f for f in said(name, unit(name, "--config=/config"), at, config=text) if f.error and f.file == "/config"]
+def test_a_file_is_checked_by_its_kind(name: str, text: str, at: str, line: int, message: str) -> None:
+    found = [f for f in lint(name, unit(name, "--config=/config"), at, config=text) if f.error and f.file == "/config"]
     assert [(f.line, message in f.message) for f in found] == [(line, True)], found
 
 
 def test_the_scheduler_starts_with_the_api_that_its_version_has() -> None:
     for at, api in (("1.22", "v1beta1"), ("1.24", "v1beta3"), ("1.30", "v1")):
-        found = said("kube-scheduler", unit("kube-scheduler", "--config=/config"), at, config=f"{SCHEDULER}{api}\n")
+        found = lint("kube-scheduler", unit("kube-scheduler", "--config=/config"), at, config=f"{SCHEDULER}{api}\n")
         assert [f.message for f in found if f.error] == []
 
 
@@ -125,14 +124,14 @@ def test_the_scheduler_starts_with_the_api_that_its_version_has() -> None:
         (["--kubeconfig=/k"], "1.27", []),
     ],
 )
-def test_a_kubelet_is_told_its_runtime_as_its_version_wants_it(flags: list[str], at: str, missing: list[str]) -> None:
-    found = [f for f in said("kubelet", unit("kubelet", *flags), at) if f.check == "required"]
+def test_the_runtime_flags_of_a_kubelet_must_match_its_version(flags: list[str], at: str, missing: list[str]) -> None:
+    found = [f for f in lint("kubelet", unit("kubelet", *flags), at) if f.check == "required"]
     assert [f.message.split()[0] for f in found] == missing
 
 
 def test_an_api_server_needs_the_issuer_and_both_keys() -> None:
     text = "[Service]\nExecStart=/usr/bin/kube-apiserver --v=2\n"
-    found = [f.message.split()[0] for f in said("kube-apiserver", text, "1.20") if f.check == "required"]
+    found = [f.message.split()[0] for f in lint("kube-apiserver", text, "1.20") if f.check == "required"]
     assert found == ["--service-account-issuer", "--service-account-signing-key-file", "--service-account-key-file"]
 
 
@@ -145,26 +144,26 @@ def test_an_api_server_needs_the_issuer_and_both_keys() -> None:
         ("1.35", "", 2, False),
     ],
 )
-def test_cgroup_v1_ends_a_kubelet_from_1_35_on(at: str, config: str, cgroup: int, *, refused: bool) -> None:
+def test_cgroup_v1_is_fatal_for_a_kubelet_from_1_35_on(at: str, config: str, cgroup: int, *, refused: bool) -> None:
     machine = HOST.model_copy(update={"cgroup": cgroup})
     text = unit("kubelet", "--config=/config")
-    found = said("kubelet", text, at, config=f"{KUBELET}{config}", machine=machine)
+    found = lint("kubelet", text, at, config=f"{KUBELET}{config}", machine=machine)
     assert [f.check for f in found if f.error] == (["defaults"] if refused else [])
 
 
 def test_a_proxy_mode_that_is_not_written_down_warns_from_1_37_on() -> None:
     text = unit("kube-proxy", "--config=/config")
-    assert [f.check for f in said("kube-proxy", text, "1.36", config=PROXY)] == []
-    (finding,) = said("kube-proxy", text, "1.37", config=PROXY)
+    assert [f.check for f in lint("kube-proxy", text, "1.36", config=PROXY)] == []
+    (finding,) = lint("kube-proxy", text, "1.37", config=PROXY)
     assert (finding.check, finding.error, finding.file) == ("defaults", False, "/config")
-    assert said("kube-proxy", text, "1.37", config=f"{PROXY}mode: iptables\n") == []
+    assert lint("kube-proxy", text, "1.37", config=f"{PROXY}mode: iptables\n") == []
 
 
-def test_a_changed_default_is_told_to_who_comes_from_before_only() -> None:
+def test_a_changed_default_is_reported_only_for_an_upgrade_across_it() -> None:
     text = unit("kube-apiserver", "--audit-log-path=/a")
-    assert [f.since for f in said("kube-apiserver", text, "1.36", now="1.35")] == ["1.36", "1.36"]
-    assert said("kube-apiserver", text, "1.36") == []
-    assert said("kube-apiserver", unit("kube-apiserver"), "1.36", now="1.35") == []
+    assert [f.since for f in lint("kube-apiserver", text, "1.36", now="1.35")] == ["1.36", "1.36"]
+    assert lint("kube-apiserver", text, "1.36") == []
+    assert lint("kube-apiserver", unit("kube-apiserver"), "1.36", now="1.35") == []
 
 
 @pytest.mark.parametrize(
@@ -184,25 +183,25 @@ def test_a_changed_default_is_told_to_who_comes_from_before_only() -> None:
 def test_containerd_has_bounds_on_both_sides(containerd: str, at: str, errors: list[str], warnings: list[str]) -> None:
     machine = HOST.model_copy(update={"containerd": containerd})
     text = unit("kubelet", "--container-runtime-endpoint=unix:///run/containerd/containerd.sock")
-    found = [f for f in said("kubelet", text, at, machine=machine) if f.check == "runtime"]
-    for wanted, told in ((errors, [f for f in found if f.error]), (warnings, [f for f in found if not f.error])):
-        assert len(told) == len(wanted)
-        assert all(words in f.message for words, f in zip(wanted, told, strict=True))
+    found = [f for f in lint("kubelet", text, at, machine=machine) if f.check == "runtime"]
+    for wanted, findings in ((errors, [f for f in found if f.error]), (warnings, [f for f in found if not f.error])):
+        assert len(findings) == len(wanted)
+        assert all(words in f.message for words, f in zip(wanted, findings, strict=True))
 
 
-def test_another_runtime_is_not_judged_by_containerds_bounds() -> None:
+def test_containerds_bounds_do_not_apply_to_another_runtime() -> None:
     machine = HOST.model_copy(update={"containerd": "1.4.0"})
     text = unit("kubelet", "--container-runtime-endpoint=unix:///run/crio/crio.sock")
-    assert [f for f in said("kubelet", text, "1.30", machine=machine) if f.check == "runtime"] == []
+    assert [f for f in lint("kubelet", text, "1.30", machine=machine) if f.check == "runtime"] == []
 
 
 def test_an_old_runc_does_not_know_cgroup_v2() -> None:
     machine = HOST.model_copy(update={"runc": "0.1.1"})
-    assert any("runc 0.1.1" in f.message for f in said("kubelet", unit("kubelet", "--v=2"), "1.20", machine=machine))
+    assert any("runc 0.1.1" in f.message for f in lint("kubelet", unit("kubelet", "--v=2"), "1.20", machine=machine))
 
 
 @pytest.mark.parametrize(
-    ("text", "at", "said_of"),
+    ("text", "at", "expected"),
     [
         ("version = 3\n", "1.7.0", ["version 3"]),
         ("version = 3\n", "2.0.0", []),
@@ -212,9 +211,11 @@ def test_an_old_runc_does_not_know_cgroup_v2() -> None:
         ("version = 3\n[plugins.x.cni]\nbin_dirs = ['/b']\n", "2.0.0", ["cni.bin_dirs"]),
     ],
 )
-def test_containerds_own_file_has_words_of_its_version(text: str, at: str, said_of: list[str]) -> None:
-    made = read.of_unit("containerd", [], environment={}, configs={"/c": text})
-    assert [f.message.partition(" is ")[0] for f in rules.examine("n1", rules.Subject(made, at, at, "1.30"))] == said_of
+def test_containerds_file_is_checked_for_its_version(text: str, at: str, expected: list[str]) -> None:
+    component = read.of_unit("containerd", [], environment={}, configs={"/c": text})
+    assert [
+        f.message.partition(" is ")[0] for f in rules.examine("n1", rules.Subject(component, at, at, "1.30"))
+    ] == expected
 
 
 @pytest.mark.parametrize(
@@ -228,8 +229,8 @@ def test_containerds_own_file_has_words_of_its_version(text: str, at: str, said_
         ("kind=a", False),
     ],
 )
-def test_a_kubelet_gives_itself_no_label_of_kubernetes_own(label: str, *, refused: bool) -> None:
-    found = said("kubelet", unit("kubelet", f"--node-labels=a=b,{label}"), "1.20")
+def test_a_kubelet_may_not_set_reserved_labels(label: str, *, refused: bool) -> None:
+    found = lint("kubelet", unit("kubelet", f"--node-labels=a=b,{label}"), "1.20")
     assert bool([f for f in found if f.check == "labels"]) is refused
 
 
@@ -239,20 +240,20 @@ def test_a_kubelet_gives_itself_no_label_of_kubernetes_own(label: str, *, refuse
 )
 def test_nftables_needs_its_kernel(kernel: str, at: str, mode: str, *, error: bool | None) -> None:
     machine = HOST.model_copy(update={"kernel": kernel})
-    found = said("kube-proxy", unit("kube-proxy", f"--proxy-mode={mode}"), at, machine=machine)
+    found = lint("kube-proxy", unit("kube-proxy", f"--proxy-mode={mode}"), at, machine=machine)
     assert [f.error for f in found if f.check == "host"] == ([] if error is None else [error])
 
 
 def test_an_old_kernel_is_a_warning_for_the_kubelet() -> None:
     machine = HOST.model_copy(update={"kernel": "5.3.0"})
-    found = said("kubelet", unit("kubelet", "--v=2"), "1.34", machine=machine)
+    found = lint("kubelet", unit("kubelet", "--v=2"), "1.34", machine=machine)
     assert [f.error for f in found if f.check == "host"] == [False, False]
 
 
 def test_etcd_that_is_older_than_its_kubernetes_wants_is_a_warning() -> None:
-    found = said("etcd", unit("etcd", "--name=m1"), "3.4.23", etc="1.31.0")
+    found = lint("etcd", unit("etcd", "--name=m1"), "3.4.23", etc="1.31.0")
     assert [(f.check, f.error) for f in found] == [("etcd", False)]
-    assert said("etcd", unit("etcd", "--name=m1"), "3.4.23", etc="1.28.0") == []
+    assert lint("etcd", unit("etcd", "--name=m1"), "3.4.23", etc="1.28.0") == []
 
 
 @pytest.mark.parametrize(
@@ -260,15 +261,15 @@ def test_etcd_that_is_older_than_its_kubernetes_wants_is_a_warning() -> None:
     [("3.5.0", 0), ("3.5.1", 1), ("3.5.19", 1), ("3.5.26", 0), ("3.6.3", 1), ("3.6.4", 0), ("3.5", 0)],
 )
 def test_an_etcd_that_may_lose_a_promotion_is_warned_of(version: str, warned: int) -> None:
-    found = said("etcd", unit("etcd", "--name=m1"), version, etc="1.28.0")
+    found = lint("etcd", unit("etcd", "--name=m1"), version, etc="1.28.0")
     assert [(f.check, f.error) for f in found] == [("etcd", False)] * warned
 
 
-def test_ipvs_that_falls_back_to_nothing_is_told_to_who_comes_from_before() -> None:
+def test_the_removed_fallback_of_ipvs_is_reported_for_an_upgrade_across_it() -> None:
     text = unit("kube-proxy", "--proxy-mode=ipvs")
-    (finding,) = said("kube-proxy", text, "1.26", now="1.25")
+    (finding,) = lint("kube-proxy", text, "1.26", now="1.25")
     assert (finding.line, finding.error, "from 1.26 on it ends" in finding.instead) == (3, False, True)
-    assert said("kube-proxy", text, "1.26") == []
+    assert lint("kube-proxy", text, "1.26") == []
 
 
 @pytest.mark.parametrize(
@@ -281,14 +282,12 @@ def test_ipvs_that_falls_back_to_nothing_is_told_to_who_comes_from_before() -> N
         ("--v=2", "", None),
     ],
 )
-def test_a_serving_certificate_that_nobody_approved_is_found(
-    flag: str, config: str, place: tuple[str, int] | None
-) -> None:
+def test_an_unapproved_serving_certificate_is_found(flag: str, config: str, place: tuple[str, int] | None) -> None:
     def found(*, serving: bool | None) -> list[rules.LintFinding]:
         machine = HOST.model_copy(update={"serving": serving})
         text = unit("kubelet", flag, "--config=/config")
-        told = said("kubelet", text, "1.30", config=f"{KUBELET}{config}", machine=machine)
-        return [f for f in told if f.check == "serving"]
+        findings = lint("kubelet", text, "1.30", config=f"{KUBELET}{config}", machine=machine)
+        return [f for f in findings if f.check == "serving"]
 
     assert [(f.file, f.line, f.error) for f in found(serving=False)] == ([(*place, True)] if place else [])
     assert found(serving=True) == found(serving=None) == []
@@ -308,25 +307,25 @@ def test_a_serving_certificate_that_nobody_approved_is_found(
         ({"serving": True, "serving_request": "csr-1"}, False, "waits", "scaler kubectl -- certificate approve csr-1"),
     ],
 )
-def test_a_serving_certificate_is_told_with_what_is_wrong_and_how_to_approve_the_next(
+def test_a_serving_certificate_is_reported_with_what_is_wrong_and_how_to_approve_the_next(
     machine: dict[str, Any], message: str, instead: str, *, error: bool
 ) -> None:
-    told = said(
+    findings = lint(
         "kubelet",
         unit("kubelet", "--cert-dir=/var/lib/kubelet/pki", "--config=/config"),
         "1.30",
         config=f"{KUBELET}serverTLSBootstrap: true\n",
         machine=HOST.model_copy(update=machine),
     )
-    (finding,) = [f for f in told if f.check == "serving"]
+    (finding,) = [f for f in findings if f.check == "serving"]
     assert finding.error is error
     assert message in finding.message
     assert finding.instead.startswith(instead)
 
 
-def test_a_variable_or_an_option_in_its_file_does_not_end_etcd() -> None:
+def test_an_unknown_variable_or_file_option_is_not_fatal_for_etcd() -> None:
     text = "[Service]\nEnvironment=ETCD_ENABLE_V2=true\nExecStart=/usr/bin/etcd --config-file=/config\n"
-    found = said("etcd", text, "3.7.0", config="enable-v2: true\nexperimental-compact-hash-check-enabled: true\n")
+    found = lint("etcd", text, "3.7.0", config="enable-v2: true\nexperimental-compact-hash-check-enabled: true\n")
     assert [(f.file, f.line, f.error) for f in found] == [
         ("/config", 1, False),
         ("/config", 2, False),
@@ -335,5 +334,5 @@ def test_a_variable_or_an_option_in_its_file_does_not_end_etcd() -> None:
 
 
 def test_every_family_of_rules_has_a_name_of_its_own() -> None:
-    names = [check.name for check in found("scaler.lint.rules", "CHECK").values()]
+    names = [check.name for check in rules.checks()]
     assert len(names) == len(set(names)) > 8

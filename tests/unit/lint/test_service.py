@@ -13,7 +13,7 @@ from scaler.model.inventory import Connection, Host
 from scaler.preflight.parity import setups
 
 
-def made(name: str, version: str, *flags: str) -> Component:
+def component(name: str, version: str, *flags: str) -> Component:
     text = f"[Service]\nExecStart=/usr/bin/{name} {' '.join(flags)}\n"
     return read.of_unit(name, [Text(path="/u", text=text)], environment={}, configs={}, version=version)
 
@@ -23,62 +23,66 @@ def judged(component: Component, target: str = "", kubernetes: str = "1.30.0") -
     return [(finding.at, finding.error) for finding in found if finding.check == "flags"]
 
 
-def test_etcd_is_judged_at_its_own_next_minor() -> None:
-    assert judged(made("etcd", "3.5.9", "--experimental-initial-corrupt-check")) == [("3.6", False)]
-    assert judged(made("etcd", "3.6.9", "--experimental-initial-corrupt-check"), kubernetes="1.34.0") == [
+def test_etcd_is_checked_for_its_own_next_minor() -> None:
+    assert judged(component("etcd", "3.5.9", "--experimental-initial-corrupt-check")) == [("3.6", False)]
+    assert judged(component("etcd", "3.6.9", "--experimental-initial-corrupt-check"), kubernetes="1.34.0") == [
         ("3.6.9", False),
         ("3.7", True),
     ]
 
 
-def test_with_a_target_etcd_is_judged_at_what_that_kubernetes_comes_with() -> None:
-    etcd = made("etcd", "3.5.9", "--experimental-initial-corrupt-check")
+def test_with_a_target_etcd_is_checked_for_that_releases_default_version() -> None:
+    etcd = component("etcd", "3.5.9", "--experimental-initial-corrupt-check")
     assert judged(etcd, target="1.37.0") == [("3.7", True)]
     assert judged(etcd, target="1.31.0") == []
 
 
-def test_what_holds_now_and_later_is_told_once() -> None:
-    assert judged(made("kubelet", "1.30.0", "--logtostderr")) == [("1.30.0", True)]
+def test_a_finding_for_both_versions_is_reported_once() -> None:
+    assert judged(component("kubelet", "1.30.0", "--logtostderr")) == [("1.30.0", True)]
 
 
 def test_after_the_last_minor_that_is_known_nothing_is_guessed() -> None:
-    assert judged(made("kubelet", "1.37.0", "--pod-infra-container-image=p"), kubernetes="1.37.0") == [("1.37.0", True)]
-    assert judged(made("kubelet", "1.37.0")) == []
+    assert judged(component("kubelet", "1.37.0", "--pod-infra-container-image=p"), kubernetes="1.37.0") == [
+        ("1.37.0", True)
+    ]
+    assert judged(component("kubelet", "1.37.0")) == []
 
 
 def test_a_target_that_is_not_newer_adds_nothing() -> None:
-    assert judged(made("kubelet", "1.24.0", "--pod-infra-container-image=p"), target="1.23.0") == [("1.24.0", False)]
+    assert judged(component("kubelet", "1.24.0", "--pod-infra-container-image=p"), target="1.23.0") == [
+        ("1.24.0", False)
+    ]
 
 
-def looked(component: Component, target: str = "", away: dict[str, str] | None = None) -> LintReport:
+def report_of(component: Component, target: str = "", away: dict[str, str] | None = None) -> LintReport:
     found = service.judge("m1", component, target=target, kubernetes="1.30.0")
     return LintReport(target, {"m1": (component,)}, tuple(found), away or {})
 
 
 @pytest.mark.parametrize(
-    ("seen", "kind"),
+    ("report", "kind"),
     [
-        (looked(made("kubelet", "1.30.0")), None),
-        (looked(made("kubelet", "1.30.0", "--logtostderr")), PreflightError),
-        (looked(made("kubelet", "1.30.0", "--pod-infra-container-image=p")), None),
-        (looked(made("kubelet", "1.34.0", "--pod-infra-container-image=p")), None),
-        (looked(made("kubelet", "1.34.0", "--pod-infra-container-image=p"), target="1.35.0"), PreflightError),
-        (looked(made("kubelet", "1.30.0"), away={"m2": "gone"}), PartialError),
-        (looked(made("kubelet", "1.30.0", "--logtostderr"), away={"m2": "gone"}), PreflightError),
+        (report_of(component("kubelet", "1.30.0")), None),
+        (report_of(component("kubelet", "1.30.0", "--logtostderr")), PreflightError),
+        (report_of(component("kubelet", "1.30.0", "--pod-infra-container-image=p")), None),
+        (report_of(component("kubelet", "1.34.0", "--pod-infra-container-image=p")), None),
+        (report_of(component("kubelet", "1.34.0", "--pod-infra-container-image=p"), target="1.35.0"), PreflightError),
+        (report_of(component("kubelet", "1.30.0"), away={"m2": "gone"}), PartialError),
+        (report_of(component("kubelet", "1.30.0", "--logtostderr"), away={"m2": "gone"}), PreflightError),
         (LintReport("", {}, (), {"m2": "gone"}), UnreachableError),
     ],
 )
-def test_how_a_lint_ends(seen: LintReport, kind: type[Exception] | None) -> None:
-    error = service.error(seen)
+def test_the_exit_code_follows_from_the_findings(report: LintReport, kind: type[Exception] | None) -> None:
+    error = service.error(report)
     assert (error is None) if kind is None else isinstance(error, kind)
 
 
 def component_with(name: str, version: str, running: str = "") -> Component:
-    return made(name, version).model_copy(update={"running": running})
+    return component(name, version).model_copy(update={"running": running})
 
 
 @pytest.mark.parametrize(
-    ("told", "said"),
+    ("versions", "expected"),
     [
         ({"m1": [("kube-apiserver", "1.30.0", "")], "n1": [("kubelet", "1.31.0", "")]}, ["newer than API server"]),
         ({"m1": [("kube-apiserver", "1.30.0", "")], "m2": [("kube-apiserver", "1.32.0", "")]}, ["API servers run"]),
@@ -87,11 +91,13 @@ def component_with(name: str, version: str, running: str = "") -> Component:
         ({"m1": [("kube-apiserver", "1.30.0", "1.30.0")], "n1": [("kubelet", "1.30.0", "1.30.0")]}, []),
     ],
 )
-def test_versions_are_judged_beside_each_other(told: dict[str, list[tuple[str, str, str]]], said: list[str]) -> None:
-    every = {host: tuple(component_with(*each) for each in parts) for host, parts in told.items()}
+def test_version_skew_between_components_is_checked(
+    versions: dict[str, list[tuple[str, str, str]]], expected: list[str]
+) -> None:
+    every = {host: tuple(component_with(*each) for each in parts) for host, parts in versions.items()}
     messages = sorted(finding.message for finding in service._beside_each_other(every))
-    assert len(messages) == len(said)
-    assert all(any(words in message for message in messages) for words in said)
+    assert len(messages) == len(expected)
+    assert all(any(words in message for message in messages) for words in expected)
 
 
 def runs_with(issuer: str, key: str) -> setups.Found:
@@ -102,10 +108,10 @@ def runs_with(issuer: str, key: str) -> setups.Found:
     )
 
 
-def test_masters_with_another_issuer_or_key_are_told_and_one_that_is_away_is_too(
+def test_masters_with_another_issuer_or_key_and_unreachable_ones_are_reported(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    told: dict[str, setups.Found | UnreachableError] = {
+    by_host: dict[str, setups.Found | UnreachableError] = {
         "m1": runs_with("i", "a"),
         "m2": runs_with("i", "a").model_copy(update={"processes": {}}),
         "m3": runs_with("other", "b"),
@@ -113,20 +119,20 @@ def test_masters_with_another_issuer_or_key_are_told_and_one_that_is_away_is_too
     }
 
     def inspect(_: object, host: Host, __: object) -> setups.Setup:
-        found = told[host.name]
+        found = by_host[host.name]
         if isinstance(found, UnreachableError):
             raise found
         return setups.Setup(host, found)
 
     monkeypatch.setattr(setups, "read", inspect)
-    hosts = [Host(name=name, connection=Connection(address=f"10.0.0.{name[1]}")) for name in told]
+    hosts = [Host(name=name, connection=Connection(address=f"10.0.0.{name[1]}")) for name in by_host]
     away = dict[str, str]()
-    judged = {name: (made("kube-apiserver", "1.30.0"),) for name in told}
+    judged = {name: (component("kube-apiserver", "1.30.0"),) for name in by_host}
     found = list(service._masters_alike(cast("Any", None), hosts, judged, away))
     assert [(f.host, f.check, f.error, f.message) for f in found] == [
         ("m3", "alike", True, "kube-apiserver --service-account-issuer: m1 has i, m3 has other"),
         ("m3", "alike", True, "kube-apiserver --service-account-key-file: /k on m1 has other content than /k on m3"),
     ]
     assert away == {"m4": "m4 is away"}
-    # One master alone is not asked a second time.
+    # One master alone is not queried a second time.
     assert list(service._masters_alike(cast("Any", None), hosts[3:], judged, {})) == []

@@ -6,15 +6,15 @@ import pytest
 
 from scaler.errors import InputError
 from scaler.verify import checks
-from scaler.verify.checks import Facts, JoinCheck, Peer, Target
+from scaler.verify.checks import CheckTarget, Facts, JoinCheck, Peer
 
 OWN, PEER = Peer("n1", "10.244.1.2"), Peer("w1", "10.244.0.2")
-TARGET = Target(OWN, "10.96.0.99", (PEER,))
-ALONE = Target(OWN, "10.96.0.99")
+TARGET = CheckTarget(OWN, "10.96.0.99", (PEER,))
+ALONE = CheckTarget(OWN, "10.96.0.99")
 NODE, ITS_PEER = checks.lines(checks.checks(), "node"), checks.lines(checks.checks(), "peer")
 
 
-def failures(of: tuple[JoinCheck, ...], printed: str, target: Target = TARGET) -> list[str]:
+def failures(of: tuple[JoinCheck, ...], printed: str, target: CheckTarget = TARGET) -> list[str]:
     return [f"{r.check}: {r.reason}" for r in checks.results(of, printed, target) if r.outcome == "failed"]
 
 
@@ -26,40 +26,40 @@ def test_the_checks_of_a_node_run_there_and_those_of_the_peer_there() -> None:
     assert "10.96.0.99" not in peer
 
 
-def test_without_a_peer_there_is_nothing_to_ask_it() -> None:
+def test_checks_on_the_peer_do_not_apply_without_one() -> None:
     assert checks.script(ITS_PEER, ALONE) == "true"
     assert "reaches-old-node" not in checks.script(NODE, ALONE)
-    told = checks.results(ITS_PEER, "", ALONE)
-    assert [(r.outcome, r.reason) for r in told] == [("not there", "no other Ready node to talk to")]
+    results = checks.results(ITS_PEER, "", ALONE)
+    assert [(r.outcome, r.reason) for r in results] == [("not there", "no other Ready node to connect to")]
 
 
-def test_what_holds_is_no_failure() -> None:
+def test_status_0_passes() -> None:
     assert failures(NODE, "exec-answers\t0\t\nreaches-old-node\t0\t\nservice-answers\t0\t\n") == []
 
 
-def test_what_does_not_hold_is_told_with_its_reason() -> None:
+def test_a_failure_is_reported_with_its_reason() -> None:
     printed = "exec-answers\t0\t\nreaches-old-node\t1\tnothing came\nservice-answers\t0\t\n"
     assert failures(NODE, printed) == ["reaches-old-node: nothing came"]
 
 
-def test_what_a_line_says_is_not_there_is_told_so() -> None:
-    told = checks.results(NODE[:1], "exec-answers\t3\tno shell\t1.0\t2.5\n", TARGET)
-    assert [(r.outcome, r.reason, r.seconds) for r in told] == [("not there", "no shell", 1.5)]
+def test_status_3_means_that_the_check_does_not_apply() -> None:
+    results = checks.results(NODE[:1], "exec-answers\t3\tno shell\t1.0\t2.5\n", TARGET)
+    assert [(r.outcome, r.reason, r.seconds) for r in results] == [("not there", "no shell", 1.5)]
 
 
 def test_a_check_without_a_result_has_failed() -> None:
     assert "service-answers: no result" in failures(NODE, "exec-answers\t0\t\n")
 
 
-def test_a_script_says_each_checks_status_reason_and_times() -> None:
-    nowhere = Target(OWN, "127.0.0.1", (Peer("w1", "127.0.0.1"),))
+def test_a_script_prints_each_checks_status_reason_and_times() -> None:
+    nowhere = CheckTarget(OWN, "127.0.0.1", (Peer("w1", "127.0.0.1"),))
     script = checks.script(NODE, nowhere).replace("+ 15)", "+ 1)")
     # No nc answers: whatever is installed here, a function stands in for it.
     done = subprocess.run(["sh", "-c", f"nc() {{ true; }}\n{script}"], capture_output=True, text=True, check=True)
     assert [line.split(":")[0] for line in failures(NODE, done.stdout)] == ["reaches-old-node", "service-answers"]
-    told = {r.check: r for r in checks.results(NODE, done.stdout, nowhere)}
-    assert "sent 0 of 65536 bytes" in told["service-answers"].reason
-    assert told["service-answers"].seconds > 0
+    results = {r.check: r for r in checks.results(NODE, done.stdout, nowhere)}
+    assert "sent 0 of 65536 bytes" in results["service-answers"].reason
+    assert results["service-answers"].seconds > 0
 
 
 def test_a_whole_body_satisfies_a_fetch() -> None:
@@ -70,7 +70,7 @@ def test_a_whole_body_satisfies_a_fetch() -> None:
     assert done.returncode == 0
 
 
-def test_a_join_is_proven_by_few_checks_and_a_verification_by_all() -> None:
+def test_smoke_tests_are_a_subset_of_all_checks() -> None:
     quick = {check.name for check in checks.checks()}
     assert quick == {"exec-answers", "logs-answer", "reached-from-old-node", "reaches-old-node", "service-answers"}
     assert quick < {check.name for check in checks.checks(full=True)}
@@ -87,36 +87,42 @@ def test_checks_are_chosen_by_name_by_group_and_as_those_of_a_join() -> None:
     }
 
 
+def test_probe_grpc_is_accepted_by_name_but_not_listed() -> None:
+    assert [check.name for check in checks.chosen(["probe-grpc"])] == ["probe-grpc"]
+    assert checks.chosen(skip=["probe-grpc"]) == checks.checks(full=True)
+    assert "probe-grpc" not in {check.name for check in checks.chosen(["probes"])}
+
+
 def test_a_check_that_does_not_exist_is_refused_with_those_that_do() -> None:
     with pytest.raises(InputError, match="there is no check full-moon") as refused:
         checks.chosen(["volumes"], ["full-moon"])
     assert "full-mtu" in refused.value.hint
 
 
-def test_a_name_is_asked_for_until_it_is_told_or_time_is_over() -> None:
+def test_a_name_is_queried_until_it_resolves_or_times_out() -> None:
     answer = "Server: 10.96.0.10\\nAddress: 10.96.0.10:53\\n\\nName: web\\nAddress: 10.1.2.3\\n"
     nslookup = f"nslookup() {{ printf '{answer}'; }}\n"
 
-    def looked(line: str) -> subprocess.CompletedProcess[str]:
+    def resolve(line: str) -> subprocess.CompletedProcess[str]:
         line = line.replace(f"+ {checks.DNS_SECONDS}", "+ 0")
         return subprocess.run(["sh", "-c", nslookup + line], capture_output=True, text=True, check=False)
 
-    assert looked(checks.resolves("web", "10.1.2.3")).returncode == 0
-    assert looked(checks.resolves("web")).returncode == 0
+    assert resolve(checks.resolves("web", "10.1.2.3")).returncode == 0
+    assert resolve(checks.resolves("web")).returncode == 0
     # The server's own address is no answer.
     for other in ("10.96.0.10", "10.1.2.33"):
-        done = looked(checks.resolves("web", other))
+        done = resolve(checks.resolves("web", other))
         assert (done.returncode, f"web does not resolve to {other}" in done.stdout) == (1, True)
 
 
-def test_without_dns_its_checks_say_so() -> None:
+def test_dns_checks_do_not_apply_without_dns() -> None:
     for check in checks.chosen(["dns", "external-name"]):
         if isinstance(check, JoinCheck):
             line = check.line(TARGET._replace(facts=Facts(version="1.20.2")))
             assert line == checks.NO_DNS
 
 
-def test_one_client_that_comes_to_two_pods_has_no_affinity() -> None:
+def test_session_affinity_fails_if_one_client_reaches_two_pods() -> None:
     (check,) = checks.chosen(["session-affinity"])
     assert isinstance(check, JoinCheck)
     line = check.line(TARGET._replace(affine_ip="10.96.0.7"))

@@ -17,15 +17,15 @@ TLS = "error trying to reach service: remote error: tls: internal error"
 
 @pytest.fixture
 def fakes(tmp_path: Path) -> Fakes:
-    made = Fakes(tmp_path, hosts("n9"))
+    cluster = Fakes(tmp_path, hosts("n9"))
     for name in ("m1", "old1", "old2", "old3", "old4"):
-        made.kube.add_node(name, address="10.0.0.1" if name == "old1" else "")
-    made.kube.add_node("n9", unschedulable=True)
-    return made
+        cluster.kube.add_node(name, address="10.0.0.1" if name == "old1" else "")
+    cluster.kube.add_node("n9", unschedulable=True)
+    return cluster
 
 
 def peers(fakes: Fakes) -> set[str]:
-    return {told["spec"]["nodeName"] for told in fakes.kube.ever if told["kind"] == "Pod"} - {"n9"}
+    return {each["spec"]["nodeName"] for each in fakes.kube.ever if each["kind"] == "Pod"} - {"n9"}
 
 
 def test_a_node_whose_kubelet_does_not_answer_is_no_peer_and_is_named_with_the_next_step(fakes: Fakes) -> None:
@@ -58,13 +58,13 @@ def test_where_no_other_node_answers_the_new_one_is_not_blamed(fakes: Fakes) -> 
     assert raised.value.hint.startswith("repair old1")
 
 
-def test_a_kubeconfig_that_may_not_ask_kubelets_hides_no_peer(fakes: Fakes) -> None:
+def test_a_kubeconfig_without_access_to_kubelets_excludes_no_peer(fakes: Fakes) -> None:
     fakes.kube.kubelet_fails = lambda _: "Error from server (Forbidden): nodes/proxy"
     assert STEP.apply(fakes.context, fakes.hosts) == {}
     assert fakes.context.warnings == []
 
 
-def test_where_exec_fails_on_one_peer_the_next_one_is_asked(fakes: Fakes) -> None:
+def test_the_next_peer_is_used_if_exec_fails_on_one(fakes: Fakes) -> None:
     answer = fakes.kube.pod_answers
 
     def broken(node: str, script: str) -> str:

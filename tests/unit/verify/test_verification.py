@@ -1,4 +1,4 @@
-"""A full proof on an API in memory: which objects it makes, whom it lets talk to whom, and what becomes of failures."""
+"""A verification on a fake API server: its objects, its peers, and how failures are reported."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ class Rig:
         for name in names:
             self.kube.add_node(name)
 
-    def proven(
+    def verify(
         self,
         names: Sequence[str],
         peers: Sequence[str],
@@ -45,52 +45,52 @@ class Rig:
         where = ScratchNamespace(self.kube, self.clock, "r", VerifyPods())
         verification = Verification(where, facts, chosen, image="busybox", seconds=180, all_peers=all_peers)
         verification.begin("")
-        return {proof.node: proof for proof in verification.verify(names, peers, lambda _: None)}
+        return {result.node: result for result in verification.verify(names, peers, lambda _: None)}
 
     def pods(self) -> dict[str, str]:
-        """Every pod that was ever made, and its node."""
+        """Every pod that was ever created, and its node."""
         terms = "requiredDuringSchedulingIgnoredDuringExecution"
-        made = [told for told in self.kube.ever if told["kind"] == "Pod"]
-        affinity = {p["metadata"]["name"]: p["spec"]["affinity"]["nodeAffinity"][terms] for p in made}
-        return {name: told["nodeSelectorTerms"][0]["matchFields"][0]["values"][0] for name, told in affinity.items()}
+        created = [each for each in self.kube.ever if each["kind"] == "Pod"]
+        affinity = {p["metadata"]["name"]: p["spec"]["affinity"]["nodeAffinity"][terms] for p in created}
+        return {name: each["nodeSelectorTerms"][0]["matchFields"][0]["values"][0] for name, each in affinity.items()}
 
 
-def failed(proof: NodeResult) -> dict[str, str]:
-    return {each.check: each.reason for each in proof.failed}
+def failed(result: NodeResult) -> dict[str, str]:
+    return {each.check: each.reason for each in result.failed}
 
 
-def test_nodes_on_which_all_holds_are_proven_and_their_pods_lives_are_timed() -> None:
+def test_healthy_nodes_pass_and_the_stages_of_their_pods_are_timed() -> None:
     rig = Rig("n1", "n2", "m1")
-    told = rig.proven(["n1", "n2"], ["m1"])
-    assert {name: failed(proof) for name, proof in told.items()} == {"n1": {}, "n2": {}}
-    assert told["n1"].peers == ("m1",)
-    assert {each.outcome for each in told["n1"].checks} == {"passed"}
-    assert set(told["n1"].stages) >= {"stored", "scheduled", "ready", "deleted"}
+    results = rig.verify(["n1", "n2"], ["m1"])
+    assert {name: failed(result) for name, result in results.items()} == {"n1": {}, "n2": {}}
+    assert results["n1"].peers == ("m1",)
+    assert {each.outcome for each in results["n1"].checks} == {"passed"}
+    assert set(results["n1"].stages) >= {"stored", "scheduled", "ready", "deleted"}
 
 
-def test_a_peer_gets_no_more_than_what_is_talked_to() -> None:
+def test_a_peer_gets_only_the_pods_that_checks_connect_to() -> None:
     rig = Rig("n1", "m1")
-    rig.proven(["n1"], ["m1"], "join", "oom-kill", "host-reaches")
+    rig.verify(["n1"], ["m1"], "join", "oom-kill", "host-reaches")
     on = {node: {name for name, where in rig.pods().items() if where == node} for node in ("n1", "m1")}
     assert on == {"n1": {"main-0", "host-0", "limits-0"}, "m1": {"main-1", "host-1"}}
 
 
-def test_only_what_a_chosen_check_needs_is_made() -> None:
+def test_only_the_parts_of_chosen_checks_are_created() -> None:
     rig = Rig("n1", "m1")
-    rig.proven(["n1"], ["m1"], "join")
+    rig.verify(["n1"], ["m1"], "join")
     assert {name.partition("-")[0] for name in rig.pods()} == {"main"}
 
 
-def test_without_other_nodes_the_nodes_talk_to_each_other() -> None:
-    told = Rig("n1", "n2", "n3").proven(["n1", "n2", "n3"], [])
-    assert {name: proof.peers for name, proof in told.items()} == {"n1": ("n2",), "n2": ("n3",), "n3": ("n1",)}
+def test_without_other_nodes_the_verified_nodes_are_each_others_peers() -> None:
+    results = Rig("n1", "n2", "n3").verify(["n1", "n2", "n3"], [])
+    assert {name: result.peers for name, result in results.items()} == {"n1": ("n2",), "n2": ("n3",), "n3": ("n1",)}
 
 
-def test_a_node_that_is_alone_is_told_so_by_what_needs_another() -> None:
-    told = Rig("n1").proven(["n1"], [])["n1"]
-    outcomes = {each.check: (each.outcome, each.reason) for each in told.checks}
-    assert outcomes["reaches-old-node"] == ("not there", "no other Ready node to talk to")
-    assert outcomes["reached-from-old-node"] == ("not there", "no other Ready node to talk to")
+def test_checks_that_need_a_peer_do_not_apply_to_a_single_node() -> None:
+    result = Rig("n1").verify(["n1"], [])["n1"]
+    outcomes = {each.check: (each.outcome, each.reason) for each in result.checks}
+    assert outcomes["reaches-old-node"] == ("not there", "no other Ready node to connect to")
+    assert outcomes["reached-from-old-node"] == ("not there", "no other Ready node to connect to")
     assert outcomes["service-answers"] == ("passed", "")
 
 
@@ -101,46 +101,46 @@ def test_of_several_named_peers_one_that_fails_is_enough() -> None:
         if node == "m2"
         else all_well(node, script)
     )
-    told = rig.proven(["n1"], ["m1", "m2"], "join", all_peers=True)["n1"]
-    assert (told.peers, failed(told)) == (("m1", "m2"), {"reached-from-old-node": "nothing came"})
+    result = rig.verify(["n1"], ["m1", "m2"], "join", all_peers=True)["n1"]
+    assert (result.peers, failed(result)) == (("m1", "m2"), {"reached-from-old-node": "nothing came"})
 
 
-def test_a_check_that_does_not_hold_is_named_with_its_reason_for_its_node_alone() -> None:
+def test_a_failed_check_is_reported_with_its_reason_for_its_node_only() -> None:
     rig = Rig("n1", "n2", "m1")
     rig.kube.pod_answers = lambda node, script: (
         all_well(node, script).replace("volumes\t0\t", "volumes\t1\tthe emptyDir is wrong")
         if node == "n2"
         else all_well(node, script)
     )
-    told = rig.proven(["n1", "n2"], ["m1"])
-    assert (failed(told["n1"]), failed(told["n2"])) == ({}, {"volumes": "the emptyDir is wrong"})
+    results = rig.verify(["n1", "n2"], ["m1"])
+    assert (failed(results["n1"]), failed(results["n2"])) == ({}, {"volumes": "the emptyDir is wrong"})
 
 
 def test_a_node_on_which_no_pod_runs_fails_with_the_last_event_and_nothing_else_is_tried() -> None:
     rig = Rig("n1", "n2", "m1")
     rig.kube.pod_starts = lambda node: node != "n2"
-    told = rig.proven(["n1", "n2"], ["m1"])
-    assert failed(told["n1"]) == {}
-    reasons = failed(told["n2"])
+    results = rig.verify(["n1", "n2"], ["m1"])
+    assert failed(results["n1"]) == {}
+    reasons = failed(results["n2"])
     assert reasons.pop("pod-life") == "the pod does not run after 60 s: Failed: no such image"
     assert set(reasons.values()) == {"not tried: no pod runs"}
 
 
-def test_where_the_life_of_a_pod_is_not_asked_about_another_check_tells_why_none_runs() -> None:
+def test_without_pod_life_another_check_reports_why_no_pod_runs() -> None:
     rig = Rig("n1", "n2", "m1")
     rig.kube.pod_starts = lambda node: node != "n2"
-    reasons = set(failed(rig.proven(["n1", "n2"], ["m1"], "join", "cgroup-limits")["n2"]).values())
+    reasons = set(failed(rig.verify(["n1", "n2"], ["m1"], "join", "cgroup-limits")["n2"]).values())
     assert reasons == {"not tried: no pod runs", "the pod does not run after 60 s: Failed: no such image"}
 
 
-def test_where_no_other_node_runs_a_pod_nothing_is_proven() -> None:
+def test_verification_fails_if_no_peer_runs_a_pod() -> None:
     rig = Rig("n1", "m1")
     rig.kube.pod_starts = lambda node: node == "n1"
     with pytest.raises(ScalerError, match=r"no pod starts on any other node.*m1: Failed: no such image"):
-        rig.proven(["n1"], ["m1"])
+        rig.verify(["n1"], ["m1"])
 
 
-def test_a_pod_in_which_nothing_can_be_run_is_told_in_kubectls_words() -> None:
+def test_a_failed_exec_is_reported_with_its_error() -> None:
     rig = Rig("n1", "m1")
 
     def refused(node: str, script: str) -> str:
@@ -149,18 +149,18 @@ def test_a_pod_in_which_nothing_can_be_run_is_told_in_kubectls_words() -> None:
         return all_well(node, script)
 
     rig.kube.pod_answers = refused
-    reasons = failed(rig.proven(["n1"], ["m1"])["n1"])
+    reasons = failed(rig.verify(["n1"], ["m1"])["n1"])
     assert set(reasons) == {"exec-answers", "reaches-old-node", "service-answers", "volumes"}
     assert set(reasons.values()) == {"error: unable to upgrade connection: Forbidden"}
 
 
-def test_a_pod_that_does_not_end_fails_the_life_of_its_node() -> None:
+def test_a_pod_that_is_not_deleted_fails_pod_life() -> None:
     rig = Rig("n1", "m1")
     rig.kube.pod_ends = lambda name: name != "main-0"
-    assert "still exists after" in failed(rig.proven(["n1"], ["m1"])["n1"])["pod-life"]
+    assert "still exists after" in failed(rig.verify(["n1"], ["m1"])["n1"])["pod-life"]
 
 
-def test_what_was_made_for_a_batch_goes_before_the_next_and_numbers_are_never_used_twice() -> None:
+def test_the_objects_of_a_batch_are_deleted_and_numbers_are_not_reused() -> None:
     rig = Rig("n1", "n2", "m1")
     where = ScratchNamespace(rig.kube, rig.clock, "r", VerifyPods())
     verification = Verification(where, Facts(namespace=SPACE), join.chosen(QUICK), image="busybox", seconds=180)
@@ -168,18 +168,18 @@ def test_what_was_made_for_a_batch_goes_before_the_next_and_numbers_are_never_us
     verification.verify(["n1"], ["m1"], lambda _: None)
     verification.end(["n1"])
     assert not [name for name in (*rig.kube.of("Pod"), *rig.kube.of("Service")) if name.endswith("-0")]
-    (told,) = verification.verify(["n2"], ["m1"], lambda _: None)
-    assert (told.failed, "main-2" in rig.pods(), "on-1" in rig.kube.of("Service")) == ((), True, True)
+    (result,) = verification.verify(["n2"], ["m1"], lambda _: None)
+    assert (result.failed, "main-2" in rig.pods(), "on-1" in rig.kube.of("Service")) == ((), True, True)
 
 
-def test_a_load_balancer_is_asked_for_only_where_there_is_one() -> None:
+def test_a_load_balancer_is_requested_only_if_the_cluster_has_one() -> None:
     rig = Rig("n1", "m1")
-    told = rig.proven(["n1"], ["m1"], "load-balancer")["n1"]
-    assert [(each.outcome, each.reason) for each in told.checks] == [
+    result = rig.verify(["n1"], ["m1"], "load-balancer")["n1"]
+    assert [(each.outcome, each.reason) for each in result.checks] == [
         ("not there", "no Service of this cluster has the address of a load balancer")
     ]
     assert "balanced" not in rig.kube.of("Service")
     rig = Rig("n1", "m1")
     facts = Facts(namespace=SPACE, balancer="front")
-    told = rig.proven(["n1"], ["m1"], "load-balancer", facts=facts)["n1"]
+    result = rig.verify(["n1"], ["m1"], "load-balancer", facts=facts)["n1"]
     assert "balanced" in rig.kube.of("Service")

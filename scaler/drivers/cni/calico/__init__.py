@@ -11,7 +11,7 @@ from scaler import assets
 from scaler.drivers.cni import Clients, Cni, Lacking, Plain, Violation, daemonset
 from scaler.drivers.cni import reflectors as cni_reflectors
 from scaler.drivers.cni.calico import objects, peering, release, site
-from scaler.drivers.cni.calico.objects import Calico, InApi, InEtcd
+from scaler.drivers.cni.calico.objects import ApiDatastore, Calico, EtcdDatastore
 from scaler.drivers.cni.calico.selector import matches
 from scaler.errors import PreflightError
 from scaler.gateways.kube import KubeError
@@ -22,7 +22,7 @@ from scaler.model.pods import VERIFICATION
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
-    from scaler.drivers.cni.calico.objects import Felix, Objects, Pool
+    from scaler.drivers.cni.calico.objects import Datastore, Felix, IpPool
     from scaler.model.facts import HostFacts
     from scaler.model.inventory import Cluster, Host
     from scaler.model.state import Node
@@ -48,9 +48,9 @@ class CalicoDriver(Plain):
         store = _store(clients, found.environment)
         if store is None:
             way = f"calico {found.version}, datastore etcd at {found.environment.get('ETCD_ENDPOINTS', '?')}"
-            text = "Calico's etcd is not this cluster's: its pools and its BGP were not read"
-            return Calico(way=f"{way}, not read", datastore="etcd", told=(text,), works=True, leaves_work=True)
-        datastore = "kubernetes" if isinstance(store, InApi) else "etcd"
+            warning = "Calico's etcd is not this cluster's: its pools and its BGP were not read"
+            return Calico(way=f"{way}, not read", datastore="etcd", told=(warning,), works=True, leaves_work=True)
+        datastore = "kubernetes" if isinstance(store, ApiDatastore) else "etcd"
         try:
             felix = objects.felix(store)
             pools = objects.pools(store) if backend != "none" else ()
@@ -60,13 +60,13 @@ class CalicoDriver(Plain):
             raise PreflightError(
                 f"Calico's objects cannot be read: {e.message}", hint="is its datastore the API? nothing was changed"
             ) from e
-        speaks = backend == "bird"
+        uses_bgp = backend == "bird"
         network = Calico(
             datastore=datastore,
             mesh=bgp.mesh,
-            bgp=speaks,
+            bgp=uses_bgp,
             as_number=str(bgp.as_number),
-            peers=peers if speaks else (),
+            peers=peers if uses_bgp else (),
             members=members,
             tunnel=_tunnel(pools),
             tunnelled=_tunnelled(pools, found.environment),
@@ -76,19 +76,18 @@ class CalicoDriver(Plain):
             tunnels=_tunnels(pools),
             subnets={member.name: member.address for member in members if member.address},
             cidrs=tuple(pool.cidr for pool in pools),
-            pools=() if _by_host(found.environment) else tuple(pool for pool in pools if pool.for_pods),
-            needs=_needs(pools, felix, speaks=speaks),
+            pools=() if _uses_pod_cidr(found.environment) else tuple(pool for pool in pools if pool.for_pods),
+            needs=_needs(pools, felix, uses_bgp=uses_bgp),
             mtu=_mtu(clients, found.namespace, pools, felix),
             overhead=max(_OVERHEADS.get(_tunnel(pools), 0), WIREGUARD_HEADERS if felix.wireguard else 0),
             refusals=() if pools or backend == "none" else ("Calico has no IPPool that is not disabled",),
-            told=cni_reflectors.mesh_warning(len(members)) if speaks and bgp.mesh else (),
+            told=cni_reflectors.mesh_warning(len(members)) if uses_bgp and bgp.mesh else (),
             works=True,
             leaves_work=True,
         )
-        reflectors = peering.reflectors(network) if speaks and not bgp.mesh else None
-        way = (
-            f"calico {found.version}, datastore {datastore}: {_description(network, backend, pools, felix, reflectors)}"
-        )
+        reflectors = peering.reflectors(network) if uses_bgp and not bgp.mesh else None
+        description = _description(network, backend, pools, felix, reflectors)
+        way = f"calico {found.version}, datastore {datastore}: {description}"
         return network.model_copy(update={"reflectors": reflectors, "way": way})
 
     def examine(self, clients: Clients, network: Network) -> Network:
@@ -99,29 +98,29 @@ class CalicoDriver(Plain):
         found = clients.kube.get("namespaces", [pods.namespace]) if pods.namespace else []
         own = {"projectcalico.org/name": pods.namespace} if pods.namespace else VERIFICATION
         labels = found[0]["metadata"].get("labels", {}) if found else pods.namespace_labels
-        denying = site.denying(InApi(clients.kube), pods.labels, {**labels, **own})
+        denying_policies = site.denying_policies(ApiDatastore(clients.kube), pods.labels, {**labels, **own})
         which = f"namespace {pods.namespace}" if pods.namespace else "namespaces with the label app=scaler-verify"
         refusals = [
             f"GlobalNetworkPolicy {name} denies all traffic of new pods before any policy can allow it: "
             f"let its namespaceSelector leave out {which}"
-            for name in denying
+            for name in denying_policies
         ]
-        full = site.full(InApi(clients.kube), network.pools)
+        full = site.full_pools(ApiDatastore(clients.kube), network.pools)
         return network.model_copy(update={"refusals": (*network.refusals, *refusals), "full": full})
 
     def violations(self, network: Network, host: Host, facts: HostFacts, nodes: Sequence[Node]) -> Iterator[Violation]:
         """Refuse a node whose pods get no address or that has no BGP peer, and a reflector that no BGPPeer selects."""
         if not isinstance(network, Calico):
             return
-        yield from _without_addresses(network, host)
+        yield from _address_violations(network, host)
         if not network.bgp:
             return
         if network.mesh and network.tunnels == "never" and network.cidrs:
-            yield from _unreached(host, facts, nodes)
+            yield from _subnet_warnings(host, facts, nodes)
         wanted = bool(host.variables.get("cni_reflector"))
         if wanted:
             yield from _reflector_violations(network)
-        lacks = network.routed and not network.mesh and not wanted and not peering.peered(network, host)
+        lacks = network.routed and not network.mesh and not wanted and not peering.has_peer(network, host)
         if lacks and not peering.usual_peers(network):
             yield Violation(
                 "the mesh is off, and no BGPPeer would give it a peer: it would get no route",
@@ -131,18 +130,18 @@ class CalicoDriver(Plain):
             usual = ", ".join(peering.usual_peers(network))
             yield Violation(
                 f"each node has BGPPeers of its own, and this one has none to {usual}",
-                "make them with calicoctl first: scaler does not write into Calico's etcd",
+                "create them with calicoctl first: scaler does not write into Calico's etcd",
             )
 
     def may_leave(self, network: Network, names: Sequence[str], nodes: Sequence[Node]) -> str:
         """Refuse to remove the last reflectors, or the last etcd member in Calico's settings, if other nodes stay."""
-        going = {node.internal_ip for node in nodes if node.name in names}
-        if isinstance(network, Calico) and network.endpoints and going >= set(network.endpoints):
+        leaving = {node.internal_ip for node in nodes if node.name in names}
+        if isinstance(network, Calico) and network.endpoints and leaving >= set(network.endpoints):
             return (
                 f"Calico's ETCD_ENDPOINTS name no other running etcd member than {', '.join(network.endpoints)}: "
                 "no pod would get an address any more; write the members that stay into calico-config first"
             )
-        return cni_reflectors.last_ones(network.reflectors or (), names, nodes)
+        return cni_reflectors.last_reflectors_error(network.reflectors or (), names, nodes)
 
     def join(self, clients: Clients, hosts: Sequence[Host]) -> dict[str, str]:
         """Set up hosts with ``cni_reflector`` as reflectors, and create BGPPeers if similar nodes have their own."""
@@ -164,9 +163,9 @@ class CalicoDriver(Plain):
         nodes = read_nodes(clients.kube)
         lacking = {}
         for host in hosts:
-            why = daemonset.not_running(clients.kube, found, host.name)
+            why = daemonset.why_not_ready(clients.kube, found, host.name)
             if not why and isinstance(network, Calico) and network.cidrs:
-                why = _unpublished(network, host, nodes)
+                why = _why_not_published(network, host, nodes)
             if why:
                 lacking[host.name] = Lacking(f"calico: {why}")
         return lacking
@@ -174,26 +173,26 @@ class CalicoDriver(Plain):
     def unjoin(self, clients: Clients, host: Host) -> None:
         """Delete the BGPPeers that the join created; labels and annotations are deleted with the Node."""
         found = daemonset.find(clients.kube, _DAEMONSET, NAMESPACES, _DAEMONSET)
-        if isinstance(_store(clients, found.environment), InApi):
-            clients.kube.delete(f"bgppeers.{objects.GROUP}", release.made_peers(clients.kube, host.name))
+        if isinstance(_store(clients, found.environment), ApiDatastore):
+            clients.kube.delete(f"bgppeers.{objects.GROUP}", release.created_peers(clients.kube, host.name))
 
     def leave(self, clients: Clients, hosts: Sequence[Host]) -> dict[str, str]:
         """Delete BGPPeers and address blocks; if the datastore is etcd, return what to delete with calicoctl."""
         found = daemonset.find(clients.kube, _DAEMONSET, NAMESPACES, _DAEMONSET)
         store = _store(clients, found.environment)
         names = [host.name for host in hosts]
-        if isinstance(store, InApi):
-            release.forget_peers(clients.kube, hosts)
+        if isinstance(store, ApiDatastore):
+            release.delete_peers(clients.kube, hosts)
             return release.release_addresses(clients.kube, names)
         left = {member.name for member in store.members()} & set(names) if store else set(names)
-        return {name: f"Calico's etcd has or may have its node still: calicoctl delete node {name}" for name in left}
+        return {name: f"Calico's etcd may still have its node: calicoctl delete node {name}" for name in left}
 
 
-def _store(clients: Clients, environment: Mapping[str, str]) -> Objects | None:
+def _store(clients: Clients, environment: Mapping[str, str]) -> Datastore | None:
     """Return the datastore of Calico's objects; None if that is an etcd which is not the cluster's."""
     if environment.get("DATASTORE_TYPE", "") == "kubernetes":
-        return InApi(clients.kube)
-    return InEtcd(clients.etcd) if _own_endpoints(clients, environment) else None
+        return ApiDatastore(clients.kube)
+    return EtcdDatastore(clients.etcd) if _own_endpoints(clients, environment) else None
 
 
 def _own_endpoints(clients: Clients, environment: Mapping[str, str]) -> set[str]:
@@ -223,36 +222,36 @@ def _join(clients: Clients, network: Calico, host: Host) -> None:
         mark = f"{objects.CLUSTER_ID}={peering.cluster_id(network)}"
         clients.kube.call(["annotate", "nodes", host.name, "--overwrite", mark])
         clients.kube.call(["label", "nodes", host.name, "--overwrite", *(f"{k}={v}" for k, v in labels.items())])
-    elif not peering.peered(network, host, own=False):
-        made = peering.missing_peers(network, host)
-        if made:
-            clients.kube.create(made, apply=True)
+    elif not peering.has_peer(network, host, own=False):
+        peers = peering.missing_peers(network, host)
+        if peers:
+            clients.kube.create(peers, apply=True)
 
 
-def _tunnel(pools: Sequence[Pool]) -> str:
+def _tunnel(pools: Sequence[IpPool]) -> str:
     if any(pool.vxlan != "Never" for pool in pools):
         return "vxlan"
     return "ipip" if any(pool.ipip != "Never" for pool in pools) else ""
 
 
-def _by_host(environment: Mapping[str, str]) -> bool:
+def _uses_pod_cidr(environment: Mapping[str, str]) -> bool:
     """Return whether pods get addresses from the Node's pod CIDR."""
     return environment.get("USE_POD_CIDR", "false").lower() == "true"
 
 
-def _tunnelled(pools: Sequence[Pool], environment: Mapping[str, str]) -> tuple[str, ...]:
+def _tunnelled(pools: Sequence[IpPool], environment: Mapping[str, str]) -> tuple[str, ...]:
     """Return the selectors of the nodes that calico-node gives an address for the tunnel; host-local IPAM has none."""
-    if _by_host(environment):
+    if _uses_pod_cidr(environment):
         return ()
     return tuple(pool.selector for pool in pools if {pool.ipip, pool.vxlan} != {"Never"})
 
 
-def _tunnels(pools: Sequence[Pool]) -> Literal["never", "across subnets", "always"]:
+def _tunnels(pools: Sequence[IpPool]) -> Literal["never", "across subnets", "always"]:
     modes = {mode for pool in pools for mode in (pool.ipip, pool.vxlan)}
     return "always" if "Always" in modes else "across subnets" if "CrossSubnet" in modes else "never"
 
 
-def _needs(pools: Sequence[Pool], felix: Felix, *, speaks: bool) -> Needs:
+def _needs(pools: Sequence[IpPool], felix: Felix, *, uses_bgp: bool) -> Needs:
     modules = {"ip_set": "Calico's policy", "nf_conntrack": "Calico's policy"}
     if any(pool.ipip != "Never" for pool in pools):
         modules["ipip"] = "Calico's IP-in-IP"
@@ -264,13 +263,13 @@ def _needs(pools: Sequence[Pool], felix: Felix, *, speaks: bool) -> Needs:
         modules=modules,
         kernel=_BPF_KERNEL if felix.bpf else "",
         kernel_for="Calico's eBPF data plane" if felix.bpf else "",
-        ports=_BGP_PORT if speaks else {},
+        ports=_BGP_PORT if uses_bgp else {},
     )
 
 
-def _mtu(clients: Clients, namespace: str, pools: Sequence[Pool], felix: Felix) -> int:
+def _mtu(clients: Clients, namespace: str, pools: Sequence[IpPool], felix: Felix) -> int:
     """Return the MTU of pods if it is fixed; 0 if each node finds its own."""
-    given = daemonset.config(clients.kube, "calico-config", namespace).get("veth_mtu", "0")
+    given = daemonset.read_config_map(clients.kube, "calico-config", namespace).get("veth_mtu", "0")
     own = {"ipip": felix.ipip_mtu, "vxlan": felix.vxlan_mtu}.get(_tunnel(pools), 0)
     if given and not given.isdecimal():
         raise PreflightError(f"calico-config has veth_mtu {given!r}, which is not a number", hint="correct it first")
@@ -278,7 +277,7 @@ def _mtu(clients: Clients, namespace: str, pools: Sequence[Pool], felix: Felix) 
 
 
 def _description(
-    network: Calico, backend: str, pools: Sequence[Pool], felix: Felix, reflectors: tuple[str, ...] | None
+    network: Calico, backend: str, pools: Sequence[IpPool], felix: Felix, reflectors: tuple[str, ...] | None
 ) -> str:
     if backend == "none":
         return "policy only, on top of another network"
@@ -298,23 +297,24 @@ def _description(
     return ", ".join([*parts, f"pool {', '.join(pool.cidr for pool in pools) or 'none'}"])
 
 
-def _without_addresses(network: Calico, host: Host) -> Iterator[Violation]:
+def _address_violations(network: Calico, host: Host) -> Iterator[Violation]:
     """Refuse a node that no IPPool selects, or only full ones."""
     labels = peering.labels_of(network, host)
-    its = [pool.cidr for pool in network.pools if matches(pool.selector, labels)]
-    if network.pools and not its:
+    cidrs = [pool.cidr for pool in network.pools if matches(pool.selector, labels)]
+    if network.pools and not cidrs:
         pools = "; ".join(f"{pool.cidr}: {pool.selector}" for pool in network.pools)
         yield Violation(
             f"no IPPool selects this node, so its pods would get no address ({pools})",
-            "give it such a label (labels of its pool in the inventory), or make an IPPool for it",
+            "give it such a label (labels of its pool in the inventory), or create an IPPool for it",
         )
-    elif its and set(its) <= set(network.full):
+    elif cidrs and set(cidrs) <= set(network.full):
         yield Violation(
-            f"IPPool {', '.join(its)} has no address left for a new node", "make another IPPool, or enlarge this one"
+            f"IPPool {', '.join(cidrs)} has no address left for a new node",
+            "create another IPPool, or enlarge this one",
         )
 
 
-def _unreached(host: Host, facts: HostFacts, nodes: Sequence[Node]) -> Iterator[Violation]:
+def _subnet_warnings(host: Host, facts: HostFacts, nodes: Sequence[Node]) -> Iterator[Violation]:
     """Warn if there are no tunnels and nodes are in another subnet: routers between them need the routes to pods."""
     own = facts.with_prefix(host.address)
     _, outside = on_one_subnet(own, {n.name: n.internal_ip for n in nodes if n.name != host.name})
@@ -330,7 +330,7 @@ def _reflector_violations(network: Calico) -> Iterator[Violation]:
     if network.mesh:
         yield Violation(
             "cni_reflector is true while Calico's full mesh is on",
-            "make BGPPeers for reflectors and switch nodeToNodeMeshEnabled off first "
+            "create BGPPeers for reflectors and switch nodeToNodeMeshEnabled off first "
             f"({assets.page('reference/cni.md')})",
         )
     elif network.datastore != "kubernetes":
@@ -340,14 +340,14 @@ def _reflector_violations(network: Calico) -> Iterator[Violation]:
     elif peering.reflector_labels(network) is None:
         yield Violation(
             "cni_reflector is true, and no BGPPeer's peerSelector has the label of the reflectors",
-            "make a BGPPeer with peerSelector: has(route-reflector)",
+            "create a BGPPeer with peerSelector: has(route-reflector)",
         )
 
 
-def _unpublished(network: Calico, host: Host, nodes: Sequence[Node]) -> str:
+def _why_not_published(network: Calico, host: Host, nodes: Sequence[Node]) -> str:
     addresses = {member.name: member.address.partition("/")[0] for member in network.members}
     address = addresses.get(host.name, "")
-    if network.bgp and daemonset.misplaced(host, address, addresses, nodes):
+    if network.bgp and daemonset.has_wrong_address(host, address, addresses, nodes):
         return f"calico-node took the address {address or 'none'}, {host.address} is wanted (IP_AUTODETECTION_METHOD)"
     tunnel = objects.TUNNELS.get(network.tunnel, "")
     labels = peering.labels_of(network, host)

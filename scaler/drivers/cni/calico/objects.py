@@ -21,7 +21,7 @@ TUNNELS = {"ipip": "projectcalico.org/IPv4IPIPTunnelAddr", "vxlan": "projectcali
 _PREFIX = "/calico/resources/v3/projectcalico.org/"
 
 
-class Pool(ApiObject):
+class IpPool(ApiObject):
     """spec of an IPPool; an encapsulation is Never, CrossSubnet or Always."""
 
     cidr: str
@@ -55,7 +55,7 @@ class Felix(ApiObject):
     vxlan_mtu: int = Field(default=0, alias="vxlanMTU")
 
 
-class Peer(ApiObject):
+class BgpPeer(ApiObject):
     """A BGPPeer: the nodes that it applies to (one, those selected, or all), and their peers."""
 
     name: str
@@ -67,7 +67,7 @@ class Peer(ApiObject):
     labels: dict[str, str] = Field(default={})
 
 
-class Member(ApiObject):
+class CalicoNode(ApiObject):
     """A node as Calico knows it: its address with prefix, and the cluster ID that makes it a reflector."""
 
     name: str
@@ -83,14 +83,14 @@ class Calico(Network):
     mesh: bool = True
     bgp: bool = True
     as_number: str = "64512"
-    peers: tuple[Peer, ...] = ()
-    members: tuple[Member, ...] = ()
+    peers: tuple[BgpPeer, ...] = ()
+    members: tuple[CalicoNode, ...] = ()
     tunnel: str = ""
     # Which nodes get an address for the tunnel, and whether nodes need BGP to reach each other's pods.
     tunnelled: tuple[str, ...] = ()
     routed: bool = True
     # Pools that pods get addresses from, and those of them that have none left for a new node.
-    pools: tuple[Pool, ...] = ()
+    pools: tuple[IpPool, ...] = ()
     full: tuple[str, ...] = ()
     # Labels that scaler will give to hosts that are not nodes yet.
     labels: dict[str, dict[str, str]] = Field(default={})
@@ -98,17 +98,17 @@ class Calico(Network):
     endpoints: tuple[str, ...] = ()
 
 
-class Objects(Protocol):
+class Datastore(Protocol):
     """Calico's datastore."""
 
     def of(self, kind: str) -> list[JsonObject]:
         """Return all objects of ``kind``, a plural word."""
 
-    def members(self) -> tuple[Member, ...]:
+    def members(self) -> tuple[CalicoNode, ...]:
         """Return the nodes as Calico knows them."""
 
 
-class InApi:
+class ApiDatastore:
     """Datastore kubernetes: kinds of the API, and annotations of the Nodes."""
 
     def __init__(self, kube: Kube) -> None:
@@ -118,10 +118,10 @@ class InApi:
         """Return all objects of ``kind``."""
         return self._kube.get(f"{kind}.{GROUP}")
 
-    def members(self) -> tuple[Member, ...]:
+    def members(self) -> tuple[CalicoNode, ...]:
         """Return the Nodes with what calico-node wrote on them."""
         return tuple(
-            Member(
+            CalicoNode(
                 name=node.name,
                 address=node.metadata.annotations.get(ADDRESS, ""),
                 cluster_id=node.metadata.annotations.get(CLUSTER_ID, ""),
@@ -131,7 +131,7 @@ class InApi:
         )
 
 
-class InEtcd:
+class EtcdDatastore:
     """Datastore etcd: each object has a key."""
 
     def __init__(self, etcd: Etcd) -> None:
@@ -141,13 +141,13 @@ class InEtcd:
         """Return all objects of ``kind``."""
         return [json.loads(value) for _, value in sorted(self._etcd.read(f"{_PREFIX}{kind}/").items())]
 
-    def members(self) -> tuple[Member, ...]:
+    def members(self) -> tuple[CalicoNode, ...]:
         """Return Calico's own nodes."""
         found = []
         for item in self.of("nodes"):
             meta, bgp = item["metadata"], (item.get("spec") or {}).get("bgp") or {}
             found.append(
-                Member(
+                CalicoNode(
                     name=meta["name"],
                     address=bgp.get("ipv4Address", ""),
                     cluster_id=bgp.get("routeReflectorClusterID", ""),
@@ -162,30 +162,32 @@ def spec_of(data: JsonObject) -> dict[str, Any]:
     return {name: value for name, value in (data.get("spec") or {}).items() if value is not None}
 
 
-def pools(objects: Objects) -> tuple[Pool, ...]:
+def pools(objects: Datastore) -> tuple[IpPool, ...]:
     """Return the IPv4 pools that are not disabled."""
-    found = [Pool.model_validate(spec_of(item)) for item in objects.of("ippools")]
+    found = [IpPool.model_validate(spec_of(item)) for item in objects.of("ippools")]
     return tuple(pool for pool in found if not pool.disabled and ":" not in pool.cidr)
 
 
-def bgp(objects: Objects) -> Bgp:
+def bgp(objects: Datastore) -> Bgp:
     """Return the configuration that applies to all nodes."""
     return Bgp.model_validate(_default(objects, "bgpconfigurations"))
 
 
-def felix(objects: Objects) -> Felix:
+def felix(objects: Datastore) -> Felix:
     """Return the configuration that applies to all nodes."""
     return Felix.model_validate(_default(objects, "felixconfigurations"))
 
 
-def peers(objects: Objects) -> tuple[Peer, ...]:
+def peers(objects: Datastore) -> tuple[BgpPeer, ...]:
     """Return the BGPPeers of IPv4."""
     found = []
     for item in objects.of("bgppeers"):
         meta = item["metadata"]
-        found.append(Peer.model_validate({**spec_of(item), "name": meta["name"], "labels": meta.get("labels") or {}}))
+        found.append(
+            BgpPeer.model_validate({**spec_of(item), "name": meta["name"], "labels": meta.get("labels") or {}})
+        )
     return tuple(found)
 
 
-def _default(objects: Objects, kind: str) -> dict[str, Any]:
+def _default(objects: Datastore, kind: str) -> dict[str, Any]:
     return next((spec_of(item) for item in objects.of(kind) if item["metadata"]["name"] == "default"), {})

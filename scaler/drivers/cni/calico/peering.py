@@ -10,7 +10,7 @@ from scaler.drivers.cni.calico.selector import labels_for, matches
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from scaler.drivers.cni.calico.objects import Calico, Member, Peer
+    from scaler.drivers.cni.calico.objects import BgpPeer, Calico, CalicoNode
     from scaler.gateways.kube import JsonObject
     from scaler.model.inventory import Host
 
@@ -26,14 +26,14 @@ def labels_of(network: Calico, host: Host) -> dict[str, str]:
     return {**usual, **network.labels.get(host.name, {}), **known}
 
 
-def is_of(peer: Peer, name: str, labels: Mapping[str, str]) -> bool:
+def applies_to(peer: BgpPeer, name: str, labels: Mapping[str, str]) -> bool:
     """Return whether ``peer`` applies to this node: by its name, by a selector, or because it applies to all nodes."""
     if peer.node:
         return peer.node == name
     return matches(peer.node_selector, labels) if peer.node_selector else True
 
 
-def peered(network: Calico, host: Host, *, own: bool = True) -> bool:
+def has_peer(network: Calico, host: Host, *, own: bool = True) -> bool:
     """Return whether any BGPPeer gives the node of ``host`` a peer, from either side.
 
     Without ``own``, BGPPeers that name this node do not count: an earlier run may have created some of them.
@@ -41,12 +41,14 @@ def peered(network: Calico, host: Host, *, own: bool = True) -> bool:
     labels = labels_of(network, host)
     others = [member for member in network.members if member.name != host.name]
     for peer in (each for each in network.peers if own or each.node != host.name):
-        if is_of(peer, host.name, labels) and (peer.address or any(matches(peer.selector, o.labels) for o in others)):
+        if applies_to(peer, host.name, labels) and (
+            peer.address or any(matches(peer.selector, o.labels) for o in others)
+        ):
             return True
         if (
             peer.selector
             and matches(peer.selector, labels)
-            and any(is_of(peer, other.name, other.labels) for other in others)
+            and any(applies_to(peer, other.name, other.labels) for other in others)
         ):
             return True
     return False
@@ -74,20 +76,20 @@ def missing_peers(network: Calico, host: Host) -> list[JsonObject]:
     A reflector that is a node of the cluster needs a BGPPeer to the new node too. Other reflectors are configured by
     their owners.
     """
-    there = {(peer.node, peer.address) for peer in network.peers}
+    existing = {(peer.node, peer.address) for peer in network.peers}
     owner = {member.address.partition("/")[0]: member for member in network.members if member.address}
     found = []
     for address in usual_peers(network):
         number = next(p.as_number for p in network.peers if p.address == address and p.node)
-        if (host.name, address) not in there:
+        if (host.name, address) not in existing:
             found.append(_peer(host.name, host.name, address, number))
         reflector = owner.get(address)
-        if reflector and _knows_each(network, reflector) and (reflector.name, host.address) not in there:
+        if reflector and _peers_with_each_client(network, reflector) and (reflector.name, host.address) not in existing:
             found.append(_peer(host.name, reflector.name, host.address, network.as_number))
     return found
 
 
-def _knows_each(network: Calico, reflector: Member) -> bool:
+def _peers_with_each_client(network: Calico, reflector: CalicoNode) -> bool:
     """Return whether ``reflector`` has a BGPPeer for each of its clients."""
     return any(peer.node == reflector.name and peer.address for peer in network.peers)
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING, Any
 
-from scaler.drivers.cni.calico.objects import GROUP, InApi, peers
+from scaler.drivers.cni.calico.objects import GROUP, ApiDatastore, peers
 from scaler.drivers.cni.calico.peering import NODE_LABEL
 from scaler.gateways.kube import KubeError
 
@@ -16,12 +16,12 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host
 
 
-def forget_peers(kube: Kube, hosts: Sequence[Host]) -> None:
+def delete_peers(kube: Kube, hosts: Sequence[Host]) -> None:
     """Delete the BGPPeers of the nodes of ``hosts``, and those of other nodes to their addresses."""
     names, addresses = {host.name for host in hosts}, {host.address for host in hosts}
     found = [
         peer.name
-        for peer in peers(InApi(kube))
+        for peer in peers(ApiDatastore(kube))
         if peer.node in names
         or peer.labels.get(NODE_LABEL) in names
         or (peer.node and peer.address.partition(":")[0] in addresses)
@@ -29,9 +29,9 @@ def forget_peers(kube: Kube, hosts: Sequence[Host]) -> None:
     kube.delete(f"bgppeers.{GROUP}", found)
 
 
-def made_peers(kube: Kube, name: str) -> list[str]:
+def created_peers(kube: Kube, name: str) -> list[str]:
     """Return the BGPPeers that a join of ``name`` created."""
-    return [peer.name for peer in peers(InApi(kube)) if peer.labels.get(NODE_LABEL) == name]
+    return [peer.name for peer in peers(ApiDatastore(kube)) if peer.labels.get(NODE_LABEL) == name]
 
 
 def release_addresses(kube: Kube, names: Sequence[str]) -> dict[str, str]:

@@ -16,13 +16,13 @@ from scaler.model.state import ApiObject
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from scaler.drivers.cni.calico.objects import Objects, Pool
+    from scaler.drivers.cni.calico.objects import Datastore, IpPool
 
 # The order that Calico gives to a Kubernetes NetworkPolicy among its own policies.
 _KUBERNETES_ORDER = 1000
 
 
-class Policy(ApiObject):
+class GlobalPolicy(ApiObject):
     """spec of a GlobalNetworkPolicy."""
 
     tier: str = "default"
@@ -33,7 +33,7 @@ class Policy(ApiObject):
     egress: tuple[dict[str, object], ...] = ()
 
 
-def full(objects: Objects, pools: Sequence[Pool]) -> tuple[str, ...]:
+def full_pools(objects: Datastore, pools: Sequence[IpPool]) -> tuple[str, ...]:
     """Return the CIDRs of the pools from which a new node gets no address.
 
     A node takes whole blocks. Without a free one it borrows single addresses, unless strictAffinity forbids that.
@@ -41,7 +41,7 @@ def full(objects: Objects, pools: Sequence[Pool]) -> tuple[str, ...]:
     taken: Counter[str] = Counter()
     networks = {pool.cidr: IPv4Network(pool.cidr) for pool in pools}
     for each in objects.of("blockaffinities"):
-        taken.update(_around(each["spec"]["cidr"], networks))
+        taken.update(_containing_pools(each["spec"]["cidr"], networks))
     blocks = {pool.cidr: 1 << max(pool.block_size - networks[pool.cidr].prefixlen, 0) for pool in pools}
     without = {cidr for cidr, count in blocks.items() if taken[cidr] >= count}
     if not without:
@@ -50,25 +50,27 @@ def full(objects: Objects, pools: Sequence[Pool]) -> tuple[str, ...]:
     free = set[str]()
     for each in [] if strict else objects.of("ipamblocks"):
         if each["spec"].get("unallocated"):
-            free.update(_around(each["spec"]["cidr"], networks))
+            free.update(_containing_pools(each["spec"]["cidr"], networks))
     return tuple(sorted(without - free))
 
 
-def _around(block: str, networks: Mapping[str, IPv4Network]) -> list[str]:
+def _containing_pools(block: str, networks: Mapping[str, IPv4Network]) -> list[str]:
     """Return the pools that contain ``block``."""
     return [] if ":" in block else [cidr for cidr, net in networks.items() if IPv4Network(block).subnet_of(net)]
 
 
-def denying(objects: Objects, labels: Mapping[str, str], namespace_labels: Mapping[str, str]) -> tuple[str, ...]:
+def denying_policies(
+    objects: Datastore, labels: Mapping[str, str], namespace_labels: Mapping[str, str]
+) -> tuple[str, ...]:
     """Return the GlobalNetworkPolicies that deny all traffic of test pods with these labels, whatever others allow."""
     return tuple(
         each["metadata"]["name"]
         for each in objects.of("globalnetworkpolicies")
-        if _denies(Policy.model_validate(spec_of(each)), labels, namespace_labels)
+        if _denies(GlobalPolicy.model_validate(spec_of(each)), labels, namespace_labels)
     )
 
 
-def _denies(policy: Policy, labels: Mapping[str, str], namespace_labels: Mapping[str, str]) -> bool:
+def _denies(policy: GlobalPolicy, labels: Mapping[str, str], namespace_labels: Mapping[str, str]) -> bool:
     """Return whether ``policy`` denies all ingress or egress of the smoke test's pods before others can allow it."""
     comes_first = policy.tier != "default" or policy.order < _KUBERNETES_ORDER
     # global() selects only objects without a namespace.

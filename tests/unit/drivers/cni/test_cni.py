@@ -35,7 +35,7 @@ def config(name: str, namespace: str, data: dict[str, str]) -> JsonObject:
     return {"kind": "ConfigMap", "metadata": {"name": name, "namespace": namespace}, "data": data}
 
 
-def test_every_driver_keeps_the_contract() -> None:
+def test_every_driver_implements_the_interface() -> None:
     for name, driver in found("scaler.drivers.cni", "DRIVER").items():
         wanted = {each for each in dir(cni.Cni) if not each.startswith("_")}
         assert {each for each in wanted if not hasattr(driver, each)} == set(), name
@@ -86,18 +86,18 @@ def test_another_network_than_the_inventorys_is_refused() -> None:
     assert network.refusals == ("flannel's network is 10.9.0.0/16, the inventory's pod_cidr is 10.244.0.0/16",)
 
 
-def test_a_net_conf_that_cannot_be_read_is_told() -> None:
+def test_a_net_conf_that_cannot_be_read_is_reported() -> None:
     api = ObjectsApi([daemonset("kube-flannel-ds", "f:v1", "kube-flannel", "kube-flannel")])
     with pytest.raises(PreflightError, match=r"net-conf\.json cannot be read"):
         flannel.DRIVER.read(clients(api))
 
 
-def test_flannel_has_a_node_in_when_it_has_annotated_it() -> None:
+def test_a_node_has_joined_when_flannel_has_annotated_it() -> None:
     api = flannels({"Type": "vxlan"})
     api.objects.append(node("n1", 31))
     assert "runs there" in flannel.DRIVER.lacking(clients(api), [N1])["n1"].why
     api.run_pod("kube-flannel-ds", "n1")
-    assert "its Node says no backend" in flannel.DRIVER.lacking(clients(api), [N1])["n1"].why
+    assert "its Node has no backend" in flannel.DRIVER.lacking(clients(api), [N1])["n1"].why
     prefix = "flannel.alpha.coreos.com"
     api.objects[-1]["metadata"]["annotations"] = {
         f"{prefix}/public-ip": "192.0.2.31",
@@ -123,7 +123,7 @@ NO_IMAGE = {"reason": "ImagePullBackOff", "message": "Back-off pulling image"}
         ({"state": {"waiting": BACK_OFF}, **CRASHED}, 0, f"container x: CrashLoopBackOff: no route to the API; {NONE}"),
     ],
 )
-def test_what_keeps_a_networks_pod_from_running_is_told(container: JsonObject, others: int, why: str) -> None:
+def test_the_reason_why_a_network_pod_does_not_run_is_reported(container: JsonObject, others: int, why: str) -> None:
     api = flannels({"Type": "vxlan"})
     api.objects[0]["status"] = {"numberReady": others, "desiredNumberScheduled": 3}
     api.run_pod("kube-flannel-ds", "n1", ready=False)
@@ -133,7 +133,7 @@ def test_what_keeps_a_networks_pod_from_running_is_told(container: JsonObject, o
     assert lacking["n1"].why == f"flannel: pod kube-flannel-ds-n1 is not Ready: {why}"
 
 
-def test_what_a_probe_of_a_networks_pod_answers_is_told() -> None:
+def test_the_failed_probe_of_a_network_pod_is_reported() -> None:
     api = flannels({"Type": "vxlan"})
     api.run_pod("kube-flannel-ds", "n1", ready=False)
     api.probed = "Readiness probe failed: 1 peer\nBGP not established with 192.0.2.11\n"
@@ -143,8 +143,8 @@ def test_what_a_probe_of_a_networks_pod_answers_is_told() -> None:
 def test_where_flannel_runs_over_another_interface_any_address_will_do() -> None:
     api, prefix = flannels({"Type": "vxlan"}), "flannel.alpha.coreos.com"
     for name, number in (("m1", 11), ("n1", 31)):
-        told = {f"{prefix}/public-ip": f"198.51.100.{number}", f"{prefix}/backend-type": "vxlan"}
-        api.objects.append(node(name, number, annotations=told))
+        annotations = {f"{prefix}/public-ip": f"198.51.100.{number}", f"{prefix}/backend-type": "vxlan"}
+        api.objects.append(node(name, number, annotations=annotations))
     api.run_pod("kube-flannel-ds", "n1")
     assert flannel.DRIVER.lacking(clients(api), [N1]) == {}
 
@@ -182,7 +182,7 @@ def ciliums(tag: str, **conf: str) -> ObjectsApi:
         ("v1.18.3", {"routing_mode": "tunnel", "kube_proxy_replacement": "false"}, "vxlan, beside", "5.10", False),
     ],
 )
-def test_ciliums_way_and_its_kernel_are_read(
+def test_ciliums_mode_and_its_kernel_are_read(
     tag: str, conf: dict[str, str], way: str, kernel: str, *, replaces: bool
 ) -> None:
     network = cilium.DRIVER.read(clients(ciliums(tag, **conf)))
@@ -194,11 +194,11 @@ def test_a_cilium_without_a_version_is_warned_of() -> None:
     network = cilium.DRIVER.read(clients(ciliums("latest")))
     assert network.needs.kernel == ""
     assert network.way.startswith("cilium latest")
-    assert "its kernel demand is not known" in network.told[0]
+    assert "the kernel that it needs is not known" in network.told[0]
     assert cilium.DRIVER.read(clients(ciliums("v1.16.1"))).told == ()
 
 
-def test_cilium_has_a_node_in_when_its_object_has_the_address() -> None:
+def test_a_node_has_joined_when_its_ciliumnode_has_the_address() -> None:
     api = ciliums("v1.16.1")
     api.run_pod("cilium", "n1")
     assert "its CiliumNode has no address" in cilium.DRIVER.lacking(clients(api), [N1])["n1"].why
@@ -219,25 +219,25 @@ def test_static_routes_need_no_api_and_no_step() -> None:
     assert routed.DRIVER.lacking(clients(ObjectsApi([])), [N1]) == {}
 
 
-def test_bird_must_be_there_and_its_port_free() -> None:
+def test_bird_must_be_installed_and_its_port_free() -> None:
     network = routed.DRIVER.read(clients(ObjectsApi([]), settings=MESH))
     assert network.way == "routed: BGP by BIRD, full mesh, AS 64512"
     assert (set(network.needs.programs), set(network.needs.ports), network.one_link) == ({"bird", "birdc"}, {179}, True)
 
 
-def test_a_node_is_in_when_bird_has_a_route_to_every_ready_nodes_pods() -> None:
+def test_a_node_has_joined_when_bird_has_a_route_to_every_ready_nodes_pods() -> None:
     there = [node("m1", 11, cidr="10.244.0.0/24"), node("w1", 21, cidr="10.244.1.0/24"), node("w2", 22, ready=False)]
-    told: list[str] = []
+    routes: list[str] = []
 
     def answer(_host: Host, argv: Sequence[str]) -> SshResult:
         assert argv[-2:] == ["proto", "12"]
-        return SshResult(0, json.dumps([{"dst": cidr, "gateway": "192.0.2.1"} for cidr in told]), "")
+        return SshResult(0, json.dumps([{"dst": cidr, "gateway": "192.0.2.1"} for cidr in routes]), "")
 
     known = clients(ObjectsApi(there), ssh=TableSsh(answer), settings=MESH)
     assert routed.DRIVER.lacking(known, [N1])["n1"] == ("BIRD has no route to the pods of m1, w1", True)
-    told.append("10.244.0.0/24")
+    routes.append("10.244.0.0/24")
     assert routed.DRIVER.lacking(known, [N1])["n1"] == ("BIRD has no route to the pods of w1", False)
-    told.append("10.244.1.0/24")
+    routes.append("10.244.1.0/24")
     assert routed.DRIVER.lacking(known, [N1]) == {}
 
 
@@ -250,20 +250,20 @@ def test_a_reflector_is_labelled_as_one() -> None:
     assert api.called == []
 
 
-def unfit(host: Host, *nodes: JsonObject, settings: Any = REFLECTED) -> list[str]:
+def violations(host: Host, *nodes: JsonObject, settings: Any = REFLECTED) -> list[str]:
     network = routed.DRIVER.read(clients(ObjectsApi(nodes), settings=settings))
     others = tuple(told_node(each["metadata"]["name"], "192.0.2.11") for each in nodes)
-    return [said.message for said in routed.DRIVER.violations(network, host, facts(), others)]
+    return [each.message for each in routed.DRIVER.violations(network, host, facts(), others)]
 
 
 def test_without_a_reflector_only_a_reflector_may_join() -> None:
-    assert "no node is a reflector" in unfit(N1, node("m1", 11))[0]
-    assert unfit(REFLECTOR, node("m1", 11)) == []
-    assert unfit(N1, node("m1", 11, labels={REFLECTOR_LABEL: "true"})) == []
+    assert "no node is a reflector" in violations(N1, node("m1", 11))[0]
+    assert violations(REFLECTOR, node("m1", 11)) == []
+    assert violations(N1, node("m1", 11, labels={REFLECTOR_LABEL: "true"})) == []
 
 
-def test_a_reflector_where_nothing_is_reflected_is_refused() -> None:
-    assert "cni_routing is not bgp-reflector" in unfit(REFLECTOR, node("m1", 11), settings=MESH)[0]
+def test_a_reflector_is_refused_without_bgp_reflector() -> None:
+    assert "cni_routing is not bgp-reflector" in violations(REFLECTOR, node("m1", 11), settings=MESH)[0]
 
 
 def test_the_last_reflectors_stay() -> None:
@@ -279,7 +279,7 @@ def test_the_last_reflectors_stay() -> None:
     assert both == "m1, w1 are the last route reflectors: 1 other nodes would get no routes any more"
 
 
-def test_a_driver_that_is_not_there_is_told_with_those_that_are() -> None:
+def test_an_unknown_driver_is_refused_with_the_known_ones() -> None:
     assert cluster().settings.cni == "routed"
     with pytest.raises(Exception, match="no driver 'weave'"):
         cni.of("weave")

@@ -28,15 +28,15 @@ PROGRAM = '''\
 """A small load balancer: its backends are a file, and it takes no more than three."""
 import json, pathlib, sys
 
-asked, file = json.load(sys.stdin), pathlib.Path(sys.argv[1])
-assert asked["cluster"] == "prod" and asked["endpoint"] == "10.0.0.5:6443"
-if asked["action"] == "get":
+request, file = json.load(sys.stdin), pathlib.Path(sys.argv[1])
+assert request["cluster"] == "prod" and request["endpoint"] == "10.0.0.5:6443"
+if request["action"] == "get":
     print(file.read_text())
-elif len(asked["backends"]) > 3:
+elif len(request["backends"]) > 3:
     sys.exit("quota of backends exceeded")
-elif not asked["check"]:
-    told = [{"address": each["address"], "up": each["port"] == 6443} for each in asked["backends"]]
-    file.write_text(json.dumps({"backends": told, "version": 2}))
+elif not request["check"]:
+    backends = [{"address": each["address"], "up": each["port"] == 6443} for each in request["backends"]]
+    file.write_text(json.dumps({"backends": backends, "version": 2}))
 '''
 
 
@@ -68,8 +68,8 @@ class Hosts:
                 return SshResult(int(boolean not in self.confined), "", "")
             case [_, "-c", _]:
                 asks = json.loads(stdin)["asks"]
-                told = [self.refuses.get(f"{ask['name'] or ask['address']}:{ask['port']}", "") for ask in asks]
-                return SshResult(0, json.dumps([{"status": 0 if why else 200, "error": why} for why in told]), "")
+                errors = [self.refuses.get(f"{ask['name'] or ask['address']}:{ask['port']}", "") for ask in asks]
+                return SshResult(0, json.dumps([{"status": 0 if why else 200, "error": why} for why in errors]), "")
             case [_, "-c", _, socket, "show stat"]:
                 return SshResult(0, self.stat if socket.endswith("admin.sock") else "", "")
             case [_, "-c", _, socket, command]:
@@ -92,8 +92,8 @@ class Plays:
     ) -> dict[str, str]:
         self.used.add((playbook, group))
         failures = {each.name: self.failures[each.name] for each in hosts if each.name in self.failures}
-        told = self.judged if check else self.placed
-        told.update({name: own for name, own in variables.items() if name not in failures})
+        recorded = self.judged if check else self.placed
+        recorded.update({name: own for name, own in variables.items() if name not in failures})
         return failures
 
 
@@ -120,29 +120,29 @@ def serving(setup: Setup) -> dict[str, bool]:
     return {each.address: each.up for each in setup.driver.serving(setup.clients, setup.balancers[0])}
 
 
-def test_a_program_of_the_users_is_told_the_masters_and_tells_them_back(external: Setup) -> None:
+def test_an_external_program_sets_and_reports_the_backends(external: Setup) -> None:
     assert external.driver.put(external.clients, external.balancers, [M1, M2]) == {}
     assert serving(external) == {"10.0.0.1": True, "10.0.0.2": True}
 
 
-def test_it_is_one_balancer_called_by_the_endpoint(external: Setup) -> None:
+def test_an_external_load_balancer_is_named_after_the_endpoint(external: Setup) -> None:
     assert external.balancers == (lb.Balancer("10.0.0.5:6443", None),)
 
 
-def test_a_rehearsal_asks_the_program_and_changes_nothing(external: Setup) -> None:
+def test_validation_runs_the_program_and_changes_nothing(external: Setup) -> None:
     external.driver.put(external.clients, external.balancers, [M1])
     assert external.driver.validate(external.clients, external.balancers, [M1, M2]) == {}
     assert serving(external) == {"10.0.0.1": True}
 
 
-def test_what_the_program_refuses_is_told_with_what_to_run_by_hand(external: Setup) -> None:
+def test_a_failure_of_the_program_is_reported_with_its_input(external: Setup) -> None:
     four = [M1, M2, M3, *hosts("m4")]
     (why,) = external.driver.validate(external.clients, external.balancers, four).values()
     assert "loadbalancer_command failed to set: quota of backends exceeded" in why
     assert '"check": true' in why
 
 
-def test_setting_aside_and_taking_back_set_the_whole(external: Setup) -> None:
+def test_draining_and_enabling_set_all_backends(external: Setup) -> None:
     driver, clients, one = external.driver, external.clients, external.balancers[0]
     driver.put(clients, [one], [M1, M2])
     driver.set_aside(clients, one, [M1, M2], M1)
@@ -151,20 +151,20 @@ def test_setting_aside_and_taking_back_set_the_whole(external: Setup) -> None:
     assert serving(external) == {"10.0.0.1": True, "10.0.0.2": True}
 
 
-def test_a_program_that_fails_stops_the_setting_aside(external: Setup) -> None:
+def test_a_failure_of_the_program_stops_the_drain(external: Setup) -> None:
     four = [M1, M2, M3, *hosts("m4", "m5")]
     with pytest.raises(StepError, match=r"10\.0\.0\.5:6443: loadbalancer_command failed to set"):
         external.driver.set_aside(external.clients, external.balancers[0], four, M1)
 
 
-@pytest.mark.parametrize("said", ["", "Welcome!", "[]", '{"backends": [{"address": "10.0.0.1"}]}'])
-def test_an_answer_without_backends_is_told(external: Setup, said: str) -> None:
-    Path(external.cluster.settings.loadbalancer_command[2]).write_text(said)
+@pytest.mark.parametrize("output", ["", "Welcome!", "[]", '{"backends": [{"address": "10.0.0.1"}]}'])
+def test_an_answer_without_backends_is_reported(external: Setup, output: str) -> None:
+    Path(external.cluster.settings.loadbalancer_command[2]).write_text(output)
     with pytest.raises(StepError, match="loadbalancer_command answered 'get' with no backends"):
         serving(external)
 
 
-def test_a_program_that_is_not_there_is_told(tmp_path: Path) -> None:
+def test_a_missing_program_is_reported(tmp_path: Path) -> None:
     setup = Setup(tmp_path, "external", loadbalancer_command=("/no/such/program",))
     with pytest.raises(StepError, match="not found on this machine"):
         serving(setup)
@@ -175,13 +175,13 @@ def test_a_playbook_places_the_masters_on_every_balancer_of_ours(tmp_path: Path,
     setup = Setup(tmp_path, kind)
     assert setup.driver.put(setup.clients, setup.balancers, [M1, M2]) == {}
     wanted = [{"name": "m1", "address": "10.0.0.1"}, {"name": "m2", "address": "10.0.0.2"}]
-    told = {"w1"} if kind == "local" else {"lb1", "lb2"}
-    assert {name: own["lb_masters"] for name, own in setup.plays.placed.items()} == dict.fromkeys(told, wanted)
+    names = {"w1"} if kind == "local" else {"lb1", "lb2"}
+    assert {name: own["lb_masters"] for name, own in setup.plays.placed.items()} == dict.fromkeys(names, wanted)
     playbook = ("local_balancer.yml", "workers") if kind == "local" else ("loadbalancer_install.yml", "loadbalancers")
     assert setup.plays.used == {playbook}
 
 
-def test_a_rehearsal_is_a_playbook_that_only_judges(tmp_path: Path) -> None:
+def test_validation_runs_the_playbook_in_check_mode(tmp_path: Path) -> None:
     setup = Setup(tmp_path, "haproxy")
     setup.plays.failures["lb2"] = "refused by haproxy"
     assert setup.driver.validate(setup.clients, setup.balancers, [M1]) == {"lb2": "refused by haproxy"}
@@ -191,14 +191,14 @@ def test_a_rehearsal_is_a_playbook_that_only_judges(tmp_path: Path) -> None:
 def test_keepalived_gets_each_hosts_own_interface_priority_and_peers(tmp_path: Path) -> None:
     setup = Setup(tmp_path, "haproxy", vip="10.0.0.5")
     setup.driver.put(setup.clients, setup.balancers, [M1])
-    told = {name: {k: v for k, v in own.items() if k != "lb_masters"} for name, own in setup.plays.placed.items()}
-    assert told == {
+    variables = {name: {k: v for k, v in own.items() if k != "lb_masters"} for name, own in setup.plays.placed.items()}
+    assert variables == {
         "lb1": {"keepalived_interface": "eth1", "keepalived_priority": 150, "keepalived_peers": ["10.0.0.22"]},
         "lb2": {"keepalived_interface": "eth1", "keepalived_priority": 149, "keepalived_peers": ["10.0.0.21"]},
     }
 
 
-def test_after_a_put_no_master_is_drained_where_the_playbook_went_through(tmp_path: Path) -> None:
+def test_no_master_stays_drained_after_a_successful_update(tmp_path: Path) -> None:
     setup = Setup(tmp_path, "haproxy")
     setup.plays.failures["lb2"] = "no"
     setup.ssh.stat = STAT
@@ -212,7 +212,7 @@ def test_after_a_put_no_master_is_drained_where_the_playbook_went_through(tmp_pa
 @pytest.mark.parametrize(
     ("kind", "path"), [("haproxy", "/run/haproxy/admin.sock"), ("local", "/run/kube-lb/admin.sock")]
 )
-def test_a_master_is_set_aside_by_the_socket_of_that_balancer(tmp_path: Path, kind: str, path: str) -> None:
+def test_a_master_is_drained_through_the_admin_socket(tmp_path: Path, kind: str, path: str) -> None:
     setup = Setup(tmp_path, kind)
     one = setup.balancers[0]
     setup.driver.set_aside(setup.clients, one, [M1, M2], M1)
@@ -239,7 +239,7 @@ def test_a_server_that_was_renamed_by_hand_is_drained_by_its_name(tmp_path: Path
     assert [command for _, _, command in setup.ssh.states] == ["set server masters/first state drain"]
 
 
-def test_what_haproxy_sends_to_is_told_by_address(tmp_path: Path) -> None:
+def test_the_backends_of_haproxy_are_reported_by_address(tmp_path: Path) -> None:
     setup = Setup(tmp_path, "haproxy")
     setup.ssh.stat = (
         "# pxname,svname,status,check_status,last_chk,addr\n"
@@ -261,7 +261,7 @@ stream {
 """
 
 
-def test_what_nginx_sends_to_is_its_configuration_and_up_is_asked_from_its_host(tmp_path: Path) -> None:
+def test_the_backends_of_nginx_are_read_from_its_file_and_probed_from_its_host(tmp_path: Path) -> None:
     setup = Setup(tmp_path, "nginx")
     setup.ssh.files["/etc/nginx/nginx.conf"] = NGINX
     setup.ssh.refuses["10.0.0.2:6443"] = "Connection refused"
@@ -274,18 +274,18 @@ def test_a_sites_own_upstream_in_nginx_is_no_backend(tmp_path: Path) -> None:
     assert set(serving(setup)) == {"10.0.0.1", "10.0.0.2"}
 
 
-def test_an_nginx_without_masters_sends_to_nobody(tmp_path: Path) -> None:
+def test_an_nginx_without_masters_has_no_backends(tmp_path: Path) -> None:
     setup = Setup(tmp_path, "nginx")
     setup.ssh.files["/etc/nginx/nginx.conf"] = "stream {}"
     assert serving(setup) == {}
 
 
-def test_an_nginx_without_a_configuration_is_told(tmp_path: Path) -> None:
+def test_an_nginx_without_a_configuration_is_reported(tmp_path: Path) -> None:
     with pytest.raises(StepError, match=r"lb1: /etc/nginx/nginx\.conf cannot be read: .*No such file"):
         serving(Setup(tmp_path, "nginx"))
 
 
-def test_nginx_is_set_aside_by_a_configuration_without_that_master(tmp_path: Path) -> None:
+def test_nginx_drains_a_master_by_a_configuration_without_it(tmp_path: Path) -> None:
     setup = Setup(tmp_path, "nginx")
     one = setup.balancers[0]
     setup.driver.set_aside(setup.clients, one, [M1, M2], M1)
@@ -295,12 +295,12 @@ def test_nginx_is_set_aside_by_a_configuration_without_that_master(tmp_path: Pat
 
 
 @pytest.mark.parametrize(
-    ("kind", "asked"), [("haproxy", "10.0.0.5:6443"), ("nginx", "10.0.0.5:6443"), ("local", "127.0.0.1:6443")]
+    ("kind", "address"), [("haproxy", "10.0.0.5:6443"), ("nginx", "10.0.0.5:6443"), ("local", "127.0.0.1:6443")]
 )
-def test_the_api_is_asked_through_the_balancer_from_its_own_host(tmp_path: Path, kind: str, asked: str) -> None:
+def test_the_api_is_probed_through_the_balancer_from_its_own_host(tmp_path: Path, kind: str, address: str) -> None:
     setup = Setup(tmp_path, kind)
     assert setup.driver.probe(setup.clients, setup.balancers[0]) == ""
-    setup.ssh.refuses[asked] = "timed out"
+    setup.ssh.refuses[address] = "timed out"
     assert setup.driver.probe(setup.clients, setup.balancers[0]) == "timed out"
 
 
@@ -308,7 +308,7 @@ def test_a_master_that_is_a_worker_too_has_no_balancer_of_its_own(tmp_path: Path
     assert [each.name for each in Setup(tmp_path, "local", workers=(M1, W1)).balancers] == ["w1"]
 
 
-def test_an_unknown_kind_is_refused_with_those_there_are() -> None:
+def test_an_unknown_kind_is_refused_with_the_known_ones() -> None:
     with pytest.raises(InputError) as caught:
         lb.of("f5")
     assert caught.value.hint == "one of existing, existing-local, external, haproxy, local, nginx"

@@ -52,12 +52,12 @@ def read(*objects: JsonObject, **more: Any) -> Any:
         ),
     ],
 )
-def test_each_way_is_told_as_its_objects_say(objects: list[JsonObject], way: str) -> None:
+def test_each_mode_is_described_from_its_objects(objects: list[JsonObject], way: str) -> None:
     found = read(manifests.daemonset(), manifests.config(), *objects).way
     assert found == f"calico 3.26.4, datastore kubernetes: {way}"
 
 
-def test_the_operators_calico_says_its_backend_itself() -> None:
+def test_the_backend_of_the_operators_calico_is_read_from_its_daemonset() -> None:
     daemonset = manifests.daemonset(namespace="calico-system", CALICO_NETWORKING_BACKEND="vxlan")
     assert read(daemonset, manifests.pool(vxlan="Always")).way.endswith("kubernetes: VXLAN, pool 10.244.0.0/16")
 
@@ -70,7 +70,7 @@ def test_the_operators_calico_says_its_backend_itself() -> None:
         (manifests.pool(), {}, {"ip_set", "nf_conntrack"}),
     ],
 )
-def test_the_kernel_must_have_what_the_way_takes(pool: JsonObject, more: JsonObject, modules: set[str]) -> None:
+def test_the_kernel_must_support_the_mode(pool: JsonObject, more: JsonObject, modules: set[str]) -> None:
     network = read(manifests.daemonset(), manifests.config(), pool, manifests.felix(**more))
     assert set(network.needs.modules) == modules
 
@@ -86,12 +86,12 @@ def test_a_mesh_above_a_hundred_nodes_warns() -> None:
     assert "101 nodes in a full mesh keep 5050 BGP sessions" in network.told[0]
 
 
-def test_a_cluster_without_calico_says_so() -> None:
+def test_a_cluster_without_calico_is_refused() -> None:
     with pytest.raises(PreflightError, match="there is no DaemonSet calico-node"):
         read()
 
 
-def test_a_calico_without_its_kinds_says_so() -> None:
+def test_a_calico_without_its_crds_is_refused() -> None:
     api = ObjectsApi([manifests.daemonset(), manifests.config()], kinds=False)
     with pytest.raises(PreflightError, match="cannot be read"):
         DRIVER.read(clients(api))
@@ -104,7 +104,7 @@ def test_a_cluster_whose_pools_are_all_disabled_takes_no_node() -> None:
 
 def etcd() -> FakeEtcd:
     found = FakeEtcd.of("m1")
-    told: dict[str, JsonObject] = {
+    stored: dict[str, JsonObject] = {
         "ippools/default": manifests.pool(ipip="CrossSubnet"),
         "bgpconfigurations/default": manifests.bgp(mesh=False),
         "bgppeers/all": manifests.peer("all", nodeSelector="all()", peerSelector="has(rr)"),
@@ -115,7 +115,7 @@ def etcd() -> FakeEtcd:
         },
         "nodes/n1": {"kind": "Node", "metadata": {"name": "n1"}, "spec": {"bgp": {"ipv4Address": "192.0.2.31/24"}}},
     }
-    found.keys = {f"{PREFIX}/{name}": json.dumps(each) for name, each in told.items()}
+    found.keys = {f"{PREFIX}/{name}": json.dumps(each) for name, each in stored.items()}
     return found
 
 
@@ -134,13 +134,13 @@ def test_a_datastore_in_another_etcd_is_not_guessed() -> None:
     assert "not this cluster's" in network.told[0]
 
 
-def test_in_etcd_what_stays_of_a_node_is_told_and_not_deleted() -> None:
+def test_a_node_in_calicos_etcd_is_reported_and_not_deleted() -> None:
     api = ObjectsApi([manifests.daemonset(ETCD_ENDPOINTS=ETCD), manifests.config()])
     left = DRIVER.leave(clients(api, etcd=etcd()), [N1])
-    assert left == {"n1": "Calico's etcd has or may have its node still: calicoctl delete node n1"}
+    assert left == {"n1": "Calico's etcd may still have its node: calicoctl delete node n1"}
 
 
-def test_a_node_is_in_when_calico_node_runs_and_has_told_its_address_and_its_tunnels() -> None:
+def test_a_node_has_joined_when_calico_node_is_ready_and_has_published_its_addresses() -> None:
     api = ObjectsApi([manifests.daemonset(), manifests.config(), manifests.pool(ipip="Always"), node("n1", 31)])
     known = clients(api)
     assert "no pod of DaemonSet kube-system/calico-node runs there" in DRIVER.lacking(known, [N1])["n1"].why
@@ -190,7 +190,7 @@ def test_pods_whose_addresses_are_of_the_nodes_own_range_have_no_tunnels_address
     assert DRIVER.lacking(clients(api), [N1]) == {}
 
 
-def test_labels_that_scaler_will_give_the_node_are_looked_at() -> None:
+def test_the_labels_that_scaler_will_set_are_considered() -> None:
     mesh, rack = manifests.bgp(mesh=False), "topology.kubernetes.io/zone == 'r1'"
     selecting = manifests.peer("p", nodeSelector=rack, peerIP="192.0.2.254", asNumber=65000)
     objects = (manifests.daemonset(), manifests.config(), manifests.pool(), mesh, selecting)
@@ -200,7 +200,7 @@ def test_labels_that_scaler_will_give_the_node_are_looked_at() -> None:
         assert len([*DRIVER.violations(network, host, facts(), ())]) == unfit_for
 
 
-def test_a_vxlan_needs_nobody_to_talk_bgp_to() -> None:
+def test_vxlan_needs_no_bgp_peer() -> None:
     network = read(
         manifests.daemonset(), manifests.config(), manifests.pool(vxlan="CrossSubnet"), manifests.bgp(mesh=False)
     )
@@ -217,27 +217,27 @@ def test_the_last_member_of_etcd_that_calico_knows_stays() -> None:
     assert DRIVER.may_leave(network, ["w1"], there) == ""
 
 
-def unfit(*objects: JsonObject, reflector: bool = False, **more: Any) -> list[str]:
+def violations(*objects: JsonObject, reflector: bool = False, **more: Any) -> list[str]:
     joining = Host(
         name="n1", connection=Connection(address="192.0.2.31"), variables={"cni_reflector": True} if reflector else {}
     )
     network = read(manifests.daemonset(), manifests.config(), manifests.pool(), *objects, **more)
     others = (told_node("m1", "192.0.2.11"), told_node("w1", "198.51.100.21"))
-    return [said.message for said in DRIVER.violations(network, joining, facts(), others)]
+    return [each.message for each in DRIVER.violations(network, joining, facts(), others)]
 
 
 def test_without_a_tunnel_a_node_in_another_subnet_is_warned_of() -> None:
-    assert unfit() == ["1 nodes are not in its subnet 192.0.2.31/24, and Calico's pools do not tunnel"]
+    assert violations() == ["1 nodes are not in its subnet 192.0.2.31/24, and Calico's pools do not tunnel"]
 
 
 def test_a_reflector_in_a_mesh_is_refused() -> None:
-    assert "full mesh is on" in unfit(reflector=True)[-1]
+    assert "full mesh is on" in violations(reflector=True)[-1]
 
 
 def test_a_reflector_that_no_selector_knows_is_refused() -> None:
-    assert "has the label of the reflectors" in unfit(manifests.bgp(mesh=False), reflector=True)[-1]
+    assert "has the label of the reflectors" in violations(manifests.bgp(mesh=False), reflector=True)[-1]
     selecting = manifests.peer("p", nodeSelector="all()", peerSelector="has(rr)")
-    assert unfit(manifests.bgp(mesh=False), selecting, reflector=True) == []
+    assert violations(manifests.bgp(mesh=False), selecting, reflector=True) == []
 
 
 def explicit(*more: JsonObject) -> Any:
@@ -265,11 +265,11 @@ def missing(network: Any) -> set[tuple[str, str]]:
 def test_where_each_node_has_its_own_peers_a_new_one_lacks_them_both_ways() -> None:
     assert missing(explicit()) == {("n1", "192.0.2.11"), ("m1", "192.0.2.31")}
     half = explicit(manifests.peer("scaler-n1-192-0-2-11", node="n1", peerIP="192.0.2.11", asNumber=64512))
-    assert (peering.peered(half, N1), peering.peered(half, N1, own=False)) == (True, False)
+    assert (peering.has_peer(half, N1), peering.has_peer(half, N1, own=False)) == (True, False)
     assert missing(half) == {("m1", "192.0.2.31")}
 
 
-def test_one_nodes_own_router_is_nobody_elses() -> None:
+def test_the_router_of_one_node_is_not_a_peer_of_others() -> None:
     router = manifests.peer("w1-router", node="w1", peerIP="192.0.2.254", asNumber=65000)
     selected = manifests.peer("all", nodeSelector="all()", peerSelector="has(rr)")
     labelled = node("r1", 12, annotations={CLUSTER_ID: "244.0.0.1"}, labels={"rr": ""})
@@ -282,4 +282,4 @@ def test_one_nodes_own_router_is_nobody_elses() -> None:
         selected,
         labelled,
     )
-    assert peering.peered(network, N1, own=False)
+    assert peering.has_peer(network, N1, own=False)

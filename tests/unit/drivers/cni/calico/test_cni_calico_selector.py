@@ -53,7 +53,7 @@ def test_labels_are_not_selected(text: str) -> None:
 
 
 @pytest.mark.parametrize("text", ["has(", "rack ==", "rack == r1", "rack ~ 'x'", "a == 'b' c", "some(x)", "rack in {}"])
-def test_what_is_no_selector_is_told_as_such(text: str) -> None:
+def test_an_invalid_selector_is_an_error(text: str) -> None:
     with pytest.raises(SelectorError, match="selector"):
         matches(text, RACK)
 

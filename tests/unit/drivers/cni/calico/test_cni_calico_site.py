@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from scaler.drivers.cni import calico
-from scaler.drivers.cni.calico.objects import InApi
-from scaler.drivers.cni.calico.site import denying
+from scaler.drivers.cni.calico.objects import ApiDatastore
+from scaler.drivers.cni.calico.site import denying_policies
 from scaler.model.inventory import Connection, Host
 from tests.fakes.networks import ObjectsApi, clients
 from tests.unit import calico as manifests
@@ -25,22 +25,22 @@ def read(*objects: JsonObject) -> Any:
     return DRIVER.examine(known, DRIVER.read(known))
 
 
-def unfit(*objects: JsonObject) -> list[str]:
-    return [said.message for said in DRIVER.violations(read(*objects), N1, facts(), ())]
+def violations(*objects: JsonObject) -> list[str]:
+    return [each.message for each in DRIVER.violations(read(*objects), N1, facts(), ())]
 
 
 def test_a_node_that_no_pool_selects_is_refused_with_the_pools() -> None:
     racked = manifests.pool(nodeSelector="rack == 'a'")
-    assert unfit(racked) == [
+    assert violations(racked) == [
         "no IPPool selects this node, so its pods would get no address (10.244.0.0/16: rack == 'a')"
     ]
-    assert unfit(racked, manifests.pool("10.9.0.0/16", nodeSelector="kubernetes.io/hostname == 'n1'")) == []
+    assert violations(racked, manifests.pool("10.9.0.0/16", nodeSelector="kubernetes.io/hostname == 'n1'")) == []
 
 
-def test_a_pool_that_gives_pods_nothing_by_itself_is_none_for_them() -> None:
+def test_a_pool_without_automatic_assignment_to_pods_does_not_count() -> None:
     for more in ({"allowedUses": ["LoadBalancer"]}, {"assignmentMode": "Manual"}):
         racked = manifests.pool(nodeSelector="rack == 'a'")
-        assert len(unfit(racked, manifests.pool("10.9.0.0/16", **more))) == 1
+        assert len(violations(racked, manifests.pool("10.9.0.0/16", **more))) == 1
 
 
 @pytest.mark.parametrize(
@@ -55,14 +55,14 @@ def test_a_pool_that_gives_pods_nothing_by_itself_is_none_for_them() -> None:
 def test_a_pool_without_a_block_is_full_where_addresses_are_not_borrowed(
     blocks: list[str], *, strict: bool, full: bool
 ) -> None:
-    config = manifests.made("IPAMConfig", "default", {"strictAffinity": strict, "autoAllocateBlocks": True})
+    config = manifests.custom_object("IPAMConfig", "default", {"strictAffinity": strict, "autoAllocateBlocks": True})
     taken = [each for at, cidr in enumerate(blocks) for each in manifests.block(f"w{at}", cidr, f"w{at}")]
-    said = unfit(manifests.pool(SMALL), config, *taken)
-    assert said == ([f"IPPool {SMALL} has no address left for a new node"] if full else [])
+    messages = violations(manifests.pool(SMALL), config, *taken)
+    assert messages == ([f"IPPool {SMALL} has no address left for a new node"] if full else [])
 
 
 def policy(**spec: Any) -> JsonObject:
-    return manifests.made("GlobalNetworkPolicy", "default.site", {"types": ["Ingress", "Egress"], **spec})
+    return manifests.custom_object("GlobalNetworkPolicy", "default.site", {"types": ["Ingress", "Egress"], **spec})
 
 
 DENY = {"action": "Deny", "source": {}, "destination": {}}
@@ -83,10 +83,17 @@ DENY = {"action": "Deny", "source": {}, "destination": {}}
     ],
 )
 def test_a_policy_that_denies_before_any_other_allows_is_named(spec: JsonObject, *, named: bool) -> None:
-    said = read(manifests.pool(), policy(**spec)).refusals
-    assert [each.partition(" denies")[0] for each in said] == (["GlobalNetworkPolicy default.site"] if named else [])
+    messages = read(manifests.pool(), policy(**spec)).refusals
+    assert [each.partition(" denies")[0] for each in messages] == (
+        ["GlobalNetworkPolicy default.site"] if named else []
+    )
 
 
 def test_a_policy_that_leaves_out_the_labels_of_the_test_namespace_is_not_named() -> None:
-    objects = InApi(clients(ObjectsApi([policy(order=10, egress=[DENY], namespaceSelector="team != 'ops'")])).kube)
-    assert (denying(objects, {}, {}), denying(objects, {}, {"team": "ops"})) == (("default.site",), ())
+    objects = ApiDatastore(
+        clients(ObjectsApi([policy(order=10, egress=[DENY], namespaceSelector="team != 'ops'")])).kube
+    )
+    assert (denying_policies(objects, {}, {}), denying_policies(objects, {}, {"team": "ops"})) == (
+        ("default.site",),
+        (),
+    )

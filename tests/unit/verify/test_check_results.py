@@ -1,4 +1,4 @@
-"""What each check of a full proof says of a node: that it holds, why it does not, or what is not there."""
+"""The result of each check: it passes, it fails with a reason, or it does not apply."""
 
 from __future__ import annotations
 
@@ -11,10 +11,10 @@ import pytest
 from scaler.verify import checks
 from scaler.verify.checks import Absent, ApiCheck, Facts, JoinCheck
 from scaler.verify.checks.cgroup import misplaced
-from scaler.verify.manifests import LOG_LINE, Place
+from scaler.verify.manifests import LOG_LINE, Placement
 from scaler.verify.objects import optional_services
 from scaler.verify.parts import PARTS, TERMINATED
-from tests.fakes.scene import TARGET, FakeScene
+from tests.fakes.context import TARGET, FakeCheckContext
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -24,10 +24,10 @@ UID = "7a0c3c10-24bb-4ad8-9d42-6f4bdb5cf1e2"
 ID = "0f1e2d3c"
 
 
-def inspect(name: str, scene: FakeScene) -> str | Absent:
+def inspect(name: str, context: FakeCheckContext) -> str | Absent:
     (check,) = checks.chosen([name])
     assert isinstance(check, ApiCheck)
-    return check.inspect(scene)
+    return check.inspect(context)
 
 
 def slices(name: str, *addresses: str, ready: bool = True) -> dict[str, Any]:
@@ -37,36 +37,36 @@ def slices(name: str, *addresses: str, ready: bool = True) -> dict[str, Any]:
 
 
 def test_a_log_is_read_through_the_api() -> None:
-    scene = FakeScene()
-    scene.answers = lambda _part, _container, script: f"{LOG_LINE}\n" if script == "logs main-0" else ""
-    assert inspect("logs-answer", scene) == ""
-    scene.answers = lambda *_: ""
-    assert inspect("logs-answer", scene) == "the pod's log is empty"
+    context = FakeCheckContext()
+    context.answers = lambda _part, _container, script: f"{LOG_LINE}\n" if script == "logs main-0" else ""
+    assert inspect("logs-answer", context) == ""
+    context.answers = lambda *_: ""
+    assert inspect("logs-answer", context) == "the pod's log is empty"
 
 
-def test_what_comes_through_a_forwarded_port_is_the_pods_own_name() -> None:
-    scene = FakeScene()
-    scene.forwarded = b"main-0\n"
-    assert inspect("port-forward", scene) == ""
-    scene.forwarded = b"main-7\n"
-    assert inspect("port-forward", scene) == "main-7 came through the forwarded port, not main-0"
+def test_port_forward_expects_the_pods_own_name() -> None:
+    context = FakeCheckContext()
+    context.forwarded = b"main-0\n"
+    assert inspect("port-forward", context) == ""
+    context.forwarded = b"main-7\n"
+    assert inspect("port-forward", context) == "main-7 came through the forwarded port, not main-0"
 
 
-def test_a_pod_of_another_network_has_not_lived_well() -> None:
-    scene = FakeScene(facts=Facts(pod_networks={"n1": ("10.8.0.0/16", "10.244.1.0/24")}))
-    assert inspect("pod-life", scene) == ""
-    scene = FakeScene(facts=Facts(pod_networks={"n1": ("10.244.7.0/24",)}))
-    assert "10.244.1.2 is not of 10.244.7.0/24" in str(inspect("pod-life", scene))
+def test_pod_life_fails_if_the_address_is_outside_the_nodes_network() -> None:
+    context = FakeCheckContext(facts=Facts(pod_networks={"n1": ("10.8.0.0/16", "10.244.1.0/24")}))
+    assert inspect("pod-life", context) == ""
+    context = FakeCheckContext(facts=Facts(pod_networks={"n1": ("10.244.7.0/24",)}))
+    assert "10.244.1.2 is not in 10.244.7.0/24" in str(inspect("pod-life", context))
 
 
-def test_a_pod_that_does_not_end_has_not_lived_well() -> None:
-    scene = FakeScene()
-    scene.ends = False
-    assert inspect("pod-life", scene) == "the pod was deleted and still exists after 75 s"
+def test_pod_life_fails_if_the_pod_is_not_deleted() -> None:
+    context = FakeCheckContext()
+    context.ends = False
+    assert inspect("pod-life", context) == "the pod was deleted and still exists after 75 s"
 
 
 @pytest.mark.parametrize(
-    ("path", "said"),
+    ("path", "reason"),
     [
         (f"/kubepods/burstable/pod{UID}/{ID}", ""),
         (f"/../../../kubepods/pod{UID}/{ID}", ""),
@@ -76,9 +76,9 @@ def test_a_pod_that_does_not_end_has_not_lived_well() -> None:
         (f"/system.slice/containerd.service/{ID}", "the container is not inside of its pod's control group"),
     ],
 )
-def test_two_cgroup_drivers_are_told_by_where_a_container_is(path: str, said: str) -> None:
-    assert misplaced(path, UID).startswith(said)
-    assert bool(misplaced(path, UID)) == bool(said)
+def test_different_cgroup_drivers_are_detected_by_the_containers_cgroup(path: str, reason: str) -> None:
+    assert misplaced(path, UID).startswith(reason)
+    assert bool(misplaced(path, UID)) == bool(reason)
 
 
 @pytest.mark.parametrize(
@@ -90,21 +90,21 @@ def test_two_cgroup_drivers_are_told_by_where_a_container_is(path: str, said: st
         ("", False),
     ],
 )
-def test_the_place_of_a_container_is_read_from_the_host(printed: str, holds: bool) -> None:  # noqa: FBT001
-    scene = FakeScene()
-    scene.add("main", uid=UID, containers={"main": {"containerID": f"containerd://{ID}"}})
-    scene.add("host")
-    scene.answers = lambda part, _container, script: printed if part == "host" and ID in script else ""
-    assert (inspect("cgroup-driver", scene) == "") == holds
+def test_the_cgroup_of_a_container_is_read_from_the_host(printed: str, holds: bool) -> None:  # noqa: FBT001
+    context = FakeCheckContext()
+    context.add("main", uid=UID, containers={"main": {"containerID": f"containerd://{ID}"}})
+    context.add("host")
+    context.answers = lambda part, _container, script: printed if part == "host" and ID in script else ""
+    assert (inspect("cgroup-driver", context) == "") == holds
 
 
-def oom(**eater: Any) -> FakeScene:
-    scene = FakeScene()
-    scene.add("limits", containers={"eater": eater, "burner": {"state": {"running": {}}}})
-    return scene
+def oom(**eater: Any) -> FakeCheckContext:
+    context = FakeCheckContext()
+    context.add("limits", containers={"eater": eater, "burner": {"state": {"running": {}}}})
+    return context
 
 
-def test_only_what_the_kernel_killed_for_its_memory_has_been_stopped_by_the_limit() -> None:
+def test_oom_kill_passes_only_if_the_kernel_killed_the_container() -> None:
     assert inspect("oom-kill", oom(state={"terminated": {"reason": "OOMKilled", "exitCode": 137}})) == ""
     assert inspect("oom-kill", oom(state={"terminated": {"reason": "Error", "exitCode": 137}})) == ""
     ended = oom(state={"terminated": {"reason": "Completed", "exitCode": 0}})
@@ -112,33 +112,33 @@ def test_only_what_the_kernel_killed_for_its_memory_has_been_stopped_by_the_limi
     assert "was not killed within 40 s" in str(inspect("oom-kill", oom(state={"running": {}})))
 
 
-def test_a_neighbour_that_is_killed_too_is_a_failure() -> None:
-    scene = oom(state={"terminated": {"reason": "OOMKilled", "exitCode": 137}})
-    scene.pods["limits-0"]["status"]["containerStatuses"][1]["state"] = {"terminated": {}}
-    assert inspect("oom-kill", scene) == "another container of the pod ended with it"
+def test_oom_kill_fails_if_the_other_container_is_killed_too() -> None:
+    context = oom(state={"terminated": {"reason": "OOMKilled", "exitCode": 137}})
+    context.pods["limits-0"]["status"]["containerStatuses"][1]["state"] = {"terminated": {}}
+    assert inspect("oom-kill", context) == "another container of the pod ended with it"
 
 
-def test_who_is_never_held_back_has_no_limit() -> None:
-    scene = oom(state={"running": {}})
-    scene.answers = lambda *_: "nr_periods 90\nnr_throttled 88\nthrottled_time 5\n"
-    assert inspect("cpu-throttled", scene) == ""
-    scene.answers = lambda *_: "nr_periods 0\nnr_throttled 0\n"
-    assert "never held back" in str(inspect("cpu-throttled", scene))
+def test_cpu_throttled_fails_if_the_container_is_never_throttled() -> None:
+    context = oom(state={"running": {}})
+    context.answers = lambda *_: "nr_periods 90\nnr_throttled 88\nthrottled_time 5\n"
+    assert inspect("cpu-throttled", context) == ""
+    context.answers = lambda *_: "nr_periods 0\nnr_throttled 0\n"
+    assert "never throttled" in str(inspect("cpu-throttled", context))
 
 
 def spaces(**changes: str) -> Callable[[str, str, str], str]:
     own = {"pid": "pid:[1]", "net": "net:[2]", "mnt": "mnt:[3]", "uts": "uts:[4]", "ipc": "ipc:[5]"}
     hosts = {"pid": "pid:[91]", "net": "net:[92]", "mnt": "mnt:[93]", "uts": "uts:[94]", "ipc": "ipc:[95]"}
-    told = {**own, "name": "main-0", "first": "sh -c", **changes}
+    values = {**own, "name": "main-0", "first": "sh -c", **changes}
 
     def answer(part: str, _container: str, _script: str) -> str:
-        return "".join(f"{key} {value}\n" for key, value in (told if part == "main" else hosts).items())
+        return "".join(f"{key} {value}\n" for key, value in (values if part == "main" else hosts).items())
 
     return answer
 
 
 @pytest.mark.parametrize(
-    ("changes", "said"),
+    ("changes", "reason"),
     [
         ({}, ""),
         ({"net": "net:[92]"}, "the pod shares net with the host or with another pod"),
@@ -146,51 +146,51 @@ def spaces(**changes: str) -> Callable[[str, str, str], str]:
         ({"first": "/sbin"}, "process 1 of the pod is not its own: /sbin"),
     ],
 )
-def test_a_pod_has_namespaces_of_its_own(changes: dict[str, str], said: str) -> None:
-    scene = FakeScene()
-    scene.add("host")
-    scene.answers = spaces(**changes)
-    assert inspect("pod-namespaces", scene) == said
+def test_a_pod_has_namespaces_of_its_own(changes: dict[str, str], reason: str) -> None:
+    context = FakeCheckContext()
+    context.add("host")
+    context.answers = spaces(**changes)
+    assert inspect("pod-namespaces", context) == reason
 
 
-def test_user_namespaces_are_not_there_before_they_are_on_and_where_the_runtime_has_none() -> None:
-    assert inspect("user-namespace", FakeScene()) == Absent(
+def test_user_namespace_needs_1_33_and_support_in_the_runtime() -> None:
+    assert inspect("user-namespace", FakeCheckContext()) == Absent(
         "Kubernetes 1.20.2 has user namespaces off by default (on from 1.33)"
     )
-    scene = FakeScene(facts=Facts(version="1.34.1"))
-    assert inspect("user-namespace", scene) == Absent("the node's runtime does not support user namespaces")
+    context = FakeCheckContext(facts=Facts(version="1.34.1"))
+    assert inspect("user-namespace", context) == Absent("the node's runtime does not support user namespaces")
 
 
 def test_root_in_a_user_namespace_is_not_root_on_the_host() -> None:
-    scene = FakeScene(facts=Facts(version="1.34.1", user_namespaces=frozenset({"n1"})))
-    scene.add("mapped")
-    scene.answers = lambda *_: "         0   65536   65536\n"
-    assert inspect("user-namespace", scene) == ""
-    scene.answers = lambda *_: "         0          0 4294967295\n"
-    assert inspect("user-namespace", scene) == "root of the pod is user 0 of the host"
+    context = FakeCheckContext(facts=Facts(version="1.34.1", user_namespaces=frozenset({"n1"})))
+    context.add("mapped")
+    context.answers = lambda *_: "         0   65536   65536\n"
+    assert inspect("user-namespace", context) == ""
+    context.answers = lambda *_: "         0          0 4294967295\n"
+    assert inspect("user-namespace", context) == "root of the pod is user 0 of the host"
 
 
 ENDED = {"restartCount": 1, "lastState": {"terminated": {"exitCode": TERMINATED}}}
 CRASHED = {"restartCount": 1, "lastState": {"terminated": {"exitCode": 1}}}
 
 
-def test_a_restart_counts_only_where_the_container_was_told_to_end() -> None:
-    scene = FakeScene()
-    scene.add("probed", containers={f"live-{kind}": ENDED for kind in ("exec", "tcp", "http")})
-    assert inspect("probe-liveness", scene) == ""
+def test_a_restart_counts_only_if_the_kubelet_terminated_the_container() -> None:
+    context = FakeCheckContext()
+    context.add("probed", containers={f"live-{kind}": ENDED for kind in ("exec", "tcp", "http")})
+    assert inspect("probe-liveness", context) == ""
     for other in (CRASHED, {"restartCount": 0}):
-        scene.add("probed", containers={"live-exec": ENDED, "live-tcp": other, "live-http": ENDED})
-        assert inspect("probe-liveness", scene) == "not restarted though the liveness probe fails: live-tcp"
+        context.add("probed", containers={"live-exec": ENDED, "live-tcp": other, "live-http": ENDED})
+        assert inspect("probe-liveness", context) == "not restarted though the liveness probe fails: live-tcp"
 
 
-def started(**changes: dict[str, Any]) -> FakeScene:
-    scene = FakeScene()
+def started(**changes: dict[str, Any]) -> FakeCheckContext:
+    context = FakeCheckContext()
     late = {f"start-{kind}": {"started": True} for kind in ("exec", "tcp", "http")}
-    scene.add("probed", containers={**late, "start-never": {"started": False, **ENDED}, **changes})
-    return scene
+    context.add("probed", containers={**late, "start-never": {"started": False, **ENDED}, **changes})
+    return context
 
 
-def test_a_startup_probe_holds_back_and_kills() -> None:
+def test_a_startup_probe_delays_the_liveness_probe_and_kills_if_it_fails() -> None:
     assert inspect("probe-startup", started()) == ""
     early = started(**{"start-tcp": {"started": True, "restartCount": 1}})
     assert inspect("probe-startup", early) == "killed before its startup probe had succeeded: start-tcp"
@@ -201,20 +201,20 @@ def test_a_startup_probe_holds_back_and_kills() -> None:
         assert inspect("probe-startup", alive) == "a container whose startup probe never succeeds was not killed for it"
 
 
-def switched(*, leaves: bool = True, comes_back: bool = True) -> FakeScene:
-    scene = FakeScene()
-    scene.add("ready")
-    scene.told["EndpointSlice"] = [slices("ready-0", "10.244.1.9")]
+def switched(*, leaves: bool = True, comes_back: bool = True) -> FakeCheckContext:
+    context = FakeCheckContext()
+    context.add("ready")
+    context.by_kind["EndpointSlice"] = [slices("ready-0", "10.244.1.9")]
 
     def answer(_part: str, _container: str, script: str) -> str:
         if script.startswith("touch") and leaves:
-            scene.told["EndpointSlice"] = [slices("ready-0", "10.244.1.9", ready=False)]
+            context.by_kind["EndpointSlice"] = [slices("ready-0", "10.244.1.9", ready=False)]
         if script.startswith("rm") and comes_back:
-            scene.told["EndpointSlice"] = [slices("ready-0", "10.244.1.9")]
+            context.by_kind["EndpointSlice"] = [slices("ready-0", "10.244.1.9")]
         return ""
 
-    scene.answers = answer
-    return scene
+    context.answers = answer
+    return context
 
 
 def test_a_pod_leaves_its_services_endpoints_and_comes_back() -> None:
@@ -223,156 +223,158 @@ def test_a_pod_leaves_its_services_endpoints_and_comes_back() -> None:
     assert "exec: a pod whose probe succeeds again" in str(inspect("probe-readiness", switched(comes_back=False)))
 
 
-def guarded(*, engine: str, lets_in: bool = True, keeps_out: bool) -> FakeScene:
-    scene = FakeScene(facts=Facts(policy_engine=engine))
+def guarded(*, engine: str, lets_in: bool = True, keeps_out: bool) -> FakeCheckContext:
+    context = FakeCheckContext(facts=Facts(policy_engine=engine))
     for part in ("guarded", "ready"):
-        scene.add(part)
+        context.add(part)
     open_to = {"main": lets_in, "ready": not keeps_out}
-    scene.answers = lambda part, _container, _script: "guarded-0\n" if open_to[part] else ""
-    return scene
+    context.answers = lambda part, _container, _script: "guarded-0\n" if open_to[part] else ""
+    return context
 
 
-def test_a_policy_that_keeps_nobody_out_is_a_failure_only_where_somebody_should_see_to_it() -> None:
+def test_an_unenforced_policy_fails_only_if_a_policy_engine_is_installed() -> None:
     assert inspect("network-policy", guarded(engine="calico-node", keeps_out=True)) == ""
     assert inspect("network-policy", guarded(engine="", keeps_out=True)) == ""
     assert inspect("network-policy", guarded(engine="", keeps_out=False)) == Absent(
-        "no network here that keeps to NetworkPolicies"
+        "no network plugin here enforces NetworkPolicies"
     )
-    said = inspect("network-policy", guarded(engine="calico-node", keeps_out=False))
-    assert said == "a NetworkPolicy blocks no traffic, though calico-node is installed"
+    reason = inspect("network-policy", guarded(engine="calico-node", keeps_out=False))
+    assert reason == "a NetworkPolicy blocks no traffic, though calico-node is installed"
 
 
-def test_a_policy_that_keeps_its_friends_out_is_a_failure_everywhere() -> None:
+def test_a_policy_that_blocks_allowed_traffic_always_fails() -> None:
     for engine in ("", "calico-node"):
-        said = inspect("network-policy", guarded(engine=engine, lets_in=False, keeps_out=True))
-        assert said == "a pod that a NetworkPolicy lets in is kept out"
+        reason = inspect("network-policy", guarded(engine=engine, lets_in=False, keeps_out=True))
+        assert reason == "traffic that a NetworkPolicy allows is blocked"
 
 
-def rolled(*, rolls: bool = True, ends: bool = True) -> FakeScene:
-    """Return a scene whose Deployment is rolled; the old pod is told to end, and takes its time."""
-    scene = FakeScene()
+def rolled(*, rolls: bool = True, ends: bool = True) -> FakeCheckContext:
+    """Return a context whose Deployment is rolled; the old pod is terminating."""
+    context = FakeCheckContext()
 
     def deployment(generation: int, observed: int) -> dict[str, Any]:
         counts = {"replicas": 1, "updatedReplicas": 1, "availableReplicas": 1, "observedGeneration": observed}
         return {"metadata": {"name": "rolled-0", "generation": generation}, "status": counts}
 
     def pod(uid: str) -> None:
-        scene.add(f"rolled-{uid}0", uid=uid)
-        scene.pods[f"rolled-{uid}0"]["metadata"]["labels"] = {"part": "rolled", "number": "0"}
+        context.add(f"rolled-{uid}0", uid=uid)
+        context.pods[f"rolled-{uid}0"]["metadata"]["labels"] = {"part": "rolled", "number": "0"}
 
     pod("old")
-    scene.told["Deployment"] = [deployment(1, 1)]
+    context.by_kind["Deployment"] = [deployment(1, 1)]
 
     def answer(_part: str, _container: str, script: str) -> str:
         if script.startswith("set env"):
-            scene.told["Deployment"] = [deployment(2, 2 if rolls else 1)]
+            context.by_kind["Deployment"] = [deployment(2, 2 if rolls else 1)]
             if rolls:
                 pod("new")
             if ends:
-                scene.pods["rolled-old0"]["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z"
+                context.pods["rolled-old0"]["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z"
         return ""
 
-    scene.answers = answer
-    return scene
+    context.answers = answer
+    return context
 
 
-def test_a_deployment_is_rolled_when_another_pod_has_taken_the_first_ones_place() -> None:
+def test_a_rollout_is_complete_when_the_old_pod_is_replaced() -> None:
     assert inspect("deployment-rolls", rolled()) == ""
     assert "was not rolled to its new version within 45 s" in str(inspect("deployment-rolls", rolled(rolls=False)))
-    assert "is the old one" in str(inspect("deployment-rolls", rolled(ends=False)))
+    assert "still runs after its rollout" in str(inspect("deployment-rolls", rolled(ends=False)))
 
 
-def ordered(*, both_at_once: bool = False, comes_back: bool = True) -> FakeScene:
-    scene = FakeScene()
-    scene.add("ordered-0-0", ready=False)
+def ordered(*, both_at_once: bool = False, comes_back: bool = True) -> FakeCheckContext:
+    context = FakeCheckContext()
+    context.add("ordered-0-0", ready=False)
     if both_at_once:
-        scene.add("ordered-0-1")
+        context.add("ordered-0-1")
 
     def second_passes(second: int) -> None:
         if second == 1:
-            scene.add("ordered-0-0")
-            scene.add("ordered-0-1")
+            context.add("ordered-0-0")
+            context.add("ordered-0-1")
 
     def answer(part: str, _container: str, script: str) -> str:
         if script.startswith("delete pod ordered-0-0") and comes_back:
-            scene.add("ordered-0-0", uid="another")
+            context.add("ordered-0-0", uid="another")
         return f"{part}\n"
 
-    scene.passes, scene.answers = second_passes, answer
-    return scene
+    context.passes, context.answers = second_passes, answer
+    return context
 
 
 def test_a_stateful_sets_pods_come_in_order_and_keep_their_names() -> None:
     assert inspect("statefulset-orders", ordered()) == ""
-    assert "was there before the first one was Ready" in str(inspect("statefulset-orders", ordered(both_at_once=True)))
+    assert "was created before the first one was Ready" in str(
+        inspect("statefulset-orders", ordered(both_at_once=True))
+    )
     assert "not replaced within 120 s" in str(inspect("statefulset-orders", ordered(comes_back=False)))
 
 
 def test_a_headless_service_lists_the_nodes_own_pod() -> None:
-    scene = FakeScene()
-    scene.told["EndpointSlice"] = [slices("headless", "10.244.1.2", "10.244.0.2")]
-    assert inspect("headless", scene) == ""
-    scene.told["EndpointSlice"] = [slices("headless", "10.244.0.2")]
-    assert "does not list 10.244.1.2" in str(inspect("headless", scene))
+    context = FakeCheckContext()
+    context.by_kind["EndpointSlice"] = [slices("headless", "10.244.1.2", "10.244.0.2")]
+    assert inspect("headless", context) == ""
+    context.by_kind["EndpointSlice"] = [slices("headless", "10.244.0.2")]
+    assert "does not list 10.244.1.2" in str(inspect("headless", context))
 
 
-def test_a_claim_is_made_only_where_a_default_class_is() -> None:
-    assert inspect("volume-claim", FakeScene()) == Absent("no default StorageClass in this cluster")
-    scene = FakeScene(facts=Facts(storage_class="fast"))
+def test_volume_claim_needs_a_default_storage_class() -> None:
+    assert inspect("volume-claim", FakeCheckContext()) == Absent("no default StorageClass in this cluster")
+    context = FakeCheckContext(facts=Facts(storage_class="fast"))
     assert "a pod with a claim of StorageClass fast: the pod claimed-0 is not Ready" in str(
-        inspect("volume-claim", scene)
+        inspect("volume-claim", context)
     )
-    scene.add("claimed")
-    scene.answers = lambda *_: "here\n"
-    assert inspect("volume-claim", scene) == ""
+    context.add("claimed")
+    context.answers = lambda *_: "here\n"
+    assert inspect("volume-claim", context) == ""
 
 
-def test_a_load_balancer_is_asked_where_one_is_and_has_an_address() -> None:
+def test_a_load_balancer_is_probed_once_it_has_an_address() -> None:
     absent = Absent("no Service of this cluster has the address of a load balancer")
-    assert inspect("load-balancer", FakeScene()) == absent
-    scene = FakeScene(facts=Facts(balancer="web"))
+    assert inspect("load-balancer", FakeCheckContext()) == absent
+    context = FakeCheckContext(facts=Facts(balancer="web"))
     service: dict[str, Any] = {"kind": "Service", "metadata": {"name": "balanced"}, "status": {"loadBalancer": {}}}
-    scene.answers = lambda *_: json.dumps(service)
-    assert inspect("load-balancer", scene) == "the Service of type LoadBalancer has no address after 60 s"
+    context.answers = lambda *_: json.dumps(service)
+    assert inspect("load-balancer", context) == "the Service of type LoadBalancer has no address after 60 s"
     service["status"]["loadBalancer"] = {"ingress": [{"ip": "192.0.2.1"}]}
-    scene.answers = lambda _part, _container, script: (
+    context.answers = lambda _part, _container, script: (
         json.dumps(service) if "get service" in script else "" if "nc -w 3 192.0.2.1 8080" in script else "who?"
     )
-    assert inspect("load-balancer", scene) == ""
+    assert inspect("load-balancer", context) == ""
 
 
-def test_parts_that_depend_on_something_are_made_only_where_it_is() -> None:
+def test_parts_are_created_only_if_the_cluster_supports_them() -> None:
     claimed, mapped = PARTS["claimed"], PARTS["mapped"]
-    assert not claimed.there(Facts(), "n1")
-    assert claimed.there(Facts(storage_class="fast"), "n1")
-    assert not mapped.there(Facts(user_namespaces=frozenset({"n2"})), "n1")
+    assert not claimed.supported(Facts(), "n1")
+    assert claimed.supported(Facts(storage_class="fast"), "n1")
+    assert not mapped.supported(Facts(user_namespaces=frozenset({"n2"})), "n1")
 
 
 @pytest.mark.parametrize("name", sorted(PARTS))
 def test_the_objects_of_a_part_are_labelled_and_on_their_node_alone(name: str) -> None:
-    for told in PARTS[name].objects(Place("scaler-verify-r", "n1", 3, "busybox", "r")):
-        assert told["metadata"]["namespace"] == "scaler-verify-r"
+    for manifest in PARTS[name].objects(Placement("scaler-verify-r", "n1", 3, "busybox", "r")):
+        assert manifest["metadata"]["namespace"] == "scaler-verify-r"
         part = "main" if name == "port" else name
-        assert told["metadata"]["labels"] == {
+        assert manifest["metadata"]["labels"] == {
             "app": "scaler-verify",
             "scaler.dev/run": "r",
             "part": part,
             "number": "3",
         }
-        spec = told["spec"] if told["kind"] == "Pod" else told["spec"].get("template", {}).get("spec")
+        spec = manifest["spec"] if manifest["kind"] == "Pod" else manifest["spec"].get("template", {}).get("spec")
         if spec:
             terms = spec["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"]
             assert terms["nodeSelectorTerms"][0]["matchFields"][0]["values"] == ["n1"]
             assert all(each["image"] == "busybox" for each in spec["containers"])
 
 
-def test_every_part_that_a_check_needs_is_there() -> None:
+def test_every_part_that_a_check_needs_exists() -> None:
     needed = {part for check in checks.checks(full=True) for part in check.needs}
-    assert needed <= {*PARTS, *optional_services(Place("ns", "n1", 0, "busybox"), "cluster.local")}
+    assert needed <= {*PARTS, *optional_services(Placement("ns", "n1", 0, "busybox"), "cluster.local")}
 
 
 @pytest.mark.parametrize("side", checks.SIDES)
-def test_every_line_is_one_that_a_shell_understands(side: checks.Side) -> None:
+def test_every_line_is_valid_shell(side: checks.Side) -> None:
     for first in (True, False):
         target = TARGET._replace(facts=TARGET.facts._replace(balancer="x", outside=("a.b",)))
         script = checks.script(checks.lines(checks.checks(full=True), side, first=first), target)
@@ -381,28 +383,28 @@ def test_every_line_is_one_that_a_shell_understands(side: checks.Side) -> None:
 
 
 @pytest.mark.parametrize("part", sorted(PARTS))
-def test_every_container_runs_what_a_shell_understands(part: str) -> None:
-    for told in PARTS[part].objects(Place("ns", "n1", 0, "busybox")):
-        spec = told["spec"] if told["kind"] == "Pod" else told["spec"].get("template", {}).get("spec", {})
+def test_every_container_command_is_valid_shell(part: str) -> None:
+    for manifest in PARTS[part].objects(Placement("ns", "n1", 0, "busybox")):
+        spec = manifest["spec"] if manifest["kind"] == "Pod" else manifest["spec"].get("template", {}).get("spec", {})
         for each in spec.get("containers", []):
             done = subprocess.run(["sh", "-n", *each["command"][1:]], capture_output=True, text=True, check=False)
             assert (done.returncode, done.stderr) == (0, "")
 
 
 @pytest.mark.parametrize(
-    ("wrong", "said"),
+    ("wrong", "reason"),
     [
         ("", ""),
-        ("secret/told", "the Secret's volume is wrong"),
+        ("secret/content", "the Secret's volume is wrong"),
         ("projected/token", "the projected service account token is wrong"),
-        ("config/told", "the ConfigMap's volume is wrong"),
+        ("config/content", "the ConfigMap's volume is wrong"),
         ("projected/name", "the downward API's volume is wrong"),
     ],
 )
-def test_what_a_volume_does_not_hold_is_told(tmp_path: Path, wrong: str, said: str) -> None:
+def test_a_volume_with_wrong_content_is_reported(tmp_path: Path, wrong: str, reason: str) -> None:
     held = {
-        "config/told": "told-by-a-configmap\n",
-        "secret/told": "told-by-a-secret\n",
+        "config/content": "from-a-configmap\n",
+        "secret/content": "from-a-secret\n",
         "projected/token": "a.b.c",
         "projected/name": "main-0",
     }
@@ -410,16 +412,16 @@ def test_what_a_volume_does_not_hold_is_told(tmp_path: Path, wrong: str, said: s
         (tmp_path / name).parent.mkdir(exist_ok=True)
         (tmp_path / name).write_text("" if name == wrong else text)
     (tmp_path / "scratch").mkdir()
-    (tmp_path / "secret" / "told").chmod(0o440)
+    (tmp_path / "secret" / "content").chmod(0o440)
     (check,) = checks.chosen(["volumes"])
     assert isinstance(check, JoinCheck)
     line = str(check.line(TARGET)).replace("/verify/", f"{tmp_path}/")
     done = subprocess.run(["sh", "-c", line], capture_output=True, text=True, check=False)
-    assert (done.stdout.strip(), done.returncode) == (said, int(bool(said)))
+    assert (done.stdout.strip(), done.returncode) == (reason, int(bool(reason)))
 
 
 @pytest.mark.parametrize(
-    ("files", "said"),
+    ("files", "reason"),
     [
         ({"memory.max": "67108864", "cpu.max": "50000 100000", "cpu.weight": "2"}, ""),
         ({"memory.max": "67108864", "cpu.max": "50000 100000", "cpu.weight": "11"}, ""),
@@ -446,7 +448,7 @@ def test_what_a_volume_does_not_hold_is_told(tmp_path: Path, wrong: str, said: s
         ),
     ],
 )
-def test_the_files_of_a_control_group_say_the_limits(tmp_path: Path, files: dict[str, str], said: str) -> None:
+def test_limits_are_read_from_the_cgroup_files(tmp_path: Path, files: dict[str, str], reason: str) -> None:
     for name, text in files.items():
         (tmp_path / name).parent.mkdir(exist_ok=True)
         (tmp_path / name).write_text(f"{text}\n")
@@ -454,8 +456,8 @@ def test_the_files_of_a_control_group_say_the_limits(tmp_path: Path, files: dict
     assert isinstance(check, JoinCheck)
     line = str(check.line(TARGET)).replace("/sys/fs/cgroup", str(tmp_path))
     done = subprocess.run(["sh", "-c", line], capture_output=True, text=True, check=False)
-    assert done.stdout.startswith(said)
-    assert (done.stdout == "", done.returncode) == (not said, int(bool(said)))
+    assert done.stdout.startswith(reason)
+    assert (done.stdout == "", done.returncode) == (not reason, int(bool(reason)))
 
 
 PINGS = """
@@ -463,12 +465,12 @@ n=0
 ping() {{ case "$*" in *"-s 56 "*) return {small} ;; esac; echo x >> {log}; [ $(wc -l < {log}) -gt {lost} ]; }}
 ip() {{ echo '10.0.0.2 via 10.0.0.1 dev eth0 src 10.0.0.9'; }}
 cat() {{ echo 1500; }}
-awk() {{ echo {told}; }}
+awk() {{ echo {fragments}; }}
 """
 
 
 @pytest.mark.parametrize(
-    ("small", "lost", "told", "status"),
+    ("small", "lost", "fragments", "status"),
     [
         (0, 0, "0", 0),
         (0, 1, "0", 0),
@@ -478,14 +480,14 @@ awk() {{ echo {told}; }}
     ],
     ids=["arrives", "lost-by-chance", "cut-after-the-kernel-learned", "lost-always", "no-icmp"],
 )
-def test_a_full_sized_packet_that_is_lost_is_told_from_a_loss_by_chance(
-    tmp_path: Path, small: int, lost: int, told: str, status: int
+def test_an_mtu_problem_is_distinguished_from_random_packet_loss(
+    tmp_path: Path, small: int, lost: int, fragments: str, status: int
 ) -> None:
     (check,) = checks.chosen(["full-mtu"])
     assert isinstance(check, JoinCheck)
     log = tmp_path / "log"
     log.touch()
-    functions = PINGS.format(small=small, lost=lost, log=log, told=told.replace("LOG", str(log)))
+    functions = PINGS.format(small=small, lost=lost, log=log, fragments=fragments.replace("LOG", str(log)))
     done = subprocess.run(
         ["sh", "-c", functions + str(check.line(TARGET))], capture_output=True, text=True, check=False
     )

@@ -1,22 +1,38 @@
-"""Find kubelets without a valid serving certificate: Kubernetes itself never approves their requests for one."""
+"""Check how a node reaches the API servers, and how they reach its kubelet."""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.lint.rules import Check, Subject, Violation
+from scaler.lint.rules import LintCheck, Problem, Subject
+from scaler.plan.departure import server_name
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-_AGAIN = (
+
+def _check_endpoint(subject: Subject) -> Iterator[Problem]:
+    """Find nodes that reach the API through one master only, and so fail together with that master."""
+    api = subject.component.api
+    master = subject.masters.get(server_name(api.value)) if api else None
+    if api and master:
+        yield Problem(
+            f"server: {api.value} is the API server of {master} alone: the node fails with that master",
+            api.place,
+            instead="the server that the other nodes have, and restart it",
+            warning=True,
+        )
+
+
+_REQUEST_AGAIN = (
     "systemctl restart kubelet, which requests one again; find the request: scaler kubectl -- get csr; "
     "approve it: scaler kubectl -- certificate approve REQUEST"
 )
 _FAILS = "kubectl logs and exec fail on this node"
 
 
-def _check(subject: Subject) -> Iterator[Violation]:
+def _check_serving(subject: Subject) -> Iterator[Problem]:
+    """Find kubelets without a valid serving certificate: Kubernetes itself never approves their requests for one."""
     component, machine = subject.component, subject.machine
     if component.name != "kubelet" or machine is None or machine.serving is None:
         return
@@ -33,12 +49,12 @@ def _check(subject: Subject) -> Iterator[Violation]:
         why = f"its kubelet's serving certificate expired on {machine.serving_ended}: {_FAILS}"
     else:
         why = f"its kubelet has no serving certificate: {_FAILS}"
-    yield Violation(
+    yield Problem(
         f"{setting.display_name}: {why}; nothing in Kubernetes approves requests of kubernetes.io/kubelet-serving",
         setting.place,
-        instead=f"scaler kubectl -- certificate approve {request}" if request else _AGAIN,
+        instead=f"scaler kubectl -- certificate approve {request}" if request else _REQUEST_AGAIN,
         warning=valid,
     )
 
 
-CHECK = Check("serving", _check)
+CHECKS = (LintCheck("endpoint", _check_endpoint), LintCheck("serving", _check_serving))

@@ -1,0 +1,171 @@
+"""Give checks access to the pods and objects of one node, from one shared snapshot of the test namespace."""
+
+from __future__ import annotations
+
+import threading
+from typing import TYPE_CHECKING, Any
+
+from scaler.errors import ScalerError
+from scaler.gateways.clock import wait_while
+from scaler.verify.checks import is_ready
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping
+
+    from scaler.gateways.clock import Clock
+    from scaler.verify.checks import CheckTarget
+    from scaler.verify.namespace import ScratchNamespace
+
+_PODS = "pods"
+_ALL = "pods,endpointslices.discovery.k8s.io,deployments.apps"
+
+
+class NamespaceSnapshot:
+    """The last known state of one namespace; all threads share it, so that many need no more requests than one."""
+
+    def __init__(self, where: ScratchNamespace) -> None:
+        self._namespace = where
+        self._lock = threading.Lock()
+        self._kinds, self._every = _PODS, 0.3
+        self._read_at = float("-inf")
+        self._objects: dict[tuple[str, str], dict[str, Any]] = {}
+        self._stages: dict[str, dict[str, float]] = {}
+
+    def widen(self) -> None:
+        """Read more than pods from now on, and less often."""
+        self._kinds, self._every = _ALL, 1.0
+
+    def refresh(self) -> None:
+        """Read the state again, unless another thread has just done so."""
+        with self._lock:
+            if self._namespace.clock.monotonic() - self._read_at < self._every:
+                return
+            kinds = self._kinds
+            result = self._namespace.kube.get(kinds, namespace=self._namespace.namespace)
+            self._read_at = self._namespace.clock.monotonic()
+            ours = [each for each in result if each["metadata"]["name"].startswith(self._namespace.prefix)]
+            self._objects = {(each["kind"], each["metadata"]["name"]): each for each in ours}
+            for pod in self.objects("Pod"):
+                stages = self._stages.setdefault(pod["metadata"]["name"], {})
+                for stage in _stages(pod):
+                    stages.setdefault(stage, self._read_at)
+
+    def until(self, holds: Callable[[], bool], seconds: float) -> bool:
+        """Read the state repeatedly until ``holds`` returns True; return whether it did in time."""
+
+        def pending() -> bool:
+            self.refresh()
+            return not holds()
+
+        return not wait_while(self._namespace.clock, pending, timeout=seconds, every=0.3)
+
+    def objects(self, kind: str) -> list[dict[str, Any]]:
+        """Return the objects of a kind, as last read."""
+        return [item for (k, _), item in self._objects.items() if k == kind]
+
+    def pod(self, name: str) -> dict[str, Any] | None:
+        """Return a pod, as last read."""
+        return self._objects.get(("Pod", name))
+
+    def stages(self, name: str) -> Mapping[str, float]:
+        """Return when the pod was first seen at each stage."""
+        return self._stages.get(name, {})
+
+
+def _stages(pod: dict[str, Any]) -> list[str]:
+    """Return the stages of its lifecycle that a pod has reached."""
+    status = pod.get("status", {})
+    conditions = {c["type"] for c in status.get("conditions", []) if c["status"] == "True"}
+    containers = status.get("containerStatuses", [])
+    reached = {
+        "stored": True,
+        "scheduled": bool(pod["spec"].get("nodeName")),
+        # The condition exists since 1.29. Before, the address is the first sign of the sandbox.
+        "sandbox": "PodReadyToStartContainers" in conditions or bool(status.get("podIP")),
+        "started": any("running" in each.get("state", {}) for each in containers),
+        "ready": is_ready(pod),
+    }
+    return [stage for stage, is_reached in reached.items() if is_reached]
+
+
+START_SECONDS = 60.0
+_RUN_SECONDS = 120.0
+
+
+class NodeTestContext:
+    """The pods and objects of one node, as last read from the API, until the verification times out."""
+
+    def __init__(
+        self,
+        where: ScratchNamespace,
+        snapshot: NamespaceSnapshot,
+        target: CheckTarget,
+        stages: dict[str, float],
+        deadline: float,
+    ) -> None:
+        self.target = target
+        self.stages = stages
+        self._namespace = where
+        self._snapshot = snapshot
+        self._deadline = deadline
+
+    @property
+    def clock(self) -> Clock:
+        """Return the clock of the verification."""
+        return self._namespace.clock
+
+    def pod(self, part: str) -> dict[str, Any] | None:
+        """Return the node's pod of a part, or a pod by its name, as last read from the API."""
+        return self._snapshot.pod(self._name(part))
+
+    def objects(self, kind: str) -> list[dict[str, Any]]:
+        """Return the objects of a kind in the test namespace, as last read from the API."""
+        return self._snapshot.objects(kind)
+
+    def ready(self, part: str) -> str:
+        """Wait until the node's pod of a part is Ready; return why it is not."""
+        name = self._name(part)
+
+        def runs() -> bool:
+            pod = self._snapshot.pod(name)
+            return pod is not None and is_ready(pod)
+
+        if self.until(runs, START_SECONDS):
+            return ""
+        pod = self._snapshot.pod(name)
+        return f"the pod {name} is not Ready: {self._namespace.why(pod) if pod else 'it does not exist'}"
+
+    def until(self, holds: Callable[[], bool], seconds: float) -> bool:
+        """Repeat ``holds`` until it returns True; return whether it did in time."""
+        return self._snapshot.until(holds, min(seconds, self._seconds_left()))
+
+    def run(self, part: str, script: str, container: str = "") -> str:
+        """Run a script in the node's pod of a part; return its output."""
+        left = self._seconds_left()
+        if not left:
+            raise ScalerError("the verification timed out")
+        return self._namespace.execute(self._name(part), script, container, timeout=max(1.0, min(_RUN_SECONDS, left)))
+
+    def call(self, *argv: str, stdin: str = "") -> str:
+        """Run kubectl in the test namespace."""
+        return self._namespace.call(*argv, stdin=stdin)
+
+    def fetch_forwarded(self, part: str, port: int, path: str) -> bytes:
+        """Return the response of a pod's HTTP server through kubectl port-forward."""
+        return self._namespace.kube.fetch_forwarded(self._namespace.namespace, self._name(part), port, path)
+
+    def delete_pod(self, part: str, seconds: float) -> str:
+        """Delete the node's pod of a part gracefully; return why it still exists after ``seconds``."""
+        name, began = self._name(part), self.clock.monotonic()
+        self.call("delete", "pod", name, "--wait=false")
+        if not self.until(lambda: self._snapshot.pod(name) is None, seconds):
+            return f"the pod was deleted and still exists after {self.clock.monotonic() - began:.0f} s"
+        self.stages["deleted"] = round(self.clock.monotonic() - began, 2)
+        return ""
+
+    def _seconds_left(self) -> float:
+        return max(0.0, self._deadline - self.clock.monotonic())
+
+    def _name(self, part: str) -> str:
+        """Return the name of the pod of a part; a name that ends in a number is complete already."""
+        return part if part[-1].isdigit() else self.target.name(part)
