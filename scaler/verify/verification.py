@@ -12,12 +12,11 @@ from scaler.model.verify_pods import RUN_LABEL
 from scaler.verify import checks
 from scaler.verify.admission import Admission, RefusedError
 from scaler.verify.checks import SIDES, Absent, ApiCheck, CheckTarget, JoinCheck, Peer
-from scaler.verify.context import NodeTestContext
+from scaler.verify.context import NamespaceSnapshot, NodeTestContext
 from scaler.verify.manifests import taints_of
 from scaler.verify.namespace import HOLDER_ANNOTATION
 from scaler.verify.objects import main_service, open_policy, optional_services, quick_pods, volume_content
 from scaler.verify.parts import PARTS
-from scaler.verify.snapshot import NamespaceSnapshot
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence

@@ -21,7 +21,7 @@ TARGET = CheckTarget(
 class FakeCheckContext:
     """The pods and objects of one node, which a test sets and changes while a check waits.
 
-    ``answers`` returns what a script prints in a pod, by part, container and script; ``passes`` is called for each second
+    ``answers`` returns the output of a script, by part, container and script; ``passes`` is called for each second
     that a check waits.
     """
 

@@ -95,7 +95,7 @@ def test_version_skew_between_components_is_checked(
     versions: dict[str, list[tuple[str, str, str]]], expected: list[str]
 ) -> None:
     every = {host: tuple(component_with(*each) for each in parts) for host, parts in versions.items()}
-    messages = sorted(finding.message for finding in service._beside_each_other(every))
+    messages = sorted(finding.message for finding in service._check_skew(every))
     assert len(messages) == len(expected)
     assert all(any(words in message for message in messages) for words in expected)
 
@@ -128,11 +128,11 @@ def test_masters_with_another_issuer_or_key_and_unreachable_ones_are_reported(
     hosts = [Host(name=name, connection=Connection(address=f"10.0.0.{name[1]}")) for name in by_host]
     away = dict[str, str]()
     judged = {name: (component("kube-apiserver", "1.30.0"),) for name in by_host}
-    found = list(service._masters_alike(cast("Any", None), hosts, judged, away))
+    found = list(service._compare_masters(cast("Any", None), hosts, judged, away))
     assert [(f.host, f.check, f.error, f.message) for f in found] == [
         ("m3", "alike", True, "kube-apiserver --service-account-issuer: m1 has i, m3 has other"),
         ("m3", "alike", True, "kube-apiserver --service-account-key-file: /k on m1 has other content than /k on m3"),
     ]
     assert away == {"m4": "m4 is away"}
     # One master alone is not queried a second time.
-    assert list(service._masters_alike(cast("Any", None), hosts[3:], judged, {})) == []
+    assert list(service._compare_masters(cast("Any", None), hosts[3:], judged, {})) == []

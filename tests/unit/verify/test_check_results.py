@@ -14,7 +14,7 @@ from scaler.verify.checks.cgroup import misplaced
 from scaler.verify.manifests import LOG_LINE, Placement
 from scaler.verify.objects import optional_services
 from scaler.verify.parts import PARTS, TERMINATED
-from tests.fakes.context import TARGET, FakeCheckContext
+from tests.fakes.scene import TARGET, FakeCheckContext
 
 if TYPE_CHECKING:
     from collections.abc import Callable
