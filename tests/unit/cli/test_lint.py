@@ -139,7 +139,7 @@ def test_version_skew_is_reported(hosts: Hosts) -> None:
     hosts.versions = {"kubelet": "1.21.0", "kube-scheduler": "1.20.2"}
     done = invoked("m1", "--cluster", "prod", "--output", "json")
     messages = [f["message"] for f in json.loads(done.stdout)["data"]["findings"] if f["check"] == "skew"]
-    assert messages == ["kubelet 1.21.0 is newer than API server 1.20.2: the API servers come first"]
+    assert messages == ["kubelet 1.21.0 is newer than API server 1.20.2: upgrade the API servers first"]
     assert done.exit_code == 4
 
 
