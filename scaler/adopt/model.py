@@ -2,20 +2,17 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from pydantic import Field, JsonValue, SecretStr
 
+from scaler.app.inventory.existing import ApiReading
 from scaler.facts.components.collect import SetUp
 from scaler.facts.components.read import of_unit
 from scaler.model.base import Value
 from scaler.model.names import ARCHITECTURES
-from scaler.model.network import DAEMONSETS
-from scaler.model.state import ApiObject, Node
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
     from scaler.facts.components.collect import Unit
     from scaler.facts.components.model import Component
 
@@ -109,32 +106,6 @@ class HostReading(Value):
         )
 
 
-class Service(ApiObject):
-    """A Service: its name, namespace and address."""
-
-    name: str
-    namespace: str
-    address: str
-    ports: tuple[int, ...] = ()
-
-
-class ApiReading(Value):
-    """What the API reports: Nodes, Services, masters by their endpoints, DaemonSets, and images on each Node."""
-
-    version: str
-    nodes: tuple[Node, ...]
-    services: tuple[Service, ...] = ()
-    masters: tuple[str, ...] = ()
-    daemonsets: tuple[str, ...] = ()
-    images: dict[str, tuple[str, ...]] = Field(default={})
-    kubeadm: bool = False
-    network_daemonset: bool = False
-
-    def node_at(self, address: str) -> Node | None:
-        """Return the Node with this address."""
-        return next((node for node in self.nodes if node.internal_ip == address), None)
-
-
 class ClusterReading(Value):
     """All that was read. ``members`` are the addresses of etcd's members, ``away`` hosts that could not be read."""
 
@@ -157,40 +128,3 @@ class Variable(Value):
     value: JsonValue
     source: str
     note: str = ""
-
-
-def api_reading(version: str, objects: Iterable[dict[str, Any]]) -> ApiReading:
-    """Return what ``objects`` of the API say."""
-    nodes, services, masters, daemonsets = list[Node](), list[Service](), list[str](), list[str]()
-    images, kubeadm = dict[str, tuple[str, ...]](), False
-    network = False
-    for each in objects:
-        name, namespace = each["metadata"]["name"], each["metadata"].get("namespace", "")
-        if each["kind"] == "Node":
-            nodes.append(Node.model_validate(each))
-            listed = each.get("status", {}).get("images") or ()
-            images[name] = tuple(image for entry in listed for image in entry.get("names") or ())
-        elif each["kind"] == "Service":
-            spec = each["spec"]
-            ports = tuple(port["port"] for port in spec.get("ports") or ())
-            services.append(
-                Service(name=name, namespace=namespace, address=spec.get("clusterIP") or "None", ports=ports)
-            )
-        elif each["kind"] == "Endpoints" and (namespace, name) == ("default", "kubernetes"):
-            masters += [a["ip"] for subset in each.get("subsets") or () for a in subset.get("addresses") or ()]
-        elif each["kind"] == "DaemonSet":
-            daemonsets.append(name)
-            volumes = each.get("spec", {}).get("template", {}).get("spec", {}).get("volumes") or ()
-            network |= name in DAEMONSETS or any("/cni" in v.get("hostPath", {}).get("path", "") for v in volumes)
-        elif each["kind"] == "ConfigMap" and name == "kubeadm-config":
-            kubeadm = True
-    return ApiReading(
-        version=version,
-        nodes=tuple(nodes),
-        services=tuple(services),
-        masters=tuple(masters),
-        daemonsets=tuple(daemonsets),
-        images=images,
-        kubeadm=kubeadm,
-        network_daemonset=network,
-    )

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import platform
 import shutil
 from contextlib import closing, suppress
@@ -14,13 +13,14 @@ from pydantic import TypeAdapter, ValidationError
 from scaler.adopt import commands, control_plane, files, hosts, installer, kubeconfigs, variables, workers
 from scaler.adopt.compare import differences, of_workers
 from scaler.adopt.hosts import Login
-from scaler.adopt.model import ClusterReading, Variable, api_reading
+from scaler.adopt.model import ClusterReading, Variable
 from scaler.adopt.workers import Workers
 from scaler.app.inventories import directory_of
+from scaler.app.inventory.existing import ApiReading, read_api
 from scaler.drivers.installer.inventory import read as read_inventory
-from scaler.errors import InputError, PreflightError, ScalerError, UnreachableError
+from scaler.errors import InputError, PreflightError, UnreachableError
 from scaler.gateways import inventory
-from scaler.gateways.kube import Kubectl
+from scaler.gateways.kube import Kube
 from scaler.gateways.local.files import new_directory, private_directory, sha256, write_atomically
 from scaler.gateways.local.places import roots
 from scaler.gateways.local.store import Binary, cache_dir
@@ -39,8 +39,7 @@ if TYPE_CHECKING:
     from scaler.adopt.commands import Command
     from scaler.adopt.compare import Difference
     from scaler.adopt.hosts import Accept
-    from scaler.adopt.model import Administrator, ApiReading, HostReading
-    from scaler.gateways.kube import Kube
+    from scaler.adopt.model import Administrator, HostReading
     from scaler.model.inventory import Cluster, Host
 
 APISERVER = "kube-apiserver"
@@ -174,9 +173,9 @@ def _read_cluster(
         _must_be_a_master(master)
         version = _version(master)
         kubectl = _fetch_kubectl(ssh, first, master, version, progress)
-        kube = _connect(master, directory / "admin.kubeconfig", kubectl, choices.administrator)
+        kube = _connect(master, directory / "admin.kubeconfig", choices.administrator)
         progress("reading Nodes, Services and DaemonSets from the API")
-        api = _api(kube)
+        api = read_api(kube)
         master = master.model_copy(update={"address": _cluster_address(ssh, first, master, api)})
         login = _with_ssh_addresses(login, given, api, master).with_targets({master.address: first.address})
         snapshot, groups, login = _read_hosts(ssh, login, api, master, known_hosts, accept, progress, choices.reference)
@@ -306,7 +305,7 @@ def _fetch_kubectl(
     return path
 
 
-def _connect(master: HostReading, target: Path, kubectl: Path, given: Administrator | None) -> Kube:
+def _connect(master: HostReading, target: Path, given: Administrator | None) -> Kube:
     """Write an administrator's kubeconfig to ``target``, and return a client that uses it with this master."""
     errors = []
     chosen = ""
@@ -329,7 +328,7 @@ def _connect(master: HostReading, target: Path, kubectl: Path, given: Administra
         )
     if chosen:
         write_atomically(target, chosen.encode(), mode=0o600)
-    return Kubectl(kubectl, target, cache_dir() / "kubectl" / "adopt")
+    return Kube.connect(target)
 
 
 def _server(master: HostReading) -> str:
@@ -338,20 +337,6 @@ def _server(master: HostReading) -> str:
     port, bound = (flag.value if server and (flag := server.flag(n)) else "" for n in ("secure-port", "bind-address"))
     everywhere = not bound or ip_address(bound).is_unspecified or is_loopback(bound)
     return join_host_port(master.address if everywhere else bound, port if port.isdigit() else variables.API_PORT)
-
-
-def _api(kube: Kube) -> ApiReading:
-    """Read the objects that show the cluster's hosts and networks."""
-    objects = []
-    for words in (
-        ["nodes,daemonsets.apps", "-A"],
-        ["services,endpoints", "-n", "default", "--field-selector=metadata.name=kubernetes"],
-        ["services", "-n", "kube-system"],
-        ["configmaps", "-n", "kube-system", "--field-selector=metadata.name=kubeadm-config"],
-    ):
-        objects += json.loads(kube.call(["get", *words, "-o", "json"]))["items"]
-    version = json.loads(kube.call(["get", "--raw", "/version"]))["gitVersion"]
-    return api_reading(version, objects)
 
 
 def _read_hosts(
@@ -420,9 +405,7 @@ def _etcd_servers(master: HostReading) -> tuple[str, ...]:
 def _use_endpoint(path: Path, found: tuple[Variable, ...], kube: Kube) -> None:
     """Let the kubeconfig name the API endpoint, if it answers this machine there."""
     endpoint = str(next(each.value for each in found if each.name == "api_endpoint"))
-    try:
-        kube.at(endpoint).call(["get", "--raw", "/readyz", "--request-timeout=5s"], timeout=6)
-    except ScalerError:
+    if kube.at(endpoint).within(5).why_not_ready():
         return
     text = path.read_text(encoding="utf-8")
     config = kubeconfigs.with_server(text, endpoint)

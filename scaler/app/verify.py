@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import os
 import re
 import socket
@@ -16,12 +15,12 @@ from pydantic import ValidationError
 
 from scaler import assets
 from scaler.app import networks
-from scaler.cloud.session import CloudSession, api_version
+from scaler.cloud.session import CloudSession
 from scaler.drivers import cni
 from scaler.engine.interrupts import Interrupts
 from scaler.engine.runner import new_run_id
 from scaler.errors import InputError, PreflightError, ScalerError
-from scaler.gateways.kube import KubeError, nodes
+from scaler.gateways.kube import KubeError, nodes, resources
 from scaler.gateways.local.process import alive
 from scaler.model.base import Value
 from scaler.model.verification import NodeResult, Result
@@ -209,9 +208,9 @@ def _read_facts(
 ) -> Facts:
     read = partial(verification_facts.read, session.kube, namespace=namespace, outside=outside)
     if isinstance(session, CloudSession):
-        return read(version=api_version(session.kube), domain="cluster.local", dns_ip="")
+        return read(domain="cluster.local", dns_ip="")
     settings = session.cluster.settings
-    facts = read(version=api_version(session.kube), domain=settings.cluster_domain, dns_ip=settings.cluster_dns)
+    facts = read(domain=settings.cluster_domain, dns_ip=settings.cluster_dns)
     if cni.of(settings.cni).needs_pod_cidr:
         own = {name: (node.spec.pod_cidr,) for name, node in existing.items() if node.spec.pod_cidr}
         return facts._replace(pod_networks=own)
@@ -254,11 +253,11 @@ def _remove_leftovers(session: Session | CloudSession, progress: Callable[[str],
     site, now = session.cluster.settings.verify_pods, session.clock.now()
     left: list[tuple[str, VerifyPods]] = [
         (meta["name"].removeprefix(NAMESPACE_PREFIX), VerifyPods())
-        for meta in _list_test_objects(session, "namespaces")
+        for meta in _list_test_objects(session, (resources.NAMESPACES,))
         if meta["name"].startswith(NAMESPACE_PREFIX) and _is_abandoned(meta, now)
     ]
     if site.namespace:
-        found = _list_test_objects(session, "pods,services", "-n", site.namespace)
+        found = _list_test_objects(session, (resources.PODS, resources.SERVICES), site.namespace)
         # One Service of a verification names its holder, and decides for all of its objects.
         found.sort(key=lambda meta: HOLDER_ANNOTATION in meta.get("annotations", {}))
         runs = {meta["labels"].get(RUN_LABEL): meta for meta in found}
@@ -271,10 +270,12 @@ def _remove_leftovers(session: Session | CloudSession, progress: Callable[[str],
             where.clean_up(full=True)
 
 
-def _list_test_objects(session: Session | CloudSession, kinds: str, *scope: str) -> list[dict[str, Any]]:
+def _list_test_objects(
+    session: Session | CloudSession, kinds: tuple[resources.Resource, ...], namespace: str = ""
+) -> list[dict[str, Any]]:
     """Return the metadata of test objects that are not being deleted; none if the kubeconfig may not list them."""
     try:
-        items = json.loads(session.kube.call(["get", kinds, *scope, "-l", _VERIFIED, "-o", "json"]))["items"]
+        items = session.kube.get(kinds, namespace=namespace, labels=_VERIFIED, metadata_only=True)
     except KubeError:
         return []
     return [each["metadata"] for each in items if each["metadata"].get("deletionTimestamp") is None]

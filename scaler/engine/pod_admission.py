@@ -11,10 +11,9 @@ from scaler.model.state import Taint
 from scaler.plan.plan import Plan
 from scaler.plan.pool_plan import PoolPlan
 from scaler.plan.recipes.remove_node import CHECK
-from scaler.verify import trial
-from scaler.verify.admission import RefusedError
+from scaler.verify import admission
 from scaler.verify.manifests import CORDON
-from scaler.verify.namespace import NotAllowedError, ScratchNamespace
+from scaler.verify.namespace import NotAllowedError, RefusedError, ScratchNamespace
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -39,7 +38,7 @@ def predict(session: Connected, plan: AnyPlan) -> str:
     """Try the test pods of a plan that is only shown, and create nothing; return a warning, or raise PreflightError."""
     if needed := _needed(session, plan):
         with _refusing(needed):
-            return trial.predict(_namespace(session, "plan"), needed)
+            return admission.predict(_namespace(session, "plan"), needed)
     return ""
 
 
@@ -52,7 +51,7 @@ def must_admit(session: Connected, plan: AnyPlan, run: str) -> str:
     with _refusing(needed):
         where.open()
         try:
-            trial.try_pods(where, needed)
+            admission.try_pods(where, needed)
         except RefusedError as e:
             # That is no policy: the check before the drain tries again, and fails if the webhook stays down.
             if needed.joining or not e.webhook_is_down:
@@ -67,7 +66,7 @@ def _namespace(session: Connected, run: str) -> ScratchNamespace:
 
 
 @contextmanager
-def _refusing(needed: trial.Needed) -> Iterator[None]:
+def _refusing(needed: admission.Needed) -> Iterator[None]:
     try:
         yield
     except RefusedError as e:
@@ -76,7 +75,7 @@ def _refusing(needed: trial.Needed) -> Iterator[None]:
             raise PreflightError(e.message, hint=f"{e.hint}; nothing was changed") from e
 
 
-def _needed(session: Connected, plan: AnyPlan) -> trial.Needed | None:
+def _needed(session: Connected, plan: AnyPlan) -> admission.Needed | None:
     """Return the test pods that the plan starts; None if there are none, or if there is no cluster to try them on."""
     if plan.creates_cluster or plan.without_api:
         return None
@@ -90,4 +89,4 @@ def _needed(session: Connected, plan: AnyPlan) -> trial.Needed | None:
             joining.append((CORDON, *(Taint.model_validate(taint.model_dump()) for taint in taints)))
     elif isinstance(plan, PoolPlan) and plan.wants.verify:
         joining = [()] * max((plan.wants.size or 0) - len(plan.wants.verify.before), 1)
-    return trial.Needed(settings.verify_image, joining, CHECK in steps) if joining or CHECK in steps else None
+    return admission.Needed(settings.verify_image, joining, CHECK in steps) if joining or CHECK in steps else None

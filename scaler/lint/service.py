@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from contextlib import suppress
 from types import MappingProxyType
 from typing import TYPE_CHECKING, NamedTuple
@@ -13,6 +12,7 @@ from scaler.errors import InputError, PartialError, PreflightError, ScalerError,
 from scaler.facts import running as masters
 from scaler.facts.components import collect, read
 from scaler.facts.components.model import Component, Machine, Place, Setting, Text
+from scaler.gateways import kube as api
 from scaler.gateways.clock import SystemClock
 from scaler.gateways.kube import kubeconfig
 from scaler.gateways.local import safe_yaml
@@ -22,7 +22,6 @@ from scaler.install.reference.master import CONTROL_PLANE
 from scaler.lint import rules
 from scaler.lint.rules import LintFinding, Subject
 from scaler.model import versions
-from scaler.model.state import Csr, Node
 from scaler.model.versions import facts
 from scaler.pki.approval import waiting
 from scaler.plan import skew
@@ -125,14 +124,10 @@ def inspect(
 
 def _pending_requests(kube: Callable[[], Kube], cluster: Cluster) -> dict[str, str]:
     """Return each node's request for a serving certificate that waits, and that scaler would approve."""
-
-    def items(kind: str) -> list[object]:
-        argv = ["get", kind, "-o", "json", f"--request-timeout={_API_SECONDS}s"]
-        return list(json.loads(kube().call(argv, timeout=_API_SECONDS + 1))["items"])
-
     with suppress(ScalerError):
-        csrs = [Csr.model_validate(each) for each in items("certificatesigningrequests.v1.certificates.k8s.io")]
-        nodes = map(Node.model_validate, items("nodes")) if any(csr.pending for csr in csrs) else ()
+        client = kube().within(_API_SECONDS)
+        csrs = api.csrs(client)
+        nodes = api.nodes(client) if any(csr.pending for csr in csrs) else ()
         return {name: each.request for name, each in waiting(csrs, nodes, cluster.hosts()).items() if not each.refusal}
     return {}
 

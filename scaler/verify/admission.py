@@ -1,93 +1,34 @@
-"""Find the form of a test object that the cluster admits, with server-side dry runs, and explain a refusal."""
+"""Find the form of a test object that the cluster admits, by server-side dry runs, before the first change."""
 
 from __future__ import annotations
 
-import re
-import textwrap
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
-from scaler import assets
-from scaler.errors import ScalerError
+from scaler.gateways.kube import resources
+from scaler.model.verify_pods import NAMESPACE_PREFIX
 from scaler.verify.manifests import JsonObject, Placement
+from scaler.verify.namespace import RefusedError, ScratchNamespace, refused_pods
+from scaler.verify.objects import free_pods, main_service, quick_pods
 from scaler.verify.quotas import Quotas
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
+    from collections.abc import Callable, Iterable, Sequence
 
     from scaler.model.state import Taint
-    from scaler.verify.namespace import ScratchNamespace
 
     Build = Callable[[Placement], list[JsonObject]]
-
-
-NAMESPACE = "test namespace"
-# What kubectl puts around the server's message.
-_FRAME = re.compile(
-    r"^(kubectl \S+( \S+)?: )?(Error from server( \(\w+\))?: )?(error when creating \S+: )?"
-    r"|; if you choose to ignore these errors.*"
-)
-# A dry run has passed admission if it ends so, or cannot show more.
-_NO_REFUSAL = ("Warning: ", "(AlreadyExists)", "does not support dry run")
-# Policies explain themselves in their own words, so this only chooses the advice.
-_SETTINGS = {
-    r"label": "labels",
-    r"annotation": "annotations",
-    r"tolerat": "tolerations",
-    r"quota|limit|resources|cpu|memory": "container.resources",
-    r"runas|fsgroup|seccomp|selinux|apparmor|\b[ug]id\b": "spec.securityContext, container.securityContext",
-    r"priority": "spec.priorityClassName",
-    r"service ?account": "spec.serviceAccountName",
-    r"pull ?secret": "spec.imagePullSecrets",
-    r"pull ?policy": "container.imagePullPolicy",
-    r"runtime ?class": "spec.runtimeClassName",
-}
-_WEBHOOK = "failed calling webhook"
-_MOST_CHARACTERS = 800
-
-
-class RefusedError(ScalerError):
-    """The cluster refuses test objects; ``why`` is the server's message."""
-
-    def __init__(self, what: str, why: str) -> None:
-        hint = f"{_advice(what, why)}; see {assets.page('reference/test-pods.md')}"
-        super().__init__(f"the {what} cannot be created: {why}", hint=hint)
-        self.why = why
-        self.webhook_is_down = _WEBHOOK in why
-
-
-def reason(message: str) -> str:
-    """Return the server's message in an error of kubectl, as one line; empty if it has refused nothing."""
-    lines = [line for line in message.splitlines() if not any(sign in line for sign in _NO_REFUSAL)]
-    text = " ".join(dict.fromkeys(_FRAME.sub("", line) for line in lines))
-    return textwrap.shorten(text, _MOST_CHARACTERS, placeholder=" …")
-
-
-def _advice(what: str, why: str) -> str:
-    elsewhere = "verify_pods.namespace to a namespace that admits them"
-    if what == NAMESPACE:
-        return (
-            "in the inventory, set verify_pods.namespace to an existing namespace, or what the cluster requires in "
-            "verify_pods.namespace_labels or verify_pods.namespace_annotations"
-        )
-    if _WEBHOOK in why:
-        return "see whether the webhook's pods run, and its Service has endpoints"
-    found = [names for words, names in _SETTINGS.items() if re.search(words, why, re.IGNORECASE)]
-    settings = [f"verify_pods.{name}" for names in found for name in names.split(", ")]
-    settings += ["verify_image"] if re.search(r"image\b|images\b|registr|\brepo", why, re.IGNORECASE) else []
-    known = " or ".join(settings) or "verify_pods (labels, annotations, tolerations, spec, container)"
-    return f"in the inventory, set what the cluster requires in {known}, or set {elsewhere}"
 
 
 class Admission:
     """The policies, LimitRanges and ResourceQuotas of one namespace, which must exist."""
 
     def __init__(self, where: ScratchNamespace, image: str) -> None:
-        found = where.kube.get("limitranges,resourcequotas", namespace=where.namespace)
+        found = where.kube.get((resources.LIMIT_RANGES, resources.RESOURCE_QUOTAS), namespace=where.namespace)
         ranges = [item for each in found if each["kind"] == "LimitRange" for item in each["spec"]["limits"]]
         self.quotas = Quotas([each for each in found if each["kind"] == "ResourceQuota"])
         self._where = where
         self._place = Placement(where.namespace, "", 0, image, where.run, where.site, tuple(ranges))
-        self._forms: dict[tuple[Build, tuple[Taint, ...]], Placement | str] = {}
+        self._forms: dict[tuple[Build, tuple[Taint, ...]], Placement | RefusedError] = {}
 
     def place(self, node: str = "", number: int = 0, taints: Iterable[Taint] = (), *, bound: bool = False) -> Placement:
         """Return the place of a node's objects; with ``bound``, its pods bypass the scheduler if they may."""
@@ -100,29 +41,102 @@ class Admission:
         """
         key = (build, place.taints)
         if key not in self._forms:
-            self._forms[key] = self._form(build, place)
+            self._forms[key] = self._find_form(build, place)
         form = self._forms[key]
-        if isinstance(form, str):
-            raise RefusedError("test pods", form)
+        if isinstance(form, RefusedError):
+            raise form
         objects = build(place._replace(bound=form.bound, seccomp=form.seccomp))
         if why := self.quotas.take(objects):
             raise RefusedError("test pods", why)
         return objects
 
-    def _form(self, build: Build, place: Placement) -> Placement | str:
+    def _find_form(self, build: Build, place: Placement) -> Placement | RefusedError:
         """Return the first form that is admitted, or why none is.
 
         Some sites forbid nodeName, others the tolerations that the scheduler needs. A PodSecurityPolicy forbids seccomp
         profiles unless it names them.
         """
-        tried, reasons = list[list[JsonObject]](), []
+        tried, errors = list[list[JsonObject]](), []
         for seccomp in (True, False):
             for bound in (place.bound, not place.bound):
                 form = place._replace(bound=bound, seccomp=seccomp)
                 if (objects := build(form)) in tried:
                     continue
                 tried.append(objects)
-                if not (why := self._where.refusal(objects)):
+                if (error := self._where.dry_run(objects)) is None:
                     return form
-                reasons += [why] if seccomp else []
-        return "; or else: ".join(dict.fromkeys(reasons))
+                errors += [error] if seccomp else []
+        return refused_pods(errors, "; or else: ")
+
+
+_NAME_LABEL = "kubernetes.io/metadata.name"
+_STAND_INS = 3
+
+
+class Needed(NamedTuple):
+    """The test pods of a plan: the taints of each node with a smoke test, and whether a drain is checked."""
+
+    image: str
+    joining: Sequence[Sequence[Taint]] = ()
+    drains: bool = False
+
+
+def try_pods(where: ScratchNamespace, needed: Needed) -> None:
+    """Raise RefusedError unless an existing namespace admits the test objects."""
+    admission = Admission(where, needed.image)
+    if needed.drains:
+        admission.admit(free_pods(["node"]), admission.place())
+        admission.quotas.release()
+    if needed.joining:
+        admission.admit(main_service, admission.place())
+        # One more pod runs on an existing node.
+        for number, taints in enumerate([*needed.joining, ()]):
+            admission.admit(quick_pods, admission.place("node", number, taints, bound=True))
+
+
+def predict(where: ScratchNamespace, needed: Needed) -> str:
+    """Try the test objects without creating anything; return a warning if it is not sure that they are refused.
+
+    A dry run needs an existing namespace, so others stand in for one that does not exist yet. Raises RefusedError if
+    all of them refuse, and a policy that selects namespaces by their labels cannot be the reason.
+    """
+    if where.exists():
+        try_pods(where, needed)
+        return ""
+    where.open(dry_run=True)
+    labels = where.site.namespace_labels
+    refusals: dict[str, RefusedError] = {}
+    stand_ins = _stand_ins(where.kube.get(resources.NAMESPACES, metadata_only=True), labels)
+    for name in stand_ins:
+        other = ScratchNamespace(where.kube, where.clock, where.run, where.site.model_copy(update={"namespace": name}))
+        try:
+            try_pods(other, needed._replace(joining=needed.joining[:1]))
+            break
+        except RefusedError as e:
+            refusals[name] = e
+    if not refusals:
+        return ""
+    name, first = next(iter(refusals.items()))
+    if refusals.keys() == stand_ins.keys() and labels in stand_ins.values():
+        raise first
+    return (
+        f"the test pods may be refused, as in namespace {name}: {first.why}; "
+        f"the run tries them in their own namespace before it changes anything; if they are refused: {first.hint}"
+    )
+
+
+def _stand_ins(namespaces: Sequence[JsonObject], wanted: dict[str, str]) -> dict[str, dict[str, str]]:
+    """Return the namespaces that are most like a new one, with their labels.
+
+    Policies often leave out the system's namespaces, and some forbid all pods in default.
+    """
+    found = sorted((each["metadata"] for each in namespaces), key=lambda meta: meta["creationTimestamp"], reverse=True)
+    labels = {
+        meta["name"]: {key: value for key, value in meta.get("labels", {}).items() if key != _NAME_LABEL}
+        for meta in found
+        if "deletionTimestamp" not in meta
+    }
+    names = [name for name in labels if not name.startswith(("kube-", NAMESPACE_PREFIX))]
+    names.sort(key=lambda name: (not wanted.items() <= labels[name].items(), name != "default", len(labels[name])))
+    names += ["kube-public"] if len(names) == 1 and "kube-public" in labels else []
+    return {name: labels[name] for name in names[:_STAND_INS]}

@@ -7,17 +7,16 @@ from typing import TYPE_CHECKING, Any
 
 from scaler.errors import ScalerError
 from scaler.gateways.clock import wait_while
+from scaler.gateways.kube import resources
 from scaler.verify.checks import is_ready
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
-    from scaler.gateways.clock import Clock
     from scaler.verify.checks import CheckTarget
     from scaler.verify.namespace import ScratchNamespace
 
-_PODS = "pods"
-_ALL = "pods,endpointslices.discovery.k8s.io,deployments.apps"
+_ALL = (resources.PODS, resources.ENDPOINT_SLICES, resources.DEPLOYMENTS)
 
 
 class NamespaceSnapshot:
@@ -26,7 +25,8 @@ class NamespaceSnapshot:
     def __init__(self, where: ScratchNamespace) -> None:
         self._namespace = where
         self._lock = threading.Lock()
-        self._kinds, self._every = _PODS, 0.3
+        self._kinds: tuple[resources.Resource, ...] = (resources.PODS,)
+        self._every = 0.3
         self._read_at = float("-inf")
         self._objects: dict[tuple[str, str], dict[str, Any]] = {}
         self._stages: dict[str, dict[str, float]] = {}
@@ -40,8 +40,7 @@ class NamespaceSnapshot:
         with self._lock:
             if self._namespace.clock.monotonic() - self._read_at < self._every:
                 return
-            kinds = self._kinds
-            result = self._namespace.kube.get(kinds, namespace=self._namespace.namespace)
+            result = self._namespace.kube.get(self._kinds, namespace=self._namespace.namespace)
             self._read_at = self._namespace.clock.monotonic()
             ours = [each for each in result if each["metadata"]["name"].startswith(self._namespace.prefix)]
             self._objects = {(each["kind"], each["metadata"]["name"]): each for each in ours}
@@ -105,14 +104,10 @@ class NodeTestContext:
     ) -> None:
         self.target = target
         self.stages = stages
+        self.kube, self.namespace, self.clock = where.kube, where.namespace, where.clock
         self._namespace = where
         self._snapshot = snapshot
         self._deadline = deadline
-
-    @property
-    def clock(self) -> Clock:
-        """Return the clock of the verification."""
-        return self._namespace.clock
 
     def pod(self, part: str) -> dict[str, Any] | None:
         """Return the node's pod of a part, or a pod by its name, as last read from the API."""
@@ -144,20 +139,13 @@ class NodeTestContext:
         left = self._seconds_left()
         if not left:
             raise ScalerError("the verification timed out")
-        return self._namespace.execute(self._name(part), script, container, timeout=max(1.0, min(_RUN_SECONDS, left)))
-
-    def call(self, *argv: str, stdin: str = "") -> str:
-        """Run kubectl in the test namespace."""
-        return self._namespace.call(*argv, stdin=stdin)
-
-    def fetch_forwarded(self, part: str, port: int, path: str) -> bytes:
-        """Return the response of a pod's HTTP server through kubectl port-forward."""
-        return self._namespace.kube.fetch_forwarded(self._namespace.namespace, self._name(part), port, path)
+        kube = self.kube.within(max(1.0, min(_RUN_SECONDS, left)))
+        return kube.execute(self.namespace, self._name(part), ["sh", "-c", script], container=container)
 
     def delete_pod(self, part: str, seconds: float) -> str:
         """Delete the node's pod of a part gracefully; return why it still exists after ``seconds``."""
         name, began = self._name(part), self.clock.monotonic()
-        self.call("delete", "pod", name, "--wait=false")
+        self.kube.delete(resources.PODS, [name], namespace=self.namespace)
         if not self.until(lambda: self._snapshot.pod(name) is None, seconds):
             return f"the pod was deleted and still exists after {self.clock.monotonic() - began:.0f} s"
         self.stages["deleted"] = round(self.clock.monotonic() - began, 2)

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-import json
 from typing import TYPE_CHECKING, Any
 
+from scaler.gateways.kube import resources
 from scaler.verify.checks import Facts
 
 if TYPE_CHECKING:
@@ -27,23 +27,19 @@ _ENGINES = (
 )
 
 
-def read(kube: Kube, *, version: str, namespace: str, domain: str, dns_ip: str, outside: Sequence[str]) -> Facts:
+def read(kube: Kube, *, namespace: str, domain: str, dns_ip: str, outside: Sequence[str]) -> Facts:
     """Read everything from the API; ``dns_ip`` is the address of the DNS Service in the inventory, if it has one."""
-    parsed = json.loads(kube.call(["get", "storageclasses,services,daemonsets.apps,nodes", "-A", "-o", "json"]))
-    by_kind: dict[str, list[dict[str, Any]]] = {}
-    for each in parsed["items"]:
-        by_kind.setdefault(each["kind"], []).append(each)
-    services = by_kind.get("Service", [])
+    services, daemonsets = kube.get(resources.SERVICES), kube.get(resources.DAEMON_SETS, metadata_only=True)
     return Facts(
-        version=version,
+        version=kube.version().partition("-")[0].partition("+")[0],
         namespace=namespace,
         domain=domain,
         dns=_first(_name(each) for each in services if _is_dns(each, dns_ip)),
         outside=tuple(outside),
-        storage_class=_first(_name(each) for each in by_kind.get("StorageClass", []) if _is_default(each)),
-        policy_engine=_first(_name(each) for each in by_kind.get("DaemonSet", []) if _name(each) in _ENGINES),
+        storage_class=_first(_name(each) for each in kube.get(resources.STORAGE_CLASSES) if _is_default(each)),
+        policy_engine=_first(_name(each) for each in daemonsets if _name(each) in _ENGINES),
         balancer=_first(_name(each) for each in services if _is_balanced(each)),
-        user_namespaces=frozenset(_name(each) for each in by_kind.get("Node", []) if _maps_users(each)),
+        user_namespaces=frozenset(_name(each) for each in kube.get(resources.NODES) if _maps_users(each)),
     )
 
 

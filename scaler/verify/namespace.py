@@ -1,17 +1,19 @@
-"""Manage a test namespace with kubectl: create objects, run commands in pods, delete everything."""
+"""Manage a test namespace: create objects in it, explain a refusal, and delete everything."""
 
 from __future__ import annotations
 
-import json
+import re
+import textwrap
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from http import HTTPStatus
+from typing import TYPE_CHECKING
 
+from scaler import assets
 from scaler.errors import ScalerError
-from scaler.gateways.clock import wait_until
-from scaler.gateways.kube import KubeError
+from scaler.gateways.clock import wait_while
+from scaler.gateways.kube import AlreadyExistsError, ForbiddenError, KubeError, WebhookError, resources
 from scaler.model.verify_pods import RUN_LABEL
-from scaler.verify.admission import NAMESPACE, RefusedError, reason
 from scaler.verify.manifests import APP, prefix_of
 from scaler.verify.objects import verification_namespace
 
@@ -19,26 +21,63 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from scaler.gateways.clock import Clock
-    from scaler.gateways.kube import Kube
+    from scaler.gateways.kube import JsonObject, Kube
     from scaler.model.verify_pods import VerifyPods
 
 # In a busy cluster, the controller manager may take this long to create the service account.
 ACCOUNT_SECONDS = 45.0
 REFUSED_SECONDS = 5.0
 DELETE_SECONDS = 30.0
-# kubectl limits its requests per second, and each of its calls has a timeout.
-_OBJECTS_AT_ONCE = 50
 HOLDER_ANNOTATION = "scaler/verified-by"
 _ENFORCE = "pod-security.kubernetes.io/enforce"
-# What a new namespace answers until the controller manager has seen it.
+_NAMESPACE = "test namespace"
+# What a new namespace answers until the controller manager has seen it. No reason or cause identifies these.
 _NOT_YET = ("error looking up service account", "status unknown for quota")
-# The kinds of objects of a smoke test, and those that a full verification adds.
-_QUICK_KINDS = "services,networkpolicies"
-_FULL_KINDS = "deployments,statefulsets,configmaps,secrets,persistentvolumeclaims"
+_NO_DRY_RUN = "does not support dry run"
+# The resources of a smoke test, and those that a full verification adds.
+_QUICK = (resources.SERVICES, resources.NETWORK_POLICIES)
+_FULL = (
+    resources.DEPLOYMENTS,
+    resources.STATEFUL_SETS,
+    resources.CONFIG_MAPS,
+    resources.SECRETS,
+    resources.PERSISTENT_VOLUME_CLAIMS,
+)
+# Policies explain themselves in their own words, so this only chooses the advice.
+_SETTINGS = {
+    r"label": "labels",
+    r"annotation": "annotations",
+    r"tolerat": "tolerations",
+    r"quota|limit|resources|cpu|memory": "container.resources",
+    r"runas|fsgroup|seccomp|selinux|apparmor|\b[ug]id\b": "spec.securityContext, container.securityContext",
+    r"priority": "spec.priorityClassName",
+    r"service ?account": "spec.serviceAccountName",
+    r"pull ?secret": "spec.imagePullSecrets",
+    r"pull ?policy": "container.imagePullPolicy",
+    r"runtime ?class": "spec.runtimeClassName",
+}
+_WEBHOOK_ADVICE = "see whether the webhook's pods run, and its Service has endpoints"
+_MOST_CHARACTERS = 800
+
+
+class RefusedError(ScalerError):
+    """The cluster refuses test objects; ``why`` is the server's message."""
+
+    def __init__(self, what: str, why: str, *, webhook_is_down: bool = False) -> None:
+        advice = _WEBHOOK_ADVICE if webhook_is_down and what != _NAMESPACE else _advice(what, why)
+        hint = f"{advice}; see {assets.page('reference/test-pods.md')}"
+        super().__init__(f"the {what} cannot be created: {why}", hint=hint)
+        self.why, self.webhook_is_down = why, webhook_is_down
 
 
 class NotAllowedError(RefusedError):
     """The kubeconfig may not create namespaces."""
+
+
+def refused_pods(errors: Sequence[KubeError], separator: str = "; ") -> RefusedError:
+    """Return the error for test objects that the API server has refused with ``errors``."""
+    why = separator.join(dict.fromkeys(map(_one_line, errors)))
+    return RefusedError("test pods", why, webhook_is_down=any(isinstance(e, WebhookError) for e in errors))
 
 
 class ScratchNamespace:
@@ -56,7 +95,7 @@ class ScratchNamespace:
     def exists(self) -> bool:
         """Return whether the namespace exists, as far as the kubeconfig may know."""
         try:
-            return not self.temporary and bool(self.kube.get("namespaces", [self.namespace]))
+            return not self.temporary and self.kube.find(resources.NAMESPACES, self.namespace) is not None
         except KubeError:
             return True
 
@@ -68,157 +107,157 @@ class ScratchNamespace:
         if self.exists():
             return
         levels = [{_ENFORCE: "privileged"}] if privileged and self.temporary else []
-        create, errors = self._dry_run if dry_run else self.kube.create, []
+        errors = []
         for level in (*levels, {}, {_ENFORCE: "restricted"}):
             labels = {**level, **self.site.namespace_labels, **(APP if self.temporary else {})}
             annotations = self.site.namespace_annotations | ({HOLDER_ANNOTATION: holder} if holder else {})
             metadata = {"name": self.namespace, "labels": labels, "annotations": annotations}
-            try:
-                create([{"apiVersion": "v1", "kind": "Namespace", "metadata": metadata}])
-            except KubeError as e:
-                if reason(e.message):
-                    errors.append(e.message)
-                    continue
-            return
+            error = self._submit([{"apiVersion": "v1", "kind": "Namespace", "metadata": metadata}], dry_run=dry_run)
+            if error is None:
+                return
+            errors.append(error)
         error = errors[len(levels)]
-        raise (NotAllowedError if "(Forbidden)" in error else RefusedError)(NAMESPACE, reason(error))
+        kind = NotAllowedError if isinstance(error, ForbiddenError) else RefusedError
+        raise kind(_NAMESPACE, _one_line(error), webhook_is_down=isinstance(error, WebhookError))
 
-    def refusal(self, objects: Sequence[dict[str, Any]]) -> str:
-        """Return why a server-side dry run refuses objects, or the pods that they would create."""
+    def dry_run(self, objects: Sequence[JsonObject]) -> KubeError | None:
+        """Return the error with which the server would refuse objects, or the pods that they would create."""
         templates = [each for each in objects if "template" in each.get("spec", {})]
         pods = [{"apiVersion": "v1", "kind": "Pod", **_with_name(each)} for each in templates]
-        return self._attempt(lambda: self._dry_run([*objects, *pods]))
+        return self._when_settled(lambda: self._submit([*objects, *pods], dry_run=True))
 
-    def create(self, objects: Sequence[dict[str, Any]]) -> None:
-        """Create objects; raises RefusedError if that still fails after some seconds."""
-        for at in range(0, len(objects), _OBJECTS_AT_ONCE):
-            some = objects[at : at + _OBJECTS_AT_ONCE]
-            if why := self._attempt(partial(self.kube.create, some, apply=True), REFUSED_SECONDS):
-                raise RefusedError("test pods", why)
+    def create(self, objects: Sequence[JsonObject]) -> None:
+        """Create the objects that do not exist; raises RefusedError if that still fails after some seconds."""
+        create = partial(self._when_settled, partial(self._create_missing, objects))
+        if error := wait_while(self.clock, create, timeout=REFUSED_SECONDS, every=0.5):
+            raise refused_pods([error])
 
-    def offer(self, objects: Sequence[dict[str, Any]]) -> str:
+    def offer(self, objects: Sequence[JsonObject]) -> str:
         """Create objects that a verification can do without; return why they are refused."""
-        return self._attempt(partial(self.kube.create, objects, apply=True))
+        error = self._when_settled(partial(self._create_missing, objects))
+        return _one_line(error) if error else ""
 
-    def _dry_run(self, objects: Sequence[dict[str, Any]]) -> None:
-        # Validation finds unknown fields in the site's patches; it may have to download the whole OpenAPI schema.
-        validate = f"--validate={str(bool(self.site.spec or self.site.container)).lower()}"
-        document = json.dumps({"apiVersion": "v1", "kind": "List", "items": objects})
-        self.kube.call(["create", "--dry-run=server", validate, "-f", "-", "-o", "name"], stdin=document)
+    def _create_missing(self, objects: Sequence[JsonObject]) -> KubeError | None:
+        # A peer keeps its pods for the next batch, and a quota would count them twice if they were sent again.
+        kinds = tuple({self.kube.resource_of(each["apiVersion"], each["kind"]) for each in objects})
+        try:
+            found = self.kube.get(kinds, namespace=self.namespace, labels=f"{RUN_LABEL}={self.run}", metadata_only=True)
+        except KubeError as e:
+            return e
+        existing = {(each["kind"], each["metadata"]["name"]) for each in found}
+        return self._submit([each for each in objects if (each["kind"], each["metadata"]["name"]) not in existing])
 
-    def _attempt(self, request: Callable[[], None], seconds: float = 0) -> str:
-        """Repeat a refused request for ``seconds``, or while the namespace is too new; return why it is refused."""
-        why, began = "", self.clock.monotonic()
-
-        def decided() -> bool:
-            nonlocal why
+    def _submit(self, objects: Sequence[JsonObject], *, dry_run: bool = False) -> KubeError | None:
+        """Create objects; return the first refusal. One that exists has passed admission."""
+        for each in objects:
             try:
-                request()
-                why = ""
+                # The site's patches may have unknown fields.
+                self.kube.create([each], dry_run=dry_run, strict=bool(self.site.spec or self.site.container))
+            except AlreadyExistsError:
+                continue
             except KubeError as e:
-                why = reason(e.message)
-            early = any(sign in why for sign in _NOT_YET)
-            return not why or (not early and self.clock.monotonic() - began >= seconds)
+                # A webhook with side effects makes every dry run fail, with no reason or cause of its own.
+                if not (e.status == HTTPStatus.BAD_REQUEST and _NO_DRY_RUN in e.detail):
+                    return e
+        return None
 
-        wait_until(self.clock, decided, timeout=ACCOUNT_SECONDS, every=0.2)
-        return why
+    def _when_settled(self, request: Callable[[], KubeError | None]) -> KubeError | None:
+        """Repeat ``request`` while the namespace is too new for it; return its last error."""
+        errors = []
 
-    def call(self, *argv: str, stdin: str = "", timeout: float = 30) -> str:
-        """Run kubectl in the namespace; the arguments after ``--`` are for the command in the pod."""
-        words = list(argv)
-        at = words.index("--") if "--" in words else len(words)
-        return self.kube.call([words[0], "-n", self.namespace, *words[1:at], *words[at:]], stdin=stdin, timeout=timeout)
+        def too_early() -> bool:
+            errors.append(error := request())
+            return isinstance(error, ForbiddenError) and any(sign in error.detail for sign in _NOT_YET)
 
-    def execute(self, pod: str, script: str, container: str = "", *, timeout: float = 120) -> str:
-        """Run a script in a pod; return its output."""
-        where = ["-c", container] if container else []
-        return self.call("exec", pod, *where, "--", "sh", "-c", script, timeout=timeout)
+        wait_while(self.clock, too_early, timeout=ACCOUNT_SECONDS, every=0.2)
+        return errors[-1]
 
-    def events(self, name: str) -> list[str]:
-        """Return the events of an object, as type, reason and message, the newest last."""
-        output = self.call(
-            "get",
-            "events",
-            f"--field-selector=involvedObject.name={name}",
-            "--sort-by=.lastTimestamp",
-            "-o",
-            "jsonpath={range .items[*]}{.type} {.reason}: {.message}{'\\n'}{end}",
-        )
-        return output.strip().splitlines()
-
-    def why(self, pod: dict[str, Any]) -> str:
+    def why(self, pod: JsonObject) -> str:
         """Return the last event of a pod that is not Ready; warnings take precedence."""
-        items: list[str] = []
+        events, about = [], f"involvedObject.name={pod['metadata']['name']}"
         with suppress(ScalerError):
-            items = self.events(pod["metadata"]["name"])
-        wrong = [line for line in items if line.startswith("Warning ")]
-        last = (wrong or items or [f" phase {pod.get('status', {}).get('phase')}"])[-1]
-        return last.partition(" ")[2]
+            events = self.kube.get(resources.EVENTS, namespace=self.namespace, fields=about)
+        events.sort(key=lambda each: (each.get("type") == "Warning", each.get("lastTimestamp") or ""))
+        if not events:
+            return f"phase {pod.get('status', {}).get('phase')}"
+        return " ".join(f"{events[-1].get('reason')}: {events[-1].get('message')}".split())
 
     def clean_up(self, *, full: bool = False) -> str:
         """Delete a temporary namespace, if it exists; return what prevents that, or an empty text.
 
         In the site's namespace, delete only this run's objects: those of a smoke test, or of a ``full`` verification.
         """
-        # Forced, since a pod on a node that is down would stay for ever.
+        # Without a grace period, since a pod on a node that is down would stay forever.
         if not self.temporary:
-            ours = f"{RUN_LABEL}={self.run}"
-            self.call("delete", f"{_FULL_KINDS},{_QUICK_KINDS}" if full else _QUICK_KINDS, "-l", ours, "--wait=false")
-            self.call("delete", "pods", "-l", ours, "--force", "--grace-period=0", "--wait=false")
+            delete = partial(self.kube.delete_all, namespace=self.namespace, labels=f"{RUN_LABEL}={self.run}")
+            delete((*_FULL, *_QUICK) if full else _QUICK)
+            delete(resources.PODS, grace_seconds=0)
             return ""
-        self.kube.call(["delete", "pods", "--all", "-n", self.namespace, "--force", "--grace-period=0"])
-        self.kube.delete("namespaces", [self.namespace])
-        away = self._unavailable()
-        if not away or self._finalized():
-            return self._held()
-        return (
-            f"namespace {self.namespace} stays Terminating, as any deleted one, while APIService {away} is not "
-            f"available: repair what serves it, or delete it where that was removed "
-            f"(scaler kubectl -- delete apiservice {away})"
-        )
+        self.kube.delete_all(resources.PODS, namespace=self.namespace, grace_seconds=0)
+        self.kube.delete(resources.NAMESPACES, [self.namespace])
+        wait = partial(wait_while, self.clock, timeout=DELETE_SECONDS, every=0.5)
+        unavailable = self._unavailable_apis()
+        if unavailable and wait(self._finalize):
+            return (
+                f"namespace {self.namespace} stays Terminating, as any deleted one, while APIService {unavailable} is "
+                f"not available: repair what serves it, or delete it if that was removed "
+                f"(scaler kubectl -- delete apiservice {unavailable})"
+            )
+        finalizers = wait(self._finalizers)
+        return f"namespace {self.namespace} stays Terminating: it has the finalizer {finalizers}" if finalizers else ""
 
-    def _held(self) -> str:
-        """Return a message if another program has put finalizers on the namespace, and does not remove them."""
-        names: list[str] = []
+    def _finalizers(self) -> str:
+        """Return the finalizers that other programs have put on the namespace."""
+        found = self.kube.find(resources.NAMESPACES, self.namespace)
+        return ", ".join(found["metadata"].get("finalizers", ())) if found else ""
 
-        def released() -> bool:
-            found = self.kube.get("namespaces", [self.namespace])
-            names[:] = [name for each in found for name in each["metadata"].get("finalizers", ())]
-            return not names
+    def _finalize(self) -> str:
+        """Finish the deletion once the namespace is empty; return its name while it exists.
 
-        if wait_until(self.clock, released, timeout=DELETE_SECONDS, every=0.5):
+        That is safe, since scaler put no object of an unavailable API into it.
+        """
+        found = self.kube.find(resources.NAMESPACES, self.namespace)
+        if found is None:
             return ""
-        return f"namespace {self.namespace} stays Terminating: it has the finalizer {', '.join(names)}"
+        states = {c["type"]: c["status"] for c in found.get("status", {}).get("conditions", ())}
+        if states.get("NamespaceContentRemaining") == states.get("NamespaceDeletionContentFailure") == "False":
+            with suppress(KubeError):
+                self.kube.replace({**found, "spec": {}}, subresource="finalize")
+        return self.namespace
 
-    def _finalized(self) -> bool:
-        """Finish the deletion once the namespace is empty; scaler put no object of an unavailable API into it."""
-
-        def finalized() -> bool:
-            found = self.kube.get("namespaces", [self.namespace])
-            for each in found:
-                states = {c["type"]: c["status"] for c in each.get("status", {}).get("conditions", ())}
-                if states.get("NamespaceContentRemaining") == states.get("NamespaceDeletionContentFailure") == "False":
-                    path = f"/api/v1/namespaces/{self.namespace}/finalize"
-                    with suppress(KubeError):
-                        self.kube.call(["replace", "--raw", path, "-f", "-"], stdin=json.dumps({**each, "spec": {}}))
-            return not found
-
-        return wait_until(self.clock, finalized, timeout=DELETE_SECONDS, every=0.5)
-
-    def _unavailable(self) -> str:
+    def _unavailable_apis(self) -> str:
         """Return the APIServices that are not available: the objects of a namespace cannot be listed without them."""
         with suppress(KubeError):
-            found = self.kube.get("apiservices.apiregistration.k8s.io")
-            return " ".join(each["metadata"]["name"] for each in found if not _is_available(each))
+            return " ".join(
+                each["metadata"]["name"] for each in self.kube.get(resources.API_SERVICES) if not _is_available(each)
+            )
         return ""
 
 
-def _with_name(controller: dict[str, Any]) -> dict[str, Any]:
+def _one_line(error: KubeError) -> str:
+    return textwrap.shorten(error.detail, _MOST_CHARACTERS, placeholder=" …")
+
+
+def _advice(what: str, why: str) -> str:
+    elsewhere = "verify_pods.namespace to a namespace that admits them"
+    if what == _NAMESPACE:
+        return (
+            "in the inventory, set verify_pods.namespace to an existing namespace, or what the cluster requires in "
+            "verify_pods.namespace_labels or verify_pods.namespace_annotations"
+        )
+    found = [names for words, names in _SETTINGS.items() if re.search(words, why, re.IGNORECASE)]
+    settings = [f"verify_pods.{name}" for names in found for name in names.split(", ")]
+    settings += ["verify_image"] if re.search(r"image\b|images\b|registr|\brepo", why, re.IGNORECASE) else []
+    known = " or ".join(settings) or "verify_pods (labels, annotations, tolerations, spec, container)"
+    return f"in the inventory, set what the cluster requires in {known}, or set {elsewhere}"
+
+
+def _with_name(controller: JsonObject) -> JsonObject:
     """Return the pod template of a controller, with the controller's name and namespace."""
     template = controller["spec"]["template"]
     return {**template, "metadata": {**controller["metadata"], **template["metadata"]}}
 
 
-def _is_available(service: dict[str, Any]) -> bool:
+def _is_available(service: JsonObject) -> bool:
     conditions = service.get("status", {}).get("conditions", [])
     return not any(each["type"] == "Available" and each["status"] == "False" for each in conditions)

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import ScalerError
 from scaler.gateways import kube as api
-from scaler.gateways.parallel import Threads
+from scaler.gateways.kube import ForbiddenError, KubeError, NotFoundError
+from scaler.gateways.parallel import run_each
 from scaler.pki.approval import waiting
 
 if TYPE_CHECKING:
@@ -21,8 +21,6 @@ PEERS = 3
 # These are only tried if none of the first ones is usable.
 _MORE = 30
 _SECONDS = 5
-# Not every kubeconfig has access to kubelets, and not every node has a kubelet.
-_NO_ANSWER = ("(Forbidden)", "(NotFound)")
 
 
 class Peers(NamedTuple):
@@ -33,38 +31,34 @@ class Peers(NamedTuple):
 
 
 def peers_of(
-    kube: Kube, names: Sequence[str], there: Iterable[Node], last: Iterable[str], hosts: Mapping[str, Host]
+    kube: Kube, names: Sequence[str], existing: Iterable[Node], last: Iterable[str], hosts: Mapping[str, Host]
 ) -> Peers:
     """Return up to three existing nodes, those in ``last`` after the others.
 
     There are several, since one of them may be down before the cluster notices it. ``hosts`` are those of the
     inventory, if it has any.
     """
-    old, behind = [node for node in there if node.name not in names and node.ready], set(last)
-    old.sort(key=lambda node: (node.spec.unschedulable, node.name in behind, node.name))
+    old, deferred = [node for node in existing if node.name not in names and node.ready], set(last)
+    old.sort(key=lambda node: (node.spec.unschedulable, node.name in deferred, node.name))
     ordered = [node.name for node in old]
-    usable, silent = list[str](), dict[str, str]()
+    usable, faulty = list[str](), dict[str, str]()
     for batch in (ordered[:PEERS], ordered[PEERS : PEERS + _MORE]):
         if batch and not usable:
-            with Threads(len(batch)) as pool:
-                result = dict(zip(batch, pool.map(partial(_kubelet_error, kube), batch), strict=True))
-            usable = [name for name, why in result.items() if not why][:PEERS]
-            silent |= {name: why for name, why in result.items() if why}
-    return Peers(usable, _explained(kube, silent, old, hosts))
+            errors = run_each(batch, kube.within(_SECONDS).probe_kubelet)
+            # Not every kubeconfig has access to kubelets, and not every node has a kubelet.
+            faulty |= {
+                name: error.detail if isinstance(error, KubeError) else error.message
+                for name, error in errors.items()
+                if error and not isinstance(error, ForbiddenError | NotFoundError)
+            }
+            usable = [name for name in batch if name not in faulty][:PEERS]
+    return Peers(usable, _explain_faults(kube, faulty, old, hosts))
 
 
-def _kubelet_error(kube: Kube, name: str) -> str:
-    """Return why the API servers get no response from a kubelet; kubectl exec and logs use the same connection."""
-    path, limit = f"/api/v1/nodes/{name}/proxy/healthz", f"--request-timeout={_SECONDS}s"
-    try:
-        kube.call(["get", "--raw", path, limit], timeout=_SECONDS + 1)
-    except ScalerError as e:
-        return "" if any(sign in e.message for sign in _NO_ANSWER) else e.message
-    return ""
-
-
-def _explained(kube: Kube, silent: dict[str, str], nodes: Sequence[Node], hosts: Mapping[str, Host]) -> dict[str, str]:
-    if not silent:
+def _explain_faults(
+    kube: Kube, faulty: dict[str, str], nodes: Sequence[Node], hosts: Mapping[str, Host]
+) -> dict[str, str]:
+    if not faulty:
         return {}
     try:
         requests = {
@@ -72,10 +66,10 @@ def _explained(kube: Kube, silent: dict[str, str], nodes: Sequence[Node], hosts:
         }
     except ScalerError:
         requests = {}
-    return {name: _sentence(name, why, requests.get(name, "")) for name, why in silent.items()}
+    return {name: _describe_fault(name, why, requests.get(name, "")) for name, why in faulty.items()}
 
 
-def _sentence(name: str, why: str, request: str) -> str:
+def _describe_fault(name: str, why: str, request: str) -> str:
     text = f"kubectl exec and logs fail on node {name}, its kubelet does not answer the API servers: {why}"
     if request:
         return f"{text}; its request for a serving certificate waits: scaler kubectl -- certificate approve {request}"

@@ -5,16 +5,16 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from scaler.errors import ScalerError
-from scaler.gateways.kube import nodes
+from scaler.gateways.kube import nodes, resources
 from scaler.gateways.parallel import Threads, run_each
 from scaler.model.verification import NodeResult, Result
 from scaler.model.verify_pods import RUN_LABEL
 from scaler.verify import checks
-from scaler.verify.admission import Admission, RefusedError
+from scaler.verify.admission import Admission
 from scaler.verify.checks import SIDES, Absent, ApiCheck, CheckTarget, JoinCheck, Peer
 from scaler.verify.context import NamespaceSnapshot, NodeTestContext
 from scaler.verify.manifests import taints_of
-from scaler.verify.namespace import HOLDER_ANNOTATION
+from scaler.verify.namespace import HOLDER_ANNOTATION, RefusedError
 from scaler.verify.objects import main_service, open_policy, optional_services, quick_pods, volume_content
 from scaler.verify.parts import PARTS
 
@@ -112,7 +112,7 @@ class Verification:
             creation = pool.submit(self._namespace.create, others)
             self._wait_for_pods(names, peers)
             creation.result()
-        services = self._namespace.kube.get("services", namespace=self._namespace.namespace)
+        services = self._namespace.kube.get(resources.SERVICES, namespace=self._namespace.namespace)
         self._services = {
             each["metadata"]["name"].removeprefix(self._namespace.prefix): each["spec"]
             for each in services
@@ -142,12 +142,14 @@ class Verification:
 
     def end(self, names: Sequence[str]) -> None:
         """Delete the objects of a batch, so that the next one has enough resources."""
-        # A quota counts a pod until it has terminated.
-        wait = f"--wait={str(bool(self._admission.quotas)).lower()}"
-        for name in names:
-            wanted = f"{RUN_LABEL}={self._namespace.run},number={self._places[name].number}"
-            kinds = "deployments,statefulsets,pods,services"
-            self._namespace.call("delete", kinds, "-l", wanted, wait, timeout=checks.DELETION_SECONDS)
+        numbers = ",".join(str(self._places[name].number) for name in names)
+        self._namespace.kube.within(checks.DELETION_SECONDS).delete_all(
+            (resources.DEPLOYMENTS, resources.STATEFUL_SETS, resources.PODS, resources.SERVICES),
+            namespace=self._namespace.namespace,
+            labels=f"{RUN_LABEL}={self._namespace.run},number in ({numbers})",
+            # A quota counts a pod until it has terminated.
+            wait=bool(self._admission.quotas),
+        )
 
     def _place_nodes(self, names: Sequence[str]) -> None:
         """Give each new node its number, and read its taints."""

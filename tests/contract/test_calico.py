@@ -5,14 +5,16 @@ No calico-node runs here: the tests write what it writes on Nodes.
 
 from __future__ import annotations
 
-import json
+from functools import partial
 from typing import TYPE_CHECKING, Any, cast
 
 import pytest
 
 from scaler.drivers.cni import Clients, calico
 from scaler.drivers.cni.calico.objects import ADDRESS, CLUSTER_ID, Calico
-from scaler.gateways.kube import Kubectl
+from scaler.gateways.clock import SystemClock, retry
+from scaler.gateways.kube import Kube, nodes, resources
+from scaler.gateways.kube.resources import Resource
 from scaler.model.inventory import Cluster, Connection, Host
 from tests.servers.kubernetes import running
 from tests.unit import calico as manifests
@@ -20,7 +22,6 @@ from tests.unit.examples import cluster, facts
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
-    from pathlib import Path
 
     from scaler.model.network import Network
     from tests.servers.kubernetes import ApiServer
@@ -65,24 +66,24 @@ N1, N2 = host("n1", 31), host("n2", 32)
 @pytest.fixture(scope="module")
 def api(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ApiServer]:
     with running(tmp_path_factory.mktemp("calico")) as server:
-        kube = Kubectl(server.kubectl, server.kubeconfig, tmp_path_factory.mktemp("cache"))
+        kube = Kube.connect(server.kubeconfig)
         kube.create([definition(plural, kind) for plural, kind in KINDS.items()])
         for plural in KINDS:
-            kube.call(["wait", "--for=condition=Established", f"crd/{plural}.{GROUP}", "--timeout=30s"], timeout=40)
+            retry(SystemClock(), partial(names, kube, plural), when=lambda _: True, seconds=30)
         yield server
 
 
 @pytest.fixture
-def kube(api: ApiServer, tmp_path: Path) -> Iterator[Kubectl]:
+def kube(api: ApiServer) -> Iterator[Kube]:
     """An API without an object of Calico's, and with a master and a worker."""
-    kube = Kubectl(api.kubectl, api.kubeconfig, tmp_path / "cache")
+    kube = Kube.connect(api.kubeconfig)
     kube.create([node("m1", 1), node("w1", 21)])
     yield kube
     for plural in KINDS:
-        kube.call(["delete", f"{plural}.{GROUP}", "--all", "--wait=true"])
-    kube.call(["delete", "nodes", "--all", "--wait=true"])
-    for kind in ("daemonsets.apps/calico-node", "configmaps/calico-config"):
-        kube.call(["delete", kind, "-n", "kube-system", "--ignore-not-found"])
+        kube.delete(Resource(GROUP, plural), names(kube, plural), wait=True)
+    kube.delete(resources.NODES, [each.name for each in nodes(kube)], wait=True)
+    kube.delete(resources.DAEMON_SETS, ["calico-node"], namespace="kube-system")
+    kube.delete(resources.CONFIG_MAPS, ["calico-config"], namespace="kube-system")
 
 
 def definition(plural: str, kind: str) -> JsonObject:
@@ -112,43 +113,43 @@ def node(name: str, number: int, *, reflector: bool = False, ready: bool = True)
     }
 
 
-def clients(kube: Kubectl) -> Clients:
+def clients(kube: Kube) -> Clients:
     known: Cluster = cluster()
     return Clients(known, kube, cast("Any", None), cast("Any", None))
 
 
-def read(kube: Kubectl) -> Calico:
+def read(kube: Kube) -> Calico:
     network: Network = DRIVER.read(clients(kube))
     assert isinstance(network, Calico)
     return network
 
 
-def names(kube: Kubectl, plural: str) -> set[str]:
-    return {each["metadata"]["name"] for each in kube.get(f"{plural}.{GROUP}")}
+def names(kube: Kube, plural: str) -> set[str]:
+    return {each["metadata"]["name"] for each in kube.get(Resource(GROUP, plural))}
 
 
-def peers(kube: Kubectl) -> set[tuple[str, str]]:
+def peers(kube: Kube) -> set[tuple[str, str]]:
     """Return the BGPPeers of single nodes: whose they are, and to which address."""
-    found = [each["spec"] for each in kube.get(f"bgppeers.{GROUP}")]
+    found = [each["spec"] for each in kube.get(Resource(GROUP, "bgppeers"))]
     return {(spec["node"], spec["peerIP"]) for spec in found if "peerIP" in spec}
 
 
-def reflector_marks(kube: Kubectl, name: str) -> tuple[str, str]:
-    meta = kube.get("nodes", [name])[0]["metadata"]
+def reflector_marks(kube: Kube, name: str) -> tuple[str, str]:
+    meta = kube.get(resources.NODES, [name])[0]["metadata"]
     return meta.get("annotations", {}).get(CLUSTER_ID, ""), meta.get("labels", {}).get("route-reflector", "")
 
 
-def violations(kube: Kubectl, joining: Host) -> list[str]:
+def violations(kube: Kube, joining: Host) -> list[str]:
     return [each.message for each in DRIVER.violations(read(kube), joining, facts(), ()) if not each.warning]
 
 
-def test_in_a_mesh_a_join_creates_nothing_and_a_removal_deletes_the_nodes_blocks(kube: Kubectl) -> None:
+def test_in_a_mesh_a_join_creates_nothing_and_a_removal_deletes_the_nodes_blocks(kube: Kube) -> None:
     kube.create(MESH)
     kube.create([node("n1", 31)])
     assert read(kube).way.endswith("BGP full mesh, AS 64512, IP-in-IP across subnets, pool 10.244.0.0/16")
     assert (violations(kube, N1), DRIVER.join(clients(kube), [N1]), peers(kube)) == ([], {}, set())
     kube.create([*manifests.block("n1", "10.244.5.0/26", "n1", "n1"), *manifests.block("w1", "10.244.6.0/26", "w1")])
-    kube.delete("nodes", ["n1"])
+    kube.delete(resources.NODES, ["n1"])
     assert DRIVER.leave(clients(kube), [N1]) == {}
     assert names(kube, "ipamblocks") == {"10-244-6-0-26"}
     assert names(kube, "blockaffinities") == {"w1-10-244-6-0-26"}
@@ -169,33 +170,33 @@ def test_in_a_mesh_a_join_creates_nothing_and_a_removal_deletes_the_nodes_blocks
         pytest.param(manifests.pool(), "BGP full mesh, AS 64512, pool 10.244.0.0/16", marks=pytest.mark.long),
     ],
 )
-def test_each_tunnel_is_read_joined_and_left(kube: Kubectl, pool: JsonObject, way: str) -> None:
+def test_each_tunnel_is_read_joined_and_left(kube: Kube, pool: JsonObject, way: str) -> None:
     kube.create([manifests.daemonset(), manifests.config(), pool, node("n1", 31)])
     assert read(kube).way.endswith(way)
     assert DRIVER.join(clients(kube), [N1]) == {}
     kube.create(manifests.block("n1", "10.244.5.0/26", "n1"))
-    kube.delete("nodes", ["n1"])
+    kube.delete(resources.NODES, ["n1"])
     assert DRIVER.leave(clients(kube), [N1]) == {}
     assert names(kube, "ipamblocks") | names(kube, "blockaffinities") | names(kube, "bgppeers") == set()
 
 
-def test_vxlan_without_bgp_has_no_peers(kube: Kubectl) -> None:
+def test_vxlan_without_bgp_has_no_peers(kube: Kube) -> None:
     kube.create([manifests.daemonset(), manifests.config("vxlan"), manifests.pool(vxlan="Always"), node("n1", 31)])
     network = read(kube)
     assert network.way.endswith("datastore kubernetes: VXLAN, pool 10.244.0.0/16")
     assert (network.needs.ports, DRIVER.join(clients(kube), [N1]), violations(kube, N1)) == ({}, {}, [])
 
 
-def test_policy_only_needs_no_objects(kube: Kubectl) -> None:
+def test_policy_only_needs_no_objects(kube: Kube) -> None:
     kube.create([manifests.daemonset(), manifests.config("none"), node("n1", 31)])
     assert read(kube).way.endswith("policy only, on top of another network")
     assert (DRIVER.join(clients(kube), [N1]), DRIVER.leave(clients(kube), [N1])) == ({}, {})
 
 
-def test_a_client_of_selected_reflectors_needs_no_peer_of_its_own(kube: Kubectl) -> None:
+def test_a_client_of_selected_reflectors_needs_no_peer_of_its_own(kube: Kube) -> None:
     kube.create(SELECTED)
-    kube.call(["annotate", "nodes", "m1", f"{CLUSTER_ID}=244.0.0.1"])
-    kube.call(["label", "nodes", "m1", "route-reflector=true"])
+    kube.annotate(["m1"], {CLUSTER_ID: "244.0.0.1"})
+    kube.label(["m1"], {"route-reflector": "true"})
     kube.create([node("n1", 31)])
     assert (violations(kube, N1), DRIVER.join(clients(kube), [N1]), peers(kube)) == ([], {}, set())
     assert read(kube).reflectors == ("m1",)
@@ -203,7 +204,7 @@ def test_a_client_of_selected_reflectors_needs_no_peer_of_its_own(kube: Kubectl)
     assert DRIVER.may_leave(read(kube), ["w1"], nodes(kube)) == ""
 
 
-def test_a_reflector_may_be_removed_after_a_new_one_has_joined(kube: Kubectl) -> None:
+def test_a_reflector_may_be_removed_after_a_new_one_has_joined(kube: Kube) -> None:
     kube.create([*SELECTED, node("r1", 2, reflector=True), node("n1", 31)])
     joining = host("n1", 31, cni_reflector=True)
     assert violations(kube, joining) == []
@@ -212,51 +213,51 @@ def test_a_reflector_may_be_removed_after_a_new_one_has_joined(kube: Kubectl) ->
     assert set(read(kube).reflectors or ()) == {"n1", "r1"}
     assert DRIVER.may_leave(read(kube), ["r1"], nodes(kube)) == ""
     DRIVER.join(clients(kube), [joining])
-    kube.delete("nodes", ["n1"])
+    kube.delete(resources.NODES, ["n1"])
     assert DRIVER.leave(clients(kube), [joining]) == {}
     assert read(kube).reflectors == ("r1",)
 
 
-def test_a_reflector_that_is_not_ready_does_not_count(kube: Kubectl) -> None:
+def test_a_reflector_that_is_not_ready_does_not_count(kube: Kube) -> None:
     kube.create([*SELECTED, node("r1", 2, reflector=True), node("r2", 3, reflector=True, ready=False)])
     assert "r1 is the last route reflector" in DRIVER.may_leave(read(kube), ["r1"], nodes(kube))
 
 
-def test_a_node_without_a_bgp_peer_is_refused(kube: Kubectl) -> None:
+def test_a_node_without_a_bgp_peer_is_refused(kube: Kube) -> None:
     kube.create(SELECTED)
     assert "no BGPPeer would give it a peer" in violations(kube, N1)[0]
 
 
-def test_where_each_node_has_its_own_peers_the_new_one_gets_them_both_ways(kube: Kubectl) -> None:
+def test_where_each_node_has_its_own_peers_the_new_one_gets_them_both_ways(kube: Kube) -> None:
     kube.create([*EXPLICIT, node("n1", 31), node("n2", 32)])
-    kube.call(["annotate", "nodes", "m1", f"{CLUSTER_ID}=244.0.0.1"])
+    kube.annotate(["m1"], {CLUSTER_ID: "244.0.0.1"})
     before = peers(kube)
     assert DRIVER.join(clients(kube), [N1, N2]) == {}
     both = {("n1", "10.0.0.1"), ("m1", "10.0.0.31"), ("n2", "10.0.0.1"), ("m1", "10.0.0.32")}
     assert peers(kube) == before | both
     # Said again, after a crash between the two.
-    kube.delete(f"bgppeers.{GROUP}", ["scaler-m1-10-0-0-31"])
+    kube.delete(Resource(GROUP, "bgppeers"), ["scaler-m1-10-0-0-31"])
     DRIVER.join(clients(kube), [N1, N2])
     assert peers(kube) == before | both
 
 
-def test_a_rollback_deletes_only_the_peers_of_its_node(kube: Kubectl) -> None:
+def test_a_rollback_deletes_only_the_peers_of_its_node(kube: Kube) -> None:
     kube.create([*EXPLICIT, node("n1", 31), node("n2", 32)])
-    kube.call(["annotate", "nodes", "m1", f"{CLUSTER_ID}=244.0.0.1"])
+    kube.annotate(["m1"], {CLUSTER_ID: "244.0.0.1"})
     DRIVER.join(clients(kube), [N1, N2])
     DRIVER.unjoin(clients(kube), N1)
     assert {pair for pair in peers(kube) if "10.0.0.31" in pair or "n1" in pair} == set()
     assert ("n2", "10.0.0.1") in peers(kube)
 
 
-def test_a_removal_also_deletes_peers_that_scaler_did_not_create(kube: Kubectl) -> None:
+def test_a_removal_also_deletes_peers_that_scaler_did_not_create(kube: Kube) -> None:
     kube.create(EXPLICIT)
-    kube.delete("nodes", ["w1"])
+    kube.delete(resources.NODES, ["w1"])
     assert DRIVER.leave(clients(kube), [host("w1", 21)]) == {}
     assert peers(kube) == set()
 
 
-def test_a_block_that_another_node_uses_stays_and_is_reported(kube: Kubectl) -> None:
+def test_a_block_that_another_node_uses_stays_and_is_reported(kube: Kube) -> None:
     kube.create([*MESH, *manifests.block("n1", "10.244.5.0/26", "n1", "w1")])
     assert DRIVER.leave(clients(kube), [N1]) == {
         "n1": "Calico's block 10.244.5.0/26 stays, since w1 has addresses out of it"
@@ -264,22 +265,15 @@ def test_a_block_that_another_node_uses_stays_and_is_reported(kube: Kubectl) -> 
     assert names(kube, "ipamblocks") == {"10-244-5-0-26"}
 
 
-def test_a_block_that_changed_after_it_was_read_stays(kube: Kubectl, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_block_that_changed_after_it_was_read_stays(kube: Kube, monkeypatch: pytest.MonkeyPatch) -> None:
     kube.create([*MESH, *manifests.block("n1", "10.244.5.0/26", "n1")])
-    call = kube.call
+    delete, blocks = kube.delete, Resource(GROUP, "ipamblocks")
 
-    def late(argv: Any, **more: Any) -> str:
-        if argv[:2] == ["delete", "--raw"] and "ipamblocks" in argv[2]:
-            patch = json.dumps({"spec": {"affinity": "host:w1"}})
-            call(["patch", f"ipamblocks.{GROUP}", "10-244-5-0-26", "--type=merge", "-p", patch])
-        return call(argv, **more)
+    def delete_late(resource: Resource, *more: Any, **options: Any) -> None:
+        if resource == blocks:
+            kube.patch(blocks, "10-244-5-0-26", {"spec": {"affinity": "host:w1"}})
+        delete(resource, *more, **options)
 
-    monkeypatch.setattr(kube, "call", late)
+    monkeypatch.setattr(kube, "delete", delete_late)
     assert "changed meanwhile" in DRIVER.leave(clients(kube), [N1])["n1"]
-    assert kube.get(f"ipamblocks.{GROUP}")[0]["spec"]["affinity"] == "host:w1"
-
-
-def nodes(kube: Kubectl) -> Any:
-    from scaler.gateways.kube import nodes as read_nodes  # noqa: PLC0415
-
-    return read_nodes(kube)
+    assert kube.get(blocks)[0]["spec"]["affinity"] == "host:w1"

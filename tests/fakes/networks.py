@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import copy
-import json
+import re
 from typing import TYPE_CHECKING, Any, cast
 
 from scaler.drivers.cni import Clients
-from scaler.gateways.kube import KubeError
+from scaler.drivers.cni.calico.objects import GROUP
+from scaler.gateways.kube.resources import Resource
 from scaler.gateways.ssh import SshResult
+from tests.fakes.clock import FakeClock
 from tests.fakes.etcd import FakeEtcd
+from tests.fakes.kube import FakeKube
 from tests.unit.examples import M1, cluster
 
 if TYPE_CHECKING:
@@ -18,61 +21,40 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host
 
 JsonObject = dict[str, Any]
-_KINDS = {
-    "DaemonSet": "daemonsets.apps",
-    "ConfigMap": "configmaps",
-    "Node": "nodes",
-    "CiliumNode": "ciliumnodes.cilium.io",
-}
-_CALICO = ".crd.projectcalico.org"
+_CALICO = (
+    *("IPPool", "BGPConfiguration", "FelixConfiguration", "BGPPeer", "GlobalNetworkPolicy"),
+    *("BlockAffinity", "IPAMBlock", "IPAMConfig"),
+)
 
 
-class ObjectsApi:
-    """Objects by their kinds; of a kind that nobody installed it says what the real one says."""
+class ObjectsApi(FakeKube):
+    """An API server that has ``listed`` and ``pods`` as a test has left them; with ``kinds``, it has Calico's CRDs."""
 
     def __init__(self, objects: Iterable[JsonObject], *, kinds: bool = True) -> None:
-        self.objects = [copy.deepcopy(each) for each in objects]
+        super().__init__(FakeClock())
+        self.listed = [copy.deepcopy(each) for each in objects]
         self.pods: list[JsonObject] = []
-        self.called: list[list[str]] = []
-        self.log = ""
-        self.probed = ""
-        self._kinds = kinds
+        self.custom.append(Resource("cilium.io", "ciliumnodes", "v2", "CiliumNode"))
+        for kind in _CALICO if kinds else ():
+            self.custom.append(Resource(GROUP, re.sub("y$", "ie", kind.lower()) + "s", "v1", kind))
+        self.before_get.append(self._publish)
+        self._publish()
 
-    def get(self, kind: str, names: Iterable[str] = (), *, namespace: str = "") -> list[JsonObject]:
-        wanted = list(names)
-        if kind.endswith(_CALICO) and not self._kinds:
-            raise KubeError(f'error: the server doesn\'t have a resource type "{kind}"')
-        return [
-            each
-            for each in self.objects
-            if self._plural(each) == kind
-            and (not wanted or each["metadata"]["name"] in wanted)
-            and (not namespace or each["metadata"].get("namespace") == namespace)
-        ]
+    def _publish(self) -> None:
+        self.objects.clear()
+        for each in (*self.listed, *self.pods):
+            self.objects[each["kind"], each["metadata"].get("namespace", ""), each["metadata"]["name"]] = each
 
-    def call(self, argv: Sequence[str], *, stdin: str = "", timeout: float = 30) -> str:
-        del stdin, timeout
-        self.called.append(list(argv))
-        if argv[:2] == ["get", "pods"]:
-            on = next(word for word in argv if word.startswith("--field-selector")).rpartition("=")[2]
-            return json.dumps({"items": [pod for pod in self.pods if pod["spec"]["nodeName"] == on]})
-        if argv[:2] == ["get", "events"]:
-            return json.dumps({"items": [{"message": self.probed}] if self.probed else []})
-        if argv[0] == "logs":
-            return self.log
-        return ""
-
-    @staticmethod
-    def _plural(told: JsonObject) -> str:
-        word = str(told["kind"]).lower()
-        plural = f"{word[:-1]}ies" if word.endswith("y") else f"{word}s"
-        return _KINDS.get(told["kind"], plural + _CALICO)
+    def _start_pods(self) -> None:
+        """Leave the pods in the state that the test has set."""
 
     def run_pod(self, daemonset: str, node: str, *, ready: bool = True) -> None:
         condition = {"type": "Ready", "status": str(ready)}
         self.pods.append(
             {
+                "kind": "Pod",
                 "metadata": {
+                    "namespace": next(x["metadata"]["namespace"] for x in self.listed if x["kind"] == "DaemonSet"),
                     "name": f"{daemonset}-{node}",
                     "ownerReferences": [{"kind": "DaemonSet", "name": daemonset}],
                 },
@@ -83,7 +65,7 @@ class ObjectsApi:
 
 
 class TableSsh:
-    """Hosts that answer by what ``answer`` says."""
+    """Hosts that respond with the result of ``answer``."""
 
     def __init__(
         self, answer: Callable[[Host, Sequence[str]], SshResult] = lambda _host, _argv: SshResult(0, "", "")
@@ -97,7 +79,7 @@ class TableSsh:
 
 def clients(api: ObjectsApi, *, etcd: FakeEtcd | None = None, ssh: TableSsh | None = None, **settings: Any) -> Clients:
     known = cluster(**settings) if settings else cluster()
-    return Clients(known, cast("Any", api), cast("Any", ssh or TableSsh()), cast("Any", etcd or FakeEtcd.of(M1.name)))
+    return Clients(known, api, cast("Any", ssh or TableSsh()), cast("Any", etcd or FakeEtcd.of(M1.name)))
 
 
 def node(name: str, number: int, *, ready: bool = True, cidr: str = "", **more: Any) -> JsonObject:

@@ -4,6 +4,7 @@ from typing import TYPE_CHECKING, Any
 
 from scaler.verify.checks import CheckTarget, Facts, Peer, is_ready
 from tests.fakes.clock import FakeClock
+from tests.fakes.kube import FakeKube
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -33,8 +34,8 @@ class FakeCheckContext:
         self.by_kind: dict[str, list[dict[str, Any]]] = {}
         self.answers: Callable[[str, str, str], str] = lambda _part, _container, _script: ""
         self.passes: Callable[[int], None] = lambda _: None
-        self.called: list[tuple[str, ...]] = []
-        self.forwarded = b""
+        self.kube = FakeKube(self.clock)
+        self.namespace = "default"
         self.ends = True
 
     def add(self, part: str, *, ready: bool = True, containers: dict[str, Any] | None = None, **more: Any) -> None:
@@ -71,15 +72,6 @@ class FakeCheckContext:
 
     def run(self, part: str, script: str, container: str = "") -> str:
         return self.answers(part, container, script)
-
-    def call(self, *argv: str, stdin: str = "") -> str:
-        del stdin
-        self.called.append(argv)
-        return self.answers("kubectl", "", " ".join(argv))
-
-    def fetch_forwarded(self, part: str, port: int, path: str) -> bytes:
-        del part, port, path
-        return self.forwarded
 
     def delete_pod(self, part: str, seconds: float) -> str:
         if not self.ends:

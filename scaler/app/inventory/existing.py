@@ -1,28 +1,52 @@
-"""Read from the API of an existing cluster what its inventory needs."""
+"""Read from the API of an existing cluster what its inventory needs, for ``adopt`` and ``inventory new``."""
 
 from __future__ import annotations
 
-import json
-import shutil
+from functools import partial
 from itertools import count
-from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 from urllib.parse import urlsplit
 
 import yaml
+from pydantic import Field
 
-from scaler.errors import InputError, ScalerError
-from scaler.gateways import kube
-from scaler.gateways.kube import Kubectl
-from scaler.gateways.local.places import cache_dir
+from scaler.errors import ScalerError
+from scaler.gateways.kube import JsonObject, Kube, resources
+from scaler.gateways.kube.kubeconfig_export import export
+from scaler.model.base import Value
 from scaler.model.endpoints import is_loopback, join_host_port
 from scaler.model.network import DAEMONSETS
+from scaler.model.state import ApiObject, Node
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Callable, Iterable, Iterator
+    from pathlib import Path
 
-    from scaler.gateways.kube import Kube
-    from scaler.model.state import Node
+
+class Service(ApiObject):
+    """A Service: its name, namespace and address."""
+
+    name: str
+    namespace: str
+    address: str
+    ports: tuple[int, ...] = ()
+
+
+class ApiReading(Value):
+    """What the API reports: Nodes, Services, masters by their endpoints, DaemonSets, and images on each Node."""
+
+    version: str
+    nodes: tuple[Node, ...]
+    services: tuple[Service, ...] = ()
+    masters: tuple[str, ...] = ()
+    daemonsets: tuple[str, ...] = ()
+    images: dict[str, tuple[str, ...]] = Field(default={})
+    kubeadm: bool = False
+    network_daemonset: bool = False
+
+    def node_at(self, address: str) -> Node | None:
+        """Return the Node with this address."""
+        return next((node for node in self.nodes if node.internal_ip == address), None)
 
 
 class Existing(NamedTuple):
@@ -34,30 +58,75 @@ class Existing(NamedTuple):
     kubeconfig: str
 
 
+def read_api(kube: Kube, *, best_effort: bool = False) -> ApiReading:
+    """Read the objects that show a cluster's hosts and networks; with ``best_effort``, only its Nodes are required."""
+    version, objects = kube.version(), kube.get(resources.NODES)
+    get: Callable[..., list[JsonObject]] = partial(_get_optional, kube) if best_effort else kube.get
+    objects += get(resources.DAEMON_SETS)
+    objects += get((resources.SERVICES, resources.ENDPOINTS), ["kubernetes"], namespace="default")
+    objects += get(resources.SERVICES, namespace="kube-system")
+    objects += get(resources.CONFIG_MAPS, ["kubeadm-config"], namespace="kube-system")
+    return api_reading(version, objects)
+
+
+def api_reading(version: str, objects: Iterable[JsonObject]) -> ApiReading:
+    """Return what the inventory needs of these ``objects``."""
+    nodes, services, masters, daemonsets = list[Node](), list[Service](), list[str](), list[str]()
+    images, kubeadm = dict[str, tuple[str, ...]](), False
+    network = False
+    for each in objects:
+        name, namespace = each["metadata"]["name"], each["metadata"].get("namespace", "")
+        if each["kind"] == "Node":
+            nodes.append(Node.model_validate(each))
+            listed = each.get("status", {}).get("images") or ()
+            images[name] = tuple(image for entry in listed for image in entry.get("names") or ())
+        elif each["kind"] == "Service":
+            spec = each["spec"]
+            ports = tuple(port["port"] for port in spec.get("ports") or ())
+            services.append(
+                Service(name=name, namespace=namespace, address=spec.get("clusterIP") or "None", ports=ports)
+            )
+        elif each["kind"] == "Endpoints" and (namespace, name) == ("default", "kubernetes"):
+            masters += [a["ip"] for subset in each.get("subsets") or () for a in subset.get("addresses") or ()]
+        elif each["kind"] == "DaemonSet":
+            daemonsets.append(name)
+            volumes = each.get("spec", {}).get("template", {}).get("spec", {}).get("volumes") or ()
+            network |= name in DAEMONSETS or any("/cni" in v.get("hostPath", {}).get("path", "") for v in volumes)
+        elif each["kind"] == "ConfigMap" and name == "kubeadm-config":
+            kubeadm = True
+    return ApiReading(
+        version=version,
+        nodes=tuple(nodes),
+        services=tuple(services),
+        masters=tuple(masters),
+        daemonsets=tuple(daemonsets),
+        images=images,
+        kubeadm=kubeadm,
+        network_daemonset=network,
+    )
+
+
 def read(path: Path) -> Existing:
-    """Query the cluster of the kubeconfig ``path`` with the kubectl of this machine; nothing is changed."""
-    binary = shutil.which("kubectl")
-    if binary is None:
-        raise InputError(
-            "there is no kubectl on this machine", hint="install any version, or leave out --from-kubeconfig"
-        )
-    client = Kubectl(Path(binary), path, cache_dir() / "kubectl" / "new")
-    config = client.call(["config", "view", "--minify", "--flatten", "--raw"])
-    state = kube.inspect(client)
-    addresses = _servers(client)
+    """Query the cluster of the kubeconfig ``path``; nothing is changed."""
+    config = export(path, "default").document()
+    client = Kube.connect(path, proxy_variables=True)
+    state = read_api(client, best_effort=True)
+    addresses = set(state.masters)
     masters = {node.name: node.internal_ip for node in state.nodes if node.internal_ip in addresses or _is_master(node)}
     known = set(masters.values())
     # The masters of some installers are not nodes.
     free = (name for number in count(1) if (name := f"m{number}") not in {node.name for node in state.nodes})
     masters |= dict(zip(free, sorted(addresses - known), strict=False))
     workers = {node.name: node.internal_ip for node in state.nodes if node.name not in masters}
-    variables = dict(_variables(client, state.nodes))
-    variables["kubernetes_version"] = state.server_version.partition("-")[0].partition("+")[0]
-    server = urlsplit(yaml.safe_load(config)["clusters"][0]["cluster"]["server"])
+    variables = dict(_variables(client, state))
+    variables["kubernetes_version"] = state.version.partition("-")[0].partition("+")[0]
+    server = urlsplit(config["clusters"][0]["cluster"]["server"])
     host = server.hostname or ""
     if not is_loopback(host):
         variables["api_endpoint"] = join_host_port(host, server.port or 443)
-    return Existing(masters, workers, {name: value for name, value in variables.items() if value}, config)
+    return Existing(
+        masters, workers, {name: value for name, value in variables.items() if value}, yaml.safe_dump(config)
+    )
 
 
 def _is_master(node: Node) -> bool:
@@ -65,28 +134,22 @@ def _is_master(node: Node) -> bool:
     return bool(roles & node.metadata.labels.keys()) or node.metadata.labels.get("kubernetes.io/role") == "master"
 
 
-def _servers(client: Kube) -> set[str]:
-    """Return the addresses of the API servers, as they report them themselves."""
-    found = _get(client, "endpoints", "kubernetes", namespace="default")
-    return {address["ip"] for subset in found.get("subsets") or () for address in subset.get("addresses") or ()}
-
-
-def _variables(client: Kube, nodes: tuple[Node, ...]) -> Iterator[tuple[str, str]]:
+def _variables(client: Kube, state: ApiReading) -> Iterator[tuple[str, str]]:
     """Yield the variables that the API reports: not every cluster has all of these objects."""
-    dns = _get(client, "services", "kube-dns", namespace="kube-system")
-    yield "cluster_dns", dns.get("spec", {}).get("clusterIP", "")
-    kubeadm = _data(client, "kubeadm-config", "ClusterConfiguration").get("networking") or {}
-    proxy = _data(client, "kube-proxy", "config.conf")
-    services = _get(client, "servicecidrs.networking.k8s.io", "kubernetes").get("spec", {}).get("cidrs") or [""]
-    yield "service_cidr", services[0] or _first(kubeadm.get("serviceSubnet"))
+    yield "cluster_dns", next((each.address for each in state.services if each.name == "kube-dns"), "")
+    kubeadm = _read_document(client, "kubeadm-config", "ClusterConfiguration").get("networking") or {}
+    proxy = _read_document(client, "kube-proxy", "config.conf")
+    ranges = _get_optional(client, resources.SERVICE_CIDRS, ["kubernetes"])
+    services = next((cidr for each in ranges for cidr in each["spec"].get("cidrs") or ()), "")
+    yield "service_cidr", services or _first(kubeadm.get("serviceSubnet"))
     yield "pod_cidr", _first(kubeadm.get("podSubnet")) or _first(proxy.get("clusterCIDR"))
     yield "cluster_domain", kubeadm.get("dnsDomain") or ""
-    runtimes = {node.status.info.runtime_version for node in nodes}
+    runtimes = {node.status.info.runtime_version for node in state.nodes}
     versions = sorted(text.removeprefix("containerd://").partition("-")[0] for text in runtimes if "containerd" in text)
     yield "containerd_version", versions[-1] if versions else ""
-    sets = {each["metadata"]["name"] for each in _list(client, "daemonsets")}
-    yield "cni", next((cni for name, cni in DAEMONSETS.items() if name in sets), "")
-    etcd = [each for pod in _list(client, "pods", "-l=component=etcd") for each in pod["spec"]["containers"]]
+    yield "cni", next((cni for name, cni in DAEMONSETS.items() if name in state.daemonsets), "")
+    pods = _get_optional(client, resources.PODS, labels="component=etcd")
+    etcd = [each for pod in pods for each in pod["spec"]["containers"]]
     yield "etcd_version", etcd[0]["image"].rpartition(":")[2].removeprefix("v").partition("-")[0] if etcd else ""
 
 
@@ -95,25 +158,18 @@ def _first(networks: str | None) -> str:
     return (networks or "").partition(",")[0].strip()
 
 
-def _get(client: Kube, kind: str, name: str, *, namespace: str = "") -> dict[str, Any]:
-    """Return one object; empty if the cluster does not have it, or does not know the kind."""
+def _get_optional(client: Kube, *what: Any, **where: Any) -> list[JsonObject]:  # noqa: ANN401 - those of Kube.get
+    """Return objects; none if the user may not read them, or the cluster does not have the resource."""
     try:
-        return next(iter(client.get(kind, [name], namespace=namespace)), {})
-    except ScalerError:
-        return {}
-
-
-def _list(client: Kube, kind: str, *more: str) -> list[dict[str, Any]]:
-    """Return the objects of all namespaces; none if the user may not list them."""
-    try:
-        return list(json.loads(client.call(["get", kind, "--all-namespaces", *more, "-o", "json"]))["items"])
+        return client.get(*what, **where)
     except ScalerError:
         return []
 
 
-def _data(client: Kube, name: str, key: str) -> dict[str, Any]:
+def _read_document(client: Kube, name: str, key: str) -> JsonObject:
     """Return a YAML document in a ConfigMap of kube-system."""
-    text = (_get(client, "configmaps", name, namespace="kube-system").get("data") or {}).get(key, "")
+    found = _get_optional(client, resources.CONFIG_MAPS, [name], namespace="kube-system")
+    text = (found[0].get("data") or {}).get(key, "") if found else ""
     try:
         parsed = yaml.safe_load(text)
     except yaml.YAMLError:

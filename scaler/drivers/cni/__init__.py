@@ -10,6 +10,7 @@ from scaler.discovery import found
 from scaler.errors import InputError
 from scaler.gateways.etcd import Etcd
 from scaler.gateways.kube import Kube
+from scaler.gateways.kube.resources import Resource
 from scaler.gateways.ssh import Ssh
 from scaler.model.facts import HostFacts
 from scaler.model.inventory import Cluster, Host, Settings
@@ -50,14 +51,14 @@ class Cni(Protocol):
 
     ``roles`` are scaler's own Ansible roles that put files on a node. With ``needs_pod_cidr`` the API must assign a pod
     CIDR to a node first. ``plugins`` are standard CNI plugins that must be installed by something else. ``node_kinds``
-    are kinds of the API: the network keeps an object of each with the node's name, and does not delete it. A driver
+    are API resources: the network keeps an object of each with the node's name, and does not delete it. A driver
     reads the settings of the cluster again each time and never guesses them, and every method may be repeated.
     """
 
     roles: tuple[str, ...]
     needs_pod_cidr: bool
     plugins: tuple[str, ...]
-    node_kinds: tuple[str, ...]
+    node_kinds: tuple[Resource, ...]
 
     def brought_by_scaler(self, settings: Settings) -> bool:
         """Return whether scaler itself installs the network's daemons, so that a cluster's first node joins it too."""
@@ -93,7 +94,7 @@ class Plain:
     roles: tuple[str, ...] = ()
     needs_pod_cidr = False
     plugins: tuple[str, ...] = ()
-    node_kinds: tuple[str, ...] = ()
+    node_kinds: tuple[Resource, ...] = ()
 
     def brought_by_scaler(self, settings: Settings) -> bool:
         """Return False: scaler installs no daemons."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Literal
 
 from scaler.drivers.cni import Clients, Cni, Lacking, Plain, daemonset
+from scaler.gateways.kube.resources import Resource
 from scaler.model import versions
 from scaler.model.network import Needs, Network
 
@@ -15,7 +16,7 @@ if TYPE_CHECKING:
 
 NAMESPACES = ("kube-system", "cilium")
 _CONFIG = "cilium-config"
-_KIND = "ciliumnodes.cilium.io"
+_NODES = Resource("cilium.io", "ciliumnodes")
 # The oldest kernel of each version, by Cilium's system requirements.
 KERNELS = {"1.0": "4.9.17", "1.14": "4.19.57", "1.16": "5.4", "1.18": "5.10"}
 # The oldest kernel with which Cilium can replace kube-proxy, by its guide to running without kube-proxy.
@@ -30,7 +31,7 @@ class Cilium(Plain):
     Its agent creates a CiliumNode for each node; scaler deletes it together with the Node.
     """
 
-    node_kinds: tuple[str, ...] = (_KIND,)
+    node_kinds: tuple[Resource, ...] = (_NODES,)
 
     def read(self, clients: Clients) -> Network:
         """Return how Cilium is set up, by cilium-config and the version of the agent's image."""
@@ -68,7 +69,7 @@ class Cilium(Plain):
         """Check that the agent is Ready on each node, and has created its CiliumNode with the node's address."""
         found = daemonset.find(clients.kube, "cilium", NAMESPACES, "cilium-agent")
         cilium_nodes = {
-            each["metadata"]["name"]: each for each in clients.kube.get(_KIND, [host.name for host in hosts])
+            each["metadata"]["name"]: each for each in clients.kube.get(_NODES, [host.name for host in hosts])
         }
         lacking = {}
         for host in hosts:

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import json
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import PreflightError
-from scaler.gateways.kube import KubeError
+from scaler.gateways.kube import KubeError, resources
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -38,9 +37,8 @@ class DaemonSet(NamedTuple):
 def find(kube: Kube, name: str, namespaces: Sequence[str], container: str = "") -> DaemonSet:
     """Return the DaemonSet called ``name`` in the first of ``namespaces`` that has it; raises PreflightError."""
     for namespace in namespaces:
-        found = kube.get("daemonsets.apps", [name], namespace=namespace)
-        if found:
-            return _parse(kube, found[0], namespace, container)
+        if found := kube.find(resources.DAEMON_SETS, name, namespace=namespace):
+            return _parse(kube, found, namespace, container)
     raise PreflightError(
         f"there is no DaemonSet {name} in {' or '.join(namespaces)}",
         hint="correct cni in the inventory: it names the network that the cluster has; nothing was changed",
@@ -56,7 +54,8 @@ def _parse(kube: Kube, manifest: JsonObject, namespace: str, container: str) -> 
         reference = (each.get("valueFrom") or {}).get("configMapKeyRef")
         if reference:
             name = reference["name"]
-            maps.setdefault(name, read_config_map(kube, name, namespace))
+            if name not in maps:
+                maps[name] = read_config_map(kube, name, namespace)
             environment[each["name"]] = maps[name].get(reference["key"], "")
         else:
             environment[each["name"]] = str(each.get("value", ""))
@@ -81,8 +80,8 @@ def version_of(image: str) -> str:
 
 def read_config_map(kube: Kube, name: str, namespace: str) -> Mapping[str, str]:
     """Return the data of a ConfigMap; empty if there is none."""
-    found = kube.get("configmaps", [name], namespace=namespace)
-    return dict(found[0].get("data") or {}) if found else {}
+    found = kube.find(resources.CONFIG_MAPS, name, namespace=namespace)
+    return dict(found.get("data") or {}) if found else {}
 
 
 def has_wrong_address(host: Host, address: str, addresses: Mapping[str, str], nodes: Sequence[Node]) -> bool:
@@ -97,9 +96,7 @@ def has_wrong_address(host: Host, address: str, addresses: Mapping[str, str], no
 
 def why_not_ready(kube: Kube, daemonset: DaemonSet, node: str) -> str:
     """Return why no pod of ``daemonset`` is Ready on ``node``; empty if one is."""
-    argv = ["get", "pods", "-n", daemonset.namespace, f"--field-selector=spec.nodeName={node}", "-o", "json"]
-    pods: list[dict[str, Any]] = json.loads(kube.call(argv))["items"]
-    for pod in pods:
+    for pod in kube.get(resources.PODS, namespace=daemonset.namespace, fields=f"spec.nodeName={node}"):
         owners = pod["metadata"].get("ownerReferences") or ()
         if any(owner["kind"] == "DaemonSet" and owner["name"] == daemonset.name for owner in owners):
             status = pod.get("status", {})
@@ -130,9 +127,9 @@ def _why_not_ready(kube: Kube, daemonset: DaemonSet, pod: JsonObject) -> str:
 
 def _last_probe_failure(kube: Kube, namespace: str, pod: str) -> str:
     """Return the last line of the latest failed probe of a running pod."""
-    chosen = f"--field-selector=involvedObject.name={pod},reason=Unhealthy"
+    chosen = f"involvedObject.name={pod},reason=Unhealthy"
     with suppress(KubeError):
-        events = json.loads(kube.call(["get", "events", "-n", namespace, chosen, "-o", "json"]))["items"]
+        events = kube.get(resources.EVENTS, namespace=namespace, fields=chosen)
         events.sort(key=lambda each: each.get("lastTimestamp") or "")
         return events[-1]["message"].strip().splitlines()[-1] if events else ""
     return ""
@@ -140,5 +137,5 @@ def _last_probe_failure(kube: Kube, namespace: str, pod: str) -> str:
 
 def _last_log_line(kube: Kube, namespace: str, pod: str, container: str) -> str:
     with suppress(KubeError):
-        return kube.call(["logs", "-n", namespace, pod, "-c", container, "--previous", "--tail=1"]).strip()
+        return kube.logs(namespace, pod, container=container, previous=True, tail=1).strip()
     return ""

@@ -88,7 +88,7 @@ class Routed(Plain):
         """Label the hosts with ``cni_reflector``; the BIRD of every node reads the label from the API."""
         wanted = [host.name for host in hosts if host.variables.get("cni_reflector")]
         if wanted and clients.cluster.settings.cni_routing == "bgp-reflector":
-            clients.kube.call(["label", "nodes", *wanted, "--overwrite", f"{REFLECTOR_LABEL}=true"])
+            clients.kube.label(wanted, {REFLECTOR_LABEL: "true"})
         return {}
 
     def lacking(self, clients: Clients, hosts: Sequence[Host]) -> Mapping[str, Lacking]:

@@ -14,6 +14,7 @@ from typing import Any, Literal, NamedTuple, Protocol
 
 from scaler.discovery import found
 from scaler.errors import InputError
+from scaler.gateways.kube import Kube
 from scaler.model.verification import Outcome, Result
 
 PORT = 8080
@@ -128,6 +129,8 @@ class CheckContext(Protocol):
 
     target: CheckTarget
     stages: dict[str, float]
+    kube: Kube
+    namespace: str
 
     def pod(self, part: str) -> dict[str, Any] | None:
         """Return the node's pod of a part, or a pod by its name, as last read from the API."""
@@ -143,12 +146,6 @@ class CheckContext(Protocol):
 
     def run(self, part: str, script: str, container: str = "") -> str:
         """Run a script in the node's pod of a part; return its output."""
-
-    def call(self, *argv: str, stdin: str = "") -> str:
-        """Run kubectl in the test namespace."""
-
-    def fetch_forwarded(self, part: str, port: int, path: str) -> bytes:
-        """Return the response of a pod's HTTP server through kubectl port-forward."""
 
     def delete_pod(self, part: str, seconds: float) -> str:
         """Delete the node's pod of a part gracefully; return why it still exists after ``seconds``."""

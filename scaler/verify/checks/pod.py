@@ -43,13 +43,13 @@ def _volumes(target: CheckTarget) -> str:
 
 
 def _logs_answer(context: CheckContext) -> str:
-    output = context.call("logs", context.target.name("main"))
+    output = context.kube.logs(context.namespace, context.target.name("main"), container="main")
     return "" if LOG_LINE in output else "the pod's log is empty"
 
 
 def _port_forward(context: CheckContext) -> str:
-    result = context.fetch_forwarded("main", PORT, "/name").decode(errors="replace").strip()
     wanted = context.target.name("main")
+    result = context.kube.fetch_forwarded(context.namespace, wanted, PORT, "/name").decode(errors="replace").strip()
     return "" if result == wanted else f"{result or 'nothing'} came through the forwarded port, not {wanted}"
 
 
@@ -107,7 +107,7 @@ CHECKS = (
     JoinCheck("exec-answers", "node", lambda _: "true", group="access", full=False),
     # What a pod on the node printed can be read through the API.
     ApiCheck("logs-answer", "access", _logs_answer, full=False),
-    # A port of a pod on the node answers through kubectl port-forward.
+    # A port of a pod on the node answers through port-forward.
     ApiCheck("port-forward", "access", _port_forward),
     # A pod has processes, network, mounts and a host name of its own, and none of the host's.
     ApiCheck("pod-namespaces", "namespaces", _pod_namespaces, needs=("main", "host")),

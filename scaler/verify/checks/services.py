@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-import json
-
+from scaler.gateways.kube import resources
 from scaler.verify.checks import (
     NO_DNS,
     OTHER_NODE,
@@ -47,8 +46,8 @@ def _load_balancer(context: CheckContext) -> str | Absent:
 
 
 def _address(context: CheckContext) -> str:
-    parsed = json.loads(context.call("get", "service", f"{context.target.prefix}balanced", "--output=json"))
-    points = parsed.get("status", {}).get("loadBalancer", {}).get("ingress")
+    service = context.kube.find(resources.SERVICES, f"{context.target.prefix}balanced", namespace=context.namespace)
+    points = (service or {}).get("status", {}).get("loadBalancer", {}).get("ingress")
     return str(points[0].get("ip") or points[0].get("hostname") or "") if points else ""
 
 

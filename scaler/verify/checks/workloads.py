@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from scaler.gateways.kube import resources
 from scaler.verify.checks import DELETION_SECONDS, ApiCheck, CheckContext, is_ready
 
 _SECONDS = 45.0
@@ -24,7 +25,9 @@ def _deployment_rolls(context: CheckContext) -> str:
     if not context.until(lambda: done(1), _SECONDS):
         return f"a Deployment of one pod did not become available within {_SECONDS:g} s"
     before = _pods(context, name)
-    context.call("set", "env", f"deployment/{name}", "VERSION=2")
+    container = {"name": "rolled", "env": [{"name": "VERSION", "value": "2"}]}
+    changes = {"spec": {"template": {"spec": {"containers": [container]}}}}
+    context.kube.patch(resources.DEPLOYMENTS, name, changes, namespace=context.namespace, strategic=True)
     if not context.until(lambda: done(2), _SECONDS):
         return f"a Deployment was not rolled to its new version within {_SECONDS:g} s"
     # pod-life measures how long a deletion takes, once no other check keeps the node busy.
@@ -62,7 +65,7 @@ def _statefulset_orders(context: CheckContext) -> str:
         if output != name:
             return f"pod {name} of a StatefulSet has the host name {output}"
     before = (context.pod(first) or {})["metadata"]["uid"]
-    context.call("delete", "pod", first, "--wait=false")
+    context.kube.delete(resources.PODS, [first], namespace=context.namespace)
 
     def replaced() -> bool:
         found = context.pod(first)

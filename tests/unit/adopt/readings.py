@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from scaler.adopt.model import ApiReading, ClusterReading, HostFacts, HostReading, api_reading
+from scaler.adopt.model import ClusterReading, HostFacts, HostReading
+from scaler.app.inventory.existing import ApiReading, api_reading
 from scaler.facts.components.collect import ApiServer, SetUp, Unit
 from scaler.facts.components.model import Machine
 

@@ -10,7 +10,8 @@ import yaml
 
 from scaler.adopt import files, hosts
 from scaler.adopt.hosts import Login
-from scaler.adopt.model import ApiReading, Binary, ClusterReading, HostFacts, HostReading
+from scaler.adopt.model import Binary, ClusterReading, HostFacts, HostReading
+from scaler.app.inventory.existing import ApiReading
 from scaler.errors import InputError, PreflightError
 from scaler.facts.components.collect import SetUp
 from scaler.facts.components.model import Machine

@@ -25,7 +25,7 @@ from scaler.model.network import Network
 from scaler.model.verification import NodeResult, Result
 from scaler.verify.namespace import HOLDER_ANNOTATION
 from tests.fakes.context import host
-from tests.fakes.kube import all_well
+from tests.fakes.kube import Request, all_well
 from tests.fakes.session import FakeSession, Opened, session
 
 if TYPE_CHECKING:
@@ -57,6 +57,10 @@ def run_verify(live: FakeSession, *names: str, checks: Sequence[str] = JOIN, **m
 
 def namespaces(live: FakeSession) -> set[str]:
     return set(live.fakes.kube.of("Namespace")) - {"default", "kube-system"}
+
+
+def creates_pod(request: Request) -> bool:
+    return request[:2] == ("create", "Pod")
 
 
 def invoked(*argv: str) -> Invoked:
@@ -106,7 +110,7 @@ def test_many_nodes_are_verified_in_batches(live: FakeSession, monkeypatch: pyte
 
 
 def test_the_namespace_is_deleted_after_an_error(live: FakeSession) -> None:
-    live.fakes.kube.refuse = lambda argv: "denied" if list(argv[:2]) == ["apply", "Pod"] else None
+    live.fakes.kube.refuse = lambda request: "denied" if creates_pod(request) else None
     with pytest.raises(ScalerError, match="cannot be created"):
         run_verify(live)
     assert namespaces(live) == set()
@@ -118,23 +122,20 @@ def test_the_namespace_is_deleted_after_a_signal_despite_a_second_one(
 ) -> None:
     sent: list[str] = []
 
-    def interrupt(argv: Sequence[str]) -> None:
-        if list(argv[:2]) == ["apply", "Pod"] or (sent and "delete" in argv[0]):
-            sent.append(argv[0])
+    def interrupt(request: Request) -> None:
+        if creates_pod(request) or (sent and request.verb == "delete"):
+            sent.append(request.verb)
             os.kill(os.getpid(), number)
 
     live.fakes.kube.refuse = interrupt
     with pytest.raises(KeyboardInterrupt):
         run_verify(live)
-    assert sent[:2] == ["apply", "delete"]
+    assert sent[:2] == ["create", "delete"]
     assert namespaces(live) == set()
 
 
 def test_a_failed_cleanup_is_an_error(live: FakeSession) -> None:
-    def goes_away(argv: Sequence[str]) -> str | None:
-        return "not now" if list(argv[:2]) == ["delete", "namespaces"] else None
-
-    live.fakes.kube.refuse = goes_away
+    live.fakes.kube.refuse = lambda request: "not now" if request[:2] == ("delete", "Namespace") else None
     done = run_verify(live)
     assert "not now" in done.left
     error = use_case.error(done)

@@ -13,8 +13,10 @@ from typer.testing import CliRunner
 
 from scaler.app import session as sessions
 from scaler.cli.main import app
+from scaler.gateways.kube import resources
 from scaler.model.clouds import MANAGED
 from tests.fakes import context
+from tests.fakes.kube import Status
 from tests.fakes.leaving import inhabit
 from tests.fakes.session import FakeSession, Opened, session
 
@@ -34,7 +36,7 @@ class Site:
         hosts = context.hosts("n1", "n2", "n3")
         self.live: FakeSession = session(directory, hosts, workers=hosts[:2], standby=hosts[2:])
         self.kube = self.live.fakes.kube
-        self.kube.delete("nodes", ["w1"])
+        self.kube.delete(resources.NODES, ["w1"])
         inhabit(self.live.fakes, directory, "n1", "n2")
         self.kube.add_pod("web", "n2", "ReplicaSet/web")
         self.kube.add("Namespace", "kube-public")
@@ -137,8 +139,21 @@ def test_a_drain_continues_with_a_warning_if_no_namespace_may_be_created(site: S
 
 
 def test_a_webhook_that_is_down_refuses_the_plan_and_fails_the_check_before_the_drain(site: Site) -> None:
-    site.require("Pod", lambda _: False, 'failed calling webhook "x.io"')
+    down = Status(500, "InternalError", 'failed calling webhook "x.io"')
+    site.kube.refuse = lambda request: down if request[:2] == ("create", "Pod") else None
     assert (site.run(*REMOVE[:2], "--plan")[0], site.run(*REMOVE)[0], site.kube.evicted) == (4, 9, [])
+
+
+def test_a_webhook_without_support_for_dry_runs_refuses_no_plan(site: Site) -> None:
+    status = Status(400, "BadRequest", 'admission webhook "x.io" does not support dry run')
+    site.kube.refuse = lambda request: status if request[:2] == ("create", "Pod") else None
+    site.must_pass(*ADD[:2], "--plan")
+
+
+def test_a_namespace_without_its_service_account_yet_is_waited_for(site: Site) -> None:
+    early = iter(["error looking up service account x/default"] * 50)
+    site.kube.refuse = lambda request: next(early, None) if request[:2] == ("create", "Pod") else None
+    site.must_pass(*ADD)
 
 
 def test_a_plan_creates_nothing(site: Site) -> None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import subprocess
 from typing import TYPE_CHECKING, Any
 
@@ -19,6 +18,8 @@ from tests.fakes.scene import TARGET, FakeCheckContext
 if TYPE_CHECKING:
     from collections.abc import Callable
     from pathlib import Path
+
+    from tests.fakes.kube import Request
 
 UID = "7a0c3c10-24bb-4ad8-9d42-6f4bdb5cf1e2"
 ID = "0f1e2d3c"
@@ -38,17 +39,18 @@ def slices(name: str, *addresses: str, ready: bool = True) -> dict[str, Any]:
 
 def test_a_log_is_read_through_the_api() -> None:
     context = FakeCheckContext()
-    context.answers = lambda _part, _container, script: f"{LOG_LINE}\n" if script == "logs main-0" else ""
+    context.kube.add_pod("main-0", "n1")
+    context.kube.pod_log = lambda _: f"{LOG_LINE}\n"
     assert inspect("logs-answer", context) == ""
-    context.answers = lambda *_: ""
+    context.kube.pod_log = lambda _: ""
     assert inspect("logs-answer", context) == "the pod's log is empty"
 
 
-def test_port_forward_expects_the_pods_own_name() -> None:
+def test_port_forward_expects_the_pods_own_name(monkeypatch: pytest.MonkeyPatch) -> None:
     context = FakeCheckContext()
-    context.forwarded = b"main-0\n"
+    context.kube.add_pod("main-0", "n1")
     assert inspect("port-forward", context) == ""
-    context.forwarded = b"main-7\n"
+    monkeypatch.setattr(context.kube, "fetch_forwarded", lambda *_: b"main-7\n")
     assert inspect("port-forward", context) == "main-7 came through the forwarded port, not main-0"
 
 
@@ -263,16 +265,16 @@ def rolled(*, rolls: bool = True, ends: bool = True) -> FakeCheckContext:
     pod("old")
     context.by_kind["Deployment"] = [deployment(1, 1)]
 
-    def answer(_part: str, _container: str, script: str) -> str:
-        if script.startswith("set env"):
+    def on_request(request: Request) -> None:
+        if request[:3] == ("patch", "Deployment", "rolled-0"):
             context.by_kind["Deployment"] = [deployment(2, 2 if rolls else 1)]
             if rolls:
                 pod("new")
             if ends:
                 context.pods["rolled-old0"]["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z"
-        return ""
 
-    context.answers = answer
+    context.kube.add("Deployment", "rolled-0", "default")
+    context.kube.refuse = on_request
     return context
 
 
@@ -293,12 +295,12 @@ def ordered(*, both_at_once: bool = False, comes_back: bool = True) -> FakeCheck
             context.add("ordered-0-0")
             context.add("ordered-0-1")
 
-    def answer(part: str, _container: str, script: str) -> str:
-        if script.startswith("delete pod ordered-0-0") and comes_back:
+    def on_request(request: Request) -> None:
+        if request[:3] == ("delete", "Pod", "ordered-0-0") and comes_back:
             context.add("ordered-0-0", uid="another")
-        return f"{part}\n"
 
-    context.passes, context.answers = second_passes, answer
+    context.passes, context.kube.refuse = second_passes, on_request
+    context.answers = lambda part, *_: f"{part}\n"
     return context
 
 
@@ -333,13 +335,10 @@ def test_a_load_balancer_is_probed_once_it_has_an_address() -> None:
     absent = Absent("no Service of this cluster has the address of a load balancer")
     assert inspect("load-balancer", FakeCheckContext()) == absent
     context = FakeCheckContext(facts=Facts(balancer="web"))
-    service: dict[str, Any] = {"kind": "Service", "metadata": {"name": "balanced"}, "status": {"loadBalancer": {}}}
-    context.answers = lambda *_: json.dumps(service)
+    service = context.kube.add("Service", "balanced", "default", spec={}, status={"loadBalancer": {}})
     assert inspect("load-balancer", context) == "the Service of type LoadBalancer has no address after 60 s"
     service["status"]["loadBalancer"] = {"ingress": [{"ip": "192.0.2.1"}]}
-    context.answers = lambda _part, _container, script: (
-        json.dumps(service) if "get service" in script else "" if "nc -w 3 192.0.2.1 8080" in script else "who?"
-    )
+    context.answers = lambda _part, _container, script: "" if "nc -w 3 192.0.2.1 8080" in script else "wrong address"
     assert inspect("load-balancer", context) == ""
 
 

@@ -59,7 +59,7 @@ def test_where_no_other_node_answers_the_new_one_is_not_blamed(fakes: Fakes) -> 
 
 
 def test_a_kubeconfig_without_access_to_kubelets_excludes_no_peer(fakes: Fakes) -> None:
-    fakes.kube.kubelet_fails = lambda _: "Error from server (Forbidden): nodes/proxy"
+    fakes.kube.refuse = lambda request: "no access to nodes/proxy" if request.subresource == "proxy/healthz" else None
     assert STEP.apply(fakes.context, fakes.hosts) == {}
     assert fakes.context.warnings == []
 

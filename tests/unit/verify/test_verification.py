@@ -31,6 +31,17 @@ class Rig:
         self.kube = FakeKube(self.clock)
         for name in names:
             self.kube.add_node(name)
+        for pod in ("main-0", "main-1"):
+            for kind, reason, message in (("Warning", "Failed", "no such image"), ("Normal", "Pulling", "pulling")):
+                self.kube.add(
+                    "Event",
+                    f"{pod}.{kind}",
+                    SPACE,
+                    involvedObject={"name": pod},
+                    type=kind,
+                    reason=reason,
+                    message=message,
+                )
 
     def verify(
         self,

@@ -14,7 +14,7 @@ from scaler.drivers.cni.calico import objects, peering, release, site
 from scaler.drivers.cni.calico.objects import ApiDatastore, Calico, EtcdDatastore
 from scaler.drivers.cni.calico.selector import matches
 from scaler.errors import PreflightError
-from scaler.gateways.kube import KubeError
+from scaler.gateways.kube import KubeError, resources
 from scaler.gateways.kube import nodes as read_nodes
 from scaler.model.network import IPV4_HEADER, VXLAN_HEADERS, WIREGUARD_HEADERS, Needs, Network, on_one_subnet
 from scaler.model.pods import VERIFICATION
@@ -95,9 +95,9 @@ class CalicoDriver(Plain):
         if not isinstance(network, Calico) or network.datastore != "kubernetes":
             return network
         pods = clients.cluster.settings.verify_pods
-        found = clients.kube.get("namespaces", [pods.namespace]) if pods.namespace else []
+        found = clients.kube.find(resources.NAMESPACES, pods.namespace) if pods.namespace else None
         own = {"projectcalico.org/name": pods.namespace} if pods.namespace else VERIFICATION
-        labels = found[0]["metadata"].get("labels", {}) if found else pods.namespace_labels
+        labels = found["metadata"].get("labels", {}) if found else pods.namespace_labels
         denying_policies = site.denying_policies(ApiDatastore(clients.kube), pods.labels, {**labels, **own})
         which = f"namespace {pods.namespace}" if pods.namespace else "namespaces with the label app=scaler-verify"
         refusals = [
@@ -174,7 +174,7 @@ class CalicoDriver(Plain):
         """Delete the BGPPeers that the join created; labels and annotations are deleted with the Node."""
         found = daemonset.find(clients.kube, _DAEMONSET, NAMESPACES, _DAEMONSET)
         if isinstance(_store(clients, found.environment), ApiDatastore):
-            clients.kube.delete(f"bgppeers.{objects.GROUP}", release.created_peers(clients.kube, host.name))
+            clients.kube.delete(release.BGP_PEERS, release.created_peers(clients.kube, host.name))
 
     def leave(self, clients: Clients, hosts: Sequence[Host]) -> dict[str, str]:
         """Delete BGPPeers and address blocks; if the datastore is etcd, return what to delete with calicoctl."""
@@ -218,14 +218,10 @@ def _labels(cluster: Cluster) -> dict[str, dict[str, str]]:
 def _join(clients: Clients, network: Calico, host: Host) -> None:
     """Make the node of ``host`` a reflector, or create BGPPeers for it if similar nodes have their own."""
     if host.variables.get("cni_reflector"):
-        labels = peering.reflector_labels(network) or {}
-        mark = f"{objects.CLUSTER_ID}={peering.cluster_id(network)}"
-        clients.kube.call(["annotate", "nodes", host.name, "--overwrite", mark])
-        clients.kube.call(["label", "nodes", host.name, "--overwrite", *(f"{k}={v}" for k, v in labels.items())])
+        clients.kube.annotate([host.name], {objects.CLUSTER_ID: peering.cluster_id(network)})
+        clients.kube.label([host.name], peering.reflector_labels(network) or {})
     elif not peering.has_peer(network, host, own=False):
-        peers = peering.missing_peers(network, host)
-        if peers:
-            clients.kube.create(peers, apply=True)
+        clients.kube.apply(peering.missing_peers(network, host))
 
 
 def _tunnel(pools: Sequence[IpPool]) -> str:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 from pydantic import Field
 
 from scaler.gateways.kube import nodes as read_nodes
+from scaler.gateways.kube.resources import Resource
 from scaler.model.network import Network
 from scaler.model.state import ApiObject
 
@@ -116,7 +117,7 @@ class ApiDatastore:
 
     def of(self, kind: str) -> list[JsonObject]:
         """Return all objects of ``kind``."""
-        return self._kube.get(f"{kind}.{GROUP}")
+        return self._kube.get(Resource(GROUP, kind))
 
     def members(self) -> tuple[CalicoNode, ...]:
         """Return the Nodes with what calico-node wrote on them."""

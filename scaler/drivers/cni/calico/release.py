@@ -2,18 +2,23 @@
 
 from __future__ import annotations
 
-import json
 from typing import TYPE_CHECKING, Any
 
 from scaler.drivers.cni.calico.objects import GROUP, ApiDatastore, peers
 from scaler.drivers.cni.calico.peering import NODE_LABEL
-from scaler.gateways.kube import KubeError
+from scaler.gateways.kube import ObjectChangedError
+from scaler.gateways.kube.resources import Resource
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.gateways.kube import JsonObject, Kube
     from scaler.model.inventory import Host
+
+BGP_PEERS = Resource(GROUP, "bgppeers")
+_AFFINITIES = Resource(GROUP, "blockaffinities")
+_BLOCKS = Resource(GROUP, "ipamblocks")
+_HANDLES = Resource(GROUP, "ipamhandles")
 
 
 def delete_peers(kube: Kube, hosts: Sequence[Host]) -> None:
@@ -26,7 +31,7 @@ def delete_peers(kube: Kube, hosts: Sequence[Host]) -> None:
         or peer.labels.get(NODE_LABEL) in names
         or (peer.node and peer.address.partition(":")[0] in addresses)
     ]
-    kube.delete(f"bgppeers.{GROUP}", found)
+    kube.delete(BGP_PEERS, found)
 
 
 def created_peers(kube: Kube, name: str) -> list[str]:
@@ -40,10 +45,10 @@ def release_addresses(kube: Kube, names: Sequence[str]) -> dict[str, str]:
     calico-kube-controllers does the same while it runs, so a block may be deleted already. A block that another node
     has taken since then has another uid or resourceVersion, and stays.
     """
-    affinities = [item for item in kube.get(f"blockaffinities.{GROUP}") if item["spec"].get("node") in names]
+    affinities = [item for item in kube.get(_AFFINITIES) if item["spec"].get("node") in names]
     if not affinities:
         return {}
-    blocks = {item["spec"]["cidr"]: item for item in kube.get(f"ipamblocks.{GROUP}")}
+    blocks = {item["spec"]["cidr"]: item for item in kube.get(_BLOCKS)}
     kept: dict[str, list[str]] = {}
     for affinity in affinities:
         node, cidr = affinity["spec"]["node"], affinity["spec"]["cidr"]
@@ -55,13 +60,13 @@ def release_addresses(kube: Kube, names: Sequence[str]) -> dict[str, str]:
                     f"Calico's block {cidr} stays, since {', '.join(others)} has addresses out of it"
                 )
                 continue
-            if not _deleted(kube, "ipamblocks", block):
+            if not _delete_unchanged(kube, _BLOCKS, block):
                 kept.setdefault(node, []).append(
                     f"Calico's block {cidr} changed meanwhile and stays: calicoctl ipam check"
                 )
                 continue
             _delete_handles(kube, block)
-        _deleted(kube, "blockaffinities", affinity)
+        _delete_unchanged(kube, _AFFINITIES, affinity)
     return {node: "; ".join(reasons) for node, reasons in kept.items()}
 
 
@@ -80,27 +85,17 @@ def _users(block: JsonObject) -> set[str]:
 def _delete_handles(kube: Kube, block: JsonObject) -> None:
     handles = {str(each.get("handle_id") or "").lower() for each in _attributes(block)} - {""}
     cidr = block["spec"]["cidr"]
-    for handle in kube.get(f"ipamhandles.{GROUP}", sorted(handles)) if handles else []:
+    for handle in kube.get(_HANDLES, sorted(handles)) if handles else []:
         # A handle may have addresses from other blocks too.
         if set((handle["spec"].get("block") or {}).keys()) <= {cidr}:
-            _deleted(kube, "ipamhandles", handle)
+            _delete_unchanged(kube, _HANDLES, handle)
 
 
-def _deleted(kube: Kube, kind: str, data: JsonObject) -> bool:
+def _delete_unchanged(kube: Kube, resource: Resource, manifest: JsonObject) -> bool:
     """Delete the object only in the version that was read; return whether it is deleted."""
-    meta = data["metadata"]
-    options = {
-        "apiVersion": "v1",
-        "kind": "DeleteOptions",
-        "preconditions": {"uid": meta["uid"], "resourceVersion": meta["resourceVersion"]},
-    }
-    path = f"/apis/{GROUP}/v1/{kind}/{meta['name']}"
+    meta = manifest["metadata"]
     try:
-        kube.call(["delete", "--raw", path, "-f", "-"], stdin=json.dumps(options))
-    except KubeError as e:
-        if "NotFound" in e.message or "not found" in e.message:
-            return True
-        if "Conflict" in e.message or "precondition" in e.message.lower():
-            return False
-        raise
+        kube.delete(resource, [meta["name"]], preconditions={key: meta[key] for key in ("uid", "resourceVersion")})
+    except ObjectChangedError:
+        return False
     return True

@@ -17,7 +17,7 @@ from scaler.model.inventory import Connection, Host
 from scaler.model.network import REFLECTOR_LABEL
 from tests.fakes.networks import ObjectsApi, TableSsh, clients, node
 from tests.unit.examples import N1, cluster, facts, settings
-from tests.unit.examples import node as told_node
+from tests.unit.examples import node as node_state
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -94,12 +94,12 @@ def test_a_net_conf_that_cannot_be_read_is_reported() -> None:
 
 def test_a_node_has_joined_when_flannel_has_annotated_it() -> None:
     api = flannels({"Type": "vxlan"})
-    api.objects.append(node("n1", 31))
+    api.listed.append(node("n1", 31))
     assert "runs there" in flannel.DRIVER.lacking(clients(api), [N1])["n1"].why
     api.run_pod("kube-flannel-ds", "n1")
     assert "its Node has no backend" in flannel.DRIVER.lacking(clients(api), [N1])["n1"].why
     prefix = "flannel.alpha.coreos.com"
-    api.objects[-1]["metadata"]["annotations"] = {
+    api.listed[-1]["metadata"]["annotations"] = {
         f"{prefix}/public-ip": "192.0.2.31",
         f"{prefix}/backend-type": "vxlan",
     }
@@ -125,10 +125,10 @@ NO_IMAGE = {"reason": "ImagePullBackOff", "message": "Back-off pulling image"}
 )
 def test_the_reason_why_a_network_pod_does_not_run_is_reported(container: JsonObject, others: int, why: str) -> None:
     api = flannels({"Type": "vxlan"})
-    api.objects[0]["status"] = {"numberReady": others, "desiredNumberScheduled": 3}
+    api.listed[0]["status"] = {"numberReady": others, "desiredNumberScheduled": 3}
     api.run_pod("kube-flannel-ds", "n1", ready=False)
     api.pods[0]["status"]["containerStatuses"] = [{"name": "x", "ready": False, **container}]
-    api.log = "no route to the API\n"
+    api.pod_log = lambda _: "no route to the API\n"
     lacking = flannel.DRIVER.lacking(clients(api), [N1])
     assert lacking["n1"].why == f"flannel: pod kube-flannel-ds-n1 is not Ready: {why}"
 
@@ -136,7 +136,11 @@ def test_the_reason_why_a_network_pod_does_not_run_is_reported(container: JsonOb
 def test_the_failed_probe_of_a_network_pod_is_reported() -> None:
     api = flannels({"Type": "vxlan"})
     api.run_pod("kube-flannel-ds", "n1", ready=False)
-    api.probed = "Readiness probe failed: 1 peer\nBGP not established with 192.0.2.11\n"
+    message = "Readiness probe failed: 1 peer\nBGP not established with 192.0.2.11\n"
+    pod = api.pods[0]["metadata"]
+    api.listed.append(
+        {"kind": "Event", "metadata": pod, "involvedObject": pod, "reason": "Unhealthy", "message": message}
+    )
     assert flannel.DRIVER.lacking(clients(api), [N1])["n1"].why.endswith("Ready: BGP not established with 192.0.2.11")
 
 
@@ -144,7 +148,7 @@ def test_where_flannel_runs_over_another_interface_any_address_will_do() -> None
     api, prefix = flannels({"Type": "vxlan"}), "flannel.alpha.coreos.com"
     for name, number in (("m1", 11), ("n1", 31)):
         annotations = {f"{prefix}/public-ip": f"198.51.100.{number}", f"{prefix}/backend-type": "vxlan"}
-        api.objects.append(node(name, number, annotations=annotations))
+        api.listed.append(node(name, number, annotations=annotations))
     api.run_pod("kube-flannel-ds", "n1")
     assert flannel.DRIVER.lacking(clients(api), [N1]) == {}
 
@@ -203,9 +207,9 @@ def test_a_node_has_joined_when_its_ciliumnode_has_the_address() -> None:
     api.run_pod("cilium", "n1")
     assert "its CiliumNode has no address" in cilium.DRIVER.lacking(clients(api), [N1])["n1"].why
     addresses = [{"ip": "192.0.2.31", "type": "InternalIP"}, {"ip": "10.0.1.7", "type": "CiliumInternalIP"}]
-    api.objects.append({"kind": "CiliumNode", "metadata": {"name": "n1"}, "spec": {"addresses": addresses}})
+    api.listed.append({"kind": "CiliumNode", "metadata": {"name": "n1"}, "spec": {"addresses": addresses}})
     assert cilium.DRIVER.lacking(clients(api), [N1]) == {}
-    assert cilium.DRIVER.node_kinds == ("ciliumnodes.cilium.io",)
+    assert [str(each) for each in cilium.DRIVER.node_kinds] == ["ciliumnodes.cilium.io"]
 
 
 MESH = settings(cni_routing="bgp-mesh")
@@ -242,17 +246,17 @@ def test_a_node_has_joined_when_bird_has_a_route_to_every_ready_nodes_pods() -> 
 
 
 def test_a_reflector_is_labelled_as_one() -> None:
-    api = ObjectsApi([])
+    api = ObjectsApi([node("n1", 31)])
     assert routed.DRIVER.join(clients(api, settings=REFLECTED), [REFLECTOR]) == {}
-    assert api.called == [["label", "nodes", "n1", "--overwrite", f"{REFLECTOR_LABEL}=true"]]
-    api.called.clear()
+    assert api.of("Node")["n1"]["metadata"]["labels"] == {REFLECTOR_LABEL: "true"}
+    api.requests.clear()
     routed.DRIVER.join(clients(api, settings=REFLECTED), [N1])
-    assert api.called == []
+    assert api.requests == []
 
 
 def violations(host: Host, *nodes: JsonObject, settings: Any = REFLECTED) -> list[str]:
     network = routed.DRIVER.read(clients(ObjectsApi(nodes), settings=settings))
-    others = tuple(told_node(each["metadata"]["name"], "192.0.2.11") for each in nodes)
+    others = tuple(node_state(each["metadata"]["name"], "192.0.2.11") for each in nodes)
     return [each.message for each in routed.DRIVER.violations(network, host, facts(), others)]
 
 
@@ -270,8 +274,8 @@ def test_the_last_reflectors_stay() -> None:
     reflecting = {REFLECTOR_LABEL: "true"}
     nodes = [node("m1", 11, labels=reflecting), node("w1", 21, labels=reflecting), node("w2", 22)]
     network = routed.DRIVER.read(clients(ObjectsApi(nodes), settings=REFLECTED))
-    there = [told_node(each["metadata"]["name"], "192.0.2.11") for each in nodes]
-    dead = told_node("m1", "192.0.2.11", ready=False)
+    there = [node_state(each["metadata"]["name"], "192.0.2.11") for each in nodes]
+    dead = node_state("m1", "192.0.2.11", ready=False)
     assert routed.DRIVER.may_leave(network, ["w1"], there) == ""
     assert routed.DRIVER.may_leave(network, ["w2"], there) == ""
     assert routed.DRIVER.may_leave(network, ["w1"], [dead, *there[1:]]).startswith("w1 is the last route reflector")

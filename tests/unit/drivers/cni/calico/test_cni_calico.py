@@ -148,7 +148,7 @@ def test_a_node_has_joined_when_calico_node_is_ready_and_has_published_its_addre
     assert "is not Ready" in DRIVER.lacking(known, [N1])["n1"].why
     api.pods.clear()
     api.run_pod("calico-node", "n1")
-    annotations = api.get("nodes")[0]["metadata"]["annotations"]
+    annotations = next(each for each in api.listed if each["kind"] == "Node")["metadata"]["annotations"]
     annotations[ADDRESS] = "172.17.0.1/16"
     assert "took the address 172.17.0.1, 192.0.2.31 is wanted" in DRIVER.lacking(known, [N1])["n1"].why
     annotations[ADDRESS] = "192.0.2.31/24"
