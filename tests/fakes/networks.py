@@ -45,6 +45,9 @@ class ObjectsApi(FakeKube):
         for each in (*self.listed, *self.pods):
             self.objects[each["kind"], each["metadata"].get("namespace", ""), each["metadata"]["name"]] = each
 
+    def _allocate(self) -> None:
+        """Leave the Nodes as the test has set them."""
+
     def _start_pods(self) -> None:
         """Leave the pods in the state that the test has set."""
 
