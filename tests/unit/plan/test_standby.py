@@ -126,7 +126,7 @@ def test_a_pool_keeps_its_min_and_a_load_balancer_its_place() -> None:
     nodes = state(("n1", True, True, 1), ("n2", True, True, 2), ("n3", True, True, 3))
     left = leave(known, nodes, known.settings.pools, None, 3)
     assert names(left) == ["n2"]
-    assert left.passed_over == {"n3": "it has another duty in the inventory too", "n1": "pool web has min 1"}
+    assert left.passed_over == {"n3": "it has another role in the inventory too", "n1": "pool web has min 1"}
 
 
 def test_a_worker_without_a_node_is_in_no_size() -> None:
