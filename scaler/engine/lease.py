@@ -150,7 +150,7 @@ class Lease:
         now = self._clock.now()
         hint = "that run was killed or has lost its connection"
         if found.ends_in(now) > 0:
-            hint = "wait until that run has ended, then try again; if its process has ended"
+            hint = "wait until that run has ended, then try again; if its process no longer exists"
         return LockedError(f"cluster {self._cluster} is being changed: {found.describe(now)}", hint=f"{hint}: {UNLOCK}")
 
 

@@ -101,7 +101,7 @@ class Engine:
 
         In the outcome, ``made`` are the hosts on which all steps of the earlier run were undone.
         """
-        self._begun = [StepSpec(step=step, hosts=(name,)) for name, names in begun.items() for step in names]
+        self._begun = [StepSpec(step=step, hosts=(name,)) for name, started in begun.items() for step in started]
         self._committed = dict(keeps)
         with self._reporting(plan, lambda: f"to continue: scaler runs rollback {plan.rolls_back}"):
             for host in plan.hosts:

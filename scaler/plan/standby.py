@@ -49,7 +49,7 @@ class Sizing(Value):
 
 
 class Candidate(NamedTuple):
-    """A host on standby and its preflight match: ``refusal`` is why it fails, ``doubts`` the number of its warnings.
+    """A host on standby and its preflight result: ``refusal`` is why it fails, ``doubts`` the number of its warnings.
 
     ``begun`` means that an earlier run began to add it: such a host is finished before another one is begun.
     """

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from scaler.model.state import Node
     from scaler.steps.base import StepContext
 
-# Receipts on a host, one for each playbook that installs files existing: they name the run that did so.
+# Receipts on a host, one for each playbook that installs files there: they name the run that did so.
 RECEIPTS = tuple(f"/var/lib/scaler/{bundle}.json" for bundle in ("worker", "master", "etcd"))
 
 

@@ -174,7 +174,7 @@ def _enable_others(context: StepContext, balancer: Balancer, master: Host) -> bo
     driver, lb_clients = driver_of(context), clients(context)
     ready = [other for other in context.masters if other.name != master.name and is_ready(context, other)]
     for other in ready:
-        # A master that is not a backend of this load balancer was not disabled listed.
+        # A master that is not a backend of this load balancer was not disabled there.
         with suppress(StepError):
             driver.enable(lb_clients, balancer, [*ready, master], other)
     return bool(ready) and not wait_while(
