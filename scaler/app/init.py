@@ -6,15 +6,15 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from scaler.app import addresses, preflight
-from scaler.app.control_plane.addition import files_are_here
 from scaler.drivers import cni
 from scaler.errors import PreflightError, ScalerError, UnreachableError
 from scaler.facts import existing
 from scaler.gateways.kube import manifests
 from scaler.gateways.ssh import on_each, vrrp
+from scaler.install.binaries import binaries_for, etcd_binaries, master_binaries, worker_binaries
+from scaler.install.credentials import check_extra_files
 from scaler.model.state import NO_CLUSTER
 from scaler.plan.recipes import init
-from scaler.steps.base import binaries_for, etcd_binaries, master_binaries, worker_binaries
 from scaler.steps.cluster import pki as cluster_ca
 from scaler.steps.workers.join_kubelets import JOIN_SECONDS
 
@@ -40,7 +40,7 @@ def _check_router_id(session: Session, host: Host) -> None:
     others = [a.source for a in vrrp.heard(session.ssh, host) if a.router == router and a.source not in own]
     if others:
         raise PreflightError(
-            f"{host.name} hears {', '.join(others)} speak for VRRP router id {router} already",
+            f"{host.name} receives VRRP advertisements for router id {router} from {', '.join(others)}",
             hint="set another vrrp_router_id; nothing was changed",
         )
 
@@ -51,7 +51,7 @@ def prepare(session: Session, *, progress: Callable[[str], None]) -> Plan:
     Raises PreflightError if a host cannot be reached or fails preflight, or a cluster exists that scaler did not build.
     """
     cluster = session.cluster
-    files_are_here(cluster.settings)
+    check_extra_files(cluster.settings)
     plan = planned(cluster)
     addresses.must_be_known(addresses.control_plane(cluster))
     of_master = binaries_for(cluster.settings, cluster.masters, master_binaries, worker_binaries)
@@ -126,7 +126,7 @@ def _answers(session: Session) -> bool:
     if not session.cluster.settings.admin_kubeconfig.exists():
         return False
     try:
-        session.kube.call(["get", "--raw=/version", "--request-timeout=5s"], timeout=10)
+        session.kube.within(5).version()
     except UnreachableError:
         return False
     return True

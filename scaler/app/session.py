@@ -6,9 +6,8 @@ import shlex
 import shutil
 from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass, field
-from functools import cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Literal
 
 from scaler.app import addresses, host_checks
 from scaler.app.control_plane import balancer_files
@@ -25,17 +24,17 @@ from scaler.gateways import inventory, tls
 from scaler.gateways.ansible.playbooks import RunnerPlaybooks
 from scaler.gateways.clock import SystemClock
 from scaler.gateways.etcd import Etcdctl
-from scaler.gateways.kube import Kubectl, kubeconfig
+from scaler.gateways.kube import Kube, kubeconfig
 from scaler.gateways.local.files import private_directory
-from scaler.gateways.local.store import Store, cache_dir
+from scaler.gateways.local.store import Store
 from scaler.gateways.routes import Routes
 from scaler.gateways.ssh import ParamikoSsh, RetryingSsh
 from scaler.install.binaries import kubectl_binary
-from scaler.install.installer import Installer, choose
+from scaler.install.installer import choose
 from scaler.model.clouds import CloudCluster
 from scaler.plan.plan import Plan
 from scaler.steps.base import StepContext
-from scaler.steps.cluster import inventory as remove_from_inventory
+from scaler.steps.cluster import inventory as inventory_steps
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -43,14 +42,14 @@ if TYPE_CHECKING:
     from scaler.engine.events import Observer
     from scaler.engine.run import Outcome
     from scaler.gateways.etcd import Etcd
-    from scaler.install.reference.master_bundle import Reference
+    from scaler.install.masters import Group
     from scaler.model.inventory import Cluster, Host
     from scaler.plan.plan import AnyPlan
 
 
 @dataclass
 class Session(Runner):
-    """Hold the clients of one cluster. With ``changes``, kubectl must be of the cluster's own version, and verified."""
+    """Hold the clients of one cluster, and its ``installer``."""
 
     cluster: Cluster
     ssh: ParamikoSsh
@@ -59,9 +58,6 @@ class Session(Runner):
     clock: SystemClock
     scratch: Path
     steady_at: float = float("-inf")
-    changes: bool = False
-    # It has keys, so it is no part of the plan.
-    reference: Reference | None = None
     # The hosts that were checked for a plan.
     checked: set[str] = field(default_factory=set)
     routes: Routes = field(default_factory=Routes)
@@ -69,6 +65,10 @@ class Session(Runner):
     warnings: tuple[str, ...] = ()
     # HOST:PORT of the API, while the kubeconfig names a leaving master that does not answer.
     server: str = ""
+
+    def __post_init__(self) -> None:
+        """Choose the installer; the plan, its steps and copies of this session all use the same one."""
+        self.installer = choose(self.cluster.settings)
 
     def use(self, cluster: Cluster) -> None:
         """Work on ``cluster`` from now on; its members that have only a DNS name get the addresses of their Nodes."""
@@ -81,19 +81,10 @@ class Session(Runner):
             self.routes.add(self.cluster.hosts().values())
         self.warnings = tuple(addresses.warnings(cluster, self.cluster))
 
-    @cached_property
-    def installer(self) -> Installer:
-        """Return what builds the hosts of this cluster; the plan and its steps use the same one."""
-        return choose(self.cluster.settings)
-
     @property
-    def kube(self) -> Kubectl:
-        """Return the client of the API; to read from it, its kubeconfig must exist, which scaler init creates."""
-        if not self.changes:
-            kubeconfig.must_exist(self.cluster.settings.admin_kubeconfig)
-        binary = kubectl_of(self.cluster, self.store, changes=self.changes)
-        cache = cache_dir() / "kubectl" / self.cluster.name
-        return Kubectl(binary, self.cluster.settings.admin_kubeconfig, cache, self.server, self.routes)
+    def kube(self) -> Kube:
+        """Return the client of the API; it reads the kubeconfig at its first request."""
+        return Kube.connect(self.cluster.settings.admin_kubeconfig, server=self.server, routes=self.routes)
 
     @property
     def etcd(self) -> Etcdctl:
@@ -111,7 +102,6 @@ class Session(Runner):
 
     def needs_local_files(self) -> None:
         """Raise an error that names the first missing file on this machine; no host is contacted."""
-        kubectl_of(self.cluster, self.store, changes=self.changes)
         kubeconfig.read(self.cluster.settings.admin_kubeconfig)
         self.needs_known_hosts()
 
@@ -175,8 +165,18 @@ class Session(Runner):
             own_members=self.own_members(),
             steady_at=self.steady_at,
             answered=self.ssh.answered,
-            reference=self.reference,
         )
+
+    def context_for_planning(
+        self, change: str, hosts: Sequence[Host] = (), *, makes: Group | Literal[""] = "", dead: tuple[str, ...] = ()
+    ) -> StepContext:
+        """Return the context of the plan for ``change`` before it has steps, to read the cluster as they will."""
+        plan = Plan(change=change, cluster=self.cluster.name, hosts=tuple(hosts), steps=(), makes=makes, dead=dead)
+        return self.context(plan)
+
+    def with_balancer_files(self, plan: Plan) -> Plan:
+        """Return ``plan`` with the files of the existing load balancers that it edits."""
+        return balancer_files.add_to_plan(self.context(plan), self.ssh)
 
     def check(self, plan: AnyPlan) -> None:
         """Raise InputError if the inventory could not be written at the end of ``plan``, or an address is unknown.
@@ -187,10 +187,10 @@ class Session(Runner):
         if isinstance(plan, Plan):
             _must_be_current(self.cluster)
             addresses.must_be_known(addresses.needed_by(plan, self.cluster))
-            remove_from_inventory.check_removals(plan, self.cluster)
-            remove_from_inventory.check_additions(plan, self.cluster)
-            edited = host_checks.must_pass(self.ssh, self.cluster, plan, self.checked)
-            balancer_files.must_be_kept(self, plan, edited)
+            inventory_steps.check_removals(plan, self.cluster)
+            inventory_steps.check_additions(plan, self.cluster)
+            if edited := host_checks.must_pass(self.ssh, self.cluster, plan, self.checked):
+                balancer_files.must_be_kept(self.context(plan), self.ssh, edited)
 
     def roll_back(
         self,
@@ -242,15 +242,10 @@ def _checked(cluster: Cluster) -> Cluster:
     return cluster
 
 
-def kubectl_of(cluster: Cluster, store: Store | None = None, *, changes: bool = False) -> Path:
-    """Return the kubectl of the cluster's own version, verified.
-
-    Unless it ``changes`` the cluster, the one on the PATH will do if the own one is not on this machine yet.
-    """
-    store, own = store or store_of(cluster), kubectl_binary(cluster.settings)
-    if not changes and (found := store.here(own) or shutil.which("kubectl")):
-        return Path(found)
-    return store.path(own)
+def kubectl_of(cluster: Cluster) -> Path:
+    """Return the verified kubectl of the cluster's own version; if that is not on this machine, one on the PATH."""
+    store, own = store_of(cluster), kubectl_binary(cluster.settings)
+    return Path(store.here(own) or shutil.which("kubectl") or store.path(own))
 
 
 def store_of(cluster: Cluster) -> Store:
@@ -284,7 +279,6 @@ def changing(cluster: Cluster, doing: str) -> Iterator[Session]:
     """
     with locked(cluster.name, doing), opened(cluster) as session:
         _must_be_current(session.cluster)
-        session.changes = True
         session.needs_known_hosts()
         session.begin_planning()
         yield session

@@ -1,18 +1,333 @@
 """Define how masters and etcd members are built, and build them from scaler's templates."""
 
+# ruff: noqa: ARG002 - each implementation needs other arguments of the interface
 from __future__ import annotations
 
-from typing import Protocol
+from abc import ABC, abstractmethod
+from typing import TYPE_CHECKING, Any, ClassVar, Literal, NamedTuple
+
+from cryptography import x509
+
+from scaler.errors import PreflightError
+from scaler.facts import running
+from scaler.gateways.etcd import PKI
+from scaler.gateways.kube import nodes
+from scaler.gateways.ssh import on_each
+from scaler.install import credentials, etcd_servers
+from scaler.install.binaries import binaries_for, etcd_binaries, master_binaries, worker_binaries
+from scaler.model import edited_files, setting_lines
+from scaler.pki import bundles
+from scaler.pki.certificates import LEAF_LIFE
+from scaler.plan.recipes.add_master import MasterBuild
+from scaler.preflight.parity import planned
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping, Sequence
+    from datetime import datetime
+    from pathlib import Path
+
+    from scaler.gateways.kube import Kube
+    from scaler.gateways.local.store import Binary
+    from scaler.gateways.ssh import Ssh, https
+    from scaler.install.credentials import Names
+    from scaler.install.workers import PlanningSession, Progress
+    from scaler.model.inventory import Cluster, Host, Settings
+    from scaler.model.state import ClusterState
+    from scaler.plan.plan import Plan
+    from scaler.preflight.parity.setups import Setup
+
+    # Runs a playbook on one master, with more variables; raises StepError if it fails.
+    RunPlaybook = Callable[[str, dict[str, Any]], None]
+
+Group = Literal["masters", "etcd"]
+QUOTA = "quota-backend-bytes"
+CONTROLLER_PORTS = {"kube-controller-manager": 10257, "kube-scheduler": 10259}
+_APISERVER_ENVIRONMENT = "/etc/kubernetes/kube-apiserver.env"
+_PEER_TLS = {"ca_file": f"{PKI}/ca.crt", "certificate": f"{PKI}/peer.crt", "key": f"{PKI}/peer.key"}
+_CLIENT_TLS = {
+    "ca_file": "/etc/kubernetes/pki/etcd-ca.crt",
+    "certificate": "/etc/kubernetes/pki/etcd-client.crt",
+    "key": "/etc/kubernetes/pki/etcd-client.key",
+}
 
 
-class Masters(Protocol):
-    """Build the masters and etcd members of one cluster."""
+class Addition(NamedTuple):
+    """The new ``hosts`` of ``group``, and what they need from all running ones.
 
+    ``names`` are for serving certificates, by their flag. ``files`` are those that each component names. ``quota`` is
+    that of etcd in bytes, or 0 for its default.
+    """
+
+    hosts: Sequence[Host]
+    group: Group
+    names: Names
+    files: Mapping[str, frozenset[str]]
+    quota: int
+
+
+class Installation(NamedTuple):
+    """One run of the playbook on a new ``host``, whose credentials are kept in the private ``directory``.
+
+    ``initial_cluster`` is empty until the host is a member of etcd. The two functions query the running hosts for the
+    ``names`` and the ``quota`` of an Addition.
+    """
+
+    host: Host
+    group: Group
+    directory: Path
+    initial_cluster: str
+    etcd_servers: Sequence[str]
+    start_seconds: int
+    read_names: Callable[[], Names]
+    read_quota: Callable[[], int]
+
+
+class MasterInstaller(ABC):
+    """Build the masters and etcd members of one cluster, and change the API servers that run."""
+
+    playbooks: ClassVar[Mapping[str, str]]
     # What the operator has to delete on a removed host that scaler did not install.
-    data_left: str
-
-
-class TemplateMasters:
-    """Build masters and etcd members with scaler's roles."""
-
     data_left = ""
+
+    # While a change is planned.
+
+    @abstractmethod
+    def check_local_files(self, cluster: Cluster, hosts: Sequence[Host], group: Group, now: datetime) -> None:
+        """Raise InputError if a file on this machine cannot be used for the new ``hosts``; no host is contacted."""
+
+    @abstractmethod
+    def store_binaries(self, settings: Settings, hosts: Sequence[Host], group: Group) -> Sequence[Binary]:
+        """Return the files of the store that the new ``hosts`` get."""
+
+    @abstractmethod
+    def must_be_changeable(self, ssh: Ssh, settings: Settings, masters: Sequence[Host]) -> None:
+        """Raise PreflightError if scaler cannot safely change the load balancers, or the API servers of ``masters``."""
+
+    @abstractmethod
+    def prepare_build(
+        self, session: PlanningSession, state: ClusterState, addition: Addition, progress: Progress
+    ) -> MasterBuild:
+        """Get all that the new hosts need onto this machine, and return the steps and facts for their plan."""
+
+    @abstractmethod
+    def predict_setup(self, session: PlanningSession, addition: Addition, host: Host, others: Sequence[Setup]) -> Setup:
+        """Return how the components of the running ``others`` would run on the new ``host``."""
+
+    @abstractmethod
+    def configured_quota(self, cluster: Cluster, host: Host) -> int:
+        """Return the quota that the inventory gives the new member on ``host``; 0 if it inherits one."""
+
+    @abstractmethod
+    def lost_host_warning(self, settings: Settings, host: Host, group: Group) -> str:
+        """Return a warning about the credentials that a permanently lost host still has."""
+
+    # On a new host.
+
+    @abstractmethod
+    def describe_files(self, plan: Plan, settings: Settings) -> list[str]:
+        """Describe the files that a new host gets."""
+
+    @abstractmethod
+    def variables(self, cluster: Cluster, installation: Installation, now: datetime) -> dict[str, Any]:
+        """Write the host's credentials, with ca.crt, to its private directory; return the playbook's own variables."""
+
+    @abstractmethod
+    def required_names(self, cluster: Cluster, host: Host, group: Group) -> Mapping[str, Sequence[str]]:
+        """Return the names to verify in each serving certificate, by its path on ``host``."""
+
+    @abstractmethod
+    def etcd_tls(self, *, peer: bool) -> dict[str, str]:
+        """Return the paths of the files with which a member (``peer``), or an API server, connects to etcd."""
+
+    @abstractmethod
+    def member_name(self, host: Host) -> str:
+        """Return the name of the new member on ``host``."""
+
+    @abstractmethod
+    def api_server_names(self, cluster: Cluster, host: Host) -> Sequence[str]:
+        """Return the names and addresses under which the new API server must answer."""
+
+    @abstractmethod
+    def readyz_error(self, response: https.Answer) -> str:
+        """Return why a ``response`` to /readyz without credentials is a failure; empty if it is none."""
+
+    @abstractmethod
+    def health_endpoint(self, host: Host, controller: str) -> tuple[str, int]:
+        """Return the address and port at which ``controller`` serves /healthz on ``host``."""
+
+    @abstractmethod
+    def prepare_restart(self, ssh: Ssh, host: Host, urls: Sequence[str]) -> None:
+        """Ensure that the next run of the playbook leaves the new API server running with --etcd-servers ``urls``."""
+
+    # On a master that runs.
+
+    @abstractmethod
+    def write_etcd_servers(
+        self, ssh: Ssh, run_playbook: RunPlaybook, host: Host, urls: Sequence[str], *, restart: bool
+    ) -> None:
+        """Write --etcd-servers wherever the API server reads it, and ``restart`` the API server if asked to."""
+
+    def keep_etcd_servers(self, ssh: Ssh, run_playbook: RunPlaybook, host: Host, urls: Sequence[str]) -> None:
+        """Write the running --etcd-servers, if an earlier change wrote another list without a restart."""
+        self.write_etcd_servers(ssh, run_playbook, host, urls, restart=False)
+
+    @abstractmethod
+    def prepare_stop(self, ssh: Ssh, host: Host) -> None:
+        """Ensure that stopping the unit of the API server does not wait for its watches."""
+
+    @abstractmethod
+    def master_nodes(self, kube: Kube) -> list[str] | None:
+        """Return the Nodes with the role of a master; None if the role says nothing about this cluster's masters."""
+
+
+class TemplateMasters(MasterInstaller):
+    """Masters and etcd members get the files of scaler's roles, and certificates from the CAs in ``pki_dir``."""
+
+    playbooks: ClassVar = {"masters": "master_install.yml", "etcd": "etcd_install.yml"}
+
+    def check_local_files(self, cluster: Cluster, hosts: Sequence[Host], group: Group, now: datetime) -> None:
+        """Check the files that the inventory names, and those in ``pki_dir``."""
+        credentials.check_extra_files(cluster.settings)
+        credentials.check_pki(cluster, hosts, now)
+        if group == "masters":
+            credentials.must_be_trusted(cluster.settings, hosts)
+
+    def store_binaries(self, settings: Settings, hosts: Sequence[Host], group: Group) -> Sequence[Binary]:
+        """Return etcd, and for a master the control plane and what a node runs."""
+        kinds = (master_binaries, worker_binaries) if group == "masters" else (etcd_binaries,)
+        return binaries_for(settings, hosts, *kinds)
+
+    def must_be_changeable(self, ssh: Ssh, settings: Settings, masters: Sequence[Host]) -> None:
+        """Refuse masters that another installer set up."""
+
+        def check(host: Host) -> None:
+            flags = running.read_flags(ssh, host).components.get(running.APISERVER, {})
+            if flags.get("etcd-certfile", _CLIENT_TLS["certificate"]) != _CLIENT_TLS["certificate"]:
+                raise PreflightError(
+                    f"another installer set up {host.name}: scaler's own files would replace those of this cluster",
+                    hint=f"write the inventory: scaler adopt {host.connection.address} --name NAME; "
+                    "nothing was changed",
+                )
+
+        for error in filter(None, on_each(masters, check).values()):
+            raise error
+
+    def prepare_build(
+        self, session: PlanningSession, state: ClusterState, addition: Addition, progress: Progress
+    ) -> MasterBuild:
+        """Return the default: everything is in the store and in ``pki_dir``."""
+        return MasterBuild()
+
+    def predict_setup(self, session: PlanningSession, addition: Addition, host: Host, others: Sequence[Setup]) -> Setup:
+        """Render the roles' templates, with credentials that are issued in memory."""
+        cluster, now = session.cluster, session.clock.now()
+        files = credentials.issue_files(cluster, host, now, etcd_only=addition.group == "etcd", names=addition.names)
+        return planned.from_roles(session.ssh, cluster, host, others, files)
+
+    def configured_quota(self, cluster: Cluster, host: Host) -> int:
+        """Return the quota in ``etcd_config``."""
+        quota = _etcd_config(cluster, host).get(QUOTA)
+        return quota if isinstance(quota, int) else 0
+
+    def lost_host_warning(self, settings: Settings, host: Host, group: Group) -> str:
+        """Say when its certificates expire; the dates of those that scaler issued are not known on this machine."""
+        expiries = []
+        for path in sorted((settings.pki_dir / "hosts" / host.name).glob("*.crt")):
+            until = x509.load_pem_x509_certificate(path.read_bytes()).not_valid_after_utc
+            expiries.append(f"{path.stem} until {until:%Y-%m-%d}")
+        expiries.append(f"those that scaler issued for at most {LEAF_LIFE.days} days from their issue")
+        cas = bundles.own_cas((settings.pki_dir / ("etcd-ca.crt" if group == "etcd" else "ca.crt")).read_bytes())
+        keys = "" if group == "etcd" else "; and the keys of the cluster's CA and service accounts, which do not expire"
+        return (
+            f"{host.name} is not contacted and still holds certificates: {', '.join(expiries)} (none beyond "
+            f"{max(ca.not_valid_after_utc for ca in cas):%Y-%m-%d}, when their CA expires){keys}: "
+            "erase its disk, or rotate the CAs"
+        )
+
+    def describe_files(self, plan: Plan, settings: Settings) -> list[str]:
+        """Name the binaries."""
+        files = etcd_binaries(settings) if plan.makes == "etcd" else master_binaries(settings)
+        names = ", ".join(f"{file.name} {file.version}" for file in files)
+        return [
+            f"Install {names}, with the host's own certificates, configuration and units.",
+            "Verify that its serving certificates have all names and addresses that clients use.",
+        ]
+
+    def variables(self, cluster: Cluster, installation: Installation, now: datetime) -> dict[str, Any]:
+        """Issue the credentials once in a run; a new member gets the quota of the running ones."""
+        host, directory = installation.host, installation.directory
+        if not (directory / "ca.crt").exists():
+            etcd_only = installation.group == "etcd"
+            credentials.write(cluster, host, directory, now, etcd_only=etcd_only, names=installation.read_names())
+        if not installation.initial_cluster:
+            return {}
+        quota = self.configured_quota(cluster, host) or installation.read_quota()
+        return {"etcd_config": _etcd_config(cluster, host) | ({QUOTA: quota} if quota else {})}
+
+    def required_names(self, cluster: Cluster, host: Host, group: Group) -> Mapping[str, Sequence[str]]:
+        """Return those of the inventory, which a certificate that the operator prepared may lack."""
+        subjects = {}
+        if group == "etcd" or cluster.own_etcd:
+            member = credentials.etcd_subject(host, cluster.settings.etcd_cert_sans)
+            subjects = {f"{PKI}/server.crt": member, f"{PKI}/peer.crt": member}
+        if group == "masters":
+            subjects["/etc/kubernetes/pki/apiserver.crt"] = credentials.apiserver_subject(cluster, host)
+        return {path: (*subject.dns, *subject.addresses) for path, subject in subjects.items()}
+
+    def etcd_tls(self, *, peer: bool) -> dict[str, str]:
+        """Return the paths of the roles."""
+        return _PEER_TLS if peer else _CLIENT_TLS
+
+    def member_name(self, host: Host) -> str:
+        """Return the name of the host."""
+        return host.name
+
+    def api_server_names(self, cluster: Cluster, host: Host) -> Sequence[str]:
+        """Return all that its certificate is issued for."""
+        subject = credentials.apiserver_subject(cluster, host)
+        return (*subject.dns, *subject.addresses)
+
+    def readyz_error(self, response: https.Answer) -> str:
+        """Accept no refusal: scaler's load balancers check /readyz without credentials."""
+        return response.error
+
+    def health_endpoint(self, host: Host, controller: str) -> tuple[str, int]:
+        """Return the default port, on loopback."""
+        return "127.0.0.1", CONTROLLER_PORTS[controller]
+
+    def prepare_restart(self, ssh: Ssh, host: Host, urls: Sequence[str]) -> None:
+        """Do nothing: the playbook restarts a unit whose files it changes."""
+
+    def write_etcd_servers(
+        self, ssh: Ssh, run_playbook: RunPlaybook, host: Host, urls: Sequence[str], *, restart: bool
+    ) -> None:
+        """Write scaler's environment file, and the unit or a drop-in if somebody put the list there."""
+        unit = ssh.run(host, ["systemctl", "cat", etcd_servers.UNIT]).out
+        in_unit = setting_lines.with_value(unit, "etcd-servers", "") is not None
+        run = [etcd_servers.UNIT] if restart and not in_unit else []
+        run_playbook("apiserver_lists.yml", {"scaler_run": run, "kube_apiserver_etcd_servers": list(urls)})
+        if in_unit:
+            etcd_servers.write(ssh, host, urls)
+        # The playbook restarts nothing if its file had the list already.
+        if restart and (in_unit or set(running.read_flags(ssh, host).etcd_servers) != set(urls)):
+            etcd_servers.end_api_server(ssh, host, "restart")
+
+    def keep_etcd_servers(self, ssh: Ssh, run_playbook: RunPlaybook, host: Host, urls: Sequence[str]) -> None:
+        """Run the playbook only if the environment file has another list."""
+        if set(edited_files.etcd_servers(ssh.run(host, ["cat", _APISERVER_ENVIRONMENT]).out)) != set(urls):
+            super().keep_etcd_servers(ssh, run_playbook, host, urls)
+
+    def prepare_stop(self, ssh: Ssh, host: Host) -> None:
+        """Do nothing: scaler's unit limits that wait."""
+
+    def master_nodes(self, kube: Kube) -> list[str]:
+        """Return the Nodes with the label of the role."""
+        return [node.name for node in nodes(kube) if node.is_master]
+
+
+def _etcd_config(cluster: Cluster, host: Host) -> dict[str, Any]:
+    config = cluster.variables_of(host).get("etcd_config")
+    return config if isinstance(config, dict) else {}
+
+
+Masters = MasterInstaller

@@ -170,7 +170,7 @@ class Departure:
         known |= {*self._owners, *self.endpoint_addresses}
         names = {node.internal_ip: node.name for node in state.nodes}
         hosts = {address: name for name, host in self.cluster.hosts().items() for address in host.aliases}
-        # scaler's own connections have ended by now: each call of kubectl makes a new one.
+        # scaler's own connections have ended by now: each request opens a new one.
         for address, master in self._incoming():
             if address in known or self._is_internal(address) or hosts.get(address) in self.seen:
                 continue

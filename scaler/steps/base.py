@@ -7,10 +7,8 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from scaler import assets
 from scaler.errors import ScalerError, UnreachableError
 from scaler.gateways.clock import difference
-from scaler.gateways.local import safe_yaml
 from scaler.gateways.ssh import HostKeyError, on_each
 from scaler.install.binaries import (
     binaries_for,
@@ -18,6 +16,7 @@ from scaler.install.binaries import (
     kubectl_binary,
     master_binaries,
     needed_binaries,
+    roles_of,
     worker_binaries,
 )
 from scaler.steps.context import Failures, Irreversible, RunContext, Step
@@ -31,7 +30,6 @@ if TYPE_CHECKING:
     from scaler.gateways.local.store import Store
     from scaler.gateways.ssh import Ssh
     from scaler.install.installer import Installer
-    from scaler.install.reference.master_bundle import Reference
     from scaler.model.inventory import Cluster, Host
     from scaler.model.verify_pods import VerifyPods
     from scaler.plan.plan import Plan
@@ -51,7 +49,6 @@ __all__ = [
     "worker_binaries",
 ]
 
-_IMPORT_ROLE = "ansible.builtin.import_role"
 # How often a playbook runs on a host that is lost: one that is shutting down may respond once more and be lost again.
 PLAYS = 3
 
@@ -65,7 +62,7 @@ class StepContext(RunContext):
     the etcd members that runs of scaler added, ``asked_for`` the peer URLs of the members that this run adds.
     ``answered`` are the hosts that responded in this run: if the connection to one of them is lost, scaler waits for
     it. ``ssh`` does so itself and repeats the command, so use it only for commands that may run twice. ``stopped`` are
-    the units that this run stopped, by host. ``reference`` is what new masters of an adopted cluster are built from.
+    the units that this run stopped, by host.
     """
 
     cluster: Cluster
@@ -88,7 +85,7 @@ class StepContext(RunContext):
     etcd_servers: dict[str, tuple[str, ...]] = field(default_factory=dict)
     initial_cluster: dict[str, str] = field(default_factory=dict)
     answered: set[str] = field(default_factory=set)
-    reference: Reference | None = None
+    reference: Any = None
 
     @property
     def api_version(self) -> str:
@@ -183,9 +180,9 @@ def played(
         lost = [host for host in hosts if done[host.name].lost and host.name in context.answered]
         for host in lost:
             context.say(f"lost connection to {host.name}; retrying for {settings.reconnect_seconds} s")
-        value = on_each(lost, lambda host: context.ssh.run(host, ["true"], timeout=10))
-        failures |= {name: f"{e.message} ({e.hint})" for name, e in value.items() if isinstance(e, HostKeyError)}
-        hosts = [host for host in lost if not isinstance(value[host.name], ScalerError)]
+        reconnected = on_each(lost, lambda host: context.ssh.run(host, ["true"], timeout=10))
+        failures |= {name: f"{e.message} ({e.hint})" for name, e in reconnected.items() if isinstance(e, HostKeyError)}
+        hosts = [host for host in lost if not isinstance(reconnected[host.name], ScalerError)]
         if not hosts:
             break
         # The host may have files from the previous attempt: check for them before large files are sent again.
@@ -195,8 +192,8 @@ def played(
 
 def _measure(context: StepContext, done: dict[str, HostRun]) -> None:
     for result in done.values():
-        for item in result.results.values():
-            context.measures["payload_bytes"] = context.measures.get("payload_bytes", 0) + item.get("payload_bytes", 0)
+        for task in result.results.values():
+            context.measures["payload_bytes"] = context.measures.get("payload_bytes", 0) + task.get("payload_bytes", 0)
 
 
 def _report_notices(context: StepContext, done: dict[str, HostRun]) -> None:
@@ -204,10 +201,3 @@ def _report_notices(context: StepContext, done: dict[str, HostRun]) -> None:
         for task in result.results.values():
             for notice in task.get("notices", ()):
                 context.warn(f"{name}: {notice}")
-
-
-def roles_of(playbook: str) -> list[str]:
-    """Return the roles whose files and units ``playbook`` installs, as listed in the playbook itself."""
-    tasks = (task for play in safe_yaml.read(assets.PLAYBOOKS / playbook) for task in play["tasks"])
-    roles = (task[_IMPORT_ROLE]["name"] for task in tasks if _IMPORT_ROLE in task)
-    return [role for role in roles if role != "cluster"]

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.errors import ScalerError, StepError
+from scaler.install.installer import node_installer
 from scaler.model.logs import cause
 
 if TYPE_CHECKING:
@@ -60,9 +61,6 @@ def start(context: StepContext, host: Host, *units: str) -> None:
         raise StepError(f"{host.name}: {', '.join(units)} cannot be started again: {result.err.strip()}")
 
 
-_OF_NODES = tuple(
-    f"{name}.service" for name in ("containerd", "kube-lb", "kubelet", "kube-proxy", "pod-routes", "pod-bird")
-)
 # A unit that runs now counts as failing if systemd has restarted it this often.
 _RESTARTS = 3
 
@@ -79,13 +77,12 @@ def log(context: StepContext, host: Host, unit: str) -> str:
 
 def failing_units(context: StepContext, host: Host) -> str:
     """Return the node's units on ``host`` that have failed or keep exiting, each with its last error; or nothing."""
-    model = context.plan.from_model
-    units = dict.fromkeys((*_OF_NODES, *(model.model.units if model else ())))
+    units = node_installer(context.plan).units
     try:
-        shown = context.ssh.run(host, ["systemctl", "show", "--property=Id,ActiveState,SubState,NRestarts", *units])
+        result = context.ssh.run(host, ["systemctl", "show", "--property=Id,ActiveState,SubState,NRestarts", *units])
     except ScalerError:
         return ""
-    states = [dict(line.partition("=")[::2] for line in unit.splitlines()) for unit in shown.out.split("\n\n")]
+    states = [dict(line.partition("=")[::2] for line in unit.splitlines()) for unit in result.out.split("\n\n")]
     return "".join(
         f"\n{state['Id']} fails on {host.name}{log(context, host, state['Id'])}"
         for state in states

@@ -42,7 +42,7 @@ def settings(directory: Path, **more: Any) -> Settings:
         "clusters: [{name: c, cluster: {server: 'https://10.0.0.5:6443', "
         f"certificate-authority-data: {authority}}}}}]\n"
     )
-    told: dict[str, Any] = {
+    defaults: dict[str, Any] = {
         "cluster_name": "prod",
         "kubernetes_version": "1.20.2",
         "etcd_version": "3.4.13",
@@ -55,7 +55,7 @@ def settings(directory: Path, **more: Any) -> Settings:
         "binaries_manifest": directory / "binaries.txt",
         "known_hosts": directory / "known_hosts",
     }
-    return Settings.model_validate({**told, **more})
+    return Settings.model_validate({**defaults, **more})
 
 
 def cluster(directory: Path, **more: Any) -> Cluster:
@@ -95,7 +95,7 @@ class Fakes:
         self.clock = FakeClock()
         self.kube = FakeKube(self.clock, cidrs=[f"10.244.{n}.0/24" for n in range(1, 9)])
         self.ssh = FakeSsh({each.name: FakeMachine({}) for each in chosen})
-        # As preflight has asked them.
+        # As after preflight.
         self.ssh.answered |= {each.name for each in chosen}
         self.playbooks = FakePlaybooks()
         self.said: list[str] = []

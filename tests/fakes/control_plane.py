@@ -17,11 +17,11 @@ import yaml
 from scaler.errors import UnreachableError
 from scaler.facts.scripts import parity
 from scaler.gateways.ssh import SshResult
+from scaler.install import credentials
 from scaler.pki.names import carried
 from scaler.plan.quorum import quorum
 from scaler.preflight.parity import planned
 from scaler.steps.cluster.pki import CREATE_PKI as PKI_MADE
-from scaler.steps.control_plane import master_credentials
 from scaler.steps.etcd import leader as api_servers_held
 from scaler.steps.load_balancers.vip import HOLD, LET_GO, SEND_NOTHING_ON, SEND_ON
 from tests.fakes import api_clients, context
@@ -36,6 +36,11 @@ if TYPE_CHECKING:
     from scaler.gateways.local.store import Store
     from scaler.model.inventory import Cluster, Host
 
+# The steps of add-master on a cluster that scaler built, before and after those of the node.
+REHEARSAL = ("etcd_steady", "etcd_snapshot", "master_staged", "balancers_rehearsed", "apiserver_rehearsed")
+MEMBER = ("learner_added", "learner_started", "learner_caught_up", "member_promoted")
+SERVICE = ("control_plane_started", "balancers_updated")
+END = ("etcd_lists_rolled", "sets_equal", "inventory_written")
 ETCD, APISERVER = "etcd.service", "kube-apiserver.service"
 KEEPALIVED = "keepalived.service"
 CONTROLLERS = ("kube-controller-manager.service", "kube-scheduler.service")
@@ -300,7 +305,7 @@ class FakeControlPlane:
         """Return a directory with the credentials that init has given to ``host``."""
         directory = self.directory / "installed" / f"{host.name}-{etcd_only}"
         directory.mkdir(parents=True)
-        issued = master_credentials.contents(self.context.cluster, host, self.context.clock.now(), etcd_only=etcd_only)
+        issued = credentials.issue_files(self.context.cluster, host, self.context.clock.now(), etcd_only=etcd_only)
         for name, content in issued.items():
             (directory / name).write_bytes(content)
         return directory

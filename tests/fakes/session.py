@@ -19,15 +19,15 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from scaler.gateways.etcd import Etcd, Etcdctl
-    from scaler.gateways.kube import Kubectl
+    from scaler.gateways.kube import Kube
     from scaler.gateways.local.store import Binary, Store
     from scaler.model.inventory import Host
 
 
 def facts(host: Host, **more: Any) -> dict[str, Any]:
-    """Return what the probe of a fit host tells, but for its time."""
+    """Return what the probe reports of a host that passes preflight, except its time."""
     number = host.address.rpartition(".")[2]
-    told: dict[str, Any] = {
+    defaults: dict[str, Any] = {
         "hostname": host.name,
         "machine_id": f"machine-{host.name}",
         "product_uuid": f"uuid-{host.name}",
@@ -61,17 +61,17 @@ def facts(host: Host, **more: Any) -> dict[str, Any]:
             {"name": "eth0", "mtu": 1500, "addresses": [f"{host.address}/24"]},
         ],
     }
-    return {**told, **more}
+    return {**defaults, **more}
 
 
 class VerifiedStore:
-    """A store that has everything; its kubelet says the version it is told to say."""
+    """A store that has everything; its kubelet says the version it is defaults to say."""
 
-    def __init__(self, directory: Path, kubelet_says: str) -> None:
+    def __init__(self, directory: Path, kubelet_version: str) -> None:
         self.root = directory
         self.error: Exception | None = None
         self._kubelet = directory / "kubelet"
-        self._kubelet.write_text(f"#!/bin/sh\necho '{kubelet_says}'\n", encoding="utf-8")
+        self._kubelet.write_text(f"#!/bin/sh\necho '{kubelet_version}'\n", encoding="utf-8")
         self._kubelet.chmod(0o755)
 
     def verify(self, binaries: Iterable[Binary], progress: Callable[[str], None]) -> None:
@@ -93,8 +93,8 @@ class FakeSession(Session):
     kubelets: FakeKubelets
 
     @property
-    def kube(self) -> Kubectl:
-        return cast("Kubectl", self.fakes.kube.at(self.server) if self.server else self.fakes.kube)
+    def kube(self) -> Kube:
+        return self.fakes.kube.at(self.server) if self.server else self.fakes.kube
 
     @property
     def etcd(self) -> Etcdctl:
@@ -110,8 +110,8 @@ class FakeSession(Session):
 class Opened:
     """The clients that are open already."""
 
-    def __init__(self, made: FakeSession) -> None:
-        self._made = made
+    def __init__(self, result: FakeSession) -> None:
+        self._made = result
 
     def __enter__(self) -> FakeSession:
         return self._made
@@ -121,14 +121,14 @@ class Opened:
 
 
 def session(directory: Path, new: Sequence[Host], **more: Any) -> FakeSession:
-    """Return a session with a cluster of one master and one old worker, and fit machines for ``new``."""
+    """Return a session with one master and one old worker; the machines of ``new`` pass preflight."""
     fakes = Fakes(directory, new, **more)
     for each in new:
         fakes.ssh.machines[each.name].facts = facts(each)
     fakes.kube.add_node("m1", address="10.0.0.1", cidr="10.244.100.0/24")
     fakes.kube.add_node("w1", address="10.0.0.2", cidr="10.244.101.0/24")
     fakes.ssh.machines |= {name: FakeMachine({}) for name in ("m1", "w1") if name not in fakes.ssh.machines}
-    made = FakeSession(
+    result = FakeSession(
         cluster=fakes.context.cluster,
         ssh=cast("Any", fakes.ssh),
         playbooks=cast("Any", fakes.playbooks),
@@ -138,8 +138,8 @@ def session(directory: Path, new: Sequence[Host], **more: Any) -> FakeSession:
         clock=cast("Any", fakes.clock),
         scratch=fakes.context.scratch,
     )
-    made.fakes = fakes
-    made.kubelets = FakeKubelets(fakes.kube, fakes.ssh, fakes.playbooks, new)
+    result.fakes = fakes
+    result.kubelets = FakeKubelets(fakes.kube, fakes.ssh, fakes.playbooks, new)
     # The inventory as it is on the disk, so that it can be written at the end.
     cluster = fakes.context.cluster
     groups = {"masters": cluster.masters, "workers": cluster.workers, "standby": cluster.standby}
@@ -150,5 +150,5 @@ def session(directory: Path, new: Sequence[Host], **more: Any) -> FakeSession:
     text = yaml.safe_dump({"all": {"children": children}}, sort_keys=False)
     (directory / "hosts.yml").write_text(text, encoding="utf-8")
     digest = hashlib.sha256(text.encode()).hexdigest()
-    made.cluster = fakes.context.cluster = made.cluster.model_copy(update={"hosts_digest": digest})
-    return made
+    result.cluster = fakes.context.cluster = result.cluster.model_copy(update={"hosts_digest": digest})
+    return result

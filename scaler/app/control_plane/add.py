@@ -5,15 +5,14 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.app import addresses
-from scaler.app.control_plane import addition, balancer_files, reference_master
-from scaler.errors import InputError, PreflightError, StepError
+from scaler.app.control_plane import addition
+from scaler.errors import InputError, PreflightError
 from scaler.plan import membership as rows
 from scaler.plan.membership import Kind
-from scaler.plan.plan import Plan
 from scaler.plan.recipes import add_etcd, add_master, repair
 from scaler.plan.refused import must_be_possible
 from scaler.steps.control_plane import membership
-from scaler.steps.control_plane.api_servers import is_ready
+from scaler.steps.control_plane.api_servers import why_not_ready
 from scaler.steps.etcd import health as etcd_health
 from scaler.steps.load_balancers.backends import backends_of
 
@@ -23,10 +22,11 @@ if TYPE_CHECKING:
     from scaler.app.session import Session
     from scaler.model.inventory import Host
     from scaler.plan.membership import Row
+    from scaler.plan.plan import Plan
     from scaler.steps.base import StepContext
 
 
-def are_members(hosts: Sequence[Host], group: Sequence[Host]) -> bool:
+def _are_members(hosts: Sequence[Host], group: Sequence[Host]) -> bool:
     """Return whether all ``hosts`` are in the inventory's ``group`` already."""
     return {host.name for host in hosts} <= {host.name for host in group}
 
@@ -39,26 +39,24 @@ def plan_repair(session: Session, change: str, hosts: Sequence[Host], progress: 
     addresses.must_be_known(addresses.control_plane(cluster))
     progress(f"reading cluster {cluster.name}: masters, load balancers, etcd for {etcd_health.HOLD_SECONDS:g} s")
     etcd_health.wait_until_stable(session.etcd, session.clock, session.own_members())
-    context = session.context(Plan(change="look", cluster=cluster.name, hosts=(), steps=(), makes=""))
-    down = {master.name for master in cluster.masters if not is_ready(context, master)}
-    try:
+    context = session.context_for_planning(change)
+    down = {master.name: why for master in cluster.masters if (why := why_not_ready(context, master))}
+    with addition.as_preflight_error():
         table = membership.inspect(context, everywhere=False, configured=True)
         others = tuple(row for row in table.rows if row.kind not in repair.KINDS)
         addition.check_membership(table.model_copy(update={"rows": others}), cluster, ())
         lists = [*_backends(context, down), *(row for row in table.rows if row.kind is Kind.ETCD_LIST and row.hosts)]
-    except StepError as e:
-        raise PreflightError(e.message, hint=f"{e.hint or 'repair it first'}; nothing was changed") from e
     wrong = [row for row in lists if repair.difference(row, cluster)]
-    if broken := sorted(down - {row.owner for row in wrong if row.kind is Kind.ETCD_LIST}):
+    if broken := sorted(down.keys() - {row.owner for row in wrong if row.kind is Kind.ETCD_LIST}):
         raise PreflightError(
-            f"the API server of {', '.join(broken)} is not ready",
+            "\n".join(f"the API server of {name} is not available: {down[name]}" for name in broken),
             hint="see why: journalctl -u kube-apiserver there; nothing was changed",
         )
     if wrong:
-        reference_master.must_be_changeable(session, cluster.masters)
+        session.installer.masters.must_be_changeable(session.ssh, cluster.settings, cluster.masters)
     later = [f"{name}: its load balancer was not read: {why}" for name, why in context.later.items()]
     plan = repair.plan(change, cluster, hosts, wrong, all_ready=not down, later=later)
-    return balancer_files.named(session, plan)
+    return session.with_balancer_files(plan)
 
 
 def _backends(context: StepContext, down: Collection[str]) -> Iterator[Row]:
@@ -77,12 +75,25 @@ def _backends(context: StepContext, down: Collection[str]) -> Iterator[Row]:
 
 def plan_masters(session: Session, hosts: Sequence[Host], *, allow_even: bool, progress: Callable[[str], None]) -> Plan:
     """Inspect the cluster and the new hosts, and return the plan; nothing is changed."""
-    if are_members(hosts, session.cluster.masters):
+    if _are_members(hosts, session.cluster.masters):
         return plan_repair(session, "add-master", hosts, progress)
-    snapshot = addition.inspect(session, hosts, becomes="masters", progress=progress)
-    voters, backends = snapshot.table.hosts_of(Kind.VOTERS), snapshot.table.hosts_of(Kind.BACKENDS)
+    return session.with_balancer_files(plan_new_masters(session, hosts, allow_even=allow_even, progress=progress))
+
+
+def plan_new_masters(
+    session: Session,
+    hosts: Sequence[Host],
+    *,
+    allow_even: bool,
+    progress: Callable[[str], None],
+    lost: Sequence[Host] = (),
+) -> Plan:
+    """Return the plan that adds ``hosts``, as if the ``lost`` masters, which the session lacks, were removed."""
+    snapshot = addition.inspect(session, hosts, becomes="masters", progress=progress, lost=lost)
+    away = {host.name for host in lost}
+    voters, backends = snapshot.table.hosts_of(Kind.VOTERS) - away, snapshot.table.hosts_of(Kind.BACKENDS) - away
     states = {host.name: add_master.standing(host, session.cluster, voters, backends) for host in hosts}
-    plan = add_master.plan(
+    return add_master.plan(
         session.cluster,
         snapshot.state,
         hosts,
@@ -91,8 +102,8 @@ def plan_masters(session: Session, hosts: Sequence[Host], *, allow_even: bool, p
         allow_even=allow_even,
         warnings=snapshot.warnings,
         existing=snapshot.existing,
+        build=snapshot.build,
     )
-    return balancer_files.named(session, snapshot.finished(session, plan))
 
 
 def replan_masters(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:
@@ -108,12 +119,14 @@ def plan_members(session: Session, hosts: Sequence[Host], *, allow_even: bool, p
             f"{cluster.hosts_file}: etcd of {cluster.name} runs on its masters",
             hint=f"add a master, which gets a member: scaler add-master {' '.join(host.name for host in hosts)}",
         )
-    if are_members(hosts, cluster.etcd):
+    if _are_members(hosts, cluster.etcd):
         return plan_repair(session, "add-etcd", hosts, progress)
     snapshot = addition.inspect(session, hosts, becomes="etcd", progress=progress)
     voters = snapshot.table.hosts_of(Kind.VOTERS)
-    plan = add_etcd.plan(cluster, hosts, voters=voters, allow_even=allow_even, warnings=snapshot.warnings)
-    return balancer_files.named(session, snapshot.finished(session, plan))
+    plan = add_etcd.plan(
+        cluster, hosts, voters=voters, allow_even=allow_even, warnings=snapshot.warnings, build=snapshot.build
+    )
+    return session.with_balancer_files(plan)
 
 
 def replan_members(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:

@@ -8,14 +8,13 @@ from __future__ import annotations
 
 import shlex
 from contextlib import suppress
-from functools import partial
 from typing import TYPE_CHECKING
 
 from scaler.app.control_plane import endpoint
 from scaler.drivers import lb
 from scaler.errors import GuardError, ScalerError
 from scaler.facts import api_clients, running
-from scaler.gateways.parallel import at_once
+from scaler.gateways.parallel import run_each
 from scaler.gateways.ssh import on_each
 from scaler.gateways.ssh.addresses import interfaces
 from scaler.plan.departure import Departure, of_one_master
@@ -49,12 +48,8 @@ def found(session: Session, seen: Mapping[str, Running], *, seconds: float) -> l
     """Return the clients that depend on one master, on the hosts in ``seen`` and up to LIMIT other connected nodes."""
     cluster = session.cluster
     nodes = connected(cluster, [(master, seen[master.name]) for master in cluster.masters if master.name in seen])
-    more = [host for host in nodes if host.name not in seen][:LIMIT]
-    results = at_once(
-        session.clock,
-        {host.name: partial(running.inspect, session.ssh, host, etcd=False) for host in more},
-        seconds=seconds,
-    )
+    more = dict([(host.name, host) for host in nodes if host.name not in seen][:LIMIT])
+    results = run_each(more, lambda name: running.inspect(session.ssh, more[name], etcd=False), seconds=seconds)
     every = {**seen, **{name: each for name, each in results.items() if not isinstance(each, ScalerError)}}
     return [client for name, each in every.items() for client in of_one_master(cluster, name, each.kubeconfigs)]
 

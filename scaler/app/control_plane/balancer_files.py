@@ -14,8 +14,9 @@ from scaler.steps.load_balancers.backends import clients, player, reachable
 if TYPE_CHECKING:
     from collections.abc import Collection
 
-    from scaler.app.session import Session
+    from scaler.gateways.ssh import Ssh
     from scaler.plan.plan import Plan
+    from scaler.steps.base import StepContext
 
 _STEPS = {"balancers_updated", "balancers_without", "etcd_lists_rolled"}
 # Nodes have the same file, so some of them show its path.
@@ -27,32 +28,30 @@ def changes_balancers(plan: Plan) -> bool:
     return any(spec.step in _STEPS for spec in plan.steps)
 
 
-def named(session: Session, plan: Plan) -> Plan:
-    """Return ``plan`` with the files of the existing load balancers that it edits."""
-    driver = lb.of(session.cluster.settings.loadbalancer)
+def add_to_plan(context: StepContext, ssh: Ssh) -> Plan:
+    """Return the plan of ``context`` with the files of the existing load balancers that it edits."""
+    plan, cluster = context.plan, context.cluster
+    driver = lb.of(cluster.settings.loadbalancer)
     if not isinstance(driver, InPlace) or not changes_balancers(plan):
         return plan
-    context, cluster = session.context(plan), session.cluster
     names = {balancer.name for balancer in reachable(context)}
     groups = (cluster.workers[:_READ], cluster.masters, cluster.loadbalancers)
     hosts = {host.name: host for group in groups for host in group if host.name in names}
     # A host that does not answer is left to the steps, without waiting for it here.
-    direct = lb.Clients(clients(context).cluster, session.ssh, player(context), "")
+    direct = lb.Clients(clients(context).cluster, ssh, player(context), "")
     found = on_each(hosts.values(), lambda host: driver.files_on(direct, host))
     paths = {path for each in found.values() if not isinstance(each, ScalerError) for path in each}
     return plan.model_copy(update={"balancer_files": tuple(sorted(paths))})
 
 
-def must_be_kept(session: Session, plan: Plan, edited: Collection[str]) -> None:
-    """Raise PreflightError if a load balancer on the ``edited`` hosts refuses the masters that ``plan`` leaves."""
-    if not edited:
-        return
-    context, cluster = session.context(plan), session.cluster
+def must_be_kept(context: StepContext, ssh: Ssh, edited: Collection[str]) -> None:
+    """Raise PreflightError if a load balancer on the ``edited`` hosts refuses the masters that the plan leaves."""
+    plan, cluster = context.plan, context.cluster
     driver, leaving = lb.of(cluster.settings.loadbalancer), plan.leaving(plan.hosts)
     names = {name for spec in plan.steps if spec.step == "balancers_rehearsed" for name in spec.hosts}
     masters = [host for host in (*cluster.masters, *map(plan.host, sorted(names))) if host not in leaving]
     balancers = [balancer for balancer in driver.balancers(cluster) if balancer.name in edited]
     # Before init there is no CA, and a validation needs none.
-    failures = driver.validate(lb.Clients(cluster, session.ssh, player(context), ""), balancers, masters)
+    failures = driver.validate(lb.Clients(cluster, ssh, player(context), ""), balancers, masters)
     if refusals := [f"{name}: {why}" for name, why in failures.items() if not lost(why)]:
         raise PreflightError("\n".join(refusals), hint="nothing was changed")

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from scaler import assets
 from scaler.drivers.lb import API_SERVER_PORT
-from scaler.engine import chains, history
+from scaler.engine import history
 from scaler.errors import GuardError, InputError
 from scaler.gateways import dns
 from scaler.gateways.kube import endpoint
@@ -126,7 +126,7 @@ def _master_at(cluster: Cluster, server: str, leaving: Sequence[Host]) -> str:
 
 def _of_incomplete_runs(cluster: Cluster, leaving: Sequence[Host]) -> Iterator[EndpointMove]:
     """Yield the moves of runs that this one continues: a rollback needs their old values."""
-    by_host = chains.chains(history.runs(cluster.name))
+    by_host = history.chains(history.runs(cluster.name))
     for host in leaving:
         for run in by_host.get(host.name, ()):
             if isinstance(run.plan, Plan):

@@ -5,36 +5,35 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.errors import PreflightError
+from scaler.install import credentials
+from scaler.install.masters import Addition, Group
 from scaler.install.reference.master import APISERVER, CONTROL_PLANE, ETCD
-from scaler.install.reference.master_bundle import Inherited
-from scaler.preflight.parity import compare, planned, setups
+from scaler.preflight.parity import compare, setups
 from scaler.preflight.parity.compare import Comparison
 from scaler.preflight.parity.remedies import Remedies
-from scaler.steps.control_plane import master_credentials
-from scaler.steps.control_plane.inherited import configured_quota
 from scaler.steps.etcd import health as etcd_health
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
     from scaler.app.session import Session
-    from scaler.install.reference.master_bundle import Reference
     from scaler.model.inventory import Host
     from scaler.preflight.parity.compare import Difference
     from scaler.preflight.parity.setups import Setup
 
 
-class Running:
+class RunningHosts:
     """The running hosts that new ones in the group ``becomes`` must equal; ``lost`` ones are not read."""
 
-    def __init__(self, session: Session, becomes: str, lost: Sequence[Host] = ()) -> None:
+    def __init__(self, session: Session, becomes: Group, lost: Sequence[Host] = ()) -> None:
         cluster = session.cluster
-        self._session, self._etcd_only = session, becomes == "etcd"
-        with_etcd = self._etcd_only or cluster.own_etcd
-        components = (*(() if self._etcd_only else CONTROL_PLANE), *((ETCD,) if with_etcd else ()))
+        self._session, self._group = session, becomes
+        etcd_only = becomes == "etcd"
+        with_etcd = etcd_only or cluster.own_etcd
+        components = (*(() if etcd_only else CONTROL_PLANE), *((ETCD,) if with_etcd else ()))
         self._setups = setups.read_all(session.ssh, getattr(cluster, becomes), components)
         down = [each.host.name for each in self._setups if APISERVER not in each.found.processes]
-        if down and not self._etcd_only:
+        if down and not etcd_only:
             raise PreflightError(
                 "\n".join(f"{name}: no API server runs there" for name in down),
                 hint=f"start it there (systemctl start {APISERVER}), or remove that master; nothing was changed",
@@ -43,15 +42,15 @@ class Running:
         self._comparison = Comparison(self._known, cluster.settings.control_plane_may_differ)
         self._quotas = etcd_health.quotas(session.etcd) if with_etcd else {}
 
-    @property
-    def inherited(self) -> Inherited:
-        """What a copy of one of these hosts needs beyond that host's units."""
+    def addition_of(self, new: Sequence[Host]) -> Addition:
+        """Return the ``new`` hosts with what they need from all running ones."""
         first, names = self._setups[0], self._comparison.shared_names()
         quota = etcd_health.largest(self._quotas.values())
-        return Inherited(
+        return Addition(
+            hosts=new,
+            group=self._group,
             names={
-                flag: (*found, *master_credentials.given_names(self._session.cluster, flag))
-                for flag, found in names.items()
+                flag: (*found, *credentials.given_names(self._session.cluster, flag)) for flag, found in names.items()
             },
             files={
                 name: frozenset(
@@ -62,9 +61,10 @@ class Running:
             quota=0 if quota == etcd_health.QUOTA_BYTES else quota,
         )
 
-    def check(self, new: Sequence[Host], reference: Reference | None) -> list[str]:
-        """Raise PreflightError if ``new`` hosts cannot equal all running ones; return warnings."""
-        hosts = [self._planned(host, reference) for host in new]
+    def check(self, addition: Addition) -> list[str]:
+        """Raise PreflightError if the new hosts cannot equal all running ones; return warnings."""
+        session, new = self._session, addition.hosts
+        hosts = [session.installer.masters.predict_setup(session, addition, host, self._setups) for host in new]
         comparison = Comparison([*self._known, *hosts], self._session.cluster.settings.control_plane_may_differ)
         everyone = [*self._setups, *hosts]
         table = {
@@ -76,7 +76,7 @@ class Running:
         lines, remedies, kept_on = list[str](), Remedies(self._session.cluster), list[str]()
         for key in sorted({each[:2] for found in table.values() for each in found}):
             differing = {pair: [each for each in found if each[:2] == key] for pair, found in table.items()}
-            kept = self._kept(key, differing, hosts)
+            kept = self._intended(key, differing, hosts)
             for one in (each for each in everyone if differing.get((each.host.name, kept.host.name))):
                 lines += map(str, differing[one.host.name, kept.host.name])
                 remedies.add(one, kept, *key)
@@ -92,22 +92,13 @@ class Running:
                     ]
                 ),
             )
-        return [*lines, *self._about_names(), *self._about_quotas(new)] if new else lines
+        return [*lines, *self._name_warnings(), *self._quota_warnings(new)] if new else lines
 
-    def _planned(self, host: Host, reference: Reference | None) -> Setup:
-        session = self._session
-        if reference:
-            return planned.from_reference(session.ssh, host, self._setups, reference)
-        credentials = master_credentials.contents(
-            session.cluster, host, session.clock.now(), etcd_only=self._etcd_only, names=self._comparison.shared_names()
-        )
-        return planned.from_roles(session.ssh, session.cluster, host, self._setups, credentials)
-
-    def _kept(
+    def _intended(
         self, key: tuple[str, str], differing: dict[tuple[str, str], list[Difference]], new: Sequence[Setup]
     ) -> Setup:
         """Return the host whose setting is most likely the intended one: set at all, by hand, and last."""
-        by_roles = () if self._session.cluster.settings.masters_from_reference else new
+        by_roles = [each for each in new if each.from_variables]
 
         def rank(setup: Setup) -> tuple[bool, bool, float]:
             by_hand = any(differing[each.host.name, setup.host.name] for each in by_roles)
@@ -119,24 +110,24 @@ class Running:
             (each for each in self._setups if any(v for k, v in differing.items() if k[1] == each.host.name)), key=rank
         )
 
-    def _about_names(self) -> Iterator[str]:
+    def _name_warnings(self) -> Iterator[str]:
         cluster, shared = self._session.cluster, self._comparison.shared_names()
         for setup in self._setups:
             own = self._comparison.shared_names([setup])
             for flag, component in compare.SERVING.items():
-                missing = sorted({*shared[flag], *master_credentials.given_names(cluster, flag)} - set(own[flag]))
+                missing = sorted({*shared[flag], *credentials.given_names(cluster, flag)} - set(own[flag]))
                 if own[flag] and missing:
                     yield (
                         f"{setup.host.name}: the certificate in {flag} of {component} lacks {', '.join(missing)}, "
                         "which new hosts get"
                     )
 
-    def _about_quotas(self, new: Sequence[Host]) -> Iterator[str]:
+    def _quota_warnings(self, new: Sequence[Host]) -> Iterator[str]:
         """Yield a warning if the members have different quotas; raises PreflightError if a new one would have less."""
         quotas, cluster = dict(self._quotas), self._session.cluster
         largest = etcd_health.largest(quotas.values())
         for host in new if quotas else ():
-            own = quotas[host.name] = configured_quota(cluster, host) or largest
+            own = quotas[host.name] = self._session.installer.masters.configured_quota(cluster, host) or largest
             if etcd_health.largest([own, largest]) != own:
                 raise PreflightError(
                     f"etcd {compare.QUOTA}: the running members have {largest}, {host.name} would get {own}",

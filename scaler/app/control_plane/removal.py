@@ -3,27 +3,21 @@
 from __future__ import annotations
 
 import copy
-from typing import TYPE_CHECKING, Literal
-
-from cryptography import x509
+from typing import TYPE_CHECKING
 
 from scaler import assets
 from scaler.app import addresses, networks
-from scaler.app.control_plane import addition, api_clients, endpoint, reference_master
+from scaler.app.control_plane import addition, api_clients, endpoint
 from scaler.app.leaving_hosts import explained, must_be_lost, must_be_same, must_have_old_addresses, while_running
 from scaler.app.status import etcd as status_etcd
-from scaler.app.workers import node_entries
 from scaler.engine import unknown_names
 from scaler.engine.pod_evictions import check_drain
-from scaler.errors import GuardError, InputError, PreflightError, ScalerError, StepError, UnreachableError
+from scaler.errors import GuardError, InputError, PreflightError, UnreachableError
 from scaler.gateways import kube
-from scaler.gateways.clock import wait_until
+from scaler.gateways.clock import wait_while
 from scaler.model.state import NO_CLUSTER
 from scaler.model.status import MemberState
-from scaler.pki import bundles
-from scaler.pki.certificates import LEAF_LIFE
 from scaler.plan import health, quorum
-from scaler.plan.plan import Plan
 from scaler.plan.recipes import remove_master
 from scaler.plan.recipes.remove_master import Removal
 from scaler.plan.refused import must_be_possible
@@ -34,7 +28,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from scaler.app.session import Session
-    from scaler.gateways.kube import Kube
+    from scaler.install.masters import Group
     from scaler.model.etcd import EtcdState
     from scaler.model.inventory import Cluster, Host
     from scaler.model.state import ClusterState
@@ -43,11 +37,10 @@ if TYPE_CHECKING:
 
 # The API may not answer for a moment after a load balancer lost a master, or while a VIP moves.
 API_SECONDS = 30.0
-Group = Literal["masters", "etcd"]
 COMMANDS = {"workers": "remove-node", "masters": "remove-master", "etcd": "remove-etcd"}
 RESTORE = (
-    "without quorum no member can be taken out and nothing can be written. Bring one of the dead members back if that "
-    "can be done. Otherwise, on the member whose data is newest (etcdctl endpoint status --write-out=table, RAFT "
+    "without quorum no member can be removed and nothing can be written. Bring one of the failed members back if you "
+    "can. Otherwise, on the member whose data is newest (etcdctl endpoint status --write-out=table, RAFT "
     "APPLIED INDEX): stop all API servers; take a copy of its data directory; start it once with --force-new-cluster, "
     "or restore the newest snapshot that scaler kept with etcdutl snapshot restore --bump-revision 1000000000 "
     f"--mark-compacted; see {assets.page('how-to/restore-etcd.md')}"
@@ -76,22 +69,23 @@ def inspect(
     names = [host.name if (host := cluster.host_named(name)) else name for name in names]
     hosts = choose(cluster, names, group)
     absent = tuple(name for name in names if name not in {host.name for host in hosts})
-    remove_master.may_stay(cluster, group, [host.name for host in hosts], joining=bool(joining))
+    remove_master.refuse_the_last(cluster, group, [host.name for host in hosts], joining=bool(joining))
     moves = endpoint.prepare(session, hosts, joining, dead=dead) if group == "masters" else ()
-    among = without(session, hosts) if dead else session
+    remaining = without(session, hosts) if dead else session
     progress(f"reading cluster {cluster.name}: etcd for {etcd_health.HOLD_SECONDS:g} s, masters, load balancers")
-    etcd = _stable_etcd(among, () if joining else hosts, group)
+    etcd = _wait_for_etcd(remaining, () if joining else hosts, group)
     session.steady_at = session.clock.monotonic()
     voting = frozenset(host.name for host in hosts if etcd.at(etcd_health.peer_url(host)))
     try:
-        state = kube.inspect(among.kube)
+        state = kube.inspect(remaining.kube)
     except UnreachableError:
-        if not dead or joining or absent or voting != {host.name for host in hosts} or _answers(among):
+        if not dead or joining or absent or voting != {host.name for host in hosts} or _api_answers(remaining):
             raise
         return _without_api(session, etcd, hosts, group)
-    reference_master.must_be_changeable(session, [master for master in cluster.masters if master not in hosts])
+    staying = [master for master in cluster.masters if master not in hosts]
+    session.installer.masters.must_be_changeable(session.ssh, cluster.settings, staying)
     with explained(session, state, () if dead else hosts, group=group):
-        table = _table(among, hosts, group, dead=dead)
+        table = _read_membership(remaining, hosts, group, dead=dead)
     must_have_old_addresses(etcd, table, state, hosts)
     _must_be_absent(table, etcd, state, absent, group)
     leaving = {host.name for host in hosts}
@@ -103,12 +97,12 @@ def inspect(
     ordered = _in_order(etcd, hosts, new, session)
     seen = (must_be_lost if dead else must_be_same)(session, state, hosts, group=group)
     if dead:
-        _members_are_lost(etcd, hosts)
+        _members_must_be_lost(etcd, hosts)
     if group == "masters":
         warnings += endpoint.warnings(cluster, hosts, moves)
         warnings += api_clients.may_leave(session, endpoint.for_clients(cluster, hosts, moves), state, hosts, dead=dead)
     nodes = [host.name for host in hosts if group == "masters"]
-    network = networks.may_leave(among, nodes, state)
+    network = networks.may_leave(remaining, nodes, state)
     drained = check_drain(session, state, nodes, drain, dead=dead, joining=bool(joining))
     return Removal(
         hosts=tuple(ordered),
@@ -118,26 +112,23 @@ def inspect(
         absent=absent,
         seen=seen,
         pods=drained.pods,
-        warnings=(*warnings, *drained.warnings, *(_kept(cluster, host, group) for host in hosts if dead)),
+        warnings=(*warnings, *drained.warnings, *_lost_host_warnings(session, hosts if dead else (), group)),
         network=network.leaves_work,
-        entries=node_entries.to_remove(cluster, state, hosts) if group == "masters" else None,
+        entries=session.installer.workers.entries_to_remove(cluster, state, hosts) if group == "masters" else None,
         endpoint_moves=moves,
     )
 
 
-def _answers(session: Session) -> bool:
+def _api_answers(session: Session) -> bool:
     """Return whether the API becomes ready within 30 s, through its endpoint or any remaining master."""
     settings = session.cluster.settings
     servers = [settings.endpoint_for(master, master=True) for master in session.cluster.masters]
     clients = [session.kube, *(session.kube.at(server) for server in servers)]
-    return wait_until(session.clock, lambda: any(map(_is_ready, clients)), timeout=API_SECONDS, every=2.0)
 
+    def none_is_ready() -> bool:
+        return all(client.within(5).why_not_ready() for client in clients)
 
-def _is_ready(client: Kube) -> bool:
-    try:
-        return client.call(["get", "--raw", "/readyz"], timeout=5).strip() == "ok"
-    except ScalerError:
-        return False
+    return not wait_while(session.clock, none_is_ready, timeout=API_SECONDS, every=2.0)
 
 
 def _without_api(session: Session, etcd: EtcdState, hosts: Sequence[Host], group: Group) -> Removal:
@@ -146,15 +137,15 @@ def _without_api(session: Session, etcd: EtcdState, hosts: Sequence[Host], group
     SSH and the other members must show that the hosts are dead, since the state of their Nodes cannot be read.
     """
     seen = must_be_lost(session, NO_CLUSTER, hosts, group=group)
-    _members_are_lost(etcd, hosts)
-    text = "the API does not answer: no Lease is held, and only etcd's list of members is changed"
+    _members_must_be_lost(etcd, hosts)
+    warning = "the API does not answer: no Lease is held, and only etcd's list of members is changed"
     return Removal(
         hosts=tuple(_in_order(etcd, hosts, [], session)),
         voting=frozenset(seen),
         voting_members=len(etcd.voting_members),
         dead=True,
         seen=seen,
-        warnings=(text, *(_kept(session.cluster, host, group) for host in hosts)),
+        warnings=(warning, *_lost_host_warnings(session, hosts, group)),
         api=False,
     )
 
@@ -178,12 +169,12 @@ def without(session: Session, hosts: Sequence[Host]) -> Session:
     away = {host.name for host in hosts}
     groups = ("masters", "etcd", "workers", "loadbalancers")
     left = {name: tuple(h for h in getattr(session.cluster, name) if h.name not in away) for name in groups}
-    made = copy.copy(session)
-    made.cluster = session.cluster.model_copy(update=left)
-    return made
+    copied = copy.copy(session)
+    copied.cluster = session.cluster.model_copy(update=left)
+    return copied
 
 
-def _stable_etcd(session: Session, hosts: Sequence[Host], group: Group) -> EtcdState:
+def _wait_for_etcd(session: Session, hosts: Sequence[Host], group: Group) -> EtcdState:
     """Wait until etcd is stable, apart from the members that are removed, and return its state."""
     going = [etcd_health.peer_url(host) for host in hosts] if group == "etcd" or session.cluster.own_etcd else []
     try:
@@ -204,8 +195,8 @@ def _in_order(etcd: EtcdState, hosts: Sequence[Host], new: Sequence[Host], sessi
     """Return the hosts in the order of removal; raises GuardError with the quorum if one cannot be removed."""
     members = {host.name: etcd.at(etcd_health.peer_url(host)) for host in hosts}
     called = {member.called: name for name, member in members.items() if member}
-    there = [*etcd_health.seen(etcd, session.own_members()), *(quorum.Seen(host.name) for host in new)]
-    order, refusal = quorum.leaving(there, list(called))
+    every = [*etcd_health.seen(etcd, session.own_members()), *(quorum.Seen(host.name) for host in new)]
+    order, refusal = quorum.leaving(every, list(called))
     if refusal:
         raise GuardError(f"not all of them can leave: {refusal}", hint="nothing was changed")
     rank = [called[name] for name in order]
@@ -213,7 +204,7 @@ def _in_order(etcd: EtcdState, hosts: Sequence[Host], new: Sequence[Host], sessi
     return sorted(hosts, key=lambda host: rank.index(host.name) if host.name in rank else -1)
 
 
-def _members_are_lost(etcd: EtcdState, hosts: Sequence[Host]) -> None:
+def _members_must_be_lost(etcd: EtcdState, hosts: Sequence[Host]) -> None:
     for host in hosts:
         member = etcd.at(etcd_health.peer_url(host))
         if member and member.id in etcd.healthy:
@@ -221,15 +212,11 @@ def _members_are_lost(etcd: EtcdState, hosts: Sequence[Host]) -> None:
             raise PreflightError(f"{host.name} is not dead: its member of etcd is healthy", hint=hint)
 
 
-def _table(session: Session, hosts: Sequence[Host], group: Group, *, dead: bool) -> Table:
+def _read_membership(session: Session, hosts: Sequence[Host], group: Group, *, dead: bool) -> Table:
     names = tuple(host.name for host in hosts) if dead else ()
-    plan = Plan(
-        change="look", cluster=session.cluster.name, hosts=tuple(hosts), steps=(), makes=group, leaves=group, dead=names
-    )
-    try:
-        return membership.inspect(session.context(plan), everywhere=False, configured=True)
-    except StepError as e:
-        raise PreflightError(e.message, hint=f"{e.hint or 'repair it first'}; nothing was changed") from e
+    context = session.context_for_planning(COMMANDS[group], hosts, makes=group, dead=names)
+    with addition.as_preflight_error():
+        return membership.inspect(context, everywhere=False, configured=True)
 
 
 def _must_be_absent(table: Table, etcd: EtcdState, state: ClusterState, names: Sequence[str], group: Group) -> None:
@@ -247,22 +234,5 @@ def _must_be_absent(table: Table, etcd: EtcdState, state: ClusterState, names: S
             )
 
 
-def _kept(cluster: Cluster, host: Host, group: Group) -> str:
-    """Return a warning about the certificates that a dead host still has, and when they expire.
-
-    The issue dates of certificates that scaler created are not known on this machine.
-    """
-    if cluster.settings.masters_from_reference:
-        return f"{host.name} is not contacted and still holds its certificates, keys and data: erase its disk"
-    pki, which = cluster.settings.pki_dir, "etcd-ca" if group == "etcd" else "ca"
-    ends = []
-    for path in sorted((pki / "hosts" / host.name).glob("*.crt")):
-        until = x509.load_pem_x509_certificate(path.read_bytes()).not_valid_after_utc
-        ends.append(f"{path.stem} until {until:%Y-%m-%d}")
-    ca = max(each.not_valid_after_utc for each in bundles.own_cas((pki / f"{which}.crt").read_bytes()))
-    issued = f"those that scaler issued at most {LEAF_LIFE.days} days from when it did, which is not known here"
-    keys = "" if group == "etcd" else "; and the cluster CA's and the service accounts' keys, which do not end by time"
-    return (
-        f"{host.name} is not contacted and still holds certificates: {', '.join([*ends, issued])} "
-        f"(none beyond {ca:%Y-%m-%d}, their CA's end){keys}: wipe its disk, or issue new authorities"
-    )
+def _lost_host_warnings(session: Session, hosts: Sequence[Host], group: Group) -> list[str]:
+    return [session.installer.masters.lost_host_warning(session.cluster.settings, host, group) for host in hosts]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.app.control_plane import balancer_files, removal
+from scaler.app.control_plane import removal
 from scaler.errors import InputError
 from scaler.plan.plan import Drain
 from scaler.plan.recipes import remove_etcd, remove_master
@@ -31,8 +31,10 @@ def plan_masters(
 
     ``joining`` are masters that are added before any is removed.
     """
-    going = removal.inspect(session, names, group="masters", drain=drain, dead=dead, progress=progress, joining=joining)
-    return balancer_files.named(session, remove_master.plan(session.cluster, going, drain=drain, allow_even=allow_even))
+    leaving = removal.inspect(
+        session, names, group="masters", drain=drain, dead=dead, progress=progress, joining=joining
+    )
+    return session.with_balancer_files(remove_master.plan(session.cluster, leaving, drain=drain, allow_even=allow_even))
 
 
 def replan_masters(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:
@@ -57,8 +59,8 @@ def plan_members(
             f"{cluster.hosts_file}: etcd of {cluster.name} runs on its masters",
             hint=f"remove the master with its member: scaler remove-master {' '.join(names)}",
         )
-    going = removal.inspect(session, names, group="etcd", drain=Drain(), dead=dead, progress=progress)
-    return remove_etcd.plan(cluster, going, allow_even=allow_even)
+    leaving = removal.inspect(session, names, group="etcd", drain=Drain(), dead=dead, progress=progress)
+    return remove_etcd.plan(cluster, leaving, allow_even=allow_even)
 
 
 def replan_members(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:

@@ -4,17 +4,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.app.control_plane import addition, balancer_files, removal
-from scaler.app.control_plane import remove as remove_master
+from scaler.app.control_plane import add, removal, remove
 from scaler.engine import history
 from scaler.errors import GuardError, InputError, PreflightError
-from scaler.plan.membership import Kind
 from scaler.plan.plan import Drain
-from scaler.plan.recipes import add_master, replace_master
+from scaler.plan.recipes import replace_master
 from scaler.steps.etcd.health import Reason, UnstableError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable
 
     from scaler.app.session import Session
     from scaler.model.inventory import Cluster, Host
@@ -30,26 +28,30 @@ def prepare(
     if new.name == old:
         raise InputError(f"{old} cannot replace itself", hint="remove it, then add it again")
     leaving = removal.choose(cluster, [old], "masters")
-    there = any(new.name == master.name for master in cluster.masters)
-    if there and leaving and not _is_begun(cluster, old, new):
+    is_master = any(new.name == master.name for master in cluster.masters)
+    if is_master and leaving and not _is_begun(cluster, old, new):
         raise InputError(
             f"{new.name} is a master already: {old} would be removed without a replacement",
             hint=f"scaler remove-master {old}; or name a host that is no master",
         )
     # The number of masters does not change, so an even number is allowed.
-    joining = () if there or dead else (new,)
-    out = remove_master.plan_masters(
+    joining = () if is_master or dead else (new,)
+    removed = remove.plan_masters(
         session, [old], drain=drain, allow_even=True, dead=dead, progress=progress, joining=joining
     )
+    lost = leaving if dead else ()
+    staying = removal.without(session, lost) if lost else session
     try:
-        added = None if there else _addition(session, new, leaving if dead else (), progress)
+        added = (
+            None if is_master else add.plan_new_masters(staying, [new], allow_even=True, progress=progress, lost=lost)
+        )
     except (GuardError, PreflightError) as e:
         # No master is added beside one that is unhealthy, but that one can be removed.
         unhealthy = isinstance(e, UnstableError) and e.reason is Reason.UNHEALTHY
-        if leaving and not dead and (unhealthy or (cluster.settings.masters_are_nodes and not out.seen[old].uid)):
+        if leaving and not dead and (unhealthy or (cluster.settings.masters_are_nodes and not removed.seen[old].uid)):
             e.hint += f"; if {old} is the cause, add {new.name} after: scaler remove-master {old} --allow-even"
         raise
-    return balancer_files.named(session, replace_master.plan(cluster, out, added))
+    return session.with_balancer_files(replace_master.plan(cluster, removed, added))
 
 
 def again(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:
@@ -61,7 +63,7 @@ def again(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> P
     # A later run may have taken the new host over; the inventory has it then.
     known = session.cluster.hosts() | {host.name: host for host in plan.hosts}
     if not plan.joins:
-        return remove_master.plan_masters(session, [old], drain=drain, allow_even=True, dead=dead, progress=progress)
+        return remove.plan_masters(session, [old], drain=drain, allow_even=True, dead=dead, progress=progress)
     if plan.joins[0] not in known:
         raise InputError(f"{plan.joins[0]} is not in the inventory", hint=f"scaler replace-master {old} HOST")
     return prepare(session, old, known[plan.joins[0]], drain=drain, dead=dead, progress=progress)
@@ -71,23 +73,3 @@ def _is_begun(cluster: Cluster, old: str, new: Host) -> bool:
     """Return whether an earlier run started this replacement, and so may have added the new master already."""
     known = history.runs(cluster.name)
     return any(run.change == replace_master.CHANGE and {old, new.name} <= set(run.hosts) for run in known)
-
-
-def _addition(session: Session, new: Host, dead: Sequence[Host], progress: Callable[[str], None]) -> Plan:
-    """Return the plan that adds ``new``, as if the ``dead`` hosts were already removed."""
-    among = removal.without(session, dead) if dead else session
-    snapshot = addition.inspect(among, [new], becomes="masters", progress=progress, lost=dead)
-    away = {host.name for host in dead}
-    voters, backends = snapshot.table.hosts_of(Kind.VOTERS) - away, snapshot.table.hosts_of(Kind.BACKENDS) - away
-    states = {new.name: add_master.standing(new, among.cluster, voters, backends)}
-    plan = add_master.plan(
-        among.cluster,
-        snapshot.state,
-        [new],
-        states,
-        voters=voters,
-        allow_even=True,
-        warnings=snapshot.warnings,
-        existing=snapshot.existing,
-    )
-    return snapshot.finished(session, plan)

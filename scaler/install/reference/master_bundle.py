@@ -10,27 +10,13 @@ from scaler.install.reference import binaries
 from scaler.model import setting_lines
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-    from pathlib import Path
+    from collections.abc import Sequence
 
+    from scaler.install.masters import Installation
     from scaler.install.reference.master import Part
     from scaler.model.inventory import Host
 
-PLAYBOOK = "master_from_reference.yml"
 _DROP_IN = "/etc/systemd/system/etcd.service.d/scaler-member.conf"
-
-
-@dataclass(frozen=True)
-class Inherited:
-    """What new hosts need from all running ones.
-
-    ``names`` are for serving certificates, by their flag. ``files`` are those that each component names. ``quota`` is
-    that of etcd in bytes, or 0 for its default.
-    """
-
-    names: Mapping[str, Sequence[str]] = field(default_factory=dict)
-    files: Mapping[str, frozenset[str]] = field(default_factory=dict)
-    quota: int = 0
 
 
 @dataclass
@@ -45,19 +31,18 @@ class Reference:
         """Return etcd, or the control plane."""
         return next(each for each in self.parts if each.is_etcd is etcd)
 
-    def variables(
-        self, host: Host, private: Path, *, initial_cluster: str, etcd_servers: Sequence[str], start_seconds: int
-    ) -> dict[str, Any]:
-        """Return the playbook's variables for ``host``; its texts are written to the directory ``private``."""
+    def variables(self, installation: Installation) -> dict[str, Any]:
+        """Return the bundle for the playbook; its texts are written to the private directory."""
+        host, initial_cluster = installation.host, installation.initial_cluster
         own, files = self.credentials[host.name], dict[str, dict[str, Any]]()
         for part in self.parts:
             texts = (
-                of_member(part, host, initial_cluster, self.quota)
+                member_files(part, host, initial_cluster, self.quota)
                 if part.is_etcd
-                else of_master(part, host, etcd_servers)
+                else master_files(part, host, installation.etcd_servers)
             )
             for path, text in texts.items():
-                source = private / hashlib.sha256(path.encode()).hexdigest()
+                source = installation.directory / hashlib.sha256(path.encode()).hexdigest()
                 source.write_bytes(own.get(path) or text.encode("latin-1"))
                 mode = part.found.files[path].mode if path in part.found.files else "0644"
                 secret = "PRIVATE KEY" in text or path in part.found.kubeconfigs
@@ -70,7 +55,7 @@ class Reference:
             "store": binaries.directory(),
             "files": [{"dest": path, **file} for path, file in files.items()],
             "units": [
-                {"name": name, "start_seconds": start_seconds * part.is_etcd}
+                {"name": name, "start_seconds": installation.start_seconds * part.is_etcd}
                 for part in self.parts
                 for name in part.found.units
             ],
@@ -80,15 +65,15 @@ class Reference:
         }
 
 
-def of_master(part: Part, host: Host, etcd_servers: Sequence[str]) -> dict[str, str]:
+def master_files(part: Part, host: Host, etcd_servers: Sequence[str]) -> dict[str, str]:
     """Return the files of the control plane on ``host``."""
-    texts = at(part, host)
+    texts = with_address(part, host)
     return texts | setting_lines.changed(texts, "etcd-servers", ",".join(etcd_servers))
 
 
-def of_member(part: Part, host: Host, initial_cluster: str, quota: int = 0) -> dict[str, str]:
+def member_files(part: Part, host: Host, initial_cluster: str, quota: int = 0) -> dict[str, str]:
     """Return the files of the member on ``host``. It can only join: started too early, it founds no cluster."""
-    texts, name, config = at(part, host), part.member_name(host), part.setting("config-file")
+    texts, name, config = with_address(part, host), part.member_name(host), part.setting("config-file")
     wanted = {
         "name": name,
         "initial-cluster": initial_cluster or f"{name}=https://{host.address}:2380",
@@ -107,7 +92,7 @@ def of_member(part: Part, host: Host, initial_cluster: str, quota: int = 0) -> d
     return texts
 
 
-def at(part: Part, host: Host) -> dict[str, str]:
+def with_address(part: Part, host: Host) -> dict[str, str]:
     """Return the files of ``part`` with the address of ``host``."""
     old = part.host.address
     return {path: setting_lines.with_address(part.found.text(path), old, host.address) for path in part.found.files}

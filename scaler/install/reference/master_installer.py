@@ -1,7 +1,288 @@
-"""Build the masters and etcd members of an adopted cluster after a running one."""
+"""Build the masters and etcd members of an adopted cluster after a running one, the reference."""
+
+# ruff: noqa: ARG002 - each implementation needs other arguments of the interface
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from scaler.errors import PreflightError, StepError
+from scaler.facts import permissions, running
+from scaler.facts.components import collect
+from scaler.facts.components.read import of_unit
+from scaler.gateways.kube import kubeconfig
+from scaler.gateways.local import text
+from scaler.gateways.ssh import on_each
+from scaler.install import etcd_servers
+from scaler.install.credentials import must_be_private
+from scaler.install.masters import CONTROLLER_PORTS, MasterInstaller
+from scaler.install.reference import (
+    binaries,
+    control_plane,
+    master,
+    master_bundle,
+    master_credentials,
+    stored,
+    system,
+    worker,
+    workers,
+)
+from scaler.install.reference.build import build
+from scaler.model.worker_model import Program
+from scaler.pki.alike import identity
+from scaler.plan.plan import Entries, FromMaster
+from scaler.plan.recipes.add_master import MasterBuild
+from scaler.plan.recipes.add_node import NodeBuild
+from scaler.preflight.parity import planned
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+    from datetime import datetime
+
+    from scaler.gateways.kube import Kube
+    from scaler.gateways.local.store import Binary
+    from scaler.gateways.ssh import Ssh, https
+    from scaler.install.masters import Addition, Group, Installation, RunPlaybook
+    from scaler.install.reference.master import Part
+    from scaler.install.reference.master_bundle import Reference
+    from scaler.install.workers import PlanningSession, Progress
+    from scaler.model.inventory import Cluster, Host, Settings
+    from scaler.model.state import ClusterState
+    from scaler.model.worker_model import WorkerModel
+    from scaler.plan.plan import Plan
+    from scaler.preflight.parity.setups import Setup
+
+# etcd reads these only at its first start, and scaler itself changes the last one ahead of a restart.
+_MAY_DIFFER = {"initial-cluster", "initial-cluster-state", "etcd-servers"}
+_IN_PLACE = {"haproxy": "existing", "nginx": "existing", "local": "existing-local"}
 
 
-class ReferenceMasters:
-    """Build masters and etcd members after the first one of the inventory."""
+class ReferenceMasters(MasterInstaller):
+    """New hosts get the files of the first host of their group, and certificates like that host's.
 
+    These files have keys, so they are no part of the plan: ``prepare_build`` keeps them here for the steps. A resumed
+    run is planned again, and a rollback does not need them.
+    """
+
+    playbooks = dict.fromkeys(("masters", "etcd"), "master_from_reference.yml")
     data_left = "if it ran etcd, delete the data directory, which has all Secrets"
+    _prepared: Reference | None = None
+
+    @property
+    def _reference(self) -> Reference:
+        if self._prepared is None:
+            raise StepError("internal error: the files of the reference were not read for this plan")
+        return self._prepared
+
+    def check_local_files(self, cluster: Cluster, hosts: Sequence[Host], group: Group, now: datetime) -> None:
+        """Check nothing yet: only the reference shows which keys are needed."""
+
+    def store_binaries(self, settings: Settings, hosts: Sequence[Host], group: Group) -> Sequence[Binary]:
+        """Return none: the programs are copied from the reference."""
+        return ()
+
+    def must_be_changeable(self, ssh: Ssh, settings: Settings, masters: Sequence[Host]) -> None:
+        """Require load balancers that are edited in place, and API servers that restart as they run."""
+        if in_place := _IN_PLACE.get(settings.loadbalancer):
+            raise PreflightError(
+                f"loadbalancer: {settings.loadbalancer} would replace the whole configuration of existing load "
+                "balancers",
+                hint=f"set loadbalancer: {in_place}, which changes only the lines that name masters; "
+                "nothing was changed",
+            )
+
+        def check(host: Host) -> None:
+            _must_run_as_written(ssh, host)
+            etcd_servers.find_changes(ssh, host, ["https://"])
+
+        for error in filter(None, on_each(masters, check).values()):
+            raise error
+
+    def prepare_build(
+        self, session: PlanningSession, state: ClusterState, addition: Addition, progress: Progress
+    ) -> MasterBuild:
+        """Read the reference, issue the new hosts' certificates in memory, and copy its programs to this machine."""
+        hosts, source = addition.hosts, getattr(session.cluster, addition.group)[0]
+        progress(f"reading the files of {source.name}")
+        reference = self._prepared = _read_reference(session, source, addition)
+        parts = reference.parts
+        programs = {path: Program(sha256=digest) for part in parts for path, digest in part.found.programs.items()}
+        binaries.fetch_programs(session.ssh, [source], programs, progress)
+        if errors := binaries.architecture_errors(session.ssh, hosts, programs, source.name):
+            lines = (f"{name}: refused: system: {e.message} → {e.hint}" for name, e in errors.items())
+            raise PreflightError("\n".join(lines), hint="nothing was changed")
+        result = MasterBuild()
+        if addition.group == "masters":
+            result = _prepare_node(session, state, hosts, reference.part(etcd=False), progress)
+        files = [path for part in parts for path in part.found.files]
+        issued = tuple(reference.credentials[hosts[0].name])
+        copied = tuple(sorted({*programs, *files}.difference(issued)))
+        known = [*copied, *issued, *(unit for part in parts for unit in part.found.units)]
+        known += system.covered(result.node_source.model, source) if result.node_source else ()
+        leftovers = [path for path in files if path.endswith(".service")]
+        leftovers += [path for part in parts for path in (*part.data, *part.certificates)]
+        return result._replace(
+            source=FromMaster(reference=source.name, copied=copied, issued=issued),
+            leftovers=tuple(dict.fromkeys(leftovers)),
+            warnings=(
+                *result.warnings,
+                *system.warnings(session.ssh, source, hosts, known),
+                *workers.route_warnings(result.entries, state, hosts),
+            ),
+        )
+
+    def predict_setup(self, session: PlanningSession, addition: Addition, host: Host, others: Sequence[Setup]) -> Setup:
+        """Return a copy of the reference, with the address and the credentials of ``host``."""
+        parts = self._reference.parts
+        texts = {path: each for part in parts for path, each in master_bundle.with_address(part, host).items()}
+        files = {path: each.encode("latin-1") for path, each in texts.items()} | self._reference.credentials[host.name]
+        programs = [path for part in parts for path in part.found.programs]
+        return planned.from_copy(session.ssh, host, others, parts[0].host, files=files, programs=programs)
+
+    def configured_quota(self, cluster: Cluster, host: Host) -> int:
+        """Return 0: ``etcd_config`` is for scaler's roles."""
+        return 0
+
+    def lost_host_warning(self, settings: Settings, host: Host, group: Group) -> str:
+        """Name no dates: this machine does not have the host's certificates."""
+        return f"{host.name} is not contacted and still holds its certificates, keys and data: erase its disk"
+
+    def describe_files(self, plan: Plan, settings: Settings) -> list[str]:
+        """Name the files that are copied, and those that are issued."""
+        if not (source := plan.from_master):
+            return []
+        return [
+            f"Copy from {source.reference}, with the host's own address and members: {', '.join(source.copied)}.",
+            f"Issue from the same CAs, with the same subjects: {', '.join(source.issued)}.",
+        ]
+
+    def variables(self, cluster: Cluster, installation: Installation, now: datetime) -> dict[str, Any]:
+        """Return the reference's files as a bundle."""
+        (installation.directory / "ca.crt").write_bytes(kubeconfig.read(cluster.settings.admin_kubeconfig).ca)
+        return {
+            "scaler_receipt": "master" if installation.group == "masters" else "etcd",
+            "scaler_model": self._reference.variables(installation),
+        }
+
+    def required_names(self, cluster: Cluster, host: Host, group: Group) -> Mapping[str, Sequence[str]]:
+        """Return none: the plan has compared the issued certificates with those of the running hosts."""
+        return {}
+
+    def etcd_tls(self, *, peer: bool) -> dict[str, str]:
+        """Return the paths that the reference uses."""
+        return self._reference.part(etcd=peer).tls
+
+    def member_name(self, host: Host) -> str:
+        """Return a name after the pattern of the reference's."""
+        return self._reference.part(etcd=True).member_name(host)
+
+    def api_server_names(self, cluster: Cluster, host: Host) -> Sequence[str]:
+        """Return those that the inventory has."""
+        return (host.address, cluster.settings.api_host, *cluster.settings.kube_apiserver_cert_sans)
+
+    def readyz_error(self, response: https.Answer) -> str:
+        """Accept a refusal: the cluster may allow no anonymous requests."""
+        return response.anonymous_error
+
+    def health_endpoint(self, host: Host, controller: str) -> tuple[str, int]:
+        """Return where it listens on the reference."""
+        part = self._reference.part(etcd=False)
+        address = host.address if part.setting("bind-address", controller) == part.host.address else "127.0.0.1"
+        return address, int(part.setting("secure-port", controller) or CONTROLLER_PORTS[controller])
+
+    def prepare_restart(self, ssh: Ssh, host: Host, urls: Sequence[str]) -> None:
+        """Stop an API server that runs with another list; the playbook starts it."""
+        if set(running.read_flags(ssh, host).etcd_servers) != set(urls):
+            self.prepare_stop(ssh, host)
+
+    def write_etcd_servers(
+        self, ssh: Ssh, run_playbook: RunPlaybook, host: Host, urls: Sequence[str], *, restart: bool
+    ) -> None:
+        """Change the list in the files that the other installer wrote."""
+        etcd_servers.write(ssh, host, urls)
+        if restart:
+            etcd_servers.end_api_server(ssh, host, "restart")
+
+    def prepare_stop(self, ssh: Ssh, host: Host) -> None:
+        """Stop the API server, and kill it if only watches keep it running."""
+        etcd_servers.end_api_server(ssh, host, "stop")
+
+    def master_nodes(self, kube: Kube) -> None:
+        """Return None: other installers give the Nodes of masters any role or none, or have no such Nodes."""
+
+
+def _must_run_as_written(ssh: Ssh, host: Host) -> None:
+    for unit in collect.inspect(ssh, host).units:
+        if unit.component not in {master.ETCD, *master.CONTROL_PLANE} or not unit.argv:
+            continue
+        both = (
+            of_unit(unit.component, files, environment=unit.environment, configs={}, argv=unit.argv)
+            for files in ((), unit.files)
+        )
+        now, later = ({(flag.name, flag.value) for flag in each.flags if flag.source == "flag"} for each in both)
+        # A unit without flags starts a script that has them.
+        if later and (changed := sorted({name for name, _ in now ^ later} - _MAY_DIFFER)):
+            raise PreflightError(
+                f"{unit.component} on {host.name} does not run as its files say: --{', --'.join(changed)}",
+                hint="restart it, or restore its files; nothing was changed",
+            )
+
+
+def _read_reference(session: PlanningSession, source: Host, addition: Addition) -> Reference:
+    """Read the components of ``source``, and issue the credentials of the new hosts."""
+    settings, now = session.cluster.settings, session.clock.now()
+    parts = []
+    if addition.group == "etcd" or session.cluster.own_etcd:
+        parts.append(master.read(session.ssh, source, [master.ETCD], addition.files))
+    if addition.group == "masters":
+        parts.append(master.read(session.ssh, source, master.CONTROL_PLANE, addition.files))
+    else:
+        _must_run_as_written(session.ssh, source)
+    keys = sorted(settings.pki_dir.glob("*.key"))
+    for path in keys:
+        must_be_private(path)
+    cas = master_credentials.with_keys(parts, settings.pki_dir, map(text.read, keys), now)
+    ca_data = kubeconfig.read(settings.admin_kubeconfig).ca_data
+    issued = {
+        host.name: master_credentials.issue(parts, cas, host, ca_data, now, names=addition.names)
+        for host in addition.hosts
+    }
+    return master_bundle.Reference(parts, issued, addition.quota)
+
+
+def _prepare_node(
+    session: PlanningSession, state: ClusterState, hosts: Sequence[Host], part: Part, progress: Progress
+) -> MasterBuild:
+    """Return how ``hosts`` become nodes like the reference; if that is no node, they get only its /etc/hosts."""
+    cluster, settings = session.cluster, session.cluster.settings
+    of_workers = stored.read(settings.worker_model) if settings.worker_model else None
+    node = state.node(part.host.name)
+    former = [*part.found.node_names, *((*of_workers.nodes, *of_workers.verified) if of_workers else ())]
+    if node is None:
+        _check_kubelet_user(session.kube, part, of_workers)
+        lines = workers.hosts_file_lines(cluster, state, hosts, part.found.host_entries, former)
+        return MasterBuild(before_start=("entries_added",), late_node=None, entries=Entries(hosts=lines))
+    daemonset = of_workers.control_plane.network_daemonset if of_workers else settings.cni != "none"
+    flags = {k: v for each in running.read_flags(session.ssh, part.host).components.values() for k, v in each.items()}
+    original = worker.read(session.ssh, part.host, node, settings.pod_cidr, daemonset=daemonset, secrets=True)
+    common = "\n".join(of_workers.texts.values() if of_workers else ()).split("\n")
+    model = build([original], control_plane.of_flags([flags], network_daemonset=daemonset), node.name, common)
+    _check_kubelet_user(session.kube, part, model)
+    source = workers.copy_from_node(session, model, state, original, progress)
+    renews = permissions.may_renew(session.kube, hosts[0].name)
+    source = workers.with_pod_cidrs(source, cluster, state, hosts)
+    return MasterBuild(
+        # The controllers may use the node's local load balancer.
+        early_node=NodeBuild(workers.STEPS),
+        late_node=None,
+        node_source=source.model_copy(update={"cordoned": node.spec.unschedulable}),
+        entries=workers.entries_to_add(session, model.with_nodes(former), state, hosts),
+        untouched="on other hosts, every line that names no master; the existing members of etcd are never restarted",
+        warnings=() if renews else ("kubelets may not renew their client certificates yet: this run allows it",),
+    )
+
+
+def _check_kubelet_user(kube: Kube, part: Part, model: WorkerModel | None) -> None:
+    user, groups = identity(part.found.text(part.setting("kubelet-client-certificate")))
+    # Without a configuration file a kubelet allows everything by default.
+    if user and model and model.kubelet.config and not any("AlwaysAllow" in each for each in model.texts.values()):
+        permissions.must_reach_kubelets(kube, user, groups)

@@ -1,26 +1,30 @@
-"""Add members to an etcd cluster that runs on its own hosts, one at a time.
-
-wait for etcd to be stable → snapshot → install all files → add as learner → start → wait until it has caught up
-→ PROMOTE to voting member → restart the API servers with the new --etcd-servers
-→ verify control-plane membership → write the inventory
-"""
+"""Add members to an etcd cluster that runs on its own hosts, one at a time."""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
 from scaler.plan.plan import Plan, StepSpec
-from scaler.plan.recipes import add_master
+from scaler.plan.recipes import add_master, only_if
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
 
     from scaler.model.inventory import Cluster, Host
 
-BEFORE = ("etcd_steady", "etcd_snapshot", "master_staged", *add_master.MEMBER)
-# The load balancers' files do not change. The step only sends connections again to a master that an interrupted run had
-# set aside.
-AFTER = ("balancers_updated", *add_master.END)
+
+def _runbook(*, new: bool) -> tuple[str, ...]:
+    """Return the steps for one host; unless it is ``new``, it already votes in etcd."""
+    return (
+        *only_if(new, "etcd_steady", "etcd_snapshot", "master_staged"),
+        # Nothing is rolled back after the promotion.
+        *only_if(new, "learner_added", "learner_started", "learner_caught_up", "member_promoted"),
+        # No file of a load balancer changes: this only enables a master that an interrupted run left disabled.
+        "balancers_updated",
+        "etcd_lists_rolled",
+        "sets_equal",
+        "inventory_written",
+    )
 
 
 def plan(
@@ -30,15 +34,14 @@ def plan(
     voters: Collection[str],
     allow_even: bool,
     warnings: Sequence[str] = (),
+    build: add_master.MasterBuild = add_master.TEMPLATES,
 ) -> Plan:
     """Return the plan that makes ``hosts`` etcd members; empty if all of them are members already."""
     known = {host.name for host in cluster.etcd}
     changing = [host for host in hosts if host.name not in known]
-    result = add_master.aloud([host.name for host in changing], voters, allow_even=allow_even)
+    risks = add_master.quorum_warnings([host.name for host in changing], voters, allow_even=allow_even)
     steps = [
-        StepSpec(step=name, hosts=(host.name,))
-        for host in changing
-        for name in (*(() if host.name in voters else BEFORE), *AFTER)
+        StepSpec(step=name, hosts=(host.name,)) for host in changing for name in _runbook(new=host.name not in voters)
     ]
     return Plan(
         change="add-etcd",
@@ -46,9 +49,10 @@ def plan(
         hosts=tuple(changing),
         steps=tuple(steps),
         present=tuple(host.name for host in hosts if host.name in known),
-        warnings=(*warnings, *result),
-        untouched="workers, load balancers' files, and the members of etcd that are there: none is restarted",
+        warnings=(*warnings, *risks),
+        untouched="workers, the files of load balancers; the existing members of etcd are never restarted",
         on_failure="undo",
         allow_even=allow_even,
         makes="etcd",
+        from_master=build.source,
     )

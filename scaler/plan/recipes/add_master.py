@@ -1,24 +1,15 @@
-"""Add masters, one at a time; whatever can fail is tried first, while everything can still be rolled back.
-
-    wait for etcd to be stable → snapshot → install all files → validate load balancers, test start of the API server
-    → add as learner → start → wait until it has caught up → PROMOTE to voting member (no rollback from here on)
-    → start the control plane → update load balancer backends → join its own node, like a worker
-    → restart the other API servers with the new --etcd-servers → verify control-plane membership → write the inventory
-
-Where etcd runs on its own hosts, the steps for the learner are left out. For a host that is already a voting member, or
-a backend of the load balancers, the plan starts after the promotion.
-"""
+"""Add masters, one at a time; whatever can fail is tried first, while everything can still be rolled back."""
 
 from __future__ import annotations
 
 from enum import Enum
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import GuardError, PreflightError
 from scaler.plan import quorum
 from scaler.plan.endpoint import single_master_warnings
 from scaler.plan.plan import Plan, StepSpec
-from scaler.plan.recipes import add_node
+from scaler.plan.recipes import add_node, only_if
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
@@ -26,21 +17,61 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster, Host
     from scaler.model.state import ClusterState
     from scaler.plan.plan import Entries, ExistingNodes, FromMaster, FromModel
+    from scaler.plan.recipes.add_node import NodeBuild
 
-REHEARSAL = ("etcd_steady", "etcd_snapshot", "master_staged", "balancers_rehearsed", "apiserver_rehearsed")
-MEMBER = ("learner_added", "learner_started", "learner_caught_up", "member_promoted")
-SERVICE = ("control_plane_started", "balancers_updated")
-# The other API servers are restarted last: a controller manager that lost its API server allocates nothing for half a
-# minute.
-END = ("etcd_lists_rolled", "sets_equal", "inventory_written")
-_OTHER_LINES = "on other hosts, every line that names no master; the existing members of etcd are never restarted"
+
+class MasterBuild(NamedTuple):
+    """What depends on the installer in a plan that adds masters or members of etcd; by default, for the templates.
+
+    A master's node joins before its control plane starts (``early_node``), afterwards (``late_node``), or never.
+    ``leftovers`` are paths that a new host must not have yet. The plan records the two sources and the ``entries``.
+    """
+
+    before_start: tuple[str, ...] = ()
+    early_node: NodeBuild | None = None
+    late_node: NodeBuild | None = add_node.TEMPLATES
+    source: FromMaster | None = None
+    node_source: FromModel | None = None
+    entries: Entries | None = None
+    leftovers: tuple[str, ...] = ()
+    untouched: str = ""
+    warnings: tuple[str, ...] = ()
+
+
+TEMPLATES = MasterBuild()
+
+
+def _runbook(build: MasterBuild, *, new: bool, own_etcd: bool, is_node: bool, network: bool) -> tuple[str, ...]:
+    """Return the steps for one host; unless it is ``new``, it already votes in etcd or is a load balancer backend."""
+
+    def join(node: NodeBuild | None) -> tuple[str, ...]:
+        if node is None:
+            return ()
+        return ("join_verified",) if is_node else add_node.node_steps(node, network=network)
+
+    return (
+        *only_if(new, "etcd_steady"),
+        *only_if(new and own_etcd, "etcd_snapshot"),
+        *only_if(new, "master_staged", "balancers_rehearsed", "apiserver_rehearsed"),
+        # Nothing is rolled back after the promotion.
+        *only_if(new and own_etcd, "learner_added", "learner_started", "learner_caught_up", "member_promoted"),
+        *build.before_start,
+        *join(build.early_node),
+        "control_plane_started",
+        "balancers_updated",
+        *join(build.late_node),
+        # The other API servers restart last: a controller manager that lost its own allocates nothing for 30 s.
+        "etcd_lists_rolled",
+        "sets_equal",
+        "inventory_written",
+    )
 
 
 class HostState(Enum):
     """The state of a host in the control plane before the change."""
 
     NEW = "new"
-    SERVING = "votes, or is behind a load balancer, by an earlier run"
+    SERVING = "a voting member or a load balancer backend, from an earlier run"
     PRESENT = "a master already"
 
 
@@ -56,47 +87,55 @@ def standing(host: Host, cluster: Cluster, voters: Collection[str], backends: Co
         return HostState.SERVING
     if host.name in backends:
         raise PreflightError(
-            f"a load balancer knows {host.name} already, which does not vote in etcd: it would get connections untried",
-            hint="take it out of the load balancers' configuration first; nothing was changed",
+            f"{host.name} is a load balancer backend already, but no voting member of etcd: its API server would get "
+            "connections before it is tested",
+            hint="remove it from the load balancers' configuration first; nothing was changed",
         )
     return HostState.NEW
 
 
-def plan(
+def plan(  # noqa: PLR0913 - all but four are named
     cluster: Cluster,
     state: ClusterState,
     hosts: Sequence[Host],
-    stands: dict[str, HostState],
+    host_states: dict[str, HostState],
     *,
     voters: Collection[str],
     allow_even: bool,
     warnings: Sequence[str] = (),
     existing: ExistingNodes = add_node.NOTHING,
+    build: MasterBuild = TEMPLATES,
 ) -> Plan:
     """Return the plan that makes ``hosts`` masters, one after the other; empty if all of them are already."""
-    changing = [host for host in hosts if stands[host.name] is not HostState.PRESENT]
-    result = aloud([h.name for h in changing], voters, allow_even=allow_even) if cluster.own_etcd else []
-    result += _without_the_vip(cluster, changing) + single_master_warnings(cluster)
-    steps = [step for host in changing for step in _steps(host, cluster, state, stands[host.name], existing)]
+    changing = [host for host in hosts if host_states[host.name] is not HostState.PRESENT]
+    risks = quorum_warnings([h.name for h in changing], voters, allow_even=allow_even) if cluster.own_etcd else []
+    risks += _vip_warnings(cluster, changing) + single_master_warnings(cluster)
+    steps = []
+    for host in changing:
+        new = host_states[host.name] is HostState.NEW
+        is_node = add_node.standing(host, cluster, state) in {add_node.HostState.ADOPTED, add_node.HostState.PRESENT}
+        names = _runbook(build, new=new, own_etcd=cluster.own_etcd, is_node=is_node, network=existing.works)
+        steps += [StepSpec(step=name, hosts=(host.name,)) for name in names]
+    workers = "workers, except their local load balancers" if cluster.settings.balancer_on_each_node else "workers"
     return Plan(
         change="add-master",
         cluster=cluster.name,
         hosts=tuple(changing),
         steps=tuple(steps),
-        present=tuple(host.name for host in hosts if stands[host.name] is HostState.PRESENT),
-        warnings=(*warnings, *result) if changing else tuple(warnings),
-        untouched=(
-            "workers, but for their own load balancers; " if cluster.settings.balancer_on_each_node else "workers; "
-        )
-        + "the members of etcd that are there are never restarted",
+        present=tuple(host.name for host in hosts if host_states[host.name] is HostState.PRESENT),
+        warnings=(*warnings, *risks) if changing else tuple(warnings),
+        untouched=build.untouched or f"{workers}; the existing members of etcd are never restarted",
         on_failure="undo",
         allow_even=allow_even,
         makes="masters",
         follows=existing.follows,
+        from_master=build.source,
+        from_model=build.node_source,
+        entries=build.entries,
     )
 
 
-def _without_the_vip(cluster: Cluster, new: Sequence[Host]) -> list[str]:
+def _vip_warnings(cluster: Cluster, new: Sequence[Host]) -> list[str]:
     """Return a warning if the masters are the load balancers, and a new one will not be."""
     balancers = [host.name for host in cluster.loadbalancers]
     others = ", ".join(host.name for host in new if host.name not in balancers)
@@ -105,41 +144,7 @@ def _without_the_vip(cluster: Cluster, new: Sequence[Host]) -> list[str]:
     return [f"{others}: not in the group 'loadbalancers', so only {', '.join(balancers)} can hold the VIP"]
 
 
-def from_reference(plain: Plan, summary: FromMaster, node: FromModel | None, entries: Entries | None) -> Plan:
-    """Return the plan that builds the new hosts of ``plain`` after a running one, which may be no ``node``.
-
-    The node joins before the controllers start, since these may use its local load balancer.
-    """
-    steps, of_node = list[StepSpec](), set(add_node.steps(network=True)) - set(END)
-    for spec in plain.steps:
-        if spec.step == SERVICE[0]:
-            own = [each for each in plain.steps if each.hosts == spec.hosts and each.step in of_node]
-            steps += own if node else [StepSpec(step="entries_added", hosts=spec.hosts)]
-        steps += [] if spec.step in of_node else [spec]
-    built = plain.model_copy(update={"steps": tuple(steps), "from_master": summary, "entries": entries})
-    return (
-        add_node.from_model(built, node, entries).model_copy(update={"untouched": _OTHER_LINES})
-        if node and entries
-        else built
-    )
-
-
-def _steps(
-    host: Host, cluster: Cluster, state: ClusterState, host_state: HostState, existing: ExistingNodes
-) -> list[StepSpec]:
-    validation = REHEARSAL if cluster.own_etcd else tuple(name for name in REHEARSAL if name != "etcd_snapshot")
-    before = (*validation, *(MEMBER if cluster.own_etcd else ())) if host_state is HostState.NEW else ()
-    node = add_node.standing(host, cluster, state)
-    joined = node in {add_node.HostState.ADOPTED, add_node.HostState.PRESENT}
-    its_node = ("join_verified",) if joined else _joining(existing)
-    return [StepSpec(step=name, hosts=(host.name,)) for name in (*before, *SERVICE, *its_node, *END)]
-
-
-def _joining(existing: ExistingNodes) -> tuple[str, ...]:
-    return tuple(name for name in add_node.steps(network=existing.works) if name != "inventory_written")
-
-
-def aloud(new: Sequence[str], voters: Collection[str], *, allow_even: bool) -> list[str]:
+def quorum_warnings(new: Sequence[str], voters: Collection[str], *, allow_even: bool) -> list[str]:
     """Return a warning for each moment of the change at which the cluster tolerates no failure.
 
     Raises GuardError if etcd would end with an even number of voting members, without ``allow_even``.
@@ -153,13 +158,13 @@ def aloud(new: Sequence[str], voters: Collection[str], *, allow_even: bool) -> l
             f"etcd would end with an even number of voting members: {why}",
             hint="add one more in the same command, or use --allow-even",
         )
-    result = [why] if why and joining else []
+    risks = [why] if why and joining else []
     for number, name in enumerate(joining, 1):
         now = count + number
         if quorum.tolerance(now) == 0:
             until = f" until {joining[number]} votes" if number < len(joining) else ""
-            result.append(
+            risks.append(
                 f"once {name} votes there are {now} voting members and quorum is {quorum.quorum(now)}: "
                 f"the cluster tolerates no failure{until}"
             )
-    return result
+    return risks

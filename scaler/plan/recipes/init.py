@@ -1,8 +1,4 @@
-"""Create a cluster's first master, its etcd and its load balancers, with the roles that add-master uses, too.
-
-create CA and certificates → install etcd and the control plane → update the load balancers → wait for the API
-→ create cluster-wide objects → join the kubelet of the master
-"""
+"""Create a cluster's first master, its etcd and its load balancers, with the roles that add-master uses."""
 
 from __future__ import annotations
 
@@ -10,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import InputError
 from scaler.plan.plan import Plan, StepSpec
-from scaler.plan.recipes import add_node
+from scaler.plan.recipes import add_node, only_if
 
 if TYPE_CHECKING:
     from scaler.model.inventory import Cluster
@@ -19,15 +15,6 @@ CHANGE = "init"
 _NO_DNS = (
     "coredns_image is not set, so the cluster gets no DNS and pods cannot resolve names: set it in the inventory, "
     "or deploy a DNS yourself with a Service at cluster_dns"
-)
-BEFORE_NODES = (
-    "pki_made",
-    "etcd_installed",
-    "master_installed",
-    "balancers_updated",
-    "api_answers",
-    "cluster_objects",
-    "network_applied",
 )
 
 
@@ -44,18 +31,21 @@ def plan(cluster: Cluster, *, network: bool = False) -> Plan:
             "group and the others in standby, run init, then add them with add-master and add-etcd",
         )
     master, member = (cluster.masters[0].name,), (cluster.etcd[0].name,)
-    skipped = {"etcd_installed"} if cluster.own_etcd else set()
-    skipped |= set() if cluster.settings.network_manifests else {"network_applied"}
-    names = [name for name in BEFORE_NODES if name not in skipped]
-    steps = [StepSpec(step=name, hosts=member if name == "etcd_installed" else master) for name in names]
-    steps += [
-        StepSpec(step=name, hosts=master) for name in add_node.steps(network=network) if name != "inventory_written"
-    ]
+    runbook = (
+        "pki_made",
+        *only_if(not cluster.own_etcd, "etcd_installed"),
+        "master_installed",
+        "balancers_updated",
+        "api_answers",
+        "cluster_objects",
+        *only_if(cluster.settings.network_manifests, "network_applied"),
+        *add_node.node_steps(network=network),
+    )
     return Plan(
         change=CHANGE,
         cluster=cluster.name,
         hosts=tuple({h.name: h for h in (*cluster.masters, *cluster.etcd, *cluster.loadbalancers)}.values()),
-        steps=tuple(steps),
+        steps=tuple(StepSpec(step=name, hosts=member if name == "etcd_installed" else master) for name in runbook),
         warnings=() if cluster.settings.coredns_image else (_NO_DNS,),
         untouched="no other host is contacted",
         on_failure="stop",

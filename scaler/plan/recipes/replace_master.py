@@ -21,13 +21,13 @@ def plan(cluster: Cluster, removal: Plan, addition: Plan | None) -> Plan:
     """Return both plans as one; ``addition`` is None, or empty, if the new master is a master already."""
     joining = addition.hosts if addition else ()
     added = addition.steps if addition else ()
-    first_out = bool(removal.dead)
+    remove_first = bool(removal.dead)
     warnings = (*removal.warnings, *(addition.warnings if addition else ()))
     return Plan(
         change=CHANGE,
         cluster=cluster.name,
-        hosts=(*removal.hosts, *joining) if first_out else (*joining, *removal.hosts),
-        steps=(*removal.steps, *added) if first_out else (*added, *removal.steps),
+        hosts=(*removal.hosts, *joining) if remove_first else (*joining, *removal.hosts),
+        steps=(*removal.steps, *added) if remove_first else (*added, *removal.steps),
         present=removal.present,
         warnings=tuple(dict.fromkeys(warnings)),
         untouched=addition.untouched if addition else removal.untouched,

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+from collections import deque
 from typing import TYPE_CHECKING
 
-from scaler.errors import ScalerError, StepError
-from scaler.gateways.clock import wait_until
+from scaler.errors import StepError
+from scaler.gateways.clock import wait_while
 from scaler.model.endpoints import join_host_port
 from scaler.steps.units import log
 
@@ -18,35 +19,31 @@ READY_SECONDS = 60.0
 READY_TIMES = 3
 
 
-def direct(context: StepContext, host: Host) -> Kube:
+def client_for(context: StepContext, host: Host) -> Kube:
     """Return a client for ``host``'s own API server."""
     return context.kube.at(join_host_port(host.address, 6443))
 
 
+def why_not_ready(context: StepContext, host: Host) -> str:
+    """Query /readyz of ``host``'s API server once; return why it is not ok, or nothing."""
+    return client_for(context, host).within(10).why_not_ready()
+
+
 def is_ready(context: StepContext, host: Host) -> bool:
     """Query /readyz of ``host``'s API server once; return whether it is ok."""
-    try:
-        return direct(context, host).call(["get", "--raw", "/readyz"], timeout=10).strip() == "ok"
-    except ScalerError:
-        return False
+    return not why_not_ready(context, host)
 
 
 def must_be_ready(context: StepContext, host: Host) -> None:
     """Wait until /readyz of ``host``'s API server is ok three times, a second apart; raises StepError with its log."""
-    kube, times, text = direct(context, host), 0, ""
+    latest = deque(["no answer yet"] * READY_TIMES, maxlen=READY_TIMES)
 
-    def ready() -> bool:
-        nonlocal times, text
-        try:
-            text = kube.call(["get", "--raw", "/readyz?verbose"], timeout=10)
-        except ScalerError as e:
-            times, text = 0, e.message
-            return False
-        times += 1
-        return times >= READY_TIMES
+    def last_failure() -> str:
+        latest.appendleft(why_not_ready(context, host))
+        return next(filter(None, latest), "")
 
-    if not wait_until(context.clock, ready, timeout=READY_SECONDS, every=1.0):
+    if why := wait_while(context.clock, last_failure, timeout=READY_SECONDS, every=1.0):
         raise StepError(
-            f"{host.name}: its API server is not ready after {READY_SECONDS:g} s: {text.strip()}"
+            f"{host.name}: its API server is not ready after {READY_SECONDS:g} s: {why}"
             + log(context, host, "kube-apiserver.service")
         )

@@ -6,7 +6,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from scaler.errors import ScalerError, StepError
-from scaler.gateways.clock import wait_until
+from scaler.gateways.clock import wait_while
 from scaler.gateways.ssh import on_each
 from scaler.install.reference.master import APISERVER, ETCD
 from scaler.preflight.parity import setups
@@ -16,65 +16,48 @@ from scaler.steps.etcd import health as etcd_health
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from pydantic import JsonValue
-
-    from scaler.model.inventory import Cluster, Host
+    from scaler.model.inventory import Host
     from scaler.steps.base import StepContext
 
-_QUOTA = "quota-backend-bytes"
 
-
-def names(context: StepContext, host: Host, *, etcd_only: bool) -> dict[str, tuple[str, ...]]:
+def read_names(context: StepContext, host: Host, *, etcd_only: bool) -> dict[str, tuple[str, ...]]:
     """Return the names that the running hosts share in their serving certificates, by the flag of the certificate."""
     components = [ETCD] if etcd_only else [APISERVER, ETCD] if context.own_etcd else [APISERVER]
     running = setups.read_all(context.ssh, _others(context, host, components), components)
     return _comparison(context, running).shared_names()
 
 
-def configured_quota(cluster: Cluster, host: Host) -> int:
-    """Return the quota that ``etcd_config`` sets for ``host``; 0 if it sets none."""
-    value = _configured(cluster, host).get(_QUOTA)
-    return value if isinstance(value, int) and not cluster.settings.masters_from_reference else 0
-
-
-def etcd_config(context: StepContext, host: Host) -> dict[str, JsonValue]:
-    """Return ``etcd_config`` for the new member on ``host``, with the quota of the running members."""
-    quota = configured_quota(context.cluster, host) or _running_quota(context)
-    return {**_configured(context.cluster, host), **({} if quota == etcd_health.QUOTA_BYTES else {_QUOTA: quota})}
-
-
-def _running_quota(context: StepContext) -> int:
+def read_quota(context: StepContext) -> int:
+    """Return the largest quota of the running members in bytes; 0 if that is etcd's default."""
     quotas: dict[str, int] = {}
 
-    def answered() -> bool:
+    def is_unknown() -> bool:
         with suppress(ScalerError):
             quotas.update(etcd_health.quotas(context.etcd))
-        return bool(quotas)
+        return not quotas
 
-    if not wait_until(context.clock, answered, timeout=etcd_health.TIMEOUT_SECONDS, every=1.0):
+    if wait_while(context.clock, is_unknown, timeout=etcd_health.TIMEOUT_SECONDS, every=1.0):
         raise StepError(
             "no voting member of etcd reports its quota", hint="see the state of each member: scaler status"
         )
-    return etcd_health.largest(quotas.values())
-
-
-def _configured(cluster: Cluster, host: Host) -> dict[str, JsonValue]:
-    config = cluster.variables_of(host).get("etcd_config")
-    return config if isinstance(config, dict) else {}
+    quota = etcd_health.largest(quotas.values())
+    return 0 if quota == etcd_health.QUOTA_BYTES else quota
 
 
 def must_equal_the_others(context: StepContext, host: Host, components: Sequence[str]) -> None:
     """Raise StepError if ``components`` run differently on the new ``host`` than on a running one."""
-    read = on_each([host, *_others(context, host, components)], lambda each: setups.read(context.ssh, each, components))
-    if isinstance(mine := read.pop(host.name), ScalerError):
-        raise mine
+    results = on_each(
+        [host, *_others(context, host, components)], lambda each: setups.read(context.ssh, each, components)
+    )
+    if isinstance(new := results.pop(host.name), ScalerError):
+        raise new
     # The plan has compared them all, so the loss of one does not stop the run here.
-    others = [each for each in read.values() if not isinstance(each, ScalerError)]
-    comparison = _comparison(context, [mine, *others])
+    others = [each for each in results.values() if not isinstance(each, ScalerError)]
+    comparison = _comparison(context, [new, *others])
     for other in others:
-        if found := list(comparison.differences(mine, other, new=True)):
+        if differences := list(comparison.differences(new, other, new=True)):
             raise StepError(
-                f"{host.name} does not run as {other.host.name} does: {'; '.join(map(str, found))}",
+                f"{host.name} does not run as {other.host.name} does: {'; '.join(map(str, differences))}",
                 hint="remove the difference; if it is intended, add the setting to control_plane_may_differ",
             )
 

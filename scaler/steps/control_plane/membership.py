@@ -6,8 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import StepError
 from scaler.facts import running
-from scaler.gateways.clock import wait_until
-from scaler.gateways.kube import nodes
+from scaler.gateways.clock import wait_while
 from scaler.plan import membership
 from scaler.steps.base import Irreversible
 from scaler.steps.etcd.health import client_url
@@ -23,15 +22,15 @@ if TYPE_CHECKING:
 
 
 def inspect(
-    context: StepContext, *, everywhere: bool = True, configured: bool = False, gone: Collection[Host] = ()
+    context: StepContext, *, everywhere: bool = True, configured: bool = False, removed: Collection[Host] = ()
 ) -> Table:
     """Return the current membership as a table; hosts have the names that the inventory or this plan gives them.
 
     Without ``everywhere``, load balancers on the workers are not queried; with it, unreachable ones are reported for
-    later. The backends of a load balancer are those that are up, or with ``configured`` all of them. Hosts in ``gone``
+    later. The backends of a load balancer are those that are up, or with ``configured`` all of them. ``removed`` hosts
     are not queried, and are left out of the rows for the inventory.
     """
-    away = {host.name for host in gone}
+    away = {host.name for host in removed}
     cluster, plan = context.cluster, context.plan
     known = [*cluster.hosts().values(), *plan.hosts]
     by_address = {host.address: host.name for host in known}
@@ -52,10 +51,7 @@ def inspect(
         },
         by_url=by_url,
         backends=_backends(context, by_address, away, everywhere=everywhere, configured=configured),
-        # Other installers give the Nodes of masters any role or none, or have no such Nodes.
-        nodes=None
-        if cluster.settings.masters_from_reference
-        else [node.name for node in nodes(context.kube) if node.is_master],
+        nodes=context.installer.masters.master_nodes(context.kube),
         serving=[master.name for master in serving],
     )
 
@@ -87,22 +83,24 @@ class MembershipConsistent(Irreversible):
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
         del plan, settings
-        return ["compare voting members, masters, load balancer backends, --etcd-servers and inventory; no learner"]
+        return [
+            (
+                "Verify that etcd's voting members, the masters, the load balancer backends and --etcd-servers match the "
+                "inventory, and that etcd has no learner."
+            )
+        ]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Read the membership until it is consistent, for at most SECONDS; skip what was left for later."""
         leaving = context.plan.leaving(hosts)
-        differences: list[str] = []
 
-        def equal() -> bool:
-            nonlocal differences
-            table = inspect(context, gone=leaving)
+        def differences() -> list[str]:
+            table = inspect(context, removed=leaving)
             context.measures["sets"] = table.model_dump(mode="json")
-            differences = table.differences()
-            return not differences
+            return table.differences()
 
-        if not wait_until(context.clock, equal, timeout=SECONDS, every=1.0):
-            raise StepError("the sets are not equal: " + "; ".join(differences))
+        if remaining := wait_while(context.clock, differences, timeout=SECONDS, every=1.0):
+            raise StepError("control-plane membership is not consistent: " + "; ".join(remaining))
         return {}
 
 

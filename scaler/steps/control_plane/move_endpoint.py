@@ -1,4 +1,4 @@
-"""Let scaler itself use a master that stays. kubectl reads the kubeconfig at each call, so the Lease follows."""
+"""Let scaler itself use a master that stays. The API client follows a changed kubeconfig, so the Lease does too."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import ScalerError, StepError
 from scaler.gateways import inventory
-from scaler.gateways.clock import wait_until
+from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import endpoint, lease
 from scaler.steps.control_plane.api_servers import READY_SECONDS
 
@@ -30,7 +30,7 @@ class EndpointMoved:
         """Describe what the step will do."""
         names = {"api_endpoint": "api_endpoint", "admin_kubeconfig": f"the server in {settings.admin_kubeconfig}"}
         return [
-            f"verify that the API answers at {move.new}; change {names[move.setting]} from {move.old} to it"
+            f"Verify that the API answers at {move.new}, then change {names[move.setting]} from {move.old} to it."
             for move in plan.endpoint_moves
         ]
 
@@ -66,7 +66,7 @@ def with_endpoint(cluster: Cluster, server: str) -> Cluster:
 def failure_at(kube: Kube, server: str) -> str:
     """Return why the API server at HOST:PORT is not ready or rejects scaler's credentials; empty if it serves."""
     try:
-        kube.at(server).call(["get", "--raw", "/readyz"], timeout=10)
+        kube.at(server).within(10).must_be_ready()
         # /readyz may answer without credentials.
         lease.read(kube.at(server))
     except ScalerError as e:
@@ -75,14 +75,7 @@ def failure_at(kube: Kube, server: str) -> str:
 
 
 def _must_answer(context: StepContext, server: str) -> None:
-    why = ""
-
-    def answers() -> bool:
-        nonlocal why
-        why = failure_at(context.kube, server)
-        return not why
-
-    if not wait_until(context.clock, answers, timeout=READY_SECONDS, every=1.0):
+    if why := wait_while(context.clock, lambda: failure_at(context.kube, server), timeout=READY_SECONDS, every=1.0):
         raise StepError(f"this machine cannot use the API at {server}: {why}", hint="check routes and firewalls")
 
 

@@ -2,20 +2,17 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Literal
+from typing import TYPE_CHECKING
 
 from scaler.errors import StepError
-from scaler.gateways.kube import kubeconfig
 from scaler.gateways.local.files import sha256
-from scaler.install.reference import master_bundle
+from scaler.install.masters import Group, Installation, TemplateMasters
 from scaler.steps.base import played
-from scaler.steps.control_plane import inherited, master_credentials
+from scaler.steps.control_plane import inherited
 from scaler.steps.etcd.health import client_urls, peer_url
-from scaler.steps.host_identity import RECEIPTS
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
-    from pathlib import Path
 
     from scaler.model.inventory import Host
     from scaler.steps.base import StepContext
@@ -23,7 +20,6 @@ if TYPE_CHECKING:
 ETCD_UNIT = "etcd.service"
 APISERVER = "kube-apiserver.service"
 CONTROLLERS = ("kube-controller-manager.service", "kube-scheduler.service")
-PLAYBOOKS = {"masters": "master_install.yml", "etcd": "etcd_install.yml"}
 REMOVALS = {"masters": "master_remove.yml", "etcd": "etcd_remove.yml"}
 _PKI = ("etcd_pki", "kube_apiserver_pki", "kube_controller_manager_pki", "kube_scheduler_pki")
 
@@ -34,7 +30,7 @@ def place(
     run: Sequence[str] | None,
     *,
     etcd_servers: Sequence[str] = (),
-    group: Literal["masters", "etcd"] | None = None,
+    group: Group | None = None,
     first: bool = False,
     start_seconds: int = 0,
 ) -> None:
@@ -47,8 +43,24 @@ def place(
     most that many seconds; the start then continues by itself.
     """
     group = group or ("etcd" if context.plan.makes == "etcd" else "masters")
-    directory = _credentials(context, host, group, first=first)
-    variables: dict[str, Any] = {
+    if group == "masters" and not first:
+        etcd_servers = etcd_servers or context.etcd_servers.get(host.name) or other_members(context, host)
+        context.etcd_servers[host.name] = tuple(etcd_servers)
+    directory, initial_cluster = context.secrets(f"{host.name}-{group}"), context.initial_cluster.get(host.name, "")
+    installation = Installation(
+        host=host,
+        group=group,
+        directory=directory,
+        initial_cluster=initial_cluster,
+        etcd_servers=etcd_servers,
+        start_seconds=start_seconds,
+        read_names=lambda: {} if first else inherited.read_names(context, host, etcd_only=group == "etcd"),
+        read_quota=lambda: inherited.read_quota(context),
+    )
+    # The first host of a cluster has no other to be built after.
+    installer = TemplateMasters() if first else context.installer.masters
+    variables = installer.variables(context.cluster, installation, context.clock.now())
+    variables |= {
         "node_name": host.name,
         "node_ip": host.address,
         **dict.fromkeys(_PKI, directory),
@@ -61,40 +73,15 @@ def place(
         },
     }
     if not first:
-        variables["etcd_initial_cluster"] = context.initial_cluster.get(host.name, "")
-        variables["etcd_initial_cluster_state"] = "existing"
-    if context.initial_cluster.get(host.name) and not context.reference:
-        variables["etcd_config"] = inherited.etcd_config(context, host)
+        variables |= {"etcd_initial_cluster": initial_cluster, "etcd_initial_cluster_state": "existing"}
     if start_seconds:
         variables["etcd_start_seconds"] = start_seconds
     if run is not None:
         variables["scaler_run"] = list(run)
-    if group == "masters" and not first:
-        etcd_servers = etcd_servers or context.etcd_servers.get(host.name) or other_members(context, host)
-        context.etcd_servers[host.name] = tuple(etcd_servers)
     if etcd_servers:
         variables["kube_apiserver_etcd_servers"] = list(etcd_servers)
-    if context.reference:
-        members = context.initial_cluster.get(host.name, "")
-        variables["scaler_receipt"] = RECEIPTS[group]
-        variables["scaler_model"] = context.reference.variables(
-            host, directory, initial_cluster=members, etcd_servers=etcd_servers, start_seconds=start_seconds
-        )
-    playbook = master_bundle.PLAYBOOK if context.reference else PLAYBOOKS[group]
-    failure = played(context, playbook, group, [host], {host.name: variables}).get(host.name)
-    if failure:
+    if failure := played(context, installer.playbooks[group], group, [host], {host.name: variables}).get(host.name):
         raise StepError(f"{host.name}: {failure}")
-
-
-def _credentials(context: StepContext, host: Host, group: str, *, first: bool) -> Path:
-    """Return the private directory with the credentials of ``host``; they are issued once in a run."""
-    directory, only = context.secrets(f"{host.name}-{group}"), group == "etcd"
-    if context.reference:
-        (directory / "ca.crt").write_bytes(kubeconfig.read(context.cluster.settings.admin_kubeconfig).ca)
-    elif not (directory / "ca.crt").exists():
-        names = {} if first else inherited.names(context, host, etcd_only=only)
-        master_credentials.write(context.cluster, host, directory, context.clock.now(), etcd_only=only, names=names)
-    return directory
 
 
 def other_members(context: StepContext, host: Host) -> list[str]:
@@ -103,9 +90,8 @@ def other_members(context: StepContext, host: Host) -> list[str]:
     return client_urls(members)
 
 
-def restore(context: StepContext, host: Host) -> None:
+def reset_host(context: StepContext, host: Host) -> None:
     """Stop the units of ``host`` and restore its previous state; raises StepError if that fails."""
     group = context.plan.makes
-    failure = played(context, REMOVALS[group], group, [host], {}).get(host.name)
-    if failure:
-        raise StepError(f"{host.name} could not be cleaned: {failure}")
+    if failure := played(context, REMOVALS[group], group, [host], {}).get(host.name):
+        raise StepError(f"{host.name} could not be reset: {failure}")

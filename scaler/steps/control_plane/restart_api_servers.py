@@ -5,14 +5,13 @@ Each master is disabled in the load balancers before the restart, and enabled ag
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from functools import partial
+from typing import TYPE_CHECKING, Any
 
 from scaler.errors import ScalerError, StepError
-from scaler.facts import running as masters
-from scaler.model import edited_files, setting_lines
+from scaler.facts import running
 from scaler.steps.base import played
-from scaler.steps.control_plane import etcd_servers
-from scaler.steps.control_plane.api_servers import is_ready, must_be_ready
+from scaler.steps.control_plane.api_servers import must_be_ready, why_not_ready
 from scaler.steps.control_plane.place_files import APISERVER
 from scaler.steps.etcd.health import client_urls, peer_url
 from scaler.steps.load_balancers.backends import (
@@ -31,11 +30,8 @@ if TYPE_CHECKING:
     from scaler.plan.plan import Plan
     from scaler.steps.base import Failures, StepContext
 
-PLAYBOOK = "apiserver_lists.yml"
-_OWN_FILE = "/etc/kubernetes/kube-apiserver.env"
 
-
-class EtcdListsRolled:
+class ApiServersRestarted:
     """Ensure that each API server's ``--etcd-servers`` has every voting member, in any order."""
 
     title = "Restart API servers with new --etcd-servers"
@@ -44,22 +40,28 @@ class EtcdListsRolled:
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
         del plan, settings
-        return ["each master that stays and has another list: out of the load balancers, restarted, ready, back in"]
+        return [
+            (
+                "On each master that stays and has another list: disable it in the load balancers, restart its API server, "
+                "wait until it is ready, and enable it again."
+            )
+        ]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Restart the API servers that run with another list."""
         leaving = context.plan.leaving(hosts)
         forget_removed(context, leaving)
         enable_if_ready(context, leaving)
-        going = {peer_url(host) for host in leaving}
-        members = [m for m in context.etcd.members() if not going & set(m.peer_urls)]
+        leaving_urls = {peer_url(host) for host in leaving}
+        members = [m for m in context.etcd.members() if not leaving_urls & set(m.peer_urls)]
         for master in [each for each in context.masters if each.name not in {host.name for host in leaving}]:
             urls = client_urls(members, master)
-            running = masters.read_flags(context.ssh, master).etcd_servers
-            if set(running) == set(urls):
-                _keep(context, master, list(running))
+            known = running.read_flags(context.ssh, master).etcd_servers
+            if set(known) == set(urls):
+                run_playbook = partial(_run_playbook, context, master)
+                context.installer.masters.keep_etcd_servers(context.ssh, run_playbook, master, known)
                 continue
-            context.say(f"{master.name}: knows {len(urls)} members of etcd after this restart")
+            context.say(f"{master.name}: restarting its API server with {len(urls)} members in --etcd-servers")
             _restart(context, master, urls)
         return {}
 
@@ -67,34 +69,27 @@ class EtcdListsRolled:
         """Keep the lists, which are valid though incomplete; raises StepError if a disabled master is not ready."""
         enable_if_ready(context, [host])
         for master in context.masters:
-            if master.name != host.name and not is_ready(context, master):
-                raise StepError(f"{master.name} is not ready: the load balancers may send nothing to it until it is")
-
-
-def _keep(context: StepContext, master: Host, running: list[str]) -> None:
-    """Write the ``running`` list, if an earlier change wrote another one without a restart."""
-    if not context.cluster.settings.masters_from_reference:
-        written = edited_files.etcd_servers(context.ssh.run(master, ["cat", _OWN_FILE]).out)
-        if set(written) == set(running):
-            return
-    _place(context, master, running, run=[])
+            if master.name != host.name and (why := why_not_ready(context, master)):
+                raise StepError(f"{master.name} may still be disabled in the load balancers: {why}")
 
 
 def _restart(context: StepContext, master: Host, urls: list[str]) -> None:
+    installer, run_playbook = context.installer.masters, partial(_run_playbook, context, master)
     aside = set_aside(context, master)
     if not aside:
         # No other master would answer during the restart, so it would be an outage. The running API server can keep its
         # old list, as long as one of its members stays.
-        known = masters.read_flags(context.ssh, master).etcd_servers
+        known = running.read_flags(context.ssh, master).etcd_servers
         if not set(known) & set(urls):
             raise StepError(
-                f"{master.name}: its API server, which cannot be restarted unseen, knows no member that stays",
+                f"{master.name}: its API server has no member that stays in --etcd-servers, and cannot be restarted "
+                "without an outage",
                 hint=f"restart it by hand first, which is an outage: systemctl restart {APISERVER}",
             )
-        _place(context, master, urls, run=[])
+        installer.write_etcd_servers(context.ssh, run_playbook, master, urls, restart=False)
         context.later[master.name] = (
-            "its API server is not restarted, since no load balancer can send to another one meanwhile; it knows the "
-            f"members of etcd after: systemctl restart {APISERVER}"
+            "its API server is not restarted, since the load balancers have no other backend; to apply the new "
+            f"--etcd-servers, run: systemctl restart {APISERVER}"
         )
         return
     try:
@@ -103,38 +98,22 @@ def _restart(context: StepContext, master: Host, urls: list[str]) -> None:
         enable(context, aside, master)
         raise
     try:
-        _place(context, master, urls, run=[APISERVER])
+        installer.write_etcd_servers(context.ssh, run_playbook, master, urls, restart=True)
         must_be_ready(context, master)
     except ScalerError as e:
-        still = ", ".join(balancer.name for balancer in aside)
+        names = ", ".join(balancer.name for balancer in aside)
         raise StepError(
-            f"{master.name}: {e.message}\n{still} send nothing to it until this command is run again", hint=e.hint
+            f"{master.name}: {e.message}\n{names} send nothing to it until this command is run again", hint=e.hint
         ) from e
     enable(context, aside, master)
     for balancer in aside:
         must_serve(context, balancer, context.masters)
 
 
-def _place(context: StepContext, master: Host, urls: list[str], *, run: list[str]) -> None:
-    """Write the list wherever the API server reads it, and restart the unit in ``run``."""
-    adopted = context.cluster.settings.masters_from_reference
-    in_place = adopted or _is_in_unit(context, master)
-    if not adopted:
-        variables = {"node_name": master.name, "node_ip": master.address, "scaler_run": [] if in_place else run}
-        own = {master.name: {**variables, "kube_apiserver_etcd_servers": urls}}
-        if failure := played(context, PLAYBOOK, "masters", [master], own).get(master.name):
-            raise StepError(failure)
-    if in_place:
-        etcd_servers.write(context.ssh, master, urls)
-    # The playbook restarts nothing if its file had the list already.
-    if run and (in_place or set(masters.read_flags(context.ssh, master).etcd_servers) != set(urls)):
-        etcd_servers.end(context.ssh, master, "restart")
+def _run_playbook(context: StepContext, master: Host, playbook: str, variables: dict[str, Any]) -> None:
+    own = {"node_name": master.name, "node_ip": master.address, **variables}
+    if failure := played(context, playbook, "masters", [master], {master.name: own}).get(master.name):
+        raise StepError(failure)
 
 
-def _is_in_unit(context: StepContext, master: Host) -> bool:
-    """Return whether somebody wrote the list into the unit or a drop-in, in place of scaler's variable."""
-    unit = context.ssh.run(master, ["systemctl", "cat", APISERVER]).out
-    return setting_lines.with_value(unit, "etcd-servers", "") is not None
-
-
-RESTART_API_SERVERS = EtcdListsRolled()
+RESTART_API_SERVERS = ApiServersRestarted()

@@ -5,12 +5,11 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.errors import StepError
-from scaler.facts import running
-from scaler.gateways.clock import wait_until
+from scaler.gateways.clock import wait_while
 from scaler.gateways.ssh import https
 from scaler.install.reference.master import CONTROL_PLANE
 from scaler.steps.base import Irreversible
-from scaler.steps.control_plane import etcd_servers, inherited
+from scaler.steps.control_plane import inherited
 from scaler.steps.control_plane.api_servers import must_be_ready
 from scaler.steps.control_plane.place_files import APISERVER, CONTROLLERS, ETCD_UNIT, place
 from scaler.steps.etcd.health import client_urls
@@ -24,7 +23,6 @@ if TYPE_CHECKING:
     from scaler.plan.plan import Plan
     from scaler.steps.base import Failures, StepContext
 
-PORTS = {"kube-controller-manager.service": 10257, "kube-scheduler.service": 10259}
 HEALTHY_SECONDS = 60.0
 
 
@@ -37,8 +35,8 @@ class ControlPlaneStarted(Irreversible):
         """Describe what the step will do."""
         del plan, settings
         return [
-            "API server with the local member of etcd first, still behind no load balancer; /readyz three times",
-            "controller manager and scheduler on that API server; healthz",
+            "Start the API server with the local member first in --etcd-servers, and wait until it is ready.",
+            "Start the controller manager and the scheduler, and wait until they are healthy.",
         ]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
@@ -49,34 +47,25 @@ class ControlPlaneStarted(Irreversible):
             urls = client_urls(members, host)
             # After an earlier run, the host may already be a load balancer backend when its API server needs a restart.
             aside = set_aside(context, host)
-            if context.reference and set(running.read_flags(context.ssh, host).etcd_servers) != set(urls):
-                etcd_servers.end(context.ssh, host, "stop")
+            context.installer.masters.prepare_restart(context.ssh, host, urls)
             place(context, host, [*own, APISERVER, *CONTROLLERS], etcd_servers=urls)
             must_be_ready(context, host)
             enable(context, aside, host)
-            for unit, port in PORTS.items():
-                self._must_be_healthy(context, host, unit, port)
+            for unit in CONTROLLERS:
+                _must_be_healthy(context, host, unit)
             if host.name not in {master.name for master in context.masters}:
                 inherited.must_equal_the_others(context, host, CONTROL_PLANE)
                 context.masters.append(host)
         return {}
 
-    def _must_be_healthy(self, context: StepContext, host: Host, unit: str, port: int) -> None:
-        address = "127.0.0.1"
-        if context.reference:
-            part, name = context.reference.part(etcd=False), unit.removesuffix(".service")
-            address = host.address if part.setting("bind-address", name) == part.host.address else address
-            port = int(part.setting("secure-port", name) or port)
-        ask = https.Request(address=address, port=port, path="/healthz")
-        why = ""
 
-        def healthy() -> bool:
-            nonlocal why
-            why = https.send(context.ssh, host, [ask])[0].error
-            return not why
-
-        if not wait_until(context.clock, healthy, timeout=HEALTHY_SECONDS, every=0.5):
-            raise StepError(f"{host.name}: {unit} is not healthy: {why}" + log(context, host, unit))
+def _must_be_healthy(context: StepContext, host: Host, unit: str) -> None:
+    address, port = context.installer.masters.health_endpoint(host, unit.removesuffix(".service"))
+    request = https.Request(address=address, port=port, path="/healthz")
+    if why := wait_while(
+        context.clock, lambda: https.send(context.ssh, host, [request])[0].error, timeout=HEALTHY_SECONDS, every=0.5
+    ):
+        raise StepError(f"{host.name}: {unit} is not healthy: {why}" + log(context, host, unit))
 
 
 START_CONTROL_PLANE = ControlPlaneStarted()

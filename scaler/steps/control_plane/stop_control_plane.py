@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import ScalerError, StepError
 from scaler.facts import running
-from scaler.gateways.clock import wait_until
-from scaler.steps.control_plane import etcd_servers
+from scaler.gateways.clock import wait_while
+from scaler.gateways.kube import resources
 from scaler.steps.control_plane.api_servers import must_be_ready
 from scaler.steps.control_plane.place_files import APISERVER, CONTROLLERS
 from scaler.steps.units import start, stop
@@ -33,18 +33,17 @@ class ControlPlaneStopped:
         """Describe what the step will do."""
         del plan, settings
         return [
-            "stop and disable controller manager and scheduler, then the API server (SIGTERM)",
-            f"its address leaves the endpoints of 'kubernetes' within {LEAVE_SECONDS:g} s, else its lease is deleted",
+            "Stop and disable the controller manager and the scheduler, then the API server.",
+            f"Wait until the Service 'kubernetes' drops its address; after {LEAVE_SECONDS:g} s, delete its lease.",
         ]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Stop the units; from then on the host is not one of the masters in service."""
         for host in hosts:
-            prefix = _prefix(context, host)
-            if context.cluster.settings.masters_from_reference:
-                stop(context, host, *CONTROLLERS)
-                etcd_servers.end(context.ssh, host, "stop")
-            stop(context, host, *CONTROLLERS, APISERVER)
+            prefix = _read_prefix(context, host)
+            stop(context, host, *CONTROLLERS)
+            context.installer.masters.prepare_stop(context.ssh, host)
+            stop(context, host, APISERVER)
             context.masters[:] = [master for master in context.masters if master.name != host.name]
             _must_leave_endpoints(context, host, prefix)
         return {}
@@ -59,7 +58,7 @@ class ControlPlaneStopped:
             context.masters.append(host)
 
 
-def _prefix(context: StepContext, host: Host) -> str:
+def _read_prefix(context: StepContext, host: Host) -> str:
     """Return the prefix of the API servers' keys in etcd, from the flags of one that runs."""
     for master in [each for each in context.masters if each.name != host.name] or [host]:
         flags = running.read_flags(context.ssh, master).components.get(running.APISERVER)
@@ -69,30 +68,30 @@ def _prefix(context: StepContext, host: Host) -> str:
 
 
 def _must_leave_endpoints(context: StepContext, host: Host, prefix: str) -> None:
-    if _left(context, host):
+    if not _stays_an_endpoint(context, host):
         return
     # An API server that was killed has not removed its lease, which stays until it expires.
     key = f"{prefix}/masterleases/{host.address}"
     context.say(f"{host.name}: its address is still an endpoint of 'kubernetes'; its lease {key} is deleted")
     context.note({"intent": "delete masterlease", "key": key})
     context.etcd.delete(key)
-    if not _left(context, host):
+    if _stays_an_endpoint(context, host):
         raise StepError(
             f"{host.address} is still an endpoint of the Service 'kubernetes' though its API server is stopped",
             hint="scaler kubectl -- get endpoints kubernetes; then run the same command again",
         )
 
 
-def _left(context: StepContext, host: Host) -> bool:
-    def is_removed() -> bool:
+def _stays_an_endpoint(context: StepContext, host: Host) -> bool:
+    def is_listed() -> bool:
         try:
-            result = context.kube.get("endpoints", ["kubernetes"], namespace="default")
+            endpoints = context.kube.find(resources.ENDPOINTS, "kubernetes", namespace="default") or {}
         except ScalerError:
-            return False
-        subsets = [subset for each in result for subset in each.get("subsets") or ()]
-        return host.address not in {address["ip"] for subset in subsets for address in subset.get("addresses") or ()}
+            return True
+        subsets = endpoints.get("subsets") or ()
+        return host.address in {address["ip"] for subset in subsets for address in subset.get("addresses") or ()}
 
-    return wait_until(context.clock, is_removed, timeout=LEAVE_SECONDS, every=0.5)
+    return wait_while(context.clock, is_listed, timeout=LEAVE_SECONDS, every=0.5)
 
 
 STOP_CONTROL_PLANE = ControlPlaneStopped()

@@ -107,7 +107,7 @@ def test_a_member_that_is_down_is_waited_for_whatever_its_name(name: str) -> Non
         steps_voters.wait_until_stable(etcd, clock, ())
     assert clock.monotonic() == steps_voters.TIMEOUT_SECONDS
     assert caught.value.reason is steps_voters.Reason.UNHEALTHY
-    assert "bring the unhealthy member back" in caught.value.hint
+    assert "repair or remove the unhealthy member" in caught.value.hint
 
 
 def test_an_unknown_host_key_is_told_at_once_with_how_to_trust_it(monkeypatch: pytest.MonkeyPatch) -> None:

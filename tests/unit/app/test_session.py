@@ -58,10 +58,11 @@ def known(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Cluster:
     return cluster
 
 
-def test_any_kubectl_will_do_to_read_and_only_the_verified_one_to_change(known: Cluster) -> None:
+def test_takes_kubectl_from_the_path_or_else_only_a_verified_one(known: Cluster) -> None:
     assert kubectl_of(known) == known.directory / "bin" / "kubectl"
+    (known.directory / "bin" / "kubectl").unlink()
     with pytest.raises(InputError, match=r"binaries\.sha256: the manifest of binaries cannot be read") as refused:
-        kubectl_of(known, changes=True)
+        kubectl_of(known)
     assert refused.value.hint == f"add the published digests: scaler inventory digests --cluster {known.directory}"
 
 

@@ -227,7 +227,7 @@ def test_a_dead_master_leaves_etcd_though_the_api_is_down_and_the_rest_follows_o
     there.events.clear()
     ended = told("remove-master", "m1", "--dead", "--allow-even", "--yes")
     assert (ended["exit_code"], ended["data"]["removed"]) == (9, [])
-    assert "all else that knows it stays as it is until the API answers" in ended["error"]["message"]
+    assert "the remaining steps wait until the API answers" in ended["error"]["message"]
     assert there.etcd.voters == ["m2", "m3"]
     assert there.groups()["masters"] == ["m1", "m2", "m3"]
     assert there.events == []
@@ -325,7 +325,7 @@ def test_where_connections_cannot_outlive_it_that_is_said_and_the_vip_moves(fron
     fronts.no_handover = 1
     data = removed("remove-master", "m1", "--allow-even")
     assert fronts.holder == "m2"
-    assert "packets for the VIP may still be sent on to it: m1: no TEE target" in data["later"]["m1"]
+    assert "packets for the VIP may still be forwarded to it: m1: no TEE target" in data["later"]["m1"]
 
 
 def test_where_the_vip_does_not_move_nothing_else_is_begun(fronts: FakeControlPlane) -> None:
@@ -383,7 +383,7 @@ def test_a_dead_member_that_is_well_again_stays(there: FakeControlPlane, monkeyp
     monkeypatch.setattr(EtcdSnapshot, "apply", comes_back)
     ended = told("remove-master", "m1", "--dead", "--allow-even", "--yes")
     assert ended["exit_code"] == 9
-    assert "m1 is not dead: its member of etcd is healthy again" in ended["error"]["message"]
+    assert "m1 is not lost: its etcd member is healthy again" in ended["error"]["message"]
     assert there.etcd.voters == ["m1", "m2", "m3"]
 
 

@@ -1,20 +1,27 @@
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
 import pytest
 
 from scaler import steps
 from scaler.errors import InputError, PreflightError
+from scaler.install.reference import workers
 from scaler.plan.plan import Plan
 from scaler.plan.recipes import add_etcd, add_master, add_node, init
 from scaler.plan.recipes.add_node import RUN_ANNOTATION, HostState
+from tests.fakes.control_plane import END, MEMBER, REHEARSAL, SERVICE
 from tests.unit.examples import M1, N1, N2, W1, cluster, host, node, settings, state
+
+if TYPE_CHECKING:
+    from scaler.model.state import Node
 
 OLD = (node("m1", "192.0.2.11", cidr="10.244.0.0/24"), node("w1", "192.0.2.21", cidr="10.244.1.0/24"))
 MARK = {RUN_ANNOTATION: "earlier"}
 
 
 @pytest.mark.parametrize(
-    ("listed", "there", "standing"),
+    ("listed", "there", "expected"),
     [
         (False, None, HostState.NEW),
         (True, None, HostState.NEW),
@@ -25,10 +32,10 @@ MARK = {RUN_ANNOTATION: "earlier"}
         (False, node("n1", "", ready=False, annotations=MARK), HostState.UNFINISHED),
     ],
 )
-def test_a_host_is_what_inventory_and_cluster_say_together(listed: bool, there: object, standing: HostState) -> None:  # noqa: FBT001
+def test_a_host_is_what_inventory_and_cluster_say_together(listed: bool, there: object, expected: HostState) -> None:  # noqa: FBT001
     known = cluster(workers=(W1, N1), standby=()) if listed else cluster()
     nodes = OLD if there is None else (*OLD, there)
-    assert add_node.standing(N1, known, state(*nodes)) is standing
+    assert add_node.standing(N1, known, state(*nodes)) is expected
 
 
 @pytest.mark.parametrize(
@@ -101,9 +108,39 @@ def test_hosts_may_come_one_by_one() -> None:
 
 
 def test_every_step_a_recipe_names_exists() -> None:
-    masters = (*add_master.REHEARSAL, *add_master.MEMBER, *add_master.SERVICE, *add_master.END)
-    for name in (*add_node.STEPS, *init.BEFORE_NODES, *masters, *add_etcd.BEFORE, *add_etcd.AFTER):
-        assert steps.find(name).title
+    plans = (
+        init.plan(cluster(etcd=(host("e1", 41),)), network=True),
+        add_node.plan(cluster(), state(*OLD), [N1]),
+        add_etcd.plan(cluster(), [N1], voters=["m1"], allow_even=True),
+        add_one_master(add_master.TEMPLATES),
+    )
+    for spec in (spec for plan in plans for spec in plan.steps):
+        assert steps.find(spec.step).title
+
+
+def add_one_master(build: add_master.MasterBuild, *nodes: Node) -> Plan:
+    states = {"n1": add_master.HostState.NEW}
+    return add_master.plan(cluster(), state(*OLD, *nodes), [N1], states, voters=["m1"], allow_even=True, build=build)
+
+
+COPY = add_master.MasterBuild(early_node=add_node.NodeBuild(workers.STEPS), late_node=None)
+JOIN = ("kubelet_joined", "join_verified", "nodes_opened")
+
+
+@pytest.mark.parametrize(
+    ("build", "nodes", "expected"),
+    [
+        (add_master.TEMPLATES, (), (*SERVICE, "nodes_registered", "credentials_issued", "worker_installed", *JOIN)),
+        (COPY, (), ("nodes_registered", "certificates_issued", "entries_added", "model_installed", *JOIN, *SERVICE)),
+        (COPY, (node("n1", N1.address),), ("join_verified", *SERVICE)),
+        (add_master.MasterBuild(before_start=("entries_added",), late_node=None), (), ("entries_added", *SERVICE)),
+    ],
+    ids=["templates", "reference", "reference, a node already", "reference that is no node"],
+)
+def test_the_installer_decides_how_and_when_a_masters_node_joins(
+    build: add_master.MasterBuild, nodes: tuple[Node, ...], expected: tuple[str, ...]
+) -> None:
+    assert [spec.step for spec in add_one_master(build, *nodes).steps] == [*REHEARSAL, *MEMBER, *expected, *END]
 
 
 def test_init_makes_one_master_with_its_own_etcd() -> None:

@@ -6,15 +6,13 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.app.control_plane import add as add_etcd
-from scaler.app.control_plane.addition import files_are_here
+from scaler.app.control_plane import add
 from scaler.errors import GuardError, InputError, IntegrityError, PreflightError, UnreachableError
+from scaler.install.credentials import apiserver_subject, check_extra_files, read_pair
 from scaler.model.etcd import Alarm, HashKv
 from scaler.pki.certificates import SERVER, Subject, issue, new_ca
-from scaler.plan.recipes.add_master import MEMBER, REHEARSAL, SERVICE
-from scaler.steps.control_plane.master_credentials import apiserver_subject, read_pair
 from tests.fakes.clock import BEGIN
-from tests.fakes.control_plane import APISERVER, FakeControlPlane
+from tests.fakes.control_plane import APISERVER, MEMBER, REHEARSAL, SERVICE, FakeControlPlane
 from tests.fakes.etcd import FakeMember
 from tests.fakes.session import VerifiedStore, facts
 from tests.unit.examples import settings
@@ -44,7 +42,7 @@ def members(tmp_path: Path) -> FakeControlPlane:
 
 
 def prepared(there: FakeControlPlane, *, allow_even: bool = False, only: int = 2) -> Plan:
-    prepare: Callable[..., Plan] = add_etcd.plan_members if there.makes == "etcd" else add_etcd.plan_masters
+    prepare: Callable[..., Plan] = add.plan_members if there.makes == "etcd" else add.plan_masters
     return prepare(there.session(), there.new[:only], allow_even=allow_even, progress=lambda _: None)
 
 
@@ -88,9 +86,9 @@ def test_the_first_rule_is_an_odd_number_of_voters(there: FakeControlPlane) -> N
 def test_a_file_for_the_api_server_that_is_not_here_is_refused(tmp_path: Path) -> None:
     here, gone = tmp_path / "here.yaml", tmp_path / "gone.yaml"
     here.touch()
-    files_are_here(settings(kube_apiserver_files={"/etc/kubernetes/a.yaml": here}))
+    check_extra_files(settings(kube_apiserver_files={"/etc/kubernetes/a.yaml": here}))
     with pytest.raises(InputError, match=r"gone\.yaml, for /etc/kubernetes/b\.yaml, is missing"):
-        files_are_here(settings(kube_apiserver_files={"/etc/kubernetes/b.yaml": gone}))
+        check_extra_files(settings(kube_apiserver_files={"/etc/kubernetes/b.yaml": gone}))
 
 
 @pytest.mark.parametrize("name", ["ca.key", "ca.crt", "etcd-ca.key", "front-proxy-ca.crt", "sa.key", "encryption.yaml"])
@@ -177,7 +175,7 @@ def test_an_alarm_is_refused(there: FakeControlPlane) -> None:
 
 def test_a_foreign_learner_is_refused(there: FakeControlPlane) -> None:
     there.etcd.all.append(FakeMember(9, "https://10.0.0.99:2380", learner=True, runs=False))
-    assert "a learner that no run of scaler's added" in refused(there, GuardError).message
+    assert "a learner that scaler did not add" in refused(there, GuardError).message
 
 
 def test_voters_with_different_data_are_refused(tmp_path: Path) -> None:
@@ -297,9 +295,7 @@ def test_a_host_that_votes_goes_on_behind_the_promotion(there: FakeControlPlane)
 
 def test_masters_that_are_there_need_nothing(tmp_path: Path) -> None:
     there = FakeControlPlane(tmp_path, masters=3)
-    plan = add_etcd.plan_masters(
-        there.session(), there.context.cluster.masters, allow_even=False, progress=lambda _: None
-    )
+    plan = add.plan_masters(there.session(), there.context.cluster.masters, allow_even=False, progress=lambda _: None)
     assert (plan.empty, plan.present, plan.warnings) == (True, ("m1", "m2", "m3"), ())
 
 
@@ -311,7 +307,7 @@ def test_members_of_their_own_hosts_are_planned_without_a_control_plane(members:
 
 def test_add_etcd_where_masters_have_their_own_members_is_refused(there: FakeControlPlane) -> None:
     with pytest.raises(InputError, match="runs on its masters") as caught:
-        add_etcd.plan_members(there.session(), there.new, allow_even=False, progress=lambda _: None)
+        add.plan_members(there.session(), there.new, allow_even=False, progress=lambda _: None)
     assert "add-master" in caught.value.hint
 
 

@@ -12,13 +12,13 @@ from typing import TYPE_CHECKING, Any
 import pytest
 import yaml
 
-from scaler.app.control_plane import add as add_etcd
+from scaler.app.control_plane import add
 from scaler.errors import GuardError, PreflightError, StepError
+from scaler.install.credentials import apiserver_subject, read_pair
 from scaler.model.inventory import Settings
 from scaler.pki.certificates import CLIENT, SERVER, Subject, issue, new_ca
 from scaler.pki.names import carried
 from scaler.steps.control_plane import stage_master, start_control_plane, validate_apiserver
-from scaler.steps.control_plane.master_credentials import apiserver_subject, read_pair
 from scaler.steps.etcd import learner as add_learner
 from scaler.steps.etcd import promote as promote_member
 from tests.fakes.clock import BEGIN
@@ -55,7 +55,7 @@ def plan(there: FakeControlPlane, variables: dict[str, Any] | None = None) -> Pl
     own = {name: variables.pop(name) for name in list(variables) if name in Settings.model_fields}
     there.context.cluster = there.context.cluster.model_copy(update={"settings": there.settings.model_copy(update=own)})
     hosts = [host.model_copy(update={"variables": variables}) for host in there.new]
-    prepare = add_etcd.plan_members if there.makes == "etcd" else add_etcd.plan_masters
+    prepare = add.plan_members if there.makes == "etcd" else add.plan_masters
     return prepare(there.session(), hosts, allow_even=True, progress=lambda _: None)
 
 

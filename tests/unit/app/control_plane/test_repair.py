@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.app.control_plane import add as add_etcd
+from scaler.app.control_plane import add as use_case
 from scaler.cli.output import outcome, plan_view
 from scaler.errors import PreflightError
 from scaler.gateways.ssh import SshResult
@@ -29,7 +29,7 @@ def _state(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 def add(cluster: FakeControlPlane, name: str) -> dict[str, Any]:
     """Plan and run the command for the member ``name``; return its data."""
-    session, prepare = cluster.session(), add_etcd.plan_members if name.startswith("e") else add_etcd.plan_masters
+    session, prepare = cluster.session(), use_case.plan_members if name.startswith("e") else use_case.plan_masters
     plan = prepare(session, [cluster.host(name)], allow_even=False, progress=lambda _: None)
     return outcome.data(plan, None if plan.empty else session.run(plan, []), {})
 
@@ -113,7 +113,7 @@ def test_a_failed_repair_takes_no_master_out(tmp_path: Path) -> None:
 
 def test_the_plan_names_the_file_of_the_load_balancers(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     cluster = FakeControlPlane(tmp_path, "m2", loadbalancer="local")
-    plan = add_etcd.plan_masters(cluster.session(), cluster.new, allow_even=True, progress=lambda _: None)
+    plan = use_case.plan_masters(cluster.session(), cluster.new, allow_even=True, progress=lambda _: None)
     plan_view.show(plan, cluster.settings)
     assert "/etc/kube-lb/haproxy.cfg" in capsys.readouterr().out
     adopted = cluster.settings.model_copy(update={"loadbalancer": "existing-local"})
@@ -127,7 +127,7 @@ def test_the_plan_names_the_file_of_the_load_balancers(tmp_path: Path, capsys: p
 def test_the_plan_is_refused_if_an_edit_of_a_load_balancer_cannot_be_kept(tmp_path: Path, *, edited: bool) -> None:
     cluster = FakeControlPlane(tmp_path, "m2")
     session = cluster.session()
-    plan = add_etcd.plan_masters(session, cluster.new, allow_even=True, progress=lambda _: None)
+    plan = use_case.plan_masters(session, cluster.new, allow_even=True, progress=lambda _: None)
     cluster.fakes.ssh.machines["lb2"].facts["edited"] = edited
     cluster.balancers["lb2"].refuses = "changed by hand"
     with pytest.raises(PreflightError, match=r"lb2: .*changed by hand") if edited else nullcontext():

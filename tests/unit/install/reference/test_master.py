@@ -9,7 +9,7 @@ from cryptography.hazmat.primitives.asymmetric import rsa
 
 from scaler.install.reference.found import Found, FoundFile
 from scaler.install.reference.master import Part
-from scaler.install.reference.master_bundle import of_master, of_member
+from scaler.install.reference.master_bundle import master_files, member_files
 from scaler.model import setting_lines
 from scaler.model.etcd import EtcdState, Member, Status
 from scaler.pki import alike
@@ -41,7 +41,7 @@ def test_etcd_servers_are_changed_where_they_stand(text: str) -> None:
 
 def test_the_issuer_of_tokens_keeps_the_first_masters_address() -> None:
     issuer = f"--service-account-issuer=https://{N1.address}:6443"
-    texts = of_master(part("kube-apiserver", f"--bind-address={N1.address} {issuer}"), N2, ())
+    texts = master_files(part("kube-apiserver", f"--bind-address={N1.address} {issuer}"), N2, ())
     assert texts == {"/f": f"--bind-address={N2.address} {issuer}"}
 
 
@@ -50,7 +50,7 @@ def test_the_issuer_of_tokens_keeps_the_first_masters_address() -> None:
 )
 def test_a_member_never_founds_a_cluster_and_keeps_the_tuning(command: str, text: str) -> None:
     tuning = "quota-backend-bytes: 8589934592\nelection-timeout: 2000"
-    written = "\n".join(of_member(part(command, f"{text}\n{tuning}"), N2, "a=x,n2=y").values())
+    written = "\n".join(member_files(part(command, f"{text}\n{tuning}"), N2, "a=x,n2=y").values())
     assert all(each in written for each in ("existing", "a=x,n2=y", f"n2\n{tuning}"))
 
 
@@ -78,7 +78,7 @@ def test_the_quota_that_a_member_reports_counts_before_the_inventorys() -> None:
     ],
 )
 def test_a_copy_of_a_member_gets_the_largest_quota(command: str, text: str, expected: str) -> None:
-    assert expected in "".join(of_member(part(command, text), N2, "", 9).values())
+    assert expected in "".join(member_files(part(command, text), N2, "", 9).values())
 
 
 def test_a_certificate_has_the_references_subject_names_lifetime_and_kind_of_key() -> None:

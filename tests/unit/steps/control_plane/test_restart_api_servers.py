@@ -110,7 +110,7 @@ def test_where_one_balancer_cannot_be_told_the_others_are_told_back(there: FakeC
 
 def test_where_one_balancer_knows_no_other_master_nothing_is_restarted(there: FakeControlPlane) -> None:
     there.balancers["lb2"].servers = {"m1": "10.0.0.1"}
-    with pytest.raises(StepError, match="lb2 sends to m1 alone"):
+    with pytest.raises(StepError, match="m1 is the only backend of lb2"):
         STEP.apply(there.context, [NEW])
     assert there.balancers["lb1"].drained == set()
     assert there.outages == []

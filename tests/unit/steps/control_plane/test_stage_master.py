@@ -5,8 +5,8 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler.errors import StepError
+from scaler.install.credentials import etcd_subject, read_pair
 from scaler.pki.certificates import SERVER, Subject, issue
-from scaler.steps.control_plane.master_credentials import etcd_subject, read_pair
 from scaler.steps.control_plane.stage_master import STAGE_MASTER as STEP
 from scaler.steps.etcd import learner as add_learner
 from scaler.steps.etcd import snapshot as snapshot_etcd

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Literal
 
 from scaler.errors import PreflightError, StepError
 from scaler.gateways.ssh import host_files
@@ -15,6 +15,7 @@ if TYPE_CHECKING:
     from scaler.gateways.ssh import Ssh
     from scaler.model.inventory import Host
 
+UNIT = "kube-apiserver.service"
 # With its defaults an API server closes its port, and then waits a minute for watches, which never end by themselves.
 # Other requests get 5 s from then on.
 _END = r"""
@@ -31,12 +32,12 @@ wait $job || exit
 """
 
 
-def changes(ssh: Ssh, host: Host, urls: Sequence[str]) -> list[host_files.Change]:
+def find_changes(ssh: Ssh, host: Host, urls: Sequence[str]) -> list[host_files.Change]:
     """Return how the files of the running API server have to change; raises PreflightError if none has the list."""
     found = find(ssh, host, ["kube-apiserver"])
     texts = {path: found.text(path) for path in found.files}
     changed = setting_lines.changed(texts, "etcd-servers", ",".join(urls))
-    if not changed or "kube-apiserver.service" not in found.units:
+    if not changed or UNIT not in found.units:
         raise PreflightError(
             f"{host.name}: no file of a running kube-apiserver.service has the value of --etcd-servers",
             hint="write the list in its unit, or in an environment file without secrets",
@@ -46,12 +47,12 @@ def changes(ssh: Ssh, host: Host, urls: Sequence[str]) -> list[host_files.Change
 
 def write(ssh: Ssh, host: Host, urls: Sequence[str]) -> None:
     """Write the list for the next start."""
-    for change in changes(ssh, host, urls):
+    for change in find_changes(ssh, host, urls):
         if change.new != change.old:
             host_files.replace(ssh, host, change, then="systemctl daemon-reload")
 
 
-def end(ssh: Ssh, host: Host, verb: str) -> None:
+def end_api_server(ssh: Ssh, host: Host, verb: Literal["stop", "restart"]) -> None:
     """Stop or restart an API server that is in no load balancer."""
     result = ssh.run(host, ["sh", "-c", _END, "end", verb], timeout=180)
     if result.status != 0:

@@ -8,8 +8,8 @@ from cryptography import x509
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 from ruamel.yaml import YAML
 
+from scaler.install import credentials
 from scaler.steps.cluster.pki import CREATE_PKI as PKI_MADE
-from scaler.steps.control_plane import master_credentials
 from tests.fakes.clock import BEGIN
 from tests.fakes.context import Fakes, host
 
@@ -33,7 +33,7 @@ def placed(tmp_path: Path) -> Path:
     fakes = Fakes(tmp_path, [M1], loadbalancers=(LB1,), api_endpoint="api.example.org:6443")
     PKI_MADE.apply(fakes.context, fakes.hosts)
     target = fakes.context.secrets("m1-master")
-    master_credentials.write(fakes.context.cluster, M1, target, BEGIN)
+    credentials.write(fakes.context.cluster, M1, target, BEGIN)
     return target
 
 
@@ -59,7 +59,7 @@ def test_the_api_server_has_every_name_it_is_called_by(placed: Path) -> None:
 
 
 def test_an_endpoint_that_is_an_address_is_one_of_the_addresses(tmp_path: Path) -> None:
-    subject = master_credentials.apiserver_subject(Fakes(tmp_path, [M1]).context.cluster, M1)
+    subject = credentials.apiserver_subject(Fakes(tmp_path, [M1]).context.cluster, M1)
     assert "10.0.0.5" in subject.addresses
     assert "10.0.0.5" not in subject.dns
 

@@ -1,0 +1,199 @@
+"""Check the files in ``pki_dir``, and issue the certificates and kubeconfigs of a master from them."""
+
+from __future__ import annotations
+
+import base64
+import ipaddress
+from typing import TYPE_CHECKING
+
+from scaler.errors import InputError
+from scaler.gateways.ansible.templates import render
+from scaler.gateways.kube import kubeconfig
+from scaler.gateways.local.files import write_atomically
+from scaler.model.names import is_address
+from scaler.pki import bundles
+from scaler.pki.certificates import CLIENT, SERVER, Pair, Subject, check_ca, issue, signing_certificate
+from scaler.pki.names import check_leaf
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Mapping, Sequence
+    from datetime import datetime
+    from pathlib import Path
+
+    from cryptography import x509
+
+    from scaler.model.inventory import Cluster, Host, Settings
+
+    # Names for serving certificates, by the flag of the certificate.
+    Names = Mapping[str, Sequence[str]]
+
+AUTHORITIES = ("ca", "etcd-ca", "front-proxy-ca")
+_FLAGS = {"apiserver": "--tls-cert-file", "etcd-server": "--cert-file", "etcd-peer": "--peer-cert-file"}
+
+
+def read_pair(directory: Path, name: str) -> Pair:
+    """Read ``<name>.crt`` and ``<name>.key`` into memory."""
+    return Pair(bundles.read(directory / f"{name}.crt"), bundles.read(directory / f"{name}.key"))
+
+
+def must_be_private(path: Path) -> None:
+    """Refuse a private key that other users can read."""
+    if path.stat().st_mode & 0o077:
+        raise InputError(
+            f"{path} can be read by others (mode {path.stat().st_mode & 0o777:04o})", hint=f"chmod 600 {path}"
+        )
+
+
+def check_extra_files(settings: Settings) -> None:
+    """Raise InputError if a file of kube_apiserver_files or etcd_files is not on this machine."""
+    for name, files in (("kube_apiserver_files", settings.kube_apiserver_files), ("etcd_files", settings.etcd_files)):
+        for target, file in files.items():
+            if not file.is_file():
+                raise InputError(f"{name}: {file}, for {target}, is missing", hint="nothing was changed")
+
+
+def check_pki(cluster: Cluster, hosts: Sequence[Host], now: datetime) -> None:
+    """Raise InputError if a file in pki_dir cannot be used for the new ``hosts``.
+
+    All files must exist, and no private one may be readable by others. Each CA must match its key and be valid for 30
+    more days. Certificates that were prepared for ``hosts`` must be issued by the right CA and have all names.
+    """
+    pki = cluster.settings.pki_dir
+    pairs = (f"{name}.{half}" for name in AUTHORITIES for half in ("crt", "key"))
+    for name in (*pairs, "sa.pub", "sa.key", "encryption.yaml"):
+        if not (pki / name).is_file():
+            raise InputError(
+                f"{pki / name} is missing",
+                hint="copy it from a master or a backup; if another installer set up the cluster: "
+                "scaler adopt ADDRESS --name NAME",
+            )
+        if not name.endswith((".crt", ".pub")):
+            must_be_private(pki / name)
+    for name in AUTHORITIES:
+        check_ca(str(pki / name), read_pair(pki, name), now)
+    for host in hosts:
+        _check_prepared(cluster, host, now)
+
+
+def _check_prepared(cluster: Cluster, host: Host, now: datetime) -> None:
+    """Check each certificate that was prepared for ``host``: its CA, its key and its names."""
+    ready = cluster.settings.pki_dir / "hosts" / host.name
+    for name, (ca, subject, _) in _leaves(cluster, host).items():
+        if (ready / f"{name}.crt").exists():
+            if not (ready / f"{name}.key").is_file():
+                raise InputError(f"{ready / name}.key is missing", hint="put it there, or delete its certificate")
+            must_be_private(ready / f"{name}.key")
+            wanted = (*subject.dns, *subject.addresses)
+            check_leaf(str(ready / name), read_pair(ready, name), ca.certificate, wanted, now)
+
+
+def must_be_trusted(settings: Settings, masters: Iterable[Host]) -> None:
+    """Raise InputError if the administrator's kubeconfig would not trust the API servers of the new ``masters``."""
+    pki = settings.pki_dir
+    if all((pki / "hosts" / host.name / "apiserver.crt").exists() for host in masters):
+        return
+    signer = signing_certificate(read_pair(pki, "ca"))
+    trusted = bundles.certificates(kubeconfig.read(settings.admin_kubeconfig).ca)
+    if trusted and not any(ca.public_key() == signer.public_key() for ca in trusted):
+        raise InputError(
+            f"{pki}/ca.key is of {signer.subject.rfc4514_string()}, which {settings.admin_kubeconfig} does not trust",
+            hint=f"give that kubeconfig and all nodes the certificates in {pki}/ca.crt first, or put the key of the CA "
+            "that they trust into ca.key; nothing was changed",
+        )
+
+
+def given_names(cluster: Cluster, flag: str) -> tuple[str, ...]:
+    """Return the names that the inventory adds to the serving certificate in ``flag``."""
+    settings = cluster.settings
+    return settings.kube_apiserver_cert_sans if flag == "--tls-cert-file" else settings.etcd_cert_sans
+
+
+def _with_names(subject: Subject, names: Iterable[str]) -> Subject:
+    everything = dict.fromkeys((*subject.dns, *subject.addresses, *names))
+    addresses = tuple(filter(is_address, everything))
+    return subject._replace(dns=tuple(name for name in everything if name not in addresses), addresses=addresses)
+
+
+def apiserver_subject(cluster: Cluster, host: Host) -> Subject:
+    """Return the certificate subject of the API server on ``host``, with the names and addresses of the inventory."""
+    settings = cluster.settings
+    first = str(next(ipaddress.ip_network(settings.service_cidr).hosts()))
+    service = "kubernetes.default.svc"
+    dns = ("kubernetes", "kubernetes.default", service, f"{service}.{settings.cluster_domain}", "localhost", host.name)
+    balancers = (name for balancer in cluster.loadbalancers for name in (balancer.name, balancer.address))
+    own = Subject("kube-apiserver", dns=dns, addresses=(host.address, first, "127.0.0.1"))
+    return _with_names(own, (settings.api_host, *balancers, *settings.kube_apiserver_cert_sans))
+
+
+def etcd_subject(host: Host, names: Iterable[str] = ()) -> Subject:
+    """Return the certificate subject of the etcd member on ``host``, with more ``names``."""
+    return _with_names(Subject(host.name, dns=(host.name, "localhost"), addresses=(host.address, "127.0.0.1")), names)
+
+
+def _leaves(
+    cluster: Cluster, host: Host, *, etcd_only: bool = False
+) -> dict[str, tuple[Pair, Subject, list[x509.ObjectIdentifier]]]:
+    """Return the certificates of ``host`` by name, each with the CA that signs it, its subject and its usages."""
+    ca, etcd, proxy = (read_pair(cluster.settings.pki_dir, name) for name in AUTHORITIES)
+    member = (etcd, etcd_subject(host, cluster.settings.etcd_cert_sans), [SERVER, CLIENT])
+    members = {"etcd-server": member, "etcd-peer": member}
+    if etcd_only:
+        return members
+    return {
+        **members,
+        "etcd-client": (etcd, Subject("kube-apiserver"), [CLIENT]),
+        "apiserver": (ca, apiserver_subject(cluster, host), [SERVER]),
+        "apiserver-kubelet-client": (ca, Subject("kube-apiserver-kubelet-client"), [CLIENT]),
+        "front-proxy-client": (proxy, Subject("front-proxy-client"), [CLIENT]),
+    }
+
+
+def issue_files(
+    cluster: Cluster, host: Host, now: datetime, *, etcd_only: bool = False, names: Names | None = None
+) -> dict[str, bytes]:
+    """Return all of ``host``'s credentials by the names of their files.
+
+    A certificate and key that exist in ``pki_dir``/hosts/<host>/ are used as they are; missing ones are issued, the
+    serving certificates also with ``names``.
+    """
+    pki, files = cluster.settings.pki_dir, dict[str, bytes]()
+    ca, ready = read_pair(pki, "ca"), pki / "hosts" / host.name
+    for name, (issuer, subject, usages) in _leaves(cluster, host, etcd_only=etcd_only).items():
+        whole = _with_names(subject, (names or {}).get(_FLAGS.get(name, ""), ()))
+        pair = read_pair(ready, name) if (ready / f"{name}.crt").exists() else issue(issuer, whole, usages, now)
+        files |= {f"{name}.crt": pair.certificate, f"{name}.key": pair.key}
+    if etcd_only:
+        return files | {name: bundles.read(pki / name) for name in ("ca.crt", "etcd-ca.crt")}
+    for name in (*(f"{a}.crt" for a in AUTHORITIES), "ca.key", "sa.pub", "sa.key", "encryption.yaml"):
+        files[name] = bundles.read(pki / name)
+    # The controller manager signs only with a file of one certificate; it gets this one if ca.crt has more.
+    files["ca-signer.crt"] = bundles.as_pem(signing_certificate(ca))
+    local = f"https://{host.address}:6443"
+    for name in ("controller-manager", "scheduler"):
+        pair = issue(ca, Subject(f"system:kube-{name}"), [CLIENT], now)
+        files[f"{name}.kubeconfig"] = render_kubeconfig(cluster, name, pair, local)
+    return files
+
+
+def write(
+    cluster: Cluster, host: Host, target: Path, now: datetime, *, etcd_only: bool = False, names: Names | None = None
+) -> None:
+    """Write all of ``host``'s credentials into ``target`` (0700), each file 0600."""
+    for name, content in issue_files(cluster, host, now, etcd_only=etcd_only, names=names).items():
+        write_atomically(target / name, content, mode=0o600)
+
+
+def render_kubeconfig(cluster: Cluster, user: str, pair: Pair, server: str) -> bytes:
+    """Return a kubeconfig for ``user`` against ``server``."""
+    ca = bundles.read(cluster.settings.pki_dir / "ca.crt")
+    text = render(
+        "kubeconfig.j2",
+        cluster_name=cluster.name,
+        server=server,
+        ca=base64.b64encode(ca).decode(),
+        user=user,
+        token="",
+        certificate=base64.b64encode(pair.certificate).decode(),
+        key=base64.b64encode(pair.key).decode(),
+    )
+    return text.encode()
