@@ -104,8 +104,8 @@ class FakeBalancer:
     @property
     def sends_to(self) -> set[str]:
         """The addresses that a new connection may go to now."""
-        told = self.servers.items() if self.runs else ()
-        return {address for name, address in told if name not in self.drained and self._ready(address)}
+        servers = self.servers.items() if self.runs else ()
+        return {address for name, address in servers if name not in self.drained and self._ready(address)}
 
     def talk(self, command: str) -> str:
         words = command.split()
@@ -133,11 +133,11 @@ class FakeBalancer:
 
 
 class FakeControlPlane:
-    """A cluster of masters, balancers and new hosts, and what each of their programs says when it is asked.
+    """A cluster of masters, balancers and new hosts, and what each of their programs answers.
 
-    ``blocked`` are ways (from, to, port) that a firewall closes; ``sick`` are (host, unit) that run and are not well;
+    ``blocked`` are ways (from, to, port) that a firewall closes; ``sick`` are (host, unit) that run and are unhealthy;
     ``taken`` are hosts where somebody else has etcd's ports; ``other_flags`` are flags with which a host's API server
-    runs. ``outages`` tells who was stopped while a balancer sent to it; ``events`` what was done to balancers and API
+    runs. ``outages`` lists who was stopped while a balancer sent to it; ``events`` what was done to balancers and API
     servers, in order.
     """
 
@@ -207,7 +207,7 @@ class FakeControlPlane:
     def groups(self) -> dict[str, list[str]]:
         """Return the inventory's groups as they are on the disk."""
         tree = yaml.load((self.directory / "hosts.yml").read_text(encoding="utf-8"), yaml.CSafeLoader)
-        return {group: list((told or {}).get("hosts") or {}) for group, told in tree["all"]["children"].items()}
+        return {group: list((entry or {}).get("hosts") or {}) for group, entry in tree["all"]["children"].items()}
 
     def lists(self) -> dict[str, list[str]]:
         """Return what each API server that runs knows of etcd, the addresses."""
@@ -231,7 +231,7 @@ class FakeControlPlane:
         self.context.cluster = self._read()
         scratch = self.directory / f"scratch-{len(list(self.directory.glob('scratch*')))}"
         scratch.mkdir()
-        made = FakeSession(
+        session = FakeSession(
             cluster=self.context.cluster,
             ssh=cast("Any", self.fakes.ssh),
             playbooks=cast("Any", self.fakes.playbooks),
@@ -239,8 +239,8 @@ class FakeControlPlane:
             clock=cast("Any", self.fakes.clock),
             scratch=scratch,
         )
-        made.fakes = self.fakes
-        return made
+        session.fakes = self.fakes
+        return session
 
     # How it begins.
 
@@ -315,43 +315,43 @@ class FakeControlPlane:
         children = {}
         for group in ("masters", "etcd", "loadbalancers", "workers", "standby"):
             same = group == "etcd" and cluster.own_etcd
-            told = {h.name: None if same else {"ansible_host": h.address} for h in getattr(cluster, group)}
-            children[group] = {"hosts": told}
+            hosts = {h.name: None if same else {"ansible_host": h.address} for h in getattr(cluster, group)}
+            children[group] = {"hosts": hosts}
         text = yaml.safe_dump({"all": {"children": children}}, sort_keys=False)
         (self.directory / "hosts.yml").write_text(text, encoding="utf-8")
         self.context.cluster = self._read()
 
     def _read(self) -> Cluster:
         digest = hashlib.sha256((self.directory / "hosts.yml").read_bytes()).hexdigest()
-        groups: Any = {name: tuple(self.host(each) for each in told) for name, told in self.groups().items()}
+        groups: Any = {name: tuple(self.host(each) for each in hosts) for name, hosts in self.groups().items()}
         return self.context.cluster.model_copy(update={"hosts_digest": digest, **groups})
 
     # Playbooks.
 
-    def _install(self, host: Host, told: dict[str, Any], check: bool) -> str:  # noqa: FBT001 - as playbooks tell it
+    def _install(self, host: Host, variables: dict[str, Any], check: bool) -> str:  # noqa: FBT001 - as playbooks pass it
         del check
         machine = self.machines[host.name]
-        machine.claim = told["scaler_claim"]
+        machine.claim = variables["scaler_claim"]
         machine.variables = {
-            k: v for k, v in told.items() if k.endswith(("_extra_args", "_environment", "etcd_config"))
+            k: v for k, v in variables.items() if k.endswith(("_extra_args", "_environment", "etcd_config"))
         }
-        for path, file in {**told["kube_apiserver_files"], **told["etcd_files"]}.items():
+        for path, file in {**variables["kube_apiserver_files"], **variables["etcd_files"]}.items():
             machine.files[path] = Path(file).read_text(encoding="utf-8")
-        master = "etcd_wanted" in told and told.get("kube_apiserver_pki") and self.makes == "masters"
-        if told["etcd_wanted"]:
-            self._copy(machine, "etcd_pki", Path(told["etcd_pki"]))
-            initial = told.get("etcd_initial_cluster", f"{host.name}=https://{host.address}:2380")
+        master = "etcd_wanted" in variables and variables.get("kube_apiserver_pki") and self.makes == "masters"
+        if variables["etcd_wanted"]:
+            self._copy(machine, "etcd_pki", Path(variables["etcd_pki"]))
+            initial = variables.get("etcd_initial_cluster", f"{host.name}=https://{host.address}:2380")
             if initial:
                 machine.files.setdefault("/etc/etcd/etcd.yaml", initial)
         changed = False
         if master:
-            self._copy(machine, "kube_apiserver_pki", Path(told["kube_apiserver_pki"]))
-            urls = told.get("kube_apiserver_etcd_servers", [f"https://{host.address}:2379"])
+            self._copy(machine, "kube_apiserver_pki", Path(variables["kube_apiserver_pki"]))
+            urls = variables.get("kube_apiserver_etcd_servers", [f"https://{host.address}:2379"])
             changed = self._list(machine, urls)
-        every = [*([ETCD] if told["etcd_wanted"] else []), *([APISERVER, *CONTROLLERS] if master else [])]
+        every = [*([ETCD] if variables["etcd_wanted"] else []), *([APISERVER, *CONTROLLERS] if master else [])]
         why = ""
         for unit in every:
-            if not why and unit in told.get("scaler_run", every):
+            if not why and unit in variables.get("scaler_run", every):
                 why = self._start(machine, unit, changed=changed)
         self._inspect(machine)
         return why
@@ -381,12 +381,12 @@ class FakeControlPlane:
         """Start etcd as it does: a first start needs the list's very URLs, a later one its own ID in the list."""
         url = f"https://{machine.host.address}:2380"
         found = self.etcd.at(url)
-        told = machine.files.get("/etc/etcd/etcd.yaml")
-        if told is None:
+        config = machine.files.get("/etc/etcd/etcd.yaml")
+        if config is None:
             return "open /etc/etcd/etcd.yaml: no such file or directory"
         if machine.member and (found is None or found.id != machine.member):
             return "the member has been permanently removed from the cluster"
-        if not machine.member and {each.partition("=")[2] for each in told.split(",")} != {
+        if not machine.member and {each.partition("=")[2] for each in config.split(",")} != {
             m.url for m in self.etcd.all
         }:
             return "error validating peerURLs: member count is unequal"
@@ -396,8 +396,8 @@ class FakeControlPlane:
         self.etcd.start(machine.host.name, machine.host.address, catches_up=self.catches_up)
         return ""
 
-    def _remove(self, host: Host, told: dict[str, Any], check: bool) -> str:  # noqa: FBT001 - as above
-        del told, check
+    def _remove(self, host: Host, variables: dict[str, Any], check: bool) -> str:  # noqa: FBT001 - as above
+        del variables, check
         machine = self.machines[host.name]
         for unit in sorted(machine.units - {"kubelet.service"}):
             self._stop(machine, unit)
@@ -406,8 +406,8 @@ class FakeControlPlane:
         self._inspect(machine)
         return ""
 
-    def _front_removed(self, host: Host, told: dict[str, Any], check: bool) -> str:  # noqa: FBT001 - as above
-        del told, check
+    def _front_removed(self, host: Host, variables: dict[str, Any], check: bool) -> str:  # noqa: FBT001 - as above
+        del variables, check
         self._did(f"front removed {host.name}")
         self.balancers.pop(host.name, None)
         return ""
@@ -429,20 +429,20 @@ class FakeControlPlane:
 
     def _stopped(self, machine: Machine, how: str) -> None:
         for name, balancer in self.balancers.items():
-            # A balancer that never gets the VIP is asked by nobody.
+            # A balancer that never gets the VIP has no clients.
             if self.settings.vip and KEEPALIVED not in self.machines[name].units:
                 continue
             if APISERVER in machine.units and machine.host.address in balancer.sends_to:
                 self.outages.append(f"{machine.host.name} was {how} while {name} sent to it")
 
-    def _roll(self, host: Host, told: dict[str, Any], check: bool) -> str:  # noqa: FBT001 - as above
+    def _roll(self, host: Host, variables: dict[str, Any], check: bool) -> str:  # noqa: FBT001 - as above
         del check
         machine = self.machines[host.name]
-        changed = self._list(machine, told["kube_apiserver_etcd_servers"])
-        return self._start(machine, APISERVER, changed=changed) if APISERVER in told["scaler_run"] else ""
+        changed = self._list(machine, variables["kube_apiserver_etcd_servers"])
+        return self._start(machine, APISERVER, changed=changed) if APISERVER in variables["scaler_run"] else ""
 
-    def _balance(self, host: Host, told: dict[str, Any], check: bool) -> str:  # noqa: FBT001 - as above
-        servers = {each["name"]: each["address"] for each in told["lb_masters"]}
+    def _balance(self, host: Host, variables: dict[str, Any], check: bool) -> str:  # noqa: FBT001 - as above
+        servers = {each["name"]: each["address"] for each in variables["lb_masters"]}
         self._did(f"{'check' if check else 'put'} {host.name} {','.join(servers)}")
         return self.balancers[host.name].put(servers, check=check)
 
@@ -463,8 +463,8 @@ class FakeControlPlane:
     def _did(self, event: str) -> None:
         """Remember what is about to be done; whoever listens may end scaler here."""
         self.events.append(event)
-        for tell in self.heard:
-            tell()
+        for notify in self.heard:
+            notify()
 
     def _inspect(self, machine: Machine) -> None:
         """Let the probe see what is there."""
@@ -474,8 +474,8 @@ class FakeControlPlane:
             for port in PORTS.get(unit, ())
         ]
         left = sorted({str(Path(path).parent) for path in machine.files})
-        told = facts(machine.host, listeners=listeners, leftovers=left, receipt=machine.claim)
-        self.fakes.ssh.machines[machine.host.name].facts = told
+        probed = facts(machine.host, listeners=listeners, leftovers=left, receipt=machine.claim)
+        self.fakes.ssh.machines[machine.host.name].facts = probed
 
     # What runs on machines.
 
@@ -483,8 +483,12 @@ class FakeControlPlane:
         """Let the Service ``kubernetes`` name the API servers that run."""
         up = [m.host.address for m in self.machines.values() if APISERVER in m.units and m.host.address != without]
         subsets = [{"addresses": [{"ip": address} for address in up]}]
-        told = {"kind": "Endpoints", "metadata": {"name": "kubernetes", "namespace": "default"}, "subsets": subsets}
-        self.fakes.kube.objects["Endpoints", "default", "kubernetes"] = told
+        endpoints = {
+            "kind": "Endpoints",
+            "metadata": {"name": "kubernetes", "namespace": "default"},
+            "subsets": subsets,
+        }
+        self.fakes.kube.objects["Endpoints", "default", "kubernetes"] = endpoints
 
     def _at(self, address: str) -> Machine | None:
         return next((m for m in self.machines.values() if m.host.address == address), None)
@@ -614,8 +618,8 @@ class FakeControlPlane:
             "service-cluster-ip-range": self.settings.service_cidr,
             **self.other_flags.get(machine.host.name, {}),
         }
-        told = {"kube-apiserver": server} if APISERVER in machine.units else {}
-        return {"components": told}
+        components = {"kube-apiserver": server} if APISERVER in machine.units else {}
+        return {"components": components}
 
     def _settings(self, machine: Machine, wanted: dict[str, Any]) -> dict[str, Any]:
         """Return what the script reads: the units as the roles write them, and the changes made by hand."""
@@ -637,12 +641,14 @@ class FakeControlPlane:
         )
         return {"processes": processes, "files": found}
 
-    def _https(self, machine: Machine, told: dict[str, Any]) -> SshResult:
-        if "listen" in told:
-            return self._listen(machine, told)
-        said = [self._asked(machine, ask) for ask in told["asks"]]
-        status = [int(why.removeprefix("HTTP ")) if why.startswith("HTTP ") else 0 if why else 200 for why in said]
-        return SshResult(0, json.dumps([{"status": s, "error": why} for s, why in zip(status, said, strict=True)]), "")
+    def _https(self, machine: Machine, variables: dict[str, Any]) -> SshResult:
+        if "listen" in variables:
+            return self._listen(machine, variables)
+        errors = [self._asked(machine, ask) for ask in variables["asks"]]
+        status = [int(why.removeprefix("HTTP ")) if why.startswith("HTTP ") else 0 if why else 200 for why in errors]
+        return SshResult(
+            0, json.dumps([{"status": s, "error": why} for s, why in zip(status, errors, strict=True)]), ""
+        )
 
     def _asked(self, machine: Machine, ask: dict[str, Any]) -> str:
         local = ask["address"] == "127.0.0.1"
@@ -676,15 +682,15 @@ class FakeControlPlane:
             return "" if self.ready(target.host.address) else "HTTP 500"
         return ""
 
-    def _listen(self, machine: Machine, told: dict[str, Any]) -> SshResult:
-        taken = machine.listens & set(told["listen"]) or self.taken & {machine.host.name}
+    def _listen(self, machine: Machine, variables: dict[str, Any]) -> SshResult:
+        taken = machine.listens & set(variables["listen"]) or self.taken & {machine.host.name}
         if taken:
             return SshResult(1, "", "Traceback\nOSError: [Errno 98] Address already in use")
         with self._guard:
-            machine.listening, machine.reached = tuple(told["listen"]), set()
+            machine.listening, machine.reached = tuple(variables["listen"]), set()
             self._guard.notify_all()
             # As long as the real one waits for its clients, cut short.
-            self._guard.wait_for(lambda: len(machine.reached) >= told["clients"], timeout=1.0)
+            self._guard.wait_for(lambda: len(machine.reached) >= variables["clients"], timeout=1.0)
             machine.listening = ()
         return SshResult(0, json.dumps(sorted(machine.reached)), "")
 

@@ -76,5 +76,5 @@ class FakePlaybooks:
         for key in _FILES:
             if variables.get(key):
                 placed.files[key] = Path(variables[key]).read_text(encoding="utf-8")
-        for tell in self.installed:
-            tell(playbook, name)
+        for notify in self.installed:
+            notify(playbook, name)

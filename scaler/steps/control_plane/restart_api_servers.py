@@ -42,8 +42,8 @@ class ApiServersRestarted:
         del plan, settings
         return [
             (
-                "On each master that stays and has another list: disable it in the load balancers, restart its API server, "
-                "wait until it is ready, and enable it again."
+                "On each master that stays and has another list: disable it in the load balancers, restart its API "
+                "server, wait until it is ready, and enable it again."
             )
         ]
 

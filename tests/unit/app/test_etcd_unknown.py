@@ -65,13 +65,15 @@ def test_an_etcd_that_cannot_be_queried_is_unknown_and_no_recovery_is_advised(
     plane: FakeControlPlane, monkeypatch: pytest.MonkeyPatch, error: ScalerError
 ) -> None:
     monkeypatch.setattr(plane.etcd, "inspect", fails_with(error))
-    told = refused(plane.session())
-    assert isinstance(told, GuardError)
-    assert told.message == f"the state of etcd is unknown, cannot remove a member: {error.message}"
-    assert "force-new-cluster" not in told.hint
+    refusal = refused(plane.session())
+    assert isinstance(refusal, GuardError)
+    assert refusal.message == f"the state of etcd is unknown, cannot remove a member: {error.message}"
+    assert "force-new-cluster" not in refusal.hint
 
 
-def test_with_every_host_away_no_recovery_is_advised(plane: FakeControlPlane, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_with_every_host_unreachable_no_recovery_is_advised(
+    plane: FakeControlPlane, monkeypatch: pytest.MonkeyPatch
+) -> None:
     for machine in plane.fakes.ssh.machines.values():
         machine.unreachable = True
     monkeypatch.setattr(plane.etcd, "inspect", fails_with(UnreachableError("m3: SSH does not answer")))
@@ -83,9 +85,9 @@ def test_a_member_that_is_cut_off_from_healthy_ones_is_no_lost_quorum(
 ) -> None:
     seen = plane.etcd.inspect()
     monkeypatch.setattr(plane.etcd, "inspect", lambda: seen.model_copy(update={"healthy": frozenset()}))
-    told = refused(plane.session())
-    assert "0 of 3 voting members are healthy" in told.message
-    assert "force-new-cluster" not in told.hint
+    refusal = refused(plane.session())
+    assert "0 of 3 voting members are healthy" in refusal.message
+    assert "force-new-cluster" not in refusal.hint
 
 
 def test_a_lost_quorum_comes_with_how_to_recover_and_who_is_unknown(plane: FakeControlPlane) -> None:
@@ -93,10 +95,13 @@ def test_a_lost_quorum_comes_with_how_to_recover_and_who_is_unknown(plane: FakeC
     plane.etcd.stop("10.0.0.3")
     plane.fakes.ssh.machines["m3"].unreachable = True
     plane.sick.add(("m1", ETCD))
-    told = refused(plane.session())
-    assert "1 of 3 voting members are healthy, quorum is 2" in told.message or "0 of 3 voting members" in told.message
-    assert told.hint.startswith("make sure that etcd does not run on m3, which scaler cannot query")
-    assert "--force-new-cluster" in told.hint
+    refusal = refused(plane.session())
+    assert (
+        "1 of 3 voting members are healthy, quorum is 2" in refusal.message
+        or "0 of 3 voting members" in refusal.message
+    )
+    assert refusal.hint.startswith("make sure that etcd does not run on m3, which scaler cannot query")
+    assert "--force-new-cluster" in refusal.hint
 
 
 @pytest.mark.parametrize("name", ["m2", "learner-2", "alarm-2", "no-quorum-2", "backends-1"])
@@ -110,7 +115,7 @@ def test_a_member_that_is_down_is_waited_for_whatever_its_name(name: str) -> Non
     assert "repair or remove the unhealthy member" in caught.value.hint
 
 
-def test_an_unknown_host_key_is_told_at_once_with_how_to_trust_it(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_unknown_host_key_is_reported_at_once_with_how_to_trust_it(monkeypatch: pytest.MonkeyPatch) -> None:
     etcd, clock = FakeEtcd.of("m1"), FakeClock()
     monkeypatch.setattr(etcd, "inspect", fails_with(HostKeyError("m1: unknown host key", hint="scaler trust m1")))
     with pytest.raises(HostKeyError) as caught:
@@ -172,7 +177,7 @@ def test_a_file_that_is_missing_on_this_machine_is_the_only_error_and_no_host_is
     assert plane.fakes.ssh.answered == set()
 
 
-def test_lint_without_a_known_host_key_tells_how_to_trust_it(
+def test_lint_without_a_known_host_key_shows_how_to_trust_it(
     plane: FakeControlPlane, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def inspect(*_: object) -> None:
@@ -181,24 +186,24 @@ def test_lint_without_a_known_host_key_tells_how_to_trust_it(
     monkeypatch.setattr("scaler.facts.components.collect.inspect", inspect)
     session = plane.session()
     seen = service.inspect(session.cluster, session.ssh, session.cluster.masters, target="", progress=lambda _: None)
-    told = service.error(seen)
-    assert told is not None
-    assert told.hint == "scaler trust m1 --fingerprint SHA256:x"
+    refusal = service.error(seen)
+    assert refusal is not None
+    assert refusal.hint == "scaler trust m1 --fingerprint SHA256:x"
 
 
 @pytest.mark.parametrize(
-    ("states", "healthy", "well"),
+    ("states", "healthy", "available"),
     [((None, None, None), None, None), ((True, None, True), 2, None), ((True, None, False), 1, False)],
 )
 def test_what_jobs_know_of_etcd_is_not_guessed(
-    plane: FakeControlPlane, states: tuple[bool | None, ...], *, healthy: int | None, well: bool | None
+    plane: FakeControlPlane, states: tuple[bool | None, ...], *, healthy: int | None, available: bool | None
 ) -> None:
     seen = use_case.collect(plane.session())
     members = tuple(m.model_copy(update={"healthy": h}) for m, h in zip(seen.etcd.members, states, strict=True))
     data = seen.model_copy(update={"etcd": seen.etcd.model_copy(update={"members": members})}).model_dump(mode="json")
     known = guards.health(data)
     assert known is not None
-    assert (known.voters, known.healthy_voters, known.etcd_well) == (3, healthy, well)
+    assert (known.voters, known.healthy_voters, known.etcd_well) == (3, healthy, available)
 
 
 def test_one_member_with_a_leader_shows_that_there_is_a_quorum(plane: FakeControlPlane) -> None:

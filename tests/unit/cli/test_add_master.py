@@ -21,19 +21,19 @@ if TYPE_CHECKING:
     from tests.fakes.session import FakeSession
 
 
-def opened(there: FakeControlPlane, monkeypatch: pytest.MonkeyPatch, directory: Path) -> FakeControlPlane:
+def opened(plane: FakeControlPlane, monkeypatch: pytest.MonkeyPatch, directory: Path) -> FakeControlPlane:
     @contextmanager
     def client(_: Cluster) -> Iterator[FakeSession]:
-        yield there.session()
+        yield plane.session()
 
     monkeypatch.setenv("SCALER_STATE_DIR", str(directory / "state"))
-    monkeypatch.setattr(sessions, "read_cluster", lambda _: there.session().cluster)
+    monkeypatch.setattr(sessions, "read_cluster", lambda _: plane.session().cluster)
     monkeypatch.setattr(sessions, "opened", client)
-    return there
+    return plane
 
 
 @pytest.fixture
-def there(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeControlPlane:
+def plane(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeControlPlane:
     return opened(FakeControlPlane(tmp_path, "m2", "m3"), monkeypatch, tmp_path)
 
 
@@ -51,35 +51,35 @@ def told(*argv: str) -> dict[str, Any]:
     return found
 
 
-def test_two_masters_are_added_and_every_set_is_shown(there: FakeControlPlane) -> None:
+def test_two_masters_are_added_and_the_membership_is_shown(plane: FakeControlPlane) -> None:
     result = invoked("add-master", "m2", "m3", "--yes")
     assert result.exit_code == 0, result.output
     assert "done: m2, m3" in result.output
     assert "backends of lb2" in result.output
-    assert there.groups()["masters"] == ["m1", "m2", "m3"]
+    assert plane.groups()["masters"] == ["m1", "m2", "m3"]
 
 
-def test_the_same_command_again_changes_nothing(there: FakeControlPlane) -> None:
+def test_the_same_command_again_changes_nothing(plane: FakeControlPlane) -> None:
     invoked("add-master", "m2", "m3", "--yes")
-    events = list(there.events)
+    events = list(plane.events)
     data = told("add-master", "m2", "m3", "--yes")["data"]
     assert (data["changed"], data["present"], data["added"]) == (False, ["m2", "m3"], [])
-    assert there.events == events
+    assert plane.events == events
 
 
-def test_a_plan_is_shown_and_nothing_is_changed(there: FakeControlPlane) -> None:
+def test_a_plan_is_shown_and_nothing_is_changed(plane: FakeControlPlane) -> None:
     data = told("add-master", "m2", "m3", "--plan")["data"]
     assert data["plan"]["makes"] == "masters"
     assert data["run"] is None
-    assert there.events == []
-    assert there.etcd.voters == ["m1"]
+    assert plane.events == []
+    assert plane.etcd.voters == ["m1"]
 
 
-def test_an_even_number_is_unsafe_unless_it_is_wanted(there: FakeControlPlane) -> None:
+def test_an_even_number_is_unsafe_unless_it_is_wanted(plane: FakeControlPlane) -> None:
     refused = told("add-master", "m2", "--yes")
     assert (refused["exit_code"], refused["error"]["kind"]) == (5, "guard")
     assert told("add-master", "m2", "--allow-even", "--yes")["exit_code"] == 0
-    assert there.etcd.voters == ["m1", "m2"]
+    assert plane.etcd.voters == ["m1", "m2"]
 
 
 @pytest.mark.parametrize(
@@ -93,27 +93,27 @@ def test_an_even_number_is_unsafe_unless_it_is_wanted(there: FakeControlPlane) -
     ],
 )
 def test_a_host_that_cannot_become_a_master_is_an_input_error(
-    there: FakeControlPlane, argv: list[str], why: str
+    plane: FakeControlPlane, argv: list[str], why: str
 ) -> None:
     refused = told("add-master", *argv, "--yes")
     assert refused["exit_code"] == 3
     assert why in refused["error"]["message"]
-    assert there.events == []
+    assert plane.events == []
 
 
 def test_a_host_given_by_its_address_becomes_a_master(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    there = opened(FakeControlPlane(tmp_path, "m2", "m3"), monkeypatch, tmp_path)
+    plane = opened(FakeControlPlane(tmp_path, "m2", "m3"), monkeypatch, tmp_path)
     assert told("add-master", "10.0.0.2", "--name", "m2", "--allow-even", "--yes")["data"]["added"] == ["m2"]
-    assert there.groups()["masters"] == ["m1", "m2"]
+    assert plane.groups()["masters"] == ["m1", "m2"]
 
 
-def test_a_step_that_fails_ends_with_nine_and_nothing_left(there: FakeControlPlane) -> None:
-    there.blocked.add(("m1", "m2", 2380))
+def test_a_failed_step_is_rolled_back_with_exit_code_nine(plane: FakeControlPlane) -> None:
+    plane.blocked.add(("m1", "m2", 2380))
     refused = told("add-master", "m2", "m3", "--yes")
     assert (refused["exit_code"], refused["error"]["kind"]) == (9, "step")
     assert refused["data"]["left"] == {}
     assert "m1 does not reach etcd's ports of m2" in refused["data"]["failed"]["m2"]
-    assert there.machines["m2"].files == {}
+    assert plane.machines["m2"].files == {}
 
 
 def test_members_of_an_etcd_of_its_own_are_added(members: FakeControlPlane) -> None:
@@ -123,13 +123,13 @@ def test_members_of_an_etcd_of_its_own_are_added(members: FakeControlPlane) -> N
     assert members.groups()["etcd"] == ["e1", "e2", "e3"]
 
 
-def test_what_is_left_for_later_is_told(members: FakeControlPlane) -> None:
+def test_what_is_left_for_later_is_reported(members: FakeControlPlane) -> None:
     assert set(told("add-etcd", "e2", "e3", "--yes")["data"]["later"]) == {"m1"}
     assert members.etcd.voters == ["e1", "e2", "e3"]
     assert members.outages == []
 
 
-@pytest.mark.usefixtures("there")
+@pytest.mark.usefixtures("plane")
 def test_add_etcd_is_refused_where_masters_have_their_own_members() -> None:
     refused = told("add-etcd", "m2", "--yes")
     assert refused["exit_code"] == 3

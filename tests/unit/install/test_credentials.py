@@ -42,14 +42,14 @@ def read(path: Path) -> x509.Certificate:
 
 
 @pytest.mark.parametrize("name", LEAVES)
-def test_each_certificate_is_of_its_authority_for_its_purpose(placed: Path, name: str) -> None:
+def test_each_certificate_has_the_right_ca_and_usage(placed: Path, name: str) -> None:
     authority, usages = LEAVES[name]
     certificate = read(placed / f"{name}.crt")
     certificate.verify_directly_issued_by(read(placed / f"{authority}.crt"))
     assert set(certificate.extensions.get_extension_for_class(x509.ExtendedKeyUsage).value) == usages
 
 
-def test_the_api_server_has_every_name_it_is_called_by(placed: Path) -> None:
+def test_the_api_servers_certificate_has_every_name_that_clients_use(placed: Path) -> None:
     alternatives = read(placed / "apiserver.crt").extensions.get_extension_for_class(x509.SubjectAlternativeName).value
     service = ["kubernetes", "kubernetes.default", "kubernetes.default.svc", "kubernetes.default.svc.cluster.local"]
     names = set(alternatives.get_values_for_type(x509.DNSName))
@@ -64,21 +64,23 @@ def test_an_endpoint_that_is_an_address_is_one_of_the_addresses(tmp_path: Path) 
     assert "10.0.0.5" not in subject.dns
 
 
-def test_every_file_is_its_owners_alone(placed: Path) -> None:
+def test_every_file_is_private(placed: Path) -> None:
     assert {path.stat().st_mode & 0o777 for path in placed.iterdir()} == {0o600}
     assert placed.stat().st_mode & 0o777 == 0o700
 
 
 @pytest.mark.parametrize("name", ["controller-manager", "scheduler"])
-def test_each_component_speaks_to_the_api_server_beside_it_in_its_own_name(placed: Path, name: str) -> None:
-    told = YAML(typ="safe", pure=True).load((placed / f"{name}.kubeconfig").read_text())
-    assert told["clusters"][0]["cluster"]["server"] == "https://10.0.0.1:6443"
-    certificate = x509.load_pem_x509_certificate(base64.b64decode(told["users"][0]["user"]["client-certificate-data"]))
+def test_each_component_uses_the_local_api_server_as_its_own_user(placed: Path, name: str) -> None:
+    config = YAML(typ="safe", pure=True).load((placed / f"{name}.kubeconfig").read_text())
+    assert config["clusters"][0]["cluster"]["server"] == "https://10.0.0.1:6443"
+    certificate = x509.load_pem_x509_certificate(
+        base64.b64decode(config["users"][0]["user"]["client-certificate-data"])
+    )
     (common,) = certificate.subject.get_attributes_for_oid(NameOID.COMMON_NAME)
     assert common.value == f"system:kube-{name}"
 
 
-def test_no_authoritys_key_but_the_signing_one_is_sent_to_a_master(placed: Path) -> None:
+def test_a_master_gets_no_ca_key_but_the_signing_one(placed: Path) -> None:
     assert (placed / "ca.key").exists()
     assert not (placed / "etcd-ca.key").exists()
     assert not (placed / "front-proxy-ca.key").exists()

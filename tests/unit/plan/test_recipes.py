@@ -21,7 +21,7 @@ MARK = {RUN_ANNOTATION: "earlier"}
 
 
 @pytest.mark.parametrize(
-    ("listed", "there", "expected"),
+    ("listed", "existing", "expected"),
     [
         (False, None, HostState.NEW),
         (True, None, HostState.NEW),
@@ -32,25 +32,27 @@ MARK = {RUN_ANNOTATION: "earlier"}
         (False, node("n1", "", ready=False, annotations=MARK), HostState.UNFINISHED),
     ],
 )
-def test_a_host_is_what_inventory_and_cluster_say_together(listed: bool, there: object, expected: HostState) -> None:  # noqa: FBT001
+def test_the_state_of_a_host_follows_from_inventory_and_cluster(
+    listed: bool, existing: object, expected: HostState
+) -> None:
     known = cluster(workers=(W1, N1), standby=()) if listed else cluster()
-    nodes = OLD if there is None else (*OLD, there)
+    nodes = OLD if existing is None else (*OLD, existing)
     assert add_node.standing(N1, known, state(*nodes)) is expected
 
 
 @pytest.mark.parametrize(
-    ("there", "reason"),
+    ("existing", "reason"),
     [
         (node("n1", "192.0.2.99"), "the inventory has 192.0.2.31, its Node has 192.0.2.99"),
         (node("n1", "192.0.2.31", ready=False), "a worker of this cluster already and not Ready: why"),
     ],
 )
-def test_a_listed_worker_that_contradicts_the_cluster_is_refused(there: object, reason: str) -> None:
+def test_a_listed_worker_that_contradicts_the_cluster_is_refused(existing: object, reason: str) -> None:
     with pytest.raises(PreflightError, match=reason):
-        add_node.standing(N1, cluster(workers=(W1, N1), standby=()), state(*OLD, there))  # type: ignore[arg-type]
+        add_node.standing(N1, cluster(workers=(W1, N1), standby=()), state(*OLD, existing))  # type: ignore[arg-type]
 
 
-def test_a_node_that_is_not_ready_and_nobodys_is_refused() -> None:
+def test_a_foreign_node_that_is_not_ready_is_refused() -> None:
     with pytest.raises(PreflightError, match="n1 is a node already, not Ready, and was not created by scaler: why"):
         add_node.standing(N1, cluster(), state(*OLD, node("n1", "192.0.2.31", ready=False)))
 
@@ -66,19 +68,19 @@ def test_the_inventory_is_written_last() -> None:
     assert add_node.plan(cluster(), state(*OLD), [N1]).steps[-1].step == "inventory_written"
 
 
-def test_what_is_there_needs_nothing() -> None:
+def test_existing_workers_need_no_steps() -> None:
     plan = add_node.plan(cluster(), state(*OLD), [W1])
     assert (plan.empty, plan.present) == (True, ("w1",))
 
 
-def test_a_node_outside_the_inventory_is_proven_and_written_and_otherwise_left_alone() -> None:
+def test_a_node_outside_the_inventory_is_only_verified_and_written() -> None:
     plan = add_node.plan(cluster(), state(*OLD, node("n1", "192.0.2.31")), [N1, N2])
     by_step = {spec.step: spec.hosts for spec in plan.steps}
     assert by_step["worker_installed"] == ("n2",)
     assert by_step["join_verified"] == by_step["inventory_written"] == ("n1", "n2")
 
 
-def test_only_adopted_nodes_make_a_plan_of_proof_and_inventory() -> None:
+def test_existing_nodes_alone_get_only_smoke_tests_and_the_inventory() -> None:
     plan = add_node.plan(cluster(), state(*OLD, node("n1", "192.0.2.31")), [N1])
     assert [spec.step for spec in plan.steps] == ["join_verified", "inventory_written"]
 

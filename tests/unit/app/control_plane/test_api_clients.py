@@ -33,25 +33,25 @@ def state(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("scaler.app.control_plane.api_clients.SEARCHED_WORKERS", 0)
 
 
-def plane(directory: Path, server: str = "https://10.0.0.3:6443", **more: Any) -> FakeControlPlane:
+def plane_with_clients(directory: Path, server: str = "https://10.0.0.3:6443", **more: Any) -> FakeControlPlane:
     """Return three masters and three workers, of which w1 and w2 use ``server``."""
-    made = FakeControlPlane(directory, masters=3, workers=3, **more)
+    plane = FakeControlPlane(directory, masters=3, workers=3, **more)
     for name in ("w1", "w2"):
-        made.machines[name].kubeconfigs = {"kubelet": (KUBELET, server), "kube-proxy": (PROXY, server)}
-    return made
+        plane.machines[name].kubeconfigs = {"kubelet": (KUBELET, server), "kube-proxy": (PROXY, server)}
+    return plane
 
 
-def planned(made: FakeControlPlane, name: str = "m3", *, dead: bool = False) -> Plan:
-    made.fakes.ssh.answered.clear()
+def planned(plane: FakeControlPlane, name: str = "m3", *, dead: bool = False) -> Plan:
+    plane.fakes.ssh.answered.clear()
     return remove_master.plan_masters(
-        made.session(), [name], drain=Drain(), allow_even=True, dead=dead, progress=lambda _: None
+        plane.session(), [name], drain=Drain(), allow_even=True, dead=dead, progress=lambda _: None
     )
 
 
 def test_a_master_that_workers_use_directly_does_not_leave(tmp_path: Path) -> None:
-    made = plane(tmp_path)
+    plane = plane_with_clients(tmp_path)
     with pytest.raises(GuardError) as caught:
-        planned(made)
+        planned(plane)
     assert (
         f"kubelet of w1, w2: {KUBELET} has server: https://10.0.0.3:6443, the API server of m3" in caught.value.message
     )
@@ -72,59 +72,59 @@ def test_a_master_that_workers_use_directly_does_not_leave(tmp_path: Path) -> No
     ],
 )
 def test_a_master_that_no_node_uses_directly_leaves(tmp_path: Path, server: str, more: dict[str, Any]) -> None:
-    made = plane(tmp_path, server, **more)
-    assert [host.name for host in planned(made).hosts] == ["m3"]
+    plane = plane_with_clients(tmp_path, server, **more)
+    assert [host.name for host in planned(plane).hosts] == ["m3"]
 
 
 def test_a_masters_own_components_use_their_own_api_server(tmp_path: Path) -> None:
-    made = plane(tmp_path, "https://10.0.0.100:6443")
+    plane = plane_with_clients(tmp_path, "https://10.0.0.100:6443")
     for name in ("m1", "m2", "m3"):
-        own = f"https://{made.machines[name].host.address}:6443"
-        made.machines[name].kubeconfigs = {"kubelet": (KUBELET, own)}
-    planned(made)
-    assert use_case.collect(made.session()).api_clients == ()
+        own = f"https://{plane.machines[name].host.address}:6443"
+        plane.machines[name].kubeconfigs = {"kubelet": (KUBELET, own)}
+    planned(plane)
+    assert use_case.collect(plane.session()).api_clients == ()
 
 
 def test_nodes_that_were_lost_with_a_dead_master_are_a_warning(tmp_path: Path) -> None:
-    made = plane(tmp_path)
-    gone(made, "m3")
-    made.fakes.kube.objects["Node", "", "w1"]["status"]["conditions"][0]["status"] = "False"
-    (told,) = [line for line in planned(made, dead=True).warnings if KUBELET in line]
-    assert "kubelet of w1: " in told
-    assert "on w1: sed -i" in told
+    plane = plane_with_clients(tmp_path)
+    gone(plane, "m3")
+    plane.fakes.kube.objects["Node", "", "w1"]["status"]["conditions"][0]["status"] = "False"
+    (warning,) = [line for line in planned(plane, dead=True).warnings if KUBELET in line]
+    assert "kubelet of w1: " in warning
+    assert "on w1: sed -i" in warning
 
 
 def test_status_warns_of_nodes_that_depend_on_one_master(tmp_path: Path) -> None:
-    made = plane(tmp_path)
-    seen = use_case.collect(made.session())
+    plane = plane_with_clients(tmp_path)
+    seen = use_case.collect(plane.session())
     assert {(each.host, each.component, each.master) for each in seen.api_clients} == {
         (host, component, "m3") for host in ("w1", "w2") for component in ("kubelet", "kube-proxy")
     }
-    told = {problem.message: problem.warning for problem in problems(seen)}
-    assert told[f"kubelet of w1, w2 uses the API server of m3 directly: {KUBELET}"]
+    is_warning = {problem.message: problem.warning for problem in problems(seen)}
+    assert is_warning[f"kubelet of w1, w2 uses the API server of m3 directly: {KUBELET}"]
 
 
 def test_a_cluster_whose_endpoint_is_its_master_has_no_finding(tmp_path: Path) -> None:
-    made = FakeControlPlane(tmp_path, masters=1, balancers=0, api_endpoint="10.0.0.1:6443")
-    made.machines["w1"].kubeconfigs = {"kubelet": (KUBELET, "https://10.0.0.1:6443")}
-    assert own_servers(made.session().cluster) == {"m1": "m1"}
-    assert use_case.collect(made.session()).api_clients == ()
+    plane = FakeControlPlane(tmp_path, masters=1, balancers=0, api_endpoint="10.0.0.1:6443")
+    plane.machines["w1"].kubeconfigs = {"kubelet": (KUBELET, "https://10.0.0.1:6443")}
+    assert own_servers(plane.session().cluster) == {"m1": "m1"}
+    assert use_case.collect(plane.session()).api_clients == ()
 
 
 @pytest.mark.parametrize(("server", "found"), [("https://10.0.0.3:6443", 1), ("https://10.0.0.100:6443", 0)])
 def test_lint_names_the_line(tmp_path: Path, server: str, found: int) -> None:
-    cluster = plane(tmp_path).session().cluster
+    cluster = plane_with_clients(tmp_path).session().cluster
     place = Place(file=KUBELET, line=6)
     api = Setting(name="server", value=server, source="field", place=place)
     kubelet = Component(name="kubelet", version="1.30.0", place=Place(file="/u"), api=api)
-    told = service.judge("w1", kubelet, target="", kubernetes="1.30.0", masters=own_servers(cluster, "w1"))
-    mine = [finding for finding in told if finding.check == "endpoint"]
+    findings = service.judge("w1", kubelet, target="", kubernetes="1.30.0", masters=own_servers(cluster, "w1"))
+    mine = [finding for finding in findings if finding.check == "endpoint"]
     assert [(each.file, each.line, each.error) for each in mine] == [(KUBELET, 6, False)] * found
 
 
 def test_nodes_that_were_lost_with_an_api_server_that_is_down_are_found(tmp_path: Path) -> None:
-    made = plane(tmp_path)
-    made._stop(made.machines["m3"], APISERVER)
-    made.fakes.kube.objects["Node", "", "w2"]["status"]["conditions"][0]["status"] = "False"
+    plane = plane_with_clients(tmp_path)
+    plane._stop(plane.machines["m3"], APISERVER)
+    plane.fakes.kube.objects["Node", "", "w2"]["status"]["conditions"][0]["status"] = "False"
     with pytest.raises(GuardError, match="kubelet of w2: "):
-        planned(made)
+        planned(plane)

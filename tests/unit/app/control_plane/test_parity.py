@@ -43,35 +43,35 @@ def _state(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.fixture
-def there(tmp_path: Path) -> FakeControlPlane:
+def plane(tmp_path: Path) -> FakeControlPlane:
     return FakeControlPlane(tmp_path, "m2")
 
 
-def plan(there: FakeControlPlane, variables: dict[str, Any] | None = None) -> Plan:
+def plan(plane: FakeControlPlane, variables: dict[str, Any] | None = None) -> Plan:
     """Plan the addition with more ``variables`` in the inventory."""
     variables = dict(variables or {})
     for name in ("kube_apiserver_files", "etcd_files"):
-        variables[name] = {path: there.directory / file for path, file in variables.get(name, {}).items()}
+        variables[name] = {path: plane.directory / file for path, file in variables.get(name, {}).items()}
     own = {name: variables.pop(name) for name in list(variables) if name in Settings.model_fields}
-    there.context.cluster = there.context.cluster.model_copy(update={"settings": there.settings.model_copy(update=own)})
-    hosts = [host.model_copy(update={"variables": variables}) for host in there.new]
-    prepare = add.plan_members if there.makes == "etcd" else add.plan_masters
-    return prepare(there.session(), hosts, allow_even=True, progress=lambda _: None)
+    plane.context.cluster = plane.context.cluster.model_copy(update={"settings": plane.settings.model_copy(update=own)})
+    hosts = [host.model_copy(update={"variables": variables}) for host in plane.new]
+    prepare = add.plan_members if plane.makes == "etcd" else add.plan_masters
+    return prepare(plane.session(), hosts, allow_even=True, progress=lambda _: None)
 
 
-def refusal(there: FakeControlPlane, variables: dict[str, Any] | None = None) -> PreflightError:
+def refusal(plane: FakeControlPlane, variables: dict[str, Any] | None = None) -> PreflightError:
     with pytest.raises(PreflightError) as caught:
-        plan(there, variables)
-    assert there.events == []
-    assert not any(there.machines[host.name].claim for host in there.new)
+        plan(plane, variables)
+    assert plane.events == []
+    assert not any(plane.machines[host.name].claim for host in plane.new)
     assert SECRET not in caught.value.message + caught.value.hint
     return caught.value
 
 
-def follow(there: FakeControlPlane, error: PreflightError) -> dict[str, Any]:
+def follow(plane: FakeControlPlane, error: PreflightError) -> dict[str, Any]:
     """Run the hint's commands, with an ssh that serves m1's files, and return its variables."""
-    root, programs = there.directory / "m1", there.directory / "bin"
-    for path, text in there.machines["m1"].files.items():
+    root, programs = plane.directory / "m1", plane.directory / "bin"
+    for path, text in plane.machines["m1"].files.items():
         (root / path[1:]).parent.mkdir(parents=True, exist_ok=True)
         (root / path[1:]).write_text(text)
     programs.mkdir(exist_ok=True)
@@ -84,10 +84,10 @@ def follow(there: FakeControlPlane, error: PreflightError) -> dict[str, Any]:
     return yaml.safe_load("\n".join(lines)) or {}
 
 
-def certificate(there: FakeControlPlane, host: str, path: str, *names: str, ca: str = "ca") -> None:
-    machine = there.machines[host]
+def certificate(plane: FakeControlPlane, host: str, path: str, *names: str, ca: str = "ca") -> None:
+    machine = plane.machines[host]
     subject = Subject(host, dns=(host, f"{host}.corp.test", "localhost", *names), addresses=(machine.host.address,))
-    pair = issue(read_pair(there.settings.pki_dir, ca), subject, [SERVER], BEGIN)
+    pair = issue(read_pair(plane.settings.pki_dir, ca), subject, [SERVER], BEGIN)
     machine.files |= {path: pair.certificate.decode(), path.replace(".crt", ".key"): pair.key.decode()}
 
 
@@ -133,75 +133,75 @@ BY_HAND: dict[str, tuple[dict[str, Any], dict[str, str], str]] = {
 
 
 @pytest.mark.parametrize("case", BY_HAND)
-def test_a_change_by_hand_is_refused_and_the_hint_resolves_it(there: FakeControlPlane, case: str) -> None:
+def test_a_change_by_hand_is_refused_and_the_hint_resolves_it(plane: FakeControlPlane, case: str) -> None:
     variables, files, expected = BY_HAND[case]
-    there.machines["m1"].variables = variables
-    there.machines["m1"].files |= files
-    error = refusal(there)
+    plane.machines["m1"].variables = variables
+    plane.machines["m1"].files |= files
+    error = refusal(plane)
     assert expected in error.message
-    assert not plan(there, follow(there, error)).empty
-    copies = [path for path in there.directory.rglob("*") if "m1" not in path.parts and path.is_file()]
+    assert not plan(plane, follow(plane, error)).empty
+    copies = [path for path in plane.directory.rglob("*") if "m1" not in path.parts and path.is_file()]
     assert all(path.stat().st_mode & 0o077 == 0 for path in copies if SECRET in path.read_text(errors="replace"))
 
 
 @pytest.mark.parametrize("changed", [ADMISSION, POLICY])
 def test_a_file_of_the_inventory_that_was_changed_on_the_master_is_refused(
-    there: FakeControlPlane, changed: str
+    plane: FakeControlPlane, changed: str
 ) -> None:
     texts = {ADMISSION: f"path: {POLICY}\nenforce: privileged\n", POLICY: "enforce: privileged\n"}
     variables: dict[str, Any] = {"kube_apiserver_extra_args": {"admission-control-config-file": ADMISSION}}
-    there.machines["m1"].variables = dict(variables)
+    plane.machines["m1"].variables = dict(variables)
     variables["kube_apiserver_files"] = {path: Path(path).name for path in texts}
     for path, text in texts.items():
-        (there.directory / Path(path).name).write_text(text, encoding="utf-8-sig", newline="\r\n")
-        there.machines["m1"].files[path] = f"# A comment.\n{text}"
-    assert not plan(there, variables).empty
-    there.machines["m1"].files[changed] = texts[changed].replace("privileged", "restricted")
-    error, copy = refusal(there, variables), there.directory / Path(changed).name
+        (plane.directory / Path(path).name).write_text(text, encoding="utf-8-sig", newline="\r\n")
+        plane.machines["m1"].files[path] = f"# A comment.\n{text}"
+    assert not plan(plane, variables).empty
+    plane.machines["m1"].files[changed] = texts[changed].replace("privileged", "restricted")
+    error, copy = refusal(plane, variables), plane.directory / Path(changed).name
     assert f"{changed} on m1 has other content than {copy}" in error.message
-    assert follow(there, error) == {}
+    assert follow(plane, error) == {}
     assert "privileged" in copy.with_suffix(".yaml.old").read_text()
-    assert not plan(there, variables).empty
+    assert not plan(plane, variables).empty
 
 
-def test_a_file_that_the_new_host_has_already_counts(there: FakeControlPlane) -> None:
+def test_a_file_that_the_new_host_has_already_counts(plane: FakeControlPlane) -> None:
     variables = {"kube_apiserver_extra_args": {"token-auth-file": "/etc/tokens.csv"}}
-    there.machines["m1"].variables = variables
-    there.machines["m1"].files["/etc/tokens.csv"] = SECRET
-    assert "m1 has /etc/tokens.csv, m2 would not" in refusal(there, variables).message
-    there.machines["m2"].files["/etc/tokens.csv"] = SECRET
-    assert not plan(there, variables).empty
+    plane.machines["m1"].variables = variables
+    plane.machines["m1"].files["/etc/tokens.csv"] = SECRET
+    assert "m1 has /etc/tokens.csv, m2 would not" in refusal(plane, variables).message
+    plane.machines["m2"].files["/etc/tokens.csv"] = SECRET
+    assert not plan(plane, variables).empty
 
 
 @pytest.mark.parametrize("setting", [f"HTTPS_PROXY=http://user:{SECRET}@proxy:1", f"VAULT={SECRET}"])
-def test_a_secret_in_the_environment_is_not_shown(there: FakeControlPlane, setting: str) -> None:
-    there.machines["m1"].files |= drop_in("kube-controller-manager", f"Environment={setting}")
-    assert f"{setting.partition('=')[0]}=VALUE AS ON m1" in refusal(there).hint
+def test_a_secret_in_the_environment_is_not_shown(plane: FakeControlPlane, setting: str) -> None:
+    plane.machines["m1"].files |= drop_in("kube-controller-manager", f"Environment={setting}")
+    assert f"{setting.partition('=')[0]}=VALUE AS ON m1" in refusal(plane).hint
 
 
-def test_a_flag_that_has_its_own_variable_is_resolved_with_that_one(there: FakeControlPlane) -> None:
-    there.machines["m1"].variables = {"kube_controller_manager_extra_args": {"node-cidr-mask-size": 25}}
-    assert "\npod_cidr_node_mask: 25\n" in refusal(there).hint
+def test_a_flag_that_has_its_own_variable_is_resolved_with_that_one(plane: FakeControlPlane) -> None:
+    plane.machines["m1"].variables = {"kube_controller_manager_extra_args": {"node-cidr-mask-size": 25}}
+    assert "\npod_cidr_node_mask: 25\n" in refusal(plane).hint
 
 
-def test_logging_order_and_intended_differences_are_accepted(there: FakeControlPlane) -> None:
+def test_logging_order_and_intended_differences_are_accepted(plane: FakeControlPlane) -> None:
     flags = {"v": 6, "feature-gates": "A=true,B=true", "audit-log-maxage": 1}
-    there.machines["m1"].variables = {"kube_apiserver_extra_args": flags}
+    plane.machines["m1"].variables = {"kube_apiserver_extra_args": flags}
     variables: dict[str, Any] = {"kube_apiserver_extra_args": {"feature-gates": "B=true,A=true"}}
-    assert refusal(there, variables).message == "kube-apiserver --audit-log-maxage: m1 has 1, m2 would get 30"
-    assert not plan(there, {**variables, "control_plane_may_differ": ("audit-log-maxage",)}).empty
+    assert refusal(plane, variables).message == "kube-apiserver --audit-log-maxage: m1 has 1, m2 would get 30"
+    assert not plan(plane, {**variables, "control_plane_may_differ": ("audit-log-maxage",)}).empty
 
 
 def test_a_setting_of_the_inventory_that_no_running_member_has_is_refused(tmp_path: Path) -> None:
-    there = FakeControlPlane(tmp_path, "e2", etcd=1)
-    error = refusal(there, {"etcd_config": {"election-timeout": 5000}})
+    plane = FakeControlPlane(tmp_path, "e2", etcd=1)
+    error = refusal(plane, {"etcd_config": {"election-timeout": 5000}})
     assert error.message == "etcd --election-timeout: e1 does not set it, e2 would get 5000"
 
 
 def test_masters_that_differ_from_each_other_keep_the_copy_that_was_changed_by_hand(tmp_path: Path) -> None:
-    there = FakeControlPlane(tmp_path, "m4", masters=3)
-    there.machines["m2"].files[ENCRYPTION] = SECRET
-    error = refusal(there)
+    plane = FakeControlPlane(tmp_path, "m4", masters=3)
+    plane.machines["m2"].files[ENCRYPTION] = SECRET
+    error = refusal(plane)
     assert "Keep --encryption-provider-config as on m2" in error.hint
     copies = re.findall(r"root@(\S+) 'tar -chPf - (\S+)' \| .* root@(\S+)", error.hint)
     assert copies == [("10.0.0.2", ENCRYPTION, "10.0.0.1"), ("10.0.0.2", ENCRYPTION, "10.0.0.3")]
@@ -209,109 +209,109 @@ def test_masters_that_differ_from_each_other_keep_the_copy_that_was_changed_by_h
 
 
 def test_a_webhook_on_each_master_may_have_that_masters_address_and_certificate(tmp_path: Path) -> None:
-    there = FakeControlPlane(tmp_path, "m3", masters=2)
+    plane = FakeControlPlane(tmp_path, "m3", masters=2)
     variables, ca = {"kube_apiserver_extra_args": {"audit-webhook-config-file": "/etc/hook"}}, new_ca("hook", BEGIN)
 
     def configure(name: str, user: str) -> None:
         pair = [base64.b64encode(each).decode() for each in issue(ca, Subject(user), [CLIENT], BEGIN)]
         credentials = f"{{client-certificate-data: {pair[0]}, client-key-data: {pair[1]}}}"
-        there.machines[name].files["/etc/hook"] = WEBHOOK.format(there.host(name).address, credentials)
-        there.machines[name].variables = variables
+        plane.machines[name].files["/etc/hook"] = WEBHOOK.format(plane.host(name).address, credentials)
+        plane.machines[name].variables = variables
 
     for name in ("m1", "m2", "m3"):
         configure(name, "auditor")
-    assert not plan(there, variables).empty
+    assert not plan(plane, variables).empty
     configure("m3", "guest")
-    assert "for CN=auditor from CN=hook" in refusal(there, variables).message
+    assert "for CN=auditor from CN=hook" in refusal(plane, variables).message
 
 
-def test_a_certificate_for_sni_is_needed_with_its_names(there: FakeControlPlane) -> None:
-    there.other_flags["m1"] = {"tls-sni-cert-key": "/etc/sni.crt,/etc/sni.key:api.example.test"}
-    certificate(there, "m1", "/etc/sni.crt", "api.example.test")
-    variables = follow(there, refusal(there))
+def test_a_certificate_for_sni_is_needed_with_its_names(plane: FakeControlPlane) -> None:
+    plane.other_flags["m1"] = {"tls-sni-cert-key": "/etc/sni.crt,/etc/sni.key:api.example.test"}
+    certificate(plane, "m1", "/etc/sni.crt", "api.example.test")
+    variables = follow(plane, refusal(plane))
     assert sorted(variables["kube_apiserver_files"]) == ["/etc/sni.crt", "/etc/sni.key"]
-    assert not plan(there, variables).empty
-    certificate(there, "m1", "/etc/sni.crt", "api.example.test")
-    assert not plan(there, variables).empty
-    certificate(there, "m1", "/etc/sni.crt", "api.example.test", "new.example.test")
-    assert "lacks new.example.test" in refusal(there, variables).message
+    assert not plan(plane, variables).empty
+    certificate(plane, "m1", "/etc/sni.crt", "api.example.test")
+    assert not plan(plane, variables).empty
+    certificate(plane, "m1", "/etc/sni.crt", "api.example.test", "new.example.test")
+    assert "lacks new.example.test" in refusal(plane, variables).message
 
 
 def test_a_new_master_gets_the_names_of_all_running_ones_and_of_the_inventory(tmp_path: Path) -> None:
-    there = FakeControlPlane(tmp_path, "m3", masters=2, kube_apiserver_cert_sans=["192.0.2.7", "*.Wild.test"])
-    certificate(there, "m1", CERTIFICATE, "api.example.test")
-    certificate(there, "m2", CERTIFICATE, "other.example.test")
-    certificate(there, "m1", "/etc/etcd/pki/server.crt", ca="etcd-ca")
-    certificate(there, "m2", "/etc/etcd/pki/server.crt", "etcd.example.test", ca="etcd-ca")
-    assert any(each.startswith("m2: ") and "api.example.test" in each for each in plan(there).warnings)
-    assert stage_master.STAGE_MASTER.apply(there.context, there.new) == {}
-    files = there.machines["m3"].files
+    plane = FakeControlPlane(tmp_path, "m3", masters=2, kube_apiserver_cert_sans=["192.0.2.7", "*.Wild.test"])
+    certificate(plane, "m1", CERTIFICATE, "api.example.test")
+    certificate(plane, "m2", CERTIFICATE, "other.example.test")
+    certificate(plane, "m1", "/etc/etcd/pki/server.crt", ca="etcd-ca")
+    certificate(plane, "m2", "/etc/etcd/pki/server.crt", "etcd.example.test", ca="etcd-ca")
+    assert any(each.startswith("m2: ") and "api.example.test" in each for each in plan(plane).warnings)
+    assert stage_master.STAGE_MASTER.apply(plane.context, plane.new) == {}
+    files = plane.machines["m3"].files
     names = carried(files[CERTIFICATE].encode())
     assert {"api.example.test", "other.example.test", "192.0.2.7", "*.wild.test"} <= names
     assert not {"m1", "m1.corp.test", "10.0.0.1", "m2"} & names
     assert "etcd.example.test" in carried(files["/etc/etcd/pki/server.crt"].encode())
 
 
-def test_a_ready_made_certificate_without_a_name_of_the_running_ones_is_refused(there: FakeControlPlane) -> None:
-    certificate(there, "m1", CERTIFICATE, "api.example.test")
-    directory = there.settings.pki_dir / "hosts" / "m2"
+def test_a_prepared_certificate_without_a_name_of_the_running_ones_is_refused(plane: FakeControlPlane) -> None:
+    certificate(plane, "m1", CERTIFICATE, "api.example.test")
+    directory = plane.settings.pki_dir / "hosts" / "m2"
     directory.mkdir(parents=True)
-    pair = issue(read_pair(there.settings.pki_dir, "ca"), apiserver_subject(there.context.cluster, M2), [SERVER], BEGIN)
+    pair = issue(read_pair(plane.settings.pki_dir, "ca"), apiserver_subject(plane.context.cluster, M2), [SERVER], BEGIN)
     (directory / "apiserver.crt").write_bytes(pair.certificate)
     (directory / "apiserver.key").write_bytes(pair.key)
     (directory / "apiserver.key").chmod(0o600)
-    error = refusal(there)
+    error = refusal(plane)
     assert f"{directory}/apiserver.crt lacks api.example.test, which" in error.message
     assert f"issue {directory}/apiserver.crt" in error.hint
     with pytest.raises(StepError, match=r"lacks api\.example\.test"):
-        validate_apiserver.VALIDATE_APISERVER.apply(there.context, [M2])
+        validate_apiserver.VALIDATE_APISERVER.apply(plane.context, [M2])
 
 
-def start_member(there: FakeControlPlane) -> None:
+def start_member(plane: FakeControlPlane) -> None:
     for step in (validate_apiserver, add_learner, add_learner):
-        assert step.STEP.apply(there.context, [M2]) == {}
+        assert step.STEP.apply(plane.context, [M2]) == {}
 
 
-def test_a_new_member_gets_the_quota_of_the_running_ones(there: FakeControlPlane) -> None:
-    there.etcd.all[0].quota, there.etcd.db_size = 8 * GIB, 3 * GIB
-    there.machines["m1"].etcd_lines = f"quota-backend-bytes: {8 * GIB}\n"
-    assert not any("quota" in each for each in plan(there).warnings)
-    start_member(there)
-    promote_member.PROMOTE_MEMBER.apply(there.context, [M2])
-    assert [member.quota for member in there.etcd.all] == [8 * GIB, 8 * GIB]
+def test_a_new_member_gets_the_quota_of_the_running_ones(plane: FakeControlPlane) -> None:
+    plane.etcd.all[0].quota, plane.etcd.db_size = 8 * GIB, 3 * GIB
+    plane.machines["m1"].etcd_lines = f"quota-backend-bytes: {8 * GIB}\n"
+    assert not any("quota" in each for each in plan(plane).warnings)
+    start_member(plane)
+    promote_member.PROMOTE_MEMBER.apply(plane.context, [M2])
+    assert [member.quota for member in plane.etcd.all] == [8 * GIB, 8 * GIB]
 
 
-def test_a_smaller_quota_in_the_inventory_is_refused_and_a_larger_one_is_a_warning(there: FakeControlPlane) -> None:
-    there.etcd.all[0].quota = 4 * GIB
-    assert "remove quota-backend-bytes" in refusal(there, {"etcd_config": {"quota-backend-bytes": 3 * GIB}}).hint
-    assert any("differ in quota" in w for w in plan(there, {"etcd_config": {"quota-backend-bytes": 8 * GIB}}).warnings)
+def test_a_smaller_quota_in_the_inventory_is_refused_and_a_larger_one_is_a_warning(plane: FakeControlPlane) -> None:
+    plane.etcd.all[0].quota = 4 * GIB
+    assert "remove quota-backend-bytes" in refusal(plane, {"etcd_config": {"quota-backend-bytes": 3 * GIB}}).hint
+    assert any("differ in quota" in w for w in plan(plane, {"etcd_config": {"quota-backend-bytes": 8 * GIB}}).warnings)
 
 
 def test_the_smallest_quota_of_the_running_members_limits_the_database(tmp_path: Path) -> None:
-    there = FakeControlPlane(tmp_path, "m3", masters=2)
-    there.etcd.all[0].quota, there.etcd.all[1].quota, there.etcd.db_size = 8 * GIB, GIB, GIB - 1
+    plane = FakeControlPlane(tmp_path, "m3", masters=2)
+    plane.etcd.all[0].quota, plane.etcd.all[1].quota, plane.etcd.db_size = 8 * GIB, GIB, GIB - 1
     with pytest.raises(GuardError, match=r"more than 80% of the quota of m2 \(1024 MiB\)"):
-        plan(there)
+        plan(plane)
 
 
-def test_a_learner_whose_own_quota_is_too_small_is_not_promoted(there: FakeControlPlane) -> None:
-    there.etcd.all[0].quota, there.etcd.db_size = 8 * GIB, 3 * GIB
-    start_member(there)
-    there.etcd.all[1].quota = 2 * GIB
+def test_a_learner_whose_own_quota_is_too_small_is_not_promoted(plane: FakeControlPlane) -> None:
+    plane.etcd.all[0].quota, plane.etcd.db_size = 8 * GIB, 3 * GIB
+    start_member(plane)
+    plane.etcd.all[1].quota = 2 * GIB
     with pytest.raises(StepError, match="3072 MiB, more than 80% of the learner's quota of 2048 MiB"):
-        promote_member.PROMOTE_MEMBER.apply(there.context, [M2])
-    assert there.etcd.voters == ["m1"]
+        promote_member.PROMOTE_MEMBER.apply(plane.context, [M2])
+    assert plane.etcd.voters == ["m1"]
 
 
 def test_what_runs_is_compared_again_before_the_promotion_and_before_it_becomes_a_backend(
-    there: FakeControlPlane,
+    plane: FakeControlPlane,
 ) -> None:
-    start_member(there)
-    there.machines["m1"].etcd_lines = "max-txn-ops: 1000\n"
+    start_member(plane)
+    plane.machines["m1"].etcd_lines = "max-txn-ops: 1000\n"
     with pytest.raises(StepError, match="etcd --max-txn-ops: m1 has 1000, m2 does not set it"):
-        promote_member.PROMOTE_MEMBER.apply(there.context, [M2])
-    there.machines["m1"].etcd_lines = ""
-    promote_member.PROMOTE_MEMBER.apply(there.context, [M2])
-    there.machines["m2"].files |= drop_in("kube-scheduler", "Environment=GOGC=1")
+        promote_member.PROMOTE_MEMBER.apply(plane.context, [M2])
+    plane.machines["m1"].etcd_lines = ""
+    promote_member.PROMOTE_MEMBER.apply(plane.context, [M2])
+    plane.machines["m2"].files |= drop_in("kube-scheduler", "Environment=GOGC=1")
     with pytest.raises(StepError, match="kube-scheduler GOGC: m1 does not set it, m2 has 1"):
-        start_control_plane.START_CONTROL_PLANE.apply(there.context, [M2])
+        start_control_plane.START_CONTROL_PLANE.apply(plane.context, [M2])
