@@ -1,13 +1,11 @@
-"""List what scaler's own playbooks install on each kind of host: the files of the store, and the roles."""
+"""List the files of the store that scaler's own playbooks install on each kind of host."""
 
 from __future__ import annotations
 
 import platform
 from typing import TYPE_CHECKING
 
-from scaler import assets
 from scaler.drivers import cni
-from scaler.gateways.local import safe_yaml
 from scaler.gateways.local.store import Binary
 from scaler.model.names import ARCHITECTURES
 from scaler.plan import etcd_versions
@@ -17,7 +15,6 @@ if TYPE_CHECKING:
 
     from scaler.model.inventory import Cluster, Host, Settings
 
-_IMPORT_ROLE = "ansible.builtin.import_role"
 CONTAINERD = ("containerd", "containerd-shim-runc-v2", "ctr")
 
 
@@ -77,10 +74,3 @@ def etcd_binaries(settings: Settings) -> tuple[Binary, ...]:
     # From 3.6 on only etcdutl can verify a snapshot.
     names = ("etcd", "etcdctl", *(("etcdutl",) if etcd_versions.parsed(settings.etcd_version) >= (3, 6, 0) else ()))
     return tuple(Binary("etcd", settings.etcd_version, settings.kubernetes_arch, name) for name in names)
-
-
-def roles_of(playbook: str) -> list[str]:
-    """Return the roles whose files and units ``playbook`` installs, as listed in the playbook itself."""
-    tasks = (task for play in safe_yaml.read(assets.PLAYBOOKS / playbook) for task in play["tasks"])
-    roles = (task[_IMPORT_ROLE]["name"] for task in tasks if _IMPORT_ROLE in task)
-    return [role for role in roles if role != "cluster"]

@@ -16,9 +16,9 @@ from scaler.install.binaries import (
     kubectl_binary,
     master_binaries,
     needed_binaries,
-    roles_of,
     worker_binaries,
 )
+from scaler.install.workers import roles_of
 from scaler.steps.context import Failures, Irreversible, RunContext, Step
 
 if TYPE_CHECKING:

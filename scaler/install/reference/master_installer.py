@@ -27,6 +27,7 @@ from scaler.install.reference import (
     workers,
 )
 from scaler.install.reference.build import build
+from scaler.install.workers import route_warnings
 from scaler.model.worker_model import Program
 from scaler.pki.alike import identity
 from scaler.plan.plan import Entries, FromMaster
@@ -126,7 +127,7 @@ class ReferenceMasters(MasterInstaller):
             warnings=(
                 *result.warnings,
                 *system.warnings(session.ssh, source, hosts, known),
-                *workers.route_warnings(result.entries, state, hosts),
+                *route_warnings(result.entries, state, hosts),
             ),
         )
 

@@ -85,8 +85,8 @@ class MembershipConsistent(Irreversible):
         del plan, settings
         return [
             (
-                "Verify that etcd's voting members, the masters, the load balancer backends and --etcd-servers match the "
-                "inventory, and that etcd has no learner."
+                "Verify that etcd's voting members, the masters, the load balancer backends and --etcd-servers "
+                "match the inventory, and that etcd has no learner."
             )
         ]
 

@@ -33,7 +33,7 @@ MARK = {RUN_ANNOTATION: "earlier"}
     ],
 )
 def test_the_state_of_a_host_follows_from_inventory_and_cluster(
-    listed: bool, existing: object, expected: HostState
+    *, listed: bool, existing: object, expected: HostState
 ) -> None:
     known = cluster(workers=(W1, N1), standby=()) if listed else cluster()
     nodes = OLD if existing is None else (*OLD, existing)
