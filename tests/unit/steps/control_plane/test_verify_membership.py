@@ -87,7 +87,7 @@ def learner(plane: FakeControlPlane) -> None:
     [
         (lost_backend, "backends of lb2 lacks m3, which masters has"),
         (backend_down, "backends of lb1 lacks m3, which masters has"),
-        (foreign_backend, "backends of lb1 has 10.0.0.99, which masters has not"),
+        (foreign_backend, "backends of lb1 has 10.0.0.99, which masters lacks"),
         (short_list, "etcd list of m2 lacks m3, which etcd's voters has"),
         (lost_label, "nodes with the role lacks m3, which masters has"),
         (foreign_voter, "etcd in the inventory lacks x9, which etcd's voters has"),
