@@ -11,7 +11,7 @@ from scaler.errors import PreflightError, ScalerError, UnreachableError
 from scaler.facts import existing
 from scaler.gateways.kube import manifests
 from scaler.gateways.ssh import on_each, vrrp
-from scaler.install.binaries import binaries_for, etcd_binaries, master_binaries, worker_binaries
+from scaler.install.binaries import binaries_for, etcd_binaries, kubectl_binary, master_binaries, worker_binaries
 from scaler.install.credentials import check_extra_files
 from scaler.model.state import NO_CLUSTER
 from scaler.plan.recipes import init
@@ -55,7 +55,9 @@ def prepare(session: Session, *, progress: Callable[[str], None]) -> Plan:
     plan = planned(cluster)
     addresses.must_be_known(addresses.control_plane(cluster))
     of_master = binaries_for(cluster.settings, cluster.masters, master_binaries, worker_binaries)
-    session.store.verify((*of_master, *binaries_for(cluster.settings, cluster.etcd, etcd_binaries)), progress)
+    # kubectl applies the manifests.
+    kubectl = [kubectl_binary(cluster.settings)] if cluster.settings.network_manifests else []
+    session.store.verify((*of_master, *binaries_for(cluster.settings, cluster.etcd, etcd_binaries), *kubectl), progress)
     session.check(plan)
     own = must_be_new(session, plan, progress=progress)
     progress("checking the hosts")

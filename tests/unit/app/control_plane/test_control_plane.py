@@ -155,7 +155,7 @@ def test_another_minor_of_etcd_than_the_clusters_is_refused(tmp_path: Path) -> N
 
 @pytest.mark.parametrize("server", ["1.21.3", "1.19.9"])
 def test_another_minor_of_kubernetes_than_the_masters_is_refused(plane: FakeControlPlane, server: str) -> None:
-    plane.fakes.kube.version = server
+    plane.fakes.kube.kubernetes = server
     error = refused(plane)
     assert "1.20.2" in error.message
     assert server in error.message
@@ -222,7 +222,7 @@ def test_a_backend_that_is_not_in_the_inventory_is_refused(plane: FakeControlPla
 
 def test_a_missing_backend_is_a_warning_since_the_run_adds_it(plane: FakeControlPlane) -> None:
     plane.balancers["lb2"].servers = {}
-    assert "backends of lb2: m1 is missing; this run puts it right" in prepared(plane).warnings
+    assert "backends of lb2: m1 is missing; this run adds it" in prepared(plane).warnings
 
 
 @pytest.mark.parametrize("on_masters", [True, False])

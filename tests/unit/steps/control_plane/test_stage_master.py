@@ -84,7 +84,7 @@ def test_a_prepared_certificate_with_every_name_is_used(plane: FakeControlPlane)
 @pytest.mark.parametrize("port", [2379, 2380])
 def test_a_member_that_the_host_does_not_reach_is_reported_with_its_port(plane: FakeControlPlane, port: int) -> None:
     plane.blocked.add(("m2", "m1", port))
-    assert f"m2 cannot talk to etcd at 10.0.0.1:{port}: timed out" in STEP.apply(plane.context, [M2])["m2"]
+    assert f"m2 cannot connect to etcd at 10.0.0.1:{port}: timed out" in STEP.apply(plane.context, [M2])["m2"]
 
 
 @pytest.mark.parametrize("port", [2379, 2380])
@@ -117,7 +117,7 @@ def test_undo_resets_the_host(plane: FakeControlPlane) -> None:
 
 def test_a_host_that_cannot_be_reset_is_reported(plane: FakeControlPlane) -> None:
     plane.fakes.playbooks.fails["master_remove.yml", "m2"] = "the host was lost"
-    with pytest.raises(StepError, match="m2 could not be cleaned: the host was lost"):
+    with pytest.raises(StepError, match="m2 could not be reset: the host was lost"):
         STEP.undo(plane.context, M2)
 
 

@@ -101,7 +101,7 @@ def test_a_write_that_is_not_there_elsewhere_is_another_etcd(
     plane: FakeControlPlane, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(plane.fakes.kube, "create", lambda *_, **__: None)
-    with pytest.raises(StepError, match="what was written through m2 is not there elsewhere"):
+    with pytest.raises(StepError, match="created through m2 is not found"):
         STEP.apply(plane.context, [M2])
 
 
