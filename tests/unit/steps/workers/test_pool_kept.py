@@ -64,7 +64,7 @@ def test_a_size_that_has_become_too_small_is_not_sent(cloud: BusyCloud) -> None:
 
 def test_a_size_is_sent_where_the_cloud_may_choose(cloud: BusyCloud) -> None:
     plan = grown(cloud).wanting(provider_picks=True)
-    assert "the cloud chooses which nodes it terminates" in SIZE.describe(plan, None)
+    assert "The cloud chooses which nodes it terminates." in SIZE.describe(plan, None)
     assert SIZE.apply(context(cloud, plan), plan.hosts) == {}
     assert cloud.requested == [7]
 
