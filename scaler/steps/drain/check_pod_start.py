@@ -10,8 +10,8 @@ from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import nodes, resources
 from scaler.steps.context import Irreversible
 from scaler.steps.workers.smoke_tests import describe_namespace
-from scaler.verify.admission import Admission, RefusedError
-from scaler.verify.namespace import NotAllowedError, ScratchNamespace
+from scaler.verify.admission import Admission
+from scaler.verify.namespace import NotAllowedError, RefusedError, ScratchNamespace
 from scaler.verify.objects import free_pods
 
 if TYPE_CHECKING:
