@@ -130,7 +130,7 @@ def _parts(status: CloudStatus, problems: Sequence[Problem]) -> Iterator[Rendera
     yield _line(f"API {'answers' if status.api else 'does not answer'}  Kubernetes {status.version or 'not known'}")
     yield _table(status.pools or ())
     for pool in status.pools or ():
-        yield _line(f"{pool.name}: {pool.ready} of {pool.target} Ready")
+        yield _line(f"{pool.name}: {pool.ready if status.api else '?'} of {pool.target} Ready")
     if status.foreign_nodes:
         yield _line(f"nodes of no pool: {', '.join(status.foreign_nodes)}")
     if status.lock is not None:
