@@ -14,8 +14,11 @@ from typer.testing import CliRunner
 from scaler.app import session as sessions
 from scaler.app.inventory.show import without_secrets
 from scaler.cli.main import app
+from scaler.gateways.kube import Kube
 from scaler.gateways.local import store
 from scaler.gateways.local.releases import OFFLINE
+from tests.fakes.clock import FakeClock
+from tests.fakes.kube import FakeKube
 from tests.unit import examples
 from tests.unit.releases import archive, serve, stand_in
 
@@ -210,33 +213,9 @@ def test_an_existing_inventory_is_never_overwritten(here: Path, where: str) -> N
     assert [path for path in here.rglob("*") if path.is_file()] == [file]
 
 
-KUBECTL = """#!/usr/bin/env python3
-import json, pathlib, sys
-answers = json.loads((pathlib.Path(__file__).parent / "answers.json").read_text())
-words = [word for word in sys.argv[1:] if not word.startswith("--")]
-answer = answers.get(" ".join(words[:3]), answers.get(" ".join(words[:2])))
-if answer is None:
-    sys.exit("Error from server (NotFound): " + " ".join(words))
-print(json.dumps(answer))
-"""
-
-
-def node(name: str, address: str) -> dict[str, Any]:
-    info = {"containerRuntimeVersion": "containerd://1.7.2-k3s1"}
-    return {
-        "kind": "Node",
-        "metadata": {"name": name},
-        "status": {"addresses": [{"type": "InternalIP", "address": address}], "nodeInfo": info},
-    }
-
-
-def items(*objects: dict[str, Any]) -> dict[str, Any]:
-    return {"kind": "List", "items": list(objects)}
-
-
 @pytest.fixture
-def existing(here: Path, monkeypatch: pytest.MonkeyPatch) -> dict[str, Any]:
-    """What the API of an existing cluster answers, by the words of kubectl; written before the command runs."""
+def existing(here: Path, monkeypatch: pytest.MonkeyPatch) -> FakeKube:
+    """The API server of an existing cluster, whose kubeconfig is the file ``admin``."""
     config = {
         "current-context": "a",
         "contexts": [{"name": "a", "context": {"cluster": "c", "user": "u"}}],
@@ -244,28 +223,25 @@ def existing(here: Path, monkeypatch: pytest.MonkeyPatch) -> dict[str, Any]:
         "users": [{"name": "u", "user": {"token": "t0p"}}],
     }
     networking = json.dumps({"networking": {"podSubnet": "10.50.0.0/16", "serviceSubnet": "10.60.0.0/16"}})
-    endpoints = {"kind": "Endpoints", "subsets": [{"addresses": [{"ip": "192.0.2.11"}]}]}
-    (here / "bin").mkdir()
-    (here / "bin" / "kubectl").write_text(KUBECTL)
-    (here / "bin" / "kubectl").chmod(0o755)
     (here / "admin").write_text(json.dumps(config))
-    monkeypatch.setenv("PATH", str(here / "bin"), prepend=":")
+    kube = FakeKube(FakeClock(), version="1.30.4+k3s1")
+    for name, address in (("a", "192.0.2.11"), ("b", "192.0.2.21")):
+        kube.add_node(name, address=address)["status"]["nodeInfo"]["containerRuntimeVersion"] = (
+            "containerd://1.7.2-k3s1"
+        )
+    kube.add("Endpoints", "kubernetes", "default", subsets=[{"addresses": [{"ip": "192.0.2.11"}]}])
+    kube.add("Service", "kube-dns", "kube-system", spec={"clusterIP": "10.60.0.10"})
+    kube.add("ConfigMap", "kubeadm-config", "kube-system", data={"ClusterConfiguration": networking})
+    kube.add("DaemonSet", "calico-node", "kube-system")
+    kube.add_pod("etcd-a", "a", labels={"component": "etcd"}, containers=[{"image": "registry.k8s.io/etcd:3.5.15-0"}])
+    monkeypatch.setattr(Kube, "connect", lambda *_, **__: kube)
     monkeypatch.setenv(store.CACHE_VARIABLE, str(here / "cache"))
-    return {
-        "config view": config,
-        "version -o json": {"serverVersion": {"gitVersion": "v1.30.4+k3s1"}},
-        "get nodes": items(node("a", "192.0.2.11"), node("b", "192.0.2.21")),
-        "get endpoints kubernetes": endpoints,
-        "get services kube-dns": {"kind": "Service", "spec": {"clusterIP": "10.60.0.10"}},
-        "get configmaps kubeadm-config": {"kind": "ConfigMap", "data": {"ClusterConfiguration": networking}},
-        "get daemonsets": items({"metadata": {"name": "calico-node"}}),
-        "get pods": items({"spec": {"containers": [{"image": "registry.k8s.io/etcd:3.5.15-0"}]}}),
-    }
+    return kube
 
 
 @pytest.mark.ansible
-def test_an_existing_cluster_reports_its_hosts_versions_and_networks(here: Path, existing: dict[str, Any]) -> None:
-    (here / "bin" / "answers.json").write_text(json.dumps(existing))
+@pytest.mark.usefixtures("existing")
+def test_an_existing_cluster_reports_its_hosts_versions_and_networks(here: Path) -> None:
     done = invoked("new", "prod", "--from-kubeconfig", "admin", "--output", "json")
     assert done.exit_code == 0, done.output
     shown: dict[str, Any] = json.loads(invoked("show", "--cluster", "prod", "--output", "json").stdout)["data"]
@@ -284,9 +260,8 @@ def test_an_existing_cluster_reports_its_hosts_versions_and_networks(here: Path,
     assert (here / "inventories" / "prod" / "admin.kubeconfig").stat().st_mode & 0o777 == 0o600
 
 
-def test_what_the_api_does_not_report_has_to_be_given(here: Path, existing: dict[str, Any]) -> None:
-    del existing["get configmaps kubeadm-config"]
-    (here / "bin" / "answers.json").write_text(json.dumps(existing))
+def test_what_the_api_does_not_report_has_to_be_given(here: Path, existing: FakeKube) -> None:
+    del existing.objects["ConfigMap", "kube-system", "kubeadm-config"]
     done = invoked("new", "prod", "--from-kubeconfig", "admin")
     assert (done.exit_code, "add --set pod_cidr=… --set service_cidr=…" in done.stderr) == (3, True), done.stderr
     assert not (here / "inventories").exists()
