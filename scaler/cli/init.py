@@ -35,7 +35,6 @@ def init(
 
         known = read_cluster(cluster)
         with locked(known.name, "init"), opened(known) as session:
-            session.changes = True
             session.needs_known_hosts()
             warn_of_unfinished(report, known.name)
             wanted = use_case.prepare(session, progress=report.say)
