@@ -14,8 +14,9 @@ from scaler.drivers.installer import MARKERS
 from scaler.errors import InputError, PreflightError, ScalerError, UnreachableError
 from scaler.facts.components.collect import SetUp
 from scaler.gateways import dns
-from scaler.gateways.ssh import SSH_PORT, HostKeyError, each, fingerprint, host_key, host_script
-from scaler.model.base import input_error
+from scaler.gateways.parallel import run_each
+from scaler.gateways.ssh import SSH_PORT, HostKeyError, fingerprint, host_key, host_script
+from scaler.model.base import Value, input_error
 from scaler.model.inventory import Host
 from scaler.model.names import SshHost, canonical, is_address, node_address
 
@@ -102,7 +103,7 @@ def trust(
     trust yet are confirmed by ``accept``. Raises HostKeyError if a key has changed.
     """
     trusted = paramiko.HostKeys(str(login.known_hosts) if login.known_hosts.is_file() else None)
-    shown = each(hosts, lambda name: _first_key(hosts[name], login.port))
+    shown = run_each(hosts, lambda name: _first_key(hosts[name], login.port))
     keys = {name: found for name, found in shown.items() if not isinstance(found, ScalerError)}
     unknown = {}
     for name, (address, key) in keys.items():
@@ -162,39 +163,26 @@ def _entry(address: str, port: int) -> str:
     return address if port == SSH_PORT else f"[{address}]:{port}"
 
 
+class _Reading(Value):
+    set_up: SetUp
+    facts: HostFacts
+
+
 def read(ssh: Ssh, host: Host, wanted: str = "") -> HostReading:
     """Read ``host`` with one command.
 
     ``wanted`` may have the words ``binaries``, for their digests, and ``administrators``, for their kubeconfigs.
     """
-    own = host_script.script("adopt").replace("{WANTED}", wanted)
-    own = own.replace("{MARKERS}", "|".join(MARKERS))
-    # One process runs both scripts, and each prints a line.
-    stdin = f"{host_script.script('components')}\n{own}"
-    result = ssh.run(host, [host.connection.python, "-"], stdin=stdin, timeout=120)
-    if result.status != 0:
-        why = (result.err.strip().splitlines() or ["no output"])[-1]
-        raise ScalerError(f"{host.name}: its components could not be read: {why}")
-    try:
-        set_up, facts = result.out.strip().splitlines()
-        return HostReading(
-            name=host.name,
-            address=host.address,
-            set_up=SetUp.model_validate_json(set_up),
-            facts=HostFacts.model_validate_json(facts),
-        )
-    except ValidationError as e:
-        # The message must not quote the input, which may have a key.
-        where = e.errors(include_url=False, include_input=False)[0]
-        raise ScalerError(f"{host.name}: unexpected output of the probe: {where['loc']}: {where['msg']}") from None
-    except ValueError:
-        raise ScalerError(f"{host.name}: unexpected output of the probe") from None
+    request = {"markers": list(MARKERS), "digests": "binaries" in wanted, "administrators": "administrators" in wanted}
+    failed = "its components could not be read"
+    found = host_script.read(ssh, host, "adopt.read", request, _Reading, failed=failed, timeout=120)
+    return HostReading(name=host.name, address=host.address, set_up=found.set_up, facts=found.facts)
 
 
 def read_each(ssh: Ssh, hosts: Sequence[Host], binaries_of: str) -> tuple[dict[str, HostReading], dict[str, str]]:
     """Read ``hosts`` in parallel, with the digests of one's binaries; return readings, and why others have none."""
     by_name = {host.name: host for host in hosts}
-    found = each(by_name, lambda name: read(ssh, by_name[name], "binaries" if name == binaries_of else ""))
+    found = run_each(by_name, lambda name: read(ssh, by_name[name], "binaries" if name == binaries_of else ""))
     readings = {name: item for name, item in found.items() if not isinstance(item, ScalerError)}
     return readings, {name: item.message for name, item in found.items() if isinstance(item, ScalerError)}
 

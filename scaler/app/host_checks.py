@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from typing import TYPE_CHECKING, NamedTuple
 
 from pydantic import ConfigDict
@@ -14,7 +13,6 @@ from scaler.drivers.lb.on_hosts import KEEPALIVED_FILES, UNIT_FILES
 from scaler.errors import PreflightError, ScalerError, UnreachableError
 from scaler.gateways.ssh import host_script, on_each
 from scaler.gateways.ssh.addresses import interface_of
-from scaler.gateways.ssh.host_script import output_of, script
 from scaler.model.facts import SystemFacts
 from scaler.plan.recipes import init
 from scaler.preflight import Finding, balancer, firewalld, system
@@ -103,15 +101,7 @@ def _balancer_files(cluster: Cluster) -> list[str]:
 
 def _read(ssh: Ssh, host: Host, request: dict[str, object]) -> _Facts:
     try:
-        return output_of(
-            ssh,
-            host,
-            ["-", json.dumps(request)],
-            _Facts,
-            failed="its system cannot be read",
-            nonsense="unexpected output about its system",
-            stdin=script("system"),
-        )
+        return host_script.read(ssh, host, "system.read", request, _Facts, failed="its system cannot be read")
     except ScalerError as e:
         if not isinstance(e, UnreachableError):
             host_script.must_be_usable(ssh, host)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from typing import TYPE_CHECKING
 
 from scaler.drivers.lb import API_SERVER_PORT
@@ -23,13 +22,6 @@ PLACES = (*OF_NODES, "/var/lib/kubelet/*config", "~/.kube", "~/*kubeconfig*", "~
 
 def inspect(ssh: Ssh, host: Host, servers: Iterable[str], port: int = API_SERVER_PORT) -> HostClients:
     """Return the kubeconfigs on ``host``, its connections to ``port`` of ``servers``, and those to its API server."""
-    return host_script.output_of(
-        ssh,
-        host,
-        ["-", json.dumps({"servers": sorted(servers), "port": port, "places": PLACES})],
-        HostClients,
-        failed="its connections and kubeconfigs could not be read",
-        nonsense="unexpected output about its connections and kubeconfigs",
-        stdin=host_script.script("api_clients"),
-        timeout=SECONDS,
-    )
+    request = {"servers": sorted(servers), "port": port, "places": PLACES}
+    failed = "its connections and kubeconfigs could not be read"
+    return host_script.read(ssh, host, "api_clients.read", request, HostClients, failed=failed, timeout=SECONDS)

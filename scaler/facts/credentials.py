@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import base64
 import binascii
-import json
 import re
 from pathlib import PurePosixPath
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -88,16 +87,8 @@ def inspect(ssh: Ssh, host: Host, parts: Parts, identity: ClusterIdentity, *, sp
     ``spared`` is the kubeconfig that scaler itself uses, if it runs on this host.
     """
     places = [*OF_NODES, *OF_OTHERS, parts.directory, parts.certificates]
-    what = {"places": list(dict.fromkeys(places)), "files": [*parts.kubeconfigs, parts.key]}
-    result = host_script.output_of(
-        ssh,
-        host,
-        ["-", json.dumps(what)],
-        Files,
-        failed="its credentials could not be read",
-        nonsense="unexpected output about its credentials",
-        stdin=host_script.script("credentials"),
-    )
+    request = {"places": list(dict.fromkeys(places)), "files": [*parts.kubeconfigs, parts.key]}
+    result = host_script.read(ssh, host, "credentials.read", request, Files, failed="its credentials could not be read")
     return judge(result.files, parts, identity, spared=spared)
 
 

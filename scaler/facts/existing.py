@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import hashlib
-import json
 from typing import TYPE_CHECKING
 
 from scaler.gateways.ssh import host_script
@@ -67,15 +66,9 @@ def inspect(ssh: Ssh, host: Host, cluster: Cluster) -> Existing:
     # The operator's own load balancer may exist before the cluster does.
     own = () if settings.loadbalancer == "external" else (settings.api_port,)
     ca = _ca(cluster).decode("ascii", "ignore")
-    wanted = {"ports": sorted({*PORTS, *own}), "endpoint": settings.api_endpoint, "ca": ca}
-    return host_script.output_of(
-        ssh,
-        host,
-        ["-c", host_script.script("existing"), json.dumps(wanted)],
-        Existing,
-        failed="cannot check whether a cluster is there already",
-        nonsense="unexpected output of the check for an existing cluster",
-    )
+    request = {"wanted_ports": sorted({*PORTS, *own}), "endpoint": settings.api_endpoint, "ca": ca}
+    failed = "cannot check whether a cluster is there already"
+    return host_script.read(ssh, host, "existing.read", request, Existing, failed=failed)
 
 
 def conflicts(found: Existing, host: Host, cluster: Cluster) -> Iterator[str]:

@@ -6,21 +6,26 @@ import re
 from typing import TYPE_CHECKING, NamedTuple
 from urllib.parse import urlsplit
 
+from scaler.gateways.ssh import host_script
+from scaler.model.base import Value
 from scaler.model.endpoints import is_loopback
 
 if TYPE_CHECKING:
     from scaler.gateways.ssh import Ssh
     from scaler.model.inventory import Host
 
-# Prints the address, the program and the cgroups of each process that listens on a TCP port, one per line.
-_LISTENERS = r"""
-ss -ltnp | while read -r _ _ _ address _ users; do
-  for pid in $(echo "$users" | grep -o 'pid=[0-9]*'); do
-    echo "$address $(cat "/proc/${pid#pid=}/comm" "/proc/${pid#pid=}/cgroup" | tr '\n' ' ')"
-  done
-done
-"""
 _PROGRAMS = re.compile("nginx|haproxy|envoy|kube-lb")
+
+
+class _Listener(Value):
+    address: str
+    port: int
+    program: str
+    unit: str
+
+
+class _Listeners(Value):
+    listeners: tuple[_Listener, ...]
 
 
 class LocalBalancer(NamedTuple):
@@ -35,15 +40,9 @@ def find(ssh: Ssh, host: Host, server: str) -> LocalBalancer | None:
     url = urlsplit(server)
     if not is_loopback(url.hostname or ""):
         return None
-    listeners = dict[str, list[tuple[bool, bool]]]()
-    for line in ssh.run(host, ["sh", "-c", _LISTENERS]).out.splitlines():
-        address, _, process = line.partition(" ")
-        # A pod's processes end with the node.
-        if (units := re.findall(r"/([^/\s]+\.service)", process)) and "kubepods" not in process:
-            ip, _, port = address.rpartition(":")
-            own = is_loopback(ip.strip("[]")) and bool(_PROGRAMS.search(process.split()[0]))
-            listeners.setdefault(units[-1], []).append((port == str(url.port or 443), own))
-    for unit, each in listeners.items():
-        if any(at_port for at_port, _ in each):
-            return LocalBalancer(unit, dedicated=all(map(all, each)))
-    return None
+    found = host_script.read(ssh, host, "balancer.listening", {}, _Listeners, failed="its ports could not be read")
+    port = url.port or 443
+    unit = next((each.unit for each in found.listeners if each.port == port), "")
+    own = [each for each in found.listeners if each.unit == unit]
+    dedicated = all(each.port == port and is_loopback(each.address) and _PROGRAMS.search(each.program) for each in own)
+    return LocalBalancer(unit, dedicated) if unit else None

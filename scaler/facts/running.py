@@ -1,22 +1,66 @@
-"""Read the flags with which a master's components run."""
+"""Read the components that run on a host itself, not in a container: their flags, certificates and connections."""
 
 from __future__ import annotations
 
-import json
+import re
 from typing import TYPE_CHECKING
 
-from pydantic import Field
+from pydantic import Field, TypeAdapter, field_validator
 
 from scaler.gateways.ssh import host_script
 from scaler.model.base import Value
 from scaler.model.inventory import EtcdClient
 
 if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
     from scaler.gateways.ssh import Ssh
     from scaler.model.inventory import Host
 
 
 SECONDS = 9.0
+APISERVER = "kube-apiserver"
+_MASTER = (APISERVER, "kube-controller-manager", "kube-scheduler")
+_COMMANDS = TypeAdapter(dict[str, list[str]])
+# Flags that take a list. If one is repeated, all its values count; of any other flag, only the last.
+_LISTS = re.compile(
+    r".*-(servers|overrides|types|gates|plugins|suites|names|headers|audiences|sans)|runtime-config|controllers"
+    r"|authorization-mode|service-account-(key-file|issuer)|node-labels"
+)
+
+
+def flags(argv: Sequence[str]) -> dict[str, str]:
+    """Return the flags of a command line by name; a flag without '=' has the next word, or is true."""
+    found: dict[str, str] = {}
+    for word, following in zip(argv, [*argv[1:], "--"], strict=False):
+        if word.startswith("--"):
+            name, equals, value = word[2:].partition("=")
+            if not equals:
+                value = "true" if following.startswith("--") else following
+            found[name] = f"{found[name]},{value}" if name in found and _LISTS.fullmatch(name) else value
+    return found
+
+
+class MasterFacts(Value):
+    """The flags of each component of Kubernetes' control plane on a host, and of those in static ``pods``."""
+
+    components: dict[str, dict[str, str]]
+    pods: dict[str, dict[str, str]] = Field(default={})
+
+    @field_validator("components", "pods", mode="before")
+    @classmethod
+    def _parse(cls, commands: object) -> dict[str, dict[str, str]]:
+        lines = _COMMANDS.validate_python(commands)
+        return {name: flags(argv) for name, argv in lines.items() if name in _MASTER}
+
+    @property
+    def etcd_servers(self) -> tuple[str, ...]:
+        """Return the etcd URLs that the running API server uses."""
+        return _etcd_servers(self.components.get(APISERVER, {}))
+
+
+def _etcd_servers(given: Mapping[str, str]) -> tuple[str, ...]:
+    return tuple(filter(None, given.get("etcd-servers", "").split(",")))
 
 
 class Running(Value):
@@ -41,58 +85,23 @@ class Running(Value):
     @property
     def refuses_tokens(self) -> bool:
         """Return whether an API server runs that accepts no bootstrap tokens."""
-        flag, argv = "--enable-bootstrap-token-auth", self.components.get(APISERVER)
-        return argv is not None and not any(word.startswith(flag) and word.lower() != f"{flag}=false" for word in argv)
+        argv = self.components.get(APISERVER)
+        return argv is not None and flags(argv).get("enable-bootstrap-token-auth", "false").lower() == "false"
 
     @property
     def etcd_servers(self) -> tuple[str, ...] | None:
         """Return the etcd URLs that the running API server uses; None if no API server runs."""
-        argv = self.components.get(APISERVER)
-        if argv is None:
-            return None
-        lists = [word.partition("=")[2] for word in argv if word.startswith("--etcd-servers=")]
-        lists += [argv[at + 1] for at, word in enumerate(argv[:-1]) if word == "--etcd-servers"]
-        return tuple(url for item in lists for url in item.split(",") if url)
+        return _etcd_servers(flags(self.components[APISERVER])) if APISERVER in self.components else None
 
 
 def inspect(ssh: Ssh, host: Host, *, etcd: bool, client: EtcdClient | None = None) -> Running:
     """Return what runs on ``host``; with ``etcd``, also the certificate that its member shows to ``client``."""
     client = client or EtcdClient()
-    what = {"etcd": [client.address(host), client.certificate, client.key] if etcd else []}
-    return host_script.output_of(
-        ssh,
-        host,
-        ["-c", host_script.script("running"), json.dumps(what)],
-        Running,
-        failed="its processes could not be read",
-        nonsense="unexpected output from the process probe",
-        timeout=SECONDS,
-    )
-
-
-APISERVER = "kube-apiserver"
-
-
-class MasterFacts(Value):
-    """The flags of each component that runs on one master."""
-
-    components: dict[str, dict[str, str]]
-
-    @property
-    def etcd_servers(self) -> tuple[str, ...]:
-        """Return the etcd URLs that the running API server uses."""
-        result = self.components.get(APISERVER, {}).get("etcd-servers", "")
-        return tuple(url for url in result.split(",") if url)
+    request = {"etcd": [client.address(host), client.certificate, client.key] if etcd else []}
+    failed = "its processes could not be read"
+    return host_script.read(ssh, host, "running.read", request, Running, failed=failed, timeout=SECONDS)
 
 
 def read_flags(ssh: Ssh, host: Host) -> MasterFacts:
     """Return the flags with which the components of ``host`` run."""
-    return host_script.output_of(
-        ssh,
-        host,
-        ["-"],
-        MasterFacts,
-        failed="its components could not be read",
-        nonsense="unexpected output from the component probe",
-        stdin=host_script.script("master"),
-    )
+    return host_script.read(ssh, host, "running.commands", {}, MasterFacts, failed="its components could not be read")

@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 import base64
-import json
 import re
 import time
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from pydantic import TypeAdapter, ValidationError
+from pydantic import ValidationError
 
 from scaler.errors import PreflightError
 from scaler.gateways.ssh import host_script
-from scaler.gateways.ssh.host_script import script
 from scaler.model.facts import HostFacts
 from scaler.model.network import MODULES, PROGRAMS, UNITS
 from scaler.model.runtime import proxy_environment
@@ -26,8 +24,6 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster, Host, Settings
     from scaler.model.worker_model import WorkerModel
 
-# One process runs them in turn, and each prints a line.
-_SCRIPTS = ("probe", "boot", "services", "system")
 # Data of an earlier installation damages a new member; a worker does not read it.
 OF_MEMBERS = (
     "/var/lib/etcd",
@@ -36,8 +32,6 @@ OF_MEMBERS = (
     "/etc/systemd/system/etcd.service",
     "/etc/systemd/system/kube-apiserver.service",
 )
-# This part of a request is sent on standard input: arguments are visible to all users, and sudo logs them.
-_SECRET = "environments"  # noqa: S105 - the name of a key
 _NODE = ("containerd", "kubelet", "kube-proxy")
 _CONTROL_PLANE = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
 
@@ -80,9 +74,8 @@ def request(
         "units": UNITS,
         "services": services,
         "balancers": balancer.programs(cluster, host, worker=True) if becomes == "workers" else [],
-        "joins": True,
         "mirrors": settings.registry_mirrors,
-        _SECRET: {"containerd.service": _proxy(settings, host)},
+        "environments": {"containerd.service": _proxy(settings, host)},
         "api_clients": [name for name in services if name.startswith(("kube", "etcd")) and not local],
         "images": []
         if model or leftovers or settings.images or becomes == "etcd"
@@ -125,23 +118,19 @@ def leftovers_of(model: WorkerModel) -> list[str]:
 
 def read(ssh: Ssh, host: Host, wanted: dict[str, Any]) -> Probed:
     """Run the probe on ``host``; raises PreflightError if it does not run."""
-    public = {key: value for key, value in wanted.items() if key != _SECRET}
-    secret = f"import sys; sys.argv.append({json.dumps(wanted.get(_SECRET, {}))!a})"
-    source = "\n".join([secret, *(script(name) for name in _SCRIPTS)])
+    # The login must not count as an error of the host's clock.
     ssh.run(host, ["true"])
     before = time.time()
-    result = ssh.run(host, [host.connection.python, "-", json.dumps(public)], stdin=source, timeout=60)
+    result = host_script.run(ssh, host, "probe.read", wanted)
     after = time.time()
     if result.status != 0:
         host_script.must_be_usable(ssh, host, "the probe did not run")
-        why = (result.err.strip().splitlines() or ["no output"])[-1]
         raise PreflightError(
-            f"{host.name}: the probe did not run with {host.connection.python}: {why}",
+            f"{host.name}: the probe did not run with {host.connection.python}: {host_script.cause(result)}",
             hint="it needs the whole standard library: set ansible_python_interpreter to a complete Python",
         )
     try:
-        parts = map(TypeAdapter(dict[str, Any]).validate_json, result.out.splitlines())
-        facts = HostFacts.model_validate({key: value for part in parts for key, value in part.items()})
+        facts = HostFacts.model_validate_json(result.out)
     except ValidationError as e:
         raise PreflightError(
             f"{host.name}: unexpected output from the host probe: {e.errors(include_url=False)[0]['msg']}"

@@ -1,17 +1,25 @@
 from __future__ import annotations
 
+import ast
 import json
+import subprocess
 import time
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from scaler.errors import UnreachableError
 from scaler.gateways.ssh import SshResult
+from tests.pythons import HOST_PYTHON
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Mapping, Sequence
 
     from scaler.model.inventory import Host
+
+
+def request_of(stdin: str) -> dict[str, Any]:
+    """Return the request of a script, whose command is ``[python, "-", "MODULE.FUNCTION"]``."""
+    return dict(json.loads(ast.literal_eval(stdin.partition("\n")[0].removeprefix("REQUEST = "))))
 
 
 @dataclass
@@ -115,11 +123,11 @@ class FakeSsh:
                 return SshResult(0, f"{machine.stored}\n", "")
             case ["sh", "-c", script] if "systemctl restart kubelet" in script:
                 return machine.restarted()
-            case [_, "-c", script, _] if "proxyMode" in script:
+            case [_, "-", "running.read"]:
                 return machine.runs()
             case [_, "--version"]:
                 return self._probe(machine) if machine.probe_status else SshResult(0, "Python 3.11.2\n", "")
-            case [_, "-", _] if stdin:
+            case [_, "-", "probe.read" | "system.read"]:
                 return self._probe(machine)
         raise AssertionError(f"nothing of a fake machine's: {argv}")
 
@@ -128,3 +136,30 @@ class FakeSsh:
             return SshResult(machine.probe_status, "", "python3: not found")
         told = {**machine.facts, "time": time.time() + machine.clock_offset}
         return SshResult(0, json.dumps(told) if machine.probe_says is None else machine.probe_says, "")
+
+
+class ThisMachine:
+    """Runs the scripts for hosts on this machine, after the Python code ``first``, and with ``replaced`` texts.
+
+    With ``pids``, they see only these processes. It keeps the ``arguments`` of all commands, and the last ``output``.
+    """
+
+    def __init__(
+        self, pids: Sequence[int] | None = None, replaced: Mapping[str, str] | None = None, first: str = ""
+    ) -> None:
+        self.pids, self._replaced, self._first = pids, replaced or {}, first
+        self.arguments: list[str] = []
+        self.output = ""
+
+    def run(self, host: Host, argv: Sequence[str], *, stdin: str = "", timeout: float = 60) -> SshResult:
+        self.arguments += argv
+        for old, new in self._replaced.items():
+            assert old in stdin
+            stdin = stdin.replace(old, new)
+        pids = [str(pid) for pid in self.pids or ()]
+        only = f"import os; real = os.listdir; os.listdir = lambda at: {pids} if at == '/proc' else real(at)"
+        program = "\n".join(["" if self.pids is None else only, self._first, stdin])
+        words = [HOST_PYTHON if word == host.connection.python else word for word in argv]
+        done = subprocess.run(words, input=program, capture_output=True, text=True, timeout=timeout, check=False)
+        self.output = done.stdout + done.stderr
+        return SshResult(done.returncode, done.stdout, done.stderr)

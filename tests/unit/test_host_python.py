@@ -14,7 +14,10 @@ from ansible.errors import AnsibleActionFail
 
 from scaler import assets
 from scaler.gateways.ansible import host_modules
+from scaler.gateways.ssh import host_script
 from scaler.lab import pythons
+from tests.fakes.context import host
+from tests.fakes.ssh import ThisMachine
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -23,8 +26,6 @@ if TYPE_CHECKING:
 ROOT = assets.PLAYBOOKS.parent
 FILES = ("playbooks/library/*.py", "playbooks/module_utils/*.py", "templates/**/*.py", "scaler/facts/scripts/*.py")
 INLINE = re.compile(r'^(\w+) = [rf]*"""\\?\nimport ', re.MULTILINE)
-# It runs the others.
-ON_THE_CONTROLLER = "scaler/gateways/ssh/host_script.py"
 # vermin does not know the type of a variable, and so misses its methods.
 NEWER = re.compile(
     r"\.(removeprefix|removesuffix|isascii|is_mount|is_relative_to|with_stem|readlink|hardlink_to|bit_count)\(\)?"
@@ -44,7 +45,7 @@ def _sources() -> Iterator[tuple[str, str]]:
             yield f"{module}.{name}", getattr(importlib.import_module(module), name)
 
 
-SOURCES = [pytest.param(text, id=name) for name, text in _sources() if name != ON_THE_CONTROLLER]
+SOURCES = [pytest.param(text, id=name) for name, text in _sources()]
 
 
 @pytest.mark.parametrize("source", SOURCES)
@@ -79,6 +80,18 @@ def test_a_module_reports_a_failure_with_each_python_at_hand(python: Path | str,
     (tmp_path / "json.py").write_text("raise SystemExit(9)")
     done = _run(python, ["/bin/sh", "-c", r"printf '\350\212\202\377' >&2; exit 3"], tmp_path)
     assert r'"msg": "/bin/sh failed with exit status 3: \u8282\ufffd"' in done.stdout
+
+
+@pytest.mark.parametrize("function", ["adopt.has_marker", "balancer.read", "running.commands"])
+def test_a_script_runs_with_those_that_it_imports(
+    function: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "json.py").write_text("raise SystemExit(9)")
+    monkeypatch.chdir(tmp_path)
+    # Larger than an argument may be.
+    request = {"marker": "/:" + "\u8282'\\" * 100_000} if function == "adopt.has_marker" else {}
+    result = host_script.run(ThisMachine(()), host("n1", 1), function, request)
+    assert (result.status, result.err) == (0, "")
 
 
 def test_an_unknown_argument_of_a_module_is_refused_on_the_controller() -> None:

@@ -48,12 +48,4 @@ class SetUp(Value):
 
 def inspect(ssh: Ssh, host: Host) -> SetUp:
     """Return how the components of ``host`` are set up."""
-    return host_script.output_of(
-        ssh,
-        host,
-        ["-"],
-        SetUp,
-        failed="its units could not be read",
-        nonsense="unexpected output from the unit probe",
-        stdin=host_script.script("components"),
-    )
+    return host_script.read(ssh, host, "components.read", {}, SetUp, failed="its units could not be read")

@@ -1,48 +1,39 @@
-"""Runs on a host by its own Python (3.6 and later, standard library only): its packet filter and boot settings."""
+"""Read a host's packet filter, and the settings that a reboot applies."""
 
 import glob
-import json
 import os
 import re
-import subprocess
-import sys
+from typing import Dict, Iterable, Iterator, List
 
-PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+from scaler.facts.scripts.common import (
+    Json,
+    output,
+    read_text,
+)
+
 # Files that a unit loads at boot.
 SAVED_RULES = {"netfilter-persistent": "/etc/iptables/rules.v4", "iptables": "/etc/sysconfig/iptables"}
 
 
-def lines(path):
-    try:
-        with open(path, encoding="utf-8", errors="replace") as file:
-            return [line.strip() for line in file if line.strip() and line.strip()[0] not in "#;"]
-    except OSError:
-        return []
+def lines(path: str) -> List[str]:
+    return [line for line in map(str.strip, read_text(path).splitlines()) if line and line[0] not in "#;"]
 
 
-def output(*argv):
-    try:
-        done = subprocess.run(argv, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, timeout=10, env={"PATH": PATH})
-        return done.stdout.decode(errors="replace")
-    except (OSError, subprocess.TimeoutExpired):
-        return ""
-
-
-def configuration(directory):
+def configuration(directory: str) -> List[str]:
     paths = [path for top in ("/lib", "/usr/lib", "/run", "/etc") for path in glob.glob(top + directory + "/*.conf")]
     return [path for _, path in sorted({os.path.basename(path): path for path in paths}.items())]
 
 
-def is_masked(unit):
+def is_masked(unit: str) -> bool:
     return os.path.realpath("/etc/systemd/system/" + unit) == os.devnull
 
 
-def enabled(pattern):
+def enabled(pattern: str) -> List[str]:
     names = {os.path.basename(path) for path in glob.glob("/etc/systemd/system/*.wants/" + pattern)}
     return sorted(name for name in names if not is_masked(name))
 
 
-def swaps():
+def swaps() -> Iterator[str]:
     """Yield what switches swap on at boot, unless a unit switches it off again."""
     for path in (*glob.glob("/etc/systemd/system/*.wants/*"), *glob.glob("/etc/systemd/system/kubelet.service.d/*")):
         if any(re.match(r"ExecStart(Pre)?=.*swapoff +(-a|--all)", line) for line in lines(path)):
@@ -57,7 +48,7 @@ def swaps():
         yield from ("the unit " + name for name in enabled(pattern))
 
 
-def sysctls(names):
+def sysctls(names: Iterable[str]) -> Dict[str, str]:
     """Return, for each sysctl that is 0 after a boot, the file that sets it last."""
     found = {}
     for path in (*configuration("/sysctl.d"), "/etc/sysctl.conf"):
@@ -67,13 +58,13 @@ def sysctls(names):
     return {name: found[name] for name in names if found.get(name)}
 
 
-def blocked_modules():
+def blocked_modules() -> Dict[str, str]:
     blocks = re.compile(r"blacklist\s+(overlay|br.netfilter)$|install\s+(overlay|br.netfilter)\s+\S*/(?:true|false)$")
     found = ((blocks.match(line), path) for path in configuration("/modprobe.d") for line in lines(path))
     return {each.group(1) or each.group(2): path for each, path in found if each}
 
 
-def rules():
+def rules() -> Dict[str, str]:
     """Return the rules of the table filter by their source. Without a table's name iptables-save loads no module."""
     found = {"iptables": output("iptables-save"), "iptables-legacy": output("iptables-legacy-save")}
     found.update({path: "\n".join(lines(path)) for unit, path in SAVED_RULES.items() if enabled(unit + ".service")})
@@ -81,7 +72,7 @@ def rules():
     return {name: table[0] for name, table in tables.items() if table}
 
 
-def dropping_chains():
+def dropping_chains() -> Dict[str, bool]:
     """Return the chains of nftables that drop forwarded packets by policy, and whether they have rules."""
     chains = re.findall(r"(?ms)^table (\w+ \S+) \{(.*?)^\}", output("nft", "list", "ruleset"))
     return {
@@ -94,14 +85,8 @@ def dropping_chains():
     }
 
 
-def main():
-    boot = {
-        "swaps": list(swaps()),
-        "sysctls": sysctls(json.loads(sys.argv[1])["sysctls"]),
-        "modules": blocked_modules(),
+def read(names_of_sysctls: Iterable[str]) -> Json:
+    return {
+        "boot": {"swaps": list(swaps()), "sysctls": sysctls(names_of_sysctls), "modules": blocked_modules()},
+        "firewall": {"rules": rules(), "dropping": dropping_chains()},
     }
-    firewall = {"rules": rules(), "dropping": dropping_chains()}
-    print(json.dumps({"boot": boot, "firewall": firewall}))
-
-
-main()

@@ -1,20 +1,30 @@
-"""Runs on a host by its own Python (3.6 and later, standard library only): what its components need, as JSON.
+"""Read what a host's components need: their units, and the files that these name.
 
-It follows their units to the files that they name, and only reads. Of a file with a key, a token or a password,
-no more than a certificate and the API server's URL leave the host, unless secrets are wanted for a new master.
+Of a file with a key, a token or a password, no more than a certificate and the API server's URL leave the host, unless
+secrets are requested for a new master.
 """
 
 import base64
 import functools
 import glob
-import hashlib
 import ipaddress
-import json
 import os
 import re
 import shutil
-import subprocess
-import sys
+from typing import List, Set
+
+from scaler.facts.scripts.common import (
+    CERTIFICATE,
+    LARGEST,
+    Json,
+    Process,
+    components,
+    digest,
+    listeners,
+    output,
+    processes,
+    read_bytes,
+)
 
 KUBERNETES = ("kubelet", "kube-proxy")
 # What a program uses although no file names it.
@@ -70,31 +80,22 @@ VALUE = re.compile(
     r"(?m)([:=][ \t\[]*\")([^\"\n]*)(?=\"(?:[\s,\]}]|$))|([:=][ \t\[]*')([^'\n]*)(?='(?:[\s,\]}]|$))"
     r"|(://)([^/\s@]+)(?=@[^@\s]*(?:\s|$))|(\w[ \t]*[:=][ \t]*)([^\s\"'=:]+={0,2})(?=[ \t\r]*$)"
 )
-PEM = re.compile("-----BEGIN CERTIFICATE-----.+?-----END CERTIFICATE-----", re.DOTALL)
 ROUTE = re.compile(r"\bip route (?:add|replace) (\d+\.\d+\.\d+\.\d+)/\d+ via ")
-LARGEST = 1 << 20
 
 
-def text_of(path):
-    try:
-        with open(path, "rb") as file:
-            return file.read(LARGEST).decode("latin-1")
-    except OSError:
-        return ""
+def text_of(path: str) -> str:
+    return read_bytes(path, LARGEST).decode("latin-1")
 
 
-def output(*argv):
-    try:
-        return subprocess.run(argv, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, timeout=30).stdout.decode()
-    except OSError:
-        return ""
+def query(*argv: str) -> str:
+    return output(*argv, seconds=30, required=True)
 
 
-def uncommented(text):
+def uncommented(text: str) -> str:
     return re.sub(r"(?m)^[ \t]*[#;].*$", "", text)
 
 
-def is_sample(value):
+def is_sample(value: str) -> bool:
     value = re.sub(r"(?i)^(basic|bearer) ", "", value)
     try:
         decoded = base64.b64decode(value, validate=True).decode().rstrip("\n")
@@ -103,91 +104,72 @@ def is_sample(value):
     return not value or bool(SAMPLE.fullmatch(value) or SAMPLE.fullmatch(decoded))
 
 
-def has_secret(text):
+def has_secret(text: str) -> bool:
     """Return whether ``text`` has a key, a token or a password that is neither empty nor a sample."""
-    samples = [found.span(found.lastindex) for found in VALUE.finditer(text) if is_sample(found.group(found.lastindex))]
-    for start, end in reversed(samples):
-        text = text[:start] + "false" + text[end:]
+    for start, end in reversed([found.span(found.lastindex or 0) for found in VALUE.finditer(text)]):
+        if is_sample(text[start:end]):
+            text = text[:start] + "false" + text[end:]
     return bool(SECRET.search(text))
 
 
-def service(pid):
-    """Return program, unit and arguments of a process; None if it belongs to no service, or to a pod."""
-    cgroup, argv = text_of("/proc/%s/cgroup" % pid), text_of("/proc/%s/cmdline" % pid).split("\0")[:-1]
-    units = re.findall(r"/([^/\n]+\.service)", cgroup)
-    try:
-        program = re.sub(r" \(deleted\)$", "", os.readlink("/proc/%s/exe" % pid))
-        contained = os.readlink("/proc/%s/ns/pid" % pid) != os.readlink("/proc/self/ns/pid") or "kubepods" in cgroup
-    except OSError:
-        return None
-    if contained or not units or not argv:
-        return None
-    name = os.path.basename(argv[0].partition(":")[0])
-    return {"name": name, "program": program, "unit": units[-1], "argv": argv, "pid": pid}
-
-
-def command(found):
+def command(process: Process) -> List[str]:
     """Return the arguments of a service, with what etcd has in its environment as flags."""
-    given = re.findall(r"(?:^|\0)ETCD_(\w+)=([^\0]*)", text_of("/proc/%s/environ" % found["pid"]))
-    flags = ["--%s=%s" % (key.lower().replace("_", "-"), value) for key, value in given if found["name"] == "etcd"]
-    return [found["argv"][0], *flags, *found["argv"][1:]]
+    given = process.environment().items() if process.name == "etcd" else ()
+    flags = ["--%s=%s" % (key[5:].lower().replace("_", "-"), value) for key, value in given if key.startswith("ETCD_")]
+    return [process.argv[0], *flags, *process.argv[1:]]
 
 
-def package_of(path):
+def package_of(path: str) -> str:
     real = os.path.realpath(path)
-    found = re.search(r"(?m)^([\w.+-]+)[:,]", output("dpkg-query", "-S", real, re.sub("^/usr/", "/", real)))
-    found = found or re.match(r"=(\S+)", output("rpm", "-qf", "--qf", "=%{NAME}\n", real))
+    found = re.search(r"(?m)^([\w.+-]+)[:,]", query("dpkg-query", "-S", real, re.sub("^/usr/", "/", real)))
+    found = found or re.match(r"=(\S+)", query("rpm", "-qf", "--qf", "=%{NAME}\n", real))
     return found.group(1) if found else ""
 
 
 @functools.lru_cache(maxsize=None)
-def replaced_in(package):
+def replaced_in(package: str) -> List[str]:
     """Return the names of the package's files that somebody has overwritten."""
-    return re.findall(r"(?m)^..5.*/(.*)$", output("dpkg", "--verify", package) or output("rpm", "-V", package))
+    return re.findall(r"(?m)^..5.*/(.*)$", query("dpkg", "--verify", package) or query("rpm", "-V", package))
 
 
-def digest(path):
-    found = hashlib.sha256()
-    with open(path, "rb") as file:
-        for block in iter(lambda: file.read(LARGEST), b""):
-            found.update(block)
-    return found.hexdigest()
-
-
-def field(name, text):
-    return (re.findall(r"(?<![\w-])%s\"?:\s*[\"']?([^\s\"',}]+)" % name, uncommented(text)) or [""])[0]
+def field(name: str, text: str) -> str:
+    return "".join(re.findall(r"(?<![\w-])%s\"?:\s*[\"']?([^\s\"',}]+)" % name, uncommented(text))[:1])
 
 
 class Found:
     """What was found so far."""
 
-    def __init__(self, secrets):
+    def __init__(self, *, secrets: bool) -> None:
         self.secrets = secrets
-        self.units, self.directories = [], set()
-        self.files, self.programs, self.packages, self.kubeconfigs = {}, {}, {}, {}
+        self.units: List[str] = []
+        self.directories: Set[str] = set()
+        self.files: Json = {}
+        self.programs: Json = {}
+        self.packages: Json = {}
+        self.kubeconfigs: Json = {}
 
-    def add_service(self, found):
-        self.add_unit(found["unit"])
-        own = [word[5:] for word in text_of("/proc/%s/environ" % found["pid"]).split("\0") if word.startswith("PATH=")]
-        beside = os.path.dirname(found["program"])
+    def add_service(self, process: Process) -> None:
+        self.add_unit(process.unit())
+        beside = os.path.dirname(process.program())
         # Others in the PATH may belong to a package that the node does not use.
-        places = dict.fromkeys(("runc", "crun", "conmon"), ":".join([*own, beside]))
-        helpers = [shutil.which(name, path=places.get(name, beside)) for name in HELPERS.get(found["name"], ())]
-        command = " ".join(found["argv"])
-        defaults = () if found["name"] == "nginx" and " -c " in command else DEFAULTS.get(found["name"], ())
-        for path in filter(None, [found["program"], *helpers, *defaults]):
+        own = ":".join(filter(None, [process.environment().get("PATH"), beside]))
+        places = dict.fromkeys(("runc", "crun", "conmon"), own)
+        helpers = [shutil.which(name, path=places.get(name, beside)) for name in HELPERS.get(process.name, ())]
+        line = " ".join(process.argv)
+        defaults = () if process.name == "nginx" and " -c " in line else DEFAULTS.get(process.name, ())
+        for path in filter(None, [process.program(), *helpers, *defaults]):
             self.add_all(path)
-        self.follow(command)
+        self.follow(line)
 
-    def add_unit(self, name):
-        shown = output("systemctl", "show", "-p", "FragmentPath", "-p", "DropInPaths", "-p", "Requires", name)
+    def add_unit(self, name: str) -> None:
+        shown = query("systemctl", "show", "-p", "FragmentPath", "-p", "DropInPaths", "-p", "Requires", name)
         for socket in re.findall(r"[= ]((?!systemd-|dbus)[\w-]+\.socket)", shown):
             self.add_unit(socket)
         if name not in self.units:
             self.units.append(name)
             self.follow(shown)
 
-    def add_all(self, top):
+    def add_all(self, top: str) -> None:
         self.add(top)
         for place, _, names in os.walk(top):
             for name in sorted(names):
@@ -197,7 +179,7 @@ class Found:
                 if wanted and re.match(r"\w[\w.@+:=-]*$", name, re.ASCII):
                     self.add(path)
 
-    def add(self, path, *, follow=True):
+    def add(self, path: str, *, follow: bool = True) -> None:
         path = os.path.normpath(path)
         if OF_THE_HOST.match(path) or any(path in each for each in (self.files, self.programs, self.packages)):
             return
@@ -218,22 +200,24 @@ class Found:
             else:
                 self.add_text(path, text, follow=follow and not runs)
 
-    def add_text(self, path, text, *, follow):
+    def add_text(self, path: str, text: str, *, follow: bool) -> None:
         is_kubeconfig = bool(re.search(r"\bclusters\"?:", text) and field("server", text))
         secret = is_kubeconfig or "\0" in text or len(text) == LARGEST or has_secret(text)
-        secret = secret or re.search("token|secret|passw|credential[^/]*$(?<!yaml)", os.path.basename(path))
+        secret = secret or bool(re.search("token|secret|passw|credential[^/]*$(?<!yaml)", os.path.basename(path)))
         self.files[path] = {
             "mode": "%04o" % (os.stat(path).st_mode & 0o777),
             "text": None if secret and not self.secrets else text,
         }
         if is_kubeconfig:
             named = text_of(os.path.join(os.path.dirname(path), field("client-certificate", text)))
-            pems = PEM.findall(base64.b64decode(field("client-certificate-data", text)).decode("latin-1") or named)
+            pems = CERTIFICATE.findall(
+                base64.b64decode(field("client-certificate-data", text)).decode("latin-1") or named
+            )
             self.kubeconfigs[path] = {"server": field("server", text), "certificate": pems[0] if pems else ""}
         elif follow and "-----BEGIN" not in text:
             self.follow(uncommented(text))
 
-    def follow(self, text):
+    def follow(self, text: str) -> None:
         whole = [path for paths in WHOLE.findall(text) for path in paths.split(":")]
         if re.search(r"(?m)^kind: *Pod\b", text):
             # Other paths in a static pod are those of its container.
@@ -245,16 +229,17 @@ class Found:
             for path in sorted(glob.glob(pattern)) if "*" in pattern else [pattern]:
                 self.add(path)
 
-    def add_local_balancer(self):
+    def add_local_balancer(self) -> None:
         servers = " ".join(each["server"] for each in self.kubeconfigs.values())
-        for port in set(re.findall(r"//(?:127[\d.]+|localhost|\[::1\]):(\d+)", servers)):
-            for pid in re.findall(r"pid=(\d+)", output("ss", "-ltnp", "sport = :" + port)):
-                found = service(pid)
-                if found and not re.search("worker process|kube-apiserver", found["argv"][0]):
-                    self.add_service(found)
+        local = re.findall(r"//(?:127[\d.]+|localhost|\[::1\]):(\d+)", servers)
+        for each, owners in listeners().items() if local else ():
+            for owner in owners if str(each.port) in local else ():
+                if owner.on_host() and owner.unit() and not re.search("worker process|kube-apiserver", owner.argv[0]):
+                    self.add_service(owner)
 
-    def add_network(self, pods):
+    def add_network(self, pod_network: str) -> None:
         """Add the CNI's configuration, and the enabled units that set routes to pods."""
+        pods = ipaddress.ip_network(pod_network)
         texts = uncommented("\n".join(each["text"] or "" for each in self.files.values()))
         for directory in NETWORKS.findall(texts) or ["/etc/cni/net.d"]:
             self.add_all(directory)
@@ -264,38 +249,32 @@ class Found:
             if any(ipaddress.ip_address(each) in pods for each in ROUTE.findall("\n".join([text, *scripts]))):
                 self.add_unit(os.path.basename(unit))
 
-    def add_tuning(self):
+    def add_tuning(self) -> None:
         for path in sorted(path for directory in TUNING for path in glob.glob(directory + "/*.conf")):
             real = os.path.realpath(path)
             if uncommented(text_of(real)).strip() and (real != path or not package_of(path)):
                 self.add(real, follow=False)
 
 
-def main():
-    wanted = json.loads(sys.argv[1])
-    found = Found(wanted["secrets"])
-    running = {each["name"]: each for each in map(service, filter(str.isdigit, os.listdir("/proc"))) if each}
-    running = {name: running[name] for name in wanted["components"] if name in running}
+def read(*, names: List[str], pod_network: str, paths: List[str], secrets: bool) -> Json:
+    """Read the components with these ``names``, and ``paths``; with a ``pod_network`` also what sets that up."""
+    found, every = Found(secrets=secrets), components(each for each in processes(names) if each.unit())
+    running = {name: every[name] for name in names if name in every}
     for each in running.values():
         found.add_service(each)
     if "kubelet" in running:
         found.add_local_balancer()
-        if wanted["pod_network"]:
-            found.add_network(ipaddress.ip_network(wanted["pod_network"]))
+        if pod_network:
+            found.add_network(pod_network)
         found.add_tuning()
-    for pattern in wanted["paths"]:
+    for pattern in paths:
         for path in glob.glob(pattern):
             found.add(path, follow=False)
-    last = [running[name]["unit"] for name in KUBERNETES if name in running]
-    answer = dict(
+    started_last = [running[name].unit() for name in KUBERNETES if name in running]
+    return dict(
         {key: value for key, value in vars(found).items() if key != "secrets"},
-        units=sorted(found.units, key=last.__contains__),
+        units=sorted(found.units, key=started_last.__contains__),
         directories=sorted(found.directories),
         commands={name: command(each) for name, each in running.items()},
         hosts=text_of("/etc/hosts"),
     )
-    print(json.dumps(answer))
-
-
-if __name__ == "__main__":
-    main()

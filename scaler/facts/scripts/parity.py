@@ -1,26 +1,30 @@
-"""Runs on a host by its own Python (3.6 and later, standard library only): how its control plane runs, as JSON.
+"""Read how a host's control plane runs.
 
-It only reads. Of the files that a component names, directly or in another file, only digests and certificates leave the
-host. scaler also imports it, to describe the files that a new host would get in the same way.
+Of the files that a component names, directly or in another file, only digests and certificates leave the host. scaler
+also imports it, to describe the files that a new host would get in the same way.
 """
-# ruff: noqa: FA100 - Python 3.6 cannot postpone annotations
 
 import base64
 import glob
 import hashlib
-import json
 import os
 import re
 import socket
-import subprocess
-import sys
-from typing import Any, Callable, Dict, Iterable, List, Optional
+from typing import Callable, Dict, Iterable, List, Optional
 
-Json = Dict[str, Any]
+from scaler.facts.scripts.common import (
+    LARGEST,
+    Json,
+    components,
+    output,
+    processes,
+    read_bytes,
+)
+
 Reader = Callable[[str], Optional[bytes]]
 Lister = Callable[[str], List[str]]
 
-LARGEST_TEXT, LARGEST = 1 << 20, 1 << 26
+HASHED_BYTES = 1 << 26
 PATH = re.compile(r"(?:^|[=,])(/[^,:=]+)")
 FIELD = re.compile(r"([\w.-]+)[\"']?[ \t]*[:=][ \t]*[\"']?([\w./@+-]+)")
 # Only these fields can have a relative path; it starts at the directory of their file.
@@ -33,13 +37,7 @@ ADDRESS_LINE = re.compile(r"(?im)^.*(server|advertise|bind|listen|address).*$")
 
 def read_file(path: str) -> Optional[bytes]:
     """Return the content of a regular file; None if there is none."""
-    try:
-        if NOT_READ.match(path) or not os.path.isfile(path):
-            return None
-        with open(path, "rb") as file:
-            return file.read(LARGEST)
-    except OSError:
-        return None
+    return None if NOT_READ.match(path) or not os.path.isfile(path) else read_bytes(path, HASHED_BYTES)
 
 
 def list_files(directory: str) -> List[str]:
@@ -68,7 +66,7 @@ def certificates(text: str) -> str:
 
 def describe(path: str, data: bytes, own: List[str], listed: Lister) -> Json:
     """Return a file's digests, as it is and without the host's ``own`` addresses, and the paths that it may name."""
-    if len(data) > LARGEST_TEXT or b"\0" in data:
+    if len(data) > LARGEST or b"\0" in data:
         return {"digests": [hashlib.sha256(data).hexdigest()] * 2, "names": {}}
     names: Dict[str, str] = {}
     text, pem = significant(data), ""
@@ -124,41 +122,6 @@ def process_of(argv: List[str], variables: Dict[str, str], command: str, read: R
     }
 
 
-def output(*argv: str) -> str:
-    try:
-        done = subprocess.run(argv, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, timeout=30)
-    except (OSError, subprocess.SubprocessError):
-        return ""
-    return done.stdout.decode(errors="replace")
-
-
-def words_of(pid: str, name: str) -> List[str]:
-    with open("/proc/%s/%s" % (pid, name), "rb") as file:
-        return [word.decode(errors="replace") for word in file.read().split(b"\0") if word]
-
-
-def assignments(lines: Iterable[str]) -> Dict[str, str]:
-    return dict(line.split("=", 1) for line in lines if "=" in line)
-
-
-def processes(components: List[str]) -> Json:
-    """Return the components that run on the host itself; of two with one name, that of the unit with this name."""
-    found: Json = {}
-    for pid in filter(str.isdigit, os.listdir("/proc")):
-        try:
-            argv = words_of(pid, "cmdline")
-            name = os.path.basename(argv[0]) if argv else ""
-            if name not in components or os.readlink("/proc/%s/ns/pid" % pid) != os.readlink("/proc/self/ns/pid"):
-                continue
-            cgroup, variables = "".join(words_of(pid, "cgroup")), assignments(words_of(pid, "environ"))
-        except OSError:
-            continue
-        unit = (re.findall(r"/([^/\n]+\.service)", cgroup) or [""])[-1]
-        if "kubepods" not in cgroup and (name not in found or unit == name + ".service"):
-            found[name] = process_of(argv, variables, unit and output("systemctl", "show", "-p", "ExecStart", unit))
-    return found
-
-
 def own_names() -> List[str]:
     """Return the host's name and addresses, without those that can move to another host, like a VIP."""
     lines = [line for line in output("ip", "-o", "address", "show", "scope", "global").split("\n") if line]
@@ -166,18 +129,17 @@ def own_names() -> List[str]:
     return [socket.gethostname(), *re.findall(r"inet6? (\S+)/", "\n".join(fixed))]
 
 
-def main() -> None:
-    wanted = json.loads(sys.stdin.read())
-    running, own = processes(wanted["components"]), own_names()
-    paths = [*wanted["paths"], *(path for each in running.values() for path in paths_in(each))]
-    files = follow(paths, wanted["own"])
+def read(names: List[str], paths: List[str], own: List[str]) -> Json:
+    """Read the components with these ``names``, their files, and those at ``paths``."""
+    running = {}
+    for name, each in components(processes(names)).items():
+        command = each.unit() and output("systemctl", "show", "-p", "ExecStart", each.unit(), seconds=30)
+        running[name] = process_of(each.argv, each.environment(), command)
+    files = follow([*paths, *(path for each in running.values() for path in paths_in(each))], own)
     for path, file in files.items():
         # Any other value may be a secret.
         file["names"] = {name: target for name, target in file["names"].items() if target in files}
         file["modified"] = os.path.getmtime(path)
-    environment = assignments(output("systemctl", "show-environment").split("\n"))
-    print(json.dumps({"processes": running, "files": files, "own": own, "environment": environment}))
-
-
-if __name__ == "__main__":
-    main()
+    lines = output("systemctl", "show-environment", seconds=30).split("\n")
+    environment = dict(line.split("=", 1) for line in lines if "=" in line)
+    return {"processes": running, "files": files, "own": own_names(), "environment": environment}

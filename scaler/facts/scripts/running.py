@@ -1,24 +1,30 @@
-"""Runs on a host by its own Python (3.6 and later, standard library only): what runs there, as JSON.
-
-It reads, it changes nothing. Of files that the components name only certificates go out, never a key.
-"""
+"""Read what runs on a host. Of the files that its components name, only certificates leave it, never a key."""
 
 import base64
-import binascii
-import glob
-import ipaddress
-import json
-import os
+import contextlib
 import re
 import socket
 import ssl
-import struct
-import subprocess
-import sys
 import urllib.request
+from typing import Dict, Iterator, List, Optional, Tuple
 
-COMPONENTS = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubelet", "kube-proxy")
-CERTIFICATE = re.compile("-----BEGIN CERTIFICATE-----.+?-----END CERTIFICATE-----", re.DOTALL)
+from scaler.facts.scripts.common import (
+    CERTIFICATE,
+    COMPONENTS,
+    ESTABLISHED,
+    LISTEN,
+    SERVER,
+    Json,
+    components,
+    flag,
+    last,
+    output,
+    pods,
+    processes,
+    small_text,
+    sockets,
+)
+
 NAMED = re.compile(r"[:=]\s*[\"']?(/[-._/A-Za-z0-9]+\.(?:crt|pem))")
 INLINE = re.compile(r"client-certificate-data:\s*[\"']?([A-Za-z0-9+/=]+)")
 # Of kube-proxy's configuration, which scaler and its like write as plain YAML: one key a line.
@@ -27,43 +33,14 @@ SCHEDULER = re.compile(r"^ipvs:\s*\n(?:[ \t]+.*\n)*?[ \t]+scheduler:\s*[\"']?(\w
 QUOTA = re.compile(r"quota-backend-bytes[:=]\s*(\d+)")
 # Of a kubeconfig, where it is: that of a kubelet is a flag, that of kube-proxy may be in its configuration.
 KUBECONFIG = re.compile(r"^\s*kubeconfig:\s*[\"']?([^\s\"']+)", re.MULTILINE)
-SERVER = re.compile(r"\bserver:\s*[\"']?(https?://[^\s\"',}]+)")
-LARGEST = 1 << 18
 
 
-def processes():
-    """Return process and argument list of each component of this host's; what is in a container is none."""
-    found, here = [], os.readlink("/proc/self/ns/pid")
-    for path in glob.glob("/proc/[0-9]*/cmdline"):
-        try:
-            if os.readlink(os.path.join(os.path.dirname(path), "ns", "pid")) != here:
-                continue
-            with open(path, "rb") as file:
-                argv = [word.decode(errors="replace") for word in file.read().split(b"\0") if word]
-        except OSError:
-            continue
-        name = os.path.basename(argv[0]) if argv else ""
-        if name in COMPONENTS:
-            found.append((name, path.split("/")[2], argv))
-    return found
-
-
-def text_of(path):
-    try:
-        if not os.path.isfile(path) or os.path.getsize(path) > LARGEST:
-            return ""
-        with open(path, "rb") as file:
-            return file.read().decode(errors="replace")
-    except OSError:
-        return ""
-
-
-def paths_in(argv):
+def paths_in(argv: List[str]) -> List[str]:
     values = [word.partition("=")[2] or word for word in argv[1:]]
     return [part for value in values for part in value.split(",") if part.startswith("/")]
 
 
-def certificates(argv):
+def certificates(argv: List[str]) -> Iterator[Tuple[str, str]]:
     """Yield path and PEM of what a component was started with, or what a file that it was started with names."""
     todo, seen = [(path, 0) for path in paths_in(argv)], set()
     while todo:
@@ -71,13 +48,11 @@ def certificates(argv):
         if path in seen:
             continue
         seen.add(path)
-        text = text_of(path)
+        text = small_text(path)
         blocks = CERTIFICATE.findall(text)
         for inline in INLINE.findall(text):
-            try:
+            with contextlib.suppress(ValueError):
                 blocks += CERTIFICATE.findall(base64.b64decode(inline).decode(errors="replace"))
-            except (binascii.Error, ValueError):
-                continue
         for block in blocks:
             yield path, block
         if depth < 2 and not blocks:
@@ -85,125 +60,81 @@ def certificates(argv):
             todo += [(name, depth + 1) for name in re.findall(r"kubeconfig:\s*[\"']?(/\S+?)[\"']?\s", text)]
 
 
-def shown(address, port, certificate, key):
+def served_certificate(address: str, port: int, certificate: str, key: str) -> str:
     """Return the certificate that a server shows in its handshake."""
     context = ssl._create_unverified_context()
     context.load_cert_chain(certificate, key)
     with socket.create_connection((address, port), 3) as raw:
-        with context.wrap_socket(raw) as talk:
-            return ssl.DER_cert_to_PEM_cert(talk.getpeercert(binary_form=True))
+        with context.wrap_socket(raw) as connection:
+            return ssl.DER_cert_to_PEM_cert(connection.getpeercert(binary_form=True) or b"")
 
 
-def sockets():
-    """Yield local address, local port, remote address and state (10 is LISTEN, 1 ESTABLISHED) of each TCP socket."""
-    for path in ("/proc/net/tcp", "/proc/net/tcp6"):
-        for line in text_of(path).splitlines()[1:]:
-            _, local, remote, state = line.split()[:4]
-            address, _, port = local.partition(":")
-            yield address_of(address), int(port, 16), address_of(remote.partition(":")[0]), int(state, 16)
-
-
-def address_of(text):
-    """Return an address as people write it; the kernel prints it as 32-bit numbers of this machine's byte order."""
-    words = [int(text[at : at + 8], 16) for at in range(0, len(text), 8)]
-    found = ipaddress.ip_address(struct.pack("=%dI" % len(words), *words))
-    return str(getattr(found, "ipv4_mapped", None) or found)
-
-
-def proxy_mode():
+def proxy_mode() -> str:
     """Return the mode of kube-proxy, which may answer only at the host's own address."""
-    own = [a for a, port, _, state in sockets() if (port, state) == (10249, 10) and a.strip("0.") and ":" not in a]
-    url = "http://%s:10249/proxyMode" % (own[0] if own else "127.0.0.1")
-    try:
+    own = [each.address for each in sockets(LISTEN) if each.port == 10249 and each.address not in ("0.0.0.0", "::")]  # noqa: S104
+    host = "127.0.0.1" if not own else "[%s]" % own[0] if ":" in own[0] else own[0]
+    with contextlib.suppress(OSError, ValueError):
         opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-        return opener.open(url, timeout=2).read(64).decode(errors="replace").strip()
-    except (OSError, ValueError):
-        return ""
+        mode: bytes = opener.open("http://%s:10249/proxyMode" % host, timeout=2).read(64)
+        return mode.decode(errors="replace").strip()
+    return ""
 
 
-def option(argv, flag):
-    """Return the last value of a flag, in either spelling."""
-    found = [word.partition("=")[2] for word in argv if word.startswith(flag + "=")]
-    found += [argv[at + 1] for at, word in enumerate(argv[:-1]) if word == flag]
-    return found[-1] if found else ""
-
-
-def proxy_settings(argv):
+def proxy_settings(argv: List[str]) -> Tuple[str, str]:
     """Return mode and scheduler that kube-proxy was started with: its configuration wins over its flags."""
-    text = text_of(option(argv, "--config"))
+    text = small_text(flag(argv, "config"))
     if text:
         return ((MODE.findall(text) or [""])[0], (SCHEDULER.findall(text) or [""])[0])
-    return option(argv, "--proxy-mode"), option(argv, "--ipvs-scheduler")
+    return flag(argv, "proxy-mode"), flag(argv, "ipvs-scheduler")
 
 
-def failing_proxy():
-    """Return the command line of a kube-proxy that systemd has given up or waits to start again; else None."""
-    show = ["systemctl", "show", "--property=ActiveState,ExecStart", "kube-proxy.service"]
-    try:
-        text = subprocess.check_output(show, stderr=subprocess.DEVNULL, timeout=5).decode(errors="replace")
-    except (OSError, subprocess.SubprocessError):
-        return None
-    if not re.search(r"^ActiveState=(failed|activating)$", text, re.MULTILINE):
-        return None
-    return " ".join(re.findall(r"argv\[\]=(.*?) ;", text)).split() or None
+def failing_proxy() -> List[str]:
+    """Return the command line of a kube-proxy that systemd has given up or waits to start again."""
+    text = output("systemctl", "show", "--property=ActiveState,ExecStart", "kube-proxy.service", seconds=5)
+    failing = re.search(r"^ActiveState=(failed|activating)$", text, re.MULTILINE)
+    return " ".join(re.findall(r"argv\[\]=(.*?) ;", text)).split() if failing else []
 
 
-def kubeconfig(argv):
+def kubeconfig(argv: List[str]) -> Optional[List[str]]:
     """Return the kubeconfig that a component was started with, and the API server that it names."""
-    path = (KUBECONFIG.findall(text_of(option(argv, "--config"))) or [option(argv, "--kubeconfig")])[0]
-    servers = SERVER.findall(text_of(path))
+    path = (KUBECONFIG.findall(small_text(flag(argv, "config"))) or [flag(argv, "kubeconfig")])[0]
+    servers = SERVER.findall(small_text(path))
     return [path, servers[0]] if servers else None
 
 
-def version(pid):
-    try:
-        done = subprocess.run(
-            ["/proc/%s/exe" % pid, "--version"], stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, timeout=5
-        )
-        return done.stdout.decode(errors="replace").strip()[:64]
-    except (OSError, subprocess.SubprocessError):
-        return ""
+def commands() -> Json:
+    """Return the command lines of the host's components, and of those in static pods."""
+    every = processes(COMPONENTS)
+    return {"components": {name: each.argv for name, each in components(every).items()}, "pods": pods(every)}
 
 
-def main():
-    wanted = json.loads(sys.argv[1])
-    found, quota, proxy_version = {}, 0, ""
-    running = processes()
-    for name, pid, argv in running:
-        for path, block in certificates(argv):
-            if block not in found.setdefault(path, []):
-                found[path].append(block)
-        if name == "etcd":
-            given = QUOTA.findall("\n".join(argv + [text_of(path) for path in paths_in(argv)]))
-            quota = int(given[0]) if given else quota
-        if name == "kube-proxy":
-            proxy_version = version(pid)
-    components = {name: argv for name, _, argv in running}
-    kubeconfigs = {name: kubeconfig(components[name]) for name in ("kubelet", "kube-proxy") if name in components}
-    api_port = int(option(components.get("kube-apiserver", []), "--secure-port") or 6443)
-    connections = list(sockets())
-    failing = None if "kube-proxy" in components else failing_proxy()
-    wanted_mode, scheduler = proxy_settings(failing or components.get("kube-proxy", []))
-    mode = proxy_mode()
-    if "etcd" in components and wanted["etcd"]:
-        try:
-            address, certificate, key = wanted["etcd"]
-            found[address + ":2379"] = [shown(address, 2379, certificate, key)]
-        except (OSError, ValueError):
-            pass
-    answer = {
-        "components": components,
+def read(etcd: List[str]) -> Json:
+    """Read the components; ``etcd`` is empty, or address, certificate and key for a handshake with the member."""
+    every = [each for each in processes(COMPONENTS) if each.on_host()]
+    running = components(every)
+    argv = {name: each.argv for name, each in running.items()}
+    found: Dict[str, List[str]] = {}
+    for path, block in (pair for each in every for pair in certificates(each.argv)):
+        if block not in found.setdefault(path, []):
+            found[path].append(block)
+    if "etcd" in running and etcd:
+        with contextlib.suppress(OSError, ValueError):
+            found[etcd[0] + ":2379"] = [served_certificate(etcd[0], 2379, etcd[1], etcd[2])]
+    of_etcd = argv.get("etcd", [])
+    kubeconfigs = {name: kubeconfig(argv[name]) for name in ("kubelet", "kube-proxy") if name in argv}
+    api_port = int(flag(argv.get("kube-apiserver", []), "secure-port") or 6443)
+    proxy, mode = running.get("kube-proxy"), proxy_mode()
+    failing = [] if proxy else failing_proxy()
+    configured_mode, scheduler = proxy_settings(proxy.argv if proxy else failing)
+    return {
+        "components": argv,
         "certificates": found,
-        "quota": quota,
-        "etcd_listens": any(port == 2379 and state == 10 for _, port, _, state in connections),
-        "api_connections": sorted({(a, b) for a, port, b, state in connections if (port, state) == (api_port, 1)}),
-        "kubeconfigs": {name: found for name, found in kubeconfigs.items() if found},
-        "proxy_mode": mode or wanted_mode,
+        "quota": int(last(QUOTA.findall("\n".join([*of_etcd, *map(small_text, paths_in(of_etcd))]))) or 0),
+        "etcd_listens": any(each.port == 2379 for each in sockets(LISTEN)),
+        "api_connections": sorted({(s.address, s.peer) for s in sockets(ESTABLISHED) if s.port == api_port}),
+        "kubeconfigs": {name: each for name, each in kubeconfigs.items() if each},
+        "proxy_mode": mode or configured_mode,
         "proxy_fails": bool(failing and not mode),
         "proxy_scheduler": scheduler,
-        "proxy_version": proxy_version,
+        "proxy_version": output(proxy.path + "/exe", "--version", seconds=5).strip()[:64] if proxy else "",
     }
-    print(json.dumps(answer))
-
-
-main()

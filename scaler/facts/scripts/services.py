@@ -1,4 +1,4 @@
-"""Runs on a host by its own Python (3.6 and later, standard library only): what new services would find, as JSON.
+"""Read what new services would find on a host.
 
 It reads drop-ins, masks and environments of units, and connects to the API and to registries as those units would.
 """
@@ -12,10 +12,19 @@ import re
 import shlex
 import ssl
 import subprocess
-import sys
 import urllib.error
 import urllib.parse
 import urllib.request
+from functools import partial
+from typing import Callable, Dict, Iterable, List, Optional, Tuple
+
+from scaler.facts.scripts.common import (
+    LARGEST,
+    Json,
+    output,
+    read_text,
+    trusting,
+)
 
 PLACES = ("/lib/systemd", "/usr/lib/systemd", "/usr/local/lib/systemd", "/run/systemd", "/etc/systemd")
 MANIFESTS = (
@@ -24,34 +33,32 @@ MANIFESTS = (
 )
 IMAGES = "/var/lib/containerd/io.containerd.metadata.v1.bolt/meta.db"
 SECONDS = 4
+# The value and the source of each variable.
+Variables = Dict[str, Tuple[str, str]]
 
 
-def text(path):
-    try:
-        with open(path, encoding="utf-8", errors="replace") as file:
-            return file.read()
-    except OSError:
-        return ""
+def text(path: str) -> str:
+    return read_text(path).replace("\r\n", "\n")
 
 
-def settings(content):
+def settings(content: str) -> List[Tuple[str, str]]:
     return re.findall(r"(?m)^[ \t]*(\w+)[ \t]*=[ \t]*(.*?)[ \t\r]*$", content.replace("\\\n", " "))
 
 
-def drop_ins(*directories):
+def drop_ins(*directories: str) -> List[str]:
     """Return the files in systemd's directories of these names, in its order; one hides another of the same name."""
     paths = [path for each in directories for place in PLACES for path in glob.glob("%s/%s/*.conf" % (place, each))]
     return [path for _, path in sorted({os.path.basename(path): path for path in paths}.items())]
 
 
-def assignments(words, source):
+def assignments(words: str, source: str) -> Variables:
     try:
         return {word.partition("=")[0]: (word.partition("=")[2], source) for word in shlex.split(words, comments=True)}
     except ValueError:
         return {}
 
 
-def environment(files, inherited):
+def environment(files: Iterable[Tuple[str, str]], inherited: Variables) -> Variables:
     """Return the value and the source of each variable that files (path and text) give a service."""
     found, from_files = dict(inherited), {}
     for path, content in files:
@@ -63,19 +70,14 @@ def environment(files, inherited):
     return dict(found, **from_files)
 
 
-def default_environment():
-    try:
-        now = subprocess.check_output(["systemctl", "show-environment"], stderr=subprocess.DEVNULL, timeout=10)
-    except (OSError, subprocess.SubprocessError):
-        now = b""
+def default_environment() -> Variables:
     files = [(path, text(path)) for path in ("/etc/systemd/system.conf", *drop_ins("system.conf.d"))]
     # systemd quotes values as $'...'.
-    return environment(
-        files, assignments(now.decode(errors="replace").replace("=$'", "='"), "systemctl set-environment")
-    )
+    now = output("systemctl", "show-environment").replace("=$'", "='")
+    return environment(files, assignments(now, "systemctl set-environment"))
 
 
-def drop_in(path):
+def drop_in(path: str) -> Json:
     """Return the settings of a drop-in, and what it needs that the host does not have."""
     pairs, missing = settings(text(path)), []
     for key, value in pairs:
@@ -88,7 +90,7 @@ def drop_in(path):
     return {"path": path, "keys": sorted({key for key, _ in pairs}), "missing": missing}
 
 
-def is_exempt(host, port, no_proxy):
+def is_exempt(host: str, port: Optional[int], no_proxy: str) -> bool:
     """Return whether Go connects to host without a proxy."""
     for entry in ["localhost", "127.0.0.0/8", "::1", *(each.strip().lower() for each in no_proxy.split(","))]:
         try:
@@ -101,29 +103,28 @@ def is_exempt(host, port, no_proxy):
     return False
 
 
-def proxy_for(url, variables):
+def proxy_for(url: str, variables: Variables) -> Tuple[str, str]:
     """Return the proxy that a service with these variables uses for url, and where it is set."""
 
-    def get(name):
+    def get(name: str) -> Tuple[str, str]:
         return next((variables[key] for key in (name.upper(), name) if variables.get(key, ("",))[0]), ("", ""))
 
     parts = urllib.parse.urlsplit(url)
-    return ("", "") if is_exempt(parts.hostname, parts.port, get("no_proxy")[0]) else get(parts.scheme + "_proxy")
+    return ("", "") if is_exempt(parts.hostname or "", parts.port, get("no_proxy")[0]) else get(parts.scheme + "_proxy")
 
 
-def fetch(url, variables, headers=(), *, verify=True):
+def fetch(url: str, variables: Variables, headers: Dict[str, str], *, verify: bool) -> bytes:
     proxy = proxy_for(url, variables)[0]
-    context = ssl.create_default_context() if verify else ssl._create_unverified_context()
-    context.verify_flags &= ~getattr(ssl, "VERIFY_X509_STRICT", 0)
+    context = trusting() if verify else ssl._create_unverified_context()
     proxies = urllib.request.ProxyHandler({url.partition(":")[0]: proxy} if proxy else {})
     opener = urllib.request.build_opener(proxies, urllib.request.HTTPSHandler(context=context))
-    return opener.open(urllib.request.Request(url, headers=dict(headers)), timeout=SECONDS).read(1 << 20)  # noqa: S310
+    return bytes(opener.open(urllib.request.Request(url, headers=headers), timeout=SECONDS).read(LARGEST))  # noqa: S310
 
 
-def attempt(target, url, variables, action):
+def attempt(target: str, url: str, variables: Variables, action: Callable[[], object]) -> Json:
     """Return what came of a request: an error if nothing answers, else the status."""
     proxy, source = proxy_for(url, variables)
-    result = {"target": target, "proxy": re.sub(r"^(\w+://|).*@", r"\1", proxy), "source": source}
+    result: Json = {"target": target, "proxy": re.sub(r"^(\w+://|).*@", r"\1", proxy), "source": source}
     try:
         action()
     except urllib.error.HTTPError as e:
@@ -134,12 +135,12 @@ def attempt(target, url, variables, action):
     return dict(result, status=200)
 
 
-def through_proxy(endpoint, variables):
+def through_proxy(endpoint: str, variables: Variables) -> Json:
     url = "https://%s/version" % endpoint
-    return attempt(endpoint, url, variables, lambda: fetch(url, variables, verify=False))
+    return attempt(endpoint, url, variables, lambda: fetch(url, variables, {}, verify=False))
 
 
-def manifest(url, variables, verify):
+def fetch_manifest(url: str, variables: Variables, *, verify: bool) -> None:
     try:
         fetch(url, variables, {"Accept": MANIFESTS}, verify=verify)
     except urllib.error.HTTPError as e:
@@ -147,23 +148,19 @@ def manifest(url, variables, verify):
         realm = challenge.pop("realm", "")
         if not realm.startswith(("https://", "http://")):
             raise
-        answer = json.loads(fetch(realm + "?" + urllib.parse.urlencode(challenge), variables, verify=verify).decode())
+        answer = json.loads(fetch(realm + "?" + urllib.parse.urlencode(challenge), variables, {}, verify=verify))
         token = answer.get("token") or answer.get("access_token")
         fetch(url, variables, {"Accept": MANIFESTS, "Authorization": "Bearer %s" % token}, verify=verify)
 
 
-def pull(image, variables, mirrors=None):
+def pull(image: str, variables: Variables, mirrors: Dict[str, List[str]]) -> Json:
     """Request the manifest of an image from its mirrors and its registry, as containerd does."""
-    registry, name, tag, digest = re.match(r"(?:(localhost|[^/]*[.:][^/]*)/)?([^:@]+):?([^@]*)@?(.*)", image).groups()
+    registry, name, tag, pinned = re.findall(r"^(?:(localhost|[^/]*[.:][^/]*)/)?([^:@]+):?([^@]*)@?(.*)", image)[0]
     registry = registry or "docker.io"
     name = "library/" + name if registry == "docker.io" and "/" not in name else name
     # The inventory's mirrors replace the host's file.
-    given = list((mirrors or {}).get(registry, ()))
-    own = (
-        []
-        if given
-        else list(filter(os.path.isdir, ("/etc/containerd/certs.d/" + each for each in (registry, "_default"))))
-    )
+    given, top = mirrors.get(registry, []), "/etc/containerd/certs.d/"
+    own = [] if given else list(filter(os.path.isdir, (top + registry, top + "_default")))
     hosts = text(own[0] + "/hosts.toml") if own else ""
     default = ["https://" + ("registry-1.docker.io" if registry == "docker.io" else registry)]
     default += ["http://" + registry] if is_exempt(registry.partition(":")[0], 0, "") else []
@@ -171,16 +168,15 @@ def pull(image, variables, mirrors=None):
     results = []
     for server in servers + (re.findall(r"(?m)^\s*server\s*=\s*[\"'](https?://[^\"']+)", hosts) or default):
         base = server.rstrip("/") + ("" if "/v2" in server else "/v2")
-        url = "%s/%s/manifests/%s?ns=%s" % (base, name, digest or tag or "latest", registry)
-        results.append(attempt(image, url, variables, lambda url=url: manifest(url, variables, not own)))
+        url = "%s/%s/manifests/%s?ns=%s" % (base, name, pinned or tag or "latest", registry)
+        results.append(attempt(image, url, variables, partial(fetch_manifest, url, variables, verify=not own)))
         if results[-1].get("status") == 200:
             break
     return min(results, key=lambda each: each.get("status", 1000))
 
 
-def main():
-    request, default = json.loads(sys.argv[1]), default_environment()
-    given = json.loads(sys.argv[2]) if sys.argv[2:] else {}
+def read(request: Json) -> Json:
+    default, given = default_environment(), request["environments"]
     # The exceptions of the login are not those of the services.
     for name in ("no_proxy", "NO_PROXY"):
         os.environ.pop(name, None)
@@ -197,8 +193,4 @@ def main():
                 proxied[proxy] = through_proxy(endpoint, variables[name])
     missing = [image for image in request["images"] if subprocess.call(["grep", "-qsF", "--", image, IMAGES])]
     pulls = [pull(image, variables["containerd.service"], request["mirrors"]) for image in missing]
-    print(json.dumps({"units": units, "proxied": list(proxied.values()), "pulls": pulls}))
-
-
-if __name__ == "__main__":
-    main()
+    return {"units": units, "proxied": list(proxied.values()), "pulls": pulls}

@@ -1,82 +1,63 @@
-"""Runs on a host by its own Python (3.6 and later, standard library only): its system and system services, as JSON.
-
-It reads the versions of Python, glibc, systemd and load balancers, and the settings of firewalld and NetworkManager.
-"""
+"""Read the versions of a host's system and load balancers, and the settings of firewalld and NetworkManager."""
 
 import glob
-import hashlib
 import json
 import os
 import platform
 import re
-import subprocess
-import sys
+from typing import Iterable, List, Optional, Sequence, Tuple
 
-PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-RECORDS = "/var/lib/scaler"
+from scaler.facts.scripts.common import (
+    RECORDS,
+    Json,
+    digest,
+    output,
+    read_text,
+)
+
 FIREWALLD = ("/etc/firewalld", "/usr/lib/firewalld")
 
 
-def text(path):
-    try:
-        with open(path, encoding="utf-8", errors="replace") as file:
-            return file.read()
-    except OSError:
-        return ""
+def query(*argv: str) -> str:
+    return output(*argv, seconds=15, with_errors=True)
 
 
-def output(*argv):
-    """Return what a program prints, errors included; empty if it fails."""
-    try:
-        done = subprocess.run(
-            argv,
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            timeout=15,
-            env={"PATH": PATH},
-        )
-    except (OSError, subprocess.TimeoutExpired):
-        return ""
-    return done.stdout.decode(errors="replace") if done.returncode == 0 else ""
-
-
-def version_in(words):
+def version_in(words: str) -> str:
     return "".join(re.findall(r"\d+(?:\.\d+)*", words)[:1])
 
 
-def state(unit):
+def state(unit: str) -> Tuple[bool, bool]:
     """Return whether a unit runs, and whether it starts at boot."""
-    shown = output("systemctl", "show", "-p", "ActiveState", "-p", "UnitFileState", unit).split()
+    shown = query("systemctl", "show", "-p", "ActiveState", "-p", "UnitFileState", unit).split()
     return "ActiveState=active" in shown, "UnitFileState=enabled" in shown
 
 
-def glibc():
+def glibc() -> str:
     try:
         return version_in(os.confstr("CS_GNU_LIBC_VERSION") or "")
     except (OSError, ValueError):
         return ""
 
 
-def may_lower_oom_score():
+def may_lower_oom_score() -> bool:
     """Try it in a process of its own, as runc does for each pod."""
-    return bool(output("sh", "-c", "echo 0 > /proc/$$/oom_score_adj && echo -998 > /proc/$$/oom_score_adj && echo yes"))
+    return bool(query("sh", "-c", "echo 0 > /proc/$$/oom_score_adj && echo -998 > /proc/$$/oom_score_adj && echo yes"))
 
 
-def service_ports(name, seen=()):
+def service_ports(name: str, seen: Tuple[str, ...] = ()) -> List[str]:
     """Return the ports and protocols of a service of firewalld."""
-    xml = next(filter(None, (text("%s/services/%s.xml" % (top, name)) for top in FIREWALLD)), "")
+    xml = next(filter(None, (read_text("%s/services/%s.xml" % (top, name)) for top in FIREWALLD)), "")
     found = []
     for tag, rest in re.findall(r"<(port|protocol|include)\s([^>]*)>", re.sub(r"(?s)<!--.*?-->", "", xml)):
         given = dict(re.findall(r"""(\w+)=["']([^"']*)""", rest))
         if tag != "include":
             found.append("/".join(filter(None, map(given.get, ("port", "protocol", "value")))))
-        elif given.get("service") not in (*seen, name):
-            found += service_ports(given.get("service"), (*seen, name))
+        elif given.get("service", "") not in (*seen, name):
+            found += service_ports(given.get("service", ""), (*seen, name))
     return found
 
 
-def zones(listing):
+def zones(listing: str) -> List[Json]:
     """Return the zones that --list-all-zones prints; the program has no other format."""
     found = []
     for name, body in re.findall(r"(?m)^(\S+).*\n((?:[ \t].*\n?)+)", listing):
@@ -95,23 +76,23 @@ def zones(listing):
     return found
 
 
-def firewalld():
+def firewalld() -> Optional[Json]:
     running, enabled = state("firewalld.service")
     if not running and not enabled:
         return None
-    settings = dict(re.findall(r"(?m)^(\w+)=(\S*)", text(FIREWALLD[0] + "/firewalld.conf")))
+    settings = dict(re.findall(r"(?m)^(\w+)=(\S*)", read_text(FIREWALLD[0] + "/firewalld.conf")))
     permanent = ("firewall-cmd", "--permanent") if running else ("firewall-offline-cmd",)
     return {
         "running": running,
         "default_zone": settings.get("DefaultZone", "public"),
         "nftables": settings.get("FirewallBackend") == "nftables",
         "has_policies": any(glob.glob(FIREWALLD[0] + each) for each in ("/policies/*.xml", "/direct.xml")),
-        "runtime": zones(output("firewall-cmd", "--list-all-zones")) if running else [],
-        "permanent": zones(output(*permanent, "--list-all-zones")),
+        "runtime": zones(query("firewall-cmd", "--list-all-zones")) if running else [],
+        "permanent": zones(query(*permanent, "--list-all-zones")),
     }
 
 
-def unmanaged(configuration):
+def unmanaged(configuration: str) -> List[str]:
     """Return the devices that NetworkManager leaves alone, from what --print-config prints."""
     lists = re.findall(r"(?m)^unmanaged-devices=(.*)", configuration)
     for section in re.findall(r"(?ms)^\[device[^\]]*\]$(.*?)(?=^\[|\Z)", configuration):
@@ -120,48 +101,41 @@ def unmanaged(configuration):
     return [each.strip() for line in lists for each in re.split("[;,]", line) if each.strip()]
 
 
-def network_manager():
+def network_manager() -> Optional[Json]:
     running, enabled = state("NetworkManager.service")
     if not running and not enabled:
         return None
-    return {"running": running, "unmanaged": unmanaged(output("NetworkManager", "--print-config"))}
+    return {"running": running, "unmanaged": unmanaged(query("NetworkManager", "--print-config"))}
 
 
-def may_be_edited(paths):
+def may_be_edited(paths: Iterable[str]) -> bool:
     """Return whether one of the files may differ from what scaler wrote; scaler_bundle decides that."""
-    records = json.loads(text(RECORDS + "/written") or "{}").get("files", {})
+    records = json.loads(read_text(RECORDS + "/written") or "{}").get("files", {})
     written_at = max([os.stat(path).st_mtime for path in glob.glob(RECORDS + "/*.json")] or [0])
     for path in filter(os.path.isfile, paths):
-        with open(path, "rb") as file:
-            digest = hashlib.sha256(file.read()).hexdigest()
-        if digest != records[path]["sha256"] if path in records else os.stat(path).st_mtime > written_at:
+        if digest(path) != records[path]["sha256"] if path in records else os.stat(path).st_mtime > written_at:
             return True
     return False
 
 
-def main():
-    request = json.loads(sys.argv[1])
-    release = dict(re.findall(r"""(?m)^(\w+)=["']?([^"'\n]*)""", text("/etc/os-release")))
-    facts = {
+def read(*, balancers: List[str], joins: bool, balancer_files: Sequence[str] = ()) -> Json:
+    release = dict(re.findall(r"""(?m)^(\w+)=["']?([^"'\r\n]*)""", read_text("/etc/os-release")))
+    facts: Json = {
         "os_id": release.get("ID", ""),
         "os_version": release.get("VERSION_ID", ""),
         "python": platform.python_version(),
-        "balancers": {name: version_in(output("/usr/sbin/" + name, "-v")) for name in request["balancers"]},
+        "balancers": {name: version_in(query("/usr/sbin/" + name, "-v")) for name in balancers},
     }
-    if request.get("balancer_files"):
-        facts["edited"] = may_be_edited(request["balancer_files"])
-    if request["joins"]:
-        container = text("/run/systemd/container").strip()
+    if balancer_files:
+        facts["edited"] = may_be_edited(balancer_files)
+    if joins:
+        container = read_text("/run/systemd/container").strip()
         facts.update(
             glibc=glibc(),
-            systemd_version=version_in(output("systemctl", "--version")),
+            systemd_version=version_in(query("systemctl", "--version")),
             container=container,
             may_lower_oom_score=not container or may_lower_oom_score(),
             firewalld=firewalld(),
             network_manager=network_manager(),
         )
-    print(json.dumps(facts))
-
-
-if __name__ == "__main__":
-    main()
+    return facts

@@ -1,8 +1,14 @@
-"""Run a script on a host, with the host's own Python, and read its output."""
+"""Run a function of a script in ``scaler/facts/scripts`` on a host, with the host's own Python, and read its result.
+
+The command is ``python - MODULE.FUNCTION``. The request and the scripts are sent on standard input, since arguments are
+limited in size, visible to all users, and logged by sudo.
+"""
 
 from __future__ import annotations
 
+import json
 import re
+from functools import cache
 from importlib.resources import files
 from typing import TYPE_CHECKING, TypeVar
 
@@ -13,10 +19,70 @@ from scaler.model import systems
 from scaler.model.base import Value
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Mapping
 
-    from scaler.gateways.ssh import Ssh
+    from scaler.gateways.ssh import Ssh, SshResult
     from scaler.model.inventory import Host
+
+T = TypeVar("T", bound=Value)
+# The exit status of a shell for a program that does not exist.
+_NOT_FOUND = 127
+_IMPORT = re.compile(r"^from scaler\.facts\.scripts\.(\w+) import ", re.MULTILINE)
+_LOADER = """\
+import sys
+sys.path[:] = [path for path in sys.path if path]  # without the login's directory
+import json, os, types
+for name, source in SOURCES:
+    module = sys.modules["scaler.facts.scripts." + name] = types.ModuleType(name)
+    exec(compile(source, name + ".py", "exec"), module.__dict__)
+result = getattr(module, sys.argv[1].partition(".")[2])(**json.loads(REQUEST))
+sys.stdout.write(json.dumps(result) + "\\n")
+sys.stdout.flush()
+os._exit(0)  # without waiting for a thread that hangs
+"""
+
+
+@cache
+def _sources(script: str) -> dict[str, str]:
+    """Return the text of ``script`` by name, after those of the scripts that it imports from."""
+    text = files("scaler").joinpath("facts", "scripts", f"{script}.py").read_text(encoding="utf-8")
+    return {name: source for each in _IMPORT.findall(text) for name, source in _sources(each).items()} | {script: text}
+
+
+def run(ssh: Ssh, host: Host, function: str, request: Mapping[str, object], *, timeout: float = 60) -> SshResult:
+    """Call ``function``, like ``running.read``, with ``request`` as its keyword arguments; its result is the output."""
+    sources = list(_sources(function.partition(".")[0]).items())
+    program = f"REQUEST = {json.dumps(request)!a}\nSOURCES = {sources!a}\n{_LOADER}"
+    return ssh.run(host, [host.connection.python, "-", function], stdin=program, timeout=timeout)
+
+
+def read(
+    ssh: Ssh,
+    host: Host,
+    function: str,
+    request: Mapping[str, object],
+    model: type[T],
+    *,
+    failed: str,
+    timeout: float = 60,
+) -> T:
+    """Return the result of ``function`` as ``model``; raises ScalerError, which says ``failed`` and the cause."""
+    result = run(ssh, host, function, request, timeout=timeout)
+    if result.status != 0:
+        hint = "install the package python3 there, or set ansible_python_interpreter"
+        raise ScalerError(f"{host.name}: {failed}: {cause(result)}", hint=hint if result.status == _NOT_FOUND else "")
+    try:
+        return model.model_validate_json(result.out)
+    except ValidationError as e:
+        # The error quotes the output, which may have a key.
+        first = e.errors(include_url=False, include_input=False)[0]
+        why = ": ".join(filter(None, [".".join(map(str, first["loc"])), first["msg"]]))
+        raise ScalerError(f"{host.name}: {failed}: unexpected output: {why}") from None
+
+
+def cause(result: SshResult) -> str:
+    """Return why Python failed: the last line of its traceback."""
+    return (result.err.strip().splitlines() or ["no output"])[-1]
 
 
 def must_be_usable(ssh: Ssh, host: Host, failed: str = "scripts cannot run") -> None:
@@ -35,37 +101,11 @@ def must_be_usable(ssh: Ssh, host: Host, failed: str = "scripts cannot run") -> 
     )
 
 
-T = TypeVar("T", bound=Value)
-# The exit status of a shell for a program that does not exist.
-_NOT_FOUND = 127
-
-
 def script(name: str) -> str:
-    """Return the text of the script ``name`` in ``scaler/facts/scripts``."""
-    return files("scaler").joinpath("facts", "scripts", f"{name}.py").read_text(encoding="utf-8")
+    """Return ``name``."""
+    return name
 
 
-def output_of(
-    ssh: Ssh,
-    host: Host,
-    words: Sequence[str],
-    model: type[T],
-    *,
-    failed: str,
-    nonsense: str,
-    stdin: str = "",
-    timeout: float = 60,
-) -> T:
-    """Run the host's Python with ``words`` and return its output.
-
-    Raises ScalerError: ``failed`` if it does not run, ``nonsense`` if its output is not what was expected.
-    """
-    result = ssh.run(host, [host.connection.python, *words], stdin=stdin, timeout=timeout)
-    if result.status != 0:
-        why = (result.err.strip().splitlines() or ["no output"])[-1]
-        hint = "install the package python3 there, or set ansible_python_interpreter"
-        raise ScalerError(f"{host.name}: {failed}: {why}", hint=hint if result.status == _NOT_FOUND else "")
-    try:
-        return model.model_validate_json(result.out)
-    except ValidationError as e:
-        raise ScalerError(f"{host.name}: {nonsense}: {e.errors(include_url=False)[0]['msg']}") from e
+def output_of(ssh: Ssh, host: Host, _: object, model: type[T], *, failed: str, stdin: str, **__: object) -> T:
+    """Call ``read`` for a script without a request."""
+    return read(ssh, host, f"{stdin}.read", {}, model, failed=failed)

@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import json
 from http import HTTPStatus
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
-from scaler.errors import ScalerError
 from scaler.gateways.ssh import host_script
 from scaler.model.base import Value
 
@@ -47,9 +45,19 @@ class Answer(Value):
         return "" if self.status in {HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN} else self.error
 
 
-def send(ssh: Ssh, host: Host, asks: Sequence[Request], *, seconds: float = 5.0) -> list[Answer]:
-    """Send all requests in ``asks`` from ``host``, one after another, each with a timeout of ``seconds``."""
-    return [Answer.model_validate(item) for item in _run(ssh, host, {"asks": _dumped(asks), "seconds": seconds})]
+class _Responses(Value):
+    responses: list[Answer]
+
+
+class _Clients(Value):
+    clients: list[tuple[str, int]]
+
+
+def send(ssh: Ssh, host: Host, requests: Sequence[Request], *, seconds: float = 5.0) -> list[Answer]:
+    """Send ``requests`` from ``host``, one after another, each with a timeout of ``seconds``."""
+    request = {"requests": [each.model_dump() for each in requests], "seconds": seconds}
+    failed = "it could not connect to others over HTTPS"
+    return host_script.read(ssh, host, "https.send", request, _Responses, failed=failed, timeout=120).responses
 
 
 def listen(
@@ -60,27 +68,13 @@ def listen(
     Only clients count that have a certificate of the same CA and request ``path``. It ends when each port had requests
     from ``clients`` of them, or after ``seconds``. It waits for a port that is in use, also for ``seconds`` at most.
     """
-    data = {
-        "listen": list(ports),
-        **files,
+    request = {
+        "ports": list(ports),
+        "files": dict(files),
         "address": host.address,
         "path": path,
         "clients": clients * len(ports),
         "seconds": seconds,
     }
-    return [(str(peer), int(port)) for peer, port in _run(ssh, host, data)]
-
-
-def _dumped(asks: Sequence[Request]) -> list[dict[str, Any]]:
-    return [each.model_dump() for each in asks]
-
-
-def _run(ssh: Ssh, host: Host, data: dict[str, Any]) -> list[Any]:
-    script = host_script.script("https")
-    # The script is an argument, so that standard input is free for the data.
-    result = ssh.run(host, [host.connection.python, "-c", script], stdin=json.dumps(data), timeout=120)
-    if result.status != 0:
-        why = (result.err.strip().splitlines() or ["no output"])[-1]
-        raise ScalerError(f"{host.name}: it could not connect to others over HTTPS: {why}")
-    answer: list[Any] = json.loads(result.out)
-    return answer
+    failed = "it could not listen for HTTPS"
+    return host_script.read(ssh, host, "https.listen", request, _Clients, failed=failed, timeout=120).clients

@@ -10,6 +10,7 @@ import json
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import ScalerError
+from scaler.gateways.ssh import host_script
 
 if TYPE_CHECKING:
     from scaler.gateways.ssh import Ssh
@@ -48,6 +49,5 @@ def heard(ssh: Ssh, host: Host) -> tuple[Advert, ...]:
     argv = [host.connection.python, "-c", _LISTEN, host.address, str(SECONDS)]
     result = ssh.run(host, argv, timeout=30)
     if result.status != 0:
-        why = (result.err.strip().splitlines() or ["no output"])[-1]
-        raise ScalerError(f"{host.name}: VRRP cannot be listened for: {why}")
+        raise ScalerError(f"{host.name}: VRRP cannot be listened for: {host_script.cause(result)}")
     return tuple(Advert(source, router) for source, router in json.loads(result.out))

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import re
 from functools import cached_property
 from typing import TYPE_CHECKING
@@ -89,14 +88,5 @@ def find(
     secrets: bool = False,
 ) -> Found:
     """Read ``components`` and ``paths`` on ``host``; with a ``pod_network`` also what sets that up."""
-    wanted = {"components": components, "pod_network": pod_network, "paths": list(paths), "secrets": secrets}
-    return host_script.output_of(
-        ssh,
-        host,
-        ["-", json.dumps(wanted)],
-        Found,
-        failed="its files could not be read",
-        nonsense="unexpected output about its files",
-        stdin=host_script.script("files"),
-        timeout=120,
-    )
+    request = {"names": components, "pod_network": pod_network, "paths": list(paths), "secrets": secrets}
+    return host_script.read(ssh, host, "files.read", request, Found, failed="its files could not be read", timeout=120)

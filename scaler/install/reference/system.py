@@ -77,14 +77,8 @@ def warnings(
 
 
 def _read(ssh: Ssh, host: Host, places: Sequence[str]) -> System:
-    return host_script.output_of(
-        ssh,
-        host,
-        ["-", *places],
-        System,
-        failed="its files could not be read",
-        nonsense="unexpected output about its files",
-        stdin=host_script.script("identity"),
+    return host_script.read(
+        ssh, host, "identity.read", {"places": places}, System, failed="its files could not be read"
     )
 
 

@@ -124,15 +124,8 @@ def own_words(host: Host) -> list[str]:
 
 def read(ssh: Ssh, host: Host, components: Sequence[str], paths: Iterable[str] = ()) -> Setup:
     """Read those of ``components`` that run on ``host``, with their files and those at ``paths``."""
-    found = host_script.output_of(
-        ssh,
-        host,
-        ["-c", host_script.script("parity")],
-        Found,
-        failed="its settings could not be read",
-        nonsense="unexpected output about its settings",
-        stdin=json.dumps({"components": components, "paths": list(paths), "own": own_words(host)}),
-    )
+    request = {"names": components, "paths": list(paths), "own": own_words(host)}
+    found = host_script.read(ssh, host, "parity.read", request, Found, failed="its settings could not be read")
     return Setup(host, found)
 
 

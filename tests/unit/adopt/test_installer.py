@@ -8,8 +8,8 @@ import pytest
 
 from scaler.adopt import commands, installer
 from scaler.errors import InputError
+from scaler.facts.scripts.adopt import has_marker
 from scaler.gateways import inventory
-from scaler.gateways.ssh import host_script
 from tests.unit.adopt import readings
 
 if TYPE_CHECKING:
@@ -59,11 +59,7 @@ def test_the_installer_follows_from_hosts_and_api(markers: list[str], expected: 
 def test_the_script_finds_files_directories_and_text(tmp_path: Path) -> None:
     (tmp_path / "hosts").write_text("### BEGIN BLOCK\n")
     there = [str(tmp_path), f"{tmp_path}/hosts", f"{tmp_path}/hosts:BEGIN BLOCK"]
-    markers = "|".join([*there, f"{tmp_path}/missing", f"{tmp_path}/hosts:other"])
-    script = host_script.script("adopt").replace("{MARKERS}", markers)
-    names: dict[str, Any] = {}
-    exec(script.removesuffix("main()\n"), names)  # noqa: S102 - scaler's own script
-    assert names["markers"]() == there
+    assert list(filter(has_marker, [*there, f"{tmp_path}/missing", f"{tmp_path}/hosts:other"])) == there
 
 
 def test_masters_of_kubespray_are_left_to_its_playbooks() -> None:

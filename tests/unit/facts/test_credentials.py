@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import base64
-import subprocess
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any
 
@@ -14,17 +13,14 @@ from cryptography.x509.oid import ExtendedKeyUsageOID
 from scaler.facts import credentials
 from scaler.facts.credentials import ClusterIdentity
 from scaler.facts.node_parts import Parts
-from scaler.gateways.ssh import SshResult
 from scaler.pki import certificates
 from scaler.pki.certificates import Subject
 from tests.fakes.context import host
-from tests.pythons import HOST_PYTHON
+from tests.fakes.ssh import ThisMachine
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
     from pathlib import Path
 
-    from scaler.model.inventory import Host
     from scaler.pki.certificates import Pair
 
 NOW = datetime(2026, 3, 1, tzinfo=UTC)
@@ -64,24 +60,11 @@ def embedded(pair: Pair) -> dict[str, str]:
     return {"client-certificate-data": data(pair.certificate), "client-key-data": data(pair.key)}
 
 
-class Here:
-    """A host that is this machine."""
-
-    def __init__(self) -> None:
-        self.said = ""
-
-    def run(self, _host: Host, argv: Sequence[str], *, stdin: str = "", timeout: float = 60) -> SshResult:
-        command = [HOST_PYTHON, *argv[1:]]
-        done = subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=timeout, check=False)
-        self.said = done.stdout
-        return SshResult(done.returncode, done.stdout, done.stderr)
-
-
 class Disk:
     """Files of a host below a directory, where the places to search are too."""
 
     def __init__(self, root: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-        self.root, self.ssh = root, Here()
+        self.root, self.ssh = root, ThisMachine()
         for name in ("OF_NODES", "OF_OTHERS"):
             monkeypatch.setattr(credentials, name, tuple(f"{root}{place}" for place in getattr(credentials, name)))
 
@@ -148,9 +131,9 @@ def test_what_the_nodes_parts_log_in_with_and_every_kubeconfig_of_the_cluster_is
         },
         True,
     )
-    assert "a token of calico's" not in disk.ssh.said
-    assert data(admin.key) not in disk.ssh.said
-    assert admin.key.decode().splitlines()[1] not in disk.ssh.said
+    assert "a token of calico's" not in disk.ssh.output
+    assert data(admin.key) not in disk.ssh.output
+    assert admin.key.decode().splitlines()[1] not in disk.ssh.output
 
 
 def test_kubeconfigs_that_point_at_files_are_followed(disk: Disk, ca: Pair) -> None:

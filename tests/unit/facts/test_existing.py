@@ -14,13 +14,12 @@ import pytest
 
 from scaler.facts import existing
 from scaler.gateways.local.files import sha256
-from scaler.gateways.ssh import SshResult
 from scaler.pki.certificates import SERVER, Subject, issue, new_ca
 from tests.fakes import context
-from tests.pythons import HOST_PYTHON
+from tests.fakes.ssh import ThisMachine
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Iterator
     from pathlib import Path
 
     from scaler.model.inventory import Cluster, Host
@@ -30,19 +29,10 @@ M1, E1, LB = context.host("m1", 1), context.host("e1", 2), context.host("lb1", 3
 OURS, THEIRS = (new_ca(name, datetime.now(UTC)) for name in ("prod-ca", "kubernetes"))
 
 
-class Rooted:
-    """A host that is this machine, with its files below a directory, and only the process ``pid`` on it."""
-
-    def __init__(self, root: Path, pid: int = 0) -> None:
-        self._root, self._pid = root, pid
-
-    def run(self, _host: Host, argv: Sequence[str], *, stdin: str = "", timeout: float = 60) -> SshResult:
-        script = argv[2].replace("/proc/[0-9]*/", f"/proc/{self._pid}/")
-        for place in ("/etc/kubernetes", "/var/lib/etcd", "/var/lib/scaler", "/root/.kube"):
-            script = script.replace(f'"{place}', f'"{self._root}{place}')
-        argv = [HOST_PYTHON, "-c", script, *argv[3:]]
-        done = subprocess.run(argv, input=stdin, capture_output=True, text=True, timeout=timeout, check=False)
-        return SshResult(done.returncode, done.stdout, done.stderr)
+def rooted(root: Path, *pids: int) -> ThisMachine:
+    """Return this machine with its files below ``root``, and only the processes ``pids``."""
+    places = ("/etc/kubernetes", "/var/lib/etcd", "/var/lib/scaler", "/root/.kube")
+    return ThisMachine(pids, {f'"{place}': f'"{root}{place}' for place in places})
 
 
 class ApiServer(BaseHTTPRequestHandler):
@@ -98,7 +88,7 @@ def cluster(root: Path, endpoint: int = 1) -> Cluster:
 
 def conflicts(root: Path, host: Host = M1, *, pid: int = 0, endpoint: int = 1) -> list[str]:
     known = cluster(root, endpoint)
-    return list(existing.conflicts(existing.inspect(Rooted(root, pid), host, known), host, known))
+    return list(existing.conflicts(existing.inspect(rooted(root, pid), host, known), host, known))
 
 
 def write(path: Path, text: str) -> None:

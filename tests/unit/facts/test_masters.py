@@ -10,7 +10,7 @@ from scaler.errors import ScalerError
 from scaler.facts import running as masters
 from scaler.gateways.ssh import SshResult
 from tests.fakes.context import host
-from tests.pythons import HOST_PYTHON
+from tests.fakes.ssh import ThisMachine
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -26,26 +26,9 @@ class Printing:
         self._said = said
 
     def run(self, host: Host, argv: Sequence[str], *, stdin: str = "", timeout: float = 60) -> SshResult:
-        del host, timeout
-        assert argv[-1] == "-"
-        assert "glob" in stdin
+        del host, stdin, timeout
+        assert argv[-1] == "running.commands"
         return self._said
-
-
-class Here:
-    """A host that is this machine with one process, since a lab's masters may run here too."""
-
-    def __init__(self, pid: int) -> None:
-        self._pid = pid
-
-    def run(self, host: Host, argv: Sequence[str], *, stdin: str = "", timeout: float = 60) -> SshResult:
-        del host, argv
-        assert "/proc/[0-9]*/cmdline" in stdin
-        stdin = stdin.replace("/proc/[0-9]*/cmdline", f"/proc/{self._pid}/cmdline")
-        done = subprocess.run(
-            [HOST_PYTHON, "-"], input=stdin, capture_output=True, text=True, timeout=timeout, check=False
-        )
-        return SshResult(done.returncode, done.stdout, done.stderr)
 
 
 @pytest.fixture
@@ -67,7 +50,7 @@ def running(tmp_path: Path) -> Iterator[int]:
 
 
 def test_reads_the_flags_of_a_running_component(running: int) -> None:
-    told = masters.read_flags(Here(running), host("m1", 1))
+    told = masters.read_flags(ThisMachine([running]), host("m1", 1))
     flags = told.components["kube-apiserver"]
     assert flags["allow-privileged"] == "true"
     assert flags["v"] == "2"
@@ -84,8 +67,8 @@ def test_a_machine_without_a_control_plane_runs_nothing() -> None:
     [
         (SshResult(127, "", "sh: 1: python3: not found\n"), "m1: its components could not be read: sh: 1: python3"),
         (SshResult(1, "", ""), "m1: its components could not be read: no output"),
-        (SshResult(0, "Welcome!", ""), "m1: unexpected output from the component probe"),
-        (SshResult(0, json.dumps({"components": []}), ""), "m1: unexpected output from the component probe"),
+        (SshResult(0, "Welcome!", ""), "m1: its components could not be read: unexpected output"),
+        (SshResult(0, json.dumps({"components": []}), ""), "m1: its components could not be read: unexpected output"),
     ],
 )
 def test_a_host_that_cannot_tell_is_named(said: SshResult, told: str) -> None:

@@ -2,47 +2,28 @@
 
 from __future__ import annotations
 
-import subprocess
 from typing import TYPE_CHECKING
 
 import pytest
 
 from scaler.facts import node_parts
-from scaler.gateways.ssh import SshResult
 from tests.fakes.context import host
-from tests.pythons import HOST_PYTHON
+from tests.fakes.ssh import ThisMachine
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
     from pathlib import Path
 
-    from scaler.model.inventory import Host
 
 BIN = "/opt/node/bin"
-
-
-class Rooted:
-    """A host that is this machine, its units and files those below a directory, without processes."""
-
-    def __init__(self, root: Path) -> None:
-        self._root = root
-
-    def run(self, _host: Host, argv: Sequence[str], *, stdin: str = "", timeout: float = 60) -> SshResult:
-        assert argv[-1] == "-"
-        for place in ("/etc/systemd/system", "/usr/lib/systemd/system", "/lib/systemd/system"):
-            stdin = stdin.replace(f'"{place}",', f'"{self._root}{place}",')
-        stdin = stdin.replace("/proc/[0-9]*/cmdline", "/proc/0/cmdline")
-        done = subprocess.run(
-            [HOST_PYTHON, "-"], input=stdin, capture_output=True, text=True, timeout=timeout, check=False
-        )
-        return SshResult(done.returncode, done.stdout, done.stderr)
 
 
 def inspect(root: Path, files: dict[str, str]) -> node_parts.Parts:
     for path, text in files.items():
         (root / path).parent.mkdir(parents=True, exist_ok=True)
         (root / path).write_text(text.replace("ROOT", str(root)))
-    return node_parts.inspect(Rooted(root), host("n1", 1))
+    places = ("/etc/systemd/system", "/usr/lib/systemd/system", "/lib/systemd/system")
+    ssh = ThisMachine((), {f'"{place}",': f'"{root}{place}",' for place in places})
+    return node_parts.inspect(ssh, host("n1", 1))
 
 
 def test_flags_in_a_unit_and_fields_of_the_configuration(tmp_path: Path) -> None:

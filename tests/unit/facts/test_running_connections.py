@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import socket
 import subprocess
 from contextlib import contextmanager
@@ -9,9 +10,10 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.facts import running
+from scaler.facts import local_balancer, running
+from tests.fakes.ssh import ThisMachine
 from tests.pythons import HOST_PYTHON
-from tests.unit.facts.scripts.test_running_script import M1, Here
+from tests.unit.facts.scripts.test_running_script import M1
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -19,7 +21,7 @@ if TYPE_CHECKING:
 
 
 @contextmanager
-def process(name: str, *words: str) -> Iterator[None]:
+def process(name: str, *words: str) -> Iterator[int]:
     """Run a process that is called ``name`` and has these arguments."""
     script = "import sys; print(flush=True); sys.stdin.read()"
     argv = [name, "-c", script, *words]
@@ -27,7 +29,7 @@ def process(name: str, *words: str) -> Iterator[None]:
         assert started.stdout
         started.stdout.readline()
         try:
-            yield
+            yield started.pid
         finally:
             started.communicate()
 
@@ -45,10 +47,10 @@ def test_established_connections_to_the_api_servers_port_are_told_with_both_addr
     ) as server:
         port = server.getsockname()[1]
         with (
-            process("kube-apiserver", f"--secure-port={port}"),
+            process("kube-apiserver", f"--secure-port={port}") as pid,
             socket.create_connection((own, port), source_address=(client, 0)),
         ):
-            assert running.inspect(Here(), M1, etcd=False).api_connections == ((own, client),)
+            assert running.inspect(ThisMachine([pid]), M1, etcd=False).api_connections == ((own, client),)
 
 
 def test_the_kubeconfigs_of_kubelet_and_kube_proxy_are_told_with_their_server_and_nothing_else(tmp_path: Path) -> None:
@@ -57,12 +59,46 @@ def test_the_kubeconfigs_of_kubelet_and_kube_proxy_are_told_with_their_server_an
         (tmp_path / f"{name}.kubeconfig").write_text(f"{cluster}users:\n- user:\n    client-key-data: c2VjcmV0\n")
     (tmp_path / "proxy.yaml").write_text(f"clientConnection:\n  kubeconfig: {tmp_path}/proxy.kubeconfig\n")
     with (
-        process("kubelet", f"--kubeconfig={tmp_path}/kubelet.kubeconfig"),
-        process("kube-proxy", f"--config={tmp_path}/proxy.yaml"),
+        process("kubelet", f"--kubeconfig={tmp_path}/kubelet.kubeconfig") as kubelet,
+        process("kube-proxy", f"--config={tmp_path}/proxy.yaml") as proxy,
     ):
-        seen = running.inspect(Here(), M1, etcd=False)
+        seen = running.inspect(ThisMachine([kubelet, proxy]), M1, etcd=False)
     assert seen.kubeconfigs == {
         "kubelet": (f"{tmp_path}/kubelet.kubeconfig", "https://kubelet.example:6443"),
         "kube-proxy": (f"{tmp_path}/proxy.kubeconfig", "https://proxy.example:6443"),
     }
     assert "c2VjcmV0" not in seen.model_dump_json()
+
+
+def test_status_and_add_master_read_repeated_flags_as_the_program_does() -> None:
+    words = [
+        "--etcd-servers=https://a:2379",
+        "--etcd-servers",
+        "https://b:2379",
+        "--etcd-prefix=/a",
+        "--etcd-prefix=/b",
+    ]
+    tokens = ["--enable-bootstrap-token-auth", "--enable-bootstrap-token-auth=false"]
+    with process("kube-apiserver", *words, *tokens) as pid:
+        status, master = running.inspect(ThisMachine([pid]), M1, etcd=False), running.read_flags(ThisMachine([pid]), M1)
+    assert status.etcd_servers == master.etcd_servers == ("https://a:2379", "https://b:2379")
+    assert master.components["kube-apiserver"]["etcd-prefix"] == "/b"
+    assert status.refuses_tokens
+
+
+def test_status_and_add_master_do_not_count_an_api_server_in_a_container() -> None:
+    with process("kube-apiserver", "--etcd-servers=https://a:2379") as pid:
+        other = f"lambda at: 'pid:[1]' if at == '/proc/{pid}/ns/pid' else readlink(at)"
+        ssh = ThisMachine([pid], first=f"readlink = os.readlink; os.readlink = {other}")
+        status, master = running.inspect(ssh, M1, etcd=False), running.read_flags(ssh, M1)
+    assert status.components == master.components == {}
+    assert master.pods["kube-apiserver"]["etcd-servers"] == "https://a:2379"
+
+
+def test_a_port_is_listed_with_the_service_that_listens_there() -> None:
+    unit = {'re.findall(r"/([^/\\\\n]+\\\\.service)", self.read("cgroup"))': '["kube-lb.service"]'}
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        found = local_balancer.find(
+            ThisMachine([os.getpid()], unit), M1, f"https://localhost:{server.getsockname()[1]}"
+        )
+    assert found == local_balancer.LocalBalancer("kube-lb.service", dedicated=False)

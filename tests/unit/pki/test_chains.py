@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import base64
-import json
 import ssl
 from codecs import BOM_UTF8
 from datetime import UTC, datetime
-from importlib.resources import files
 from typing import TYPE_CHECKING, Any
 
 import grpc
@@ -22,7 +20,9 @@ from scaler.app.status import collect
 from scaler.autoscaler.externalgrpc.server import Certificates, listening
 from scaler.errors import InputError
 from scaler.facts.credentials import ClusterIdentity
+from scaler.facts.scripts import existing, probe
 from scaler.gateways.kube import kubeconfig
+from scaler.gateways.ssh import https
 from scaler.pki import alike
 from scaler.pki.certificates import CLIENT, SERVER, Pair, Subject, check_ca, issue
 from scaler.pki.names import check_leaf
@@ -32,7 +32,7 @@ from scaler.steps.workers import issue_credentials
 from tests.certificates import create_ca, saved_on_windows
 from tests.fakes.context import Fakes, hosts
 from tests.fakes.control_plane import FakeControlPlane
-from tests.unit.pki.test_foreign_ca import Pki, https, serving
+from tests.unit.pki.test_foreign_ca import HERE, STRICT_HOST, Pki, serving
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -92,22 +92,18 @@ def test_the_scripts_on_hosts_trust_what_kubernetes_trusts(tmp_path: Path, bundl
     pki, path = Pki(tmp_path), tmp_path / "kubeconfig"
     for name, content in (("peer.crt", LEAF.certificate), ("peer.key", LEAF.key), ("ca.crt", bundle)):
         (tmp_path / name).write_bytes(content)
-    probe, existing = (
-        of_script(files("scaler.facts.scripts").joinpath(f"{name}.py").read_text(encoding="utf-8"))
-        for name in ("probe", "existing")
-    )
     routes = of_script((assets.TEMPLATES / "routed" / "pod-routes.py").read_text(encoding="utf-8"))
     with serving(pki) as port:
         server = f"127.0.0.1:{port}"
         user = kubeconfig.embedded(*LEAF)
         path.write_bytes(kubeconfig.written(f"https://{server}", base64.b64encode(bundle).decode(), user))
         ca = kubeconfig.read(path).ca.decode()
-        ask = {"address": "127.0.0.1", "port": port, "name": "", "path": "/", "certificate": ""}
-        asks = [ask | {"ca": ca, "ca_file": ""}, ask | {"ca": "", "ca_file": str(tmp_path / "ca.crt")}]
-        with https({"asks": asks, "seconds": 5}) as asking:
-            assert asking.stdout
-            trusted = [answer["status"] == 200 for answer in json.loads(asking.stdout.read() or "[]")]
-        trusted += [probe["reach"](server, ca)["error"] == "", existing["answer"](server, ca)["trusted"]]
+        requests = [
+            https.Request(address="127.0.0.1", port=port, path="/", ca=ca),
+            https.Request(address="127.0.0.1", port=port, path="/", ca_file=str(tmp_path / "ca.crt")),
+        ]
+        trusted = [response.status == 200 for response in https.send(STRICT_HOST, HERE, requests)]
+        trusted += [probe.reach(server, ca)["error"] == "", existing.probe_api(server, ca)["trusted"]]
         connection = routes["connect"](str(path))
         try:
             connection.connect()

@@ -6,12 +6,10 @@ import base64
 import hashlib
 import json
 import ssl
-import subprocess
 import threading
 from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
-from importlib.resources import files
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -21,7 +19,11 @@ from cryptography.x509.oid import NameOID
 
 from scaler import assets
 from scaler.gateways.local.process import run
+from scaler.gateways.parallel import Threads
+from scaler.gateways.ssh import host_script, https
+from scaler.model.inventory import Connection, Host
 from scaler.pki.certificates import CLIENT, SERVER, Pair, Subject, issue, new_key, pem
+from tests.fakes.ssh import ThisMachine
 from tests.pythons import HOST_PYTHON
 from tests.servers.autoscaler import free_port
 
@@ -40,6 +42,8 @@ def strict(*arguments, **named):
     return made
 ssl.create_default_context = strict
 """
+STRICT_HOST = ThisMachine(first=STRICT)
+HERE = Host(name="here", connection=Connection.model_construct(address="127.0.0.1", python=HOST_PYTHON))
 
 
 def foreign_ca(identifier: bytes | None = None) -> Pair:
@@ -105,42 +109,21 @@ def serving(pki: Pki) -> Iterator[int]:
 
 
 def test_a_host_reaches_the_api_through_a_certificate_of_such_a_ca(pki: Pki) -> None:
-    script = files("scaler.facts.scripts").joinpath("probe.py").read_text(encoding="utf-8")
-    probe: dict[str, Any] = {"__name__": "probe"}
-    exec(STRICT + script.rstrip().removesuffix("main()"), probe)  # noqa: S102 - our own file
     with serving(pki) as port:
-        assert probe["reach"](f"127.0.0.1:{port}", pki.ca)["error"] == ""
-
-
-def https(told: dict[str, Any]) -> subprocess.Popen[str]:
-    script = STRICT + files("scaler.facts.scripts").joinpath("https.py").read_text(encoding="utf-8")
-    process = subprocess.Popen([HOST_PYTHON, "-c", script], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
-    assert process.stdin
-    process.stdin.write(json.dumps(told))
-    process.stdin.close()
-    return process
+        result = host_script.run(STRICT_HOST, HERE, "probe.reach", {"endpoint": f"127.0.0.1:{port}", "ca": pki.ca})
+    assert json.loads(result.out)["error"] == ""
 
 
 def test_members_of_etcd_with_certificates_of_such_a_ca_reach_each_other(pki: Pki) -> None:
     port = free_port()
-    where = {"ca_file": f"{pki.directory}/ca.crt", "address": "127.0.0.1", "path": "/new"}
-    where |= {"certificate": f"{pki.directory}/peer.crt", "key": f"{pki.directory}/peer.key"}
-    listener = https({**where, "listen": [port], "clients": 1, "seconds": 20})
-    ask = {"address": "127.0.0.1", "port": port, "name": "", "path": "/new", "ca": "", "ca_file": ""}
-    ask |= {"ca_file": f"{pki.directory}/ca.crt"}
-    ask |= {"certificate": f"{pki.directory}/peer.crt", "key": f"{pki.directory}/peer.key"}
-    asked = {"asks": [ask], "seconds": 5}
-    while listener.poll() is None:
-        asking = https(asked)
-        assert asking.stdout
-        (answer,) = json.loads(asking.stdout.read())
-        asking.wait()
-        if answer["status"] == 200:
-            break
-        assert "refused" in answer["error"], answer  # it does not listen yet
-    assert listener.stdout
-    assert json.loads(listener.stdout.read()) == [["127.0.0.1", port]]
-    listener.wait()
+    names = {"ca_file": "ca.crt", "certificate": "peer.crt", "key": "peer.key"}
+    files = {key: f"{pki.directory}/{name}" for key, name in names.items()}
+    request = https.Request(address="127.0.0.1", port=port, path="/new", **files)
+    with Threads(1) as pool:
+        listener = pool.submit(https.listen, STRICT_HOST, HERE, [port], files=files, path="/new", clients=1, seconds=20)
+        while not listener.done() and (error := https.send(STRICT_HOST, HERE, [request])[0].error):
+            assert "refused" in error  # it does not listen yet
+    assert listener.result() == [("127.0.0.1", port)]
 
 
 def test_routes_to_pods_are_read_from_an_api_server_with_such_a_ca(pki: Pki) -> None:

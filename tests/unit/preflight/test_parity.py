@@ -9,31 +9,13 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler.facts.scripts import parity
-from scaler.gateways.ssh import SshResult
 from scaler.preflight.parity import setups
 from scaler.preflight.parity.compare import Comparison, compared_files
 from tests.fakes.context import host
-from tests.pythons import HOST_PYTHON
+from tests.fakes.ssh import ThisMachine
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
     from pathlib import Path
-
-    from scaler.model.inventory import Host
-
-
-class Local:
-    """This machine as a host."""
-
-    output = ""
-
-    def run(self, host: Host, argv: Sequence[str], *, stdin: str = "", timeout: float = 60) -> SshResult:
-        del host
-        done = subprocess.run(
-            [HOST_PYTHON, *argv[1:]], input=stdin, capture_output=True, text=True, timeout=timeout, check=False
-        )
-        self.output = done.stdout
-        return SshResult(done.returncode, done.stdout, done.stderr)
 
 
 def test_reads_a_process_and_follows_its_files_without_sending_their_content(tmp_path: Path) -> None:
@@ -49,7 +31,7 @@ def test_reads_a_process_and_follows_its_files_without_sending_their_content(tmp
     for file, text in files.items():
         (tmp_path / file).write_text(text)
     argv = [name, "-c", "echo; read line", "sh", "--config", f"{tmp_path}/admission.yaml", "--name=https://a"]
-    pipe, ssh, variables = subprocess.PIPE, Local(), {"GOGC": "50", "OPTS": "--v=2", "URL": "https://a"}
+    pipe, ssh, variables = subprocess.PIPE, ThisMachine(), {"GOGC": "50", "OPTS": "--v=2", "URL": "https://a"}
     with subprocess.Popen(argv, executable="/bin/sh", stdin=pipe, stdout=pipe, env=variables) as process:
         assert process.stdout
         process.stdout.readline()

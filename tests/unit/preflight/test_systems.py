@@ -17,24 +17,20 @@ from scaler.app import preflight
 from scaler.facts.scripts import system
 from scaler.gateways.local import releases
 from scaler.gateways.local.elf import glibc_needed
-from scaler.gateways.ssh import SshResult
 from scaler.model.firewalld import Zone
 from scaler.model.state import NO_CLUSTER
 from scaler.preflight import Finding, examine, probe
 from scaler.steps.base import worker_binaries
 from tests.fakes import context
 from tests.fakes.session import session
-from tests.pythons import HOST_PYTHON
+from tests.fakes.ssh import ThisMachine
 from tests.unit.examples import N1, cluster, settings
 from tests.unit.preflight.test_preflight import CALICO, subject
 from tests.unit.releases import archive, serve, stand_in
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from pytest_httpserver import HTTPServer
 
-    from scaler.model.inventory import Host
 
 SCRIPT: Any = system
 # As firewalld 1.3 prints it, without some empty fields.
@@ -208,19 +204,6 @@ def test_containerd_from_the_store_must_start_with_the_hosts_glibc(
     remedy = "set containerd_static: true, then run: scaler inventory digests"
     assert [each.remedy for each in findings if each.check == "runtime"] == [remedy] * refused
     assert ("containerd-static" in {file.component for file in worker_binaries(own)}) == static
-
-
-class ThisMachine:
-    """Runs the commands of a host here, and keeps their arguments."""
-
-    def __init__(self) -> None:
-        self.arguments: list[str] = []
-
-    def run(self, host: Host, argv: Sequence[str], *, stdin: str = "", timeout: float = 60) -> SshResult:
-        self.arguments += argv
-        words = [HOST_PYTHON if word == host.connection.python else word for word in argv]
-        done = subprocess.run(words, input=stdin, capture_output=True, text=True, timeout=timeout, check=False)
-        return SshResult(done.returncode, done.stdout, done.stderr)
 
 
 def pulls(ssh: ThisMachine, **variables: Any) -> Any:

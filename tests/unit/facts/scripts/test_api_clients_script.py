@@ -14,8 +14,9 @@ import pytest
 import yaml
 
 from scaler.facts import api_clients
+from tests.fakes.ssh import ThisMachine
 from tests.pythons import HOST_PYTHON
-from tests.unit.facts.scripts.test_running_script import M1, Here
+from tests.unit.facts.scripts.test_running_script import M1
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -26,11 +27,9 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host
 
 SECRET = "c2VjcmV0"
-# The script sees only the processes and the names of a test.
+# The script sees only the names of a test.
 ISOLATE = """
-import os, socket, threading
-listdir = os.listdir
-os.listdir = lambda path: {pids} if path == "/proc" else listdir(path)
+import socket, threading
 def getaddrinfo(name, port):
     if name == "hangs.example":
         threading.Event().wait()
@@ -41,11 +40,12 @@ socket.getaddrinfo = getaddrinfo
 """
 
 
-class Machine(Here):
+class Machine(ThisMachine):
     """This machine, with the processes that a test starts."""
 
     def __init__(self, stack: ExitStack) -> None:
-        self._stack, self._pids = stack, list[str]()
+        self._stack, self._pids = stack, list[int]()
+        super().__init__(self._pids, {"SECONDS = 6.0": "SECONDS = 2.0"}, ISOLATE)
 
     def start(self, name: str, *words: str, first: str = "", **more: Any) -> None:
         script = f"import socket, sys\n{first}\nprint(flush=True); sys.stdin.read()"
@@ -55,11 +55,10 @@ class Machine(Here):
         assert self._stack.enter_context(started).stdout
         assert started.stdout
         assert started.stdout.readline()
-        self._pids.append(str(started.pid))
+        self._pids.append(started.pid)
 
-    def run(self, _host: Host, argv: Sequence[str], *, stdin: str = "", timeout: float = 60) -> SshResult:
-        script = ISOLATE.format(pids=self._pids) + stdin.replace("SECONDS = 6.0", "SECONDS = 2.0")
-        result = super().run(_host, argv, stdin=script, timeout=timeout)
+    def run(self, host: Host, argv: Sequence[str], *, stdin: str = "", timeout: float = 60) -> SshResult:
+        result = super().run(host, argv, stdin=stdin, timeout=timeout)
         assert SECRET not in result.out + result.err
         return result
 
@@ -113,7 +112,7 @@ def test_kubeconfigs_are_found_however_a_process_names_them(machine: Machine, tm
     assert found == {"a": "flag", "b": "word", "c": "relative", "d": "variable", "e": "variable", "f": "indirect"}
 
 
-def test_only_scheme_host_and_port_of_kubeconfigs_are_reported(machine: Machine, tmp_path: Path) -> None:
+def test_only_schemehost_and_port_of_kubeconfigs_are_reported(machine: Machine, tmp_path: Path) -> None:
     place = tmp_path / "place"
     write(place / "password", f"https://admin:{SECRET}@m1:6443/{SECRET}?token={SECRET}")
     write(place / "no-scheme", "m1:6443")
@@ -143,7 +142,7 @@ def test_every_server_is_found_in_any_style_of_yaml_and_json(machine: Machine, t
     assert machine.files() == wanted
 
 
-def test_names_are_resolved_on_the_host_and_one_that_hangs_loses_no_other_result(
+def test_names_are_resolved_on_thehost_and_one_that_hangs_loses_no_other_result(
     machine: Machine, tmp_path: Path
 ) -> None:
     write(tmp_path / "place" / "config", "https://hangs.example", "https://First.example:6443")

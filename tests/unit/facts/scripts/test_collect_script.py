@@ -16,7 +16,7 @@ from scaler.errors import ScalerError
 from scaler.facts.components import collect
 from scaler.gateways.ssh import SshResult
 from tests.fakes.context import host
-from tests.pythons import HOST_PYTHON
+from tests.fakes.ssh import ThisMachine
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -26,21 +26,10 @@ if TYPE_CHECKING:
 M1 = host("m1", 1)
 
 
-class Rooted:
-    """A host that is this machine, its units those below a directory, and with no process that is not told."""
-
-    def __init__(self, root: Path, pid: int = 0) -> None:
-        self._root, self._pid = root, pid
-
-    def run(self, _host: Host, argv: Sequence[str], *, stdin: str = "", timeout: float = 60) -> SshResult:
-        assert argv[-1] == "-"
-        for place in ("/etc/systemd/system", "/usr/lib/systemd/system", "/run/systemd/system"):
-            stdin = stdin.replace(f'"{place}",', f'"{self._root}{place}",')
-        stdin = stdin.replace("/proc/[0-9]*/cmdline", f"/proc/{self._pid}/cmdline")
-        done = subprocess.run(
-            [HOST_PYTHON, "-"], input=stdin, capture_output=True, text=True, timeout=timeout, check=False
-        )
-        return SshResult(done.returncode, done.stdout, done.stderr)
+def rooted(root: Path, *pids: int) -> ThisMachine:
+    """Return this machine with its units below ``root``, and only the processes ``pids``."""
+    places = ("/etc/systemd/system", "/usr/lib/systemd/system", "/run/systemd/system")
+    return ThisMachine(pids, {f'"{place}",': f'"{root}{place}",' for place in places})
 
 
 @pytest.fixture
@@ -66,7 +55,7 @@ def written(path: Path, text: str) -> Path:
 
 
 def kubelet(root: Path, pid: int = 0) -> collect.Unit:
-    (unit,) = [unit for unit in collect.inspect(Rooted(root, pid), M1).units if unit.component == "kubelet"]
+    (unit,) = [unit for unit in collect.inspect(rooted(root, pid), M1).units if unit.component == "kubelet"]
     return unit
 
 
@@ -98,7 +87,7 @@ def test_the_administrators_unit_comes_before_the_packages(root: Path) -> None:
 def test_drop_ins_of_a_prefix_count_too(root: Path) -> None:
     written(root / "etc/systemd/system/kube-proxy.service", "[Service]\n")
     written(root / "etc/systemd/system/kube-.service.d/50-x.conf", "[Service]\n")
-    (proxy,) = [unit for unit in collect.inspect(Rooted(root), M1).units if unit.component == "kube-proxy"]
+    (proxy,) = [unit for unit in collect.inspect(rooted(root), M1).units if unit.component == "kube-proxy"]
     assert [Path(file.path).name for file in proxy.files] == ["kube-proxy.service", "50-x.conf"]
 
 
@@ -109,7 +98,7 @@ def test_a_process_without_a_unit_is_told_by_its_arguments(tmp_path: Path) -> No
         stdin=subprocess.PIPE,
     )
     try:
-        seen = collect.inspect(Rooted(tmp_path, process.pid), M1)
+        seen = collect.inspect(rooted(tmp_path, process.pid), M1)
         (unit,) = [unit for unit in seen.units if unit.component == "kube-scheduler"]
     finally:
         process.communicate(b"\n")
@@ -132,7 +121,7 @@ def test_a_kubelets_serving_certificate_is_read_where_its_unit_puts_it(tmp_path:
     written(tmp_path / "etc/systemd/system/kubelet.service", text)
 
     def seen() -> tuple[bool | None, str]:
-        machine = collect.inspect(Rooted(tmp_path), M1).machine
+        machine = collect.inspect(rooted(tmp_path), M1).machine
         return machine.serving, machine.serving_ended
 
     assert seen() == (False, "")
@@ -168,7 +157,7 @@ class Saying:
     ("said", "message"),
     [
         (SshResult(127, "", "python3: not found\n"), "m1: its units could not be read: python3: not found"),
-        (SshResult(0, "{}", ""), "m1: unexpected output from the unit probe"),
+        (SshResult(0, "{}", ""), "m1: its units could not be read: unexpected output"),
     ],
 )
 def test_a_host_that_does_not_tell_says_why(said: SshResult, message: str) -> None:

@@ -2,25 +2,22 @@ from __future__ import annotations
 
 import base64
 import hashlib
-import json
 import ssl
 import threading
 import time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
-from importlib.resources import files
 from typing import TYPE_CHECKING, Any
 
 import pytest
 import trustme
 
-from scaler.gateways.local.process import run
+from scaler.gateways.ssh import host_script
 from scaler.model.facts import HostFacts
-from tests.pythons import HOST_PYTHON
+from tests.fakes.context import host
+from tests.fakes.ssh import ThisMachine
 
 if TYPE_CHECKING:
     from pathlib import Path
-
-SCRIPT = files("scaler.facts.scripts").joinpath("probe.py").read_text(encoding="utf-8")
 
 
 def probe(**changes: Any) -> HostFacts:
@@ -35,9 +32,13 @@ def probe(**changes: Any) -> HostFacts:
         "modules": {},
         "programs": [],
         "units": [],
+        "balancers": [],
+        "services": {},
+        "environments": {},
+        "images": [],
         **changes,
     }
-    return HostFacts.model_validate_json(run([HOST_PYTHON, "-", json.dumps(asked)], stdin=SCRIPT).out)
+    return host_script.read(ThisMachine(), host("n1", 1), "probe.read", asked, HostFacts, failed="no facts")
 
 
 def test_a_link_that_leads_nowhere_is_named(tmp_path: Path) -> None:

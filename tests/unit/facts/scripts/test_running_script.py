@@ -12,6 +12,7 @@ from scaler.facts import running
 from scaler.gateways.ssh import SshResult
 from scaler.pki.certificates import CLIENT, Subject, issue, new_ca
 from tests.fakes.context import host
+from tests.fakes.ssh import ThisMachine
 from tests.pythons import HOST_PYTHON
 
 if TYPE_CHECKING:
@@ -22,16 +23,6 @@ if TYPE_CHECKING:
 
 NOW = datetime.now(UTC)
 M1 = host("m1", 1)
-
-
-class Here:
-    """A host that is this machine."""
-
-    def run(self, _host: Host, argv: Sequence[str], *, stdin: str = "", timeout: float = 60) -> SshResult:
-        done = subprocess.run(
-            [HOST_PYTHON, *argv[1:]], input=stdin, capture_output=True, text=True, timeout=timeout, check=False
-        )
-        return SshResult(done.returncode, done.stdout, done.stderr)
 
 
 @pytest.fixture
@@ -60,7 +51,7 @@ def scheduler(tmp_path: Path) -> Iterator[Path]:
 
 
 def test_certificates_are_found_where_components_name_them_and_no_key_goes_out(scheduler: Path) -> None:
-    seen = running.inspect(Here(), M1, etcd=False)
+    seen = running.inspect(ThisMachine(), M1, etcd=False)
     mine = {path: pems for path, pems in seen.certificates.items() if path.startswith(str(scheduler))}
     assert set(mine) == {f"{scheduler}/{name}" for name in ("ca.crt", "own.pem", "scheduler.kubeconfig")}
     assert mine[f"{scheduler}/own.pem"] == mine[f"{scheduler}/scheduler.kubeconfig"]

@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import pytest
 
@@ -8,8 +8,6 @@ from scaler.facts.scripts import services
 
 if TYPE_CHECKING:
     from pytest_httpserver import HTTPServer
-
-SCRIPT: Any = services
 
 
 @pytest.mark.parametrize(
@@ -20,7 +18,7 @@ SCRIPT: Any = services
     ],
 )
 def test_exceptions_from_a_proxy_are_read_as_go_does(host: str, exempt: list[str], not_exempt: list[str]) -> None:
-    assert [each for each in (*exempt, *not_exempt) if SCRIPT.is_exempt(host, 6443, each)] == exempt
+    assert [each for each in (*exempt, *not_exempt) if services.is_exempt(host, 6443, each)] == exempt
 
 
 def test_a_registry_that_hands_out_tokens_is_asked_with_one(httpserver: HTTPServer) -> None:
@@ -28,4 +26,4 @@ def test_a_registry_that_hands_out_tokens_is_asked_with_one(httpserver: HTTPServ
     httpserver.expect_request(path, headers={"Authorization": "Bearer t"}).respond_with_json({})
     httpserver.expect_request(path).respond_with_data(status=401, headers={"WWW-Authenticate": challenge})
     httpserver.expect_request("/token", query_string="scope=a").respond_with_json({"token": "t"})
-    assert SCRIPT.pull(f"localhost:{httpserver.port}/a/pause:1", {})["status"] == 200
+    assert services.pull(f"localhost:{httpserver.port}/a/pause:1", {}, {})["status"] == 200
