@@ -15,6 +15,7 @@ from scaler.gateways.kube import nodes
 from scaler.gateways.ssh import on_each
 from scaler.install import credentials, etcd_servers
 from scaler.install.binaries import binaries_for, etcd_binaries, master_binaries, worker_binaries
+from scaler.install.workers import node_ca
 from scaler.model import edited_files, setting_lines
 from scaler.pki import bundles
 from scaler.pki.certificates import LEAF_LIFE
@@ -98,6 +99,10 @@ class MasterInstaller(ABC):
     @abstractmethod
     def store_binaries(self, settings: Settings, hosts: Sequence[Host], group: Group) -> Sequence[Binary]:
         """Return the files of the store that the new ``hosts`` get."""
+
+    @abstractmethod
+    def ca_file(self, settings: Settings) -> bytes:
+        """Return the ca.crt by which a new host's receipt names its cluster."""
 
     @abstractmethod
     def must_be_changeable(self, ssh: Ssh, settings: Settings, masters: Sequence[Host]) -> None:
@@ -196,6 +201,10 @@ class TemplateMasters(MasterInstaller):
         """Return etcd, and for a master the control plane and what a node runs."""
         kinds = (master_binaries, worker_binaries) if group == "masters" else (etcd_binaries,)
         return binaries_for(settings, hosts, *kinds)
+
+    def ca_file(self, settings: Settings) -> bytes:
+        """Return the one in ``pki_dir``."""
+        return node_ca(settings, master=True)
 
     def must_be_changeable(self, ssh: Ssh, settings: Settings, masters: Sequence[Host]) -> None:
         """Refuse masters that another installer set up."""

@@ -81,6 +81,10 @@ class ReferenceMasters(MasterInstaller):
         """Return none: the programs are copied from the reference."""
         return ()
 
+    def ca_file(self, settings: Settings) -> bytes:
+        """Return the CA of the administrator's kubeconfig."""
+        return kubeconfig.read(settings.admin_kubeconfig).ca
+
     def must_be_changeable(self, ssh: Ssh, settings: Settings, masters: Sequence[Host]) -> None:
         """Require load balancers that are edited in place, and API servers that restart as they run."""
         if in_place := _IN_PLACE.get(settings.loadbalancer):
@@ -158,7 +162,7 @@ class ReferenceMasters(MasterInstaller):
 
     def variables(self, cluster: Cluster, installation: Installation, now: datetime) -> dict[str, Any]:
         """Return the reference's files as a bundle."""
-        (installation.directory / "ca.crt").write_bytes(kubeconfig.read(cluster.settings.admin_kubeconfig).ca)
+        (installation.directory / "ca.crt").write_bytes(self.ca_file(cluster.settings))
         return {
             "scaler_receipt": "master" if installation.group == "masters" else "etcd",
             "scaler_model": self._reference.variables(installation),
@@ -173,8 +177,9 @@ class ReferenceMasters(MasterInstaller):
         return self._reference.part(etcd=peer).tls
 
     def member_name(self, host: Host) -> str:
-        """Return a name after the pattern of the reference's."""
-        return self._reference.part(etcd=True).member_name(host)
+        """Return a name after the pattern of the reference's; the host's own if this run adds no member."""
+        parts = self._prepared.parts if self._prepared else ()
+        return next((part.member_name(host) for part in parts if part.is_etcd), host.name)
 
     def api_server_names(self, cluster: Cluster, host: Host) -> Sequence[str]:
         """Return those that the inventory has."""

@@ -19,8 +19,7 @@ from scaler.model.inventory import Settings
 from scaler.pki.certificates import CLIENT, SERVER, Subject, issue, new_ca
 from scaler.pki.names import carried
 from scaler.steps.control_plane import stage_master, start_control_plane, validate_apiserver
-from scaler.steps.etcd import learner as add_learner
-from scaler.steps.etcd import promote as promote_member
+from scaler.steps.etcd import learner, promote
 from tests.fakes.clock import BEGIN
 from tests.fakes.control_plane import FakeControlPlane
 
@@ -268,8 +267,8 @@ def test_a_prepared_certificate_without_a_name_of_the_running_ones_is_refused(pl
 
 
 def start_member(plane: FakeControlPlane) -> None:
-    for step in (validate_apiserver, add_learner, add_learner):
-        assert step.STEP.apply(plane.context, [M2]) == {}
+    for step in (validate_apiserver.VALIDATE_APISERVER, learner.ADD_LEARNER, learner.START_LEARNER):
+        assert step.apply(plane.context, [M2]) == {}
 
 
 def test_a_new_member_gets_the_quota_of_the_running_ones(plane: FakeControlPlane) -> None:
@@ -277,7 +276,7 @@ def test_a_new_member_gets_the_quota_of_the_running_ones(plane: FakeControlPlane
     plane.machines["m1"].etcd_lines = f"quota-backend-bytes: {8 * GIB}\n"
     assert not any("quota" in each for each in plan(plane).warnings)
     start_member(plane)
-    promote_member.PROMOTE_MEMBER.apply(plane.context, [M2])
+    promote.PROMOTE_MEMBER.apply(plane.context, [M2])
     assert [member.quota for member in plane.etcd.all] == [8 * GIB, 8 * GIB]
 
 
@@ -299,7 +298,7 @@ def test_a_learner_whose_own_quota_is_too_small_is_not_promoted(plane: FakeContr
     start_member(plane)
     plane.etcd.all[1].quota = 2 * GIB
     with pytest.raises(StepError, match="3072 MiB, more than 80% of the learner's quota of 2048 MiB"):
-        promote_member.PROMOTE_MEMBER.apply(plane.context, [M2])
+        promote.PROMOTE_MEMBER.apply(plane.context, [M2])
     assert plane.etcd.voters == ["m1"]
 
 
@@ -309,9 +308,9 @@ def test_what_runs_is_compared_again_before_the_promotion_and_before_it_becomes_
     start_member(plane)
     plane.machines["m1"].etcd_lines = "max-txn-ops: 1000\n"
     with pytest.raises(StepError, match="etcd --max-txn-ops: m1 has 1000, m2 does not set it"):
-        promote_member.PROMOTE_MEMBER.apply(plane.context, [M2])
+        promote.PROMOTE_MEMBER.apply(plane.context, [M2])
     plane.machines["m1"].etcd_lines = ""
-    promote_member.PROMOTE_MEMBER.apply(plane.context, [M2])
+    promote.PROMOTE_MEMBER.apply(plane.context, [M2])
     plane.machines["m2"].files |= drop_in("kube-scheduler", "Environment=GOGC=1")
     with pytest.raises(StepError, match="kube-scheduler GOGC: m1 does not set it, m2 has 1"):
         start_control_plane.START_CONTROL_PLANE.apply(plane.context, [M2])
