@@ -83,7 +83,7 @@ def _encrypted() -> Pair:
         (_encrypted(), 0, "is encrypted"),
         (CA, 3651, "has expired"),
         (CA, 3625, "expires in 25 days"),
-        (issue(CA, SUBJECT, [SERVER], NOW), 0, "the certificate is not a CA's"),
+        (issue(CA, SUBJECT, [SERVER], NOW), 0, "not a CA certificate"),
         (CA, 3621, "expires in 29 days"),
         (Pair(CA.key, CA.certificate), 0, "not a PEM certificate and key"),
         (Pair(b"<html>", CA.key), 0, "not a PEM certificate and key"),

@@ -162,11 +162,11 @@ def test_a_mode_that_nobody_tells_is_not_taken_in_silence() -> None:
 @pytest.mark.parametrize(
     ("version", "kernel", "found"),
     [
-        ("1.28.0", "6.1.0", ["kube-proxy 1.28.0 has no mode nftables, which came with 1.29"]),
+        ("1.28.0", "6.1.0", ["kube-proxy 1.28.0 has no mode nftables, which was added in 1.29"]),
         (
             "1.30.1",
             "6.1.0",
-            ["warning: kube-proxy's mode nftables is alpha in 1.30.1: its feature gate is switched on"],
+            ["warning: kube-proxy's mode nftables is alpha in 1.30.1: its feature gate is enabled"],
         ),
         ("1.31.0", "6.1.0", []),
         ("1.33.0", "5.10.0", ["its kernel is 5.10.0, 5.13 is needed by kube-proxy's mode nftables"]),
@@ -180,7 +180,7 @@ def test_nftables_has_bounds_of_version_and_kernel(version: str, kernel: str, fo
 def test_ipvs_is_warned_of_once_it_is_deprecated() -> None:
     wanted = {"kube_proxy_mode": "ipvs", "kubernetes_version": "1.35.0"}
     found = told(existing=ExistingProxy(mode="ipvs", scheduler="rr", host="m1"), settings=wanted)
-    assert found == ["warning: kube-proxy's mode ipvs is deprecated since 1.35: nftables is what follows it"]
+    assert found == ["warning: kube-proxy's mode ipvs is deprecated since 1.35: nftables replaces it"]
 
 
 def test_a_host_without_the_program_of_its_mode_is_refused() -> None:
