@@ -101,11 +101,9 @@ class Comparison:
     def identity(self, setup: Setup, file: File, *, subject: bool) -> str:
         """Return what a peer checks in a certificate, apart from names: its CA and, of a client, its subject."""
         leaf = bundles.certificates(file.certificates)[0]
-        components = (setup.settings(component) for component in setup.found.processes)
-        cas = [value for each in components for name, value in each.items() if re.search("ca-?file$", name)]
-        trusted = "".join(setup.found.files[path].certificates for value in cas for path in setup.paths(value))
         # During a rotation a cluster has two CAs, and accepts both.
-        issuer = "a CA of the cluster" if bundles.issuer(file.certificates, trusted) else leaf.issuer.rfc4514_string()
+        trusted = bundles.issuer(file.certificates, setup.trusted_cas)
+        issuer = "a CA of the cluster" if trusted else leaf.issuer.rfc4514_string()
         user = ",".join(sorted(each.rfc4514_string() for each in leaf.subject))
         return parity.without(f"for {user} from {issuer}" if subject else f"from {issuer}", self._own)
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import TYPE_CHECKING
 
 from pydantic import Field, JsonValue
@@ -72,6 +73,13 @@ class Setup:
     def own(self) -> set[str]:
         """The names and addresses that belong to the host alone."""
         return {*self.host.aliases, *self.found.own} - {"localhost", "127.0.0.1"}
+
+    @cached_property
+    def trusted_cas(self) -> str:
+        """The certificates in all CA files that the components are started with, in PEM."""
+        settings = (self.settings(component) for component in self.found.processes)
+        cas = [value for each in settings for name, value in each.items() if re.search("ca-?file$", name)]
+        return "".join(self.found.files[path].certificates for value in cas for path in self.paths(value))
 
     def settings(self, component: str) -> dict[str, JsonValue]:
         """Return the environment of a component, and its flags with two dashes; etcd's settings all as flags."""
