@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 
 SECONDS = 9.0
-APISERVER = "kube-apiserver"
+ETCD, APISERVER = "etcd", "kube-apiserver"
 _MASTER = (APISERVER, "kube-controller-manager", "kube-scheduler")
 _COMMANDS = TypeAdapter(dict[str, list[str]])
 # Flags that take a list. If one is repeated, all its values count; of any other flag, only the last.

@@ -11,11 +11,10 @@ from typing import TYPE_CHECKING, Any
 from scaler import assets
 from scaler.facts.components import unit_files
 from scaler.facts.components.model import Text
+from scaler.facts.running import APISERVER, ETCD
 from scaler.facts.scripts import parity
 from scaler.gateways.ansible import templates
 from scaler.gateways.local import safe_yaml
-from scaler.install.reference import master_bundle
-from scaler.install.reference.master import APISERVER, ETCD
 from scaler.model import setting_lines
 from scaler.pki import bundles
 from scaler.preflight.parity import setups
@@ -25,7 +24,6 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
 
     from scaler.gateways.ssh import Ssh
-    from scaler.install.reference.master_bundle import Reference
     from scaler.model.inventory import Cluster, Host
 
 _UNITS = "/etc/systemd/system"
@@ -107,17 +105,14 @@ def from_roles(
         for path in _paths_on_host(name)
     }
     found = present.model_copy(update={"processes": processes, "files": {**present.files, **_described(files, host)}})
-    return Setup(host, found, planned=True, sources=sources | _given_files(cluster, components))
+    return Setup(host, found, planned=True, from_variables=True, sources=sources | _given_files(cluster, components))
 
 
-def from_reference(ssh: Ssh, host: Host, running: Sequence[Setup], reference: Reference) -> Setup:
-    """Return the components on ``host`` as a copy of those of ``reference``, which is among ``running``."""
-    source = reference.parts[0].host
+def from_copy(
+    ssh: Ssh, host: Host, running: Sequence[Setup], source: Host, *, files: Mapping[str, bytes], programs: Iterable[str]
+) -> Setup:
+    """Return the components on ``host`` with ``files``, and the commands and ``programs`` of the running ``source``."""
     original = next(setup for setup in running if setup.host.name == source.name).found
-    files = {
-        path: text.encode("latin-1") for part in reference.parts for path, text in master_bundle.at(part, host).items()
-    }
-    files |= reference.credentials[host.name]
 
     def moved(text: str) -> str:
         return setting_lines.with_address(text, source.address, host.address)
@@ -131,10 +126,8 @@ def from_reference(ssh: Ssh, host: Host, running: Sequence[Setup], reference: Re
         for name, each in original.processes.items()
     }
     present = _present(ssh, host, running)
-    programs = {
-        path: original.files[path] for part in reference.parts for path in part.found.programs.keys() & original.files
-    }
-    described = {**present.files, **programs, **_described(files, host)}
+    copies = {path: original.files[path] for path in programs if path in original.files}
+    described = {**present.files, **copies, **_described(files, host)}
     return Setup(host, present.model_copy(update={"processes": processes, "files": described}), planned=True)
 
 

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 import yaml
 
-from scaler.install.reference.master import ETCD
+from scaler.facts.running import ETCD
 from scaler.model.setting_lines import with_word
 from scaler.preflight.parity import compare
 from scaler.preflight.parity.setups import ETCD_SECTIONS, as_text, is_secret
@@ -43,21 +43,20 @@ class Remedies:
 
     def add(self, setup: Setup, kept: Setup, component: str, setting: str) -> None:
         """Make ``setting`` of ``setup`` equal to that of ``kept``."""
-        by_roles = setup.planned and not self.cluster.settings.masters_from_reference
         for name in dict.fromkeys((setting, compare.KEYS.get(setting, setting))):
             mine, value = (each.settings(component).get(name) for each in (setup, kept))
             wanted = _moved(value, kept.host, setup.host) if compare.OWN_ADDRESS.fullmatch(name) else value
             if as_text(mine) != as_text(wanted):
                 only = setup.host.name if name.startswith("--") and wanted != value else ""
                 hidden = f"VALUE AS ON {kept.host.name}" if value is not None and is_secret(name, value) else None
-                if by_roles:
+                if setup.from_variables:
                     self._set_variable(only, component, name, hidden or (wanted if only else value))
                 else:
                     self._set_on_host(setup.host, component, name, hidden or wanted)
             for path in compare.compared_files(kept, component, name):
                 if compare.same_content(setup.found.files.get(path), kept.found.files[path]):
                     continue
-                if by_roles:
+                if setup.from_variables:
                     self._fetch(setup, kept, component, path)
                 elif setting in compare.KEYS and path in setup.found.files:
                     self._steps.append(f"on {setup.host.name}, replace {path} by one like that of {kept.host.name}")

@@ -13,10 +13,10 @@ from pydantic import Field, JsonValue
 from scaler.errors import ScalerError
 from scaler.facts.components import unit_files
 from scaler.facts.components.model import Place
+from scaler.facts.running import ETCD
 from scaler.facts.scripts import parity
 from scaler.gateways.local import safe_yaml
 from scaler.gateways.ssh import host_script, on_each
-from scaler.install.reference.master import ETCD
 from scaler.model.base import Value
 
 if TYPE_CHECKING:
@@ -62,11 +62,13 @@ class Setup:
     """The components of ``host`` as they run or, if ``planned``, as scaler would start them.
 
     ``sources`` are the files on this machine that the host's files would be copied from, by their path on the host.
+    With ``from_variables``, the inventory's variables decide its settings.
     """
 
     host: Host
     found: Found
     planned: bool = False
+    from_variables: bool = False
     sources: Mapping[str, Path] = field(default_factory=dict)
 
     @property

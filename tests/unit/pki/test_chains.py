@@ -23,11 +23,11 @@ from scaler.facts.credentials import ClusterIdentity
 from scaler.facts.scripts import existing, probe
 from scaler.gateways.kube import kubeconfig
 from scaler.gateways.ssh import https
+from scaler.install import credentials
 from scaler.pki import alike
 from scaler.pki.certificates import CLIENT, SERVER, Pair, Subject, check_ca, issue
 from scaler.pki.names import check_leaf
 from scaler.steps.cluster import pki as create_pki
-from scaler.steps.control_plane import master_credentials
 from scaler.steps.workers import issue_credentials
 from tests.certificates import create_ca, saved_on_windows
 from tests.fakes.context import Fakes, hosts
@@ -147,7 +147,7 @@ def test_a_master_gets_files_that_kubernetes_reads_and_a_single_certificate_to_s
     cluster, target = fakes.context.cluster, fakes.context.secrets("m2")
     put(cluster.settings.pki_dir, BOM_UTF8 + ROOT.certificate.rstrip() + CA.certificate, BOM_UTF8 + CA.key)
     create_pki.CREATE_PKI.apply(fakes.context, [])
-    master_credentials.write(cluster, fakes.hosts[0], target, NOW)
+    credentials.write(cluster, fakes.hosts[0], target, NOW)
     written = [(target / name).read_bytes() for name in ("ca.crt", "ca-signer.crt", "ca.key")]
     assert written == [ROOT.certificate + CA.certificate, CA.certificate, CA.key]
 
@@ -155,7 +155,7 @@ def test_a_master_gets_files_that_kubernetes_reads_and_a_single_certificate_to_s
 def rotating(tmp_path: Path, key: bytes) -> FakeControlPlane:
     """Return a cluster whose ca.crt has got a second CA, which the administrator's kubeconfig lacks."""
     plane = FakeControlPlane(tmp_path, "m2")
-    old = master_credentials.read_pair(plane.settings.pki_dir, "ca")
+    old = credentials.read_pair(plane.settings.pki_dir, "ca")
     put(plane.settings.pki_dir, old.certificate + CA.certificate, key or old.key)
     return plane
 
