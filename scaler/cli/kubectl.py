@@ -16,6 +16,7 @@ def kubectl(context: typer.Context, cluster: Cluster) -> None:
         from scaler.app.kubeconfig import path_of
         from scaler.app.session import any_kubectl_of, read_any
         from scaler.gateways.kube import WITHOUT_PROXY, kubeconfig
+        from scaler.model.clouds import CloudCluster
 
         known = read_any(cluster)
         path = path_of(known)
@@ -23,7 +24,9 @@ def kubectl(context: typer.Context, cluster: Cluster) -> None:
             typer.echo(f"warning: {expired}", err=True)
         binary = any_kubectl_of(known)
         argv = [str(binary), f"--kubeconfig={path}", *context.args]
-        os.execve(binary, argv, {**os.environ, **WITHOUT_PROXY})  # noqa: S606 - the terminal becomes kubectl's own
+        # The API of a managed cluster may be behind the operator's proxy.
+        overrides = {} if isinstance(known, CloudCluster) else WITHOUT_PROXY
+        os.execve(binary, argv, {**os.environ, **overrides})  # noqa: S606 - the terminal becomes kubectl's own
 
 
 def register(app: typer.Typer) -> None:

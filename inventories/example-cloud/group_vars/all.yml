@@ -19,7 +19,7 @@ cluster_id: cls-abcd1234
 # read logs and run commands there.
 admin_kubeconfig: admin.kubeconfig
 
-# kubectl, as a program on your PATH or as a path. Use the minor version of the cluster.
+# The program for `scaler kubectl`, on your PATH or as a path. Use the minor version of the cluster.
 # kubectl: kubectl
 
 # Seconds to wait for a change. Then the run ends, while the cloud continues the change. scaler runs resume waits again.
