@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import re
 from contextlib import contextmanager
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -66,17 +67,25 @@ def expired(path: Path) -> str:
     return f"the client certificate in {path} expired on {ends:%Y-%m-%d}" if ends < datetime.now(UTC) else ""
 
 
-def written(server: str, ca: str, user: Mapping[str, str]) -> bytes:
-    """Return a kubeconfig; ``ca`` is in base64."""
+class _Dumper(yaml.SafeDumper):
+    """Also quote the names that kubectl, unlike PyYAML, would read as a boolean or a number."""
+
+
+_Dumper.add_implicit_resolver("!other", re.compile(r"(y|n|\d+(\.\d*)?e-?\d+|0o\d+|0\d+)$"), None)
+
+
+def written(server: str, ca: str, user: Mapping[str, str], *, cluster: str = "default", name: str = "") -> bytes:
+    """Return a kubeconfig with the credentials ``user``, under the user's ``name`` if any; ``ca`` is in base64."""
+    context, name = (f"{name}@{cluster}", name) if name else ("default", "default")
     config = {
         "apiVersion": "v1",
         "kind": "Config",
-        "clusters": [{"name": "default", "cluster": {"server": server, "certificate-authority-data": ca}}],
-        "users": [{"name": "default", "user": user}],
-        "contexts": [{"name": "default", "context": {"cluster": "default", "user": "default"}}],
-        "current-context": "default",
+        "clusters": [{"name": cluster, "cluster": {"server": server, "certificate-authority-data": ca}}],
+        "users": [{"name": name, "user": user}],
+        "contexts": [{"name": context, "context": {"cluster": cluster, "user": name}}],
+        "current-context": context,
     }
-    return yaml.safe_dump(config, sort_keys=False).encode()
+    return yaml.dump(config, Dumper=_Dumper, sort_keys=False).encode()
 
 
 def embedded(certificate: bytes, key: bytes) -> dict[str, str]:
