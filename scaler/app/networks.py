@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from scaler.model.state import ClusterState
 
 # Number of masters that are queried in parallel, and then of workers; one response is enough.
-ASKED = 3
+_AT_ONCE = 3
 # Timeout for these nodes: others are queried at the same time, and without any response the run continues.
 SECONDS = 12.0
 
@@ -94,7 +94,7 @@ def _read_proxy(session: Session, state: ClusterState, without: Collection[str])
     without_proxy: list[str] = []
     for group in (session.cluster.masters, session.cluster.workers):
         found = _first_mode(
-            session, [host for host in group if _is_ready(host, state, without)][:ASKED], problems, without_proxy
+            session, [host for host in group if _is_ready(host, state, without)][:_AT_ONCE], problems, without_proxy
         )
         if found:
             return found
@@ -109,7 +109,7 @@ def _first_mode(
 ) -> ExistingProxy | None:
     """Return the first mode that a host reports; add hosts without kube-proxy to ``silent``, errors to ``problems``."""
     problems |= {host.name: f"{host.name}: no answer in {SECONDS:g} s" for host in hosts}
-    with Threads(ASKED, leaves=True) as pool, suppress(TimeoutError):
+    with Threads(_AT_ONCE, leaves=True) as pool, suppress(TimeoutError):
         pending = {pool.submit(running.inspect, session.ssh, host, etcd=False): host.name for host in hosts}
         for future in as_completed(pending, timeout=SECONDS):
             name = pending[future]

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.gateways.kube import resources
 from scaler.model.verify_pods import NAMESPACE_PREFIX
-from scaler.verify.manifests import JsonObject, Placement
+from scaler.verify.manifests import JsonObject, PodPlace
 from scaler.verify.namespace import RefusedError, ScratchNamespace, refused_pods
 from scaler.verify.objects import free_pods, main_service, quick_pods
 from scaler.verify.quotas import Quotas
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
     from scaler.model.state import Taint
 
-    Build = Callable[[Placement], list[JsonObject]]
+    Build = Callable[[PodPlace], list[JsonObject]]
 
 
 class Admission:
@@ -27,14 +27,14 @@ class Admission:
         ranges = [item for each in found if each["kind"] == "LimitRange" for item in each["spec"]["limits"]]
         self.quotas = Quotas([each for each in found if each["kind"] == "ResourceQuota"])
         self._where = where
-        self._place = Placement(where.namespace, "", 0, image, where.run, where.site, tuple(ranges))
-        self._forms: dict[tuple[Build, tuple[Taint, ...]], Placement | RefusedError] = {}
+        self._place = PodPlace(where.namespace, "", 0, image, where.run, where.site, tuple(ranges))
+        self._forms: dict[tuple[Build, tuple[Taint, ...]], PodPlace | RefusedError] = {}
 
-    def place(self, node: str = "", number: int = 0, taints: Iterable[Taint] = (), *, bound: bool = False) -> Placement:
+    def place(self, node: str = "", number: int = 0, taints: Iterable[Taint] = (), *, bound: bool = False) -> PodPlace:
         """Return the place of a node's objects; with ``bound``, its pods bypass the scheduler if they may."""
         return self._place._replace(node=node, number=number, taints=tuple(taints), bound=bound)
 
-    def admit(self, build: Build, place: Placement) -> list[JsonObject]:
+    def admit(self, build: Build, place: PodPlace) -> list[JsonObject]:
         """Return the objects of ``build`` in a form that is admitted, and reserve their quota; create nothing.
 
         Raises RefusedError with the server's message if there is no such form.
@@ -50,7 +50,7 @@ class Admission:
             raise RefusedError("test pods", why)
         return objects
 
-    def _find_form(self, build: Build, place: Placement) -> Placement | RefusedError:
+    def _find_form(self, build: Build, place: PodPlace) -> PodPlace | RefusedError:
         """Return the first form that is admitted, or why none is.
 
         Some sites forbid nodeName, others the tolerations that the scheduler needs. A PodSecurityPolicy forbids seccomp

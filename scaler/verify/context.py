@@ -1,4 +1,4 @@
-"""Give checks access to the pods and objects of one node, from one shared snapshot of the test namespace."""
+"""Give checks access to the pods and objects of one node, from a shared snapshot of the test namespace."""
 
 from __future__ import annotations
 

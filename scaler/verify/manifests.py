@@ -27,7 +27,7 @@ _SMALL: Size = {"requests": {"cpu": "1m", "memory": "8Mi"}, "limits": {"cpu": "2
 _TMP = "/tmp"  # noqa: S108 - inside a container
 
 
-class Placement(NamedTuple):
+class PodPlace(NamedTuple):
     """Where a part is created: its namespace, its node, the node's number in this verification, and its image.
 
     ``ranges`` are the items of the namespace's LimitRanges, ``taints`` those of the node. A ``bound`` pod names its
@@ -70,22 +70,22 @@ def taints_of(node: Node) -> tuple[Taint, ...]:
     return tuple(dict.fromkeys([*node.spec.taints, *([CORDON] if node.spec.unschedulable else [])]))
 
 
-def metadata(place: Placement, labels: Mapping[str, str]) -> JsonObject:
+def metadata(place: PodPlace, labels: Mapping[str, str]) -> JsonObject:
     """Return ``labels`` with the site's own labels and annotations."""
     return {"labels": {**place.site.labels, **labels}, "annotations": dict(place.site.annotations)}
 
 
-def meta(place: Placement, part: str, *, name: str = "") -> JsonObject:
+def meta(place: PodPlace, part: str, *, name: str = "") -> JsonObject:
     """Return the metadata of a part's object; ``name`` replaces the part in its name."""
     return {"name": place.name(name or part), "namespace": place.namespace, **metadata(place, part_labels(place, part))}
 
 
-def part_labels(place: Placement, part: str) -> dict[str, str]:
+def part_labels(place: PodPlace, part: str) -> dict[str, str]:
     """Return the labels of a part of a node."""
     return {**place.labels, "part": part, "number": str(place.number)}
 
 
-def container(place: Placement, name: str, script: str, *, size: Size = _SMALL, **more: Any) -> JsonObject:  # noqa: ANN401 - any field
+def container(place: PodPlace, name: str, script: str, *, size: Size = _SMALL, **more: Any) -> JsonObject:  # noqa: ANN401 - any field
     """Return a container that runs a shell script, within the restricted Pod Security profile.
 
     The site's settings change it; ``more`` is what the check needs, and changes it last.
@@ -118,7 +118,7 @@ def server_probes(port: int = PORT) -> JsonObject:
     return {"readinessProbe": {**connect, "periodSeconds": 1}, "livenessProbe": {**connect, "failureThreshold": 30}}
 
 
-def spec(place: Placement, containers: Sequence[JsonObject], **more: Any) -> JsonObject:  # noqa: ANN401 - any field
+def spec(place: PodPlace, containers: Sequence[JsonObject], **more: Any) -> JsonObject:  # noqa: ANN401 - any field
     """Return the spec of a pod that can only run on this node, and tolerates no more taints than that needs."""
     here = {"key": "metadata.name", "operator": "In", "values": [place.node]}
     wanted = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [{"matchFields": [here]}]}}
@@ -142,12 +142,12 @@ def spec(place: Placement, containers: Sequence[JsonObject], **more: Any) -> Jso
     return {**result, "volumes": [*result.get("volumes", ()), *scratch]}
 
 
-def pod(place: Placement, part: str, containers: Sequence[JsonObject], **more: Any) -> JsonObject:  # noqa: ANN401 - any field
+def pod(place: PodPlace, part: str, containers: Sequence[JsonObject], **more: Any) -> JsonObject:  # noqa: ANN401 - any field
     """Return a pod of a part."""
     return {"apiVersion": "v1", "kind": "Pod", "metadata": meta(place, part), "spec": spec(place, containers, **more)}
 
 
-def service(place: Placement, part: str, name: str, **more: Any) -> JsonObject:  # noqa: ANN401 - any field
+def service(place: PodPlace, part: str, name: str, **more: Any) -> JsonObject:  # noqa: ANN401 - any field
     """Return a Service that selects only this node's pod of a part."""
     what = {"selector": part_labels(place, part), "ports": [{"port": PORT, "targetPort": PORT}], **more}
     return {"apiVersion": "v1", "kind": "Service", "metadata": meta(place, part, name=name), "spec": what}

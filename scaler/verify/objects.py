@@ -11,7 +11,7 @@ from scaler.verify.manifests import (
     CONFIG,
     SECRET,
     JsonObject,
-    Placement,
+    PodPlace,
     container,
     http_server,
     metadata,
@@ -28,7 +28,7 @@ def verification_namespace(run: str) -> str:
     return f"{NAMESPACE_PREFIX}{run}"
 
 
-def open_policy(place: Placement) -> list[JsonObject]:
+def open_policy(place: PodPlace) -> list[JsonObject]:
     """Return a NetworkPolicy that allows all traffic of the test pods, which the site's policies may deny."""
     guarded = {"key": "part", "operator": "NotIn", "values": ["guarded"]}
     selector = {"matchLabels": place.labels, "matchExpressions": [guarded]}
@@ -36,13 +36,13 @@ def open_policy(place: Placement) -> list[JsonObject]:
     return [_shared_object("NetworkPolicy", place, "verify", spec=spec)]
 
 
-def main_service(place: Placement, name: str = "verify", **more: Any) -> list[JsonObject]:  # noqa: ANN401 - any field
+def main_service(place: PodPlace, name: str = "verify", **more: Any) -> list[JsonObject]:  # noqa: ANN401 - any field
     """Return a Service that selects the main pods of all nodes."""
     spec = {"selector": {**place.labels, "part": "main"}, "ports": [{"port": PORT, "targetPort": PORT}], **more}
     return [_shared_object("Service", place, name, spec=spec)]
 
 
-def volume_content(place: Placement) -> list[JsonObject]:
+def volume_content(place: PodPlace) -> list[JsonObject]:
     """Return the ConfigMap and the Secret that the main pods of a full verification mount."""
     return [
         _shared_object("ConfigMap", place, "verify", data={"content": f"{CONFIG}\n"}),
@@ -50,7 +50,7 @@ def volume_content(place: Placement) -> list[JsonObject]:
     ]
 
 
-def optional_services(place: Placement, domain: str) -> dict[str, list[JsonObject]]:
+def optional_services(place: PodPlace, domain: str) -> dict[str, list[JsonObject]]:
     """Return the Services that only some checks need, by the name under which they need them."""
     elsewhere = {"type": "ExternalName", "externalName": f"{place.prefix}verify.{place.namespace}.svc.{domain}"}
     return {
@@ -61,13 +61,13 @@ def optional_services(place: Placement, domain: str) -> dict[str, list[JsonObjec
     }
 
 
-def quick_pods(place: Placement, **more: Any) -> list[JsonObject]:  # noqa: ANN401 - any field
+def quick_pods(place: PodPlace, **more: Any) -> list[JsonObject]:  # noqa: ANN401 - any field
     """Return the pod for the smoke tests of a join."""
     main = container(place, "main", http_server(), **server_probes())
     return [pod(place, "main", [main], restartPolicy="Never", terminationGracePeriodSeconds=0, **more)]
 
 
-def free_pods(leaving: Iterable[str]) -> Callable[[Placement], list[JsonObject]]:
+def free_pods(leaving: Iterable[str]) -> Callable[[PodPlace], list[JsonObject]]:
     """Return a function that builds a pod that the scheduler may place on any node except those ``leaving``.
 
     Several such pods are placed on different nodes if possible.
@@ -75,7 +75,7 @@ def free_pods(leaving: Iterable[str]) -> Callable[[Placement], list[JsonObject]]
     fields = [{"key": "metadata.name", "operator": "NotIn", "values": [node]} for node in sorted(leaving)]
     required = {"nodeSelectorTerms": [{"matchFields": fields}]}
 
-    def build(place: Placement) -> list[JsonObject]:
+    def build(place: PodPlace) -> list[JsonObject]:
         term = {"labelSelector": {"matchLabels": place.labels}, "topologyKey": HOSTNAME}
         apart = {"weight": 100, "podAffinityTerm": term}
         affinity = {
@@ -87,7 +87,7 @@ def free_pods(leaving: Iterable[str]) -> Callable[[Placement], list[JsonObject]]
     return build
 
 
-def _shared_object(kind: str, place: Placement, name: str, **more: Any) -> JsonObject:  # noqa: ANN401 - any field
+def _shared_object(kind: str, place: PodPlace, name: str, **more: Any) -> JsonObject:  # noqa: ANN401 - any field
     meta = {"name": place.prefix + name, "namespace": place.namespace, **metadata(place, place.labels)}
     version = "networking.k8s.io/v1" if kind == "NetworkPolicy" else "v1"
     return {"apiVersion": version, "kind": kind, "metadata": meta, **more}

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from scaler.verify.checks import HOST_PORT, MAIN_SIZE, PORT, Facts
 from scaler.verify.manifests import (
     JsonObject,
-    Placement,
+    PodPlace,
     container,
     http_server,
     meta,
@@ -31,11 +31,11 @@ class NodePart(NamedTuple):
     """
 
     name: str
-    objects: Callable[[Placement], list[JsonObject]]
+    objects: Callable[[PodPlace], list[JsonObject]]
     supported: Callable[[Facts, str], bool] = lambda _facts, _node: True
 
 
-def _volumes(place: Placement) -> list[JsonObject]:
+def _volumes(place: PodPlace) -> list[JsonObject]:
     sources = [
         {"serviceAccountToken": {"path": "token", "expirationSeconds": 3600}},
         {"downwardAPI": {"items": [{"path": "name", "fieldRef": {"fieldPath": "metadata.name"}}]}},
@@ -48,7 +48,7 @@ def _volumes(place: Placement) -> list[JsonObject]:
     ]
 
 
-def _main(place: Placement) -> list[JsonObject]:
+def _main(place: PodPlace) -> list[JsonObject]:
     volumes = _volumes(place)
     main = container(
         place,
@@ -63,22 +63,22 @@ def _main(place: Placement) -> list[JsonObject]:
     return [service(place, "main", "on"), pod(place, "main", [main], volumes=volumes, subdomain=headless)]
 
 
-def _port(place: Placement) -> list[JsonObject]:
+def _port(place: PodPlace) -> list[JsonObject]:
     return [service(place, "main", "port", type="NodePort")]
 
 
-def _ping(place: Placement) -> list[JsonObject]:
+def _ping(place: PodPlace) -> list[JsonObject]:
     # The ping of busybox needs a raw socket, and only root keeps an added capability.
     root = {"runAsNonRoot": False, "runAsUser": 0, "capabilities": {"add": ["NET_RAW"]}}
     return [pod(place, "ping", [container(place, "ping", until_terminated("true"), securityContext=root)])]
 
 
-def _host(place: Placement) -> list[JsonObject]:
+def _host(place: PodPlace) -> list[JsonObject]:
     host = container(place, "host", http_server(HOST_PORT), **server_probes(HOST_PORT))
     return [pod(place, "host", [host], hostNetwork=True, hostPID=True)]
 
 
-def _switchable_container(place: Placement, kind: str) -> JsonObject:
+def _switchable_container(place: PodPlace, kind: str) -> JsonObject:
     port = _READINESS_PORTS[kind]
     # The file ``off`` decides, so that a check can change the result of the probe by a command in the container.
     script = (
@@ -89,7 +89,7 @@ def _switchable_container(place: Placement, kind: str) -> JsonObject:
     return container(place, kind, script, readinessProbe=probe)
 
 
-def _ready(place: Placement) -> list[JsonObject]:
+def _ready(place: PodPlace) -> list[JsonObject]:
     return [
         service(place, "ready", "ready"),
         pod(place, "ready", [_switchable_container(place, kind) for kind in KINDS]),
@@ -136,14 +136,14 @@ def _fail_probe(kind: str) -> str:
     return {"exec": "rm /tmp/ok", "tcp": "kill $p", "http": "rm /tmp/www/ok"}[kind]
 
 
-def _failing_liveness(place: Placement, kind: str) -> JsonObject:
+def _failing_liveness(place: PodPlace, kind: str) -> JsonObject:
     port = _LIVENESS_PORTS[kind]
     probe = {**_probe_handler(kind, port), "initialDelaySeconds": 1, "periodSeconds": 1, "failureThreshold": 2}
     script = until_terminated(f"{_pass_probe(kind, port)}; sleep 3; {_fail_probe(kind)}", status=TERMINATED)
     return container(place, f"live-{kind}", script, livenessProbe=probe)
 
 
-def _late_startup(place: Placement, kind: str) -> JsonObject:
+def _late_startup(place: PodPlace, kind: str) -> JsonObject:
     port = _STARTUP_PORTS[kind]
     probe_handler = _probe_handler(kind, port)
     return container(
@@ -156,7 +156,7 @@ def _late_startup(place: Placement, kind: str) -> JsonObject:
     )
 
 
-def _probed(place: Placement) -> list[JsonObject]:
+def _probed(place: PodPlace) -> list[JsonObject]:
     never = container(
         place,
         "start-never",
@@ -171,14 +171,14 @@ def _probed(place: Placement) -> list[JsonObject]:
     return [pod(place, "probed", containers)]
 
 
-def _limits(place: Placement) -> list[JsonObject]:
+def _limits(place: PodPlace) -> list[JsonObject]:
     eat, burn = "exec dd if=/dev/zero of=/dev/null bs=512M count=1", "trap 'exit 0' TERM; while :; do :; done"
     eater = container(place, "eater", eat, resources={"limits": {"memory": "32Mi"}})
     burner = container(place, "burner", burn, resources={"limits": {"cpu": "50m"}})
     return [pod(place, "limits", [eater, burner], restartPolicy="Never")]
 
 
-def _claimed(place: Placement) -> list[JsonObject]:
+def _claimed(place: PodPlace) -> list[JsonObject]:
     claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "16Mi"}}}
     one = container(place, "claimed", until_terminated("true"), volumeMounts=[{"name": "claim", "mountPath": "/claim"}])
     volumes = [{"name": "claim", "persistentVolumeClaim": {"claimName": place.name("claimed")}}]
@@ -194,11 +194,11 @@ def _claimed(place: Placement) -> list[JsonObject]:
     ]
 
 
-def _mapped(place: Placement) -> list[JsonObject]:
+def _mapped(place: PodPlace) -> list[JsonObject]:
     return [pod(place, "mapped", [container(place, "mapped", until_terminated("true"))], hostUsers=False)]
 
 
-def _guarded(place: Placement) -> list[JsonObject]:
+def _guarded(place: PodPlace) -> list[JsonObject]:
     policy = {
         "podSelector": {"matchLabels": part_labels(place, "guarded")},
         "policyTypes": ["Ingress"],
@@ -221,7 +221,7 @@ def _guarded(place: Placement) -> list[JsonObject]:
     ]
 
 
-def _ordered(place: Placement) -> list[JsonObject]:
+def _ordered(place: PodPlace) -> list[JsonObject]:
     name = place.name("ordered")
     probe = {"tcpSocket": {"port": PORT}, "initialDelaySeconds": 2, "periodSeconds": 1}
     template = {
@@ -241,7 +241,7 @@ def _ordered(place: Placement) -> list[JsonObject]:
     ]
 
 
-def _rolled(place: Placement) -> list[JsonObject]:
+def _rolled(place: PodPlace) -> list[JsonObject]:
     probe = {"exec": {"command": ["true"]}, "periodSeconds": 1}
     one = container(
         place, "rolled", until_terminated("true"), readinessProbe=probe, env=[{"name": "VERSION", "value": "1"}]

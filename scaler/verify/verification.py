@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
     from scaler.verify.checks import Check, Facts, Side
-    from scaler.verify.manifests import Placement
+    from scaler.verify.manifests import PodPlace
     from scaler.verify.namespace import ScratchNamespace
 
 START_SECONDS = 60.0
@@ -69,7 +69,7 @@ class Verification:
         # The other nodes that run a pod, and the spec of each Service.
         self._running: list[str] = []
         self._services: dict[str, dict[str, Any]] = {}
-        self._places: dict[str, Placement] = {}
+        self._places: dict[str, PodPlace] = {}
         self._snapshot = NamespaceSnapshot(where)
         self._created_at = 0.0
         self._deadline = 0.0

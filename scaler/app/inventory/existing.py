@@ -66,10 +66,10 @@ def read_api(kube: Kube, *, best_effort: bool = False) -> ApiReading:
     objects += get((resources.SERVICES, resources.ENDPOINTS), ["kubernetes"], namespace="default")
     objects += get(resources.SERVICES, namespace="kube-system")
     objects += get(resources.CONFIG_MAPS, ["kubeadm-config"], namespace="kube-system")
-    return api_reading(version, objects)
+    return parse_api(version, objects)
 
 
-def api_reading(version: str, objects: Iterable[JsonObject]) -> ApiReading:
+def parse_api(version: str, objects: Iterable[JsonObject]) -> ApiReading:
     """Return what the inventory needs of these ``objects``."""
     nodes, services, masters, daemonsets = list[Node](), list[Service](), list[str](), list[str]()
     images, kubeadm = dict[str, tuple[str, ...]](), False

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
+from itertools import chain
 from typing import NamedTuple
 
 from scaler.discovery import found
@@ -45,7 +46,7 @@ class Subject(NamedTuple):
     masters: Mapping[str, str] = {}
 
 
-class Problem(NamedTuple):
+class Defect(NamedTuple):
     """A finding as a check returns it; with a ``warning`` the component still runs as before."""
 
     message: str
@@ -59,12 +60,12 @@ class LintCheck(NamedTuple):
     """A family of rules."""
 
     name: str
-    inspect: Callable[[Subject], Iterable[Problem]]
+    inspect: Callable[[Subject], Iterable[Defect]]
 
 
 def checks() -> list[LintCheck]:
     """Return the ``CHECKS`` of all modules, sorted by name."""
-    return sorted((check for module in found(__name__, "CHECKS").values() for check in module), key=lambda c: c.name)
+    return sorted(chain.from_iterable(found(__name__, "CHECKS").values()), key=lambda check: check.name)
 
 
 def examine(host: str, subject: Subject) -> list[LintFinding]:

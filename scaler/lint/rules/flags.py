@@ -5,7 +5,7 @@ from __future__ import annotations
 import shlex
 from typing import TYPE_CHECKING
 
-from scaler.lint.rules import LintCheck, Problem, Subject
+from scaler.lint.rules import Defect, LintCheck, Subject
 from scaler.model.versions import facts, reached, there
 
 if TYPE_CHECKING:
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from scaler.model.versions import Row
 
 
-def _check_flags(subject: Subject) -> Iterator[Problem]:
+def _check_flags(subject: Subject) -> Iterator[Defect]:
     """Find flags that a version no longer supports, or does not support yet: a component exits on any unknown flag."""
     name = subject.component.name
     for setting in subject.component.flags:
@@ -24,27 +24,27 @@ def _check_flags(subject: Subject) -> Iterator[Problem]:
             yield from _check_flag(subject, setting, row)
 
 
-def _check_flag(subject: Subject, setting: Setting, row: Row) -> Iterator[Problem]:
+def _check_flag(subject: Subject, setting: Setting, row: Row) -> Iterator[Defect]:
     # etcd warns of an unknown variable and continues.
     variable = setting.source == "variable"
     name = f"ETCD_{setting.name.replace('-', '_').upper()}" if variable else setting.display_name
     effect = "it is not read any more" if variable else f"{subject.component.name} exits on an unknown flag"
     if reached(subject.at, row.removed):
-        yield Problem(
+        yield Defect(
             f"{name} was removed in {row.removed}: {effect}", setting.place, row.removed, row.instead, variable
         )
     elif row.since and not reached(subject.at, row.since):
-        yield Problem(
+        yield Defect(
             f"{name} is known from {row.since} on only: {effect}", setting.place, row.since, row.instead, variable
         )
     elif reached(subject.at, row.deprecated):
         until = f", and removed in {row.removed}" if row.removed else ""
-        yield Problem(
+        yield Defect(
             f"{name} is deprecated since {row.deprecated}{until}", setting.place, row.deprecated, row.instead, True
         )
 
 
-def _check_required(subject: Subject) -> Iterator[Problem]:
+def _check_required(subject: Subject) -> Iterator[Defect]:
     """Find missing flags without which a component does not start, or differs from those on other hosts."""
     component = subject.component
     # A single file that was read without its unit does not show the flags.
@@ -58,7 +58,7 @@ def _check_required(subject: Subject) -> Iterator[Problem]:
         until = f" until {row.removed}" if row.removed else ""
         what = "does not fully work without it" if row.unknown == "ignored" else "does not start without it"
         message = f"--{row.flag} is missing: from {row.since or '1.20'} on{until} {component.name} {what}"
-        yield Problem(message, component.place, row.since, row.instead, row.unknown == "ignored")
+        yield Defect(message, component.place, row.since, row.instead, row.unknown == "ignored")
 
 
 # The same in all versions of the kubelet; "kubernetes.io" and "k8s.io" with all their subdomains are Kubernetes' own.
@@ -83,14 +83,14 @@ def _is_below(namespace: str, domains: tuple[str, ...]) -> bool:
     return any(namespace == domain or namespace.endswith(f".{domain}") for domain in domains)
 
 
-def _check_labels(subject: Subject) -> Iterator[Problem]:
+def _check_labels(subject: Subject) -> Iterator[Defect]:
     """Find labels that a kubelet may not set on its own Node: with one of Kubernetes' own, it does not start."""
     labels = subject.component.flag("node-labels") if subject.component.name == "kubelet" else None
     for label in labels.items if labels else ():
         key = label.partition("=")[0]
         namespace = key.rpartition("/")[0]
         if _is_below(namespace, _RESERVED) and key not in _ALLOWED and not _is_below(namespace, _ALLOWED_BELOW):
-            yield Problem(
+            yield Defect(
                 f"--node-labels {key}: a kubelet may not set this label, and does not start",
                 labels.place if labels else subject.component.place,
                 instead=f"label the node after it joined: scaler kubectl -- label node NODE {shlex.quote(label)}",

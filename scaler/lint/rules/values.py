@@ -5,7 +5,7 @@ from __future__ import annotations
 import fnmatch
 from typing import TYPE_CHECKING
 
-from scaler.lint.rules import LintCheck, Problem, Subject
+from scaler.lint.rules import Defect, LintCheck, Subject
 from scaler.model.versions import facts, reached
 
 if TYPE_CHECKING:
@@ -30,7 +30,7 @@ def _default_applies(subject: Subject, row: Default) -> bool:
     return row.effect != "changed" or not reached(subject.now, row.since)
 
 
-def _check_defaults(subject: Subject) -> Iterator[Problem]:
+def _check_defaults(subject: Subject) -> Iterator[Defect]:
     """Find settings that are not set, and whose default changes with the version."""
     for row in facts().defaults:
         if _default_applies(subject, row):
@@ -40,7 +40,7 @@ def _check_defaults(subject: Subject) -> Iterator[Problem]:
                 message += f", and {row.component} does not start on this host"
             where = subject.component.files[0].place if row.field and subject.component.files else None
             place = where or subject.component.place
-            yield Problem(message, place, row.since, row.instead, row.effect != "fatal")
+            yield Defect(message, place, row.since, row.instead, row.effect != "fatal")
 
 
 def _feature_gates(component: Component) -> Iterator[tuple[str, str, Place]]:
@@ -56,7 +56,7 @@ def _feature_gates(component: Component) -> Iterator[tuple[str, str, Place]]:
             yield setting.name.partition(".")[2], setting.value, setting.place
 
 
-def _check_gates(subject: Subject) -> Iterator[Problem]:
+def _check_gates(subject: Subject) -> Iterator[Defect]:
     """Find feature gates that a version does not have, or does not allow to be disabled: both are fatal."""
     effect = f"{subject.component.name} does not start with it"
     for gate, value, place in _feature_gates(subject.component):
@@ -64,19 +64,17 @@ def _check_gates(subject: Subject) -> Iterator[Problem]:
         if row is None:
             continue
         if reached(subject.at, row.removed):
-            yield Problem(
-                f"feature gate {gate} was removed in {row.removed}: {effect}", place, row.removed, row.instead
-            )
+            yield Defect(f"feature gate {gate} was removed in {row.removed}: {effect}", place, row.removed, row.instead)
         elif row.since and not reached(subject.at, row.since):
-            yield Problem(
+            yield Defect(
                 f"feature gate {gate} is known from {row.since} on only: {effect}", place, row.since, row.instead
             )
         elif reached(subject.at, row.changed) and value.lower() == "false":
             message = f"feature gate {gate} cannot be switched off from {row.changed} on: {effect}"
-            yield Problem(message, place, row.changed, row.instead)
+            yield Defect(message, place, row.changed, row.instead)
 
 
-def _check_values(subject: Subject) -> Iterator[Problem]:
+def _check_values(subject: Subject) -> Iterator[Defect]:
     """Find values that a version rejects, or interprets in another way: plugins, proxy modes, providers, runtimes."""
     component = subject.component
     of_flags = facts().values.get(component.name, {})
@@ -94,17 +92,17 @@ def _matches(value: str, pattern: str) -> bool:
     return fnmatch.fnmatchcase(value, pattern)
 
 
-def _check_setting(subject: Subject, setting: Setting, rows: dict[str, Row]) -> Iterator[Problem]:
+def _check_setting(subject: Subject, setting: Setting, rows: dict[str, Row]) -> Iterator[Defect]:
     for item in setting.items:
         for pattern, row in rows.items():
             if _matches(item, pattern):
                 yield from _check_value(subject, setting, item, row)
 
 
-def _check_value(subject: Subject, setting: Setting, value: str, row: Row) -> Iterator[Problem]:
+def _check_value(subject: Subject, setting: Setting, value: str, row: Row) -> Iterator[Defect]:
     shown, name = f"{setting.display_name} {value}", subject.component.name
     if reached(subject.at, row.removed):
-        yield Problem(
+        yield Defect(
             f"{shown}: not accepted from {row.removed} on; {name} does not start",
             setting.place,
             row.removed,
@@ -112,18 +110,18 @@ def _check_value(subject: Subject, setting: Setting, value: str, row: Row) -> It
         )
         return
     if row.since and not reached(subject.at, row.since):
-        yield Problem(
+        yield Defect(
             f"{shown}: accepted from {row.since} on only; {name} does not start", setting.place, row.since, row.instead
         )
         return
     if reached(subject.at, row.changed) and not reached(subject.now, row.changed):
-        yield Problem(
+        yield Defect(
             f"{shown}: means something else from {row.changed} on", setting.place, row.changed, row.instead, True
         )
     if reached(subject.at, row.deprecated):
         until = f", and not accepted from {row.removed} on" if row.removed else ""
         message = f"{shown}: deprecated since {row.deprecated}{until}"
-        yield Problem(message, setting.place, row.deprecated, row.instead, True)
+        yield Defect(message, setting.place, row.deprecated, row.instead, True)
 
 
 CHECKS = (LintCheck("defaults", _check_defaults), LintCheck("gates", _check_gates), LintCheck("values", _check_values))

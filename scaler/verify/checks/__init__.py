@@ -129,8 +129,11 @@ class CheckContext(Protocol):
 
     target: CheckTarget
     stages: dict[str, float]
-    kube: Kube
     namespace: str
+
+    @property
+    def kube(self) -> Kube:
+        """Return the client of the API."""
 
     def pod(self, part: str) -> dict[str, Any] | None:
         """Return the node's pod of a part, or a pod by its name, as last read from the API."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from scaler.adopt.model import ClusterReading, HostFacts, HostReading
-from scaler.app.inventory.existing import ApiReading, api_reading
+from scaler.app.inventory.existing import ApiReading, parse_api
 from scaler.facts.components.collect import ApiServer, SetUp, Unit
 from scaler.facts.components.model import Machine
 
@@ -80,7 +80,7 @@ def api(**kinds: Any) -> ApiReading:
             {"kind": "Service", "metadata": metadata, "spec": {"clusterIP": address, "ports": [{"port": port}]}}
         )
     objects += [{"kind": "DaemonSet", "metadata": {"name": name}} for name in kinds.get("daemonsets", ())]
-    return api_reading("v1.36.2+vendor", objects)
+    return parse_api("v1.36.2+vendor", objects)
 
 
 def cluster(

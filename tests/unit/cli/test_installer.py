@@ -15,9 +15,11 @@ from typer.testing import CliRunner
 from scaler.app import session as sessions
 from scaler.app.workers import add as add_node
 from scaler.cli.main import app
+from scaler.drivers.installer.inventory import Inventory
 from scaler.engine import history
 from scaler.errors import ScalerError
 from scaler.gateways import inventory
+from scaler.gateways.kube import resources
 from scaler.gateways.local.scaler_process import CommandResult, envelope
 from scaler.jobs import history as job_history
 from scaler.jobs import messages, service
@@ -195,7 +197,7 @@ def test_the_file_is_edited_after_the_change_and_a_copy_is_kept(live: FakeSessio
 
 
 def test_a_removal_keeps_the_comment_and_prints_no_password(live: FakeSession, file: Path, tmp_path: Path) -> None:
-    live.fakes.kube.delete("nodes", ["w1"])
+    live.fakes.kube.delete(resources.NODES, ["w1"])
     inhabit(live.fakes, tmp_path, "w1")
     live.fakes.playbooks.hosts["w1"] = Placed()
     use(live, "kubeasz", file)
@@ -243,6 +245,21 @@ def test_an_edit_says_that_the_file_was_out_of_date_before(live: FakeSession, fi
     assert "in other hosts" not in data("add-node", "n1", "--yes")["later"]["kubeasz"]
     file.write_text(KUBEASZ)
     assert data("add-node", "n2", "--yes")["installer"]["notes"][0].endswith("scaler status --cluster prod")
+
+
+def test_the_edit_of_the_plan_is_not_computed_again(
+    live: FakeSession, file: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    use(live, "kubeasz", file)
+    edit, calls = Inventory.edit, []
+
+    def counted(self: Inventory, changes: Any) -> Any:
+        calls.append(changes)
+        return edit(self, changes)
+
+    monkeypatch.setattr(Inventory, "edit", counted)
+    data("add-node", "n1", "--yes")
+    assert (len(calls), file.read_text()) == (1, WITH_N1)
 
 
 def test_an_edit_during_the_run_is_kept(live: FakeSession, file: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -10,7 +10,7 @@ import pytest
 from scaler.verify import checks
 from scaler.verify.checks import Absent, ApiCheck, Facts, JoinCheck
 from scaler.verify.checks.cgroup import misplaced
-from scaler.verify.manifests import LOG_LINE, Placement
+from scaler.verify.manifests import LOG_LINE, PodPlace
 from scaler.verify.objects import optional_services
 from scaler.verify.parts import PARTS, TERMINATED
 from tests.fakes.scene import TARGET, FakeCheckContext
@@ -351,7 +351,7 @@ def test_parts_are_created_only_if_the_cluster_supports_them() -> None:
 
 @pytest.mark.parametrize("name", sorted(PARTS))
 def test_the_objects_of_a_part_are_labelled_and_on_their_node_alone(name: str) -> None:
-    for manifest in PARTS[name].objects(Placement("scaler-verify-r", "n1", 3, "busybox", "r")):
+    for manifest in PARTS[name].objects(PodPlace("scaler-verify-r", "n1", 3, "busybox", "r")):
         assert manifest["metadata"]["namespace"] == "scaler-verify-r"
         part = "main" if name == "port" else name
         assert manifest["metadata"]["labels"] == {
@@ -369,7 +369,7 @@ def test_the_objects_of_a_part_are_labelled_and_on_their_node_alone(name: str) -
 
 def test_every_part_that_a_check_needs_exists() -> None:
     needed = {part for check in checks.checks(full=True) for part in check.needs}
-    assert needed <= {*PARTS, *optional_services(Placement("ns", "n1", 0, "busybox"), "cluster.local")}
+    assert needed <= {*PARTS, *optional_services(PodPlace("ns", "n1", 0, "busybox"), "cluster.local")}
 
 
 @pytest.mark.parametrize("side", checks.SIDES)
@@ -383,7 +383,7 @@ def test_every_line_is_valid_shell(side: checks.Side) -> None:
 
 @pytest.mark.parametrize("part", sorted(PARTS))
 def test_every_container_command_is_valid_shell(part: str) -> None:
-    for manifest in PARTS[part].objects(Placement("ns", "n1", 0, "busybox")):
+    for manifest in PARTS[part].objects(PodPlace("ns", "n1", 0, "busybox")):
         spec = manifest["spec"] if manifest["kind"] == "Pod" else manifest["spec"].get("template", {}).get("spec", {})
         for each in spec.get("containers", []):
             done = subprocess.run(["sh", "-n", *each["command"][1:]], capture_output=True, text=True, check=False)
