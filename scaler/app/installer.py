@@ -222,9 +222,8 @@ class Tracker:
                 yield self._change(plan, host, tuple(dict.fromkeys(roles)))
 
     def _change(self, plan: Plan, host: Host, roles: tuple[str, ...]) -> Change:
-        joins, reference, user = not plan.leaving([host]), self._session.reference, host.connection.user
-        names = (part.member_name(host) for part in (reference.parts if reference else ()) if part.is_etcd)
-        member = next(names, host.name) if joins and "etcd" in roles else ""
+        joins, user = not plan.leaving([host]), host.connection.user
+        member = self._session.installer.masters.member_name(host) if joins and "etcd" in roles else ""
         other_user = any(each.connection.user != user for each in self._cluster.masters[:1])
         return Change(host, joins, roles, dead=host.name in plan.dead, member=member, user=user if other_user else "")
 
