@@ -35,14 +35,8 @@ class _RunningBalancers(Value):
 
 def find(ssh: Ssh, host: Host, known: Mapping[str, str]) -> list[tuple[RunningBalancer, str]]:
     """Return each load balancer on ``host`` with the file that has one of the ``known`` hosts as a backend."""
-    found = host_script.output_of(
-        ssh,
-        host,
-        ["-"],
-        _RunningBalancers,
-        failed="its load balancer could not be read",
-        nonsense="unexpected output about its load balancer",
-        stdin=host_script.script("balancer"),
+    found = host_script.read(
+        ssh, host, "balancer.read", {}, _RunningBalancers, failed="its load balancer could not be read"
     )
     return [
         (each, path) for each in found.running for path in each.files if backend_lines.backends(each.files[path], known)

@@ -37,8 +37,8 @@ class Hosts:
         self.more_config: dict[str, str] = {}
         self.versions: dict[str, str] = {}
 
-    def respond(self, host: Host, argv: list[str], stdin: str) -> SshResult | None:
-        if argv[-1] != "-" or "units" not in stdin:
+    def respond(self, host: Host, argv: list[str], _stdin: str) -> SshResult | None:
+        if argv[-1] != "components.read":
             return None
         if host.name in self.away:
             return SshResult(1, "", "python3: gone")

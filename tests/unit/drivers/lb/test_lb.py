@@ -12,6 +12,7 @@ from scaler.errors import InputError, StepError
 from scaler.gateways.ssh import SshResult
 from tests.fakes import context
 from tests.fakes.context import host, hosts
+from tests.fakes.ssh import request_of
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -66,10 +67,11 @@ class Hosts:
                 return SshResult(0, "", "")
             case ["sh", "-c", _, "sh", boolean]:
                 return SshResult(int(boolean not in self.confined), "", "")
-            case [_, "-c", _]:
-                asks = json.loads(stdin)["asks"]
+            case [_, "-", "https.send"]:
+                asks = request_of(stdin)["requests"]
                 errors = [self.refuses.get(f"{ask['name'] or ask['address']}:{ask['port']}", "") for ask in asks]
-                return SshResult(0, json.dumps([{"status": 0 if why else 200, "error": why} for why in errors]), "")
+                responses = [{"status": 0 if why else 200, "error": why} for why in errors]
+                return SshResult(0, json.dumps({"responses": responses}), "")
             case [_, "-c", _, socket, "show stat"]:
                 return SshResult(0, self.stat if socket.endswith("admin.sock") else "", "")
             case [_, "-c", _, socket, command]:
