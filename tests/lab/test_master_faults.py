@@ -363,7 +363,7 @@ def test_a_router_id_that_somebody_else_speaks_for_is_refused(masters: Masters) 
     finally:
         other.exec(["systemctl", "stop", "speaker"])
     assert done.status == 4, done.out
-    assert f"hears {other.address} speak for VRRP router id 117" in done.out
+    assert f"advertisements for router id 117 from {other.address}" in done.out
     assert cluster.scaler("init", "--cluster", FRONTED, "--plan").status == 0
 
 
