@@ -223,7 +223,7 @@ def test_a_plan_changes_nothing(cluster: Cluster) -> None:
     done = cluster.scaler("add-node", *ALL, "--cluster", NAME, "--plan")
     assert done.status == 0, done.err
     assert f"Plan: add-node on cluster {NAME}" in done.out
-    assert "not touched: no other host is changed" in done.out.lower()
+    assert "not changed: the existing nodes" in done.out.lower()
     assert state_of(cluster) == before
 
 
