@@ -163,7 +163,7 @@ def test_a_shrink_that_cannot_be_complete_is_refused_before_any_change(live: Fak
         pod(live, f"web-{number}", f"n{1 + number}", cpu="400m")
     code, envelope = run("scale", "--workers", "1", "--yes")
     assert (code, live.fakes.kube.evicted) == (4, [])
-    assert "2 workers are to be removed, and only 1 can be" in envelope["error"]["message"]
+    assert "only 1 of the requested 2 workers can be removed" in envelope["error"]["message"]
     assert "ask for 2, or use --partial-shrink" in envelope["error"]["hint"]
 
 

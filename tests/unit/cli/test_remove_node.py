@@ -133,9 +133,9 @@ def seconds(text: str) -> int:
     return drain_of(text, force=False, delete_emptydir_data=False, ignore_daemonsets=True, keep_cordon=False).timeout
 
 
-@pytest.mark.parametrize(("text", "seconds"), [("300", 300), ("300s", 300), ("5m", 300), ("1h30m", 5400)])
-def test_a_timeout_has_a_unit(text: str, seconds: int) -> None:
-    assert seconds(text) == seconds
+@pytest.mark.parametrize(("text", "expected"), [("300", 300), ("300s", 300), ("5m", 300), ("1h30m", 5400)])
+def test_a_timeout_has_a_unit(text: str, expected: int) -> None:
+    assert seconds(text) == expected
 
 
 @pytest.mark.parametrize("text", ["", "0", "-1", "m", "forever"])

@@ -143,6 +143,12 @@ def test_a_shrink_drains_workers_and_returns_them_to_standby(live: FakeSession) 
     assert plan.drain.ignore_daemonsets
 
 
+def test_a_shrink_reads_the_pods_once(live: FakeSession) -> None:
+    live.fakes.kube.add_pod("web-1", "n1", "ReplicaSet/web")
+    planned(live, "web", "-1")
+    assert [request[:2] for request in live.fakes.kube.requests].count(("list", "Pod")) == 1
+
+
 def test_a_size_out_of_bounds_is_refused_by_a_guard(live: FakeSession) -> None:
     for wanted in ("4", "0"):
         with pytest.raises(GuardError, match="pool web has"):

@@ -11,6 +11,7 @@ from scaler.model.pods import Pod
 from scaler.model.state import Node
 from scaler.model.workload import Budget, Workload
 from scaler.plan.drain.forecast import forecast
+from scaler.plan.node_choice import choose as search
 from scaler.plan.node_choice.choose import Candidate, Rules, choose
 from scaler.plan.plan import Drain
 from tests.fakes.kube import node
@@ -36,13 +37,13 @@ def _pod(on: str, number: int, cpu: int) -> Pod:
     return Pod.model_validate({"metadata": metadata, "spec": spec, "status": {"phase": "Running"}})
 
 
-def candidates(there: Workload, domains: int = 1) -> list[Candidate]:
-    return [Candidate(each.name, f"zone-{at % domains}") for at, each in enumerate(there.nodes)]
+def candidates(cluster: Workload, domains: int = 1) -> list[Candidate]:
+    return [Candidate(each.name, f"zone-{at % domains}") for at, each in enumerate(cluster.nodes)]
 
 
 def test_the_fullest_domain_comes_before_the_cost_and_is_named() -> None:
-    there = workload([[1, 1, 1], [], [1, 1]])
-    assert choose(there, candidates(there, 2), 1, Rules(DRAIN)).chosen == {
+    cluster = workload([[1, 1, 1], [], [1, 1]])
+    assert choose(cluster, candidates(cluster, 2), 1, Rules(DRAIN)).chosen == {
         "n2": "failure domain zone-0 has the most nodes; cheapest to drain: 2 pods to evict (2m CPU)"
     }
 
@@ -50,17 +51,17 @@ def test_the_fullest_domain_comes_before_the_cost_and_is_named() -> None:
 def test_a_node_with_a_pod_that_its_budget_holds_at_the_moment_comes_later() -> None:
     status = {"observedGeneration": 1, "expectedPods": 3, "desiredHealthy": 2, "currentHealthy": 1}
     spec = {"selector": {"matchLabels": {"on": "n0"}}}
-    there = workload(
+    cluster = workload(
         [[1], [1, 1]], budgets=[Budget.model_validate({"metadata": {"name": "b"}, "spec": spec, "status": status})]
     )
-    assert list(choose(there, candidates(there), 1, Rules(DRAIN)).chosen) == ["n1"]
+    assert list(choose(cluster, candidates(cluster), 1, Rules(DRAIN)).chosen) == ["n1"]
 
 
 @pytest.mark.parametrize(("cautious", "expected"), [(True, []), (False, ["n0"])])
 def test_a_cautious_choice_does_not_depend_on_the_schedulers_luck(*, cautious: bool, expected: list[str]) -> None:
-    there = workload([[600, 300], [400], [700]])
-    only = [each._replace(stays="" if each.name == "n0" else "needed") for each in candidates(there)]
-    assert list(choose(there, only, 1, Rules(DRAIN, cautious=cautious)).chosen) == expected
+    cluster = workload([[600, 300], [400], [700]])
+    only = [each._replace(stays="" if each.name == "n0" else "needed") for each in candidates(cluster)]
+    assert list(choose(cluster, only, 1, Rules(DRAIN, cautious=cautious)).chosen) == expected
 
 
 @seed(1)
@@ -69,25 +70,30 @@ def test_a_cautious_choice_does_not_depend_on_the_schedulers_luck(*, cautious: b
 def test_the_chosen_nodes_can_be_drained_together_and_no_other_could_leave_with_them(
     requests: list[list[int]], data: st.DataObject
 ) -> None:
-    there, count = workload(requests), data.draw(st.integers(1, len(requests) - 1))
-    choice = choose(there, candidates(there, 2), count, Rules(DRAIN))
-    assert not forecast(there, set(choice.chosen), DRAIN).obstacles
+    cluster, count = workload(requests), data.draw(st.integers(1, len(requests) - 1))
+    choice = choose(cluster, candidates(cluster, 2), count, Rules(DRAIN))
+    assert not forecast(cluster, set(choice.chosen), DRAIN).obstacles
     if len(choice.chosen) < count:
-        assert choice.passed_over.keys() == there.by_name.keys() - choice.chosen.keys()
-        assert all(forecast(there, {*choice.chosen, name}, DRAIN).obstacles for name in choice.passed_over)
+        assert choice.passed_over.keys() == cluster.by_name.keys() - choice.chosen.keys()
+        assert all(forecast(cluster, {*choice.chosen, name}, DRAIN).obstacles for name in choice.passed_over)
 
 
-@pytest.mark.parametrize(("cpu", "count", "expected"), [(100, 1000, 1000), (600, 10, 0)])
-def test_the_choice_among_5000_nodes_needs_few_forecasts(
-    cpu: int, count: int, expected: int, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    there = workload([[cpu]] * 5000)
-    counted = Mock(wraps=forecast)
-    monkeypatch.setattr("scaler.plan.node_choice.choose.forecast", counted)
-    assert len(choose(there, candidates(there, 3), count, Rules(DRAIN)).chosen) == expected
+def test_the_choice_among_5000_nodes_needs_few_forecasts(monkeypatch: pytest.MonkeyPatch) -> None:
+    cluster, counted = workload([[100]] * 5000), Mock(wraps=forecast)
+    monkeypatch.setattr(search, "forecast", counted)
+    assert len(choose(cluster, candidates(cluster, 3), 1000, Rules(DRAIN)).chosen) == 1000
     assert counted.call_count < 100
 
 
+def test_a_search_among_5000_full_nodes_ends_at_the_limit_of_its_effort(monkeypatch: pytest.MonkeyPatch) -> None:
+    cluster, counted = workload([[600]] * 5000), Mock(wraps=forecast)
+    monkeypatch.setattr(search, "forecast", counted)
+    # The whole effort takes seconds by design; an eighth of it allows an eighth of the forecasts.
+    monkeypatch.setattr(search, "_EFFORT", search._EFFORT // 8)
+    assert not choose(cluster, candidates(cluster, 3), 10, Rules(DRAIN)).chosen
+    assert counted.call_count < 100 / 8
+
+
 def test_the_search_finds_how_many_of_many_nodes_can_leave() -> None:
-    there = workload([[400]] * 100)
-    assert len(choose(there, candidates(there, 3), 90, Rules(DRAIN)).chosen) == 50
+    cluster = workload([[400]] * 100)
+    assert len(choose(cluster, candidates(cluster, 3), 90, Rules(DRAIN)).chosen) == 50

@@ -6,6 +6,7 @@ import pytest
 
 from scaler.plan.plan import Drain
 from scaler.steps.drain.drain_nodes import DRAIN_NODES as STEP
+from tests.fakes.kube import Status
 from tests.fakes.leaving import leaving
 
 if TYPE_CHECKING:
@@ -123,6 +124,15 @@ def test_a_budget_that_allows_nothing_is_named_with_its_pod_when_the_time_is_up(
     )
     assert (fakes.kube.evicted, on(fakes, "n1")) == ([], {"db-0"})
     assert fakes.clock.monotonic() >= 30
+
+
+def test_a_refused_eviction_is_not_blamed_on_a_budget_without_that_cause(tmp_path: Path) -> None:
+    fakes = leaving(tmp_path, "n1")
+    fakes.kube.add_pod("db-0", "n1", "StatefulSet/db", labels={"app": "db"})
+    guarded(fakes, 0)
+    throttled = Status(429, "TooManyRequests", "the server is overloaded")
+    fakes.kube.refuse = lambda request: throttled if request.subresource == "eviction" else None
+    assert drained(fakes)["n1"].endswith("default/db-0: the server is overloaded")
 
 
 def test_an_eviction_is_repeated_until_the_budget_allows_it(tmp_path: Path) -> None:

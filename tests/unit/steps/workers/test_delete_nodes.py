@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 class _Keeping(cni.Plain):
-    node_kinds = (resources.CONFIG_MAPS,)
+    node_kinds = (resources.Resource("cilium.io", "ciliumnodes"),)
 
 
 def test_exactly_the_nodes_that_leave_are_deleted(tmp_path: Path) -> None:
@@ -71,10 +71,10 @@ def test_an_api_that_stays_unreachable_fails_the_host(tmp_path: Path) -> None:
 def test_the_cnis_objects_for_the_node_are_deleted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     fakes = leaving(tmp_path, "n1")
     monkeypatch.setattr(cni, "of", lambda _: _Keeping())
-    fakes.kube.add("ConfigMap", "n1")
-    fakes.kube.add("ConfigMap", "n2")
+    fakes.kube.add("CiliumNode", "n1", apiVersion="cilium.io/v2")
+    fakes.kube.add("CiliumNode", "n2", apiVersion="cilium.io/v2")
     STEP.apply(fakes.context, fakes.hosts)
-    assert fakes.kube.of("ConfigMap").keys() == {"n2"}
+    assert fakes.kube.of("CiliumNode").keys() == {"n2"}
 
 
 def test_a_finalizer_that_holds_the_node_is_named_with_the_command_that_removes_it(tmp_path: Path) -> None:

@@ -66,7 +66,9 @@ def test_a_node_is_waited_for_until_nothing_is_lacking(tmp_path: Path, own: Own)
 def test_a_node_that_is_never_ready_fails_alone_with_its_reason(tmp_path: Path, own: Own) -> None:
     fakes = Fakes(tmp_path, hosts("n1", "n2"))
     own.looks = [{"n1": Lacking("no pod runs there")}]
-    assert join_network.JOIN_NETWORK.apply(fakes.context, fakes.hosts) == {"n1": "timed out after 60 s: no pod runs there"}
+    assert join_network.JOIN_NETWORK.apply(fakes.context, fakes.hosts) == {
+        "n1": "timed out after 60 s: no pod runs there"
+    }
 
 
 def test_a_fault_of_another_node_is_reported_and_fails_no_host(tmp_path: Path, own: Own) -> None:

@@ -1,0 +1,105 @@
+"""The installer of workers and nodes: which one is chosen, and how a node joins from a model."""
+
+from __future__ import annotations
+
+from datetime import date
+from typing import TYPE_CHECKING
+
+import pytest
+
+from scaler import steps
+from scaler.install.installer import choose, node_installer
+from scaler.install.reference import bundle
+from scaler.install.reference.workers import STEPS, AdoptedWorkers, ModelWorkers
+from scaler.install.workers import RENEWAL_BINDING, TemplateWorkers
+from scaler.plan.plan import Entries, FromModel
+from scaler.plan.recipes import add_node
+from tests.fakes.context import Fakes, hosts
+from tests.unit import examples
+from tests.unit.install.reference.workers import model_of, worker
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+
+def source(**fields: object) -> FromModel:
+    model = model_of(worker(1)).model_copy(update={"labels": {"rack": "a"}, "units": ("kube-nginx.service",)})
+    return FromModel.model_validate({"model": model, "expires": date(2030, 1, 1), "compared": "w1", **fields})
+
+
+def joining(directory: Path, **fields: object) -> Fakes:
+    fakes = Fakes(directory, hosts("n1"))
+    fakes.context.plan = fakes.context.plan.model_copy(update={"from_model": source(**fields)})
+    return fakes
+
+
+@pytest.mark.parametrize(
+    ("has_model", "adopted_masters", "expected", "detaches_masters"),
+    [
+        (False, False, TemplateWorkers, False),
+        (False, True, AdoptedWorkers, True),
+        (True, False, ModelWorkers, True),
+        (True, True, ModelWorkers, True),
+    ],
+)
+def test_the_settings_choose_the_installer_of_workers(
+    tmp_path: Path, *, has_model: bool, adopted_masters: bool, expected: type, detaches_masters: bool
+) -> None:
+    settings = examples.settings(worker_model=tmp_path if has_model else None, masters_from_reference=adopted_masters)
+    workers = choose(settings).workers
+    assert type(workers) is expected
+    assert ("masters" in workers.detached_groups) is detaches_masters
+
+
+def test_a_plan_from_a_model_has_the_steps_and_keys_that_journals_have() -> None:
+    build = add_node.NodeBuild(STEPS, source(), Entries(names_on=("m1",)))
+    plan = add_node.plan(examples.cluster(), examples.state(), [examples.N1], build=build)
+    assert [spec.step for spec in plan.steps] == [
+        "nodes_registered",
+        "certificates_issued",
+        "entries_added",
+        "model_installed",
+        "kubelet_joined",
+        "join_verified",
+        "nodes_opened",
+        "inventory_written",
+    ]
+    assert plan.to_json()["from_model"]["compared"] == "w1"
+    assert all(steps.find(spec.step).describe(plan, examples.settings()) for spec in plan.steps)
+    assert {"kubelet.service", "kube-nginx.service"} <= set(node_installer(plan).units)
+
+
+def test_a_node_from_a_model_gets_certificates_and_files_but_no_token(tmp_path: Path) -> None:
+    fakes = joining(tmp_path)
+    given: dict[str, object] = {}
+    fakes.playbooks.programs[bundle.PLAYBOOK] = lambda _host, variables, _check: given.update(variables) or ""
+    for name in ("certificates_issued", "model_installed"):
+        assert steps.find(name).apply(fakes.context, fakes.hosts) == {}
+    assert {"ca.crt", "kubelet.pem", "kubelet.kubeconfig"} <= {p.name for p in fakes.context.secrets("n1").iterdir()}
+    assert {"scaler_model", "scaler_claim"} <= given.keys()
+    assert RENEWAL_BINDING in fakes.kube.of("ClusterRoleBinding")
+    assert not fakes.kube.of("Secret")
+    assert not fakes.kube.of("CertificateSigningRequest")
+
+
+def test_a_node_gets_the_models_labels_and_the_chosen_pod_cidr(tmp_path: Path) -> None:
+    fakes = joining(tmp_path, pod_cidrs={"n1": "10.244.77.0/24"})
+    assert steps.find("nodes_registered").apply(fakes.context, fakes.hosts) == {}
+    node = fakes.kube.of("Node")["n1"]
+    assert (node["metadata"]["labels"]["rack"], node["spec"]["podCIDR"]) == ("a", "10.244.77.0/24")
+
+
+@pytest.mark.parametrize("cordoned", [True, False])
+def test_a_node_stays_cordoned_if_its_reference_is(tmp_path: Path, *, cordoned: bool) -> None:
+    fakes = joining(tmp_path, cordoned=cordoned)
+    for name in ("nodes_registered", "nodes_opened"):
+        assert steps.find(name).apply(fakes.context, fakes.hosts) == {}
+    assert fakes.kube.of("Node")["n1"]["spec"].get("unschedulable", False) is cordoned
+
+
+@pytest.mark.parametrize(("address", "joins"), [("10.0.0.11", True), ("10.9.9.9", False)])
+def test_a_kubelet_joins_only_with_the_address_of_the_inventory(tmp_path: Path, address: str, *, joins: bool) -> None:
+    fakes = joining(tmp_path)
+    fakes.kube.add_node("n1", address=address)
+    failures = steps.find("kubelet_joined").apply(fakes.context, fakes.hosts)
+    assert failures == {} if joins else address in failures["n1"]
