@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import json
-import subprocess
-import sys
 from pathlib import Path
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any, cast
@@ -12,13 +10,14 @@ from typing import TYPE_CHECKING, Any, cast
 import pytest
 
 from scaler.errors import PreflightError
+from scaler.facts.scripts import identity
 from scaler.gateways.ssh import SshResult
 from scaler.install.reference import stored, system
 from scaler.install.reference.build import differences
 from scaler.install.reference.found import FoundFile
 from scaler.install.reference.workers import ModelWorkers, entries_to_add
 from tests.fakes.context import host
-from tests.fakes.ssh import FakeMachine, FakeSsh
+from tests.fakes.ssh import FakeMachine, FakeSsh, request_of
 from tests.unit import examples
 from tests.unit.install.reference.workers import OTHER, model_of, worker
 
@@ -133,10 +132,9 @@ def test_a_new_model_remembers_which_names_were_those_of_nodes(tmp_path: Path) -
 def compared(directory: Path, *known: str) -> list[str]:
     """Return the warnings for the hosts whose files are in ``directory``; the real script reads them."""
 
-    def run(on: Host, argv: list[str], stdin: str) -> SshResult:
+    def run(on: Host, _argv: list[str], stdin: str) -> SshResult:
         root = str(directory / on.name)
-        command = [sys.executable, "-", *(root + place for place in argv[2:])]
-        found = json.loads(subprocess.run(command, input=stdin, capture_output=True, text=True, check=True).stdout)
+        found = identity.read([root + place for place in request_of(stdin)["places"]])
         found["hostname"] = Path(root, "etc/hostname").read_text()
         return SshResult(0, json.dumps(found).replace(root, ""), "")
 

@@ -118,9 +118,9 @@ def test_a_mistake_in_the_model_is_named(tmp_path: Path, file: str, old: str, ne
     ],
 )
 def test_a_file_with_a_secret_does_not_leave_its_host(tmp_path: Path, text: str, *, secret: bool) -> None:
-    found = files_script.Found(secrets=False)  # type: ignore[no-untyped-call]
+    found = files_script.Found(secrets=False)
     (tmp_path / "f").touch()
-    found.add_text(str(tmp_path / "f"), text, follow=False)  # type: ignore[no-untyped-call]
+    found.add_text(str(tmp_path / "f"), text, follow=False)
     assert found.files[str(tmp_path / "f")]["text"] == (None if secret else text)
 
 

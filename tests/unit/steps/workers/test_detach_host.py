@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any, cast
 
@@ -52,13 +53,17 @@ def foreign(directory: Path, *, uid: str = "known", listeners: str = "", etcd: t
     config = {"kind": "Config", "clusters": [{"cluster": cluster}], "users": [{"user": {"token": "hidden"}}]}
     files = {LEFT: "-----BEGIN PRIVATE KEY-----", KUBECONFIG: json.dumps(config)}
 
-    def scripts(_host: Host, argv: list[str], stdin: str) -> SshResult | None:
-        if "ss -ltnp" in argv[-1]:
-            return SshResult(0, listeners, "")
-        if "SECRET = " in stdin:
-            assert argv[1] == "-"
-            return SshResult(0, json.dumps({"files": files}), "")
-        return SshResult(0, json.dumps({"units": units, "machine": {}}), "") if "PLACES = " in stdin else None
+    rows = re.findall(r"(?m)^\[?(\S+?)\]?:(\d+) (\S+) .*/(.*)", listeners)
+    results = {
+        "balancer.listening": {
+            "listeners": [{"address": a, "port": int(p), "program": n, "unit": u} for a, p, n, u in rows]
+        },
+        "credentials.read": {"files": files},
+        "components.read": {"units": units, "machine": {}},
+    }
+
+    def scripts(_host: Host, argv: list[str], _stdin: str) -> SshResult | None:
+        return SshResult(0, json.dumps(results[argv[-1]]), "") if argv[-1] in results else None
 
     fakes.ssh.programs.append(scripts)
     return fakes
