@@ -22,15 +22,11 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
     from scaler.app.session import Session
-    from scaler.gateways.ssh import Ssh
     from scaler.model.inventory import Host
     from scaler.model.state import ClusterState
-    from scaler.model.worker_model import Program, WorkerModel
+    from scaler.model.worker_model import WorkerModel
 
-
-def findings(ssh: Ssh, hosts: Sequence[Host], programs: Mapping[str, Program], source: str) -> list[Finding]:
-    """Return a finding for each host of another architecture than the copies of the ``programs`` of ``source``."""
-    return system_findings(binaries.architecture_errors(ssh, hosts, programs, source))
+    Group = Literal["workers", "masters", "etcd"]
 
 
 def system_findings(errors: Mapping[str, ScalerError]) -> list[Finding]:
@@ -52,7 +48,7 @@ def inspect(  # noqa: PLR0913 - all but three are named
     *,
     ca: bytes,
     endpoints: Sequence[str],
-    becomes: Literal["workers", "masters", "etcd"] = "workers",
+    becomes: Group = "workers",
     existing: Callable[[], NetworkSnapshot] = NetworkSnapshot,
     model: WorkerModel | None = None,
     leftovers: Sequence[str] = (),
@@ -76,10 +72,7 @@ def inspect(  # noqa: PLR0913 - all but three are named
         else:
             probed[host.name] = result
     seen = existing()
-    settings = session.cluster.settings
-    copies = model or (becomes != "workers" and settings.masters_from_reference)
-    installed = node_ca(settings, master=becomes != "workers") if ca and not copies else ca
-    digest = hashlib.sha256(installed).hexdigest()
+    digest = hashlib.sha256(_installed_ca(session, ca, becomes, model)).hexdigest()
     for host in hosts:
         if host.name in probed:
             others = tuple((o, probed[o.name].facts) for o in hosts if o.name in probed and o.name != host.name)
@@ -89,15 +82,26 @@ def inspect(  # noqa: PLR0913 - all but three are named
     return findings
 
 
-def _glibc(session: Session, host: Host, becomes: str, model: WorkerModel | None) -> dict[str, str]:
+def _installed_ca(session: Session, ca: bytes, becomes: Group, model: WorkerModel | None) -> bytes:
+    """Return the ca.crt that new hosts get; ``ca`` is the kubeconfig's, and empty if there is no cluster yet."""
+    settings = session.cluster.settings
+    if model or not ca:
+        return ca
+    return node_ca(settings, master=False) if becomes == "workers" else session.installer.masters.ca_file(settings)
+
+
+def _glibc(session: Session, host: Host, becomes: Group, model: WorkerModel | None) -> dict[str, str]:
     """Return the glibc that each program of the model needs, or containerd and runc from the store."""
     if model:
         return {path: glibc_needed(binaries.directory() / each.sha256) for path, each in model.programs.items()}
-    settings = session.cluster.settings.for_host(host)
+    settings, masters = session.cluster.settings, session.installer.masters
+    files = (
+        worker_binaries(settings.for_host(host))
+        if becomes == "workers"
+        else masters.store_binaries(settings, [host], becomes)
+    )
     needed: dict[str, str] = {}
-    if becomes == "etcd" or (becomes == "masters" and settings.masters_from_reference):
-        return needed
-    for binary in worker_binaries(settings):
+    for binary in files:
         if binary.component in {"containerd", "containerd-static", "runc"}:
             # A file that is missing is reported when the store is verified.
             with suppress(ScalerError):

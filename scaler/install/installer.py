@@ -11,7 +11,7 @@ from scaler.install.reference.workers import AdoptedWorkers, ModelNodes, ModelWo
 from scaler.install.workers import TemplateNodes, TemplateWorkers
 
 if TYPE_CHECKING:
-    from scaler.install.masters import Masters
+    from scaler.install.masters import MasterInstaller
     from scaler.install.workers import NodeInstaller, WorkerInstaller
     from scaler.model.inventory import Settings
     from scaler.plan.plan import Plan
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 class Installer:
     """Build the hosts of one cluster. Its masters and its workers can be built in different ways."""
 
-    masters: Masters
+    masters: MasterInstaller
     workers: WorkerInstaller
 
 

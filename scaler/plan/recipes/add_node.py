@@ -103,11 +103,6 @@ def _must_be_same_and_ready(host: Host, node: Node) -> None:
         )
 
 
-def steps(*, network: bool) -> tuple[str, ...]:
-    """Return the steps for a worker with scaler's files."""
-    return (*node_steps(network=network), "inventory_written")
-
-
 def plan(
     cluster: Cluster,
     state: ClusterState,
@@ -143,16 +138,6 @@ def plan(
         follows=existing.follows,
         from_model=build.source,
         entries=build.entries,
-    )
-
-
-def from_model(plain: Plan, found: FromModel, entries: Entries) -> Plan:
-    """Return the plan that builds the new workers of ``plain`` from a model."""
-    swaps = {"credentials_issued": ("certificates_issued",), "worker_installed": ("entries_added", "model_installed")}
-    specs = (StepSpec(step=name, hosts=s.hosts) for s in plain.steps for name in swaps.get(s.step, [s.step]))
-    untouched = entries.untouched or plain.untouched
-    return plain.model_copy(
-        update={"steps": (*specs,), "from_model": found, "entries": entries, "untouched": untouched}
     )
 
 

@@ -83,24 +83,8 @@ def reset_steps(entries: Entries | None, *, network: bool) -> tuple[str, ...]:
     return ("hosts_wiped", *(["entries_removed"] if entries else []), *(["network_left"] if network else []))
 
 
-def with_entries(plain: Plan, entries: Entries | None) -> Plan:
-    """Return the plan that also deletes what other hosts have about the nodes, once these are reset."""
-    if entries is None:
-        return plain
-    more = {"hosts_wiped": ("hosts_wiped", "entries_removed")}
-    specs = (StepSpec(step=name, hosts=s.hosts) for s in plain.steps for name in more.get(s.step, [s.step]))
-    untouched = entries.untouched if plain.leaves == "workers" else "on other hosts, every line that names no master"
-    return plain.model_copy(update={"steps": (*specs,), "entries": entries, "untouched": untouched or plain.untouched})
-
-
 def checked(names: Sequence[str], pods: Sequence[Leaving], *, dead: Collection[str] = ()) -> tuple[StepSpec, ...]:
     """Return the step that checks whether new pods start, for those of ``names`` whose pods move to other nodes."""
     moving = {pod.node for pod in pods if pod.starts_elsewhere} - set(dead)
     hosts = tuple(name for name in names if name in moving)
     return (StepSpec(step=CHECK, hosts=hosts),) if hosts else ()
-
-
-def with_network(names: Sequence[str], *, network: bool) -> tuple[str, ...]:
-    """Return the steps; ``network`` adds the step of the CNI after the reset of the host."""
-    wiped, left = "hosts_wiped", "network_left"
-    return tuple(each for name in names for each in ((name, left) if network and name == wiped else (name,)))

@@ -12,7 +12,7 @@ from scaler.gateways.ssh import on_each
 from scaler.install import installer
 from scaler.install.workers import CACHE
 from scaler.steps.base import Irreversible, played
-from scaler.steps.host_identity import is_foreign, other_owner, read_identity, seen
+from scaler.steps.host_identity import is_detached, other_owner, read_identity, seen
 from scaler.steps.workers import detach_host
 from scaler.steps.workers.network import pod_networks
 from scaler.steps.workers.prefetch_hosts import prefetch
@@ -48,7 +48,7 @@ class ResetHosts(Irreversible):
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
         workers = installer.choose(settings).workers
-        foreign = [host.name for host in plan.reachable(plan.hosts) if is_foreign(workers, plan, host.name)]
+        foreign = [host.name for host in plan.reachable(plan.hosts) if is_detached(workers, plan, host.name)]
         lines = list[str]()
         if len(foreign) < len(plan.hosts):
             lines += ["Verify that it is the same machine. Stop its units and containers, unmount, restore its files."]
@@ -67,7 +67,7 @@ class ResetHosts(Irreversible):
         refusals = on_each(existing, lambda host: _refusal(context, host))
         failures = {name: why.message if isinstance(why, ScalerError) else why for name, why in refusals.items() if why}
         foreign = [
-            h for h in existing if h.name not in failures and is_foreign(context.installer.workers, plan, h.name)
+            h for h in existing if h.name not in failures and is_detached(context.installer.workers, plan, h.name)
         ]
         inspected = on_each(foreign, lambda host: detach_host.prepare(context, host))
         failures |= {name: found.message for name, found in inspected.items() if isinstance(found, ScalerError)}

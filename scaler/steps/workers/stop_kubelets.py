@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from scaler.facts import node_parts
 from scaler.gateways.ssh import on_each
 from scaler.steps import units
-from scaler.steps.host_identity import is_foreign
+from scaler.steps.host_identity import is_detached
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -48,7 +48,7 @@ class StopKubelets:
 
 def units_of(context: StepContext, host: Host) -> tuple[str, ...]:
     """Return the units of kubelet and kube-proxy, which may have other names if another installer set up the host."""
-    foreign = is_foreign(context.installer.workers, context.plan, host.name)
+    foreign = is_detached(context.installer.workers, context.plan, host.name)
     return (node_parts.inspect(context.ssh, host).units if foreign else ()) or UNITS
 
 
