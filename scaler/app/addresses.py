@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import json
 from typing import TYPE_CHECKING
 
 from scaler.errors import InputError
-from scaler.model.state import Node
+from scaler.gateways.kube import nodes
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -25,8 +24,7 @@ def named_members(cluster: Cluster) -> list[Host]:
 
 def from_nodes(cluster: Cluster, kube: Kube) -> Cluster:
     """Return ``cluster``, in which each named member has the address of its Node, whatever DNS answers now."""
-    listed = kube.call(["get", "nodes", "-o", "json", f"--request-timeout={_SECONDS}s"], timeout=_SECONDS + 1)
-    known = {node.name: node.internal_ip for node in map(Node.model_validate, json.loads(listed)["items"])}
+    known = {node.name: node.internal_ip for node in nodes(kube.within(_SECONDS))}
     return cluster.with_hosts(host.at(known[host.name]) for host in named_members(cluster) if known.get(host.name))
 
 

@@ -1,10 +1,11 @@
-"""The commands for access to a cluster: SSH host keys, and the administrator's kubeconfig."""
+"""The commands that set up access to a cluster: adopt, SSH host keys, and the administrator's kubeconfig."""
 
 from __future__ import annotations
 
 import shlex
+import sys
 from pathlib import Path
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
@@ -12,9 +13,15 @@ from scaler.cli import names
 from scaler.cli.options import (
     Cluster,
     Format,
+    Yes,
 )
 from scaler.cli.output.report import Output, reporting
-from scaler.errors import InputError
+from scaler.errors import AbortedError, InputError, PreflightError
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping
+
+    from scaler.cli.output.report import Report
 
 _TRUST = """Examples:
 
@@ -30,6 +37,9 @@ _KUBECONFIG = """Examples:
 scaler kubeconfig --cluster prod --file ~/.kube/prod
 
 scaler kubeconfig --cluster prod"""
+_ADOPT = """Example: scaler adopt 10.0.0.11 --name prod --user ops --key ~/.ssh/ops
+
+Then: scaler status --cluster prod"""
 
 
 def trust(
@@ -136,7 +146,135 @@ def kubeconfig(
         report.result(data, lambda: typer.echo(text, nl=False))
 
 
+def adopt(
+    name: Annotated[str, typer.Option(help="Name for the cluster, and for the directory of its inventory.")],
+    address: Annotated[
+        str,
+        typer.Argument(metavar="[ADDRESS]", help="The address or DNS name of a master.", show_default=False),
+    ] = "",
+    directory: Annotated[
+        Path | None, typer.Option(help="The new inventory's directory.", show_default="inventories/NAME")
+    ] = None,
+    user: Annotated[str, typer.Option(help="SSH user on all hosts: root, or one with sudo.")] = "root",
+    port: Annotated[int, typer.Option(help="SSH port of all hosts.")] = 22,
+    key: Annotated[Path | None, typer.Option(help="SSH private key for all hosts.")] = None,
+    known_hosts: Annotated[
+        Path, typer.Option(help="File with SSH host keys that you trust; others need your confirmation.")
+    ] = Path("~/.ssh/known_hosts"),
+    refresh: Annotated[
+        bool,
+        typer.Option(
+            "--refresh", help="Compare an existing inventory with its cluster, and add the installer if it lacks that."
+        ),
+    ] = False,
+    reference: Annotated[
+        str,
+        typer.Option(
+            metavar="NODE",
+            help="The worker that new ones are to be like. With --refresh its model replaces the stored one.",
+            show_default="the one that most workers equal",
+        ),
+    ] = "",
+    loadbalancer: Annotated[
+        list[str] | None,
+        typer.Option(metavar="ADDRESS", help="A host outside the cluster with HAProxy or nginx for it; name each one."),
+    ] = None,
+    ssh_address: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="NODE=ADDRESS",
+            help="The address or DNS name for SSH of a host, given by its Node's name or its address in the cluster; "
+            "name each one that is not found.",
+        ),
+    ] = None,
+    with_keys: Annotated[
+        bool, typer.Option("--with-keys", help="Copy the CA keys from the masters; new masters need them.")
+    ] = False,
+    with_secrets: Annotated[
+        bool,
+        typer.Option(
+            "--with-secrets", help="Copy the workers' files with a key, token or password into the worker model."
+        ),
+    ] = False,
+    kubeconfig: Annotated[
+        Path | None,
+        typer.Option(metavar="FILE", help="An administrator's kubeconfig on this machine, if the master has none."),
+    ] = None,
+    installer_inventory: Annotated[
+        Path | None,
+        typer.Option(
+            metavar="FILE", help="The inventory file of kubeasz or kubespray, which scaler then keeps up to date."
+        ),
+    ] = None,
+    yes: Yes = False,
+    output: Format = Output.text,
+) -> None:
+    """Write the inventory of a cluster that scaler did not build.
+
+    Nothing is changed on its hosts. Everything is read through one master. The new directory has the hosts, the
+    variables with the place where each was read, SSH host keys, an administrator's kubeconfig, the digests of the
+    binaries in use, and the model from which add-node builds workers.
+
+    Exit code 0: written, or no difference. 3: the directory exists. 4: differences, or the cluster cannot
+    be adopted.
+    """
+    with reporting("adopt", output) as report:
+        from scaler.adopt import kubeconfigs, service
+        from scaler.adopt.hosts import Login
+        from scaler.cli.output import adopt_view
+
+        if bool(address) is refresh:
+            raise InputError("use either ADDRESS or --refresh", hint="ADDRESS is a master of a new cluster")
+        choices = service.Choices(
+            reference=reference,
+            loadbalancers=tuple(loadbalancer or ()),
+            with_keys=with_keys,
+            with_secrets=with_secrets,
+            ssh_addresses=tuple(ssh_address or ()),
+            administrator=kubeconfigs.of_this_machine(kubeconfig.expanduser()) if kubeconfig else None,
+            installer_inventory=installer_inventory.expanduser().absolute() if installer_inventory else None,
+        )
+        if refresh:
+            cluster, different = service.refresh(name, directory, _accept(report, yes=yes), report.say, choices)
+            error = PreflightError(
+                f"the inventory differs from the cluster: {', '.join(dict.fromkeys(each.what for each in different))}",
+                hint=f"correct {cluster.directory}/group_vars/all.yml and hosts.yml, where the cluster is right; "
+                "--reference NODE writes the worker model again",
+            )
+            report.result(
+                adopt_view.differences(cluster, different),
+                lambda: adopt_view.show_differences(cluster, different),
+                error if different else None,
+            )
+            return
+        login = Login(user, port, key.expanduser().absolute() if key else None, known_hosts.expanduser())
+        target = service.place(name, directory)
+        found = service.adopt(address, name, target, login, _accept(report, yes=yes), report.say, choices)
+        report.result(adopt_view.data(found), lambda: adopt_view.show(found))
+
+
+def _accept(report: Report, *, yes: bool) -> Callable[[Mapping[str, str]], None]:
+    """Return a function that shows fingerprints of hosts, and raises an error unless the operator accepts them."""
+
+    def accept(keys: Mapping[str, str]) -> None:
+        for host, fingerprint in keys.items():
+            report.say(f"{host} has the SSH host key {fingerprint}")
+        if yes:
+            return
+        if not sys.stdin.isatty() or report.output is not Output.text:
+            raise InputError(
+                f"cannot prompt for confirmation of {len(keys)} SSH host keys: not a terminal",
+                hint="compare them with the hosts' own (ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub), then use "
+                "--yes, or --known-hosts with a file that has them",
+            )
+        if not typer.confirm("Are these the hosts' own keys?"):
+            raise AbortedError("aborted: the SSH host keys were not confirmed; nothing was written")
+
+    return accept
+
+
 def register(app: typer.Typer) -> None:
     """Add the commands."""
     app.command("trust", epilog=_TRUST)(trust)
     app.command("kubeconfig", epilog=_KUBECONFIG)(kubeconfig)
+    app.command("adopt", epilog=_ADOPT, no_args_is_help=True)(adopt)

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from scaler.cli.options import Cluster, EmptyDir, Force, Format, PlanOnly, Timeout
+from scaler.cli.options import Cluster, EmptyDir, Force, Format, PlanOnly, Timeout, command_group
 from scaler.cli.output.report import Output, reporting
 from scaler.errors import InputError
 
@@ -25,12 +25,7 @@ Metrics = Annotated[
     ),
 ]
 
-commands = typer.Typer(
-    name="autoscaler",
-    help="Run the externalgrpc provider for Cluster Autoscaler.",
-    no_args_is_help=True,
-    rich_markup_mode=None,
-)
+commands = command_group("autoscaler", "Run the externalgrpc provider for Cluster Autoscaler.")
 
 _SERVE = """Examples:
 
@@ -56,11 +51,11 @@ def serve(
     delete_emptydir_data: EmptyDir = False,
     output: Format = Output.text,
 ) -> None:
-    """Serve the provider until a signal comes.
+    """Serve the provider until it gets a signal.
 
     The Cluster Autoscaler calls it as its cloud provider externalgrpc, to add and remove nodes.
 
-    Exit code 0: stopped by a signal, in order. 3: an option, a certificate or the inventory is wrong. 6: another server
+    Exit code 0: stopped cleanly by a signal. 3: an option, a certificate or the inventory is wrong. 6: another server
     of the cluster runs on this machine.
     """
     with reporting("autoscaler serve", output) as report:
@@ -68,7 +63,9 @@ def serve(
         from scaler.autoscaler import server as use_case
 
         drain = (timeout, force, delete_emptydir_data)
-        how = _how(listen, (cert, key, client_ca), metrics_listen, drain, insecure_loopback=insecure_loopback)
+        how = _server_options(
+            listen, (cert, key, client_ca), metrics_listen, drain, insecure_loopback=insecure_loopback
+        )
         known = read_cluster(cluster)
         use_case.serve(cluster, known, how, report.say)
         report.result({"cluster": known.name}, lambda: None)
@@ -110,19 +107,21 @@ def install(
         from scaler.autoscaler import install as use_case
 
         drain = (timeout, force, delete_emptydir_data)
-        how = _how(listen, (cert, key, client_ca), metrics_listen, drain, insecure_loopback=insecure_loopback)
-        made = use_case.unit(read_cluster(cluster), how, user=user, directory=directory)
+        how = _server_options(
+            listen, (cert, key, client_ca), metrics_listen, drain, insecure_loopback=insecure_loopback
+        )
+        unit = use_case.unit(read_cluster(cluster), how, user=user, directory=directory)
         if not plan:
-            use_case.install(made, now=now)
+            use_case.install(unit, now=now)
         data = {
-            "unit": str(made.path),
-            "text": made.text,
+            "unit": str(unit.path),
+            "text": unit.text,
             "cloud_config": use_case.cloud_config(how),
             "flags": list(use_case.FLAGS),
             "changed": not plan,
         }
-        value = use_case.next_steps(made, how, written=not plan, started=now and not plan)
-        report.result(data, lambda: typer.echo("\n".join(value)))
+        steps = use_case.next_steps(unit, how, written=not plan, started=now and not plan)
+        report.result(data, lambda: typer.echo("\n".join(steps)))
 
 
 @commands.command(epilog="Example: scaler autoscaler certificates --out pki --host 10.0.0.5", no_args_is_help=True)
@@ -142,11 +141,11 @@ def certificates(
 
         from scaler.autoscaler import certificates as use_case
 
-        made = [str(path) for path in use_case.make(out, host, datetime.now(UTC))]
-        report.result({"files": made}, lambda: typer.echo("\n".join(made)))
+        files = [str(path) for path in use_case.make(out, host, datetime.now(UTC))]
+        report.result({"files": files}, lambda: typer.echo("\n".join(files)))
 
 
-def _how(
+def _server_options(
     listen: str,
     files: tuple[Path | None, Path | None, Path | None],
     metrics: str,
@@ -155,31 +154,26 @@ def _how(
     insecure_loopback: bool,
 ) -> How:
     """Return the settings of the server, from the options that serve and install share."""
-    _needs_grpc()
+    _require_grpc()
     from scaler.autoscaler import server as use_case
     from scaler.autoscaler.worker import Drain
     from scaler.model.durations import of_option
 
     of_option("--timeout", drain[0])
     where = use_case.endpoint(listen, "--listen")
-    shown = use_case.endpoint(metrics, "--metrics-listen") if metrics else None
+    metrics_at = use_case.endpoint(metrics, "--metrics-listen") if metrics else None
     given = dict(zip(("--cert", "--key", "--client-ca"), files, strict=True))
     certificates = use_case.certificates(given, where, insecure_loopback=insecure_loopback)
-    return use_case.How(where, certificates, shown, Drain(*drain))
+    return use_case.How(where, certificates, metrics_at, Drain(*drain))
 
 
-def _needs_grpc() -> None:
+def _require_grpc() -> None:
     try:
         import grpc  # noqa: F401
     except ImportError as e:
         from scaler.extras import install_command
 
         raise InputError(
-            f"the autoscaler's protocol needs what is not installed: {e}",
+            f"the autoscaler needs a package that is not installed: {e}",
             hint=install_command("autoscaler"),
         ) from e
-
-
-def register(app: typer.Typer) -> None:
-    """Add the commands."""
-    app.add_typer(commands)

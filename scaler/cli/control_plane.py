@@ -1,4 +1,4 @@
-"""The commands for masters and etcd."""
+"""The commands for masters and etcd, and init, which creates the first of each."""
 
 from __future__ import annotations
 
@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from scaler.cli import names
-from scaler.cli.host_argument import host_by_address
 from scaler.cli.options import (
     AllowEven,
     AllowPending,
@@ -31,6 +30,7 @@ from scaler.cli.options import (
     Verbose,
     Yes,
     drain_of,
+    host_by_address,
 )
 from scaler.cli.output.report import Output, reporting
 from scaler.cli.run_change import (
@@ -38,12 +38,17 @@ from scaler.cli.run_change import (
     change_hosts,
     change_pools,
     on_hosts,
+    present,
     read_inventory,
     repeat_if_stale,
+    show_plan,
+    warn_of_unfinished,
 )
 
 if TYPE_CHECKING:
     from scaler.app.session import Session
+    from scaler.engine.run import Outcome
+    from scaler.model import inventory
     from scaler.plan.plan import Plan
 
 
@@ -81,6 +86,7 @@ _SNAPSHOT = """Examples:
 scaler snapshot --cluster prod
 
 scaler snapshot --cluster prod --keep 30 --directory /srv/backup/etcd"""
+_INIT = """Example: scaler init --cluster prod"""
 
 
 def add_master(
@@ -323,18 +329,65 @@ def snapshot(
         known = read_cluster(cluster)
         with opened(known) as session:
             session.needs_known_hosts()
-            taken = use_case.take(session, directory, keep=keep, progress=report.say)
+            saved = use_case.take(session, directory, keep=keep, progress=report.say)
         data = {
-            "snapshot": str(taken.path),
-            "revision": taken.revision,
-            "keys": taken.keys,
-            "bytes": taken.size,
-            "sha256": taken.digest,
-            "removed": [str(path) for path in taken.removed],
+            "snapshot": str(saved.path),
+            "revision": saved.revision,
+            "keys": saved.keys,
+            "bytes": saved.size,
+            "sha256": saved.digest,
+            "removed": [str(path) for path in saved.removed],
         }
-        keys = "" if taken.keys is None else f", {taken.keys} keys"
-        value = f"{taken.path}: revision {taken.revision}{keys}, {taken.size >> 10} KiB"
-        report.result(data, lambda: typer.echo(value))
+        keys = "" if saved.keys is None else f", {saved.keys} keys"
+        summary = f"{saved.path}: revision {saved.revision}{keys}, {saved.size >> 10} KiB"
+        report.result(data, lambda: typer.echo(summary))
+
+
+def init(
+    cluster: Cluster, plan: PlanOnly = False, yes: Yes = False, verbose: Verbose = False, output: Format = Output.text
+) -> None:
+    """Create a cluster's first master from an inventory.
+
+    Its etcd and load balancers are created too. What exists already is kept, so run the command again after a failure.
+    """
+    with reporting("init", output, plan=plan, yes=yes, verbose=verbose) as report:
+        from scaler.app import init as use_case
+        from scaler.app.session import opened, read_cluster
+        from scaler.cli.output import outcome as ending
+        from scaler.cli.output.progress import ProgressPrinter
+        from scaler.engine.lock import locked
+
+        known = read_cluster(cluster)
+        with locked(known.name, "init"), opened(known) as session:
+            session.needs_known_hosts()
+            warn_of_unfinished(report, known.name)
+            wanted = use_case.prepare(session, progress=report.say)
+            present(report, wanted, lambda: show_plan(report, wanted, session), ask=not plan)
+            run = None
+            if not plan:
+                if not yes:
+                    # No Lease shows whether someone else built a cluster before the user confirmed the plan.
+                    use_case.must_be_new(session, wanted, progress=report.say)
+                run = session.run(wanted, [ProgressPrinter(report)])
+            error = ending.error(run, {})
+            steps = _next_steps(known) if run and not error else []
+            data = {**ending.data(wanted, run, {}), "kubeconfig": str(known.settings.admin_kubeconfig), "next": steps}
+            report.result(data, lambda: _show_init(run, known.settings.admin_kubeconfig, steps), error)
+
+
+def _next_steps(known: inventory.Cluster) -> list[str]:
+    workers = " ".join(host.name for host in known.workers) or "HOST"
+    return ["scaler status", f"scaler add-node {workers}"]
+
+
+def _show_init(run: Outcome | None, kubeconfig: Path, steps: list[str]) -> None:
+    from scaler.cli.output import outcome
+    from scaler.cli.output.console import out, paragraph
+
+    outcome.show(run)
+    if steps:
+        typer.echo(f"kubeconfig: {kubeconfig}")
+        paragraph(out(), "next:  " + "\n       ".join(steps))
 
 
 def register(app: typer.Typer) -> None:
@@ -345,3 +398,4 @@ def register(app: typer.Typer) -> None:
     app.command("add-etcd", epilog=_ADD_ETCD, no_args_is_help=True)(add_etcd)
     app.command("remove-etcd", epilog=_REMOVE_ETCD, no_args_is_help=True)(remove_etcd)
     app.command("snapshot", epilog=_SNAPSHOT)(snapshot)
+    app.command("init", epilog=_INIT)(init)

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from scaler.cli.options import Cluster, Format, PlanOnly, Yes, assignments
+from scaler.cli.options import Cluster, Format, PlanOnly, Yes, assignments, command_group
 from scaler.cli.output.report import Output, reporting
 from scaler.cli.run_change import confirm
 from scaler.errors import InputError, all_mistakes
@@ -20,12 +20,7 @@ if TYPE_CHECKING:
     from scaler.model.clouds import CloudCluster
     from scaler.model.inventory import Cluster as SelfManaged
 
-commands = typer.Typer(
-    name="inventory",
-    help="Create, show and check the inventory of a cluster.",
-    no_args_is_help=True,
-    rich_markup_mode=None,
-)
+commands = command_group("inventory", "Create, show and check the inventory of a cluster.")
 
 _OFFLINE = (
     "run the same command on a machine with internet access, then copy binaries.sha256 and the store of binaries; "
@@ -283,8 +278,3 @@ def digests(cluster: Cluster, plan: PlanOnly = False, yes: Yes = False, output: 
                 typer.echo(f"{binary.path} has no published digest: add it with sha256sum, in the store's directory")
 
         report.result(data, show, added.error)
-
-
-def register(app: typer.Typer) -> None:
-    """Add the commands."""
-    app.add_typer(commands)

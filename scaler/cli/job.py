@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from scaler.cli import names
-from scaler.cli.options import Cluster, Format, PlanOnly
+from scaler.cli.options import Cluster, Format, PlanOnly, command_group
 from scaler.cli.output.report import Output, reporting
 
 if TYPE_CHECKING:
@@ -31,12 +31,7 @@ class Printed(StrEnum):
     crontab = "crontab"
 
 
-commands = typer.Typer(
-    name="job",
-    help="Schedule and run the jobs of a cluster.",
-    no_args_is_help=True,
-    rich_markup_mode=None,
-)
+commands = command_group("job", "Schedule and run the jobs of a cluster.")
 
 
 @commands.command("list", epilog="Example: scaler job list --cluster prod")
@@ -173,17 +168,17 @@ def install(
         from scaler.jobs import service
 
         known = service.read(cluster)
-        doer = who(run_as, own_manager=user)
+        service_user = who(run_as, own_manager=user)
         if printed:
-            lines = job_install.crontab(known, doer)
+            lines = job_install.crontab(known, service_user)
             report.result({"crontab": lines}, lambda: typer.echo(lines, nl=False))
             return
-        place, manager = _where(directory, user=user)
+        place, manager = _unit_directory(directory, user=user)
         if manager:
-            job_install.check_credentials(known, doer)
-        todo = job_install.changes(known, doer, place, SystemClock().now())
+            job_install.check_credentials(known, service_user)
+        todo = job_install.changes(known, service_user, place, SystemClock().now())
         if not plan:
-            todo = job_install.apply(known, doer, todo, manager)
+            todo = job_install.apply(known, service_user, todo, manager)
         report.result(jobs_view.unit_data(todo, plan=plan), lambda: jobs_view.show_units(todo, plan=plan))
 
 
@@ -199,7 +194,7 @@ def uninstall(
 
     Only files that install wrote are removed.
 
-    Exit code 0: nothing of it is left. 3: you may not write there.
+    Exit code 0: the timers are removed. 3: you may not write there.
     """
     with reporting("job uninstall", output) as report:
         from scaler.app.session import read_any
@@ -208,22 +203,17 @@ def uninstall(
         from scaler.jobs import install as job_install
 
         known = read_any(cluster).name
-        place, manager = _where(directory, user=user)
+        place, manager = _unit_directory(directory, user=user)
         todo = job_install.removals(units.of(known, place))
         if not plan:
             todo = job_install.take_out(todo, manager)
         report.result(jobs_view.unit_data(todo, plan=plan), lambda: jobs_view.show_units(todo, plan=plan))
 
 
-def _where(directory: Path | None, *, user: bool) -> tuple[Path, Manager | None]:
+def _unit_directory(directory: Path | None, *, user: bool) -> tuple[Path, Manager | None]:
     """Return the directory of the units, and the systemd that runs them; None if they are only written."""
     from scaler.gateways.local import units
 
     if directory:
         return directory.absolute(), None
     return (units.own_directory() if user else units.SYSTEM), units.Manager(user)
-
-
-def register(app: typer.Typer) -> None:
-    """Add the commands."""
-    app.add_typer(commands)

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from scaler.cli import names
-from scaler.cli.options import Format, assignments
+from scaler.cli.options import Format, assignments, command_group
 from scaler.cli.output.report import Output, reporting
 from scaler.lab.layouts import LabLayout
 from scaler.lab.networks import LabNetwork
@@ -48,12 +48,7 @@ def _pythons() -> list[str]:
     return list(installed())
 
 
-commands = typer.Typer(
-    name="lab",
-    help="Create hosts on this machine, to try scaler on.",
-    no_args_is_help=True,
-    rich_markup_mode=None,
-)
+commands = command_group("lab", "Create hosts on this machine, to try scaler on.")
 
 
 @commands.command(epilog="Then:\n\nscaler init --cluster lab\n\nscaler add-node n1 n2 --cluster lab")
@@ -295,8 +290,3 @@ def _host(hosts: tuple[Host, ...], name: str) -> Host:
     if found is None:
         raise InputError(f"the lab has no host {name}", hint=f"it has {', '.join(host.name for host in hosts)}")
     return found
-
-
-def register(app: typer.Typer) -> None:
-    """Add the command."""
-    app.add_typer(commands)

@@ -1,4 +1,4 @@
-"""Define the command line: every module of this package with a ``register`` has commands."""
+"""Define the command line: the modules of this package have a ``register`` for commands, or a group ``commands``."""
 
 from __future__ import annotations
 
@@ -46,6 +46,8 @@ def _root(
 
 for _register in found("scaler.cli", "register").values():
     _register(app)
+for _group in found("scaler.cli", "commands").values():
+    app.add_typer(_group)
 usage.apply_to(app)
 
 

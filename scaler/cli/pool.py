@@ -20,6 +20,7 @@ from scaler.cli.options import (
     Verbose,
     Verify,
     Yes,
+    command_group,
     drain_of,
 )
 from scaler.cli.output.report import Output, reporting
@@ -30,9 +31,7 @@ if TYPE_CHECKING:
 
 Pool = Annotated[str, typer.Argument(metavar="POOL", help="The pool: its name or ID.", autocompletion=names.pools)]
 
-commands = typer.Typer(
-    name="pool", help="Manage the node pools of a cluster.", no_args_is_help=True, rich_markup_mode=None
-)
+commands = command_group("pool", "Manage the node pools of a cluster.")
 
 
 @commands.command("list", epilog="Example: scaler pool list --cluster prod-tke")
@@ -190,8 +189,3 @@ def autoscale(
             f"pool autoscale {pool}",
             lambda session: use_case.autoscale(session, pool, low=least, high=most, off=off),
         )
-
-
-def register(app: typer.Typer) -> None:
-    """Add the commands."""
-    app.add_typer(commands)

@@ -240,9 +240,9 @@ def track_installer(session: Runner, wanted: AnyPlan) -> Tracker | None:
 @contextmanager
 def observing(report: Report, tracker: Tracker | None) -> Iterator[list[Observer]]:
     """Yield the observers of a run; however it ends, the installer's inventory is then edited or reported."""
-    from scaler.cli.output.progress import Progress
+    from scaler.cli.output.progress import ProgressPrinter
 
     try:
-        yield [*([tracker] if tracker else []), Progress(report)]
+        yield [*([tracker] if tracker else []), ProgressPrinter(report)]
     finally:
         report.installer = tracker.finish() if tracker else None

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Annotated, TypeVar
 import typer
 
 from scaler.cli import names
-from scaler.cli.options import Cluster, Format, PlanOnly, Verbose, Yes
+from scaler.cli.options import Cluster, Format, PlanOnly, Verbose, Yes, command_group
 from scaler.cli.output.report import Output, reporting
 from scaler.cli.run_change import (
     announce,
@@ -46,9 +46,7 @@ scaler unlock --cluster prod
 
 scaler unlock --i-checked --cluster prod"""
 
-commands = typer.Typer(
-    name="runs", help="List, resume, roll back and prune runs.", no_args_is_help=True, rich_markup_mode=None
-)
+commands = command_group("runs", "List, resume, roll back and prune runs.")
 
 
 @commands.command("list", epilog="Example: scaler runs list --cluster prod --unfinished")
@@ -306,6 +304,5 @@ def unlock(
 
 
 def register(app: typer.Typer) -> None:
-    """Add the commands."""
-    app.add_typer(commands)
+    """Add the command that is not in the group."""
     app.command("unlock", epilog=_UNLOCK)(unlock)

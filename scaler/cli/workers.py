@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from scaler.cli import names
-from scaler.cli.host_argument import host_by_address
 from scaler.cli.options import (
     AllowPending,
     Autoscaler,
@@ -32,6 +31,7 @@ from scaler.cli.options import (
     Verify,
     Yes,
     drain_of,
+    host_by_address,
 )
 from scaler.cli.output.report import Output, reporting
 from scaler.cli.run_change import (
@@ -349,14 +349,14 @@ def _require_one_size(pool: str, to: str, workers: str) -> None:
 
 def _scale_hosts(report: Report, cluster: str, pool: str | None, size: str, how: How) -> None:
     from scaler.app.workers import scale as use_case
-    from scaler.cli.output import sizing
+    from scaler.cli.output import outcome
 
     def change() -> None:
         with on_hosts(report, read_inventory(report, cluster), f"scale {pool or 'workers'} {size}") as session:
             wanted = use_case.prepare(session, pool, size, how, progress=report.say)
             run = perform(report, session, wanted)
-            error = None if report.plan_only else sizing.error(wanted, run)
-            report.result(sizing.data(wanted, run), partial(sizing.show, wanted, run), error)
+            error = None if report.plan_only else outcome.sizing_error(wanted, run)
+            report.result(outcome.sizing_data(wanted, run), partial(outcome.show_sizing, wanted, run), error)
 
     repeat_if_stale(report, change)
 

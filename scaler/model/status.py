@@ -114,6 +114,7 @@ class BackendSeen(Value):
     name: str
     up: bool
     told: str = ""
+    no_answer: bool = Field(default=False, exclude=True)
 
 
 class BalancerSeen(Value):

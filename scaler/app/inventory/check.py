@@ -88,10 +88,10 @@ def _checks(cluster: Cluster) -> Iterator[Callable[[], object]]:
         yield partial(manifests.read, path)
     keys = {host.connection.key for host in cluster.hosts().values() if host.connection.key}
     for path in (*settings.kube_apiserver_files.values(), *settings.etcd_files.values(), *sorted(keys)):
-        yield partial(_must_be_there, path)
+        yield partial(_must_exist, path)
 
 
-def _must_be_there(path: Path) -> None:
+def _must_exist(path: Path) -> None:
     if not path.is_file():
         raise InputError(f"{path}: no such file", hint="correct the path in the inventory")
 

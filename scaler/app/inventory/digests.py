@@ -12,7 +12,7 @@ from scaler.gateways.local import releases
 from scaler.gateways.local.files import sha256
 from scaler.gateways.local.releases import RELEASES
 from scaler.gateways.local.store import Binary, Store, add_digests, read_manifest
-from scaler.gateways.parallel import Threads
+from scaler.gateways.parallel import run_each
 from scaler.steps.base import needed_binaries
 
 if TYPE_CHECKING:
@@ -85,7 +85,7 @@ def add(settings: Settings, wanted: Missing, *, progress: Callable[[str], None])
     for component, binaries in wanted.components():
         try:
             by_file = RELEASES[binaries[0].component].by_file
-            found = _published(binaries, progress) if by_file else _unpacked(store.root, binaries, progress)
+            found = _fetch_digests(binaries, progress) if by_file else _unpack(store.root, binaries, progress)
             add_digests(wanted.manifest, found)
             done.digests.update(found)
         except ScalerError as e:
@@ -93,19 +93,21 @@ def add(settings: Settings, wanted: Missing, *, progress: Callable[[str], None])
     return done
 
 
-def _published(binaries: Sequence[Binary], progress: Callable[[str], None]) -> dict[str, str]:
+def _fetch_digests(binaries: Sequence[Binary], progress: Callable[[str], None]) -> dict[str, str]:
     """Return the digests that the project publishes for each of its programs."""
     progress(f"reading the digests of {source(binaries)}")
     release = RELEASES[binaries[0].component]
 
-    def digest(binary: Binary) -> str:
-        return releases.published(release.url(binary.version, binary.arch, binary.name), release)
+    urls = {binary.path: release.url(binary.version, binary.arch, binary.name) for binary in binaries}
+    digests = {}
+    for path, digest in run_each(urls, lambda path: releases.published(urls[path], release), at_once=_AT_ONCE).items():
+        if isinstance(digest, ScalerError):
+            raise digest
+        digests[path] = digest
+    return digests
 
-    with Threads(_AT_ONCE) as pool:
-        return dict(zip((binary.path for binary in binaries), pool.map(digest, binaries), strict=True))
 
-
-def _unpacked(root: Path, binaries: Sequence[Binary], progress: Callable[[str], None]) -> dict[str, str]:
+def _unpack(root: Path, binaries: Sequence[Binary], progress: Callable[[str], None]) -> dict[str, str]:
     """Put the programs of a verified archive into the store at ``root``; return their digests."""
     component, version, arch, _ = binaries[0]
     try:

@@ -88,16 +88,16 @@ def paragraph(console: Console, words: str, style: str = "") -> None:
 
 def text(screen: RenderableType) -> str:
     """Return ``screen`` as text without colours."""
-    result = io.StringIO()
-    _console(file=result).print(screen)
-    return result.getvalue()
+    buffer = io.StringIO()
+    _console(file=buffer).print(screen)
+    return buffer.getvalue()
 
 
 def _console(*, file: IO[str] | None = None, stderr: bool = False, soft_wrap: bool = True) -> Console:
-    result = _Console(file=file, stderr=stderr, highlight=False, markup=False, emoji=False, soft_wrap=soft_wrap)
-    if not result.file.isatty():
-        result.width = _UNLIMITED
-    return result
+    console = _Console(file=file, stderr=stderr, highlight=False, markup=False, emoji=False, soft_wrap=soft_wrap)
+    if not console.file.isatty():
+        console.width = _UNLIMITED
+    return console
 
 
 def lines(rows: Sequence[Sequence[str]]) -> Iterator[str]:

@@ -79,51 +79,47 @@ def show_list(known: Known, rows: Sequence[Mapping[str, Any]]) -> None:
     _table(lines)
 
 
-def show(result: Mapping[str, Any]) -> None:
+def show(job: Mapping[str, Any]) -> None:
     """Print one job."""
     console = out()
-    console.print(
-        f"job {result['job']}" + (f": {result['description']}" if result["description"] else ""), style="bold"
-    )
-    settings = result["settings"]
+    console.print(f"job {job['job']}" + (f": {job['description']}" if job["description"] else ""), style="bold")
+    settings = job["settings"]
     words = {
-        "command": result["command"],
-        "schedule": f"{result['schedule']} in {result['time_zone']}" + ("" if result["enabled"] else "; off"),
+        "command": job["command"],
+        "schedule": f"{job['schedule']} in {job['time_zone']}" + ("" if job["enabled"] else "; off"),
         "missed": settings["missed"],
         "window": _window(settings["window"]),
         "guards": _guards(settings["guards"]),
         "on failure": _failure(settings["on_failure"]),
         "timeouts": f"{in_words(settings['wait_lock'])} for the lock, {in_words(settings['limit'])} for the whole run",
-        "notifies": ", ".join(result["told"]) or "none",
-        "next (UTC)": ", ".join(_short(time) for time in result["times"][:_SHOWN]),
-        "file": result["file"],
+        "notifies": ", ".join(job["told"]) or "none",
+        "next (UTC)": ", ".join(_short(time) for time in job["times"][:_SHOWN]),
+        "file": job["file"],
     }
     for name, value in words.items():
         console.print(f"{name:<12}{value}")
-    if result["last"]:
-        console.print(
-            f"{'last':<12}{result['last']['result']} {_short(result['last']['began'])} {result['last']['message']}"
-        )
+    if job["last"]:
+        console.print(f"{'last':<12}{job['last']['result']} {_short(job['last']['began'])} {job['last']['message']}")
 
 
-def _window(result: Mapping[str, Any] | None) -> str:
-    if not result:
+def _window(window: Mapping[str, Any] | None) -> str:
+    if not window:
         return "any time"
-    until = f" to {result['not_after'][:5]}" if result["not_after"] else ""
-    days = f" on {' '.join(result['days'])}" if len(result["days"]) < len(DAYS) else ""
-    return f"{result['not_before'][:5]}{until}{days}"
+    until = f" to {window['not_after'][:5]}" if window["not_after"] else ""
+    days = f" on {' '.join(window['days'])}" if len(window["days"]) < len(DAYS) else ""
+    return f"{window['not_before'][:5]}{until}{days}"
 
 
-def _guards(result: Mapping[str, Any]) -> str:
+def _guards(guards: Mapping[str, Any]) -> str:
     """Return the guards by their keys in the file, with the values of those that have one."""
-    value = {"no_unfinished": "", "no_alert": shlex.join(result["no_alert"])}
-    given = [name for name, setting in result.items() if setting and name != "alert_timeout"]
-    return ", ".join(f"{name} {value.get(name, result[name])}".rstrip() for name in given) or "none"
+    shown = {"no_unfinished": "", "no_alert": shlex.join(guards["no_alert"])}
+    given = [name for name, setting in guards.items() if setting and name != "alert_timeout"]
+    return ", ".join(f"{name} {shown.get(name, guards[name])}".rstrip() for name in given) or "none"
 
 
-def _failure(result: Mapping[str, Any]) -> str:
-    again = f"{result['retry']} retries, each after {in_words(result['after'])}; then " if result["retry"] else ""
-    return again + {"leave": "the next run resumes it", "roll-back": "it is rolled back"}[result["then"]]
+def _failure(policy: Mapping[str, Any]) -> str:
+    again = f"{policy['retry']} retries, each after {in_words(policy['after'])}; then " if policy["retry"] else ""
+    return again + {"leave": "the next run resumes it", "roll-back": "it is rolled back"}[policy["then"]]
 
 
 def show_record(record: Record) -> None:
@@ -164,8 +160,8 @@ def show_history(cluster: str, found: Sequence[Record]) -> None:
 def unit_data(todo: Iterable[Change], *, plan: bool) -> dict[str, Any]:
     """Return the changes of unit files, made or planned."""
     todo = list(todo)
-    items = [{"path": str(each.path), "change": each.what, "diff": each.diff} for each in todo]
-    return {"units": items, "changed": not plan and any(each.what not in {"keep", "in-use"} for each in todo)}
+    units = [{"path": str(each.path), "change": each.what, "diff": each.diff} for each in todo]
+    return {"units": units, "changed": not plan and any(each.what not in {"keep", "in-use"} for each in todo)}
 
 
 def show_units(todo: Iterable[Change], *, plan: bool) -> None:

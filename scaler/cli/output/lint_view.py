@@ -22,8 +22,8 @@ def data(report: LintReport) -> dict[str, Any]:
         "for": report.target,
         "components": [
             {"host": host, "component": c.name, "version": c.version, "running": c.running}
-            for host, item in report.judged.items()
-            for c in item
+            for host, components in report.judged.items()
+            for c in components
         ],
         "away": report.away,
         "findings": [{**finding.model_dump(mode="json"), "now": report.now(finding)} for finding in report.findings],
@@ -38,8 +38,8 @@ def show(report: LintReport) -> None:
 
 
 def _lines(report: LintReport) -> Iterator[Text]:
-    for host, item in report.judged.items():
-        for component in item:
+    for host, components in report.judged.items():
+        for component in components:
             found = [f for f in report.findings if (f.host, f.component) == (host, component.name)]
             if found:
                 yield Text(" ".join(filter(None, [host, component.name, component.version])), "bold")

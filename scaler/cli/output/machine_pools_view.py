@@ -43,12 +43,12 @@ def show_pools(pools: Sequence[PoolStatus]) -> None:
     """Print pools, a line each."""
     rows = [("pool", "min", "max", "workers", "ready", "standby", "failure domains (workers+standby)")]
     for pool in pools:
-        result = row(pool)
+        counts = row(pool)
         most = "-" if pool.max is None else str(pool.max)
         # Hosts outside of all failure domains are only a row of their own beside some.
         domains = {name or _NONE: count for name, count in pool.domains.items()} if any(pool.domains) else {}
         by_domain = "  ".join(f"{name} {working}+{waiting}" for name, (working, waiting) in domains.items())
-        counted = (str(result["workers"]), str(result["ready"]), str(result["standby"]))
+        counted = (str(counts["workers"]), str(counts["ready"]), str(counts["standby"]))
         rows.append((pool.name or _NONE, str(pool.min), most, *counted, by_domain))
     console = out()
     for line in table.lines(rows):

@@ -1,4 +1,4 @@
-"""Format the outcome of a run, as data and as text."""
+"""Format the outcome of a run, also of one that sets the number of workers, as data and as text."""
 
 from __future__ import annotations
 
@@ -14,16 +14,17 @@ from scaler.plan.membership import Table
 if TYPE_CHECKING:
     from scaler.engine.run import Outcome
     from scaler.plan.plan import Plan
+    from scaler.plan.standby import Sizing
 
 
 def data(plan: Plan, outcome: Outcome | None, refused: dict[str, str]) -> dict[str, Any]:
     """Return the outcome of a run for programs; ``outcome`` is None if no run was needed or requested."""
-    made = outcome.made if outcome else ()
+    succeeded = outcome.made if outcome else ()
     return {
         "plan": plan.to_json(),
         "run": outcome.run if outcome else None,
-        "added": [name for name in made if plan.makes and (not plan.leaves or name in plan.joins)],
-        "removed": [name for name in made if plan.leaves and name not in plan.joins],
+        "added": [name for name in succeeded if plan.makes and (not plan.leaves or name in plan.joins)],
+        "removed": [name for name in succeeded if plan.leaves and name not in plan.joins],
         "present": list(plan.present),
         "failed": {**refused, **(outcome.failed if outcome else {})},
         "left": outcome.left if outcome else {},
@@ -32,8 +33,8 @@ def data(plan: Plan, outcome: Outcome | None, refused: dict[str, str]) -> dict[s
         "later": outcome.later if outcome else {},
         "warnings": list(outcome.warnings) if outcome else [],
         "changed": bool(outcome and outcome.made),
-        "repaired": [name for name in made if name in plan.present],
-        **({"prefetched": list(made)} if plan.change == "prefetch" else {}),
+        "repaired": [name for name in succeeded if name in plan.present],
+        **({"prefetched": list(succeeded)} if plan.change == "prefetch" else {}),
     }
 
 
@@ -45,12 +46,12 @@ def error(outcome: Outcome | None, refused: dict[str, str]) -> ScalerError | Non
     left = outcome.left if outcome else {}
     reasons = [f"{name}: {reason}" for name, reason in failed.items()]
     reasons += [f"{name}: left as it is: {reason}" for name, reason in left.items()]
-    made, waiting = (outcome.made, outcome.waiting) if outcome else ((), ())
+    succeeded, waiting = (outcome.made, outcome.waiting) if outcome else ((), ())
     reasons += [f"{name}: skipped: the run stopped earlier" for name in waiting]
-    count = len(made) + len(failed) + len(waiting)
+    count = len(succeeded) + len(failed) + len(waiting)
     again = "fix the cause, then run the same command again: it finishes what is missing"
-    if made:
-        return PartialError(f"{len(made)} of {count} hosts succeeded\n" + "\n".join(reasons), hint=again)
+    if succeeded:
+        return PartialError(f"{len(succeeded)} of {count} hosts succeeded\n" + "\n".join(reasons), hint=again)
     return StepError(f"0 of {count} hosts succeeded\n" + "\n".join(reasons), hint=again)
 
 
@@ -74,3 +75,52 @@ def _show_membership(table: Table) -> None:
         grid.add_row(row.title, *("✓" if host in row.hosts else "" for host in table.hosts))
     grid.add_row("learners of etcd", str(table.learners))
     out().print(grid)
+
+
+def sizing_data(plan: Plan, outcome: Outcome | None) -> dict[str, Any]:
+    """Return the outcome for programs: that of add-node or remove-node, and the requested number."""
+    sizing = plan.sizing
+    return {
+        **data(plan, outcome, {}),
+        "pool": sizing.pool if sizing else None,
+        "size": sizing.wanted if sizing else None,
+        "before": sizing.before if sizing else None,
+        **choice(sizing),
+    }
+
+
+def choice(sizing: Sizing | None) -> dict[str, Any]:
+    """Return which nodes were chosen to leave or passed over, and by how many the plan is short."""
+    return {
+        "short": sizing.short if sizing else 0,
+        "passed_over": sizing.passed_over if sizing else {},
+        "chosen": sizing.chosen if sizing else {},
+    }
+
+
+def sizing_error(plan: Plan, outcome: Outcome | None) -> ScalerError | None:
+    """Return the error that a run ends with; PartialError if fewer workers were planned than requested."""
+    return with_shortfall(error(outcome, {}), plan.sizing, outcome)
+
+
+def with_shortfall(failure: ScalerError | None, sizing: Sizing | None, outcome: Outcome | None) -> ScalerError | None:
+    """Return ``failure``, the error of the run, or PartialError if the run could not reach the requested size."""
+    if sizing is None or not sizing.short or outcome is None or not outcome.made:
+        return failure
+    if sizing.wanted < sizing.before:
+        size = f"{sizing.display_name} has {sizing.before - len(outcome.made)} workers, {sizing.wanted} were requested"
+        return PartialError(
+            "\n".join([size, *sizing.staying, *([failure.message] if failure else [])]),
+            hint="run the same command again once the nodes that stay can be drained",
+        )
+    lines = [f"{sizing.display_name} has {sizing.before + len(outcome.made)} of the {sizing.wanted} requested workers"]
+    lines += [f"{name}: passed over: {why}" for name, why in sizing.passed_over.items()]
+    lines += [failure.message] if failure else []
+    return PartialError("\n".join(lines), hint="put more hosts on standby, then run the same command again")
+
+
+def show_sizing(plan: Plan, outcome: Outcome | None) -> None:
+    """Print what was done."""
+    if plan.empty and plan.sizing:
+        out().print(f"{plan.sizing.display_name} has {plan.sizing.before} workers already: nothing to do")
+    show(outcome)

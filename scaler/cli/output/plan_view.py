@@ -51,7 +51,7 @@ PHASES = {
     "Join the node": {
         "nodes_registered": "register",
         "credentials_issued": "issue credentials",
-        "certificates_issued": "issue certificates",
+        "certificates_issued": "issue certificates, allow their renewal",
         "entries_added": "add names and routes",
         "worker_installed": "install",
         "model_installed": "install",

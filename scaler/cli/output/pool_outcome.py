@@ -9,7 +9,6 @@ from rich.text import Text
 
 from scaler.cli.output import console as table
 from scaler.cli.output import outcome as ending
-from scaler.cli.output import sizing
 from scaler.cli.output.console import out
 from scaler.cli.output.hints import for_cluster
 from scaler.errors import CloudError, PartialError, ScalerError
@@ -36,7 +35,7 @@ def data(plan: PoolPlan, outcome: Outcome | None) -> dict[str, Any]:
         "pool": plan.wants.pool,
         "size": plan.wants.size,
         "before": plan.wants.before,
-        **sizing.choice(plan.sizing),
+        **ending.choice(plan.sizing),
         "added": added,
         "removed": removed,
         "present": list(plan.present),
@@ -61,22 +60,22 @@ def _moved(plan: PoolPlan, outcome: Outcome | None) -> tuple[list[str], list[str
 
 def error_of(plan: PoolPlan, outcome: Outcome | None) -> ScalerError | None:
     """Return the error that a run of ``plan`` ends with; PartialError if fewer nodes could leave than requested."""
-    return sizing.with_shortfall(error(outcome), plan.sizing, outcome)
+    return ending.with_shortfall(error(outcome), plan.sizing, outcome)
 
 
 def error(outcome: Outcome | None) -> ScalerError | None:
     """Return the error that a run ends with: the cloud's own error, if it is the only one and nothing succeeded."""
-    result = ending.error(outcome, {})
-    if outcome is None or result is None:
+    failure = ending.error(outcome, {})
+    if outcome is None or failure is None:
         return None
     causes = list({id(cause): cause for cause in outcome.causes.values()}.values())
     if outcome.made or len(causes) != 1 or not isinstance(causes[0], CloudError | PartialError):
-        return result
+        return failure
     left = "".join(f"\n{name}: left as it is: {why}" for name, why in outcome.left.items())
-    return _with(causes[0], left, result.hint)
+    return _extend(causes[0], left, failure.hint)
 
 
-def _with(cause: ScalerError, more: str, hint: str) -> ScalerError:
+def _extend(cause: ScalerError, more: str, hint: str) -> ScalerError:
     cause.message += more
     cause.hint = cause.hint or hint
     return cause

@@ -34,7 +34,7 @@ class _Elapsed:
         return Text.assemble(self.text, (f" {self._now() - self._began:.0f} s", "dim"))
 
 
-class Progress:
+class ProgressPrinter:
     """An observer that prints the events of a run."""
 
     def __init__(self, report: Report) -> None:

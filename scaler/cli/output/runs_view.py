@@ -66,15 +66,15 @@ def show_list(cluster: str, listed: Sequence[Run], known: History) -> None:
 
 def _related_runs(run: Run, known: History) -> str:
     """Return which run this one resumes or rolls back, and which later run resumed or rolled back this one."""
-    items = []
+    related = []
     if run.plan and run.plan.resumes:
-        items.append(f"resumes {run.plan.resumes}")
+        related.append(f"resumes {run.plan.resumes}")
     if run.plan and run.plan.rolls_back:
-        items.append(f"rolls back {run.plan.rolls_back}")
+        related.append(f"rolls back {run.plan.rolls_back}")
     for name in sorted(set(known.changed_later(run).values()) if run.status != "done" else ()):
         plan = known.runs[name].plan
-        items.append(f"{'rolled back' if plan and plan.rolls_back == run.name else 'resumed'} by {name}")
-    return ", ".join(filter(None, [*items, run.problem]))
+        related.append(f"{'rolled back' if plan and plan.rolls_back == run.name else 'resumed'} by {name}")
+    return ", ".join(filter(None, [*related, run.problem]))
 
 
 def show(run: Run, known: History) -> None:

@@ -177,10 +177,10 @@ def _balancers(status: Status) -> tuple[str, _Grid]:
 def _backends(balancer: BalancerSeen) -> Text:
     if balancer.backends is None:
         return Text(f"not known: {balancer.why}", DOUBT)
-    result = Text()
+    cell = Text()
     for backend in balancer.backends:
-        result.append(f"{backend.name} {'up' if backend.up else 'down'}  ", GOOD if backend.up else BAD)
-    return result if balancer.backends else Text("none", BAD)
+        cell.append(f"{backend.name} {'up' if backend.up else 'down'}  ", GOOD if backend.up else BAD)
+    return cell if balancer.backends else Text("none", BAD)
 
 
 def _lines(status: Status) -> Iterator[Text]:
@@ -201,15 +201,15 @@ def _lines(status: Status) -> Iterator[Text]:
         yield _line("lease", words, DOUBT if over else "")
 
 
-def _line(what: str, result: str, style: str = "") -> Text:
-    return Text.assemble((f"{what:<13}", "bold"), (result, style))
+def _line(what: str, words: str, style: str = "") -> Text:
+    return Text.assemble((f"{what:<13}", "bold"), (words, style))
 
 
 def _proxy(status: Status) -> str:
     modes: dict[str, list[str]] = {}
-    for host, item in status.proxy.items():
-        modes.setdefault(item, []).append(host)
-    return "; ".join(f"{item} ({', '.join(hosts)})" for item, hosts in modes.items()) or "not known"
+    for host, mode in status.proxy.items():
+        modes.setdefault(mode, []).append(host)
+    return "; ".join(f"{mode} ({', '.join(hosts)})" for mode, hosts in modes.items()) or "not known"
 
 
 def _dns(status: Status) -> str:
@@ -227,8 +227,8 @@ def _certificates(status: Status) -> Text:
     left = first.left(status.at)
     soon = sum(each.left(status.at) < WARN for each in status.certificates)
     style = BAD if left < URGENT else DOUBT if left < WARN else ""
-    result = f"{len(status.certificates)} seen; {soon or 'none'} end within {WARN.days} days; "
-    return _line("certificates", result + f"first: {first.what} of {first.host} in {left.days} days", style)
+    count = f"{len(status.certificates)} seen; {soon or 'none'} end within {WARN.days} days; "
+    return _line("certificates", count + f"first: {first.what} of {first.host} in {left.days} days", style)
 
 
 def _problems(problems: Sequence[Problem]) -> Iterator[Text]:

@@ -41,10 +41,12 @@ def show(done: Verified) -> None:
 
 def _head(node: NodeResult) -> Text:
     counts = {outcome: sum(each.outcome == outcome for each in node.checks) for outcome in _SIGNS}
-    text = ", ".join(f"{count} {outcome}" for outcome, count in counts.items() if count or outcome != "not run")
+    summary = ", ".join(f"{count} {outcome}" for outcome, count in counts.items() if count or outcome != "not run")
     peers = f", with {', '.join(node.peers)}" if node.peers else ""
     life = ", ".join(f"{stage} {seconds:.1f} s" for stage, seconds in node.stages.items())
-    return Text.assemble((node.node, "bold"), f": {text} ({node.seconds:.0f} s{peers})\n  its pod: {life or 'never'}")
+    return Text.assemble(
+        (node.node, "bold"), f": {summary} ({node.seconds:.0f} s{peers})\n  its pod: {life or 'never'}"
+    )
 
 
 def _line(result: Result) -> Text:

@@ -14,6 +14,7 @@ from scaler.app.control_plane import replace as replace_master
 from scaler.app.workers import add as add_node
 from scaler.app.workers import remove as remove_node
 from scaler.errors import ScalerError, UnreachableError
+from scaler.gateways.kube import resources
 from scaler.gateways.ssh import LoginError, SshResult
 from scaler.model.inventory import Connection
 from scaler.plan.plan import Drain
@@ -58,7 +59,7 @@ class Operator:
         if node == "being deleted":
             self.nodes["Node", "", name]["metadata"]["finalizers"] = ["example.test/node"]
         if node in {"absent", "being deleted"}:
-            plane.fakes.kube.delete("nodes", [name])
+            plane.fakes.kube.delete(resources.NODES, [name])
 
     @staticmethod
     def receipt(node: str) -> str:

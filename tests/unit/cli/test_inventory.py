@@ -101,11 +101,11 @@ def test_a_component_that_is_not_published_does_not_stop_the_others(mirror: HTTP
     serve(mirror, f"{ETCD}/etcd-v3.4.23-linux-amd64.tar.gz", archive(*members), f"{ETCD}/SHA256SUMS")
     mirror.expect_request("/v1.20.2/bin/linux/amd64/kubelet.sha256").respond_with_data("<html>log in</html>")
     done = invoked("digests", "--cluster", "prod", "--yes", "--output", "json")
-    told: dict[str, Any] = json.loads(done.stdout)
-    assert (done.exit_code, told["error"]["kind"]) == (2, "partial")
-    assert set(told["data"]["failed"]) == {"kubernetes 1.20.2"}
-    assert [line.split()[1] for line in manifest.read_text().splitlines()] == list(told["data"]["added"])
-    assert set(told["data"]["added"]) == {f"etcd/v3.4.23/linux-amd64/{name}" for name in ("etcd", "etcdctl")}
+    envelope: dict[str, Any] = json.loads(done.stdout)
+    assert (done.exit_code, envelope["error"]["kind"]) == (2, "partial")
+    assert set(envelope["data"]["failed"]) == {"kubernetes 1.20.2"}
+    assert [line.split()[1] for line in manifest.read_text().splitlines()] == list(envelope["data"]["added"])
+    assert set(envelope["data"]["added"]) == {f"etcd/v3.4.23/linux-amd64/{name}" for name in ("etcd", "etcdctl")}
 
 
 def test_a_program_in_the_store_that_is_not_the_published_one_is_kept_and_refused(

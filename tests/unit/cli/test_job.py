@@ -39,23 +39,23 @@ def scaler(inventory: Path, *argv: str) -> tuple[int, dict[str, Any]]:
         env={**os.environ, "SCALER_STATE_DIR": str(inventory.parent / "state"), "PYTHONPATH": ":".join(sys.path)},
     )
     assert done.stdout, done.stderr
-    told: dict[str, Any] = json.loads(done.stdout)
-    assert told["exit_code"] == done.returncode
-    return done.returncode, told
+    envelope: dict[str, Any] = json.loads(done.stdout)
+    assert envelope["exit_code"] == done.returncode
+    return done.returncode, envelope
 
 
 def test_the_jobs_of_the_example_are_listed_shown_and_due(inventory: Path) -> None:
-    code, told = scaler(inventory, "job", "list")
-    names = [each["job"] for each in told["data"]["jobs"]]
+    code, envelope = scaler(inventory, "job", "list")
+    names = [each["job"] for each in envelope["data"]["jobs"]]
     assert (code, names) == (0, ["night-down", "morning-up", "etcd-snapshot", "certificates", "status"])
-    assert all(each["next"] for each in told["data"]["jobs"])
-    code, told = scaler(inventory, "job", "show", "night-down")
-    assert told["data"]["command"] == f"scaler scale --workers 2 --partial-shrink --cluster {inventory} --yes"
-    code, told = scaler(inventory, "job", "next", "--count", "2")
-    assert {len(times) for times in told["data"]["times"].values()} == {2}
+    assert all(each["next"] for each in envelope["data"]["jobs"])
+    code, envelope = scaler(inventory, "job", "show", "night-down")
+    assert envelope["data"]["command"] == f"scaler scale --workers 2 --partial-shrink --cluster {inventory} --yes"
+    code, envelope = scaler(inventory, "job", "next", "--count", "2")
+    assert {len(times) for times in envelope["data"]["times"].values()} == {2}
 
 
-def test_a_job_is_run_by_its_own_command_and_its_end_is_kept_and_told(inventory: Path, httpserver: HTTPServer) -> None:
+def test_a_job_runs_its_command_and_its_result_is_recorded(inventory: Path, httpserver: HTTPServer) -> None:
     httpserver.expect_request("/hook", method="POST").respond_with_data("")
     url = inventory.parent / "url"
     url.write_text(httpserver.url_for("/hook"))
@@ -66,10 +66,10 @@ def test_a_job_is_run_by_its_own_command_and_its_end_is_kept_and_told(inventory:
         f"notify: [{{webhook: generic, url: {{file: {url}}}}}]\n"
         "jobs:\n  add: {schedule: daily, action: {do: add-node, hosts: [nobody]}}\n"
     )
-    code, told = scaler(inventory, "job", "run", "add")
+    code, envelope = scaler(inventory, "job", "run", "add")
     # The example has no such host, and says so before anything is contacted.
-    assert (code, told["error"]["kind"], told["data"]["result"]) == (3, "input", "failed")
-    assert told["error"]["message"].startswith("job add: nobody is not in ")
+    assert (code, envelope["error"]["kind"], envelope["data"]["result"]) == (3, "input", "failed")
+    assert envelope["error"]["message"].startswith("job add: nobody is not in ")
     ((request, _),) = httpserver.log
     posted = json.loads(request.data)
     assert (posted["job"], posted["result"], posted["exit_code"]) == ("add", "failed", 3)
@@ -77,8 +77,8 @@ def test_a_job_is_run_by_its_own_command_and_its_end_is_kept_and_told(inventory:
         'scaler_job_last_exit_code{cluster="example",job="add",name="add"} 3'
         in (metrics / "scaler-example.prom").read_text()
     )
-    code, told = scaler(inventory, "job", "history")
-    (record,) = told["data"]["records"]
+    code, envelope = scaler(inventory, "job", "history")
+    (record,) = envelope["data"]["records"]
     assert (code, record["id"], record["told"]) == (0, posted["id"], {f"webhook generic ({url})": ""})
     shown = (inventory.parent / "state" / "example" / "jobs" / "add" / f"{record['id']}.json").read_text()
     assert httpserver.url_for("/hook") not in shown
@@ -87,19 +87,19 @@ def test_a_job_is_run_by_its_own_command_and_its_end_is_kept_and_told(inventory:
 def test_units_are_planned_written_left_and_taken_out(inventory: Path) -> None:
     place = inventory.parent / "units"
     place.mkdir()
-    code, told = scaler(inventory, "job", "install", "--directory", str(place), "--plan")
-    assert (code, told["data"]["changed"], list(place.iterdir())) == (0, False, [])
-    code, told = scaler(inventory, "job", "install", "--directory", str(place))
-    assert (told["data"]["changed"], len(list(place.iterdir()))) == (True, 10)
-    code, told = scaler(inventory, "job", "install", "--directory", str(place))
-    assert (told["data"]["changed"], {each["change"] for each in told["data"]["units"]}) == (False, {"keep"})
-    code, told = scaler(inventory, "job", "uninstall", "--directory", str(place))
+    code, envelope = scaler(inventory, "job", "install", "--directory", str(place), "--plan")
+    assert (code, envelope["data"]["changed"], list(place.iterdir())) == (0, False, [])
+    code, envelope = scaler(inventory, "job", "install", "--directory", str(place))
+    assert (envelope["data"]["changed"], len(list(place.iterdir()))) == (True, 10)
+    code, envelope = scaler(inventory, "job", "install", "--directory", str(place))
+    assert (envelope["data"]["changed"], {each["change"] for each in envelope["data"]["units"]}) == (False, {"keep"})
+    code, envelope = scaler(inventory, "job", "uninstall", "--directory", str(place))
     assert (code, list(place.iterdir())) == (0, [])
 
 
-def test_a_job_that_is_not_there_is_told_with_those_that_are(inventory: Path) -> None:
-    code, told = scaler(inventory, "job", "run", "nightly")
-    assert (code, told["error"]["hint"]) == (
+def test_the_error_for_an_unknown_job_lists_the_jobs(inventory: Path) -> None:
+    code, envelope = scaler(inventory, "job", "run", "nightly")
+    assert (code, envelope["error"]["hint"]) == (
         3,
         "it has: night-down, morning-up, etcd-snapshot, certificates, status",
     )

@@ -13,9 +13,7 @@ if TYPE_CHECKING:
     import pytest
 
 
-def test_a_lab_that_cannot_be_is_refused_before_anything_is_made(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_an_invalid_lab_is_refused_before_anything_is_created(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv(PARENT_VARIABLE, str(tmp_path / "labs"))
     monkeypatch.setenv("SCALER_CACHE_DIR", str(tmp_path / "cache"))
     done = CliRunner().invoke(app, ["lab", "up", "--loadbalancer", "nginx", "--loadbalancers", "0"])

@@ -10,6 +10,7 @@ from typer.testing import CliRunner
 
 from scaler.app import session as sessions
 from scaler.app.control_plane import add as add_master
+from scaler.app.runs import resume
 from scaler.app.workers import add as add_node
 from scaler.cli.main import app
 from scaler.engine import history
@@ -33,19 +34,19 @@ NEW = context.hosts("n1", "n2")
 
 @pytest.fixture
 def live(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeSession:
-    made = session(tmp_path, NEW, standby=NEW, workers=(context.host("w1", 2),))
+    fake = session(tmp_path, NEW, standby=NEW, workers=(context.host("w1", 2),))
 
     @contextmanager
     def client(_: Cluster) -> Iterator[FakeSession]:
-        made.clock.sleep(1)
-        digest = hashlib.sha256(made.cluster.hosts_file.read_bytes()).hexdigest()
-        made.cluster = made.cluster.model_copy(update={"hosts_digest": digest})
-        yield made
+        fake.clock.sleep(1)
+        digest = hashlib.sha256(fake.cluster.hosts_file.read_bytes()).hexdigest()
+        fake.cluster = fake.cluster.model_copy(update={"hosts_digest": digest})
+        yield fake
 
     monkeypatch.setenv("SCALER_STATE_DIR", str(tmp_path / "state"))
-    monkeypatch.setattr(sessions, "read_cluster", lambda _: made.cluster)
+    monkeypatch.setattr(sessions, "read_cluster", lambda _: fake.cluster)
     monkeypatch.setattr(sessions, "opened", client)
-    return made
+    return fake
 
 
 def killed(live: FakeSession, number: int, *names: str) -> Run:
@@ -61,7 +62,7 @@ def invoked(*argv: str) -> Result:
     return CliRunner().invoke(app, [*argv, "--cluster", "prod"])
 
 
-def told(*argv: str) -> dict[str, Any]:
+def envelope_of(*argv: str) -> dict[str, Any]:
     found: dict[str, Any] = json.loads(invoked(*argv, "--output", "json").stdout)
     return found
 
@@ -70,17 +71,17 @@ def is_open(live: FakeSession, name: str) -> bool:
     return not live.fakes.kube.of("Node")[name]["spec"].get("unschedulable")
 
 
-def test_a_killed_run_is_listed_gone_on_with_and_settled(live: FakeSession) -> None:
+def test_a_killed_run_is_listed_resumed_and_finished(live: FakeSession) -> None:
     run = killed(live, 3, "n1", "n2")
-    listed = told("runs", "list", "--unfinished")["data"]["runs"]
+    listed = envelope_of("runs", "list", "--unfinished")["data"]["runs"]
     assert [(each["run"], each["status"], each["half_way"]) for each in listed] == [
         (run.name, "interrupted", ["n1", "n2"])
     ]
-    data = told("runs", "resume", "--yes")["data"]
+    data = envelope_of("runs", "resume", "--yes")["data"]
     assert (data["added"], data["plan"]["resumes"]) == (["n1", "n2"], run.name)
     assert is_open(live, "n1")
-    assert told("runs", "list", "--unfinished")["data"]["runs"] == []
-    newest, oldest = told("runs", "list")["data"]["runs"]
+    assert envelope_of("runs", "list", "--unfinished")["data"]["runs"] == []
+    newest, oldest = envelope_of("runs", "list")["data"]["runs"]
     assert (newest["status"], newest["resumes"]) == ("done", run.name)
     assert oldest["taken_over"] == dict.fromkeys(["n1", "n2"], newest["run"])
     assert f"resumed by {newest['run']}" in invoked("runs", "list").output
@@ -88,7 +89,7 @@ def test_a_killed_run_is_listed_gone_on_with_and_settled(live: FakeSession) -> N
 
 def test_the_list_is_of_the_newest_first(live: FakeSession) -> None:
     names = [killed(live, 1, "n1").name, killed(live, 2, "n1").name]
-    assert [each["run"] for each in told("runs", "list")["data"]["runs"]] == names[::-1]
+    assert [each["run"] for each in envelope_of("runs", "list")["data"]["runs"]] == names[::-1]
 
 
 def test_a_run_is_shown_with_its_plan_events_and_what_to_do_next(live: FakeSession) -> None:
@@ -96,89 +97,89 @@ def test_a_run_is_shown_with_its_plan_events_and_what_to_do_next(live: FakeSessi
     shown = invoked("runs", "show", run.name[:12]).output
     for part in ("add-node n1: interrupted", "Join kubelets", "step-intent", f"scaler runs resume {run.name}"):
         assert part in shown
-    data = told("runs", "show", run.name)["data"]
+    data = envelope_of("runs", "show", run.name)["data"]
     assert data["plan"]["change"] == "add-node"
     assert [event["kind"] for event in data["events"]][:2] == ["run-started", "step-intent"]
 
 
-def test_a_journal_that_is_not_understood_is_listed_and_not_gone_on_with(live: FakeSession, tmp_path: Path) -> None:
+def test_an_unreadable_journal_is_listed_and_not_resumed(live: FakeSession, tmp_path: Path) -> None:
     run = killed(live, 3, "n1")
     path = tmp_path / "state" / "prod" / "runs" / f"{run.name}.jsonl"
     path.write_text(path.read_text().replace('"version":1', '"version":9'))
-    assert told("runs", "list")["data"]["runs"][0]["run"] == run.name
-    refused = told("runs", "resume", run.name, "--yes")
+    assert envelope_of("runs", "list")["data"]["runs"][0]["run"] == run.name
+    refused = envelope_of("runs", "resume", run.name, "--yes")
     assert (refused["exit_code"], refused["error"]["kind"]) == (3, "input")
     assert "format 9" in refused["error"]["message"]
-    assert told("runs", "rollback", run.name, "--yes")["exit_code"] == 3
+    assert envelope_of("runs", "rollback", run.name, "--yes")["exit_code"] == 3
 
 
 def test_where_several_runs_are_unfinished_one_is_to_be_named(live: FakeSession) -> None:
     first, second = killed(live, 2, "n1"), killed(live, 2, "n2")
-    refused = told("runs", "resume", "--yes")
+    refused = envelope_of("runs", "resume", "--yes")
     assert refused["exit_code"] == 3
     assert first.name in refused["error"]["message"]
     assert second.name in refused["error"]["message"]
-    assert told("runs", "resume", second.name, "--yes")["data"]["added"] == ["n2"]
-    assert told("runs", "resume", "--yes")["data"]["added"] == ["n1"]
+    assert envelope_of("runs", "resume", second.name, "--yes")["data"]["added"] == ["n2"]
+    assert envelope_of("runs", "resume", "--yes")["data"]["added"] == ["n1"]
 
 
-def test_where_no_run_is_unfinished_there_is_nothing_to_go_on_with(live: FakeSession) -> None:
+def test_without_an_unfinished_run_there_is_nothing_to_resume(live: FakeSession) -> None:
     del live
-    assert told("runs", "resume", "--yes")["error"]["message"] == "no run is unfinished"
+    assert envelope_of("runs", "resume", "--yes")["error"]["message"] == "no run is unfinished"
 
 
 def test_a_run_that_is_done_is_not_done_again(live: FakeSession) -> None:
     invoked("add-node", "n1", "--yes")
     del live.fakes.kube.objects["Node", "", "n1"]
-    refused = told("runs", "resume", history.runs("prod")[-1].name, "--yes")
+    refused = envelope_of("runs", "resume", history.runs("prod")[-1].name, "--yes")
     assert (refused["exit_code"], "n1" in live.fakes.kube.of("Node")) == (3, False)
     assert "is done" in refused["error"]["message"]
 
 
-def test_a_run_that_another_took_over_is_not_gone_on_with(live: FakeSession) -> None:
+def test_a_run_that_another_took_over_is_not_resumed(live: FakeSession) -> None:
     first, second = killed(live, 2, "n1"), killed(live, 3, "n1")
-    refused = told("runs", "resume", first.name, "--yes")
+    refused = envelope_of("runs", "resume", first.name, "--yes")
     assert refused["error"]["message"] == f"run {first.name} was taken over by {second.name}"
 
 
 def test_where_nothing_is_missing_any_more_that_is_noted_without_a_question(live: FakeSession) -> None:
     run = killed(live, 6, "n1")
     live.cluster = live.cluster.model_copy(update={"workers": (*live.cluster.workers, NEW[0]), "standby": NEW[1:]})
-    result = told("runs", "resume")
+    result = envelope_of("runs", "resume")
     assert (result["exit_code"], result["data"]["present"], result["data"]["changed"]) == (0, ["n1"], False)
-    assert told("runs", "list", "--unfinished")["data"]["runs"] == []
-    assert told("runs", "list")["data"]["runs"][0]["resumes"] == run.name
+    assert envelope_of("runs", "list", "--unfinished")["data"]["runs"] == []
+    assert envelope_of("runs", "list")["data"]["runs"][0]["resumes"] == run.name
 
 
 def test_a_plan_of_what_is_missing_is_shown_and_nothing_is_changed(live: FakeSession) -> None:
     killed(live, 3, "n1")
-    data = told("runs", "resume", "--plan")["data"]
+    data = envelope_of("runs", "resume", "--plan")["data"]
     assert ([host["name"] for host in data["plan"]["hosts"]], data["run"]) == (["n1"], None)
     assert not is_open(live, "n1")
     assert len(history.runs("prod")) == 1
 
 
-def test_a_host_that_the_inventory_knows_under_another_address_is_not_gone_on_with(live: FakeSession) -> None:
+def test_a_host_with_another_address_in_the_inventory_is_not_resumed(live: FakeSession) -> None:
     killed(live, 3, "n1")
     live.cluster = live.cluster.model_copy(update={"standby": (context.host("n1", 99),)})
-    refused = told("runs", "resume", "--yes")
+    refused = envelope_of("runs", "resume", "--yes")
     assert "n1 had address 10.0.0.11 in that run" in refused["error"]["message"]
 
 
-def test_a_host_that_the_inventory_does_not_know_is_gone_on_with_as_the_journal_has_it(live: FakeSession) -> None:
+def test_a_host_that_the_inventory_lacks_is_resumed_from_the_journal(live: FakeSession) -> None:
     killed(live, 3, "n1")
     live.cluster = live.cluster.model_copy(update={"standby": ()})
-    assert told("runs", "resume", "--yes")["data"]["added"] == ["n1"]
+    assert envelope_of("runs", "resume", "--yes")["data"]["added"] == ["n1"]
 
 
-def test_a_change_that_cannot_be_gone_on_with_says_so(live: FakeSession, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_change_that_cannot_be_resumed_is_refused(live: FakeSession, monkeypatch: pytest.MonkeyPatch) -> None:
     killed(live, 3, "n1")
-    monkeypatch.delattr(add_node, "again")
-    refused = told("runs", "resume", "--yes")
+    monkeypatch.delitem(resume._REPLAN, "add-node")
+    refused = envelope_of("runs", "resume", "--yes")
     assert "run the same command again" in refused["error"]["hint"]
 
 
-def test_an_even_number_that_was_allowed_is_allowed_when_its_run_goes_on(live: FakeSession) -> None:
+def test_a_resumed_run_keeps_allow_even(live: FakeSession) -> None:
     plan = context.plan(NEW).model_copy(update={"allow_even": True})
     seen = []
 
@@ -188,21 +189,21 @@ def test_an_even_number_that_was_allowed_is_allowed_when_its_run_goes_on(live: F
         return plan
 
     with pytest.MonkeyPatch.context() as patched:
-        patched.setattr(add_master, "prepare", prepare)
+        patched.setattr(add_master, "plan_masters", prepare)
         assert add_master.replan_masters(live, plan, progress=lambda _: None) is plan
     assert seen == [True]
 
 
-def test_a_run_is_taken_back_after_a_yes_and_its_hosts_are_told(live: FakeSession) -> None:
+def test_a_run_is_rolled_back_after_confirmation(live: FakeSession) -> None:
     run = killed(live, 4, "n1", "n2")
-    assert told("runs", "rollback", run.name)["exit_code"] == 3
+    assert envelope_of("runs", "rollback", run.name)["exit_code"] == 3
     assert "n1" in live.fakes.kube.of("Node")
     shown = invoked("runs", "rollback", run.name, "--plan").output
-    assert "host n1 (10.0.0.11): roll back" in shown
-    result = told("runs", "rollback", run.name, "--yes")
+    assert "host n1 (10.0.0.11), host n2 (10.0.0.12): roll back" in shown
+    result = envelope_of("runs", "rollback", run.name, "--yes")
     assert (result["exit_code"], result["data"]["taken_back"]) == (0, ["n1", "n2"])
     assert "n1" not in live.fakes.kube.of("Node")
-    newest, oldest = told("runs", "list")["data"]["runs"]
+    newest, oldest = envelope_of("runs", "list")["data"]["runs"]
     assert (newest["change"], newest["rolls_back"], oldest["half_way"]) == ("rollback", run.name, [])
     assert f"rolled back by {newest['run']}" in invoked("runs", "list").output
 
@@ -210,13 +211,13 @@ def test_a_run_is_taken_back_after_a_yes_and_its_hosts_are_told(live: FakeSessio
 def test_a_rollback_that_leaves_some_hosts_is_partial_and_one_that_leaves_all_failed(live: FakeSession) -> None:
     run = killed(live, 4, "n1", "n2")
     live.fakes.playbooks.fails["worker_remove.yml", "n1"] = "the disk is read-only"
-    partial = told("runs", "rollback", run.name, "--yes")
+    partial = envelope_of("runs", "rollback", run.name, "--yes")
     assert (partial["exit_code"], partial["data"]["taken_back"]) == (2, ["n2"])
     live.fakes.playbooks.fails["worker_remove.yml", "n2"] = "the disk is read-only"
-    assert told("runs", "rollback", run.name, "--yes")["exit_code"] == 9
+    assert envelope_of("runs", "rollback", run.name, "--yes")["exit_code"] == 9
 
 
-def test_a_change_that_begins_beside_an_unfinished_one_names_it_and_goes_on(live: FakeSession) -> None:
+def test_a_change_warns_of_an_unfinished_run_and_continues(live: FakeSession) -> None:
     run = killed(live, 3, "n2")
     result = invoked("add-node", "n1", "--yes")
     assert result.exit_code == 0, result.output
@@ -225,19 +226,19 @@ def test_a_change_that_begins_beside_an_unfinished_one_names_it_and_goes_on(live
     assert "unfinished" not in invoked("add-node", "n2", "--yes").output
 
 
-def test_a_rollback_tells_the_runs_that_are_taken_back_with_it(live: FakeSession) -> None:
+def test_a_rollback_names_the_earlier_runs_that_it_includes(live: FakeSession) -> None:
     first, last = killed(live, 3, "n1"), killed(live, 1, "n1")
     shown = invoked("runs", "rollback", last.name, "--plan").output
     assert f"also roll back run {first.name}" in shown
     assert "roll back Join kubelets" in shown
-    assert told("runs", "rollback", last.name, "--yes")["data"]["taken_back"] == ["n1"]
-    assert told("runs", "list", "--unfinished")["data"]["runs"] == []
+    assert envelope_of("runs", "rollback", last.name, "--yes")["data"]["taken_back"] == ["n1"]
+    assert envelope_of("runs", "list", "--unfinished")["data"]["runs"] == []
 
 
 def test_where_there_are_no_runs_the_place_of_the_journals_is_named(live: FakeSession, tmp_path: Path) -> None:
     assert invoked("runs", "list").stdout == f"no runs in {tmp_path}/state/prod/runs\n"
     killed(live, 6, "n1")
-    assert told("runs", "resume", "--yes")["exit_code"] == 0
+    assert envelope_of("runs", "resume", "--yes")["exit_code"] == 0
     assert invoked("runs", "list", "--unfinished").stdout == f"no unfinished runs in {tmp_path}/state/prod/runs\n"
 
 
@@ -252,4 +253,6 @@ def test_a_stopped_init_offers_no_rollback_and_its_refusal_names_the_resume(live
         live.run(plan.model_copy(update={"change": "init"}), [FullDisk()])
     name = history.runs("prod")[-1].name
     assert stopped.value.hint == f"scaler runs resume {name}"
-    assert told("runs", "rollback", name, "--yes")["error"]["hint"] == f"scaler runs resume {name} --cluster prod"
+    assert (
+        envelope_of("runs", "rollback", name, "--yes")["error"]["hint"] == f"scaler runs resume {name} --cluster prod"
+    )

@@ -223,11 +223,11 @@ def test_a_rollback_is_offered_only_if_it_is_possible(more: dict[str, Any], step
 def test_prune_deletes_the_runs_that_all_options_allow(options: list[str], left: str) -> None:
     for name, days in zip("abcd", (40, 30, 20, 10), strict=True):
         finished(name, days, "n1")
-    gone = sorted(set("abcd") - set(left))
-    assert data("prune", *options, "--plan")["waiting"] == gone
+    deleted = sorted(set("abcd") - set(left))
+    assert data("prune", *options, "--plan")["waiting"] == deleted
     assert listed() == list("dcba")
     result = data("prune", *options, "--yes")
-    assert (result["deleted"], result["changed"], listed()) == (gone, bool(gone), list(left))
+    assert (result["deleted"], result["changed"], listed()) == (deleted, bool(deleted), list(left))
 
 
 @pytest.mark.parametrize(

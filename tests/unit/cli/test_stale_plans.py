@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import hashlib
-from typing import TYPE_CHECKING, cast
+from typing import TYPE_CHECKING
 
 import pytest
 from typer.testing import CliRunner
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 
     from typer.testing import Result
 
-    from scaler.gateways.kube import Kubectl
+    from scaler.gateways.kube import Kube
     from scaler.model.inventory import Cluster
     from tests.fakes.kube import FakeKube
 
@@ -57,17 +57,17 @@ class Operator:
 
 @pytest.fixture
 def live(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeSession:
-    made = session(tmp_path, NEW, standby=NEW, workers=(context.host("w1", 2),))
+    fake = session(tmp_path, NEW, standby=NEW, workers=(context.host("w1", 2),))
 
     def read(_: str) -> Cluster:
-        digest = hashlib.sha256(made.cluster.hosts_file.read_bytes()).hexdigest()
-        made.cluster = made.cluster.model_copy(update={"hosts_digest": digest})
-        return made.cluster
+        digest = hashlib.sha256(fake.cluster.hosts_file.read_bytes()).hexdigest()
+        fake.cluster = fake.cluster.model_copy(update={"hosts_digest": digest})
+        return fake.cluster
 
     monkeypatch.setenv("SCALER_STATE_DIR", str(tmp_path / "state"))
     monkeypatch.setattr(sessions, "read_cluster", read)
-    monkeypatch.setattr(sessions, "opened", lambda _: Opened(made))
-    return made
+    monkeypatch.setattr(sessions, "opened", lambda _: Opened(fake))
+    return fake
 
 
 def change(
@@ -145,16 +145,16 @@ class Managed(CloudSession):
     fakes: FakeKube
 
     @property
-    def kube(self) -> Kubectl:
-        return cast("Kubectl", self.fakes)
+    def kube(self) -> Kube:
+        return self.fakes
 
 
 def test_a_pool_is_sized_by_what_another_controller_left(
     live: FakeSession, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     provider = FakeCloud(live.fakes.kube, 2)
-    told = {"kind": "tke", "cluster_name": "prod", "cluster_id": "cls-1", "region": "r", "poll_seconds": 0.01}
-    settings = MANAGED.validate_python({**told, "admin_kubeconfig": tmp_path / "admin.kubeconfig"})
+    fields = {"kind": "tke", "cluster_name": "prod", "cluster_id": "cls-1", "region": "r", "poll_seconds": 0.01}
+    settings = MANAGED.validate_python({**fields, "admin_kubeconfig": tmp_path / "admin.kubeconfig"})
     managed = Managed(CloudCluster(directory=tmp_path, settings=settings))
     managed.fakes, managed.clock = live.fakes.kube, live.clock
     managed.__dict__["cloud"] = provider

@@ -38,34 +38,34 @@ _SECTIONS = {
 
 @pytest.fixture
 def plane(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeControlPlane:
-    made = FakeControlPlane(tmp_path)
-    opened = made.session()
+    fake = FakeControlPlane(tmp_path)
+    opened = fake.session()
 
     monkeypatch.setenv("SCALER_STATE_DIR", str(tmp_path / "state"))
     monkeypatch.setattr(sessions, "read_cluster", lambda _: opened.cluster)
     monkeypatch.setattr(sessions, "opened", lambda _: Opened(opened))
-    return made
+    return fake
 
 
 def invoked(*argv: str) -> Result:
     return CliRunner().invoke(app, ["status", "--cluster", "prod", *argv])
 
 
-def test_a_cluster_that_is_well_ends_with_0_and_every_section(plane: FakeControlPlane) -> None:
+def test_a_healthy_cluster_exits_with_0_and_has_every_section(plane: FakeControlPlane) -> None:
     done = invoked("--output", "json")
-    told = json.loads(done.stdout)
-    assert (done.exit_code, told["ok"]) == (0, True)
-    assert set(told["data"]) >= _SECTIONS
-    assert [problem["warning"] for problem in told["data"]["problems"]] == [True]  # the lab of fakes has no DNS
+    envelope = json.loads(done.stdout)
+    assert (done.exit_code, envelope["ok"]) == (0, True)
+    assert set(envelope["data"]) >= _SECTIONS
+    assert [problem["warning"] for problem in envelope["data"]["problems"]] == [True]  # the lab of fakes has no DNS
     assert plane.events == []
 
 
-def test_one_that_is_not_ends_with_4_and_its_problems(plane: FakeControlPlane) -> None:
+def test_an_unhealthy_cluster_exits_with_4_and_its_problems(plane: FakeControlPlane) -> None:
     plane._stop(plane.machines["m1"], APISERVER)
     done = invoked("--output", "json")
-    told = json.loads(done.stdout)
-    assert (done.exit_code, told["error"]["kind"]) == (4, "preflight")
-    messages = [problem["message"] for problem in told["data"]["problems"]]
+    envelope = json.loads(done.stdout)
+    assert (done.exit_code, envelope["error"]["kind"]) == (4, "preflight")
+    messages = [problem["message"] for problem in envelope["data"]["problems"]]
     assert any(message.startswith("master m1: its API server is not ready") for message in messages)
 
 
@@ -124,9 +124,7 @@ class Looks:
 
 
 @pytest.mark.parametrize("output", ["text", "json", "jsonl"])
-def test_a_watch_looks_again_and_ends_with_ctrl_c(
-    plane: FakeControlPlane, monkeypatch: pytest.MonkeyPatch, output: str
-) -> None:
+def test_a_watch_refreshes_until_ctrl_c(plane: FakeControlPlane, monkeypatch: pytest.MonkeyPatch, output: str) -> None:
     monkeypatch.setattr(plane.fakes.clock, "sleep", Looks(plane, 3).sleep)
     done = invoked("--watch", "--output", output)
     assert done.exit_code == 0
@@ -149,7 +147,7 @@ status._watch(Report("status", Output(sys.argv[1])), views())
 
 
 @pytest.mark.parametrize("output", ["text", "json"])
-def test_a_watch_ends_quietly_when_nobody_reads_any_more(output: str) -> None:
+def test_a_watch_ends_quietly_when_its_pipe_is_closed(output: str) -> None:
     watch = subprocess.Popen(
         [sys.executable, "-c", _WATCH, output], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
     )

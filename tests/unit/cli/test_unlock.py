@@ -25,11 +25,11 @@ if TYPE_CHECKING:
 
 @pytest.fixture(autouse=True)
 def live(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeSession:
-    made = session(tmp_path, context.hosts("n1"), standby=context.hosts("n1"))
+    fake = session(tmp_path, context.hosts("n1"), standby=context.hosts("n1"))
     monkeypatch.setenv("SCALER_STATE_DIR", str(tmp_path / "state"))
-    monkeypatch.setattr(sessions, "read_cluster", lambda _: made.cluster)
-    monkeypatch.setattr(sessions, "opened", lambda _: Opened(made))
-    return made
+    monkeypatch.setattr(sessions, "read_cluster", lambda _: fake.cluster)
+    monkeypatch.setattr(sessions, "opened", lambda _: Opened(fake))
+    return fake
 
 
 def invoked(*argv: str) -> Result:
@@ -47,7 +47,7 @@ def test_a_free_cluster_has_no_locks_and_the_place_of_this_machines_is_named(tmp
     assert result.stdout == f"lock on this machine: none in {tmp_path}/state/prod\nlease in the cluster: none\n"
 
 
-def test_both_holders_are_told_and_nothing_is_taken_out(live: FakeSession) -> None:
+def test_both_holders_are_shown_and_nothing_is_released(live: FakeSession) -> None:
     other(live)
     with locked("prod", "add-node n8"):
         result = invoked()
@@ -62,18 +62,18 @@ def test_both_holders_are_told_and_nothing_is_taken_out(live: FakeSession) -> No
 def test_a_lease_that_lives_is_never_taken_out(live: FakeSession) -> None:
     other(live)
     result = invoked("--i-checked", "--output", "json")
-    told = json.loads(result.stdout)
-    assert (result.exit_code, told["error"]["kind"]) == (6, "locked")
+    envelope = json.loads(result.stdout)
+    assert (result.exit_code, envelope["error"]["kind"]) == (6, "locked")
     assert live.fakes.kube.of("Lease")["scaler"]["spec"]["holderIdentity"]
 
 
-def test_the_lease_of_a_dead_run_is_taken_out_where_that_is_asked_for(live: FakeSession) -> None:
+def test_the_lease_of_a_killed_run_is_released_with_i_checked(live: FakeSession) -> None:
     other(live)
     live.fakes.clock.sleep(61)
-    told = json.loads(invoked("--i-checked", "--output", "json").stdout)
-    assert told["ok"]
-    assert told["data"]["removed"]
-    assert told["data"]["lease"]["holder"]["host"] == "ctl2"
+    envelope = json.loads(invoked("--i-checked", "--output", "json").stdout)
+    assert envelope["ok"]
+    assert envelope["data"]["removed"]
+    assert envelope["data"]["lease"]["holder"]["host"] == "ctl2"
     assert not live.fakes.kube.of("Lease")["scaler"]["spec"].get("holderIdentity")
 
 
@@ -86,6 +86,6 @@ def test_nothing_is_taken_out_while_a_command_of_this_machine_works(live: FakeSe
     assert live.fakes.kube.of("Lease")["scaler"]["spec"]["holderIdentity"]
 
 
-def test_where_nobody_holds_it_nothing_is_taken_out() -> None:
-    told = json.loads(invoked("--i-checked", "--output", "json").stdout)
-    assert (told["ok"], told["data"]) == (True, {"lock": None, "lease": None, "removed": False})
+def test_a_free_lease_is_not_released() -> None:
+    envelope = json.loads(invoked("--i-checked", "--output", "json").stdout)
+    assert (envelope["ok"], envelope["data"]) == (True, {"lock": None, "lease": None, "removed": False})

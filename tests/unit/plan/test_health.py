@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler.app.status import collect
+from scaler.gateways.kube import resources
 from scaler.model.status import RunSeen
 from scaler.plan.health import problems
 from tests.fakes.control_plane import FakeControlPlane
@@ -148,7 +149,7 @@ def test_the_advice_for_a_node_outside_of_the_inventory_is_not_refused(
 
 
 def test_add_node_is_not_advised_for_a_master_without_a_node(plane: FakeControlPlane) -> None:
-    plane.fakes.kube.delete("nodes", ["m2"])
+    plane.fakes.kube.delete(resources.NODES, ["m2"])
     assert advice(collect(plane.session()), "no such Node").endswith("scaler remove-master m2")
 
 

@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from scaler.cli.output.console import err, out, paragraph
-from scaler.cli.output.progress import Progress
+from scaler.cli.output.progress import ProgressPrinter
 from scaler.cli.output.report import Output, Report
 from scaler.engine.events import Event
 from tests.unit.cli.test_hints import during
@@ -73,7 +73,7 @@ def test_the_spinner_shows_the_elapsed_time(monkeypatch: pytest.MonkeyPatch) -> 
     monkeypatch.setenv("TERM", "xterm")
     report, now = Report("init", Output.text), 1000.0
     report.err.get_time = lambda: now
-    progress, at = Progress(report), datetime.now(UTC)
+    progress, at = ProgressPrinter(report), datetime.now(UTC)
     progress.hear(Event(kind="step-intent", at=at, run="r", step="nodes_drained", hosts=("n1",)))
     now += 89
     progress.hear(Event(kind="run-ended", at=at, run="r"))

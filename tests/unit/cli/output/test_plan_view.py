@@ -53,8 +53,7 @@ def planned(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Show:
 def shown(capsys: pytest.CaptureFixture[str]) -> Show:
     def show(plan: AnyPlan, known: Any, *, verbose: bool = False) -> str:
         plan_view.show(plan, known, verbose=verbose)
-        output = capsys.readouterr().out
-        return output
+        return capsys.readouterr().out
 
     return show
 

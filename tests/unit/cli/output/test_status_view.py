@@ -27,8 +27,8 @@ SCREEN = 50
 
 
 def node(name: str, **more: Any) -> NodeSeen:
-    told = {"name": name, "ready": True, "version": "1.20.2", "runtime": "containerd://1.6.20", **more}
-    return NodeSeen.model_validate({"created": NOW - timedelta(days=3), "pod_cidr": "10.244.1.0/24", **told})
+    fields = {"name": name, "ready": True, "version": "1.20.2", "runtime": "containerd://1.6.20", **more}
+    return NodeSeen.model_validate({"created": NOW - timedelta(days=3), "pod_cidr": "10.244.1.0/24", **fields})
 
 
 def status(**more: Any) -> Status:
@@ -66,14 +66,14 @@ def shown(seen: Status) -> str:
 
 
 def test_three_masters_and_four_workers_fit_one_screen() -> None:
-    told = shown(status())
-    assert len(told.splitlines()) <= SCREEN
-    assert "healthy" in map(str.strip, told.splitlines())
-    assert "leader m2" in told
-    lines = [line.split() for line in told.splitlines()]
+    output = shown(status())
+    assert len(output.splitlines()) <= SCREEN
+    assert "healthy" in map(str.strip, output.splitlines())
+    assert "leader m2" in output
+    lines = [line.split() for line in output.splitlines()]
     assert ["node", "state", "roles", "kubelet", "runtime", "pods", "age"] in lines
     assert ["n4", "Ready", "-", "1.20.2", "containerd://1.6.20", "10.244.1.0/24", "3d"] in lines
-    assert max(map(len, told.splitlines())) <= 120
+    assert max(map(len, output.splitlines())) <= 120
 
 
 def test_each_node_has_one_line_on_a_narrow_terminal() -> None:
@@ -87,34 +87,34 @@ def test_each_node_has_one_line_on_a_narrow_terminal() -> None:
     ]
 
 
-def test_of_a_thousand_nodes_those_that_are_not_well_are_shown() -> None:
+def test_of_a_thousand_nodes_the_unhealthy_ones_are_shown() -> None:
     many = tuple(node(f"n{n}", ready=n != 700, why="" if n != 700 else "no heartbeat") for n in range(1000))
-    told = shown(status(nodes=many))
-    assert "999 of 1000 Ready" in told
-    assert "… and 999 more" in told
-    assert "node n700 is not Ready: no heartbeat" in told
-    assert len(told.splitlines()) <= SCREEN
+    output = shown(status(nodes=many))
+    assert "999 of 1000 Ready" in output
+    assert "… and 999 more" in output
+    assert "node n700 is not Ready: no heartbeat" in output
+    assert len(output.splitlines()) <= SCREEN
 
 
-def test_what_is_not_known_is_said_and_never_well() -> None:
+def test_what_is_unknown_is_shown_and_never_healthy() -> None:
     away = BalancerSeen(name="lb1", why="lb1: SSH does not answer: no answer")
     unknown = (Unknown(what="host lb1", why=away.why, next="check address, port and sshd"),)
-    told = shown(status(nodes=None, balancers=(away,), certificates=(), unknown=unknown))
-    assert "healthy" not in map(str.strip, told.splitlines())
-    assert "not known: lb1: SSH does not answer" in told
-    assert "next: check address, port and sshd" in told
+    output = shown(status(nodes=None, balancers=(away,), certificates=(), unknown=unknown))
+    assert "healthy" not in map(str.strip, output.splitlines())
+    assert "not known: lb1: SSH does not answer" in output
+    assert "next: check address, port and sshd" in output
 
 
 def test_a_problem_comes_with_what_to_do_next() -> None:
-    told = shown(
+    output = shown(
         status(
             runs=(RunSeen(run="20260301-1", change="add-master", hosts=("m4",), next="scaler runs resume 20260301-1"),)
         )
     )
-    assert "✗ run 20260301-1 (add-master m4) is unfinished" in told
-    assert "scaler runs resume 20260301-1" in told
+    assert "✗ run 20260301-1 (add-master m4) is unfinished" in output
+    assert "scaler runs resume 20260301-1" in output
 
 
 def test_markup_in_what_hosts_say_is_text() -> None:
-    told = shown(status(unknown=(Unknown(what="host m1", why="[red]no[/red] [/]"),)))
-    assert "[red]no[/red] [/]" in told
+    output = shown(status(unknown=(Unknown(what="host m1", why="[red]no[/red] [/]"),)))
+    assert "[red]no[/red] [/]" in output
