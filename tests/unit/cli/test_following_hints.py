@@ -89,9 +89,9 @@ class Operator:
                 SshResult(1, "", "no such file") if self.case == "reinstalled" else SshResult(0, self.receipt("w2"), "")
             )
         # The fake workers do not answer the scripts that read a host without a receipt.
-        script = more.get("stdin", "") if self.name.startswith("w") else ""
-        if '"units"' in script or '"places"' in script:
-            return SshResult(0, json.dumps({"files": {}} if '"places"' in script else {"units": [], "machine": {}}), "")
+        empty = {"components.read": {"units": [], "machine": {}}, "credentials.read": {"files": {}}}
+        if self.name.startswith("w") and argv[-1] in empty:
+            return SshResult(0, json.dumps(empty[argv[-1]]), "")
         return self._run(host, argv, **more)
 
     def follow(self, hint: str) -> None:  # noqa: C901 - one case for each advice
