@@ -27,7 +27,7 @@ from scaler.cli.output.report import Output, reporting
 from scaler.cli.run_change import change_pools, require_managed
 
 if TYPE_CHECKING:
-    from scaler.cli.output.report import Report
+    from scaler.model.machine_pools import PoolStatus
 
 Pool = Annotated[str, typer.Argument(metavar="POOL", help="The pool: its name or ID.", autocompletion=names.pools)]
 
@@ -42,12 +42,13 @@ def list_pools(cluster: Cluster, output: Format = Output.text) -> None:
     """
     with reporting("pool list", output) as report:
         from scaler.app.inventories import read_managed
-        from scaler.cli.output import pool_outcome
+        from scaler.cli.output import machine_pools_view, pool_outcome
         from scaler.cloud.session import CloudSession
 
         known = read_managed(cluster)
         if known is None:
-            _list_machines(report, cluster)
+            own = _own_pools(cluster)
+            report.result({"pools": list(map(machine_pools_view.row, own))}, lambda: machine_pools_view.show_pools(own))
             return
         pools = CloudSession(known).cloud.pools()
         data = {"pools": [pool_outcome.row(pool) for pool in pools]}
@@ -62,12 +63,13 @@ def show(pool: Pool, cluster: Cluster, output: Format = Output.text) -> None:
     """
     with reporting("pool show", output) as report:
         from scaler.app.inventories import read_managed
-        from scaler.cli.output import pool_outcome
+        from scaler.cli.output import machine_pools_view, pool_outcome
         from scaler.cloud.session import CloudSession
 
         known = read_managed(cluster)
         if known is None:
-            _show_machines(report, cluster, pool)
+            (own,) = _own_pools(cluster, pool)
+            report.result(machine_pools_view.details(own), lambda: machine_pools_view.show_pool(own))
             return
         session = CloudSession(known)
         found = session.find(pool)
@@ -76,25 +78,13 @@ def show(pool: Pool, cluster: Cluster, output: Format = Output.text) -> None:
         report.result(data, lambda: pool_outcome.show_pool(found, machines))
 
 
-def _list_machines(report: Report, cluster: str) -> None:
+def _own_pools(cluster: str, name: str | None = None) -> tuple[PoolStatus, ...]:
+    """Return the pools of a self-managed cluster: all, or the one called ``name``."""
     from scaler.app.session import opened, read_cluster
-    from scaler.app.status import pools as machine_pools
-    from scaler.cli.output import machine_pools_view
+    from scaler.app.status import pools
 
     with opened(read_cluster(cluster)) as session:
-        pools = machine_pools.inspect(session)
-    data = {"pools": [machine_pools_view.row(pool) for pool in pools]}
-    report.result(data, lambda: machine_pools_view.show_pools(pools))
-
-
-def _show_machines(report: Report, cluster: str, name: str) -> None:
-    from scaler.app.session import opened, read_cluster
-    from scaler.app.status import pools as machine_pools
-    from scaler.cli.output import machine_pools_view
-
-    with opened(read_cluster(cluster)) as session:
-        found = machine_pools.find(session, name)
-    report.result(machine_pools_view.details(found), lambda: machine_pools_view.show_pool(found))
+        return pools.inspect(session) if name is None else (pools.find(session, name),)
 
 
 @commands.command(epilog="Example: scaler pool create batch --like web --size 3 --cluster prod-tke")
@@ -118,10 +108,9 @@ def create(
     with reporting("pool create", output, plan=plan, yes=yes, verbose=verbose) as report:
         from scaler.cloud import pools as use_case
 
-        known = require_managed(cluster)
         change_pools(
             report,
-            known,
+            require_managed(cluster),
             f"pool create {name}",
             lambda session: use_case.create(session, name, like=like, size=size, verify=verify),
         )
@@ -182,10 +171,9 @@ def autoscale(
     with reporting("pool autoscale", output, plan=plan, yes=yes, verbose=verbose) as report:
         from scaler.cloud import pools as use_case
 
-        known = require_managed(cluster)
         change_pools(
             report,
-            known,
+            require_managed(cluster),
             f"pool autoscale {pool}",
             lambda session: use_case.autoscale(session, pool, low=least, high=most, off=off),
         )

@@ -163,9 +163,7 @@ def _combine(
         differences=tuple(table.differences()),
         repairs=_repairs(cluster, table),
         missing_nodes=tuple(sorted(listed - there)) if nodes is not None else (),
-        foreign_nodes=tuple(sorted(there - listed - {host.name for host in cluster.masters}))
-        if nodes is not None
-        else (),
+        foreign_nodes=tuple(sorted(there - listed - {host.name for host in cluster.masters})),
         runs=history.summaries(cluster.name),
         lock=lock.inspect(cluster.name),
         lease=None if system is None else lease.summary(system),

@@ -63,7 +63,6 @@ def show_pool(pool: PoolStatus) -> None:
     if carried:
         console.print(f"labels and taints: {', '.join(carried)}")
     for machine in pool.machines:
-        ready = {True: "Ready", False: "not Ready", None: "no node" if machine.group == "workers" else ""}[
-            machine.ready
-        ]
+        absent = "no node" if machine.group == "workers" else ""
+        ready = {True: "Ready", False: "not Ready", None: absent}[machine.ready]
         console.print("  " + "  ".join(filter(None, [machine.name, machine.group, machine.failure_domain, ready])))

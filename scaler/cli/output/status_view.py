@@ -152,9 +152,8 @@ def _master(master: MasterSeen, named: dict[str, str]) -> tuple[Text, str]:
 def _member(member: MemberSeen | None) -> tuple[Text | str, ...]:
     if member is None:
         return "", "", "", "", ""
-    state = {True: Text("healthy", GOOD), False: Text("not healthy", BAD), None: Text("not known", DOUBT)}[
-        member.healthy
-    ]
+    states = {True: Text("healthy", GOOD), False: Text("not healthy", BAD), None: Text("not known", DOUBT)}
+    state = states[member.healthy]
     for word in ("leader" if member.leader else "", "learner" if member.learner else "", *member.alarms):
         if word:
             state.append(f", {word}", BAD if word in member.alarms else "bold")
@@ -187,8 +186,7 @@ def _lines(status: Status) -> Iterator[Text]:
     yield _line("network", f"CNI {status.cni}; kube-proxy {_proxy(status)}")
     yield _line("DNS", _dns(status))
     if status.workloads:
-        lines = [f"{w.name} {w.ready}/{w.wanted}" for w in status.workloads]
-        yield _line("kube-system", ", ".join(lines))
+        yield _line("kube-system", ", ".join(f"{w.name} {w.ready}/{w.wanted}" for w in status.workloads))
     yield _certificates(status)
     for run in status.runs:
         what = "is running" if run.running else "is unfinished"
