@@ -183,8 +183,8 @@ def read_each(ssh: Ssh, hosts: Sequence[Host], binaries_of: str) -> tuple[dict[s
     """Read ``hosts`` in parallel, with the digests of one's binaries; return readings, and why others have none."""
     by_name = {host.name: host for host in hosts}
     found = run_each(by_name, lambda name: read(ssh, by_name[name], "binaries" if name == binaries_of else ""))
-    readings = {name: item for name, item in found.items() if not isinstance(item, ScalerError)}
-    return readings, {name: item.message for name, item in found.items() if isinstance(item, ScalerError)}
+    readings = {name: result for name, result in found.items() if not isinstance(result, ScalerError)}
+    return readings, {name: error.message for name, error in found.items() if isinstance(error, ScalerError)}
 
 
 def unreachable(name: str, error: ScalerError) -> UnreachableError:

@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING, NamedTuple
 from pydantic import ConfigDict
 
 from scaler.app.control_plane.balancer_files import changes_balancers
-from scaler.app.preflight import as_text
 from scaler.drivers import lb
 from scaler.drivers.lb.on_hosts import KEEPALIVED_FILES, UNIT_FILES
 from scaler.errors import PreflightError, ScalerError, UnreachableError
@@ -15,7 +14,7 @@ from scaler.gateways.ssh import host_script, on_each
 from scaler.gateways.ssh.addresses import interface_of
 from scaler.model.facts import SystemFacts
 from scaler.plan.recipes import init
-from scaler.preflight import Finding, balancer, firewalld, system
+from scaler.preflight import Finding, as_text, components, firewall, system
 
 if TYPE_CHECKING:
     from scaler.gateways.ssh import Ssh
@@ -79,16 +78,16 @@ def _check(ssh: Ssh, cluster: Cluster, plan: Plan, host: Host) -> _Result:
     # A host that leaves gets no new configuration.
     configured = _changes_control_plane(plan) and host not in plan.leaving(plan.hosts)
     worker = host.name not in {each.name for each in (*cluster.masters, *cluster.etcd, *plan.hosts)}
-    programs = balancer.programs(cluster, host, worker=worker) if configured else []
+    programs = components.balancer_programs(cluster, host, worker=worker) if configured else []
     new_balancer = bool(programs) and plan.change == init.CHANGE
     files = _balancer_files(cluster) if programs else []
     facts = _read(ssh, host, {"balancers": programs, "joins": new_balancer, "balancer_files": files})
-    found = {"system": system.old_python(facts), "balancer": balancer.violations(facts)}
+    found = {"system": system.old_python(facts), "balancer": components.balancer_violations(facts)}
     if new_balancer and facts.firewalld:
         clients = [each.address for each in cluster.hosts().values()]
         peers = [each.address for each in cluster.loadbalancers if each.name != host.name and cluster.settings.vip]
         ports = {f"{cluster.settings.api_port}/tcp": clients, "vrrp": peers}
-        found["firewalld"] = firewalld.closed(facts.firewalld, interface_of(ssh, host, host.address), ports)
+        found["firewalld"] = firewall.closed_ports(facts.firewalld, interface_of(ssh, host, host.address), ports)
     findings = [Finding(check=check, host=host.name, **each._asdict()) for check in found for each in found[check]]
     return _Result(findings, facts.edited)
 

@@ -39,7 +39,7 @@ _PRIVATE = "PRIVATE KEY-----"
 _LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 
 
-class Files(Value):
+class _CredentialFiles(Value):
     """Kubeconfigs, keys and certificates by path, without their secrets."""
 
     files: dict[str, str]
@@ -88,7 +88,9 @@ def inspect(ssh: Ssh, host: Host, parts: Parts, identity: ClusterIdentity, *, sp
     """
     places = [*OF_NODES, *OF_OTHERS, parts.directory, parts.certificates]
     request = {"places": list(dict.fromkeys(places)), "files": [*parts.kubeconfigs, parts.key]}
-    result = host_script.read(ssh, host, "credentials.read", request, Files, failed="its credentials could not be read")
+    result = host_script.read(
+        ssh, host, "credentials.read", request, _CredentialFiles, failed="its credentials could not be read"
+    )
     return judge(result.files, parts, identity, spared=spared)
 
 
@@ -100,7 +102,7 @@ def judge(files: Mapping[str, str], parts: Parts, identity: ClusterIdentity, *, 
     identified by its CA or, without one, by its server. If a control plane or etcd also runs on the host, none of the
     files counts as the node's own, since these components may use them, too.
     """
-    configs = {path: config for path, text in files.items() if (config := _read(path, text, files))}
+    configs = {path: config for path, text in files.items() if (config := _parse_kubeconfig(path, text, files))}
     named = [configs[path] for path in parts.kubeconfigs if path in configs]
     proven = any(any(identity.signs(config.clusters)) for config in named)
     # The administrator's kubeconfig may be for a load balancer that has a CA of its own.
@@ -119,7 +121,7 @@ def judge(files: Mapping[str, str], parts: Parts, identity: ClusterIdentity, *, 
                 own.add(path)
     for path in files:
         if _PRIVATE in files[path] and path not in configs:
-            others[path] = rights(_beside(path, files)) or "a private key"
+            others[path] = rights(_certificate_of(path, files)) or "a private key"
     if parts.control_plane:
         others |= dict.fromkeys(own, f"perhaps used by {', '.join(parts.control_plane)}, which runs there")
         own = set()
@@ -127,7 +129,7 @@ def judge(files: Mapping[str, str], parts: Parts, identity: ClusterIdentity, *, 
     return Credentials(tuple(sorted(own)), left, proven)
 
 
-def _read(path: str, text: str, files: Mapping[str, str]) -> _Kubeconfig | None:
+def _parse_kubeconfig(path: str, text: str, files: Mapping[str, str]) -> _Kubeconfig | None:
     """Return the kubeconfig in ``text``, None where it is none."""
     try:
         parsed = yaml.load(text, Loader=_LOADER)  # noqa: S506 - a safe loader, the quick one where there is one
@@ -175,7 +177,7 @@ def _below(path: str, places: Iterable[str]) -> bool:
     return any(PurePosixPath(path).is_relative_to(place) for place in places)
 
 
-def _beside(path: str, files: Mapping[str, str]) -> str:
+def _certificate_of(path: str, files: Mapping[str, str]) -> str:
     """Return the certificate of the key at ``path``: from the same file, or from one with a matching name."""
     if bundles.certificates(files[path]):
         return files[path]

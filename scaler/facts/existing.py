@@ -27,21 +27,21 @@ class Claim(Value):
     ca: str
 
 
-class Process(Value):
+class RunningComponent(Value):
     """A running component."""
 
     program: str
     pid: int
 
 
-class Listener(Value):
+class UsedPort(Value):
     """A port in use, and the program that listens there."""
 
     port: int
     program: str
 
 
-class Answer(Value):
+class EndpointState(Value):
     """Whether an API server answers, and whether its certificate is from the cluster's CA."""
 
     answers: bool
@@ -53,11 +53,11 @@ class Existing(Value):
 
     ca: str
     claims: dict[str, Claim]
-    processes: tuple[Process, ...]
-    listeners: tuple[Listener, ...]
+    processes: tuple[RunningComponent, ...]
+    listeners: tuple[UsedPort, ...]
     data: str
     kubeconfigs: dict[str, str]
-    endpoint: Answer
+    endpoint: EndpointState
 
 
 def inspect(ssh: Ssh, host: Host, cluster: Cluster) -> Existing:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from typing import TYPE_CHECKING
 
 from scaler.errors import PreflightError
@@ -30,7 +29,4 @@ def may_renew(kube: Kube, node: str) -> bool:
 
 
 def _may_create(kube: Kube, user: str, groups: Sequence[str], **what: str) -> bool:
-    spec = {"user": user, "groups": [*groups, "system:authenticated"], "resourceAttributes": {"verb": "create", **what}}
-    review = {"apiVersion": "authorization.k8s.io/v1", "kind": "SubjectAccessReview", "spec": spec}
-    argv = ["create", "--raw", "/apis/authorization.k8s.io/v1/subjectaccessreviews", "-f", "-"]
-    return bool(json.loads(kube.call(argv, stdin=json.dumps(review)))["status"]["allowed"])
+    return kube.allows(user, [*groups, "system:authenticated"], verb="create", **what)

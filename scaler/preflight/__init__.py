@@ -89,12 +89,22 @@ class Check(NamedTuple):
 
 
 def examine(subject: Subject) -> list[Finding]:
-    """Return all findings of all checks about ``subject``."""
+    """Return the findings about ``subject`` of the ``CHECKS`` of all modules, by the name of their check."""
+    checks = [check for checks in found(__name__, "CHECKS").values() for check in checks]
     return [
-        Finding(
-            check=check.name, host=subject.host.name, message=item.message, remedy=item.remedy, warning=item.warning
-        )
-        for check in found(__name__, "CHECK").values()
+        Finding(check=check.name, host=subject.host.name, **violation._asdict())
+        for check in sorted(checks, key=lambda check: check.name)
         if subject.is_node or not check.of_nodes
-        for item in check.inspect(subject)
+        for violation in check.inspect(subject)
     ]
+
+
+def as_text(findings: Iterable[Finding]) -> str:
+    """Return the findings as text, one line for each."""
+    lines = []
+    for finding in findings:
+        mark = "warning" if finding.warning else "refused"
+        remedy = f" → {finding.remedy}" if finding.remedy else ""
+        message = finding.message.removeprefix(f"{finding.host}: ")
+        lines.append(f"{finding.host}: {mark}: {finding.check}: {message}{remedy}")
+    return "\n".join(lines)

@@ -29,16 +29,16 @@ def directory_of(cluster: Cluster, host: Host) -> str:
 
 
 def _check(subject: Subject) -> Iterator[Violation]:
-    settings, there = subject.cluster.settings, subject.facts.files
+    settings, present = subject.cluster.settings, subject.facts.files
     plugins = cni.of(settings.cni).plugins
     directory, system = (
         directory_of(subject.cluster, subject.host),
         systems.of(subject.facts.os_id, subject.facts.os_version),
     )
-    missing = [plugin for plugin in plugins if f"{directory}/{plugin}" not in there]
+    missing = [plugin for plugin in plugins if f"{directory}/{plugin}" not in present]
     if not missing or settings.cni_plugins_version or subject.model:
         return
-    if all(f"{system.cni_dir}/{plugin}" in there for plugin in plugins):
+    if all(f"{system.cni_dir}/{plugin}" in present for plugin in plugins):
         remedy = f"set cni_bin_dir: {system.cni_dir}, where they are"
     else:
         install = system.install_command("cni_plugins")
@@ -46,4 +46,4 @@ def _check(subject: Subject) -> Iterator[Violation]:
     yield Violation(f"{directory} has no CNI plugin {', '.join(missing)}: pods could not start", remedy)
 
 
-CHECK = Check("cni_plugins", _check, of_nodes=True)
+CHECKS = [Check("cni_plugins", _check, of_nodes=True)]

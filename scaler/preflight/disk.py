@@ -73,7 +73,7 @@ def _check(subject: Subject) -> Iterator[Violation]:
         if space.path not in {*idle, *with_programs}:
             name = of_nodes.get(space.path, "")
             yield from islice(
-                chain(_room(space, name), _access(subject, space, name), _eviction(subject, space, name)), 1
+                chain(_free_space(space, name), _access(subject, space, name), _eviction(subject, space, name)), 1
             )
 
 
@@ -96,7 +96,7 @@ def _noexec(subject: Subject, of_nodes: dict[str, str], with_programs: list[str]
         )
 
 
-def _room(space: Space, name: str) -> Iterator[Violation]:
+def _free_space(space: Space, name: str) -> Iterator[Violation]:
     needed = NEEDED.get(space.path, NEEDED["/var/lib/kubelet" if name else "/usr/local/bin"])
     if space.dangling:
         yield Violation(
@@ -143,4 +143,4 @@ def _eviction(subject: Subject, space: Space, name: str) -> Iterator[Violation]:
             )
 
 
-CHECK = Check("disk", _check)
+CHECKS = [Check("disk", _check)]

@@ -57,4 +57,4 @@ def _among_nodes(subject: Subject) -> Iterator[Violation]:
             yield Violation(f"product_uuid is also node {node.name}'s", "give the virtual machine its own UUID")
 
 
-CHECK = Check("identity", _check)
+CHECKS = [Check("identity", _check)]

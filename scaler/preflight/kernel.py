@@ -1,11 +1,11 @@
-"""Check that the kernel has what containers and Services need, and that it can be enabled."""
+"""Check the host's kernel and swap, now and after a reboot."""
 
 from __future__ import annotations
 
+from pathlib import PurePosixPath
 from typing import TYPE_CHECKING
 
-from scaler.model import versions as version_facts
-from scaler.model.versions import reached
+from scaler.model import versions
 from scaler.preflight import Check, Subject, Violation
 
 if TYPE_CHECKING:
@@ -16,14 +16,16 @@ SYSCTLS = ("net.ipv4.ip_forward", "net.bridge.bridge-nf-call-iptables")
 CONTROLLERS = {1: {"cpu", "cpuacct", "cpuset", "memory", "devices", "freezer"}, 2: {"cpu", "cpuset", "memory", "pids"}}
 
 _BOOT = "boot it with systemd.unified_cgroup_hierarchy=1"
+_OWN_SYSCTLS = "/etc/sysctl.d/90-kubernetes.conf"
 
 
-def _check(subject: Subject) -> Iterator[Violation]:
+def _check_kernel(subject: Subject) -> Iterator[Violation]:
+    """Check that the kernel has what containers and Services need, and that it can be enabled."""
     facts = subject.facts
-    yield from _old(subject)
+    yield from _old_kernel(subject)
     lacking = CONTROLLERS[facts.cgroup] - set(facts.controllers)
     if lacking:
-        yield Violation(f"the kernel lacks cgroup controllers: {', '.join(sorted(lacking))}", "switch them on at boot")
+        yield Violation(f"the kernel lacks cgroup controllers: {', '.join(sorted(lacking))}", "enable them at boot")
     if "overlay" not in facts.filesystems:
         yield Violation("the overlay file system is not available", "modprobe overlay")
     for name in SYSCTLS:
@@ -38,26 +40,55 @@ def _check(subject: Subject) -> Iterator[Violation]:
         yield Violation("/etc/resolv.conf is missing; pods could not start", "create it")
 
 
-def _old(subject: Subject) -> Iterator[Violation]:
+def _old_kernel(subject: Subject) -> Iterator[Violation]:
     """Yield a violation if the kernel or the cgroup version is too old for the version of Kubernetes."""
-    facts, version, table = subject.facts, subject.cluster.settings.kubernetes_version, version_facts.facts()
+    facts, version, table = subject.facts, subject.cluster.settings.kubernetes_version, versions.facts()
     v1 = facts.cgroup == 1 and subject.kubelet_config.get("failCgroupV1") is not False
-    if v1 and version_facts.refuses_cgroup_v1(version):
+    if v1 and versions.refuses_cgroup_v1(version):
         remedy = f"{_BOOT}, or set kubelet_config: {{failCgroupV1: false}}"
         yield Violation(f"has cgroup v1, which a kubelet {version} refuses by default", remedy)
-    elif v1 and reached(version, table.cgroup_v1["maintenance"]):
+    elif v1 and versions.reached(version, table.cgroup_v1["maintenance"]):
         refused = table.cgroup_v1["refused"]
         yield Violation(f"has cgroup v1, which kubelets refuse by default from {refused} on", _BOOT, warning=True)
     for row in table.kernels:
         # What a mode of kube-proxy needs is part of the check ``proxy``.
-        applies = row.cgroup in {None, facts.cgroup} and not row.mode and reached(version, row.since)
-        if (
-            applies
-            and version_facts.parts(facts.kernel)
-            and version_facts.parts(facts.kernel) < version_facts.parts(row.below)
-        ):
+        applies = row.cgroup in {None, facts.cgroup} and not row.mode and versions.reached(version, row.since)
+        if applies and versions.parts(facts.kernel) and versions.parts(facts.kernel) < versions.parts(row.below):
             remedy = f"use kernel {row.below} or newer"
             yield Violation(f"has kernel {facts.kernel}: {row.why}", remedy, warning=row.effect != "fatal")
 
 
-CHECK = Check("kernel", _check, of_nodes=True)
+def _check_swap(subject: Subject) -> Iterator[Violation]:
+    """Check that swap is off, since the kubelet refuses to start with it."""
+    if subject.facts.swaps and subject.kubelet_config.get("failSwapOn") is not False:
+        yield Violation(
+            f"swap is on: {', '.join(subject.facts.swaps)}", "swapoff -a, and take it out of fstab (or disable zram)"
+        )
+
+
+def _check_reboot(subject: Subject) -> Iterator[Violation]:
+    """Check that the node will still work after the next reboot of its host."""
+    boot = subject.facts.boot
+    if boot.swaps and not subject.facts.swaps and subject.kubelet_config.get("failSwapOn") is not False:
+        yield Violation(
+            f"swap is off now, but the kubelet would not start after a reboot: {', '.join(boot.swaps)}",
+            "comment out that line, or disable that unit",
+        )
+    for name, path in boot.sysctls.items():
+        own = [each for each, text in subject.model.texts.items() if name in text] if subject.model else [_OWN_SYSCTLS]
+        if all(_order(each) < _order(path) for each in own):
+            yield Violation(f"{path} sets {name} to 0 at boot: pods would lose their network", "remove that line")
+    for module, path in boot.modules.items():
+        yield Violation(f"{path} keeps the kernel module {module} from loading at boot", "remove that line")
+
+
+def _order(path: str) -> tuple[bool, str]:
+    """Return a key that sorts files of sysctls as they are applied."""
+    return path == "/etc/sysctl.conf", PurePosixPath(path).name
+
+
+CHECKS = [
+    Check("kernel", _check_kernel, of_nodes=True),
+    Check("swap", _check_swap, of_nodes=True),
+    Check("reboot", _check_reboot, of_nodes=True),
+]

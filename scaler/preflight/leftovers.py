@@ -1,9 +1,11 @@
-"""Check that a new host has no files of another cluster, or of an earlier installation for this one."""
+"""Check that nothing on the host is in the way of new components: files, units, and ports in use."""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
+from urllib.parse import urlsplit
 
+from scaler.model.endpoints import is_loopback
 from scaler.preflight import Check, Subject, Violation
 
 if TYPE_CHECKING:
@@ -17,9 +19,16 @@ OF_WORKERS = (
     "/etc/systemd/system/kubelet.service",
     "/etc/systemd/system/kube-proxy.service",
 )
+PORTS = {10250: "kubelet", 10248: "kubelet's health"}
+PROXY_PORTS = {10249: "kube-proxy's metrics", 10256: "kube-proxy's health"}
+MASTER_PORTS = {6443: "API server", 10257: "controller manager", 10259: "scheduler"}
+ETCD_PORTS = {2379: "etcd's clients", 2380: "etcd's members", 2381: "etcd's metrics"}
+# Linux cuts the name of a process to 15 characters.
+_OURS = {"kubelet", "kube-proxy", "kube-apiserver", "kube-controller", "kube-scheduler", "etcd"}
 
 
-def _check(subject: Subject) -> Iterator[Violation]:
+def _check_leftovers(subject: Subject) -> Iterator[Violation]:
+    """Check that a new host has no files of another cluster, or of an earlier installation for this one."""
     facts = subject.facts
     if subject.ours:
         return
@@ -35,4 +44,55 @@ def _check(subject: Subject) -> Iterator[Violation]:
         )
 
 
-CHECK = Check("leftovers", _check)
+def _check_units(subject: Subject) -> Iterator[Violation]:
+    """Check that no mask or drop-in on the host keeps a new unit from running as it is written."""
+    model, units = subject.model, subject.facts.units
+    installed = {*(unit.name for unit in units), *((*model.files, *model.programs) if model else ())}
+    packaged = model is None and subject.cluster.settings.runtime_source == "distribution"
+    for unit in units:
+        if unit.mask:
+            runtime = "--runtime " if unit.mask.startswith("/run/") else ""
+            yield Violation(f"{unit.name} is masked", f"systemctl unmask {runtime}{unit.name}")
+        for each in unit.drop_ins:
+            if each.path in installed:
+                continue
+            remedy = "remove that drop-in, then systemctl daemon-reload"
+            if "ExecStart" in each.keys:
+                # The distribution's containerd is the operator's to configure.
+                own = packaged and unit.name == "containerd.service"
+                yield Violation(f"{each.path} replaces the command of {unit.name}", remedy, warning=own)
+            elif missing := [name for name in each.missing if name not in installed]:
+                # These may exist by the time the unit starts.
+                later = all(
+                    name.startswith(("/etc/kubernetes/", "/etc/etcd/", "/var/lib/kube", "/run/")) for name in missing
+                )
+                yield Violation(f"{each.path} makes {unit.name} need {', '.join(missing)}: not found", remedy, later)
+
+
+def _check_ports(subject: Subject) -> Iterator[Violation]:
+    """Check that the ports of the components that will run on the host are free."""
+    proxied = (subject.cluster.settings.kube_proxy_mode or subject.existing.mode) != "none"
+    wanted = {
+        **(PROXY_PORTS if proxied and subject.becomes != "etcd" else {}),
+        **(PORTS if subject.becomes != "etcd" else {}),
+        **(MASTER_PORTS if subject.becomes == "masters" else {}),
+        **(ETCD_PORTS if subject.has_member else {}),
+    }
+    if subject.model and not subject.ours:
+        server = urlsplit(subject.model.kubelet.server)
+        wanted |= {server.port or 443: "local load balancer"} if is_loopback(server.hostname or "") else {}
+    for listener in subject.facts.listeners:
+        if listener.port in wanted and not (subject.ours and listener.process.startswith(tuple(_OURS))):
+            yield Violation(
+                f"port {listener.port} ({wanted[listener.port]}) is taken by {listener.process}",
+                f"stop {listener.process} there",
+            )
+    # A Node stays Ready for most of a minute, and the plan would not install a kubelet for it.
+    node, listening = subject.state.node(subject.host.name), {each.port for each in subject.facts.listeners}
+    if subject.becomes == "masters" and node and node.ready and not subject.ours and listening.isdisjoint(PORTS):
+        yield Violation(
+            "its Node is still Ready, but no kubelet listens there", f"scaler kubectl -- delete node {node.name}"
+        )
+
+
+CHECKS = [Check("leftovers", _check_leftovers), Check("units", _check_units), Check("ports", _check_ports)]

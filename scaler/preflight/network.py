@@ -1,27 +1,41 @@
-"""Check that the host can join the cluster's network: kernel, subnet, MTU, and the CNI driver's own requirements."""
+"""Check that the host can join the network of pods, and forward Services."""
 
 from __future__ import annotations
 
 import ipaddress
+from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING
 
 from scaler.drivers import cni
+from scaler.model import proxy, systems, versions
 from scaler.model.network import on_one_subnet, overlapping
 from scaler.preflight import Check, Subject, Violation
-from scaler.preflight.needs import lacking
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterator, Sequence
+
+    from scaler.model.network import Needs
 
 # With more nodes than this, a message has their number instead of their names.
 _NAMED = 5
+# NetworkManager reads it last, so no other file replaces the list.
+_UNMANAGED_FILE = "/etc/NetworkManager/conf.d/zz-kubernetes.conf"
+_INTERFACES = {
+    "routed": ("cni0",),
+    "flannel": ("cni0", "flannel*"),
+    "calico": ("cali*", "tunl*", "vxlan.calico"),
+    "cilium": ("cilium_*", "lxc*"),
+}
+# The kernels of these distributions have old version numbers, but many features of newer kernels.
+_BACKPORTED = {"rhel", "centos", "rocky", "almalinux", "ol", "openeuler", "kylin"}
 
 
-def _check(subject: Subject) -> Iterator[Violation]:
+def _check_network(subject: Subject) -> Iterator[Violation]:
+    """Check that the host can join the cluster's network: kernel, subnet, MTU, and what the CNI driver requires."""
     network, nodes = subject.network, subject.state.nodes
     for why in network.refusals:
         yield Violation(why, "correct the inventory, or the network's configuration")
-    yield from lacking(subject, network.needs)
+    yield from _unmet_needs(subject, network.needs)
     driver = cni.of(subject.cluster.settings.cni)
     for item in driver.violations(network, subject.host, subject.facts, nodes):
         yield Violation(item.message, item.remedy, item.warning)
@@ -60,7 +74,7 @@ def _pools(subject: Subject) -> Iterator[Violation]:
                 )
 
 
-def _sides(subject: Subject) -> tuple[list[str], list[str]]:
+def _nodes_by_subnet(subject: Subject) -> tuple[list[str], list[str]]:
     """Return the nodes in the host's own subnet, and those outside; none where its subnet is not known."""
     own = subject.facts.with_prefix(subject.host.address)
     if "/" not in own:
@@ -73,7 +87,7 @@ def _sides(subject: Subject) -> tuple[list[str], list[str]]:
 
 def _subnets(subject: Subject) -> Iterator[Violation]:
     network, own = subject.network, subject.facts.with_prefix(subject.host.address)
-    inside, outside = _sides(subject)
+    inside, outside = _nodes_by_subnet(subject)
     if network.one_link and outside:
         yield Violation(
             f"{_are(outside)} not in its subnet {own}, and {network.way} needs all nodes on one link",
@@ -88,7 +102,7 @@ def _subnets(subject: Subject) -> Iterator[Violation]:
 
 def _mtu(subject: Subject) -> Iterator[Violation]:
     network, link = subject.network, subject.facts.link_of(subject.host.address)
-    tunnels = network.tunnels != "across subnets" or _sides(subject)[1]
+    tunnels = network.tunnels != "across subnets" or _nodes_by_subnet(subject)[1]
     overhead = network.overhead if tunnels else 0
     if link and network.mtu and network.mtu + overhead > link.mtu:
         tunnel = f" and {overhead} bytes of tunnel" if overhead else ""
@@ -106,4 +120,128 @@ def _are(names: list[str]) -> str:
     return f"{_named(names)} {'is' if len(names) == 1 else 'are'}"
 
 
-CHECK = Check("network", _check, of_nodes=True)
+def _check_network_manager(subject: Subject) -> Iterator[Violation]:
+    """Check that NetworkManager leaves the interfaces of the pod network alone."""
+    manager, cni = subject.facts.network_manager, subject.cluster.settings.cni
+    wanted = _INTERFACES.get(cni, ())
+    managed = [name for name in wanted if manager and not _is_unmanaged(name, manager.unmanaged)]
+    if not manager or not managed:
+        return
+    devices = ";".join(f"interface-name:{name}" for name in wanted)
+    command = f"printf '[keyfile]\\nunmanaged-devices+={devices}\\n' > {_UNMANAGED_FILE}"
+    command += " && systemctl reload NetworkManager" if manager.running else ""
+    message = f"NetworkManager may take over {', '.join(managed)} and remove the routes to pods"
+    # Only Calico requires it: NetworkManager usually leaves alone what others have set up.
+    yield (
+        Violation(message, command)
+        if cni == "calico"
+        else Violation(f"{message}; to prevent it: {command}", warning=True)
+    )
+
+
+def _is_unmanaged(name: str, devices: Sequence[str]) -> bool:
+    example = name.replace("*", "0")
+    patterns = (each.removeprefix("interface-name:").lstrip("~=") for each in devices)
+    # A list of exceptions alone matches all other devices.
+    only_exceptions = bool(devices) and all(each.startswith("except:") for each in devices)
+    return only_exceptions or any(fnmatchcase(example, pattern) for pattern in patterns)
+
+
+def _check_proxy(subject: Subject) -> Iterator[Violation]:
+    """Check that the host can forward Services in the same mode as the existing nodes, and has what the mode needs."""
+    settings, existing = subject.cluster.settings, subject.existing
+    mode = settings.kube_proxy_mode or existing.mode or proxy.DEFAULT_MODE
+    if existing.why:
+        remedy = "see that it is theirs" if settings.kube_proxy_mode else "set kube_proxy_mode in the inventory"
+        yield Violation(
+            f"the kube-proxy mode of the existing nodes is unknown ({existing.why}): it gets {mode}",
+            remedy,
+            warning=True,
+        )
+    if existing.mode and existing.mode != mode:
+        yield Violation(
+            f"kube_proxy_mode is {mode} in the inventory, and {existing.mode} on {existing.host}",
+            "correct the inventory, or leave kube_proxy_mode out: a new node gets that of the existing ones",
+        )
+    scheduler = settings.kube_proxy_ipvs_scheduler or existing.scheduler
+    if mode == "ipvs" and existing.scheduler and scheduler != existing.scheduler:
+        yield Violation(
+            f"kube_proxy_ipvs_scheduler is {scheduler} in the inventory, and {existing.scheduler} on {existing.host}",
+            "correct the inventory, or leave it out",
+        )
+    if mode == "none" and subject.network.way and not subject.network.replaces_proxy and not existing.in_pods:
+        yield Violation(
+            f"it gets no kube-proxy, and {subject.network.way} does not replace it",
+            "see who forwards Services there",
+            warning=True,
+        )
+    if mode not in {"none", existing.mode} and subject.network.replaces_proxy:
+        yield Violation(
+            f"kube_proxy_mode is {mode}, and {subject.network.way} replaces kube-proxy",
+            "set kube_proxy_mode: none",
+        )
+    version = settings.kubernetes_version
+    if why := proxy.refusal(mode, version):
+        yield Violation(why, "choose another mode")
+    if why := proxy.misreads(mode, version, subject.facts.nft):
+        yield Violation(why, "set kubernetes_version to a newer patch, or use mode iptables")
+    if why := proxy.warning(mode, version):
+        yield Violation(why, warning=True)
+    yield from _unmet_needs(subject, proxy.needs(mode, scheduler))
+    if proxy.wants_conntrack(mode, version):
+        why = "which kube-proxy before 1.32 needs to remove connections to deleted UDP endpoints"
+        yield from _missing_program(subject, "conntrack", why, warning=True)
+
+
+def _missing_program(subject: Subject, program: str, why: str, *, warning: bool = False) -> Iterator[Violation]:
+    """Yield a violation if ``program`` is not installed, with the command that installs its package.
+
+    Yield nothing if the probe did not check for programs.
+    """
+    facts, system = subject.facts, systems.of(subject.facts.os_id, subject.facts.os_version)
+    if facts.programs is not None and program not in facts.programs:
+        known = program in system.packages
+        remedy = system.install_command(program) if known else "install the distribution's package"
+        yield Violation(f"{program} is not installed, {why}", remedy, warning)
+
+
+def _unmet_needs(subject: Subject, needs: Needs) -> Iterator[Violation]:
+    """Yield a violation for everything in ``needs`` that the host does not have."""
+    facts = subject.facts
+    for module, what in needs.modules.items():
+        match facts.modules.get(module, "unknown"):
+            case "absent":
+                yield Violation(
+                    f"its kernel has no {module}, which {what} needs",
+                    f"install the kernel's modules (modprobe {module} must work), or another kernel",
+                )
+            case "unknown":
+                yield Violation(
+                    f"whether its kernel has {module} cannot be seen, which {what} needs",
+                    f"try modprobe {module} there",
+                    warning=True,
+                )
+    for program, what in needs.programs.items():
+        yield from _missing_program(subject, program, f"which {what} needs")
+    if needs.kernel and versions.parts(facts.kernel) < versions.parts(needs.kernel):
+        yield Violation(
+            f"its kernel is {facts.kernel}, {needs.kernel} is needed by {needs.kernel_for}",
+            "boot a newer kernel",
+            warning=facts.os_id in _BACKPORTED,
+        )
+    for unit, what in needs.rivals.items():
+        if unit in facts.active:
+            yield Violation(f"{unit} runs there: {what}", f"systemctl disable --now {unit} there")
+    for listener in facts.listeners:
+        if listener.port in needs.ports and not (subject.ours and listener.process == "bird"):
+            yield Violation(
+                f"port {listener.port} ({needs.ports[listener.port]}) is taken by {listener.process}",
+                f"stop {listener.process} there",
+            )
+
+
+CHECKS = [
+    Check("network", _check_network, of_nodes=True),
+    Check("network_manager", _check_network_manager, of_nodes=True),
+    Check("proxy", _check_proxy, of_nodes=True),
+]

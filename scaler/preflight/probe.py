@@ -14,7 +14,7 @@ from scaler.gateways.ssh import host_script
 from scaler.model.facts import HostFacts
 from scaler.model.network import MODULES, PROGRAMS, UNITS
 from scaler.model.runtime import proxy_environment
-from scaler.preflight import balancer, cni_plugins, disk, kernel, runtime
+from scaler.preflight import cni_plugins, components, disk, kernel, runtime
 from scaler.preflight.leftovers import OF_WORKERS
 
 if TYPE_CHECKING:
@@ -62,7 +62,7 @@ def request(
             *leftovers,
             *OF_WORKERS,
             *(OF_MEMBERS if becomes != "workers" else ()),
-            *(leftovers_of(model) if model else ()),
+            *(model.leftovers if model else ()),
         ],
         "sysctls": kernel.SYSCTLS,
         "endpoints": endpoints,
@@ -73,7 +73,7 @@ def request(
         "programs": PROGRAMS,
         "units": UNITS,
         "services": services,
-        "balancers": balancer.programs(cluster, host, worker=True) if becomes == "workers" else [],
+        "balancers": components.balancer_programs(cluster, host, worker=True) if becomes == "workers" else [],
         "mirrors": settings.registry_mirrors,
         "environments": {"containerd.service": _proxy(settings, host)},
         "api_clients": [name for name in services if name.startswith(("kube", "etcd")) and not local],
@@ -108,12 +108,6 @@ def _services(cluster: Cluster, host: Host, becomes: str, model: WorkerModel | N
             texts["kubelet.service"] = " ".join(map(str, own))
     exceptions = re.compile(r"(?i)\bno_proxy=[^\s\"']*")
     return {unit: f"Environment={' '.join(exceptions.findall(text))}" for unit, text in texts.items()}
-
-
-def leftovers_of(model: WorkerModel) -> list[str]:
-    """Return files that the model's units would read, although the reference node does not have them."""
-    optional = {path for text in model.texts.values() for path in re.findall(r"(?m)^EnvironmentFile=-(/\S+)", text)}
-    return [model.kubelet.kubeconfig, *sorted(optional - {*model.files, *model.ignored})]
 
 
 def read(ssh: Ssh, host: Host, wanted: dict[str, Any]) -> Probed:

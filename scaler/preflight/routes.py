@@ -1,4 +1,4 @@
-"""Check that no route of the host overlaps the pod network or the Service network."""
+"""Check the host's routes, and that it reaches the API."""
 
 from __future__ import annotations
 
@@ -13,7 +13,8 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Settings
 
 
-def _check(subject: Subject) -> Iterator[Violation]:
+def _check_routes(subject: Subject) -> Iterator[Violation]:
+    """Check that no route of the host overlaps the pod network or the Service network."""
     if subject.ours:
         return
     for text, network in overlapping(subject.facts.routes, subject.cluster.settings):
@@ -45,4 +46,25 @@ def _network(text: str) -> ipaddress.IPv4Network | ipaddress.IPv6Network | None:
         return None
 
 
-CHECK = Check("routes", _check, of_nodes=True)
+def _check_reach(subject: Subject) -> Iterator[Violation]:
+    """Check that the host reaches the API with the cluster's CA: at a master, and through the load balancer."""
+    endpoint = subject.cluster.settings.api_endpoint
+    direct = [reach for reach in subject.facts.reach if reach.endpoint != endpoint]
+    for reach in subject.facts.reach:
+        if reach.endpoint == endpoint and reach.error:
+            yield Violation(
+                f"cannot reach the API through {endpoint}: {reach.error}", "check routes and firewalls from there"
+            )
+    for each in subject.facts.proxied:
+        effect = f"that fails: {each.error}" if each.error else "the node would depend on it"
+        yield Violation(
+            f"its services connect to {each.target} through the proxy {each.proxy} ({each.source}); {effect}",
+            f"add {each.target.rpartition(':')[0]} and the masters to NO_PROXY there, then systemctl daemon-reexec",
+            warning=not each.error,
+        )
+    if direct and all(reach.error for reach in direct):
+        errors = "; ".join(f"{reach.endpoint}: {reach.error}" for reach in direct)
+        yield Violation(f"cannot reach any master directly: {errors}", "check routes and firewalls from there")
+
+
+CHECKS = [Check("routes", _check_routes, of_nodes=True), Check("reach", _check_reach, of_nodes=True)]

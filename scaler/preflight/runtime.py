@@ -1,7 +1,8 @@
-"""Check that the kubelet supports the container runtime."""
+"""Check the container runtime, and that it can pull images."""
 
 from __future__ import annotations
 
+from http import HTTPStatus
 from typing import TYPE_CHECKING
 
 from scaler.model import systems, versions
@@ -15,7 +16,8 @@ if TYPE_CHECKING:
 RUNC_PROFILE = "/etc/apparmor.d/runc"
 
 
-def _check(subject: Subject) -> Iterator[Violation]:
+def _check_runtime(subject: Subject) -> Iterator[Violation]:
+    """Check that the kubelet supports the container runtime."""
     settings, model = subject.cluster.settings, subject.model
     yield from _glibc(subject)
     if not subject.gets_own_files and (settings.containerd_proxy or settings.registry_mirrors):
@@ -104,4 +106,20 @@ def _within_bounds(subject: Subject, version: str, *, distribution: bool) -> Ite
         )
 
 
-CHECK = Check("runtime", _check, of_nodes=True)
+def _check_images(subject: Subject) -> Iterator[Violation]:
+    """Check that containerd can pull the sandbox image and the image of the smoke tests."""
+    for pull in subject.facts.pulls:
+        if pull.status == HTTPStatus.OK:
+            continue
+        way = f" through the proxy {pull.proxy} ({pull.source})" if pull.proxy else ""
+        variable = "pause_image" if pull.target == subject.cluster.settings.pause_image else "verify_image"
+        yield Violation(
+            f"containerd cannot pull {pull.target}{way}: {pull.error or f'HTTP status {pull.status}'}",
+            f"set {variable} to one that the host can pull, set containerd_proxy or registry_mirrors, or add its "
+            "archive to images",
+            # The kubelet may have credentials, and a busy registry may answer later.
+            warning=pull.status not in {0, HTTPStatus.NOT_FOUND},
+        )
+
+
+CHECKS = [Check("runtime", _check_runtime, of_nodes=True), Check("images", _check_images, of_nodes=True)]

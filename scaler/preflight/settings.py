@@ -170,4 +170,4 @@ def _of_member(subject: Subject) -> dict[str, _Own]:
     }
 
 
-CHECK = Check("settings", _check)
+CHECKS = [Check("settings", _check)]

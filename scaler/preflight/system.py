@@ -1,4 +1,4 @@
-"""Check that the binaries run on the host's operating system."""
+"""Check the host's operating system, its privileges if it is a container, and its clock."""
 
 from __future__ import annotations
 
@@ -15,6 +15,9 @@ if TYPE_CHECKING:
 
 # It brought StateDirectory and LogsDirectory, which the units of etcd and the API server have.
 _SYSTEMD = "235"
+# etcd warns from 1 s on; leases and tokens become unreliable beyond 2 s.
+FAIL_SECONDS = 2.0
+WARN_SECONDS = 0.5
 
 
 def old_python(facts: SystemFacts) -> Iterator[Violation]:
@@ -38,20 +41,24 @@ def _architecture(subject: Subject) -> Iterator[Violation]:
         )
 
 
-def _check(subject: Subject) -> Iterator[Violation]:
+def _check_system(subject: Subject) -> Iterator[Violation]:
+    """Check that the binaries run on the host's operating system."""
     facts = subject.facts
     yield from _architecture(subject)
-    value = f"{facts.os_id or 'unknown'} {facts.os_version}".strip()
-    family, result = systems.family(facts.os_id), str(subject.host.variables.get("operating_system", systems.DEFAULT))
+    name = f"{facts.os_id or 'unknown'} {facts.os_version}".strip()
+    family, configured = (
+        systems.family(facts.os_id),
+        str(subject.host.variables.get("operating_system", systems.DEFAULT)),
+    )
     if not family:
         yield Violation(
-            f"runs {value}, whose package names and paths scaler does not know; {result}'s are used",
+            f"runs {name}, whose package names and paths scaler does not know; {configured}'s are used",
             "set operating_system to the one it is most like",
             warning=True,
         )
-    elif family != result:
+    elif family != configured:
         yield Violation(
-            f"runs {value}, and its operating_system is {result}: paths may be others",
+            f"runs {name}, and its operating_system is {configured}: paths may be others",
             f"set operating_system: {family} for it",
             warning=True,
         )
@@ -66,4 +73,52 @@ def _check(subject: Subject) -> Iterator[Violation]:
     yield from old_python(facts)
 
 
-CHECK = Check("system", _check)
+def _check_container(subject: Subject) -> Iterator[Violation]:
+    """Check that a host that is a container has the variables with which pods and kube-proxy start there."""
+    facts, settings = subject.facts, subject.cluster.settings
+    if not facts.container or not subject.gets_own_files:
+        return
+    own = subject.cluster.variables_of(subject.host)
+    proxied = (settings.kube_proxy_mode or subject.existing.mode) != "none"
+    fields = own.get("kube_proxy_config")
+    conntrack = proxied and not (isinstance(fields, dict) and "conntrack" in fields)
+    # Each line for the inventory, and whether it is missing.
+    fatal = {
+        "containerd_restrict_oom_score_adj: true": not own.get("containerd_restrict_oom_score_adj")
+        and not facts.may_lower_oom_score,
+        "kube_proxy_conntrack_max_per_core: 0": conntrack and own.get("kube_proxy_conntrack_max_per_core") != 0,
+    }
+    advised = {
+        "kube_proxy_conntrack_min: 0": conntrack and own.get("kube_proxy_conntrack_min") != 0,
+        "cgroup_driver: cgroupfs": settings.cgroup_driver != "cgroupfs",
+        "host_modules: []": own.get("host_modules") != [],
+    }
+    lines = ", ".join(line for line, missing in (fatal | advised).items() if missing)
+    # A privileged container may be able to do all that a machine does.
+    if any(fatal.values()) and not facts.may_lower_oom_score:
+        yield Violation(
+            f"is a container ({facts.container}) without the privileges that runc and kube-proxy use by default",
+            f"set in group_vars/all.yml: {lines}",
+        )
+    elif lines:
+        yield Violation(f"is a container ({facts.container}), which may need: {lines}", warning=True)
+
+
+def _check_clock(subject: Subject) -> Iterator[Violation]:
+    """Check that the host's clock agrees with this machine's, since certificates and leases depend on it."""
+    offset, uncertainty = subject.clock
+    certain = abs(offset) - uncertainty
+    if certain > WARN_SECONDS:
+        side = "ahead of" if offset > 0 else "behind"
+        yield Violation(
+            f"its clock is {abs(offset):.1f} s {side} this machine's",
+            "set up chrony or systemd-timesyncd on both",
+            warning=certain <= FAIL_SECONDS,
+        )
+
+
+CHECKS = [
+    Check("system", _check_system),
+    Check("container", _check_container, of_nodes=True),
+    Check("clock", _check_clock),
+]

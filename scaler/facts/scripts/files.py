@@ -137,7 +137,7 @@ def field(name: str, text: str) -> str:
 
 
 class Found:
-    """What was found so far."""
+    """The units, files and programs that were found so far."""
 
     def __init__(self, *, secrets: bool) -> None:
         self.secrets = secrets

@@ -13,7 +13,7 @@ from scaler.facts.scripts.common import (
 )
 
 
-class Connection(http.client.HTTPSConnection):
+class NamedConnection(http.client.HTTPSConnection):
     """HTTPS to an address, under another name."""
 
     def __init__(self, request: Json, seconds: float) -> None:
@@ -31,7 +31,7 @@ class Connection(http.client.HTTPSConnection):
 
 def get(request: Json, seconds: float) -> Json:
     try:
-        connection = Connection(request, seconds)
+        connection = NamedConnection(request, seconds)
         connection.request("GET", request["path"])
         status = connection.getresponse().status
         connection.close()

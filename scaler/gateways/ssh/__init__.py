@@ -5,7 +5,6 @@ Host keys come only from the inventory's known_hosts; an unknown or changed key 
 
 from __future__ import annotations
 
-import base64
 import hashlib
 import logging
 import os
@@ -19,8 +18,8 @@ from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeVar
 import paramiko
 
 from scaler.errors import IntegrityError, ScalerError, UnreachableError
-from scaler.gateways.clock import retried
-from scaler.gateways.parallel import Threads
+from scaler.gateways.clock import retry
+from scaler.gateways.parallel import run_each
 from scaler.model.endpoints import split_host_port
 from scaler.model.inventory import DEFAULT_PYTHON
 
@@ -35,7 +34,6 @@ CONNECT_TIMEOUT = 8.0
 SSH_PORT = 22
 _DNS = "correct the name, or add it to DNS"
 _KEY = "give a private key with --key or ansible_ssh_private_key_file; one with a passphrase through ssh-agent"
-_FORKS = 50
 _BLOCK = 1 << 20
 # The timeout of a copy that receives no data.
 _STREAM_SECONDS = 60.0
@@ -108,8 +106,7 @@ class SshFiles(Ssh, Protocol):
 
 def fingerprint(key: paramiko.PKey) -> str:
     """Return a key's fingerprint the way ssh-keygen prints it."""
-    digest = base64.b64encode(hashlib.sha256(key.asbytes()).digest()).decode().rstrip("=")
-    return f"SHA256:{digest}"
+    return key.fingerprint
 
 
 def host_key(address: str, port: int) -> paramiko.PKey:
@@ -493,7 +490,7 @@ def run_with_retries(
     def run() -> SshResult:
         return ssh.run(host, argv, stdin=stdin, timeout=timeout)
 
-    return retried(clock, run, is_away, seconds=retry_seconds)
+    return retry(clock, run, when=is_away, seconds=retry_seconds)
 
 
 def is_away(error: ScalerError) -> bool:
@@ -504,18 +501,4 @@ def is_away(error: ScalerError) -> bool:
 def on_each(hosts: Iterable[Host], work: Callable[[Host], T]) -> dict[str, T | ScalerError]:
     """Run ``work`` for all hosts in parallel; a ScalerError becomes the result of its host, the others continue."""
     by_name = {host.name: host for host in hosts}
-    return each(by_name, lambda name: work(by_name[name]))
-
-
-def each(names: Iterable[str], work: Callable[[str], T], *, at_once: int = _FORKS) -> dict[str, T | ScalerError]:
-    """Run ``work`` for all ``names``, up to ``at_once`` in parallel; a ScalerError becomes the result of its name."""
-
-    def one(name: str) -> T | ScalerError:
-        try:
-            return work(name)
-        except ScalerError as e:
-            return e
-
-    names = list(names)
-    with Threads(min(at_once, len(names) or 1)) as pool:
-        return dict(zip(names, pool.map(one, names), strict=True))
+    return run_each(by_name, lambda name: work(by_name[name]))

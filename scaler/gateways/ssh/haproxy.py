@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 BACKEND = "masters"
 # HAProxy's code for a passed HTTP check. The status UP alone is not enough: a server has it before its first check.
 _PASSED = "L7OK"
-_TALK = """
+_CLIENT = """
 import socket, sys
 talk = socket.socket(socket.AF_UNIX)
 talk.settimeout(5)
@@ -36,7 +36,7 @@ class Server(NamedTuple):
 
 def servers(ssh: Ssh, host: Host, socket: str) -> tuple[Server, ...]:
     """Return the servers of the backend ``masters``, as the running process reports them."""
-    lines = _talk(ssh, host, socket, "show stat").lstrip("# ").splitlines()
+    lines = _send_command(ssh, host, socket, "show stat").lstrip("# ").splitlines()
     rows = [row for row in csv.DictReader(lines) if row["pxname"] == BACKEND and row["svname"] != "BACKEND"]
     return tuple(
         Server(
@@ -52,13 +52,13 @@ def servers(ssh: Ssh, host: Host, socket: str) -> tuple[Server, ...]:
 
 def set_state(ssh: Ssh, host: Host, socket: str, server: str, state: Literal["ready", "drain"]) -> None:
     """Enable (ready) or disable (drain) new connections to ``server``; raises StepError if HAProxy refuses."""
-    result = _talk(ssh, host, socket, f"set server {BACKEND}/{server} state {state}").strip()
+    result = _send_command(ssh, host, socket, f"set server {BACKEND}/{server} state {state}").strip()
     if result:
         raise StepError(f"{host.name}: HAProxy did not set {server} to {state}: {result}")
 
 
-def _talk(ssh: Ssh, host: Host, socket: str, command: str) -> str:
-    result = ssh.run(host, [host.connection.python, "-c", _TALK, socket, command])
+def _send_command(ssh: Ssh, host: Host, socket: str, command: str) -> str:
+    result = ssh.run(host, [host.connection.python, "-c", _CLIENT, socket, command])
     if result.status != 0:
         why = (result.err.strip().splitlines() or ["no answer"])[-1]
         raise StepError(

@@ -49,5 +49,5 @@ def heard(ssh: Ssh, host: Host) -> tuple[Advert, ...]:
     argv = [host.connection.python, "-c", _LISTEN, host.address, str(SECONDS)]
     result = ssh.run(host, argv, timeout=30)
     if result.status != 0:
-        raise ScalerError(f"{host.name}: VRRP cannot be listened for: {host_script.cause(result)}")
+        raise ScalerError(f"{host.name}: cannot listen for VRRP advertisements: {host_script.cause(result)}")
     return tuple(Advert(source, router) for source, router in json.loads(result.out))

@@ -1,0 +1,77 @@
+"""Check what the host's components need: a load balancer, the worker model's packages, a supported version."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.model import systems, versions
+from scaler.model.endpoints import routable_ipv6
+from scaler.plan import skew
+from scaler.preflight import Check, Subject, Violation
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from scaler.model.facts import SystemFacts
+    from scaler.model.inventory import Cluster, Host
+
+_OLDEST_BALANCERS = {"haproxy": "1.8", "nginx": "1.14", "keepalived": "2.0"}
+
+
+def balancer_programs(cluster: Cluster, host: Host, *, worker: bool) -> list[str]:
+    """Return the programs of load balancers that scaler configures on ``host``."""
+    settings = cluster.settings
+    if settings.loadbalancer == "local":
+        return ["haproxy"] if worker and not settings.worker_model else []
+    if settings.loadbalancer in _OLDEST_BALANCERS and host.name in {each.name for each in cluster.loadbalancers}:
+        return [settings.loadbalancer, *(["keepalived"] if settings.vip else [])]
+    return []
+
+
+def balancer_violations(facts: SystemFacts) -> Iterator[Violation]:
+    """Yield a violation for each program that is missing or too old."""
+    for name, version in facts.balancers.items():
+        if not version:
+            install = systems.of(facts.os_id, facts.os_version).install_command(name)
+            yield Violation(f"/usr/sbin/{name} is not installed, or does not run", install)
+        elif versions.parts(version) < versions.parts(_OLDEST_BALANCERS[name]):
+            yield Violation(
+                f"has {name} {version}, {_OLDEST_BALANCERS[name]} or newer is needed",
+                f"install a newer one as /usr/sbin/{name}, or set loadbalancer: external",
+            )
+
+
+def _check_model(subject: Subject) -> Iterator[Violation]:
+    """Check that the host has what the worker model needs and does not bring."""
+    model, facts, host = subject.model, subject.facts, subject.host
+    if model is None:
+        return
+    for path, package in model.packages.items():
+        if path not in facts.files:
+            yield Violation(f"{path} is missing, which {model.reference} uses", f"install the package {package}")
+    if model.kubelet.uses_hostname and facts.hostname.lower() != host.name:
+        yield Violation(
+            f"its host name is {facts.hostname}, and this cluster's kubelets register with their host name",
+            f"hostnamectl set-hostname {host.name}, or add it as {facts.hostname.lower()}",
+        )
+    link = facts.link_of(host.address)
+    if link and model.uses("node_ip6") and not routable_ipv6(link.addresses):
+        yield Violation(f"{link.name} has no IPv6 address, and {model.reference} is dual-stack", "give it one")
+
+
+def _check_skew(subject: Subject) -> Iterator[Violation]:
+    """Check that the host's version is supported by every API server that may answer it, also during an upgrade."""
+    wanted = subject.cluster.settings.kubernetes_version
+    servers = [reach.version for reach in subject.facts.reach if reach.version]
+    for message in skew.beside_apiservers("kubelet", wanted, servers):
+        yield Violation(message, "finish the upgrade of the masters first, or correct kubernetes_version")
+    if subject.becomes == "masters":
+        for message in skew.of_apiservers([wanted, *servers]):
+            yield Violation(message, "finish the upgrade of the masters first")
+
+
+CHECKS = [
+    Check("balancer", lambda subject: balancer_violations(subject.facts)),
+    Check("model", _check_model, of_nodes=True),
+    Check("skew", _check_skew, of_nodes=True),
+]
