@@ -291,7 +291,7 @@ def _changes(plan: Plan, specs: Sequence[StepSpec], cluster: Cluster, *, verbose
     hosts_of = dict[str, list[str]]()
     for spec in specs:
         hosts_of.setdefault(spec.step, []).extend(spec.hosts)
-    for names, change in (*_control_plane_changes(plan, hosts_of, cluster), *_node_changes(plan, hosts_of)):
+    for names, change in (*_control_plane_changes(plan, hosts_of, cluster), *_node_changes(plan, hosts_of, cluster)):
         if names:
             yield f"{_names(names, verbose=verbose)}: {change}"
 
@@ -322,7 +322,9 @@ def _control_plane_changes(
         yield ["this machine"], f"change {move.setting} from {move.old} to {move.new}"
 
 
-def _node_changes(plan: Plan, hosts_of: Mapping[str, list[str]]) -> Iterator[tuple[Sequence[str], str]]:
+def _node_changes(
+    plan: Plan, hosts_of: Mapping[str, list[str]], cluster: Cluster
+) -> Iterator[tuple[Sequence[str], str]]:
     for step, verb in (("entries_added", "add"), ("entries_removed", "delete")):
         if plan.entries and step in hosts_of:
             nodes = _names(hosts_of[step])
@@ -330,16 +332,17 @@ def _node_changes(plan: Plan, hosts_of: Mapping[str, list[str]]) -> Iterator[tup
             yield plan.entries.routes_on, f"{verb} the route to the pods of {nodes}, also in {plan.entries.file}"
     resets = dict[str, list[str]]()
     for name in hosts_of.get("hosts_wiped", ()):
-        resets.setdefault(_reset(plan, name), []).append(name)
+        resets.setdefault(_reset(plan, name, cluster), []).append(name)
     yield from ((names, change) for change, names in resets.items())
 
 
-def _reset(plan: Plan, name: str) -> str:
-    from scaler.steps.host_identity import is_foreign
+def _reset(plan: Plan, name: str, cluster: Cluster) -> str:
+    from scaler.install import installer
+    from scaler.steps.host_identity import is_detached
 
     if name in plan.dead:
         return "not contacted; its credentials stay valid, so keep it off the network or reinstall it"
-    if is_foreign(plan, name):
+    if is_detached(installer.choose(cluster.settings).workers, plan, name):
         deleted = f"; delete {', '.join(paths)}" if (paths := plan.seen[name].credentials) else ""
         return f"set up by another installer: stop Kubernetes' services and containers{deleted}; other files stay"
     return "reset: stop services and containers, delete scaler's files and data" + (
