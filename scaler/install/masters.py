@@ -210,7 +210,8 @@ class TemplateMasters(MasterInstaller):
         """Refuse masters that another installer set up."""
 
         def check(host: Host) -> None:
-            flags = running.read_flags(ssh, host).components.get(running.APISERVER, {})
+            found = running.read_flags(ssh, host)
+            flags = (found.pods | found.components).get(running.APISERVER, {})
             if flags.get("etcd-certfile", _CLIENT_TLS["certificate"]) != _CLIENT_TLS["certificate"]:
                 raise PreflightError(
                     f"another installer set up {host.name}: scaler's own files would replace those of this cluster",

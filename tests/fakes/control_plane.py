@@ -28,7 +28,7 @@ from tests.fakes import api_clients, context
 from tests.fakes.etcd import FakeEtcd, FakeMember
 from tests.fakes.kubelets import FakeKubelets
 from tests.fakes.session import FakeSession, VerifiedStore, facts
-from tests.fakes.ssh import FakeMachine
+from tests.fakes.ssh import FakeMachine, request_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
@@ -507,16 +507,18 @@ class FakeControlPlane:
         if self.fakes.ssh.machines[host.name].unreachable:
             return None
         match argv:
-            case [_, "-", request] if '"servers"' in request and '"places"' in request:
-                return SshResult(0, json.dumps(api_clients.report(self, machine, json.loads(request))), "")
-            case [_, "-c", script] if "show-environment" in script:
-                return SshResult(0, json.dumps(self._settings(machine, json.loads(stdin))), "")
-            case [_, "-"]:
+            case [_, "-", "api_clients.read"]:
+                return SshResult(0, json.dumps(api_clients.report(self, machine, request_of(stdin))), "")
+            case [_, "-", "parity.read"]:
+                return SshResult(0, json.dumps(self._settings(machine, request_of(stdin))), "")
+            case [_, "-", "running.commands"]:
                 return SshResult(0, json.dumps(self._components(machine)), "")
-            case [_, "-c", script, _] if "proxy_mode" in script:
+            case [_, "-", "running.read"]:
                 return SshResult(0, json.dumps(self._running(machine)), "")
-            case [_, "-c", script] if "context_for" in script:
-                return self._https(machine, json.loads(stdin))
+            case [_, "-", "https.send"]:
+                return self._https(machine, request_of(stdin))
+            case [_, "-", "https.listen"]:
+                return self._listen(machine, request_of(stdin))
             case [_, "-c", script, _, command] if "AF_UNIX" in script:
                 return self._socket(host.name, command)
             case ["cat", "/etc/nginx/nginx.conf"]:
@@ -618,12 +620,12 @@ class FakeControlPlane:
             "service-cluster-ip-range": self.settings.service_cidr,
             **self.other_flags.get(machine.host.name, {}),
         }
-        components = {"kube-apiserver": server} if APISERVER in machine.units else {}
-        return {"components": components}
+        argv = ["kube-apiserver", *(f"--{name}={value}" for name, value in server.items())]
+        return {"components": {"kube-apiserver": argv} if APISERVER in machine.units else {}}
 
     def _settings(self, machine: Machine, wanted: dict[str, Any]) -> dict[str, Any]:
         """Return what the script reads: the units as the roles write them, and the changes made by hand."""
-        running = [name for name in wanted["components"] if f"{name}.service" in machine.units]
+        running = [name for name in wanted["names"] if f"{name}.service" in machine.units]
         host = machine.host.model_copy(update={"variables": machine.variables})
         cluster = self.context.cluster.model_copy(update={"settings": self._installed_settings, "masters": (host,)})
         files = planned.own_files(cluster, host, running, {})
@@ -642,13 +644,10 @@ class FakeControlPlane:
         return {"processes": processes, "files": found}
 
     def _https(self, machine: Machine, variables: dict[str, Any]) -> SshResult:
-        if "listen" in variables:
-            return self._listen(machine, variables)
-        errors = [self._asked(machine, ask) for ask in variables["asks"]]
+        errors = [self._asked(machine, ask) for ask in variables["requests"]]
         status = [int(why.removeprefix("HTTP ")) if why.startswith("HTTP ") else 0 if why else 200 for why in errors]
-        return SshResult(
-            0, json.dumps([{"status": s, "error": why} for s, why in zip(status, errors, strict=True)]), ""
-        )
+        responses = [{"status": s, "error": why} for s, why in zip(status, errors, strict=True)]
+        return SshResult(0, json.dumps({"responses": responses}), "")
 
     def _asked(self, machine: Machine, ask: dict[str, Any]) -> str:
         local = ask["address"] == "127.0.0.1"
@@ -683,16 +682,16 @@ class FakeControlPlane:
         return ""
 
     def _listen(self, machine: Machine, variables: dict[str, Any]) -> SshResult:
-        taken = machine.listens & set(variables["listen"]) or self.taken & {machine.host.name}
+        taken = machine.listens & set(variables["ports"]) or self.taken & {machine.host.name}
         if taken:
             return SshResult(1, "", "Traceback\nOSError: [Errno 98] Address already in use")
         with self._guard:
-            machine.listening, machine.reached = tuple(variables["listen"]), set()
+            machine.listening, machine.reached = tuple(variables["ports"]), set()
             self._guard.notify_all()
             # As long as the real one waits for its clients, cut short.
             self._guard.wait_for(lambda: len(machine.reached) >= variables["clients"], timeout=1.0)
             machine.listening = ()
-        return SshResult(0, json.dumps(sorted(machine.reached)), "")
+        return SshResult(0, json.dumps({"clients": sorted(machine.reached)}), "")
 
     def _hears(self, machine: Machine, target: Machine, port: int) -> bool:
         """Tell whether the script that stands in for etcd listens there; it may be about to."""

@@ -12,6 +12,7 @@ from scaler.app.control_plane import api_clients
 from scaler.gateways.ssh import SshResult
 from tests.fakes.api_clients import report
 from tests.fakes.control_plane import FakeControlPlane
+from tests.fakes.ssh import request_of
 from tests.unit.cli.test_add_master import invoked, opened, told
 from tests.unit.cli.test_remove_master import gone
 
@@ -34,10 +35,10 @@ class Site(FakeControlPlane):
         self.more = defaultdict[str, dict[str, Any]](lambda: defaultdict(list))
         self.fakes.ssh.programs.insert(0, self._report)
 
-    def _report(self, host: Host, argv: list[str], _: str) -> SshResult | None:
-        if '"servers"' not in argv[-1]:
+    def _report(self, host: Host, argv: list[str], stdin: str) -> SshResult | None:
+        if argv[-1] != "api_clients.read":
             return None
-        found = report(self, self.machines[host.name], json.loads(argv[-1]))
+        found = report(self, self.machines[host.name], request_of(stdin))
         for key, value in self.more[host.name].items():
             found[key] = found[key] + value if isinstance(value, list) else value
         return SshResult(0, json.dumps(found), "")
