@@ -61,11 +61,11 @@ def prepare(session: Session, *, progress: Callable[[str], None]) -> Plan:
     session.check(plan)
     own = must_be_new(session, plan, progress=progress)
     progress("checking the hosts")
-    warnings = [*plan.warnings, *cluster_ca.warnings(cluster.settings), *_preflight(session, own)]
+    warnings = [*plan.warnings, *cluster_ca.warnings(cluster.settings), *_run_preflight(session, own)]
     return plan.model_copy(update={"warnings": tuple(warnings)})
 
 
-def _preflight(session: Session, own: Collection[str]) -> list[str]:
+def _run_preflight(session: Session, own: Collection[str]) -> list[str]:
     """Return the warnings about the new master and the new member of etcd, except hosts in ``own``, which are set up.
 
     Raises PreflightError if one fails.
@@ -102,28 +102,28 @@ def must_be_new(session: Session, plan: Plan, *, progress: Callable[[str], None]
     """
     cluster = session.cluster
     progress("checking that no other cluster is there")
-    answers = on_each(plan.hosts, partial(_examine, session))
-    problems = [error for error in answers.values() if isinstance(error, ScalerError)]
+    results = on_each(plan.hosts, partial(_must_have_no_cluster, session))
+    problems = [error for error in results.values() if isinstance(error, ScalerError)]
     if not problems and cluster.settings.vip:
         progress("listening for other VRRP routers on the load balancers' network")
         problems = [e for e in on_each(cluster.loadbalancers, partial(_check_router_id, session)).values() if e]
     if problems:
         raise PreflightError("\n".join(e.message for e in problems), hint=problems[0].hint or "nothing was changed")
-    return {name for name, own in answers.items() if own is True}
+    return {name for name, own in results.items() if own is True}
 
 
-def _examine(session: Session, host: Host) -> bool:
+def _must_have_no_cluster(session: Session, host: Host) -> bool:
     cluster = session.cluster
     found = existing.inspect(session.ssh, host, cluster)
     conflicts, own = list(existing.conflicts(found, host, cluster)), existing.is_own(found, host, cluster)
-    if host in cluster.masters and not own and _answers(session):
+    if host in cluster.masters and not own and _api_answers(session):
         conflicts.append(f"the cluster of {cluster.settings.admin_kubeconfig} (admin_kubeconfig) answers already")
     if conflicts:
         raise PreflightError("\n".join(f"{host.name}: {conflict}" for conflict in conflicts), hint=_NEXT)
     return own
 
 
-def _answers(session: Session) -> bool:
+def _api_answers(session: Session) -> bool:
     """Return whether the cluster of the inventory's kubeconfig answers; raises KubeError if it refuses the user."""
     if not session.cluster.settings.admin_kubeconfig.exists():
         return False

@@ -62,7 +62,7 @@ class Entries(Value):
 
 
 class StepSpec(Value):
-    """One step of a plan: its name (a module of ``scaler.steps``) and the hosts that it is for."""
+    """One step of a plan: its name (a key of ``scaler.steps.MODULES``) and the hosts that it is for."""
 
     step: str
     hosts: tuple[str, ...]

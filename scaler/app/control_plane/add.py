@@ -45,7 +45,10 @@ def plan_repair(session: Session, change: str, hosts: Sequence[Host], progress: 
         table = membership.inspect(context, everywhere=False, configured=True)
         others = tuple(row for row in table.rows if row.kind not in repair.KINDS)
         addition.check_membership(table.model_copy(update={"rows": others}), cluster, ())
-        lists = [*_backends(context, down), *(row for row in table.rows if row.kind is Kind.ETCD_LIST and row.hosts)]
+        lists = [
+            *_read_backends(context, down),
+            *(row for row in table.rows if row.kind is Kind.ETCD_LIST and row.hosts),
+        ]
     wrong = [row for row in lists if repair.difference(row, cluster)]
     if broken := sorted(down.keys() - {row.owner for row in wrong if row.kind is Kind.ETCD_LIST}):
         raise PreflightError(
@@ -59,7 +62,7 @@ def plan_repair(session: Session, change: str, hosts: Sequence[Host], progress: 
     return session.with_balancer_files(plan)
 
 
-def _backends(context: StepContext, down: Collection[str]) -> Iterator[Row]:
+def _read_backends(context: StepContext, down: Collection[str]) -> Iterator[Row]:
     """Yield the backends of each load balancer, without the masters that are ready but get no connections."""
     names = {host.address: host.name for host in context.cluster.hosts().values()}
     masters = {host.name for host in context.cluster.masters}

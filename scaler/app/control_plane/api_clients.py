@@ -35,7 +35,7 @@ LIMIT = 20
 SEARCHED_WORKERS, SEARCH_SECONDS = 200, 20.0
 
 
-def connected(cluster: Cluster, seen: Iterable[tuple[Host, Running]]) -> list[Host]:
+def _connected_nodes(cluster: Cluster, seen: Iterable[tuple[Host, Running]]) -> list[Host]:
     """Return the nodes with a connection to the own address of a master in ``seen``."""
     clients = {
         client for master, item in seen for server, client in item.api_connections if server == master.address != client
@@ -47,7 +47,9 @@ def connected(cluster: Cluster, seen: Iterable[tuple[Host, Running]]) -> list[Ho
 def found(session: Session, seen: Mapping[str, Running], *, seconds: float) -> list[ApiClient]:
     """Return the clients that depend on one master, on the hosts in ``seen`` and up to LIMIT other connected nodes."""
     cluster = session.cluster
-    nodes = connected(cluster, [(master, seen[master.name]) for master in cluster.masters if master.name in seen])
+    nodes = _connected_nodes(
+        cluster, [(master, seen[master.name]) for master in cluster.masters if master.name in seen]
+    )
     more = dict([(host.name, host) for host in nodes if host.name not in seen][:LIMIT])
     results = run_each(more, lambda name: running.inspect(session.ssh, more[name], etcd=False), seconds=seconds)
     every = {**seen, **{name: each for name, each in results.items() if not isinstance(each, ScalerError)}}
@@ -77,11 +79,11 @@ def may_leave(
     if dead or not all(each.api_port for each in masters.values()):
         # No node is connected to an API server that is down.
         needed |= {node.name for node in state.nodes if not node.ready}
-    _read(session, departure, needed)
+    _read_hosts(session, departure, needed)
     clients, warnings = departure.components(), departure.warnings(state)
     if not clients:
         return warnings
-    lines, hint = _lines(clients), _how_to_move(cluster, clients)
+    lines, hint = _describe_clients(clients), _how_to_move(cluster, clients)
     if dead:
         return [f"{'; '.join(lines)}; to move them, {hint}", *warnings]
     message = f"nodes use {', '.join(sorted({c.master for c in clients}))} directly and would lose the API with it:"
@@ -94,7 +96,7 @@ def _addresses(session: Session, host: Host) -> Collection[str]:
     return ()
 
 
-def _read(session: Session, departure: Departure, needed: Collection[str]) -> None:
+def _read_hosts(session: Session, departure: Departure, needed: Collection[str]) -> None:
     """Read all ``needed`` hosts that stay, and as many other workers as the limits allow, into ``departure``."""
     leaving, servers = {host.name for host in departure.leaving}, departure.addresses
     port = next((each.api_port for each in departure.seen.values() if each.api_port), lb.API_SERVER_PORT)
@@ -113,7 +115,7 @@ def _read(session: Session, departure: Departure, needed: Collection[str]) -> No
             departure.seen[name] = result
 
 
-def _lines(clients: Sequence[ApiClient]) -> list[str]:
+def _describe_clients(clients: Sequence[ApiClient]) -> list[str]:
     """Return one line for each component and file; hosts with the same file are in one line."""
     same = dict[tuple[str, str, str, str], list[str]]()
     for each in clients:

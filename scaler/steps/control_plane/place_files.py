@@ -1,4 +1,4 @@
-"""Install the files of a master, or of an etcd member on its own host, and start some of its units."""
+"""Run the installer's playbook on a new master or etcd host, with what the run knows of etcd by now."""
 
 from __future__ import annotations
 

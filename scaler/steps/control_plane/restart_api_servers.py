@@ -58,8 +58,8 @@ class ApiServersRestarted:
             urls = client_urls(members, master)
             known = running.read_flags(context.ssh, master).etcd_servers
             if set(known) == set(urls):
-                run_playbook = partial(_run_playbook, context, master)
-                context.installer.masters.keep_etcd_servers(context.ssh, run_playbook, master, known)
+                play = partial(_play_on, context, master)
+                context.installer.masters.keep_etcd_servers(context.ssh, play, master, known)
                 continue
             context.say(f"{master.name}: restarting its API server with {len(urls)} members in --etcd-servers")
             _restart(context, master, urls)
@@ -74,7 +74,7 @@ class ApiServersRestarted:
 
 
 def _restart(context: StepContext, master: Host, urls: list[str]) -> None:
-    installer, run_playbook = context.installer.masters, partial(_run_playbook, context, master)
+    installer, play = context.installer.masters, partial(_play_on, context, master)
     aside = set_aside(context, master)
     if not aside:
         # No other master would answer during the restart, so it would be an outage. The running API server can keep its
@@ -86,7 +86,7 @@ def _restart(context: StepContext, master: Host, urls: list[str]) -> None:
                 "without an outage",
                 hint=f"restart it by hand first, which is an outage: systemctl restart {APISERVER}",
             )
-        installer.write_etcd_servers(context.ssh, run_playbook, master, urls, restart=False)
+        installer.write_etcd_servers(context.ssh, play, master, urls, restart=False)
         context.later[master.name] = (
             "its API server is not restarted, since the load balancers have no other backend; to apply the new "
             f"--etcd-servers, run: systemctl restart {APISERVER}"
@@ -98,7 +98,7 @@ def _restart(context: StepContext, master: Host, urls: list[str]) -> None:
         enable(context, aside, master)
         raise
     try:
-        installer.write_etcd_servers(context.ssh, run_playbook, master, urls, restart=True)
+        installer.write_etcd_servers(context.ssh, play, master, urls, restart=True)
         must_be_ready(context, master)
     except ScalerError as e:
         names = ", ".join(balancer.name for balancer in aside)
@@ -110,7 +110,7 @@ def _restart(context: StepContext, master: Host, urls: list[str]) -> None:
         must_serve(context, balancer, context.masters)
 
 
-def _run_playbook(context: StepContext, master: Host, playbook: str, variables: dict[str, Any]) -> None:
+def _play_on(context: StepContext, master: Host, playbook: str, variables: dict[str, Any]) -> None:
     own = {"node_name": master.name, "node_ip": master.address, **variables}
     if failure := played(context, playbook, "masters", [master], {master.name: own}).get(master.name):
         raise StepError(failure)

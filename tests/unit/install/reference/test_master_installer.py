@@ -1,0 +1,83 @@
+"""The steps build a master of an adopted cluster from the files of the reference, and need none of scaler's own."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from scaler.errors import StepError
+from scaler.gateways.ssh.https import Answer
+from scaler.install.masters import TemplateMasters
+from scaler.install.reference.found import Found, FoundFile
+from scaler.install.reference.master import Part
+from scaler.install.reference.master_bundle import Reference
+from scaler.install.reference.master_installer import ReferenceMasters
+from scaler.steps.control_plane.place_files import place
+from tests.fakes.context import CA, Fakes, host
+
+M1, M2 = host("m1", 1), host("m2", 2)
+
+
+def part(*commands: str) -> Part:
+    by_name = {command.split()[0]: tuple(command.split()) for command in commands}
+    files = {f"/etc/{name}.conf": FoundFile(text=" ".join(argv)) for name, argv in by_name.items()}
+    units = tuple(f"{name}.service" for name in by_name)
+    return Part(M1, Found(units=units, commands=by_name, files=files, kubeconfigs={}))
+
+
+@pytest.fixture
+def fakes(tmp_path: Path) -> Fakes:
+    fakes = Fakes(tmp_path, [M2], masters_from_reference=True)
+    etcd = part("etcd --name=etcd-m1 --data-dir=/data/etcd --initial-cluster=x --initial-cluster-state=new")
+    control_plane = part(
+        "kube-apiserver --bind-address=10.0.0.1 --etcd-servers=https://10.0.0.1:2379",
+        "kube-controller-manager --bind-address=10.0.0.1 --secure-port=10252",
+        "kube-scheduler",
+    )
+    installer = fakes.context.installer.masters
+    assert isinstance(installer, ReferenceMasters)
+    installer._prepared = Reference([etcd, control_plane], {"m2": {}})
+    return fakes
+
+
+def test_installs_the_references_files_with_the_new_address_and_members(
+    fakes: Fakes, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    runs = []
+    run = fakes.playbooks.run
+    monkeypatch.setattr(
+        fakes.playbooks, "run", lambda *args, **named: runs.append((args, named)) or run(*args, **named)
+    )
+    fakes.context.initial_cluster["m2"] = "etcd-m1=a,etcd-m2=b"
+    place(fakes.context, M2, ["etcd.service"], etcd_servers=["https://10.0.0.9:2379"])
+    ((args, named),) = runs
+    variables = named["host_variables"]["m2"]
+    texts = {file["dest"]: Path(file["src"]).read_text() for file in variables["scaler_model"]["files"]}
+    assert (args[0], variables["scaler_receipt"]) == ("master_from_reference.yml", "master")
+    assert "--bind-address=10.0.0.2 --etcd-servers=https://10.0.0.9:2379" in texts["/etc/kube-apiserver.conf"]
+    assert "--initial-cluster=etcd-m1=a,etcd-m2=b --initial-cluster-state=existing" in texts["/etc/etcd.conf"]
+    assert (variables["etcd_pki"] / "ca.crt").read_text() == CA
+    assert "etcd_config" not in variables
+
+
+def test_controllers_are_probed_where_those_of_the_reference_listen(fakes: Fakes) -> None:
+    installer = fakes.context.installer.masters
+    assert installer.health_endpoint(M2, "kube-controller-manager") == ("10.0.0.2", 10252)
+    assert installer.health_endpoint(M2, "kube-scheduler") == ("127.0.0.1", 10259)
+
+
+def test_a_member_is_named_like_the_references_or_else_like_its_host(fakes: Fakes) -> None:
+    assert fakes.context.installer.masters.member_name(M2) == "etcd-m2"
+    assert ReferenceMasters().member_name(M2) == "m2"
+
+
+def test_installs_nothing_if_the_reference_was_not_read(tmp_path: Path) -> None:
+    fakes = Fakes(tmp_path, [M2], masters_from_reference=True)
+    with pytest.raises(StepError):
+        place(fakes.context, M2, [])
+
+
+def test_only_an_adopted_api_server_may_refuse_anonymous_probes() -> None:
+    refusal = Answer(status=401, error="HTTP 401")
+    assert (ReferenceMasters().readyz_error(refusal), TemplateMasters().readyz_error(refusal)) == ("", "HTTP 401")
