@@ -70,11 +70,6 @@ class Session(Runner):
         """Choose the installer; the plan, its steps and copies of this session all use the same one."""
         self.installer = choose(self.cluster.settings)
 
-    @property
-    def reference(self) -> object:
-        """Return the files of the reference master, if they were read."""
-        return getattr(self.installer.masters, "_prepared", None)
-
     def use(self, cluster: Cluster) -> None:
         """Work on ``cluster`` from now on; its members that have only a DNS name get the addresses of their Nodes."""
         self.cluster = cluster

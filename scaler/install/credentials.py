@@ -7,7 +7,6 @@ import ipaddress
 from typing import TYPE_CHECKING
 
 from scaler.errors import InputError
-from scaler.gateways.ansible.templates import render
 from scaler.gateways.kube import kubeconfig
 from scaler.gateways.local.files import write_atomically
 from scaler.model.names import is_address
@@ -185,15 +184,5 @@ def write(
 
 def render_kubeconfig(cluster: Cluster, user: str, pair: Pair, server: str) -> bytes:
     """Return a kubeconfig for ``user`` against ``server``."""
-    ca = bundles.read(cluster.settings.pki_dir / "ca.crt")
-    text = render(
-        "kubeconfig.j2",
-        cluster_name=cluster.name,
-        server=server,
-        ca=base64.b64encode(ca).decode(),
-        user=user,
-        token="",
-        certificate=base64.b64encode(pair.certificate).decode(),
-        key=base64.b64encode(pair.key).decode(),
-    )
-    return text.encode()
+    ca = base64.b64encode(bundles.read(cluster.settings.pki_dir / "ca.crt")).decode()
+    return kubeconfig.written(server, ca, kubeconfig.embedded(*pair), cluster=cluster.name, name=user)

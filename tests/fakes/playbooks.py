@@ -14,6 +14,7 @@ if TYPE_CHECKING:
 UNITS = {
     "worker_install.yml": {"containerd.service", "kubelet.service", "kube-proxy.service"},
     "master_install.yml": {"etcd.service", "kube-apiserver.service"},
+    "master_from_reference.yml": {"etcd.service", "kube-apiserver.service"},
     "loadbalancer_install.yml": {"haproxy.service"},
 }
 _FILES = ("ca_certificate", "kubelet_bootstrap_kubeconfig", "kube_proxy_kubeconfig")
@@ -29,9 +30,9 @@ class Placed:
 
 
 class FakePlaybooks:
-    """Records each host's files and units; ``fails`` and ``fail`` tell why one does not go through.
+    """Records each host's files and units; ``fails`` and ``fail`` say why a playbook fails.
 
-    ``programs`` do what a playbook does where more than that is wanted: they return why it did not go through.
+    ``programs`` do what a playbook does where more than that is wanted: they return why it failed.
     """
 
     def __init__(self) -> None:

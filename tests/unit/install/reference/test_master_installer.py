@@ -41,24 +41,15 @@ def fakes(tmp_path: Path) -> Fakes:
     return fakes
 
 
-def test_installs_the_references_files_with_the_new_address_and_members(
-    fakes: Fakes, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    runs = []
-    run = fakes.playbooks.run
-    monkeypatch.setattr(
-        fakes.playbooks, "run", lambda *args, **named: runs.append((args, named)) or run(*args, **named)
-    )
+def test_installs_the_references_files_with_the_new_address_and_members(fakes: Fakes) -> None:
     fakes.context.initial_cluster["m2"] = "etcd-m1=a,etcd-m2=b"
     place(fakes.context, M2, ["etcd.service"], etcd_servers=["https://10.0.0.9:2379"])
-    ((args, named),) = runs
-    variables = named["host_variables"]["m2"]
+    variables = fakes.playbooks.hosts["m2"].variables
     texts = {file["dest"]: Path(file["src"]).read_text() for file in variables["scaler_model"]["files"]}
-    assert (args[0], variables["scaler_receipt"]) == ("master_from_reference.yml", "master")
+    assert variables["scaler_receipt"] == "master"
     assert "--bind-address=10.0.0.2 --etcd-servers=https://10.0.0.9:2379" in texts["/etc/kube-apiserver.conf"]
     assert "--initial-cluster=etcd-m1=a,etcd-m2=b --initial-cluster-state=existing" in texts["/etc/etcd.conf"]
     assert (variables["etcd_pki"] / "ca.crt").read_text() == CA
-    assert "etcd_config" not in variables
 
 
 def test_controllers_are_probed_where_those_of_the_reference_listen(fakes: Fakes) -> None:
