@@ -114,9 +114,12 @@ def test_a_failed_repair_takes_no_master_out(tmp_path: Path) -> None:
 def test_the_plan_names_the_file_of_the_load_balancers(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     cluster = FakeControlPlane(tmp_path, "m2", loadbalancer="local")
     plan = use_case.plan_masters(cluster.session(), cluster.new, allow_even=True, progress=lambda _: None)
-    plan_view.show(plan, cluster.settings, verbose=True)
+    known = cluster.session().cluster
+    plan_view.show(plan, known)
     assert "/etc/kube-lb/haproxy.cfg" in capsys.readouterr().out
-    adopted = cluster.settings.model_copy(update={"loadbalancer": "existing-local"})
+    adopted = known.model_copy(
+        update={"settings": known.settings.model_copy(update={"loadbalancer": "existing-local"})}
+    )
     plan_view.show(
         plan.model_copy(update={"balancer_files": ("/etc/kube-lb/conf/kube-lb.conf",)}), adopted, verbose=True
     )
