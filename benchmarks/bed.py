@@ -17,9 +17,9 @@ from ruamel.yaml import YAML
 from scaler import assets
 from scaler.app.session import read_cluster
 from scaler.errors import LabError
-from scaler.gateways.kube import Kubectl
+from scaler.gateways.kube import Kube, resources
 from scaler.gateways.local.process import run
-from scaler.gateways.local.store import Binary, cache_dir
+from scaler.gateways.local.store import Binary
 from scaler.lab import lab
 from scaler.lab.layout import Lab
 from scaler.lab.network import SUBNETS, machine_networks
@@ -50,7 +50,7 @@ class Bed:
         settings = self.cluster.settings
         self.store = Path(settings.binaries)
         self.kubectl = self.store / Binary("kubernetes", settings.kubernetes_version, "amd64", "kubectl").path
-        self.kube = Kubectl(self.kubectl, settings.admin_kubeconfig, cache_dir() / "kubectl" / name)
+        self.kube = Kube.connect(settings.admin_kubeconfig)
         self._standby = self._all_on_standby()
 
     def _all_on_standby(self) -> bytes:
@@ -80,7 +80,7 @@ class Bed:
         with ThreadPoolExecutor(max_workers=len(hosts)) as pool:
             list(pool.map(_reinstall, hosts))
         # Last, since a kubelet that is just starting registers its Node.
-        self.kube.delete("nodes", [host.name for host in hosts], wait=True)
+        self.kube.delete(resources.NODES, [host.name for host in hosts], wait=True)
         self.cluster.hosts_file.write_bytes(self._standby)
         # What the last run's proof made ends on its own; the next run must not pay for it.
         deadline = time.monotonic() + _QUIET_SECONDS
@@ -89,7 +89,9 @@ class Bed:
         os.sync()
 
     def _proofs(self) -> bool:
-        return any(space["metadata"]["name"].startswith("scaler-verify-") for space in self.kube.get("namespaces"))
+        return any(
+            space["metadata"]["name"].startswith("scaler-verify-") for space in self.kube.get(resources.NAMESPACES)
+        )
 
     def with_others(self, count: int) -> None:
         """Put ``count`` hosts that nobody will ever meet among the inventory's workers."""

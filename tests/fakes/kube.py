@@ -20,7 +20,6 @@ from scaler.model.versions import minor
 from scaler.pki.certificates import new_key
 from tests.fakes import kube_server
 from tests.fakes.kube_server import Loopback, Request, Status, StatusError
-from tests.fakes.kubectl_shim import Shim
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
@@ -36,7 +35,7 @@ _TOKEN = re.compile(r"bootstrap-token-([a-z0-9]{6})")
 _GROUPS = {"ReplicaSet": "apps/v1", "StatefulSet": "apps/v1", "DaemonSet": "apps/v1", "Job": "batch/v1"}
 
 
-class FakeKube(Kube, Shim):
+class FakeKube(Kube):
     """The real client, without retries, and its API server, which allocates pod CIDRs, starts pods and signs CSRs.
 
     ========================  =====================================================================================

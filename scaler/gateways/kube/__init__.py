@@ -25,7 +25,6 @@ from scaler.gateways.kube.errors import (
     WebhookError,
 )
 from scaler.gateways.kube.kubeconfig import WITHOUT_PROXY
-from scaler.gateways.kube.shim import Kubectl as Kubectl  # SHIM
 from scaler.model.state import ClusterState, Csr, Node
 
 if TYPE_CHECKING:

@@ -143,13 +143,8 @@ class Kube:
                         raise errors.from_response(action, event["object"]["code"], json.dumps(event["object"]))
                     yield event["type"], event["object"]
 
-    def create(
-        self, objects: Iterable[JsonObject], *, dry_run: bool = False, strict: bool = False, apply: bool = False
-    ) -> list[JsonObject]:
+    def create(self, objects: Iterable[JsonObject], *, dry_run: bool = False, strict: bool = False) -> list[JsonObject]:
         """Create ``objects``, and return them as stored. With ``strict``, Kubernetes 1.25+ refuses unknown fields."""
-        if apply:  # SHIM
-            self.apply(objects)  # SHIM
-            return []  # SHIM
         query = {"dryRun": "All" if dry_run else "", "fieldValidation": "Strict" if strict else ""}
 
         def create_one(body: JsonObject) -> JsonObject:
@@ -332,8 +327,6 @@ class Kube:
 
     def _resolve(self, resource: Resource) -> Resource:
         """Return ``resource`` in the version that the server prefers."""
-        if isinstance(resource, str):  # SHIM
-            resource = _spelled(resource)  # SHIM
         if resource.version:
             return resource
         for version in self._discover(f"/apis/{resource.group}").get("versions", ()):
@@ -427,8 +420,6 @@ class Kube:
 
 
 def _several(resource: Resource | tuple[Resource, ...]) -> tuple[Resource, ...]:
-    if isinstance(resource, str):  # SHIM
-        return tuple(map(_spelled, resource.split(",")))  # SHIM
     return (resource,) if isinstance(resource, Resource) else resource
 
 
@@ -445,9 +436,3 @@ def _try_each(request: Callable[[T], R], subjects: Iterable[T]) -> list[R]:
     if refusals:
         raise refusals[0]
     return results
-
-
-def _spelled(word: str) -> Resource:  # SHIM
-    plural, _, group = word.replace(".v1.", ".").partition(".")  # SHIM
-    known = (each for each in vars(resources).values() if isinstance(each, Resource))  # SHIM
-    return next((each for each in known if each.plural == plural), Resource(group, plural))  # SHIM

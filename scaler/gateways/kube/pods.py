@@ -1,10 +1,10 @@
-"""List and evict pods, and read the budgets, volumes and Jobs that a drain depends on."""
+"""List and delete pods, and read the budgets, volumes and Jobs that a drain depends on."""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.gateways.kube import KubeError, NotFoundError, resources
+from scaler.gateways.kube import KubeError, resources
 from scaler.gateways.parallel import Threads
 from scaler.model.pods import Pod
 from scaler.model.workload import Attachment, BatchJob, Budget, PersistentVolume, Workload
@@ -78,18 +78,6 @@ def last_warning(kube: Kube, namespace: str, name: str) -> str:
     events = kube.get(resources.EVENTS, namespace=namespace, fields=f"involvedObject.name={name},type=Warning")
     newest = max(events, key=lambda each: each.get("lastTimestamp") or each.get("eventTime") or "", default=None)
     return f"{newest['reason']}: {newest['message']}" if newest else ""
-
-
-def evict(kube: Kube, namespace: str, name: str, uid: str, _kubernetes: str = "") -> str:
-    """Evict exactly the pod with ``uid``; return the reason if the API refuses, empty if it does not or finds no pod.
-
-    The API respects PodDisruptionBudgets.
-    """
-    try:
-        kube.evict(namespace, name, uid)
-    except KubeError as e:
-        return "" if isinstance(e, NotFoundError) else f"{e.reason}: {e.detail}"
-    return ""
 
 
 def end_at_once(kube: Kube, pods: Iterable[Pod]) -> None:

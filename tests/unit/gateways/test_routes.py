@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.gateways.kube import Kubectl
+from scaler.gateways.kube import Kube
 from scaler.gateways.routes import Routes
 from scaler.model.inventory import Connection, Host
 from tests.unit.app.test_session import KUBECONFIG
@@ -50,13 +50,12 @@ def test_an_address_that_does_not_lead_to_the_host_itself_is_not_tried(hosts: li
     assert not routes
 
 
-def test_kubectl_verifies_the_address_in_the_cluster_at_the_other_one(routes: Routes, tmp_path: Path) -> None:
-    program, kubeconfig = tmp_path / "kubectl", tmp_path / "admin.kubeconfig"
-    program.write_text('#!/bin/sh\necho "$@"\n')
-    program.chmod(0o755)
+def test_the_client_verifies_the_address_in_the_cluster_at_the_other_one(routes: Routes, tmp_path: Path) -> None:
+    kubeconfig = tmp_path / "admin.kubeconfig"
     with socket.create_server((OTHER, 0)) as server:
         port = server.getsockname()[1]
         kubeconfig.write_text(KUBECONFIG.replace("192.0.2.10:6443", f"{OWN}:{port}"))
-        kube = Kubectl(program, kubeconfig, tmp_path, routes=routes)
+        kube = Kube.connect(kubeconfig, routes=routes)
         for client in (kube, kube.at(f"{OWN}:{port}")):
-            assert f"--server=https://m1.example:{port} --tls-server-name={OWN} " in client.call(["version"])
+            url, name = client.connection.locate(client.server)
+            assert (str(url), name) == (f"https://m1.example:{port}", OWN)

@@ -1,0 +1,282 @@
+"""TLS, credentials, plugins, proxies and lost connections, against a server on loopback."""
+
+from __future__ import annotations
+
+import base64
+import json
+import select
+import socket
+import ssl
+import threading
+from contextlib import suppress
+from datetime import UTC, datetime
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from typing import TYPE_CHECKING, Any
+
+import httpx2 as httpx
+import pytest
+import trustme
+
+from scaler.errors import InputError
+from scaler.gateways.kube import (
+    ExpiredError,
+    Kube,
+    NoAnswerError,
+    PluginError,
+    SilentServerError,
+    UnauthorizedError,
+    connection,
+    kubeconfig,
+)
+from scaler.gateways.parallel import run_each
+from tests.fakes.clock import FakeClock
+from tests.servers.tls import authority
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+    from pathlib import Path
+
+NAME = "api.example.test"
+
+
+def encoded(blob: trustme.Blob) -> str:
+    return base64.b64encode(blob.bytes()).decode()
+
+
+class Server(ThreadingHTTPServer):
+    """An API server for NAME, or without ``tls`` a proxy to one. ``statuses`` are its next answers; 0 is none."""
+
+    def __init__(self, *, tls: bool = True) -> None:
+        super().__init__(("127.0.0.1", 0), Handler)
+        self.address = f"127.0.0.1:{self.server_port}"
+        self.statuses: list[int] = []
+        self.requests: list[tuple[str, str, bool]] = []
+        if tls:
+            context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+            context.verify_mode = ssl.CERT_OPTIONAL
+            authority().issue_cert(NAME).configure_cert(context)
+            authority().configure_trust(context)
+            self.socket = context.wrap_socket(self.socket, server_side=True)
+        threading.Thread(target=self.serve_forever, args=(0.01,), daemon=True).start()
+
+    def __exit__(self, *_: object) -> None:
+        self.shutdown()
+        self.server_close()
+
+
+class Handler(BaseHTTPRequestHandler):
+    server: Server
+
+    def do_GET(self) -> None:
+        self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        self.server.requests.append((self.path, self.headers["Authorization"], bool(self.connection.getpeercert())))
+        if status := self.server.statuses.pop(0) if self.server.statuses else 200:
+            self.send_response(status)
+            self.end_headers()
+            self.wfile.write(b'{"gitVersion": "v1.30.0"}')
+
+    def do_PATCH(self) -> None:
+        self.do_GET()
+
+    def do_CONNECT(self) -> None:
+        self.server.requests.append((self.path, "", False))
+        with socket.create_connection(("127.0.0.1", int(self.path.rpartition(":")[2]))) as far, suppress(OSError):
+            self.send_response(200)
+            self.end_headers()
+            other = {far: self.connection, self.connection: far}
+            while data := (source := select.select(list(other), [], [])[0][0]).recv(65536):
+                other[source].sendall(data)
+
+    def log_message(self, *_: Any, **__: Any) -> None:
+        pass
+
+
+@pytest.fixture
+def server() -> Iterator[Server]:
+    with Server() as running:
+        yield running
+
+
+@pytest.fixture
+def connect(server: Server, tmp_path: Path) -> Callable[..., Kube]:
+    """Write a kubeconfig with this user and these changes of its cluster, and return its client."""
+
+    def write(user: Any = None, cluster: Any = None, **how: bool) -> Kube:
+        usual = {"server": f"https://{server.address}", "tls-server-name": NAME, "certificate-authority": "ca.pem"}
+        config = {
+            "current-context": "c",
+            "contexts": [{"name": "c", "context": {"cluster": "c", "user": "u"}}],
+            "clusters": [{"name": "c", "cluster": usual | (cluster or {})}],
+            "users": [{"name": "u", "user": user or {"token": "t"}}],
+        }
+        (tmp_path / "ca.pem").write_bytes("# \u00e4\n".encode() + authority().cert_pem.bytes())
+        (tmp_path / "config").write_text(json.dumps(config))
+        return Kube(connection.Connection(tmp_path / "config", **how), FakeClock())
+
+    return write
+
+
+def plugin(directory: Path, script: str = "", version: str = "v1", **status: str) -> dict[str, Any]:
+    """Return a user whose plugin runs ``script``, or prints ``status`` with the number of its run for RUN."""
+    (directory / "status").write_text(json.dumps({"status": status}))
+    counting = f'cd {directory}; echo >>runs; sed "s/RUN/$PREFIX$(wc -l <runs)/" status'
+    (directory / "plugin").write_text(f"#!/bin/sh\n{script or counting}\n")
+    (directory / "plugin").chmod(0o755)
+    env = [{"name": "PREFIX", "value": "t"}]
+    return {"exec": {"apiVersion": f"client.authentication.k8s.io/{version}", "command": "./plugin", "env": env}}
+
+
+def test_sends_a_token_from_a_file_below_the_servers_path(connect: Any, server: Server, tmp_path: Path) -> None:
+    (tmp_path / "token").write_text("secret\n")
+    assert connect({"tokenFile": "token"}, {"server": f"https://{server.address}/k8s/c/"}).version() == "1.30.0"
+    assert server.requests == [("/k8s/c/version", "Bearer secret", False)]
+
+
+def test_presents_a_client_certificate_of_the_kubeconfig_or_a_plugin(
+    connect: Any, server: Server, tmp_path: Path
+) -> None:
+    issued = authority().issue_cert("admin")
+    certificate, key = issued.cert_chain_pems[0].bytes(), issued.private_key_pem.bytes()
+    connect(kubeconfig.embedded(certificate, key)).version()
+    connect(plugin(tmp_path, clientCertificateData=certificate.decode(), clientKeyData=key.decode())).version()
+    assert server.requests == [("/version", None, True)] * 2
+
+
+@pytest.mark.parametrize(
+    "cluster", [{"tls-server-name": ""}, {"certificate-authority-data": encoded(trustme.CA().cert_pem)}]
+)
+def test_refuses_another_name_or_ca_unless_the_kubeconfig_allows_it(connect: Any, server: Server, cluster: Any) -> None:
+    with pytest.raises(SilentServerError, match="certificate verify failed"):
+        connect(cluster=cluster).version()
+    assert server.requests == []
+    assert connect(cluster={**cluster, "insecure-skip-tls-verify": True}).version()
+
+
+def test_accepts_the_cas_that_go_accepts() -> None:
+    flags = connection._tls(authority().cert_pem.bytes(), b"", verify=True).verify_flags
+    assert flags & (ssl.VERIFY_X509_STRICT | ssl.VERIFY_X509_PARTIAL_CHAIN) == ssl.VERIFY_X509_PARTIAL_CHAIN
+
+
+def test_follows_a_changed_kubeconfig_and_reaches_single_servers(connect: Any, server: Server) -> None:
+    kube = connect()
+    kube.version()
+    with Server() as other:
+        connect(cluster={"server": f"https://{other.address}"})
+        kube.version()
+        kube.at(server.address).version()
+    assert (len(server.requests), len(other.requests)) == (2, 1)
+
+
+def test_an_unusable_kubeconfig_is_wrong_input(connect: Any, tmp_path: Path) -> None:
+    for kube in (Kube.connect(tmp_path / "absent"), connect(kubeconfig.embedded(b"no certificate", b"no key"))):
+        with pytest.raises(InputError, match=str(tmp_path)):
+            kube.version()
+
+
+def test_an_expired_certificate_is_named(connect: Any, server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
+    server.statuses = [401, 401]
+    with pytest.raises(UnauthorizedError) as rejected:
+        connect().version()
+    assert rejected.value.kind == "kube"
+    # Unlike an API server, Python's ends the handshake for such a certificate.
+    old = authority().issue_cert("admin", not_after=datetime(2020, 1, 2, tzinfo=UTC))
+    monkeypatch.setattr(kubeconfig, "client_certificate", lambda _: old.cert_chain_pems[0].bytes())
+    with pytest.raises(ExpiredError, match="2020-01-02"):
+        connect().version()
+
+
+def test_repeats_a_read_after_a_lost_connection_and_never_a_write(connect: Any, server: Server) -> None:
+    server.statuses = [0, 503, 200, 0]
+    assert connect().version()
+    with pytest.raises(SilentServerError):
+        connect().cordon(["w1"])
+    assert len(server.requests) == 4
+
+
+def test_repeats_a_throttled_write_and_never_a_probe(connect: Any, server: Server) -> None:
+    server.statuses = [429, 200, 503]
+    connect().cordon(["w1"])
+    assert connect().why_not_ready()
+    assert len(server.requests) == 3
+
+
+def test_only_a_timeout_is_no_answer(connect: Any) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        kube = connect().at(f"127.0.0.1:{silent.getsockname()[1]}").within(0.1)
+        with pytest.raises(NoAnswerError):
+            kube.must_be_ready()
+    with pytest.raises(SilentServerError) as refused:
+        kube.within(20).must_be_ready()
+    assert not isinstance(refused.value, NoAnswerError)
+
+
+@pytest.mark.parametrize("version", ["v1", "v1beta1"])
+def test_runs_a_plugin_once_for_all_threads_and_again_after_a_401(
+    connect: Any, server: Server, tmp_path: Path, version: str
+) -> None:
+    kube = connect(plugin(tmp_path, version=version, token="RUN"))
+    assert set(run_each("abcd", lambda _: kube.version()).values()) == {"1.30.0"}
+    server.statuses = [401, 401]
+    with pytest.raises(UnauthorizedError):
+        kube.version()
+    assert [token for _, token, _ in server.requests] == ["Bearer t1"] * 5 + ["Bearer t2"]
+
+
+def test_runs_a_plugin_again_when_its_token_expires(connect: Any, server: Server, tmp_path: Path) -> None:
+    kube = connect(plugin(tmp_path, token="RUN", expirationTimestamp="2020-01-01T00:00:00Z"))
+    kube.version()
+    kube.version()
+    assert [token for _, token, _ in server.requests] == ["Bearer t1", "Bearer t2"]
+
+
+@pytest.mark.parametrize(
+    ("script", "cause"),
+    [
+        ("echo secret; echo expired >&2; exit 1", "expired"),
+        ("echo secret", "no ExecCredential"),
+        ("exec sleep 9", "no answer"),
+    ],
+)
+def test_a_failing_plugin_is_a_credentials_error(
+    connect: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, script: str, cause: str
+) -> None:
+    monkeypatch.setattr(connection, "PLUGIN_SECONDS", 0.2 if "sleep" in script else 60)
+    with pytest.raises(PluginError, match=cause) as failed:
+        connect(plugin(tmp_path, script)).version()
+    assert (failed.value.kind, failed.value.exit_code) == ("credentials", 14)
+    assert "secret" not in failed.value.message.removeprefix(f"the credential plugin {tmp_path}")
+
+
+def test_uses_proxy_url_always_and_proxy_variables_on_request(
+    connect: Any, server: Server, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(connection, "is_loopback", lambda _: False)
+    with Server(tls=False) as proxy:
+        monkeypatch.setenv("https_proxy", proxy.address)
+        monkeypatch.setenv("no_proxy", "")
+        connect().version()
+        assert proxy.requests == []
+        connect(proxy_variables=True).version()
+        connect(cluster={"proxy-url": f"http://{proxy.address}"}).version()
+    assert [path for path, _, _ in proxy.requests] == [server.address] * 2
+
+
+@pytest.mark.parametrize(
+    ("host", "no_proxy", "direct"),
+    [
+        (NAME, "other.test, .example.test", True),
+        (NAME, "ample.test", False),
+        (NAME, f"{NAME}:6443", True),
+        (NAME, f"{NAME}:443", False),
+        (NAME, "*", True),
+        ("192.0.2.7", "192.0.2.0/24", True),
+        ("192.0.2.7", "198.51.100.0/24", False),
+        ("127.0.0.1", "", True),
+    ],
+)
+def test_no_proxy_takes_domains_ports_and_networks(
+    monkeypatch: pytest.MonkeyPatch, host: str, no_proxy: str, *, direct: bool
+) -> None:
+    monkeypatch.setenv("https_proxy", "http://proxy.test:3128")
+    monkeypatch.setenv("no_proxy", no_proxy)
+    assert (connection._proxy_for(httpx.URL(f"https://{host}:6443")) is None) is direct
