@@ -24,7 +24,7 @@ def request_of(stdin: str) -> dict[str, Any]:
 
 @dataclass
 class FakeMachine:
-    """One machine: what its probe tells, its files, and whether it is there at all."""
+    """One machine: the result of its probe, its files, and whether it answers."""
 
     facts: dict[str, Any]
     unreachable: bool = False
@@ -48,13 +48,13 @@ class FakeMachine:
         return SshResult(0 if names else 2, "".join(f"{name}\n" for name in names), "")
 
     def runs(self) -> SshResult:
-        """Tell what runs, as far as a join asks."""
+        """Return what runs, as far as a join needs it."""
         components: dict[str, list[str]] = {"kube-proxy": []} if "kube-proxy.service" in self.running else {}
-        told = {"components": components, "certificates": {}, "proxy_mode": self.proxy_mode if components else ""}
-        return SshResult(0, json.dumps({**told, "proxy_scheduler": self.proxy_scheduler}), "")
+        data = {"components": components, "certificates": {}, "proxy_mode": self.proxy_mode if components else ""}
+        return SshResult(0, json.dumps({**data, "proxy_scheduler": self.proxy_scheduler}), "")
 
     def stop(self, units: Sequence[str]) -> SshResult:
-        """Stop units, unless it is ``stubborn``, which is then what it says."""
+        """Stop units, unless it is ``stubborn``, which is then the error."""
         if self.stubborn:
             return SshResult(1, "", self.stubborn)
         stopped = [unit for unit in units if unit in self.running]
@@ -65,7 +65,7 @@ class FakeMachine:
 class FakeSsh:
     """Machines that answer the probe, ``true``, ``cat``, ``ls``, the journal, a kubelet's restart and its stop.
 
-    ``programs`` are asked first: what else runs on machines, each answers what is its own.
+    ``programs`` get each command first, and return None for those of others.
     """
 
     def __init__(self, machines: dict[str, FakeMachine]) -> None:
@@ -82,9 +82,9 @@ class FakeSsh:
             raise UnreachableError(f"{host.name}: SSH does not answer: no answer", hint="check address, port and sshd")
         self.answered.add(host.name)
         for program in self.programs:
-            said = program(host, list(argv), stdin)
-            if said is not None:
-                return said
+            result = program(host, list(argv), stdin)
+            if result is not None:
+                return result
         match list(argv):
             case ["true"]:
                 return SshResult(0, "", "")
@@ -129,13 +129,13 @@ class FakeSsh:
                 return self._probe(machine) if machine.probe_status else SshResult(0, "Python 3.11.2\n", "")
             case [_, "-", "probe.read" | "system.read"]:
                 return self._probe(machine)
-        raise AssertionError(f"nothing of a fake machine's: {argv}")
+        raise AssertionError(f"the fake machine has no such command: {argv}")
 
     def _probe(self, machine: FakeMachine) -> SshResult:
         if machine.probe_status:
             return SshResult(machine.probe_status, "", "python3: not found")
-        told = {**machine.facts, "time": time.time() + machine.clock_offset}
-        return SshResult(0, json.dumps(told) if machine.probe_says is None else machine.probe_says, "")
+        data = {**machine.facts, "time": time.time() + machine.clock_offset}
+        return SshResult(0, json.dumps(data) if machine.probe_says is None else machine.probe_says, "")
 
 
 class ThisMachine:

@@ -99,13 +99,3 @@ def must_be_usable(ssh: Ssh, host: Host, failed: str = "scripts cannot run") -> 
         f"{host.name}: {failed} with {host.connection.python}: {found}; Python {systems.PYTHON} or newer is needed",
         hint=systems.python_remedy(names.get("ID", ""), names.get("VERSION_ID", "")),
     )
-
-
-def script(name: str) -> str:
-    """Return ``name``."""
-    return name
-
-
-def output_of(ssh: Ssh, host: Host, _: object, model: type[T], *, failed: str, stdin: str, **__: object) -> T:
-    """Call ``read`` for a script without a request."""
-    return read(ssh, host, f"{stdin}.read", {}, model, failed=failed)

@@ -76,18 +76,18 @@ def test_the_given_file_shows_an_installer_that_left_no_marker(tmp_path: Path) -
 
 
 def test_refresh_adds_the_installer_once_and_later_its_path(directory: Path) -> None:
-    path, variables, said = directory / "kubeasz", directory / "group_vars" / "all.yml", list[str]()
+    path, variables, messages = directory / "kubeasz", directory / "group_vars" / "all.yml", list[str]()
     path.write_text("[etcd]\n10.0.0.1\n[kube_master]\n10.0.0.1\n10.0.0.5\n")
 
     def refresh(given: Path | None) -> bytes:
-        installer.record(inventory.read(directory), list(installer.variables(seen(KUBEASZ), given)), said.append)
+        installer.record(inventory.read(directory), list(installer.variables(seen(KUBEASZ), given)), messages.append)
         return variables.read_bytes()
 
     assert refresh(None) == refresh(None) == f"{VARIABLES}\r\n# {KUBEASZ} on n1\r\ninstaller: kubeasz\r\n".encode()
     assert refresh(path).count(KUBEASZ.encode()) == 1
     settings = inventory.read(directory).settings
     assert (settings.installer, settings.installer_inventory) == ("kubeasz", path)
-    assert said[-1].endswith("delete from [kube_master]: 10.0.0.5")
+    assert messages[-1].endswith("delete from [kube_master]: 10.0.0.5")
 
 
 def test_refresh_keeps_the_operators_choice_and_refuses_another_clusters_file(directory: Path) -> None:

@@ -85,8 +85,8 @@ def test_workers_with_load_balancers_are_contacted_only_for_a_change_of_masters(
 
 def test_init_needs_the_port_of_the_api_open_on_load_balancers(tmp_path: Path) -> None:
     (tmp_path / "new").mkdir()
-    made = FakeControlPlane(tmp_path / "new", vip=True)
-    own = made.session().cluster
-    made.fakes.ssh.machines["lb1"].facts["firewalld"] = {"runtime": [{"name": "public"}]}
+    new = FakeControlPlane(tmp_path / "new", vip=True)
+    own = new.session().cluster
+    new.fakes.ssh.machines["lb1"].facts["firewalld"] = {"runtime": [{"name": "public"}]}
     with pytest.raises(PreflightError, match=r"(?s)--add-port=6443/tcp .* --add-protocol=vrrp "):
-        host_checks.must_pass(made.fakes.ssh, own, init.plan(own), set())
+        host_checks.must_pass(new.fakes.ssh, own, init.plan(own), set())

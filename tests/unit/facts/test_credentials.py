@@ -43,13 +43,13 @@ def user(ca: Pair, name: str, group: str) -> Pair:
 
 def kubeconfig(*clusters: dict[str, str], **who: str) -> str:
     """Return a kubeconfig as kubectl writes it."""
-    told = {
+    document = {
         "apiVersion": "v1",
         "kind": "Config",
         "clusters": [{"name": str(number), "cluster": cluster} for number, cluster in enumerate(clusters)],
         "users": [{"name": "x", "user": who}],
     }
-    return yaml.safe_dump(told)
+    return yaml.safe_dump(document)
 
 
 def data(pem: bytes) -> str:
@@ -103,7 +103,9 @@ def disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Disk:
     return Disk(tmp_path, monkeypatch)
 
 
-def test_what_the_nodes_parts_log_in_with_and_every_kubeconfig_of_the_cluster_is_its_own(disk: Disk, ca: Pair) -> None:
+def test_the_credentials_of_its_components_and_the_clusters_kubeconfigs_belong_to_the_node(
+    disk: Disk, ca: Pair
+) -> None:
     cluster = {"server": "https://127.0.0.1:6443", "certificate-authority-data": data(ca.certificate)}
     node, admin = user(ca, "system:node:n1", "system:nodes"), user(ca, "admin", "system:masters")
     own = disk.write("/etc/kubernetes/kubelet.kubeconfig", kubeconfig(cluster, **embedded(node)))
@@ -170,7 +172,7 @@ def test_without_a_ca_the_server_decides(disk: Disk, ca: Pair) -> None:
 
 
 @pytest.mark.parametrize("path", ["/etc/kubeasz/clusters/x/kubectl.kubeconfig", "/home/a/.kube/config"])
-def test_what_an_installer_or_another_machine_may_need_is_named_only(disk: Disk, ca: Pair, path: str) -> None:
+def test_credentials_of_an_installer_or_another_machine_are_only_listed(disk: Disk, ca: Pair, path: str) -> None:
     cluster = {"server": SERVER, "certificate-authority-data": data(ca.certificate)}
     admin = user(ca, "admin", "system:masters")
     disk.write(path, kubeconfig(cluster, **embedded(admin)))
@@ -179,7 +181,7 @@ def test_what_an_installer_or_another_machine_may_need_is_named_only(disk: Disk,
 
 
 @pytest.mark.parametrize("why", ["control_plane", "spared"])
-def test_what_somebody_else_on_the_host_needs_is_named_only(disk: Disk, ca: Pair, why: str) -> None:
+def test_credentials_of_other_programs_on_the_host_are_only_listed(disk: Disk, ca: Pair, why: str) -> None:
     cluster = {"server": SERVER, "certificate-authority-data": data(ca.certificate)}
     admin = user(ca, "admin", "system:masters")
     path = disk.write("/root/.kube/config", kubeconfig(cluster, **embedded(admin)))

@@ -160,8 +160,8 @@ def test_what_scaler_installed_for_this_cluster_is_no_conflict(root: Path, ours:
 
 def test_an_own_master_behind_the_endpoint_of_another_cluster_is_a_conflict(root: Path, theirs: int) -> None:
     record(root, "master")
-    told = f"the API server at 127.0.0.1:{theirs} (api_endpoint) has a certificate of another CA"
-    assert conflicts(root, endpoint=theirs) == [told]
+    conflict = f"the API server at 127.0.0.1:{theirs} (api_endpoint) has a certificate of another CA"
+    assert conflicts(root, endpoint=theirs) == [conflict]
 
 
 @pytest.mark.parametrize(

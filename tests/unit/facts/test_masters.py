@@ -19,16 +19,16 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host
 
 
-class Printing:
-    """A host whose Python prints what it is told to."""
+class FixedOutput:
+    """A host whose Python returns a fixed result."""
 
-    def __init__(self, said: SshResult) -> None:
-        self._said = said
+    def __init__(self, result: SshResult) -> None:
+        self._result = result
 
     def run(self, host: Host, argv: Sequence[str], *, stdin: str = "", timeout: float = 60) -> SshResult:
         del host, stdin, timeout
         assert argv[-1] == "running.commands"
-        return self._said
+        return self._result
 
 
 @pytest.fixture
@@ -50,20 +50,20 @@ def running(tmp_path: Path) -> Iterator[int]:
 
 
 def test_reads_the_flags_of_a_running_component(running: int) -> None:
-    told = masters.read_flags(ThisMachine([running]), host("m1", 1))
-    flags = told.components["kube-apiserver"]
+    found = masters.read_flags(ThisMachine([running]), host("m1", 1))
+    flags = found.components["kube-apiserver"]
     assert flags["allow-privileged"] == "true"
     assert flags["v"] == "2"
     assert flags["feature-gates"] == "A=true,B=true"
-    assert told.etcd_servers == ("https://10.0.0.1:2379", "https://10.0.0.2:2379")
+    assert found.etcd_servers == ("https://10.0.0.1:2379", "https://10.0.0.2:2379")
 
 
 def test_a_machine_without_a_control_plane_runs_nothing() -> None:
-    assert masters.read_flags(Printing(SshResult(0, '{"components": {}}', "")), host("m1", 1)).etcd_servers == ()
+    assert masters.read_flags(FixedOutput(SshResult(0, '{"components": {}}', "")), host("m1", 1)).etcd_servers == ()
 
 
 @pytest.mark.parametrize(
-    ("said", "told"),
+    ("result", "message"),
     [
         (SshResult(127, "", "sh: 1: python3: not found\n"), "m1: its components could not be read: sh: 1: python3"),
         (SshResult(1, "", ""), "m1: its components could not be read: no output"),
@@ -71,7 +71,7 @@ def test_a_machine_without_a_control_plane_runs_nothing() -> None:
         (SshResult(0, json.dumps({"components": []}), ""), "m1: its components could not be read: unexpected output"),
     ],
 )
-def test_a_host_that_cannot_tell_is_named(said: SshResult, told: str) -> None:
+def test_the_error_of_a_failed_script_names_the_host(result: SshResult, message: str) -> None:
     with pytest.raises(ScalerError) as caught:
-        masters.read_flags(Printing(said), host("m1", 1))
-    assert caught.value.message.startswith(told)
+        masters.read_flags(FixedOutput(result), host("m1", 1))
+    assert caught.value.message.startswith(message)

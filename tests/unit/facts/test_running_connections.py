@@ -39,7 +39,7 @@ def process(name: str, *words: str) -> Iterator[int]:
     [(socket.AF_INET, "127.0.0.1", "127.0.0.2"), (socket.AF_INET6, "127.0.0.1", "127.0.0.2")],
     ids=["IPv4 socket", "IPv6 socket for both"],
 )
-def test_established_connections_to_the_api_servers_port_are_told_with_both_addresses(
+def test_established_connections_to_the_api_servers_port_are_reported_with_both_addresses(
     family: socket.AddressFamily, own: str, client: str
 ) -> None:
     with socket.create_server(
@@ -53,7 +53,9 @@ def test_established_connections_to_the_api_servers_port_are_told_with_both_addr
             assert running.inspect(ThisMachine([pid]), M1, etcd=False).api_connections == ((own, client),)
 
 
-def test_the_kubeconfigs_of_kubelet_and_kube_proxy_are_told_with_their_server_and_nothing_else(tmp_path: Path) -> None:
+def test_the_kubeconfigs_of_kubelet_and_kube_proxy_are_reported_with_their_server_and_nothing_else(
+    tmp_path: Path,
+) -> None:
     for name in ("kubelet", "proxy"):
         cluster = f"clusters:\n- cluster:\n    server: https://{name}.example:6443\n"
         (tmp_path / f"{name}.kubeconfig").write_text(f"{cluster}users:\n- user:\n    client-key-data: c2VjcmV0\n")

@@ -126,7 +126,7 @@ def test_no_other_set_of_addresses_is_ever_approved(addresses: set[str]) -> None
 
 
 @pytest.mark.parametrize("request_text", ["", "bm90IGEgcmVxdWVzdA==", "///"])
-def test_what_is_no_request_is_refused(request_text: str) -> None:
+def test_an_invalid_request_is_refused(request_text: str) -> None:
     broken = csr(CLIENT)
     spec = broken.spec.model_copy(update={"request": request_text})
     assert refusal(broken.model_copy(update={"spec": spec}), EXPECTED)
@@ -147,7 +147,7 @@ def test_a_request_whose_key_is_another_is_refused() -> None:
     assert refusal(good.model_copy(update={"spec": spec}), EXPECTED)
 
 
-def asked(base: dict[str, Any], request: bytes) -> Csr:
+def csr_of(base: dict[str, Any], request: bytes) -> Csr:
     good = csr(base)
     spec = good.spec.model_copy(update={"request": base64.b64encode(request).decode()})
     return good.model_copy(update={"spec": spec})
@@ -172,9 +172,9 @@ def signed(
 def test_a_request_for_anything_beside_name_group_and_alternatives_is_refused(base: dict[str, Any]) -> None:
     unit = x509.NameAttribute(NameOID.ORGANIZATIONAL_UNIT_NAME, "somebody else")
     authority = x509.BasicConstraints(ca=True, path_length=None)
-    assert refusal(asked(base, signed(names=base["names"])), EXPECTED) is None
-    assert refusal(asked(base, signed(names=base["names"], subject=(unit,))), EXPECTED)
-    assert refusal(asked(base, signed(authority, names=base["names"])), EXPECTED)
+    assert refusal(csr_of(base, signed(names=base["names"])), EXPECTED) is None
+    assert refusal(csr_of(base, signed(names=base["names"], subject=(unit,))), EXPECTED)
+    assert refusal(csr_of(base, signed(authority, names=base["names"])), EXPECTED)
 
 
 # A subjectAltName with an x400Address, which no library reads.
@@ -190,6 +190,6 @@ def of_an_unknown_curve() -> bytes:
 
 @pytest.mark.parametrize("request_pem", [signed(X400), of_an_unknown_curve()], ids=["x400", "curve"])
 def test_a_foreign_request_that_cannot_be_read_is_refused_and_ends_no_run(request_pem: bytes) -> None:
-    told = refusal(asked(CLIENT, request_pem), EXPECTED)
-    assert told is not None
-    assert told.startswith("not a valid request: ")
+    reason = refusal(csr_of(CLIENT, request_pem), EXPECTED)
+    assert reason is not None
+    assert reason.startswith("not a valid request: ")

@@ -21,7 +21,7 @@ def read(pair: Pair) -> x509.Certificate:
     return x509.load_pem_x509_certificate(pair.certificate)
 
 
-def test_a_certificate_has_exactly_the_names_asked_for() -> None:
+def test_a_certificate_has_exactly_the_requested_names() -> None:
     names = (
         read(issue(CA, SUBJECT, [SERVER], NOW)).extensions.get_extension_for_class(x509.SubjectAlternativeName).value
     )
@@ -43,18 +43,18 @@ def test_a_certificate_begins_ten_minutes_ago_and_lasts_a_year() -> None:
     assert certificate.not_valid_after_utc == NOW + timedelta(days=365)
 
 
-def test_a_certificate_never_outlives_its_authority() -> None:
+def test_a_certificate_never_outlives_its_ca() -> None:
     late = NOW + timedelta(days=3600)
     assert read(issue(CA, SUBJECT, [SERVER], late)).not_valid_after_utc == read(CA).not_valid_after_utc
 
 
-def test_each_certificate_has_its_own_key_and_is_signed_by_the_authority() -> None:
+def test_each_certificate_has_its_own_key_and_is_signed_by_the_ca() -> None:
     first, second = issue(CA, SUBJECT, [SERVER], NOW), issue(CA, SUBJECT, [SERVER], NOW)
     assert first.key != second.key
     read(first).verify_directly_issued_by(read(CA))
 
 
-def test_a_leaf_is_no_authority() -> None:
+def test_a_leaf_is_no_ca() -> None:
     constraints = read(issue(CA, SUBJECT, [SERVER], NOW)).extensions.get_extension_for_class(x509.BasicConstraints)
     assert (constraints.critical, constraints.value.ca) == (True, False)
 
@@ -65,7 +65,7 @@ def test_a_service_account_key_is_a_pair() -> None:
     assert private.public_key() == serialization.load_pem_public_key(pair.certificate)
 
 
-def test_a_good_authority_passes() -> None:
+def test_a_good_ca_passes() -> None:
     check_ca("pki/ca", CA, NOW)
 
 
@@ -90,17 +90,17 @@ def _encrypted() -> Pair:
         (Pair(CA.certificate, b""), 0, "not a PEM certificate and key"),
     ],
 )
-def test_an_authority_that_cannot_serve_is_refused(ca: Pair, after: int, reason: str) -> None:
+def test_a_ca_that_cannot_serve_is_refused(ca: Pair, after: int, reason: str) -> None:
     with pytest.raises(InputError, match=reason):
         check_ca("pki/ca", ca, NOW + timedelta(days=after))
 
 
-def test_an_authority_with_thirty_days_left_passes() -> None:
+def test_a_ca_with_thirty_days_left_passes() -> None:
     check_ca("pki/ca", CA, NOW + timedelta(days=3620))
 
 
 @given(st.integers(min_value=0, max_value=3649 * 24))
-def test_no_certificate_lasts_longer_than_a_year_or_than_its_authority(hours: int) -> None:
+def test_no_certificate_lasts_longer_than_a_year_or_than_its_ca(hours: int) -> None:
     now = NOW + timedelta(hours=hours)
     certificate = read(issue(CA, SUBJECT, [SERVER], now))
     assert certificate.not_valid_before_utc == now - timedelta(minutes=10)
@@ -108,7 +108,7 @@ def test_no_certificate_lasts_longer_than_a_year_or_than_its_authority(hours: in
 
 
 @given(st.sets(st.ip_addresses().filter(lambda a: not getattr(a, "scope_id", None)).map(str), max_size=4))
-def test_a_certificate_has_the_addresses_asked_for_and_no_other(addresses: set[str]) -> None:
+def test_a_certificate_has_only_the_requested_addresses(addresses: set[str]) -> None:
     subject = Subject("m1", dns=("m1",), addresses=tuple(sorted(addresses)))
     extension = read(issue(CA, subject, [SERVER], NOW)).extensions.get_extension_for_class(x509.SubjectAlternativeName)
     assert {str(a) for a in extension.value.get_values_for_type(x509.IPAddress)} == addresses

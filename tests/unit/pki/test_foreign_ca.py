@@ -37,9 +37,9 @@ STRICT = """
 import ssl
 lenient = ssl.create_default_context
 def strict(*arguments, **named):
-    made = lenient(*arguments, **named)
-    made.verify_flags |= ssl.VERIFY_X509_STRICT
-    return made
+    context = lenient(*arguments, **named)
+    context.verify_flags |= ssl.VERIFY_X509_STRICT
+    return context
 ssl.create_default_context = strict
 """
 STRICT_HOST = ThisMachine(first=STRICT)

@@ -35,7 +35,7 @@ def test_a_certificate_without_alternative_names_carries_nothing() -> None:
     assert missing(leaf().certificate, WANTED) == list(WANTED)
 
 
-def test_what_is_missing_is_told_in_the_order_in_which_it_is_wanted() -> None:
+def test_missing_names_are_listed_in_the_requested_order() -> None:
     assert missing(leaf("m2", "10.0.0.2").certificate, WANTED) == ["api.example.org", "fd00::2"]
 
 
@@ -53,11 +53,11 @@ def test_a_wildcard_covers_one_label() -> None:
     assert missing(leaf("*.example.org").certificate, ["API.example.org", "a.b.example.org"]) == ["a.b.example.org"]
 
 
-def test_a_whole_certificate_is_taken() -> None:
+def test_a_complete_certificate_is_accepted() -> None:
     check_leaf("x", leaf(*WANTED), CA.certificate, WANTED, NOW)
 
 
-def test_a_certificate_of_another_authority_is_refused() -> None:
+def test_a_certificate_of_another_ca_is_refused() -> None:
     assert "not a certificate of this cluster's CA" in refused(leaf(*WANTED, authority=OTHER))
 
 
@@ -71,12 +71,12 @@ def test_a_certificate_that_is_not_valid_now_is_refused(days: float) -> None:
     assert "not valid now" in refused(leaf(*WANTED), days=days)
 
 
-def test_names_that_are_missing_are_told_all() -> None:
+def test_all_missing_names_are_reported() -> None:
     assert refused(leaf("m2")).endswith("does not carry api.example.org, 10.0.0.2, fd00::2")
 
 
 @pytest.mark.parametrize(
     "pair", [Pair(b"no PEM", leaf(*WANTED).key), Pair(leaf(*WANTED).certificate, b"no PEM"), Pair(b"", b"")]
 )
-def test_what_is_no_certificate_with_a_plain_key_is_refused(pair: Pair) -> None:
+def test_only_a_certificate_with_an_unencrypted_key_is_accepted(pair: Pair) -> None:
     assert "not a certificate of this cluster's CA with its unencrypted key" in refused(pair)

@@ -38,7 +38,7 @@ def served(*versions: str) -> tuple[Reach, ...]:
     return Reach(endpoint="192.0.2.10:6443"), *masters
 
 
-def told(**changes: Any) -> list[tuple[str, str]]:
+def findings_of(**changes: Any) -> list[tuple[str, str]]:
     return [(f.check, f.message) for f in examine(subject(**changes)) if not f.warning]
 
 
@@ -183,43 +183,43 @@ def test_a_clock_that_is_not_known_exactly_gets_the_benefit_of_the_doubt() -> No
     assert [f.warning for f in examine(unsure)] == [True]
 
 
-def test_what_an_unfinished_run_of_ours_left_is_no_leftover() -> None:
+def test_the_files_of_an_unfinished_run_are_no_leftovers() -> None:
     left: dict[str, Any] = {
         "leftovers": ("/var/lib/kubelet/pki",),
         "ca_digest": "digest",
         "listeners": (Listener(port=10250, process="kubelet"),),
         "routes": ("10.244.1.0/24",),
     }
-    assert told(**left, receipt=OURS) == []
-    assert told(**left, receipt={**OURS, "node": "n9"})
-    assert told(**left, receipt={**OURS, "ca": "another"})
+    assert findings_of(**left, receipt=OURS) == []
+    assert findings_of(**left, receipt={**OURS, "node": "n9"})
+    assert findings_of(**left, receipt={**OURS, "ca": "another"})
 
 
 def test_a_foreign_process_on_a_port_is_a_fault_also_for_an_unfinished_node() -> None:
-    assert told(listeners=(Listener(port=10250, process="socat"),), receipt=OURS)
+    assert findings_of(listeners=(Listener(port=10250, process="socat"),), receipt=OURS)
 
 
 def test_one_master_that_does_not_answer_is_no_fault_while_another_does() -> None:
     reach = (*NO_MASTER, Reach(endpoint="192.0.2.12:6443"))
-    assert told(reach=reach) == []
+    assert findings_of(reach=reach) == []
 
 
 def test_the_same_machine_may_finish_its_own_node() -> None:
-    assert told(state=state(node("n1", "192.0.2.31", machine=MACHINE, uuid="6b1e"))) == []
+    assert findings_of(state=state(node("n1", "192.0.2.31", machine=MACHINE, uuid="6b1e"))) == []
 
 
 @pytest.mark.parametrize("mac", ["", "00:00:00:00", "00:00:00:00:00:00", "c0:00:02:1f", "0.0.0.0"])
 def test_what_a_tunnel_has_instead_of_a_mac_may_be_on_every_host(mac: str) -> None:
     twin = facts(machine_id="x", product_uuid="x", macs=(mac,))
-    assert told(macs=(mac,), others=((N2, twin),)) == []
+    assert findings_of(macs=(mac,), others=((N2, twin),)) == []
 
 
-def test_two_hosts_without_a_machine_id_are_not_told_to_be_one_machine() -> None:
+def test_two_hosts_without_a_machine_id_are_not_reported_as_clones() -> None:
     twin = facts(machine_id="", product_uuid="x", macs=())
-    assert [message for _, message in told(machine_id="", others=((N2, twin),))] == ["/etc/machine-id is empty"]
+    assert [message for _, message in findings_of(machine_id="", others=((N2, twin),))] == ["/etc/machine-id is empty"]
 
 
-def test_cgroup_v1_serves_a_kubelet_that_is_told_to_take_it() -> None:
+def test_cgroup_v1_passes_if_the_kubelet_is_configured_to_accept_it() -> None:
     controllers = ("cpu", "cpuacct", "cpuset", "memory", "devices", "freezer")
     told_so = N1.model_copy(update={"variables": {"kubelet_config": {"failCgroupV1": False}}})
     known = cluster(settings=settings(kubernetes_version="1.37.0"))
@@ -230,23 +230,25 @@ def test_cgroup_v1_serves_a_kubelet_that_is_told_to_take_it() -> None:
 def test_cgroup_v1_serves_a_kubelet_before_1_35() -> None:
     controllers = ("cpu", "cpuacct", "cpuset", "memory", "devices", "freezer")
     known = cluster(settings=settings(kubernetes_version="1.34.0"))
-    assert told(cgroup=1, controllers=controllers, cluster=known, containerd="2.2.0") == []
+    assert findings_of(cgroup=1, controllers=controllers, cluster=known, containerd="2.2.0") == []
 
 
 @pytest.mark.parametrize(("containerd", "good"), [("1.4.99", True), ("1.7.99", True), ("2.0.0", False), ("2.0", False)])
 def test_a_kubelet_that_speaks_no_cri_v1_needs_a_containerd_before_2(containerd: str, *, good: bool) -> None:
-    assert (told(containerd=containerd) == []) is good
+    assert (findings_of(containerd=containerd) == []) is good
 
 
 @pytest.mark.parametrize("containerd", ["1.6.20~ds1", "1.7.24", "1.7.28", "2.0.11", "2.1.9"])
 @pytest.mark.parametrize("minor", range(26, 38))
 def test_the_containerds_of_distributions_work_with_every_kubelet_from_1_26_on(containerd: str, minor: int) -> None:
-    assert told(containerd=containerd, cluster=cluster(settings=settings(kubernetes_version=f"1.{minor}.1"))) == []
+    assert (
+        findings_of(containerd=containerd, cluster=cluster(settings=settings(kubernetes_version=f"1.{minor}.1"))) == []
+    )
 
 
 @pytest.mark.parametrize("containerd", ["1.6.32", "1.7.16", "2.0.0"])
 def test_a_containerd_that_knows_appamors_profile_of_runc_kills_its_containers(containerd: str) -> None:
-    assert told(containerd=containerd, cluster=NEWER, files=CONFINED) == []
+    assert findings_of(containerd=containerd, cluster=NEWER, files=CONFINED) == []
 
 
 @pytest.mark.parametrize(
@@ -255,7 +257,7 @@ def test_a_containerd_that_knows_appamors_profile_of_runc_kills_its_containers(c
 )
 def test_mode_nftables_works_where_kube_proxy_reads_what_nft_prints(version: str, nft: str) -> None:
     known = cluster(settings=settings(kube_proxy_mode="nftables", kubernetes_version=version))
-    assert told(nft=nft, cluster=known, containerd="2.2.0") == []
+    assert findings_of(nft=nft, cluster=known, containerd="2.2.0") == []
 
 
 def test_where_packages_put_the_plugins_is_named() -> None:
@@ -265,41 +267,43 @@ def test_where_packages_put_the_plugins_is_named() -> None:
 
 
 def test_plugins_out_of_the_store_or_of_the_networks_own_installer_need_not_be_there() -> None:
-    assert told(files=(), cluster=cluster(settings=settings(cni_plugins_version="1.9.1"))) == []
-    assert told(files=(), cluster=cluster(settings=settings(cni="calico"))) == []
+    assert findings_of(files=(), cluster=cluster(settings=settings(cni_plugins_version="1.9.1"))) == []
+    assert findings_of(files=(), cluster=cluster(settings=settings(cni="calico"))) == []
 
 
 @pytest.mark.parametrize(("arch", "named"), [("x86_64", "amd64"), ("aarch64", "arm64")])
 def test_an_architecture_that_the_binaries_are_for_is_no_fault(arch: str, named: str) -> None:
-    assert told(arch=arch, cluster=cluster(settings=settings(kubernetes_arch=named))) == []
+    assert findings_of(arch=arch, cluster=cluster(settings=settings(kubernetes_arch=named))) == []
 
 
 @pytest.mark.parametrize("arch", ["armv7l", "ppc64le", "riscv64", ""])
 def test_an_architecture_without_binaries_is_a_fault(arch: str) -> None:
-    assert [check for check, _ in told(arch=arch)] == ["system"]
+    assert [check for check, _ in findings_of(arch=arch)] == ["system"]
 
 
 @pytest.mark.parametrize("python", ["3.8.0", "3.11.2", "4.0.0"])
 def test_a_python_that_ansible_can_use_is_no_fault(python: str) -> None:
-    assert told(python=python) == []
+    assert findings_of(python=python) == []
 
 
 @pytest.mark.parametrize("port", [10248, 10249, 10250, 10256])
 def test_each_port_of_kubelet_and_kube_proxy_must_be_free(port: int) -> None:
-    assert [check for check, _ in told(listeners=(Listener(port=port, process="other"),))] == ["ports"]
+    assert [check for check, _ in findings_of(listeners=(Listener(port=port, process="other"),))] == ["ports"]
 
 
 @pytest.mark.parametrize("port", [22, 111, 10251])
 def test_other_ports_are_anybodys(port: int) -> None:
-    assert told(listeners=(Listener(port=port, process="other"),)) == []
+    assert findings_of(listeners=(Listener(port=port, process="other"),)) == []
 
 
-def test_the_authority_of_another_cluster_is_a_fault_also_with_a_receipt_of_that_cluster() -> None:
-    assert told(ca_digest="another", receipt={**OURS, "ca": "another"})
+def test_the_ca_of_another_cluster_is_a_fault_also_with_a_receipt_of_that_cluster() -> None:
+    assert findings_of(ca_digest="another", receipt={**OURS, "ca": "another"})
 
 
-def test_every_fault_of_a_host_is_told_at_once() -> None:
-    found_in = {check for check, _ in told(swaps=("/dev/sda2",), systemd=False, resolv_conf=False, containerd="")}
+def test_all_faults_of_a_host_are_reported_together() -> None:
+    found_in = {
+        check for check, _ in findings_of(swaps=("/dev/sda2",), systemd=False, resolv_conf=False, containerd="")
+    }
     assert found_in == {"swap", "system", "kernel", "runtime"}
 
 
@@ -316,9 +320,7 @@ WARNINGS: list[tuple[str, dict[str, Any], str]] = [
 
 
 @pytest.mark.parametrize(("check", "fault", "message"), WARNINGS)
-def test_what_a_host_can_live_with_is_a_warning_with_its_remedy(
-    check: str, fault: dict[str, Any], message: str
-) -> None:
+def test_a_minor_fault_is_a_warning_with_its_remedy(check: str, fault: dict[str, Any], message: str) -> None:
     findings = examine(subject(**fault))
     assert [(f.check, f.warning, message in f.message) for f in findings if f.check == check] == [(check, True, True)]
     assert all(f.remedy for f in findings)

@@ -165,7 +165,7 @@ def test_noexec_is_refused_once_for_each_file_system_from_which_pods_start() -> 
     assert [each.warning for each in found("disk", spaces=noexec("/var/lib/kubelet", "/var/lib/kubelet"))] == [True]
 
 
-def test_rhel_7_is_told_to_use_yum() -> None:
+def test_the_remedy_for_rhel_7_uses_yum() -> None:
     assert remedies("balancer", os_id="centos", os_version="7", balancers={"haproxy": ""}) == [
         "yum install --assumeyes haproxy"
     ]

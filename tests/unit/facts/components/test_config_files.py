@@ -44,7 +44,7 @@ def test_json_is_read_as_well() -> None:
     assert [f.name for f in read_yaml("/k", '{"kind": "KubeletConfiguration", "maxPods": 110}').fields] == ["maxPods"]
 
 
-def test_what_is_no_yaml_says_why_and_where() -> None:
+def test_invalid_yaml_is_reported_with_reason_and_line() -> None:
     file = read_yaml("/k", "a: 1\nb: [\n")
     assert file.wrong.startswith("is not YAML")
     assert file.place.line >= 2
@@ -55,7 +55,7 @@ def test_a_list_or_nothing_has_no_fields() -> None:
     assert read_yaml("/k", "").wrong == "has no fields"
 
 
-def test_containerds_settings_are_told_by_the_end_of_their_names() -> None:
+def test_containerds_settings_are_matched_by_the_end_of_their_names() -> None:
     found = {f.name: (f.value, f.place.line) for f in read_containerd("/c", CONTAINERD).fields}
     assert found["version"] == ("2", 1)
     assert found["cni.bin_dir"] == ("/opt/cni/bin", 6)

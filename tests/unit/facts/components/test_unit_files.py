@@ -30,14 +30,14 @@ def drop_in(text: str, name: str = "10-x") -> Text:
     return Text(path=f"/etc/systemd/system/kubelet.service.d/{name}.conf", text=text)
 
 
-def told(*files: Text, environment: dict[str, str] = DEFAULTS) -> dict[str, tuple[str, str]]:
+def flags_of(*files: Text, environment: dict[str, str] = DEFAULTS) -> dict[str, tuple[str, str]]:
     started = unit_files.started(files, environment)
     flags = unit_files.flags(unit_files.program(started.words)[1])
     return {flag.name: (flag.value, str(flag.place).removeprefix("/etc/systemd/system/")) for flag in flags}
 
 
 def test_each_flag_has_the_line_where_it_is_written() -> None:
-    assert told(UNIT) == {
+    assert flags_of(UNIT) == {
         "config": ("/var/lib/kubelet/config.yaml", "kubelet.service:9"),
         "node-ip": ("10.0.0.1", "kubelet.service:11"),
         "root-dir": ("/a/x/b", "kubelet.service:12"),
@@ -48,27 +48,27 @@ def test_each_flag_has_the_line_where_it_is_written() -> None:
 
 
 def test_an_empty_command_takes_back_the_one_before() -> None:
-    found = told(UNIT, drop_in("[Service]\nExecStart=\nExecStart=/usr/bin/kubelet --kubeconfig=/k\n"))
+    found = flags_of(UNIT, drop_in("[Service]\nExecStart=\nExecStart=/usr/bin/kubelet --kubeconfig=/k\n"))
     assert found == {"kubeconfig": ("/k", "kubelet.service.d/10-x.conf:3")}
 
 
 def test_a_drop_in_changes_a_variable_and_the_flag_stands_there() -> None:
-    found = told(UNIT, drop_in("[Service]\nEnvironment=ONE=--logtostderr\n"))
+    found = flags_of(UNIT, drop_in("[Service]\nEnvironment=ONE=--logtostderr\n"))
     assert found["logtostderr"] == ("true", "kubelet.service.d/10-x.conf:2")
     assert "v" not in found
 
 
 def test_an_empty_environment_file_takes_back_those_before() -> None:
-    assert "port" not in told(UNIT, drop_in("[Service]\nEnvironmentFile=\n"))
+    assert "port" not in flags_of(UNIT, drop_in("[Service]\nEnvironmentFile=\n"))
 
 
 def test_a_file_of_the_environment_comes_after_the_units_own_variables() -> None:
-    found = told(UNIT, environment={"/etc/default/kubelet": "ONE=--v=9\n"})
+    found = flags_of(UNIT, environment={"/etc/default/kubelet": "ONE=--v=9\n"})
     assert found["v"] == ("9", "/etc/default/kubelet:1")
 
 
 def test_other_sections_start_nothing() -> None:
-    assert told(Text(path="/u", text="[Install]\nExecStart=/usr/bin/kubelet --v=2\n")) == {}
+    assert flags_of(Text(path="/u", text="[Install]\nExecStart=/usr/bin/kubelet --v=2\n")) == {}
 
 
 @pytest.mark.parametrize(
@@ -80,7 +80,7 @@ def test_other_sections_start_nothing() -> None:
         "/usr/bin/kubelet '--port=0'",
     ],
 )
-def test_prefixes_shells_and_quotes_are_taken_off(command: str) -> None:
+def test_prefixes_shells_and_quotes_are_removed(command: str) -> None:
     started = unit_files.started([Text(path="/u", text=f"[Service]\nExecStart={command}\n")], {})
     path, rest = unit_files.program(started.words)
     assert path == "/usr/bin/kubelet"

@@ -91,7 +91,7 @@ def test_drop_ins_of_a_prefix_count_too(root: Path) -> None:
     assert [Path(file.path).name for file in proxy.files] == ["kube-proxy.service", "50-x.conf"]
 
 
-def test_a_process_without_a_unit_is_told_by_its_arguments(tmp_path: Path) -> None:
+def test_a_process_without_a_unit_is_reported_with_its_arguments(tmp_path: Path) -> None:
     process = subprocess.Popen(
         ["kube-scheduler", "-c", "read line", f"--config={tmp_path}/no.yaml"],
         executable="/bin/sh",
@@ -132,34 +132,34 @@ def test_a_kubelets_serving_certificate_is_read_where_its_unit_puts_it(tmp_path:
     assert seen() == (True, f"{now - timedelta(days=1):%Y-%m-%d}")
 
 
-def test_a_running_binary_that_is_not_the_one_on_the_disk_is_told(root: Path) -> None:
+def test_a_running_binary_that_is_not_the_one_on_the_disk_is_reported(root: Path) -> None:
     process = subprocess.Popen(["kubelet", "-c", "read line"], executable="/bin/sh", stdin=subprocess.PIPE)
     try:
         unit = kubelet(root, process.pid)
     finally:
         process.communicate(b"\n")
-    # /bin/sh says no version of Kubernetes: what matters is that another program was asked.
+    # /bin/sh prints no version of Kubernetes: what matters is that another program was run.
     assert (unit.version, unit.running) == ("1.30.4", "")
 
 
-class Saying:
-    """A host whose Python says what it is told to."""
+class FixedOutput:
+    """A host whose Python returns a fixed result."""
 
-    def __init__(self, said: SshResult) -> None:
-        self._said = said
+    def __init__(self, result: SshResult) -> None:
+        self._result = result
 
     def run(self, _host: Host, _argv: Sequence[str], *, stdin: str = "", timeout: float = 60) -> SshResult:
         del stdin, timeout
-        return self._said
+        return self._result
 
 
 @pytest.mark.parametrize(
-    ("said", "message"),
+    ("result", "message"),
     [
         (SshResult(127, "", "python3: not found\n"), "m1: its units could not be read: python3: not found"),
         (SshResult(0, "{}", ""), "m1: its units could not be read: unexpected output"),
     ],
 )
-def test_a_host_that_does_not_tell_says_why(said: SshResult, message: str) -> None:
+def test_a_failed_script_is_reported_with_its_cause(result: SshResult, message: str) -> None:
     with pytest.raises(ScalerError, match=message):
-        collect.inspect(Saying(said), M1)
+        collect.inspect(FixedOutput(result), M1)

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 
 def probe(**changes: Any) -> HostFacts:
-    asked = {
+    request = {
         "spaces": ["/etc", "/var/lib/kubelet/not/there"],
         "leftovers": [],
         "sysctls": ["kernel.ostype", "net.no.such"],
@@ -38,7 +38,7 @@ def probe(**changes: Any) -> HostFacts:
         "images": [],
         **changes,
     }
-    return host_script.read(ThisMachine(), host("n1", 1), "probe.read", asked, HostFacts, failed="no facts")
+    return host_script.read(ThisMachine(), host("n1", 1), "probe.read", request, HostFacts, failed="no facts")
 
 
 def test_a_link_that_leads_nowhere_is_named(tmp_path: Path) -> None:
@@ -47,7 +47,7 @@ def test_a_link_that_leads_nowhere_is_named(tmp_path: Path) -> None:
     assert space.dangling == f"{tmp_path}/kubelet -> /data/kubelet-not-there"
 
 
-def test_the_probe_tells_facts_that_the_model_accepts() -> None:
+def test_the_probe_returns_valid_facts() -> None:
     seen = probe()
     assert seen.arch
     assert seen.cgroup in {1, 2}
@@ -65,18 +65,18 @@ def test_leftovers_are_files_and_directories_with_something_in_them(tmp_path: An
     (tmp_path / "empty").mkdir()
     (tmp_path / "full").mkdir()
     (tmp_path / "full" / "file").touch()
-    asked = [str(tmp_path / name) for name in ("empty", "full", "full/file", "absent")]
-    assert probe(leftovers=asked).leftovers == tuple(asked[1:3])
+    request = [str(tmp_path / name) for name in ("empty", "full", "full/file", "absent")]
+    assert probe(leftovers=request).leftovers == tuple(request[1:3])
 
 
-def test_a_ca_is_known_by_the_digest_of_its_very_bytes(tmp_path: Any) -> None:
+def test_a_ca_is_identified_by_the_digest_of_its_file(tmp_path: Any) -> None:
     placed = tmp_path / "ca.crt"
     placed.write_bytes(b"-----BEGIN CERTIFICATE-----\n-----END CERTIFICATE-----\n")
     assert probe(ca_file=str(placed)).ca_digest == hashlib.sha256(placed.read_bytes()).hexdigest()
     assert not probe().ca_digest
 
 
-def test_a_port_nobody_answers_on_is_told_with_its_reason() -> None:
+def test_a_closed_port_is_reported_with_the_error() -> None:
     (reach,) = probe(endpoints=["127.0.0.1:1"]).reach
     assert reach.endpoint == "127.0.0.1:1"
     assert reach.error
@@ -88,7 +88,7 @@ def test_the_clock_is_compared_with_the_middle_of_the_question() -> None:
     assert (offset, uncertainty) == (8.0, 2.0)
 
 
-def test_programs_are_told_that_are_there() -> None:
+def test_only_installed_programs_are_listed() -> None:
     assert probe(programs=["sh", "no-such-program"]).programs == ("sh",)
 
 
@@ -115,7 +115,7 @@ class Api(BaseHTTPRequestHandler):
         (200, b"[]", ""),
     ],
 )
-def test_an_api_server_that_is_reached_tells_its_version(status: int, body: bytes, version: str) -> None:
+def test_the_version_of_a_reachable_api_server_is_read(status: int, body: bytes, version: str) -> None:
     authority = trustme.CA()
     pair = authority.issue_cert("127.0.0.1")
     handler = type("Handler", (Api,), {"status": status, "body": body})

@@ -50,7 +50,7 @@ def scheduler(tmp_path: Path) -> Iterator[Path]:
     process.communicate()
 
 
-def test_certificates_are_found_where_components_name_them_and_no_key_goes_out(scheduler: Path) -> None:
+def test_certificates_are_found_where_components_name_them_and_no_key_leaves_the_host(scheduler: Path) -> None:
     seen = running.inspect(ThisMachine(), M1, etcd=False)
     mine = {path: pems for path, pems in seen.certificates.items() if path.startswith(str(scheduler))}
     assert set(mine) == {f"{scheduler}/{name}" for name in ("ca.crt", "own.pem", "scheduler.kubeconfig")}
@@ -74,21 +74,21 @@ def test_without_an_api_server_there_is_no_list() -> None:
 class Broken:
     """A host whose Python says something else."""
 
-    def __init__(self, said: SshResult) -> None:
-        self._said = said
+    def __init__(self, result: SshResult) -> None:
+        self._result = result
 
     def run(self, _host: Host, _argv: Sequence[str], *, stdin: str = "", timeout: float = 60) -> SshResult:
         del stdin, timeout
-        return self._said
+        return self._result
 
 
 @pytest.mark.parametrize(
-    ("said", "why"),
+    ("result", "why"),
     [
         (SshResult(1, "", "Traceback\nSyntaxError: old"), "SyntaxError: old"),
         (SshResult(0, "{}", ""), "unexpected output"),
     ],
 )
-def test_a_host_that_cannot_tell_is_an_error(said: SshResult, why: str) -> None:
+def test_a_failed_script_or_invalid_output_is_an_error(result: SshResult, why: str) -> None:
     with pytest.raises(ScalerError, match=why):
-        running.inspect(Broken(said), M1, etcd=False)
+        running.inspect(Broken(result), M1, etcd=False)

@@ -21,7 +21,7 @@ def test_exceptions_from_a_proxy_are_read_as_go_does(host: str, exempt: list[str
     assert [each for each in (*exempt, *not_exempt) if services.is_exempt(host, 6443, each)] == exempt
 
 
-def test_a_registry_that_hands_out_tokens_is_asked_with_one(httpserver: HTTPServer) -> None:
+def test_a_registry_that_issues_tokens_gets_one_with_the_request(httpserver: HTTPServer) -> None:
     path, challenge = "/v2/a/pause/manifests/1", f'Bearer realm="{httpserver.url_for("/token")}",scope="a"'
     httpserver.expect_request(path, headers={"Authorization": "Bearer t"}).respond_with_json({})
     httpserver.expect_request(path).respond_with_data(status=401, headers={"WWW-Authenticate": challenge})

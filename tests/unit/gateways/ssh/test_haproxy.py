@@ -40,8 +40,8 @@ class Here:
     """A host that is this machine, with an admin socket that answers as HAProxy does."""
 
     def __init__(self, path: Path, answers: dict[str, str]) -> None:
-        self.path, self.asked = path, [""]
-        self.asked.clear()
+        self.path, self.commands = path, [""]
+        self.commands.clear()
         self._answers = answers
         self._socket = socket.socket(socket.AF_UNIX)
         self._socket.bind(str(path))
@@ -56,7 +56,7 @@ class Here:
                 return
             with talk:
                 line = talk.makefile().readline().strip()
-                self.asked.append(line)
+                self.commands.append(line)
                 talk.sendall(self._answers.get(line, "\n").encode())
 
     def close(self) -> None:
@@ -70,56 +70,56 @@ class Here:
         return SshResult(done.returncode, done.stdout, done.stderr)
 
 
-class Printing:
+class FixedOutput:
     """A host whose programs all print the same."""
 
-    def __init__(self, said: SshResult) -> None:
-        self._said = said
+    def __init__(self, result: SshResult) -> None:
+        self._result = result
 
     def run(self, host: Host, argv: Sequence[str], *, stdin: str = "", timeout: float = 60) -> SshResult:
         del host, argv, stdin, timeout
-        return self._said
+        return self._result
 
 
 @pytest.fixture
 def here(tmp_path: Path) -> Iterator[Here]:
     refusal = {"set server masters/m9 state drain": "No such server.\n\n"}
-    made = Here(tmp_path / "admin.sock", {"show stat": STAT, **refusal})
-    yield made
-    made.close()
+    server = Here(tmp_path / "admin.sock", {"show stat": STAT, **refusal})
+    yield server
+    server.close()
 
 
-def test_the_servers_of_the_backend_are_told_and_only_those(here: Here) -> None:
-    told = haproxy.servers(here, LB1, str(here.path))
-    assert [(each.name, each.address) for each in told][:5] == [(f"m{n}", f"10.0.0.{n}:6443") for n in range(1, 6)]
-    assert len(told) == 6
+def test_only_the_servers_of_the_backend_are_listed(here: Here) -> None:
+    found = haproxy.servers(here, LB1, str(here.path))
+    assert [(each.name, each.address) for each in found][:5] == [(f"m{n}", f"10.0.0.{n}:6443") for n in range(1, 6)]
+    assert len(found) == 6
 
 
 @pytest.mark.parametrize(
     ("name", "up"), [("m1", True), ("m2", True), ("m3", False), ("m4", False), ("m5", False), ("m6", True)]
 )
 def test_a_server_is_up_once_its_check_has_passed_and_it_is_not_drained(here: Here, name: str, up: bool) -> None:  # noqa: FBT001
-    (told,) = (each for each in haproxy.servers(here, LB1, str(here.path)) if each.name == name)
-    assert told.up is up
+    (found,) = (each for each in haproxy.servers(here, LB1, str(here.path)) if each.name == name)
+    assert found.up is up
 
 
-def test_why_a_server_is_down_is_told_in_haproxys_words(here: Here) -> None:
-    told = haproxy.servers(here, LB1, str(here.path))[2].told
-    assert told == "DOWN L4CON Connection refused, at step 1"
+def test_a_server_that_is_down_has_haproxys_reason(here: Here) -> None:
+    found = haproxy.servers(here, LB1, str(here.path))[2].told
+    assert found == "DOWN L4CON Connection refused, at step 1"
 
 
 @pytest.mark.parametrize("state", ["ready", "drain"])
 def test_a_state_is_set_by_one_line(here: Here, state: str) -> None:
     haproxy.set_state(here, LB1, str(here.path), "m1", state)  # type: ignore[arg-type]
-    assert here.asked == [f"set server masters/m1 state {state}"]
+    assert here.commands == [f"set server masters/m1 state {state}"]
 
 
-def test_a_server_that_haproxy_does_not_know_is_told_in_its_words(here: Here) -> None:
+def test_an_unknown_server_fails_with_haproxys_message(here: Here) -> None:
     with pytest.raises(StepError, match=r"lb1: HAProxy did not set m9 to drain: No such server\."):
         haproxy.set_state(here, LB1, str(here.path), "m9", "drain")
 
 
-def test_a_socket_that_is_not_there_is_told_with_what_to_look_at(here: Here, tmp_path: Path) -> None:
+def test_a_missing_socket_fails_with_a_hint(here: Here, tmp_path: Path) -> None:
     with pytest.raises(StepError, match=r"lb1: HAProxy does not answer on .*No such file") as caught:
         haproxy.servers(here, LB1, str(tmp_path / "other.sock"))
     assert caught.value.hint == "systemctl status haproxy there"
@@ -133,15 +133,15 @@ SHOWN = [
 
 
 def test_each_address_of_a_host_is_on_its_interface() -> None:
-    told = addresses.interfaces(Printing(SshResult(0, json.dumps(SHOWN), "")), LB1)
-    assert told == {"127.0.0.1": "lo", "10.0.0.21": "eth0", "10.0.0.100": "eth0"}
+    found = addresses.interfaces(FixedOutput(SshResult(0, json.dumps(SHOWN), "")), LB1)
+    assert found == {"127.0.0.1": "lo", "10.0.0.21": "eth0", "10.0.0.100": "eth0"}
 
 
-def test_an_address_that_no_interface_has_is_told() -> None:
+def test_an_address_that_no_interface_has_is_reported() -> None:
     with pytest.raises(ScalerError, match=r"lb1: no interface has 10\.0\.0\.99"):
-        addresses.interface_of(Printing(SshResult(0, json.dumps(SHOWN), "")), LB1, "10.0.0.99")
+        addresses.interface_of(FixedOutput(SshResult(0, json.dumps(SHOWN), "")), LB1, "10.0.0.99")
 
 
-def test_an_ip_that_fails_is_told_in_its_words() -> None:
+def test_a_failure_of_ip_is_reported_with_its_message() -> None:
     with pytest.raises(ScalerError, match="lb1: ip does not list its addresses: ip: not found"):
-        addresses.interfaces(Printing(SshResult(127, "", "ip: not found\n")), LB1)
+        addresses.interfaces(FixedOutput(SshResult(127, "", "ip: not found\n")), LB1)

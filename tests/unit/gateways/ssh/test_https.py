@@ -105,8 +105,8 @@ def free(count: int) -> list[int]:
     return ports
 
 
-def asked(*asks: https.Request, seconds: float = 5.0) -> list[https.Answer]:
-    return https.send(Here(), HERE, asks, seconds=seconds)
+def send(*requests: https.Request, seconds: float = 5.0) -> list[https.Answer]:
+    return https.send(Here(), HERE, requests, seconds=seconds)
 
 
 def to(port: int, path: str = "/readyz", **more: str) -> https.Request:
@@ -114,33 +114,33 @@ def to(port: int, path: str = "/readyz", **more: str) -> https.Request:
 
 
 def test_a_server_of_the_cluster_answers_by_its_address_and_by_its_name(port: int) -> None:
-    assert asked(to(port), to(port, name="m1")) == [https.Answer(status=200), https.Answer(status=200)]
+    assert send(to(port), to(port, name="m1")) == [https.Answer(status=200), https.Answer(status=200)]
 
 
 def test_a_name_that_the_certificate_does_not_carry_is_the_reason(port: int) -> None:
-    (answer,) = asked(to(port, name="api.example.org"))
+    (answer,) = send(to(port, name="api.example.org"))
     assert "api.example.org" in answer.error
     assert answer.status == 0
 
 
-def test_a_server_of_another_authority_is_not_believed(port: int) -> None:
-    (answer,) = asked(https.Request(address="127.0.0.1", port=port, ca=OTHER.certificate.decode()))
+def test_a_server_of_another_ca_is_not_trusted(port: int) -> None:
+    (answer,) = send(https.Request(address="127.0.0.1", port=port, ca=OTHER.certificate.decode()))
     assert "certificate verify failed" in answer.error
 
 
-def test_without_an_authority_the_certificate_is_not_looked_at(port: int) -> None:
-    assert asked(https.Request(address="127.0.0.1", port=port)) == [https.Answer(status=200)]
+def test_without_a_ca_the_certificate_is_not_verified(port: int) -> None:
+    assert send(https.Request(address="127.0.0.1", port=port)) == [https.Answer(status=200)]
 
 
-def test_an_answer_that_is_not_well_is_told_by_its_status(port: int) -> None:
-    assert asked(to(port, "/healthz")) == [https.Answer(status=404, error="HTTP 404")]
+def test_an_error_response_is_reported_with_its_status(port: int) -> None:
+    assert send(to(port, "/healthz")) == [https.Answer(status=404, error="HTTP 404")]
 
 
-def test_a_port_where_nobody_listens_and_one_where_nobody_answers_are_told_apart(port: int) -> None:
+def test_a_refused_connection_differs_from_a_timeout(port: int) -> None:
     (closed,) = free(1)
-    told = asked(to(closed), to(port, "/slow"), seconds=0.5)
-    assert "refused" in told[0].error
-    assert "timed out" in told[1].error
+    responses = send(to(closed), to(port, "/slow"), seconds=0.5)
+    assert "refused" in responses[0].error
+    assert "timed out" in responses[1].error
 
 
 def test_a_server_that_wants_a_certificate_takes_the_clusters_and_no_other(pki: Path) -> None:
@@ -148,22 +148,22 @@ def test_a_server_that_wants_a_certificate_takes_the_clusters_and_no_other(pki: 
         files = {"ca_file": str(pki / "ca.crt")}
         mine = {"certificate": str(pki / "peer.crt"), "key": str(pki / "peer.key")}
         foreign = {"certificate": str(pki / "foreign.crt"), "key": str(pki / "foreign.key")}
-        asks = [
+        requests = [
             https.Request(address="127.0.0.1", port=server.server_port, **files, **own)
             for own in (mine, foreign, dict[str, str]())
         ]
-        told = asked(*asks)
-    assert told[0] == https.Answer(status=200)
-    assert told[1].error
-    assert told[2].error
+        responses = send(*requests)
+    assert responses[0] == https.Answer(status=200)
+    assert responses[1].error
+    assert responses[2].error
 
 
 def test_a_certificate_file_that_is_not_there_is_the_reason(port: int, pki: Path) -> None:
-    (answer,) = asked(to(port, certificate=str(pki / "no.crt"), key=str(pki / "no.key")))
+    (answer,) = send(to(port, certificate=str(pki / "no.crt"), key=str(pki / "no.key")))
     assert "No such file" in answer.error
 
 
-def test_a_python_that_does_not_run_is_told_by_its_host() -> None:
+def test_a_python_that_does_not_run_is_reported_with_its_host() -> None:
     host = HERE.model_copy(update={"connection": HERE.connection.model_copy(update={"python": "/usr/bin/false"})})
     with pytest.raises(ScalerError, match="here: it could not connect to others over HTTPS: no output"):
         https.send(Here(), host, [to(1)])
@@ -190,11 +190,11 @@ def reached(pki: Path, port: int, name: str, path: str = PATH) -> str:
     end = datetime.now(UTC) + timedelta(seconds=8)
     why = "refused"
     while "refused" in why and datetime.now(UTC) < end:
-        why = asked(https.Request(address="127.0.0.1", port=port, path=path, **files))[0].error
+        why = send(https.Request(address="127.0.0.1", port=port, path=path, **files))[0].error
     return why
 
 
-def test_whoever_listens_in_etcds_place_tells_who_reached_which_port(pki: Path) -> None:
+def test_the_listener_on_etcds_ports_reports_the_clients_of_each(pki: Path) -> None:
     ports = free(2)
     with ThreadPoolExecutor(1) as pool:
         heard = pool.submit(listening, pki, ports)
@@ -224,7 +224,7 @@ def test_a_port_that_another_listener_still_has_is_waited_for(pki: Path) -> None
         assert second.result() == [("127.0.0.1", port)]
 
 
-def test_a_client_of_another_authority_does_not_count(pki: Path) -> None:
+def test_a_client_of_another_ca_does_not_count(pki: Path) -> None:
     (port,) = free(1)
     with ThreadPoolExecutor(1) as pool:
         heard = pool.submit(listening, pki, [port], seconds=2)
@@ -232,7 +232,7 @@ def test_a_client_of_another_authority_does_not_count(pki: Path) -> None:
         assert heard.result() == []
 
 
-def test_a_port_that_is_taken_is_told(pki: Path) -> None:
+def test_a_port_in_use_is_reported(pki: Path) -> None:
     with socket.socket() as taken:
         taken.bind(("127.0.0.1", 0))
         taken.listen()

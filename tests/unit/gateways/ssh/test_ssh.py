@@ -35,43 +35,43 @@ WELL = SshResult(0, "", "")
 
 
 class Answers:
-    """SSH that gives the answers it was told, one a call, the last one again and again."""
+    """SSH that returns the given results in turn, and then repeats the last one."""
 
     def __init__(self, *answers: SshResult | ScalerError, answered: bool = True) -> None:
         self.answered: set[str] = {"n1"} if answered else set()
         self._answers = list(answers)
-        self.asked = 0
+        self.calls = 0
 
     def run(self, host: Host, argv: Sequence[str], *, stdin: str = "", timeout: float = 60) -> SshResult:
         del host, argv, stdin, timeout
-        self.asked += 1
+        self.calls += 1
         answer = self._answers.pop(0) if len(self._answers) > 1 else self._answers[0]
         if isinstance(answer, ScalerError):
             raise answer
         return answer
 
 
-def asked(answers: Answers, clock: FakeClock) -> SshResult:
+def run_command(answers: Answers, clock: FakeClock) -> SshResult:
     return run_with_retries(answers, clock, host("n1", 11), ["true"], timeout=10, retry_seconds=45)
 
 
-def test_a_host_that_answers_is_asked_once() -> None:
+def test_a_command_that_succeeds_runs_once() -> None:
     answers, clock = Answers(WELL), FakeClock()
-    assert asked(answers, clock) == WELL
-    assert (answers.asked, clock.monotonic()) == (1, 0)
+    assert run_command(answers, clock) == WELL
+    assert (answers.calls, clock.monotonic()) == (1, 0)
 
 
 def test_a_host_that_is_away_for_a_while_is_waited_for() -> None:
     away = UnreachableError("n1: no answer")
     clock = FakeClock()
-    assert asked(Answers(away, away, away, WELL), clock) == WELL
+    assert run_command(Answers(away, away, away, WELL), clock) == WELL
     assert clock.monotonic() == 3
 
 
 def test_a_host_that_stays_away_is_given_up_with_its_own_error() -> None:
     clock = FakeClock()
     with pytest.raises(UnreachableError, match="n1: no answer"):
-        asked(Answers(UnreachableError("n1: no answer")), clock)
+        run_command(Answers(UnreachableError("n1: no answer")), clock)
     assert 45 <= clock.monotonic() < 47
 
 
@@ -79,8 +79,8 @@ def test_a_host_that_stays_away_is_given_up_with_its_own_error() -> None:
 def test_a_changed_key_or_a_lost_sudo_is_not_waited_for(error: ScalerError) -> None:
     answers, clock = Answers(error), FakeClock()
     with pytest.raises(type(error)):
-        asked(answers, clock)
-    assert (answers.asked, clock.monotonic()) == (1, 0)
+        run_command(answers, clock)
+    assert (answers.calls, clock.monotonic()) == (1, 0)
 
 
 def test_patience_begins_with_the_loss(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -88,11 +88,11 @@ def test_patience_begins_with_the_loss(monkeypatch: pytest.MonkeyPatch) -> None:
     run = answers.run
 
     def slow(*args: Any, **more: Any) -> SshResult:
-        clock.sleep(100 if answers.asked == 0 else 0)
+        clock.sleep(100 if answers.calls == 0 else 0)
         return run(*args, **more)
 
     monkeypatch.setattr(answers, "run", slow)
-    assert asked(answers, clock) == WELL
+    assert run_command(answers, clock) == WELL
 
 
 def patient(answers: Answers, clock: FakeClock) -> RetryingSsh:
@@ -100,17 +100,17 @@ def patient(answers: Answers, clock: FakeClock) -> RetryingSsh:
 
 
 @pytest.mark.parametrize("error", [LostError("n1: lost while running cat"), UnreachableError("n1: no answer")])
-def test_what_may_run_twice_is_asked_again_of_a_host_that_answered_before(error: ScalerError) -> None:
+def test_a_command_is_retried_on_a_host_that_answered_before(error: ScalerError) -> None:
     answers, clock = Answers(error, WELL), FakeClock()
     assert patient(answers, clock).run(host("n1", 11), ["cat", "x"]) == WELL
-    assert (answers.asked, clock.monotonic()) == (2, 1)
+    assert (answers.calls, clock.monotonic()) == (2, 1)
 
 
 def test_a_host_that_never_answered_is_refused_at_once() -> None:
     answers, clock = Answers(UnreachableError("n1: no answer"), answered=False), FakeClock()
     with pytest.raises(UnreachableError):
         patient(answers, clock).run(host("n1", 11), ["true"])
-    assert (answers.asked, clock.monotonic()) == (1, 0)
+    assert (answers.calls, clock.monotonic()) == (1, 0)
 
 
 def test_a_host_that_was_given_up_is_not_waited_for_again() -> None:
@@ -123,7 +123,7 @@ def test_a_host_that_was_given_up_is_not_waited_for_again() -> None:
 
 
 def test_a_command_that_fails_is_an_answer() -> None:
-    assert asked(Answers(SshResult(3, "", "no")), FakeClock()) == SshResult(3, "", "no")
+    assert run_command(Answers(SshResult(3, "", "no")), FakeClock()) == SshResult(3, "", "no")
 
 
 def test_an_unknown_key_is_refused_with_its_fingerprint_and_how_to_trust_it(tmp_path: Path) -> None:
@@ -150,7 +150,7 @@ def test_keys_come_from_the_inventorys_known_hosts_alone(tmp_path: Path) -> None
 
 
 class Failing(paramiko.SSHClient):
-    """A client that cannot connect, for the reason it is told."""
+    """A client that cannot connect, for the given reason."""
 
     error: Exception
 
@@ -170,7 +170,7 @@ class Failing(paramiko.SSHClient):
         (HostKeyError("n1: unknown host key"), HostKeyError, "unknown host key"),
     ],
 )
-def test_a_connection_that_fails_is_told_by_its_reason(
+def test_a_failed_connection_is_reported_with_its_reason(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, error: Exception, kind: type[ScalerError], told: str
 ) -> None:
     Failing.error = error
@@ -254,7 +254,7 @@ def test_work_for_no_hosts_is_done() -> None:
     assert on_each([], lambda each: each.name) == {}
 
 
-def test_a_defect_is_nobodys_result() -> None:
+def test_an_internal_error_is_raised_and_is_no_result() -> None:
     def work(_: Host) -> str:
         raise ZeroDivisionError
 

@@ -1,4 +1,4 @@
-"""A command is told its input, a file is fetched whole or not at all; the connection is a shell on this machine."""
+"""A command gets its input, a file is fetched whole or not at all; the connection is a shell on this machine."""
 
 from __future__ import annotations
 
@@ -84,9 +84,9 @@ def shell() -> Shell:
 
 @pytest.fixture
 def ssh(tmp_path: Path, shell: Shell) -> ParamikoSsh:
-    made = ParamikoSsh(tmp_path / "known_hosts")
-    made._clients["m1"] = cast("paramiko.SSHClient", shell)
-    return made
+    gateway = ParamikoSsh(tmp_path / "known_hosts")
+    gateway._clients["m1"] = cast("paramiko.SSHClient", shell)
+    return gateway
 
 
 @pytest.fixture
@@ -101,14 +101,14 @@ def here(directory: Path) -> list[Any]:
     return sorted(path.name for path in directory.iterdir() if path.name != "remote")
 
 
-def test_a_command_that_ends_before_it_read_its_input_tells_why(ssh: ParamikoSsh, shell: Shell) -> None:
-    said = ssh.run(M1, ["/nonexistent/python3", "-"], stdin="a script")
-    assert said.status == 127
-    assert "not found" in said.err
+def test_a_command_that_ends_before_it_read_its_input_returns_its_error(ssh: ParamikoSsh, shell: Shell) -> None:
+    result = ssh.run(M1, ["/nonexistent/python3", "-"], stdin="a script")
+    assert result.status == 127
+    assert "not found" in result.err
     assert shell.active
 
 
-def test_a_connection_on_which_no_command_begins_is_made_anew_once(
+def test_a_connection_on_which_no_command_starts_is_replaced_once(
     ssh: ParamikoSsh, shell: Shell, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     other = Shell()
@@ -122,7 +122,7 @@ def test_a_connection_on_which_no_command_begins_is_made_anew_once(
     assert not isinstance(refused.value, LostError)
 
 
-def test_an_answer_that_is_lost_after_the_command_began_is_told_apart(ssh: ParamikoSsh, shell: Shell) -> None:
+def test_a_connection_lost_after_the_command_started_has_its_own_error(ssh: ParamikoSsh, shell: Shell) -> None:
     shell.dies = 0
     with pytest.raises(LostError, match="m1: lost while running cat"):
         ssh.run(M1, ["cat", "/dev/null"])
@@ -153,7 +153,7 @@ def test_a_user_who_is_not_root_reads_by_sudo(tmp_path: Path, shell: Shell, remo
     assert "; sudo -n -- sha256sum" in shell.lines[0]
 
 
-def test_a_file_that_is_not_there_is_told_in_the_hosts_words(ssh: ParamikoSsh, tmp_path: Path) -> None:
+def test_a_missing_file_is_reported_with_the_hosts_message(ssh: ParamikoSsh, tmp_path: Path) -> None:
     with pytest.raises(ScalerError, match=r"m1: /no/such\.db cannot be read: .*No such file"):
         ssh.fetch(M1, "/no/such.db", tmp_path / "etcd.db")
     assert here(tmp_path) == []
@@ -185,7 +185,7 @@ def test_a_copy_that_ends_in_the_middle_leaves_nothing_and_a_new_connection_for_
     assert ssh._clients == {}
 
 
-def test_a_place_that_cannot_be_written_is_told_and_is_no_fault_of_the_hosts(
+def test_an_unwritable_target_is_not_an_error_of_the_host(
     ssh: ParamikoSsh, shell: Shell, remote: Path, tmp_path: Path
 ) -> None:
     with pytest.raises(ScalerError, match=r"etcd\.db cannot be written: No such file or directory"):

@@ -48,7 +48,7 @@ def test_a_wrong_password_for_sudo_is_tried_once(tmp_path: Path, host: Host) -> 
     assert (tmp_path / "bin" / "attempts").read_text() == "wrong\n"
 
 
-def test_a_wrong_password_for_ssh_is_told_without_it(tmp_path: Path, host: Host) -> None:
+def test_the_error_for_a_wrong_ssh_password_does_not_show_it(tmp_path: Path, host: Host) -> None:
     with pytest.raises(LoginError, match="the password is not accepted") as caught:
         ParamikoSsh(tmp_path / "known_hosts").run(changed(host, password=SecretStr("wrong one")), ["true"])
     assert caught.value.hint == "correct ansible_password"
