@@ -17,10 +17,10 @@ from scaler.app import preflight
 from scaler.facts.scripts import system
 from scaler.gateways.local import releases
 from scaler.gateways.local.elf import glibc_needed
+from scaler.install.binaries import worker_binaries
 from scaler.model.firewalld import Zone
 from scaler.model.state import NO_CLUSTER
 from scaler.preflight import Finding, examine, probe
-from scaler.steps.base import worker_binaries
 from tests.fakes import context
 from tests.fakes.session import session
 from tests.fakes.ssh import ThisMachine
