@@ -197,7 +197,7 @@ def test_what_would_be_brought_ahead_of_time_is_shown_and_not_done(pool: Pool) -
     before = pool.cluster.tree("n2")
     result = check(pool.cluster, "n2")
     assert re.search(r"n2 +: ok=\d+ +changed=1 +unreachable=0 +failed=0", result), result
-    shown = pool.cluster.scaler("prefetch", "--cluster", pool.cluster.where.name, "--plan")
+    shown = pool.cluster.scaler("prefetch", "--cluster", pool.cluster.where.name, "--plan", "--verbose")
     assert shown.status == 0
     assert "Prefetch binaries and images: n2, n3, n4" in shown.out
     assert pool.cluster.tree("n2") == before
