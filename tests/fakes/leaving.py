@@ -61,3 +61,17 @@ def leaving(directory: Path, *names: str, drain: Drain | None = None, **more: An
     fakes.hosts = tuple(out)
     fakes.context.plan = context.plan(out, **fields)
     return fakes
+
+
+def fail_image_pulls(fakes: Fakes) -> None:
+    """Give each pod that has not started the event of an image that cannot be pulled."""
+
+    def report() -> None:
+        for name, pod in fakes.kube.of("Pod").items():
+            if pod.get("status", {}).get("phase") == "Pending" and f"{name}.1" not in fakes.kube.of("Event"):
+                warning = {"type": "Warning", "reason": "Failed", "message": "no such image"}
+                fakes.kube.add(
+                    "Event", f"{name}.1", pod["metadata"]["namespace"], involvedObject={"name": name}, **warning
+                )
+
+    fakes.kube.before_get.append(report)

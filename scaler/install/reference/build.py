@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from pydantic import ValidationError
 
 from scaler.errors import InputError, PreflightError
-from scaler.install.reference.renewal import renewing
+from scaler.install.reference.bundle import with_renewal
 from scaler.model import node_marks
 from scaler.model.backend_lines import is_backend
 from scaler.model.base import input_error
@@ -193,7 +193,7 @@ def differences(model: WorkerModel, worker: Worker) -> Iterator[str]:
 
 
 def _files(model: WorkerModel, worker: Worker) -> Iterator[tuple[str, str]]:
-    plain, renewed = (each.rendered(worker.values, {}) for each in (model, renewing(model)))
+    plain, renewed = (each.rendered(worker.values, {}) for each in (model, with_renewal(model)))
     for name, file in model.files.items():
         path = worker.values.fill(name)
         found = worker.files.get(path)

@@ -6,7 +6,6 @@ import re
 from typing import TYPE_CHECKING, Any
 
 from scaler.install.reference import binaries
-from scaler.install.reference.renewal import renewing
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -16,6 +15,8 @@ if TYPE_CHECKING:
 
 PLAYBOOK = "worker_from_model.yml"
 _LOADERS = {"systemd-modules-load.service": "/etc/modules", "systemd-sysctl.service": "/etc/sysctl"}
+_RENEWAL_FLAG = "--rotate-certificates"
+_RENEWAL_FIELD = re.compile(r"(?m)^([^#\n]*\brotateCertificates\"?: *)\w+")
 
 
 def cache_variables(model: WorkerModel) -> dict[str, Any]:
@@ -29,7 +30,7 @@ def install_variables(
 ) -> dict[str, Any]:
     """Return the playbook's variables that install one worker; its texts are written to the directory ``private``."""
     files = cache_variables(model)["scaler_model"]["files"]
-    for number, (path, text) in enumerate(renewing(model).rendered(values, routes).items()):
+    for number, (path, text) in enumerate(with_renewal(model).rendered(values, routes).items()):
         source, file = private / f"file-{number}", model.files[path]
         source.write_bytes(text.encode("latin-1"))
         files.append({"dest": values.fill(path), "src": source, "mode": file.mode, "secret": file.secret})
@@ -78,3 +79,25 @@ def _emptied_directories(model: WorkerModel) -> list[str]:
         f"{kubelet.root_dir}/pods",
         *filter(re.compile(r"/kubelet$|(kube|k8s)[^/]*/(ssl|pki|cert|logs)$").search, own),
     ]
+
+
+def with_renewal(model: WorkerModel) -> WorkerModel:
+    """Return ``model`` with a kubelet that renews its client certificate, which the cluster's signer limits."""
+    texts = {
+        path: text.replace(f"{_RENEWAL_FLAG}=false", f"{_RENEWAL_FLAG}=true") for path, text in model.texts.items()
+    }
+    config = model.kubelet.config
+    if config is not None and config in texts:
+        texts[config] = _with_renewal_field(texts[config])
+    elif not any(re.search(rf"(?m)^[^#\n]*{_RENEWAL_FLAG}", text) for text in texts.values()):
+        kubeconfig = re.compile(rf"--kubeconfig[= ]\W?{re.escape(model.kubelet.kubeconfig)}")
+        texts = {path: kubeconfig.sub(rf"{_RENEWAL_FLAG}=true \g<0>", text) for path, text in texts.items()}
+    return model.model_copy(update={"texts": texts})
+
+
+def _with_renewal_field(text: str) -> str:
+    if _RENEWAL_FIELD.search(text):
+        return _RENEWAL_FIELD.sub(r"\1true", text)
+    if text.lstrip().startswith("{"):
+        return text.replace("{", '{"rotateCertificates": true,', 1)
+    return re.sub(r"(?m)^( *)\"?kind\"?:", r"\1rotateCertificates: true\n\g<0>", text, count=1)

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 _MOST_PODS, _MOST_STEPS = 300, 100_000
 
 
-class Group(NamedTuple):
+class PodGroup(NamedTuple):
     """Pods with the same ``requests``, and the ``nodes`` that accept them and have room for at least one.
 
     If there are more such nodes than pods in all groups, that number of them is enough: one is always left untouched.
@@ -41,7 +41,7 @@ class _UndecidedError(Exception):
     """The search has reached its limit."""
 
 
-def pack(groups: Sequence[Group], free: Mapping[str, Room]) -> Packing:
+def pack(groups: Sequence[PodGroup], free: Mapping[str, Room]) -> Packing:
     """Find a node for each pod of ``groups``, or for as many as a first fit places."""
     total = sum(len(group.pods) for group in groups)
     order = sorted(groups, key=lambda group: (len(group.nodes), _places(group, free)))
@@ -57,7 +57,7 @@ def pack(groups: Sequence[Group], free: Mapping[str, Room]) -> Packing:
     return Packing(placed, impossible=True) if found is None else Packing(found)
 
 
-def is_certain(group: Group, groups: Sequence[Group], free: Mapping[str, Room]) -> bool:
+def is_certain(group: PodGroup, groups: Sequence[PodGroup], free: Mapping[str, Room]) -> bool:
     """Return whether each pod of ``group`` finds room, wherever the other pods of ``groups`` were placed before it."""
     total = sum(len(each.pods) for each in groups)
     if len(group.nodes) >= total:
@@ -80,11 +80,11 @@ def _affordable(costs: Iterable[int], budget: int) -> int:
     return bisect_right(list(accumulate(sorted(costs))), budget)
 
 
-def _places(group: Group, free: Mapping[str, Room]) -> int:
+def _places(group: PodGroup, free: Mapping[str, Room]) -> int:
     return sum(free[node].holds(group.requests) for node in group.nodes)
 
 
-def _first_fit(groups: Sequence[Group], free: Mapping[str, Room]) -> dict[str, str]:
+def _first_fit(groups: Sequence[PodGroup], free: Mapping[str, Room]) -> dict[str, str]:
     rooms, placed = {node: Room(room) for node, room in free.items()}, dict[str, str]()
     for group in groups:
         waiting = list(group.pods)
@@ -98,7 +98,7 @@ def _first_fit(groups: Sequence[Group], free: Mapping[str, Room]) -> dict[str, s
     return placed
 
 
-def _overfull(group: Group, groups: Sequence[Group], free: Mapping[str, Room]) -> bool:
+def _overfull(group: PodGroup, groups: Sequence[PodGroup], free: Mapping[str, Room]) -> bool:
     """Return whether the nodes of ``group`` are too small for the pods that have no other nodes."""
     own, requested, larger = set(group.nodes), Resources(), 0
     for each in groups:
@@ -112,7 +112,7 @@ def _overfull(group: Group, groups: Sequence[Group], free: Mapping[str, Room]) -
 class _Search:
     """Try all distributions, except those that differ only by equal pods or equal nodes."""
 
-    def __init__(self, groups: Sequence[Group], free: Mapping[str, Room]) -> None:
+    def __init__(self, groups: Sequence[PodGroup], free: Mapping[str, Room]) -> None:
         self._pods = [(pod, group) for group in groups for pod in group.pods]
         self._rooms = {node: Room(room) for node, room in free.items()}
         self._names = sorted({name for group in groups for name in group.requests})

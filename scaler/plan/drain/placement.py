@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 _NAMED = 3
 
 
-class Place(NamedTuple):
+class PodPlace(NamedTuple):
     """A node with room for a pod; ``pending`` is why there is none, ``tight`` that other pods may take the room."""
 
     node: str = ""
@@ -27,7 +27,7 @@ class Place(NamedTuple):
     tight: bool = False
 
 
-def places(workload: Workload, pods: Sequence[Pod], staying: Sequence[Node]) -> dict[str, Place]:
+def places(workload: Workload, pods: Sequence[Pod], staying: Sequence[Node]) -> dict[str, PodPlace]:
     """Return the place of each of ``pods`` by its key; the pods of the ``staying`` nodes must be in ``workload``."""
     alike: dict[str, list[Pod]] = {}
     for pod in pods:
@@ -36,9 +36,9 @@ def places(workload: Workload, pods: Sequence[Pod], staying: Sequence[Node]) -> 
         alike.setdefault(repr((pod.metadata.namespace, scheduling.requests(workload, pod), rules)), []).append(pod)
     groups = []
     for same in alike.values():
-        rule, requests = scheduling.Rules(workload, same[0], staying), scheduling.requests(workload, same[0])
+        rule, requests = scheduling.PodRules(workload, same[0], staying), scheduling.requests(workload, same[0])
         nodes = (node.name for node in staying if workload.free(node).holds(requests) and not rule.rejection(node))
-        groups.append((packing.Group(tuple(pod.key for pod in same), requests, (*islice(nodes, len(pods)),)), rule))
+        groups.append((packing.PodGroup(tuple(pod.key for pod in same), requests, (*islice(nodes, len(pods)),)), rule))
     possible = [group for group, _ in groups if group.nodes]
     free = {name: workload.free(workload.by_name[name]) for name in {n for group in possible for n in group.nodes}}
     packed = packing.pack(possible, free)
@@ -47,18 +47,18 @@ def places(workload: Workload, pods: Sequence[Pod], staying: Sequence[Node]) -> 
         for key in group.pods:
             if key in packed.nodes:
                 left[packed.nodes[key]].add(group.requests, -1)
-    result: dict[str, Place] = {}
+    result: dict[str, PodPlace] = {}
     for group, rule in groups:
         tight = bool(group.nodes) and not packing.is_certain(group, possible, free)
         missing = [key for key in group.pods if key not in packed.nodes]
-        result |= {key: Place(packed.nodes.get(key, ""), tight=tight) for key in group.pods}
+        result |= {key: PodPlace(packed.nodes.get(key, ""), tight=tight) for key in group.pods}
         if missing and (packed.impossible or not group.nodes):
             rooms = left if group.nodes else {}
             reasons = {
                 node.name: rule.rejection(node) or _lack(group.requests, rooms.get(node.name) or workload.free(node))
                 for node in staying
             }
-            result |= dict.fromkeys(missing, Place(pending=_summary(reasons)))
+            result |= dict.fromkeys(missing, PodPlace(pending=_summary(reasons)))
     return result
 
 

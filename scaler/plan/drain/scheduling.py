@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 _CORDONED = Taint(key="node.kubernetes.io/unschedulable", effect="NoSchedule")
 
 
-class Rules:
+class PodRules:
     """The rules of one pod, in a cluster in which only the nodes ``staying`` are left."""
 
     def __init__(self, workload: Workload, pod: Pod, staying: Sequence[Node]) -> None:

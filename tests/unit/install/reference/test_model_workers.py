@@ -100,6 +100,8 @@ def test_a_node_stays_cordoned_if_its_reference_is(tmp_path: Path, *, cordoned: 
 @pytest.mark.parametrize(("address", "joins"), [("10.0.0.11", True), ("10.9.9.9", False)])
 def test_a_kubelet_joins_only_with_the_address_of_the_inventory(tmp_path: Path, address: str, *, joins: bool) -> None:
     fakes = joining(tmp_path)
-    fakes.kube.add_node("n1", address=address)
+    (ready,) = fakes.kube.add_node("n1", address=address)["status"]["conditions"]
+    # It reported long before this step.
+    ready["lastHeartbeatTime"] = "2020-01-01T00:00:00Z"
     failures = steps.find("kubelet_joined").apply(fakes.context, fakes.hosts)
     assert failures == {} if joins else address in failures["n1"]

@@ -12,7 +12,7 @@ from scaler.errors import InputError, PreflightError
 from scaler.facts.scripts import files as files_script
 from scaler.install.reference import stored
 from scaler.install.reference.build import differences
-from scaler.install.reference.renewal import renewing
+from scaler.install.reference.bundle import with_renewal
 from scaler.model import node_marks
 from scaler.model.state import Node
 from scaler.model.worker_model import NodeValues
@@ -48,13 +48,13 @@ def test_name_and_address_are_kept_apart(pattern: str) -> None:
 @pytest.mark.parametrize("config", ["kind: K", "---\nkind: K\nrotateCertificates: false\n", '{\n "kind": "K"\n}'])
 def test_a_new_kubelet_renews_and_still_equals_the_model(config: str) -> None:
     model = model_of(worker(1, config=config))
-    text = renewing(model).texts[CONFIG]
+    text = with_renewal(model).texts[CONFIG]
     assert yaml.safe_load(text) == {"kind": "K", "rotateCertificates": True}
     assert list(differences(model, worker(2, config=text))) == []
 
 
 def test_a_kubelet_without_a_configuration_file_renews_by_its_flag() -> None:
-    assert "kubelet --rotate-certificates=true --kubeconfig" in renewing(model_of(worker(1, config=""))).texts[UNIT]
+    assert "kubelet --rotate-certificates=true --kubeconfig" in with_renewal(model_of(worker(1, config=""))).texts[UNIT]
 
 
 @seed(1)

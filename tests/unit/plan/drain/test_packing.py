@@ -8,10 +8,10 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from scaler.model.resources import Resources, Room
-from scaler.plan.drain.packing import Group, is_certain, pack
+from scaler.plan.drain.packing import PodGroup, is_certain, pack
 
 NAMES = ("cpu", "memory")
-Case = tuple[list[Group], dict[str, Room]]
+Case = tuple[list[PodGroup], dict[str, Room]]
 
 
 @st.composite
@@ -23,7 +23,7 @@ def cases(draw: st.DrawFn) -> Case:
         allowed = draw(st.just(set(free)) | st.sets(st.sampled_from(sorted(free)), min_size=1))
         nodes = tuple(node for node in free if node in allowed and free[node].holds(requests))
         if nodes:
-            groups.append(Group(tuple(f"{number}-{n}" for n in range(draw(st.integers(1, 2)))), requests, nodes))
+            groups.append(PodGroup(tuple(f"{number}-{n}" for n in range(draw(st.integers(1, 2)))), requests, nodes))
     return groups, free
 
 
@@ -64,7 +64,8 @@ def test_a_distribution_is_found_that_a_first_fit_misses() -> None:
     free = {name: Room(cpu=10) for name in ("a", "b")}
     sizes = {"x": (5, 1), "y": (4, 1), "z": (3, 3), "w": (2, 1)}
     groups = [
-        Group(tuple(f"{k}{n}" for n in range(count)), Resources(cpu=v), ("a", "b")) for k, (v, count) in sizes.items()
+        PodGroup(tuple(f"{k}{n}" for n in range(count)), Resources(cpu=v), ("a", "b"))
+        for k, (v, count) in sizes.items()
     ]
     assert len(pack(groups, free).nodes) == 6
 
@@ -73,6 +74,6 @@ def test_a_search_that_reaches_its_limit_is_no_refusal() -> None:
     # Even sizes cannot fill nodes of an odd size, and the sum shows nothing of that.
     free = {f"n{n}": Room(cpu=541 + 2 * n) for n in range(3)}
     sizes = [*range(2, 80, 2), 68]
-    groups = [Group((f"p{n}",), Resources(cpu=size), tuple(free)) for n, size in enumerate(sizes)]
+    groups = [PodGroup((f"p{n}",), Resources(cpu=size), tuple(free)) for n, size in enumerate(sizes)]
     result = pack(groups, free)
     assert (len(result.nodes) < len(sizes), result.impossible) == (True, False)

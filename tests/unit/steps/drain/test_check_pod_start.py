@@ -6,7 +6,7 @@ import pytest
 
 from scaler.errors import ScalerError, StepError
 from scaler.steps.drain.check_pod_start import CHECK_POD_START as STEP
-from tests.fakes.leaving import leaving
+from tests.fakes.leaving import fail_image_pulls, leaving
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -34,6 +34,7 @@ def test_a_pod_starts_on_a_node_that_stays_and_nothing_is_left(tmp_path: Path) -
 def test_where_no_pod_starts_nothing_is_evicted_and_the_cause_is_named(tmp_path: Path) -> None:
     fakes = leaving(tmp_path, "n1")
     fakes.kube.pod_starts = lambda _: False
+    fail_image_pulls(fakes)
     with pytest.raises(StepError, match=r"starts no new pod within 60 s: Failed: no such image"):
         STEP.apply(fakes.context, fakes.hosts)
     assert namespaces(fakes) == set()

@@ -28,7 +28,7 @@ def controller(fakes: Fakes, kind: str, name: str, **fields: Any) -> None:
 
 
 def warning(fakes: Fakes, name: str, **fields: str) -> None:
-    fakes.kube.add("Event", name, "default", type="Warning", **fields)
+    fakes.kube.add("Event", f"{name}.1", "default", involvedObject={"name": name}, type="Warning", **fields)
 
 
 def test_a_replacement_that_does_not_start_fails_the_drain_with_its_name_and_the_cause(tmp_path: Path) -> None:
@@ -36,7 +36,7 @@ def test_a_replacement_that_does_not_start_fails_the_drain_with_its_name_and_the
     fakes.kube.add_pod("web-1", "n1", "ReplicaSet/web")
     controller(fakes, "ReplicaSet", "web", spec={"replicas": 1})
     fakes.kube.pod_starts = lambda node: node == "n1"
-    warning(fakes, "e1", reason="Failed", message="Failed to pull image x: connection refused")
+    warning(fakes, "web-1x", reason="Failed", message="Failed to pull image x: connection refused")
     assert drained(fakes)["n1"] == (
         "not drained after 30 s: default/web-1x: not Ready on another node: "
         "Failed: Failed to pull image x: connection refused"
@@ -48,7 +48,7 @@ def test_a_pod_that_its_controller_does_not_create_again_is_named_with_the_contr
     # The fake creates the pods of other kinds only.
     fakes.kube.add_pod("api-1", "n1", "Job/api")
     controller(fakes, "Job", "api", spec={"completions": 1})
-    warning(fakes, "e1", reason="FailedCreate", message='failed calling webhook "pods.example.com"')
+    warning(fakes, "api", reason="FailedCreate", message='failed calling webhook "pods.example.com"')
     assert drained(fakes)["n1"] == (
         "not drained after 30 s: default/api-1: evicted, and Job api started no other: "
         'FailedCreate: failed calling webhook "pods.example.com"'

@@ -10,6 +10,7 @@ from scaler.steps.workers.smoke_tests import RUN_SMOKE_TESTS as STEP
 from scaler.verify.objects import verification_namespace
 from tests.fakes.context import RUN, Fakes, hosts
 from tests.fakes.kube import Request, all_well
+from tests.fakes.leaving import fail_image_pulls
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -98,6 +99,7 @@ def test_a_refused_exec_is_reported_with_the_servers_message(fakes: Fakes) -> No
 
 def test_a_pod_that_does_not_start_fails_its_host_with_the_last_event(fakes: Fakes) -> None:
     fakes.kube.pod_starts = lambda node: node != "n2"
+    fail_image_pulls(fakes)
     why = "the pod does not run after 60 s: Failed: no such image"
     assert STEP.apply(fakes.context, fakes.hosts) == {"n2": f"exec-answers: {why}"}
 
@@ -123,6 +125,7 @@ def test_an_existing_node_that_is_not_ready_is_not_used(fakes: Fakes) -> None:
 
 def test_the_smoke_tests_fail_without_an_existing_node_that_runs_pods(fakes: Fakes) -> None:
     fakes.kube.pod_starts = lambda node: node in {"n1", "n2"}
+    fail_image_pulls(fakes)
     with pytest.raises(ScalerError, match=r"no pod starts on any other node.*old1: Failed: no such image"):
         STEP.apply(fakes.context, fakes.hosts)
     assert namespaces(fakes) == set()
