@@ -9,8 +9,8 @@ from typer.testing import CliRunner
 
 from scaler.app import session as sessions
 from scaler.cli import run_change
-from scaler.cli.host_argument import host_by_address
 from scaler.cli.main import app
+from scaler.cli.options import host_by_address
 from scaler.engine.lease import Lease
 from scaler.engine.lock import locked
 from scaler.errors import InputError

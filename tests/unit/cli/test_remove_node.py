@@ -59,7 +59,8 @@ def test_a_worker_is_removed_from_the_cluster_and_the_inventory_and_reset(live: 
 def test_the_plan_names_the_pods_and_changes_nothing(live: FakeSession, tmp_path: Path) -> None:
     before = (tmp_path / "hosts.yml").read_text()
     live.fakes.kube.add_pod("web-1", "n1", "ReplicaSet/web")
-    result = invoked("n1", "--plan")
+    assert "evict 1 pod" in invoked("n1", "--plan").stdout
+    result = invoked("n1", "--plan", "--verbose")
     assert result.exit_code == 0, result.output
     assert "n1: started again on another node: default/web-1" in result.stdout
     assert live.fakes.kube.of("Node").keys() == {"m1", "n1", "n2", "w1"}
