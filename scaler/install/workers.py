@@ -13,7 +13,6 @@ from scaler import assets
 from scaler.discovery import found
 from scaler.drivers import cni
 from scaler.errors import IntegrityError, PreflightError, ScalerError, StepError
-from scaler.gateways.ansible.templates import render
 from scaler.gateways.clock import retry, wait_while
 from scaler.gateways.kube import kubeconfig, resources
 from scaler.gateways.local import safe_yaml
@@ -304,12 +303,16 @@ class TemplateNodes(NodeInstaller):
         for host in hosts:
             name, master = host.name, context.is_master(host)
             server = f"https://{settings.endpoint_for(host, master=master)}"
-            common = {"cluster_name": context.cluster.name, "server": server, "ca": _base64(cas[master])}
-            pair = {"certificate": certificates[requests[name]], "key": _base64(pem(keys[name]))}
+            users = {
+                "kubelet-bootstrap": {"token": ".".join(tokens[name])},
+                "kube-proxy": kubeconfig.embedded(base64.b64decode(certificates[requests[name]]), pem(keys[name])),
+            }
             write_atomically(context.secrets(name) / "ca.crt", cas[master], mode=0o600)
-            for user, token in (("kubelet-bootstrap", ".".join(tokens[name])), ("kube-proxy", "")):
-                text = render("kubeconfig.j2", user=user, token=token, **common, **pair)
-                write_atomically(context.secrets(name) / f"{user}.kubeconfig", text.encode(), mode=0o600)
+            for user, credentials in users.items():
+                content = kubeconfig.written(
+                    server, _base64(cas[master]), credentials, cluster=context.cluster.name, name=user
+                )
+                write_atomically(context.secrets(name) / f"{user}.kubeconfig", content, mode=0o600)
         return {}
 
     def describe_files(self, settings: Settings) -> list[str]:
