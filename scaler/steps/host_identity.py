@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from scaler.install.workers import WorkerInstaller
     from scaler.model.inventory import Host
     from scaler.model.state import Node
-    from scaler.plan.plan import AnyPlan, Plan
+    from scaler.plan.plan import AnyPlan
 
 MARK = "scaler.dev/leaving-in-run"
 RECEIPTS = {"workers": "worker", "masters": "master", "etcd": "etcd"}
@@ -67,11 +67,6 @@ def seen(plan: AnyPlan, name: str) -> Seen:
 def is_detached(workers: WorkerInstaller, plan: AnyPlan, name: str) -> bool:
     """Return whether another installer set up the leaving node ``name``, so that it is detached."""
     return plan.leaves in workers.detached_groups and not seen(plan, name).receipt
-
-
-def is_foreign(plan: Plan, name: str) -> bool:
-    """Return the same as ``is_detached``, by what the plan recorded."""
-    return (plan.leaves == "workers" or plan.entries is not None) and not seen(plan, name).receipt
 
 
 def is_same(plan: AnyPlan, node: Node) -> bool:
