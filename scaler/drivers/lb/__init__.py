@@ -20,6 +20,8 @@ class Backend(NamedTuple):
     address: str
     up: bool
     told: str = ""
+    # scaler's own probe got no HTTP response, for example after a timeout.
+    no_answer: bool = False
 
 
 class Balancer(NamedTuple):

@@ -74,7 +74,8 @@ class InPlace:
         requests = [https.Request(address=address, port=API_SERVER_PORT, ca=clients.ca) for address in addresses]
         responses = zip(addresses, https.send(clients.ssh, host, requests, seconds=3), strict=True)
         return tuple(
-            Backend(address, up=not each.anonymous_error, told=each.anonymous_error) for address, each in responses
+            Backend(address, up=not each.anonymous_error, told=each.anonymous_error, no_answer=not each.status)
+            for address, each in responses
         )
 
     def set_aside(self, clients: Clients, balancer: Balancer, masters: Sequence[Host], master: Host) -> None:
