@@ -65,7 +65,7 @@ class Refused(Exception):  # noqa: N818 - it is an answer, not a defect
 
     def __init__(self, status: int, code: str, message: str, **headers: str) -> None:
         super().__init__(message)
-        self.respond = Reply(status, {"error": {"code": code, "message": message}}, headers)
+        self.reply = Reply(status, {"error": {"code": code, "message": message}}, headers)
 
 
 _USUAL: dict[str, Any] = {
@@ -118,7 +118,7 @@ class _Machines(Fleet):
 
     def _start(self, pool: FakePool) -> Machine:
         machine = super()._start(pool)
-        machine.id = machine.node = f"aks-{pool.name}-34069586-vmss{self._made:06x}"
+        machine.id = machine.node = f"aks-{pool.name}-34069586-vmss{self._started:06x}"
         return machine
 
 
@@ -241,14 +241,14 @@ class AksServer(CloudServer):
             "broken": (500, "InternalServerError", "Encountered internal server error."),
         }[fault]
         headers = {"Retry-After": "1"} if fault == "throttle" else {}
-        return self._with_id(Refused(status, code, message, **headers).respond)
+        return self._with_id(Refused(status, code, message, **headers).reply)
 
     def respond(self, request: Request) -> Reply:
         self._settle()
         try:
             return self._with_id(self._answered(request))
         except Refused as e:
-            return self._with_id(e.respond)
+            return self._with_id(e.reply)
 
     def _answered(self, request: Request) -> Reply:
         if request.action in {"Discovery", "Token"}:

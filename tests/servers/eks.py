@@ -134,7 +134,7 @@ class EksServer(CloudServer):
             call = self._spec.call(request)
             self._find_cluster(call)
             self.fleet.settle()
-            self._tell()
+            self._sync_moto()
             own: Callable[[Call, Request], Reply] | None = getattr(self, f"_{call.operation}", None)
             return own(call, request) if own else self._moto(request)
         except self._refused as e:
@@ -157,7 +157,7 @@ class EksServer(CloudServer):
             return "UPDATING"
         return "DEGRADED" if issues else "ACTIVE"
 
-    def _tell(self) -> None:
+    def _sync_moto(self) -> None:
         """Let moto's nodegroups say what the fleet is; their size follows the groups' when these have come to rest."""
         for pool in self.fleet.pools.values():
             if not pool.busy:
@@ -222,7 +222,7 @@ class EksServer(CloudServer):
             self.fleet.want(pool, size)
             pool.more["desired"] = size
             self._tokens[token] = name
-        self._tell()
+        self._sync_moto()
         where = f"/clusters/{self.cluster}/node-groups/{self._tokens[token]}"
         got = {name: value for name, value in request.headers.items() if name != "content-type"}
         asked = {**request.__dict__, "method": "GET", "path": where, "body": b"", "headers": got}
@@ -271,7 +271,7 @@ class EksServer(CloudServer):
             message = f"Nodegroup {pool.id} is being deleted"
             raise self._refused(409, "ResourceInUseException", message, nodegroupName=pool.id)
         self.fleet.delete(pool)
-        self._tell()
+        self._sync_moto()
         asked = {**request.__dict__, "method": "GET"}
         return self._moto(type(request)(**asked))
 

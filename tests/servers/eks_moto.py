@@ -172,9 +172,9 @@ class MotoFleet(Fleet):
         _begin(pool, machine, group.name)
         return machine
 
-    def _come_to(self, pool: FakePool, machine: Machine) -> None:
+    def _complete(self, pool: FakePool, machine: Machine) -> None:
         was = machine.state
-        super()._come_to(pool, machine)
+        super()._complete(pool, machine)
         if was == "leaving":
             self._forget(pool, machine)
             return

@@ -222,7 +222,7 @@ class GkeServer(CloudServer):
         return self._refused(request, refusals[fault])
 
     def _refused(self, request: Request, refusal: RefusedError) -> Reply:
-        answer = refusal.respond
+        answer = refusal.reply
         if request.path.startswith("/google."):
             return answer
         error = dict(answer.body["error"])

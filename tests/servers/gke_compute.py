@@ -107,7 +107,7 @@ class GroupFleet(Fleet):
 
     def _placed(self, pool: FakePool, machine: Machine, zone: str) -> Machine:
         machine.zone = zone
-        machine.id = machine.node = f"{group_name(pool, zone).removesuffix('-grp')}-{self._made:04x}"
+        machine.id = machine.node = f"{group_name(pool, zone).removesuffix('-grp')}-{self._started:04x}"
         return machine
 
 

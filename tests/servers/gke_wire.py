@@ -48,7 +48,7 @@ class RefusedError(Exception):
         self.status, self.message, self.reason, self.http = status, message, reason, http or CODES[status]
 
     @property
-    def respond(self) -> Reply:
+    def reply(self) -> Reply:
         """The answer, as JSON has it."""
         info = {"@type": "type.googleapis.com/google.rpc.ErrorInfo", "reason": self.reason, "domain": _domain()}
         fields = {"@type": "type.googleapis.com/google.rpc.RequestInfo", "requestId": f"req-{time.monotonic_ns():x}"}

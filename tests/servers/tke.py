@@ -39,7 +39,7 @@ class TkeFleet(Fleet):
     def _start(self, pool: FakePool) -> Machine:
         machine = super()._start(pool)
         if pool.more["type"] == "Native":
-            machine.id = f"{pool.id}-{self._made:05x}"
+            machine.id = f"{pool.id}-{self._started:05x}"
         return machine
 
 

@@ -29,14 +29,14 @@ def begun(fleet: Fleet, state: State) -> State:
 
 
 def finished(fleet: Fleet, state: State, **fields: Any) -> State:
-    return node_groups.finish_batch(fleet.inspect(), state, RunResult(**{"exit_code": 0, **fields}), fleet.now)
+    return node_groups.end_batch(fleet.inspect(), state, RunResult(**{"exit_code": 0, **fields}), fleet.now)
 
 
 def executed(fleet: Fleet, state: State) -> State:
     state = begun(fleet, state)
     assert state.batch is not None
     ended = result_of(fleet.run(state.batch.verb, state.batch.hosts))
-    return node_groups.finish_batch(fleet.inspect(), state, ended, fleet.now)
+    return node_groups.end_batch(fleet.inspect(), state, ended, fleet.now)
 
 
 def hosts(state: State) -> list[str]:
