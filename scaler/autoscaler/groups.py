@@ -78,15 +78,11 @@ class Groups:
     def not_removed(self, result: RunResult) -> tuple[str, ...]:
         """Return the machines that the ended run should have removed, and that stay."""
         with self.locked() as (snapshot, before):
-            return node_groups.not_removed(
-                before, node_groups.finish_batch(snapshot, before, result, self._clock.now())
-            )
+            return node_groups.not_removed(before, node_groups.end_batch(snapshot, before, result, self._clock.now()))
 
     def finish(self, result: RunResult) -> State:
         """Process the result of the run. The snapshot must be newer than its end."""
-        return self._change(
-            lambda snapshot, state: node_groups.finish_batch(snapshot, state, result, self._clock.now())
-        )
+        return self._change(lambda snapshot, state: node_groups.end_batch(snapshot, state, result, self._clock.now()))
 
     @property
     def state(self) -> State:

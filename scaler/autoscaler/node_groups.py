@@ -195,7 +195,7 @@ def decrease(snapshot: Snapshot, state: State, group: str, delta: int) -> State:
 def delete(snapshot: Snapshot, state: State, group: str, nodes: Sequence[NodeReference], now: datetime) -> State:
     """Request the removal of the machines ``nodes``.
 
-    If one of them cannot be removed, none is, and RefusedError has the reason.
+    If one of them cannot be removed, none is, and CallRefusedError has the reason.
     """
     among, leaving = instances(snapshot, state, group), []
     for each in nodes:
@@ -309,7 +309,7 @@ def _can_run(snapshot: Snapshot, request: MachineRequest) -> bool:
     return _is_in_cluster(snapshot, request.host) if request.out else on_standby
 
 
-def finish_batch(snapshot: Snapshot, state: State, result: RunResult, now: datetime) -> State:
+def end_batch(snapshot: Snapshot, state: State, result: RunResult, now: datetime) -> State:
     """Process the result of a run. ``snapshot`` is newer than its end, and shows which hosts have joined or left."""
     batch = state.batch
     if batch is None:

@@ -39,9 +39,7 @@ def template(snapshot: Snapshot, group: str) -> Template | None:
     pool, settings = cluster.settings.pools[group], cluster.settings
     hosts = (*cluster.waiting(group), *cluster.working(group))
     declared = pool.resources | {name: size for name, size in (("cpu", pool.cpu), ("memory", pool.memory)) if size}
-    capacity, allocatable = (
-        {"pods": PODS, **measured, **declared} for measured in _measured(snapshot, cluster.working(group))
-    )
+    capacity, allocatable = ({"pods": PODS, **each, **declared} for each in _measured(snapshot, cluster.working(group)))
     if not {"cpu", "memory"} <= set(allocatable):
         return None
     name = f"{group}-template"

@@ -137,11 +137,9 @@ def serve(argument: str, cluster: Cluster, options: How, say: Callable[[str], No
         clients = WorkerClients(poller.inspect, poller.untaint, ScalerProcess, clock)
         worker = RequestWorker(argument, cluster.name, groups, clients, options.drain, say=say, count_run=counters.run)
         stack.enter_context(signals.handled_by(worker.stop))
-        if options.metrics:
-            port = stack.enter_context(
-                serve_pages(options.metrics.host, options.metrics.port, pages(groups, counters, worker))
-            )
-            say(f"metrics at http://{options.metrics._replace(port=port)}/metrics")
+        if at := options.metrics:
+            port = stack.enter_context(serve_pages(at.host, at.port, pages(groups, counters, worker)))
+            say(f"metrics at http://{at._replace(port=port)}/metrics")
         service = ProviderService(groups, clock, worker.wake)
         try:
             with listening(str(options.listen), options.certificates, service, counters.call) as port:

@@ -111,18 +111,18 @@ def must_match_nodes(pool: Pool, instances: Sequence[Instance], named: Iterable[
     pairs = nodes_of(instances, nodes)
     matched = {node.name for node in pairs.values()}
     unmatched = (node for node in named if node.name not in matched)
-    without_machine = next(
+    orphan = next(
         (n for n in unmatched if not any(each.is_node(n.name, n.spec.provider_id) for each in instances)), None
     )
-    if without_machine is None:
+    if orphan is None:
         return
     others = [each.id for each in instances if each.state == "running" and each.id not in pairs]
     if others:
         raise GuardError(
-            f"cannot identify the machine of node {without_machine.name}: no machine of pool {pool.name} has its "
-            f"providerID ({without_machine.spec.provider_id or 'none'}), and {', '.join(others)} has no node",
+            f"cannot identify the machine of node {orphan.name}: no machine of pool {pool.name} has its "
+            f"providerID ({orphan.spec.provider_id or 'none'}), and {', '.join(others)} has no node",
             hint="wait until all machines have joined; if the node's machine no longer exists: "
-            f"scaler kubectl -- delete node {without_machine.name}",
+            f"scaler kubectl -- delete node {orphan.name}",
         )
 
 
@@ -135,10 +135,8 @@ def nodes_of(instances: Iterable[Instance], nodes: Iterable[Node]) -> dict[str, 
             index.setdefault(key, []).append(node)
     found = {}
     for each in instances:
-        candidates = (
-            n for key in (_last_part(each.id), _last_part(each.provider_id), each.node) for n in index.get(key, ())
-        )
-        if own := next((node for node in candidates if each.is_node(node.name, node.spec.provider_id)), None):
+        near = (n for key in (_last_part(each.id), _last_part(each.provider_id), each.node) for n in index.get(key, ()))
+        if own := next((node for node in near if each.is_node(node.name, node.spec.provider_id)), None):
             found[each.id] = own
     return found
 

@@ -72,9 +72,7 @@ def prepare(
     current = count_nodes.current_uids(instances, nodes)
     earlier = current if options.earlier_nodes is None else options.earlier_nodes
     # If Nodes joined since an earlier run was killed, the pool is not settled: they are still to be reported.
-    settled = (
-        pool.target == size and pool.state != "changing" and _all_ready(instances, nodes, size) and earlier == current
-    )
+    at_size = pool.target == size and pool.state != "changing" and _all_ready(instances, nodes, size)
     plan = recipes.grow(
         session.name,
         pool,
@@ -82,7 +80,7 @@ def prepare(
         autoscaler=options.autoscaler,
         rollback=options.rollback,
         begun=begun,
-        settled=settled,
+        settled=at_size and earlier == current,
         verify=(options.earlier_verify or _nodes_to_verify(nodes, size)) if options.verify else None,
     )
     plan = cluster_autoscaler.with_warning(session, [pool], plan.wanting(there=earlier, provider_picks=provider_picks))
@@ -91,22 +89,22 @@ def prepare(
 
 
 def _plan_shrink(
-    session: CloudSession, pool: Pool, instances: Mapping[str, Instance], size: int, options: How
+    session: CloudSession, pool: Pool, present: Mapping[str, Instance], size: int, options: How
 ) -> PoolPlan:
     """Return the plan that removes the machines that are cheapest to drain; the zones stay even if they can."""
-    if len(instances) != pool.target:
+    if len(present) != pool.target:
         raise GuardError(
-            f"pool {pool.name} has a target of {pool.target} instances and has {len(instances)}: cannot "
+            f"pool {pool.name} has a target of {pool.target} instances and has {len(present)}: cannot "
             "choose which to remove",
-            hint=f"name the nodes: scaler remove-node NODE; or use --provider-picks; or --to {len(instances)} first",
+            hint=f"name the nodes: scaler remove-node NODE; or use --provider-picks; or --to {len(present)} first",
         )
     drain = options.drain.model_copy(update={"respect_annotations": True})
     workload = read_workload(session, remove_nodes.read_state(session))
-    candidates = [Candidate(name, each.zone, running=each.state == "running") for name, each in instances.items()]
+    candidates = [Candidate(name, each.zone, running=each.state == "running") for name, each in present.items()]
     rules = Rules(drain, domains_first=True, cautious=options.partial_shrink)
-    choice = choose(workload, candidates, len(instances) - size, rules)
-    sizing = sized(Sizing(pool=pool.name, before=len(instances), wanted=size), choice, partial=options.partial_shrink)
-    leaving = {name: instances[name] for name in choice.chosen}
+    choice = choose(workload, candidates, len(present) - size, rules)
+    sizing = sized(Sizing(pool=pool.name, before=len(present), wanted=size), choice, partial=options.partial_shrink)
+    leaving = {name: present[name] for name in choice.chosen}
     plan = remove_nodes.plan_for(session, pool, leaving, drain, options.max_unavailable, options.autoscaler)
     return plan.model_copy(update={"sizing": sizing})
 

@@ -25,9 +25,7 @@ SECONDS = 30.0
 
 def problems(status: CloudStatus) -> tuple[Problem, ...]:
     """Return every problem, the worst first."""
-    found = [
-        problem for pool in status.pools or () for problem in _pool_problems(pool, nodes_read=status.nodes is not None)
-    ]
+    found = [problem for pool in status.pools or () for problem in _pool_problems(pool, nodes_read=status.api)]
     found += [Problem(message=f"cannot read {each.what}: {each.why}", next="fix that first") for each in status.unknown]
     found += [
         Problem(
@@ -85,11 +83,7 @@ def collect(session: CloudSession) -> CloudStatus:
         runs=history.summaries(session.name),
         lock=lock.inspect(session.name),
         lease=answered["the lease"],
-        unknown=tuple(
-            Unknown(what=what, why=result.message)
-            for what, result in results.items()
-            if isinstance(result, ScalerError)
-        ),
+        unknown=tuple(Unknown(what=what, why=e.message) for what, e in results.items() if isinstance(e, ScalerError)),
     )
 
 

@@ -44,13 +44,13 @@ class Change(NamedTuple):
     diff: str = ""
 
 
-def changes(known: Known, service_user: Who, directory: Path, now: datetime) -> list[Change]:
+def changes(known: Known, account: Who, directory: Path, now: datetime) -> list[Change]:
     """Return the changes after which ``directory`` has the units of all enabled jobs, and no others of the cluster."""
     wanted = {
         directory / name: text
         for named in known.jobs.named()
         if named.job.enabled
-        for name, text in _units(known, named, service_user, now).items()
+        for name, text in _units(known, named, account, now).items()
     }
     found = [_change(known, path, text) for path, text in wanted.items()]
     outdated = [path for path in units.of(known.cluster, directory) if path not in wanted]
@@ -78,7 +78,7 @@ def _diff(path: Path, old: str, new: str) -> str:
     return "".join(difflib.unified_diff(old.splitlines(keepends=True), new.splitlines(keepends=True), *names))
 
 
-def _units(known: Known, named: Named, service_user: Who, now: datetime) -> dict[str, str]:
+def _units(known: Known, named: Named, account: Who, now: datetime) -> dict[str, str]:
     job, base = named.job, units.name(known.cluster, named.name)
     values = {
         "header": units.header(known.cluster),
@@ -89,12 +89,12 @@ def _units(known: Known, named: Named, service_user: Who, now: datetime) -> dict
         "job/job.service.j2",
         **values,
         exec_start=" ".join(map(units.argument, [*scaler_process.program(), *_job_arguments(known, named)])),
-        **service_user.unit(
+        **account.unit(
             reads=scaler_process.directories(),
-            writes=_writable_paths(known, named, service_user),
+            writes=_writable_paths(known, named, account),
             optional=known.installer_directory,
         ),
-        own_manager=service_user.own_manager,
+        own_manager=account.own_manager,
         credentials=_credentials(named),
         mails=any(isinstance(target, Mail) for target in named.notify),
         start_seconds=int(job.limit + _CLEANUP_SECONDS),
@@ -114,8 +114,8 @@ def _job_arguments(known: Known, named: Named) -> list[str]:
     return ["job", "run", named.name, "--cluster", str(known.directory), "--scheduled"]
 
 
-def _writable_paths(known: Known, named: Named, service_user: Who) -> list[Path]:
-    places = (service_user.state, service_user.cache, known.directory, known.jobs.metrics, _snapshots(named))
+def _writable_paths(known: Known, named: Named, account: Who) -> list[Path]:
+    places = (account.state, account.cache, known.directory, known.jobs.metrics, _snapshots(named))
     return [path for path in places if path]
 
 
@@ -131,22 +131,18 @@ def _credentials(named: Named) -> list[str]:
     return list(dict.fromkeys(lines))
 
 
-def check_credentials(known: Known, service_user: Who) -> None:
+def check_credentials(known: Known, account: Who) -> None:
     """Raise InputError if this machine's systemd has no credentials, and a job cannot read a secret without them."""
     version = units.systemd_version()
     if version is None or version >= _CREDENTIALS:
         return
     for named in known.jobs.named():
         for secret in (secret for target in named.notify for secret in target.secrets):
-            if (
-                named.job.enabled
-                and secret.credential
-                and not (secret.file and _may_read(service_user.user, secret.file))
-            ):
+            if named.job.enabled and secret.credential and not (secret.file and _may_read(account.user, secret.file)):
                 raise InputError(
                     f"{known.path}: jobs.{named.name}: credential {secret.credential} needs systemd {_CREDENTIALS}, "
                     f"this machine has {version}",
-                    hint=f"use {{file: {secret.file or 'PATH'}}}, with a file that user {service_user.user} can read",
+                    hint=f"use {{file: {secret.file or 'PATH'}}}, with a file that user {account.user} can read",
                 )
 
 
@@ -162,7 +158,7 @@ def _may_read(user: str, path: Path) -> bool:
     return bool(file.st_mode & stat.S_IRGRP) and file.st_gid in os.getgrouplist(user, entry.pw_gid)
 
 
-def apply(known: Known, service_user: Who, planned: Iterable[Change], manager: units.Manager | None) -> list[Change]:
+def apply(known: Known, account: Who, planned: Iterable[Change], manager: units.Manager | None) -> list[Change]:
     """Write and remove the unit files, and return what was done. ``manager`` then starts the timers."""
     done = _remove_units(planned, manager)
     for change in done:
@@ -170,13 +166,11 @@ def apply(known: Known, service_user: Who, planned: Iterable[Change], manager: u
             units.write(change.path, change.text)
     if manager is None:
         return done
-    units.own(
-        service_user.user, [service_user.state, service_user.state / known.cluster, service_user.cache], mode=0o700
-    )
+    units.own(account.user, [account.state, account.state / known.cluster, account.cache], mode=0o700)
     snapshots = [_snapshots(named) for named in known.jobs.named()]
-    units.own(service_user.user, filter(None, snapshots), mode=0o700)
+    units.own(account.user, filter(None, snapshots), mode=0o700)
     # node_exporter runs as another user.
-    units.own(service_user.user, filter(None, [known.jobs.metrics]), mode=0o755)
+    units.own(account.user, filter(None, [known.jobs.metrics]), mode=0o755)
     if any(change.what != "keep" for change in done):
         manager.reload()
     # Start unchanged timers too: they may have been stopped by hand.
@@ -213,7 +207,7 @@ def _timers(planned: Iterable[Change], *what: str) -> list[str]:
     return [change.path.name for change in planned if change.what in what and change.path.suffix == ".timer"]
 
 
-def crontab(known: Known, service_user: Who) -> str:
+def crontab(known: Known, account: Who) -> str:
     """Return lines for a crontab that run the jobs. Raise InputError if cron does not support a job's settings."""
     lines = [f"# Jobs of cluster {known.cluster}, by scaler job install --print crontab from {known.path}"]
     for named in known.jobs.named():
@@ -236,7 +230,7 @@ def crontab(known: Known, service_user: Who) -> str:
             )
         argv = [
             "env",
-            *(f"{name}={value}" for name, value in service_user.settings.items()),
+            *(f"{name}={value}" for name, value in account.settings.items()),
             *scaler_process.program(),
             *_job_arguments(known, named),
         ]

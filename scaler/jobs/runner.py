@@ -362,9 +362,7 @@ def _read_health(run: JobRun) -> None:
 
 
 def _finish(run: JobRun, error: ScalerError | None) -> None:
-    result = (
-        next((its_result for kind, its_result in _RESULTS if isinstance(error, kind)), "failed") if error else "done"
-    )
+    result = next((name for kind, name in _RESULTS if isinstance(error, kind)), "failed") if error else "done"
     now, record = run.clock.now(), run.record
     bad = result not in {"done", "skipped"}
     totals = record.totals.model_copy(

@@ -35,7 +35,7 @@ class Machine(Value):
 
 
 class Verify(Value):
-    """Which Nodes of a pool are tested at the end with the checks of a join: the new ones, or all if none is new.
+    """Which Nodes of a pool get smoke tests at the end: the new ones, or all if none is new.
 
     ``before`` are the UIDs of the Nodes that were Ready at planning, and so are not new.
     """

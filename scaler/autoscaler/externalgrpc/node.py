@@ -22,12 +22,12 @@ def encode_node(template: Template, now: datetime) -> bytes:
     node.spec.providerID = template.id
     for taint in template.taints:
         node.spec.taints.add(key=taint.key, value=taint.value, effect=taint.effect)
-    for resources, quantities in (
+    for field, amounts in (
         (node.status.capacity, template.capacity),
         (node.status.allocatable, template.allocatable),
     ):
-        for name, quantity in quantities.items():
-            resources[name].string = quantity
+        for name, quantity in amounts.items():
+            field[name].string = quantity
     ready = node.status.conditions.add(type="Ready", status="True", reason="Template")
     for at in (ready.lastHeartbeatTime, ready.lastTransitionTime):
         at.seconds = int(now.timestamp())

@@ -125,7 +125,7 @@ def _method_handler(
 ) -> Callable[[Any, grpc.ServicerContext], Any]:
     """Return the handler for a method.
 
-    RefusedError has its own status; any other error means that nothing was changed.
+    CallRefusedError has its own status; any other error means that nothing was changed.
     """
 
     def handle(request: Any, context: grpc.ServicerContext) -> Any:  # noqa: ANN401 - messages are made from data

@@ -132,11 +132,8 @@ class PoolAutoscalingSet(Irreversible):
             wanted = Autoscaling(on=True, min=pool.target, max=pool.target)
         if pool.has(wanted):
             return {}
-        if (
-            pool.target > wanted.max
-            and not wants.provider_picks
-            and len(base.active_instances(context, pool)) > wanted.max
-        ):
+        lowers_size = pool.target > wanted.max and not wants.provider_picks
+        if lowers_size and len(base.active_instances(context, pool)) > wanted.max:
             raise ConflictError(
                 f"pool {pool.name} has {pool.target} nodes now: with max {wanted.max} the cloud would terminate some",
                 hint="it was changed meanwhile; check it, and run the same command again",

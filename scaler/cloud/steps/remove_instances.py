@@ -43,10 +43,8 @@ class PoolInstancesRemoved:
             failures |= self.terminate(context, base.must_find(context, pool_id), of_pool)
         terminated = [host.name for host in hosts if host.name not in failures]
         # The cloud's controller also deletes Nodes without a machine, but some minutes later.
-        remaining = (
-            [node.name for node in nodes(context.kube, terminated) if is_same(context.plan, node)] if terminated else []
-        )
-        context.kube.delete(resources.NODES, remaining)
+        remaining = nodes(context.kube, terminated) if terminated else []
+        context.kube.delete(resources.NODES, [node.name for node in remaining if is_same(context.plan, node)])
         return failures
 
     def undo(self, context: CloudContext, host: Unit) -> None:

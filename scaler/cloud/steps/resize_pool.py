@@ -37,7 +37,7 @@ class PoolSized:
         del hosts
         wants, name = context.plan.wants, context.plan.hosts[0].name
         size = wants.size or 0
-        operation = self._resumed_operation(context) or self._request_size(
+        operation = self._resumed_operation(context) or self._request(
             context, base.must_find(context, wants.pool), size
         )
         progress = base.wait_for_end(context, operation, f"pool {name} to {size}")
@@ -79,7 +79,7 @@ class PoolSized:
             return None
         return wants.begun
 
-    def _request_size(self, context: CloudContext, pool: Pool, size: int) -> Operation:
+    def _request(self, context: CloudContext, pool: Pool, size: int) -> Operation:
         if pool.target == size:
             return base.size_operation(context, pool, size)
         wants = context.plan.wants

@@ -14,7 +14,7 @@ from scaler.steps.drain.drain_nodes import drained
 from scaler.steps.workers import smoke_tests
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Sequence
 
     from scaler.cloud.steps.base import CloudContext
     from scaler.model.clouds import ManagedCluster
@@ -37,11 +37,8 @@ class PoolNodesVerified:
     def apply(self, context: CloudContext, hosts: Sequence[Unit]) -> Failures:
         """Start one pod on each node, and some on other nodes of the cluster, and run all checks."""
         name = hosts[0].name
-        chosen = {
-            node.name: node
-            for node in _nodes_by_machine(context).values()
-            if node.metadata.uid not in _old_uids(context)
-        }
+        old = context.plan.wants.verify.before if context.plan.wants.verify else ()
+        chosen = {node.name: node for node in _nodes_by_machine(context).values() if node.metadata.uid not in old}
         if not chosen:
             return {}
         all_nodes = kube.nodes(context.kube)
@@ -69,10 +66,8 @@ class PoolNodesVerified:
         smoke_tests.clean_up(context)
         if _tests_all(context.plan) or not context.failed_nodes:
             return
-        nodes = {node.name: node for node in context.failed_nodes}
-        machines = {
-            instance: node.name for instance, node in _nodes_by_machine(context).items() if _is_among(nodes, node)
-        }
+        failed = {node.metadata.uid for node in context.failed_nodes}
+        machines = {key: node.name for key, node in _nodes_by_machine(context).items() if node.metadata.uid in failed}
         names = list(machines.values())
         if not names:
             return
@@ -85,26 +80,14 @@ class PoolNodesVerified:
             raise StepError("; ".join(f"{name}: {why}" for name, why in not_drained.items()))
         failures = REMOVE_INSTANCES.terminate(context, base.pool_of_plan(context), machines)
         count_nodes.report_terminated(context, set(names) - set(failures))
-        stale = [
-            node.name
-            for node in kube.nodes(context.kube, names)
-            if node.name not in failures and _is_among(nodes, node)
-        ]
-        context.kube.delete(resources.NODES, stale)
+        stale = [node.name for node in kube.nodes(context.kube, names) if node.metadata.uid in failed]
+        context.kube.delete(resources.NODES, [name for name in stale if name not in failures])
         if failures:
             raise StepError("; ".join(f"{name}: {why}" for name, why in failures.items()))
 
 
 def _tests_all(plan: PoolPlan) -> bool:
     return plan.wants.verify is not None and plan.wants.verify.which == "all"
-
-
-def _old_uids(context: CloudContext) -> Sequence[str]:
-    return context.plan.wants.verify.before if context.plan.wants.verify else ()
-
-
-def _is_among(known: Mapping[str, Node], node: Node) -> bool:
-    return node.name in known and known[node.name].metadata.uid == node.metadata.uid
 
 
 def _nodes_by_machine(context: CloudContext) -> dict[str, Node]:

@@ -40,7 +40,7 @@ CONNECT_MS, READ_MS = 10_000, 30_000
 _SKEW = timedelta(seconds=60)
 
 
-class WriteResponse(NamedTuple):
+class TaskResponse(NamedTuple):
     """ACK's response to a write."""
 
     task: str = ""
@@ -120,7 +120,7 @@ class AckCloud:
     def delete(self, pool: Pool) -> Operation:
         """Delete the pool with its machines."""
         started, force = self._clock.now(), {"force": "true"}
-        response = WriteResponse()
+        response = TaskResponse()
         if pool.state != "deleting":
             send = partial(self._write, "DeleteClusterNodepool", "DELETE", self._path(pool.id), query=force)
             try:
@@ -176,10 +176,8 @@ class AckCloud:
     def _progress_by_pool(self, operation: Operation) -> Progress:
         pool = next((each for each in self.pools() if operation.pool in {each.id, each.name}), None)
         if pool is None:
-            deleted = operation.change == "delete"
-            return (
-                Progress(state="done") if deleted else _failed(PoolError(message=f"there is no pool {operation.pool}"))
-            )
+            missing = PoolError(message=f"there is no pool {operation.pool}")
+            return Progress(state="done") if operation.change == "delete" else _failed(missing)
         if pool.state in {"changing", "deleting"} or operation.change == "delete":
             return Progress(state="running", message=pool.told)
         if operation.change == "set-autoscaling":
@@ -233,7 +231,7 @@ class AckCloud:
                 hint="remove nodes by their names, or set the expected number once in ACK's console",
             )
         if count == 0:
-            return self._operation("set-size", started, WriteResponse(), pool=pool.id, target=size)
+            return self._operation("set-size", started, TaskResponse(), pool=pool.id, target=size)
         if pool.id in self._ambiguous:
             raise AmbiguousError(
                 f"pool {pool.name}: the response to a request for more nodes was lost; it is not repeated",
@@ -280,7 +278,7 @@ class AckCloud:
                 return list({each.instance_id or each.node_name: each for each in found}.values())
             page += 1
 
-    def _modify(self, pool_id: str, body: Mapping[str, Any]) -> partial[WriteResponse]:
+    def _modify(self, pool_id: str, body: Mapping[str, Any]) -> partial[TaskResponse]:
         return partial(self._write, "ModifyClusterNodePool", "PUT", self._path(pool_id), body=body)
 
     def _path(self, pool_id: str = "") -> str:
@@ -295,7 +293,7 @@ class AckCloud:
         *,
         body: Mapping[str, Any] | None = None,
         query: Mapping[str, str] | None = None,
-    ) -> WriteResponse:
+    ) -> TaskResponse:
         params = Params(
             action=action,
             version=VERSION,
@@ -312,13 +310,13 @@ class AckCloud:
         )
         fields = response["body"] if isinstance(response["body"], dict) else {}
         request = fields.get("request_id") or fields.get("requestId") or response["headers"].get("x-acs-request-id")
-        return WriteResponse(fields.get("task_id") or "", fields.get("nodepool_id") or "", request or "")
+        return TaskResponse(fields.get("task_id") or "", fields.get("nodepool_id") or "", request or "")
 
     def _operation(
         self,
         change: Change,
         started: datetime,
-        response: WriteResponse,
+        response: TaskResponse,
         *,
         pool: str,
         target: int | None = None,

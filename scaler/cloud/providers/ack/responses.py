@@ -104,33 +104,29 @@ def created_at(response: Any) -> datetime | None:  # noqa: ANN401 - as above
 
 def progress_of(task: Any) -> Progress:  # noqa: ANN401 - as above
     """Return the progress of a task; one that succeeded without some of its machines is ``partial``."""
-    status_name = (task.state or "").lower()
-    if status_name not in _SUCCEEDED | _FAILED:
-        return Progress(
-            state="running", message=" ".join(filter(None, (task.task_type, status_name, task.current_stage)))
-        )
+    status = (task.state or "").lower()
+    if status not in _SUCCEEDED | _FAILED:
+        return Progress(state="running", message=" ".join(filter(None, (task.task_type, status, task.current_stage))))
     results = task.task_result or []
     refused = [each.data or "" for each in results if each.status == "failed"]
-    if status_name in _SUCCEEDED and not refused:
-        return Progress(state="done", message=status_name)
+    if status in _SUCCEEDED and not refused:
+        return Progress(state="done", message=status)
     code, message = (task.error.code or "", task.error.message or "") if task.error else ("", "")
-    error_events = [each for each in task.events or [] if (each.level or "").lower() == "error"]
-    pool_errors = [PoolError(code=each.reason or "", message=each.message or status_name) for each in error_events]
+    events = [each for each in task.events or [] if (each.level or "").lower() == "error"]
+    reasons = [PoolError(code=each.reason or "", message=each.message or status) for each in events]
     if message or code:
-        pool_errors.insert(0, PoolError(code=code, message=message or code))
-    pool_errors = pool_errors or [PoolError(message=f"the task {task.task_id} ended as {status_name}")]
+        reasons.insert(0, PoolError(code=code, message=message or code))
+    reasons = reasons or [PoolError(message=f"the task {task.task_id} ended as {status}")]
     by_machine = [
-        PoolError(
-            what=name, code=pool_errors[0].code, message=_message_about(name, error_events) or pool_errors[0].message
-        )
+        PoolError(what=name, code=reasons[0].code, message=_message_about(name, events) or reasons[0].message)
         for name in refused
     ]
-    partly = status_name in _SUCCEEDED or any(each.status == "success" for each in results)
+    partly = status in _SUCCEEDED or any(each.status == "success" for each in results)
     return Progress(
         state="partial" if partly else "failed",
-        message=status_name,
-        cause=errors.cause(pool_errors[0].code, pool_errors[0].message),
-        troubles=tuple(by_machine or pool_errors),
+        message=status,
+        cause=errors.cause(reasons[0].code, reasons[0].message),
+        troubles=tuple(by_machine or reasons),
     )
 
 

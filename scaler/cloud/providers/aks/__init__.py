@@ -177,12 +177,8 @@ class AksCloud:
         """
         pool = self.pool(operation.pool)
         if pool is None:
-            deleted = operation.change == "delete"
-            return (
-                Progress(state="done")
-                if deleted
-                else Progress(state="failed", message="the pool was deleted", cause="cloud")
-            )
+            failed = Progress(state="failed", message="the pool was deleted", cause="cloud")
+            return Progress(state="done") if operation.change == "delete" else failed
         if pool.state in {"changing", "deleting"}:
             return Progress(state="running", message=f"pool {pool.name} is {pool.told}")
         if operation.change == "remove-instances":

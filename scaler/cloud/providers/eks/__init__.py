@@ -44,10 +44,8 @@ class EksCloud:
 
     def pools(self) -> tuple[Pool, ...]:
         """Return all nodegroups, without those that are deleted while they are read."""
-        found = [nodegroup for name in self._api.names() if (nodegroup := self._api.nodegroup(name))]
-        return tuple(
-            self._pool(nodegroup, group) for nodegroup, group in zip(found, self._api.groups(found), strict=True)
-        )
+        found = [each for name in self._api.names() if (each := self._api.nodegroup(name))]
+        return tuple(self._pool(each, group) for each, group in zip(found, self._api.groups(found), strict=True))
 
     def pool(self, pool_id: str) -> Pool | None:
         """Return one nodegroup; None where there is none."""
