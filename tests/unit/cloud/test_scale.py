@@ -119,7 +119,7 @@ def test_the_cheapest_node_that_no_annotation_protects_leaves(session: FakeSessi
     for name, node in (("a", "web-2"), ("b", "web-2"), ("c", "web-3")):
         session.kube.add_pod(name, node, "ReplicaSet/web")
     assert leaving(session, "2", How()) == ["web-3"]
-    with pytest.raises(PreflightError, match="3 workers are to be removed, and only 2 can be"):
+    with pytest.raises(PreflightError, match="only 2 of the requested 3 workers can be removed"):
         planned(session, "0", How())
     data = pool_outcome.data(planned(session, "0", How(partial_shrink=True)), None)
     assert (list(data["chosen"]), data["short"], list(data["passed_over"])) == (["web-3", "web-2"], 1, ["web-1"])
