@@ -110,7 +110,7 @@ def test_the_documented_alerts_select_labels_that_prometheus_keeps() -> None:
     health = Health(etcd_well=True, certificates=(CertificateExpiry(host="m1", what="ca", days=3),))
     samples = parsed(text("prod", {"night-down": record("night-down", health=health, last_success=BEGAN)}))
     labels = {name: dict(pairs).keys() - {"job", "instance"} for name, pairs in samples}
-    page = Path(assets.page("how-to/run-jobs-at-night.md")).read_text(encoding="utf-8").partition("## Alerts")[2]
+    page = Path(assets.page("how-to/schedule-jobs.md")).read_text(encoding="utf-8").partition("## Alerts")[2]
     assert "absent(scaler_job_last_success_timestamp_seconds" in page
     for metric, selector in re.findall(r"(scaler_\w+)(\{.*?\})?", page):
         assert set(re.findall(r"(\w+)[=!]", selector)) <= labels[metric]
