@@ -259,11 +259,12 @@ def _phases(plan: AnyPlan) -> Iterator[str]:
         # The wait for etcd after a removal is no phase of its own.
         if words and [spec.step for spec in specs] != ["etcd_steady"]:
             phases.setdefault((leaves, phase, words), []).extend(name for spec in specs for name in spec.hosts)
+    planned = {name for spec in plan.steps for name in spec.hosts}
     batches = {spec.hosts for spec in plan.steps if spec.step == plan.steps[-1].step}
     batched = len(batches) > 1 and not plan.joins
     yield f"Phases, for {_count(max(map(len, batches)), 'host')} at a time:" if batched else "Phases:"
     for number, ((_, phase, words), names) in enumerate(phases.items(), 1):
-        only = f" ({_names(names)})" if len(set(names)) < len(plan.hosts) else ""
+        only = f" ({_names(names)})" if set(names) != planned else ""
         yield f"{number:3}. {phase}{only}: {', '.join(words)}"
 
 
@@ -325,10 +326,10 @@ def _control_plane_changes(
 def _node_changes(
     plan: Plan, hosts_of: Mapping[str, list[str]], cluster: Cluster
 ) -> Iterator[tuple[Sequence[str], str]]:
-    for step, verb in (("entries_added", "add"), ("entries_removed", "delete")):
+    for step, verb, where in (("entries_added", "add", "to"), ("entries_removed", "delete", "from")):
         if plan.entries and step in hosts_of:
             nodes = _names(hosts_of[step])
-            yield plan.entries.names_on, f"{verb} {nodes} in /etc/hosts"
+            yield plan.entries.names_on, f"{verb} {nodes} {where} /etc/hosts"
             yield plan.entries.routes_on, f"{verb} the route to the pods of {nodes}, also in {plan.entries.file}"
     resets = dict[str, list[str]]()
     for name in hosts_of.get("hosts_wiped", ()):

@@ -5,6 +5,8 @@ from __future__ import annotations
 import io
 import json
 import sys
+from datetime import date
+from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -18,7 +20,8 @@ from scaler.cloud import recipes
 from scaler.model.base import Detail
 from scaler.model.clouds import MANAGED, CloudCluster
 from scaler.model.pools import Autoscaling, Pool, PoolSpec
-from scaler.plan.plan import Drain, Entries, Plan, StepSpec
+from scaler.model.worker_model import WorkerModel
+from scaler.plan.plan import Drain, Entries, FromModel, Plan, StepSpec
 from scaler.plan.pods import Fate, Leaving
 from scaler.plan.pool_plan import Machine
 from tests.fakes.control_plane import FakeControlPlane
@@ -147,6 +150,35 @@ def test_names_routes_and_deleted_credentials_are_changes_on_existing_hosts(show
     assert "/etc/hosts" in line_with(output, "m1:")
     assert "/etc/routes" in line_with(output, "m1, w1:")
     assert "/root/.kube/config" in output
+
+
+def test_a_worker_of_an_adopted_cluster_has_the_expiry_of_its_certificates(shown: Show) -> None:
+    model = WorkerModel.model_construct(kubelet=SimpleNamespace(serving=True), kube_proxy=None)  # type: ignore[call-arg, arg-type]
+    names = "nodes_registered certificates_issued entries_added model_installed kubelet_joined join_verified"
+    plan = Plan(
+        change="add-node",
+        cluster="prod",
+        hosts=(host("n3", 33),),
+        steps=tuple(StepSpec(step=s, hosts=("n3",)) for s in (*names.split(), "nodes_opened", "inventory_written")),
+        entries=Entries(names_on=("m1",), routes_on=("m1", "w1"), file="/etc/systemd/system/node-routes.service"),
+    ).model_copy(update={"from_model": FromModel.model_construct(model=model, expires=date(2027, 12, 25))})
+    output = shown(plan, cluster())
+    assert "2027-12-25" in line_with(output, "note:")
+    assert line_with(output, "m1:") == "  m1: add n3 to /etc/hosts"
+    assert steps.find("nodes_opened").title in line_with(output, "Rollback:")
+
+
+def test_init_changes_no_existing_host_and_is_not_rolled_back(shown: Show) -> None:
+    known = cluster()
+    specs = ("pki_made", "master_installed", "balancers_updated", "api_answers", "cluster_objects", "nodes_registered")
+    hosts = (*known.masters, *known.loadbalancers)
+    own = tuple(StepSpec(step=step, hosts=("m1",)) for step in specs)
+    output = shown(
+        Plan(change="init", cluster="prod", hosts=hosts, steps=own, makes="masters", on_failure="stop"), known
+    )
+    assert "masters 0 → 1" in output
+    assert "existing hosts" not in output
+    assert line_with(output, "Rollback:").startswith("Rollback: none")
 
 
 def test_a_permanently_lost_host_is_not_reset(shown: Show) -> None:
