@@ -13,7 +13,7 @@ from scaler.gateways.local.files import sha256
 from scaler.gateways.local.releases import RELEASES
 from scaler.gateways.local.store import Binary, Store, add_digests, read_manifest
 from scaler.gateways.parallel import run_each
-from scaler.steps.base import needed_binaries
+from scaler.install.binaries import needed_binaries
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
