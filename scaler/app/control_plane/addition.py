@@ -157,7 +157,7 @@ def _inspect_cluster(
             endpoints=endpoints,
             becomes=becomes,
             existing=lambda: network,
-            model=build.node_source and build.node_source.model,
+            model=build.node_source.model if build.node_source else None,
             leftovers=build.leftovers,
         )
     # On a host that already is a voting member or a backend, the components are expected to run.
