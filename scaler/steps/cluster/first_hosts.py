@@ -5,7 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.gateways.clock import wait_while
-from scaler.steps.base import Irreversible, etcd_binaries, master_binaries, roles_of
+from scaler.install.binaries import etcd_binaries, master_binaries
+from scaler.install.workers import roles_of
+from scaler.steps.base import Irreversible
 from scaler.steps.control_plane.place_files import place
 from scaler.steps.etcd.health import client_url
 

@@ -10,6 +10,7 @@ from scaler.errors import InputError
 from scaler.gateways.ansible.templates import render
 from scaler.gateways.kube import kubeconfig
 from scaler.gateways.local.files import write_atomically
+from scaler.install.credentials import AUTHORITIES, must_be_private, read_pair, render_kubeconfig
 from scaler.pki import bundles
 from scaler.pki.certificates import (
     CLIENT,
@@ -20,13 +21,11 @@ from scaler.pki.certificates import (
     new_ca,
     new_service_account_key,
     public_key,
-    signing_certificate,
 )
 from scaler.steps.base import Irreversible
-from scaler.steps.control_plane.master_credentials import AUTHORITIES, read_pair, render_kubeconfig
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Sequence
+    from collections.abc import Iterator, Sequence
     from pathlib import Path
 
     from scaler.model.inventory import Host, Settings
@@ -46,22 +45,6 @@ def for_node(settings: Settings, *, master: bool) -> bytes:
         # Workers need no pki_dir, and the user of a job may not be allowed to read it.
         return given
     return own if master or set(bundles.certificates(given)) < set(bundles.certificates(own)) else given
-
-
-def must_be_trusted(settings: Settings, masters: Iterable[Host]) -> None:
-    """Raise InputError if the administrator's kubeconfig would not trust the API servers of the new ``masters``."""
-    pki = settings.pki_dir
-    if all((pki / "hosts" / host.name / "apiserver.crt").exists() for host in masters):
-        return
-    signer = signing_certificate(read_pair(pki, "ca"))
-    trusted = bundles.certificates(kubeconfig.read(settings.admin_kubeconfig).ca)
-    if trusted and not any(ca.public_key() == signer.public_key() for ca in trusted):
-        subject = signer.subject.rfc4514_string()
-        raise InputError(
-            f"{pki}/ca.key belongs to {subject}, which {settings.admin_kubeconfig} does not trust",
-            hint=f"give that kubeconfig and all nodes the certificates in {pki}/ca.crt first, or put the key of the CA "
-            "that they trust into ca.key; nothing was changed",
-        )
 
 
 def warnings(settings: Settings) -> Iterator[str]:
@@ -118,14 +101,6 @@ class CreatePki(Irreversible):
                 settings.admin_kubeconfig, render_kubeconfig(context.cluster, "admin", admin, server), mode=0o600
             )
         return {}
-
-
-def must_be_private(path: Path) -> None:
-    """Refuse a private key that other users can read."""
-    if path.stat().st_mode & 0o077:
-        raise InputError(
-            f"{path} can be read by others (mode {path.stat().st_mode & 0o777:04o})", hint=f"chmod 600 {path}"
-        )
 
 
 def _must_exist(path: Path) -> None:

@@ -80,7 +80,7 @@ class AddLearner:
             context.asked_for.add(url)
             context.own_members.add(member.id)
             context.note({"member": member.hex, "peer_url": url})
-            name = context.reference.part(etcd=True).member_name(host) if context.reference else host.name
+            name = context.installer.masters.member_name(host)
             context.initial_cluster[host.name] = initial_cluster(context.etcd.members(), name, url)
         return {}
 

@@ -20,10 +20,9 @@ from scaler.app.workers import add as add_node
 from scaler.engine import history
 from scaler.errors import StepError
 from scaler.plan.plan import Drain
-from scaler.plan.recipes.add_master import MEMBER, REHEARSAL, SERVICE
 from scaler.verify.objects import verification_namespace
 from tests.fakes import context
-from tests.fakes.control_plane import APISERVER, CONTROLLERS, FakeControlPlane
+from tests.fakes.control_plane import APISERVER, CONTROLLERS, MEMBER, REHEARSAL, SERVICE, FakeControlPlane
 from tests.fakes.session import FakeSession, session
 from tests.unit.engine.test_resume import KilledError
 from tests.unit.engine.test_rollback import breaks

@@ -10,9 +10,8 @@ from scaler import steps
 from scaler.app.control_plane import add as add_master
 from scaler.engine.journal import facts
 from scaler.errors import StepError
-from scaler.plan.recipes.add_master import END, MEMBER, REHEARSAL, SERVICE
 from scaler.plan.recipes.add_node import STEPS
-from tests.fakes.control_plane import FakeControlPlane
+from tests.fakes.control_plane import END, MEMBER, REHEARSAL, SERVICE, FakeControlPlane
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
