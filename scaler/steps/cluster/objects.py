@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import yaml
 
@@ -11,8 +11,8 @@ from scaler.gateways.ansible.templates import render
 from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import manifests
 from scaler.install.binaries import kubectl_binary
+from scaler.install.workers import bootstrap_binding, renewal_binding, role_binding
 from scaler.steps.base import Irreversible
-from scaler.steps.workers.issue_credentials import binding
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -38,29 +38,15 @@ class CreateClusterObjects(Irreversible):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Apply the ClusterRoleBindings, and CoreDNS if the inventory has its image."""
         del hosts
-        kubelet_api = _bind("scaler:kubelet-api", "system:kubelet-api-admin", "User", "kube-apiserver-kubelet-client")
-        context.kube.apply([binding(), renewal_binding(), kubelet_api])
+        kubelet_api = role_binding(
+            "scaler:kubelet-api", "system:kubelet-api-admin", "User", "kube-apiserver-kubelet-client"
+        )
+        context.kube.apply([bootstrap_binding(), renewal_binding(), kubelet_api])
         settings = context.cluster.settings
         if settings.coredns_image:
             manifest = render("coredns/coredns.yaml.j2", **settings.model_dump(mode="json"))
             context.kube.apply(yaml.safe_load_all(manifest))
         return {}
-
-
-def renewal_binding() -> dict[str, Any]:
-    """Return the ClusterRoleBinding that lets each kubelet renew its own client certificate."""
-    role = "system:certificates.k8s.io:certificatesigningrequests:selfnodeclient"
-    return _bind("scaler:node-certificate-renewal", role, "Group", "system:nodes")
-
-
-def _bind(name: str, role: str, kind: str, subject: str) -> dict[str, Any]:
-    group = "rbac.authorization.k8s.io"
-    return {
-        **binding(),
-        "metadata": {"name": name},
-        "roleRef": {"apiGroup": group, "kind": "ClusterRole", "name": role},
-        "subjects": [{"apiGroup": group, "kind": kind, "name": subject}],
-    }
 
 
 CREATE_CLUSTER_OBJECTS = CreateClusterObjects()

@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import InputError
 from scaler.gateways.ansible.templates import render
-from scaler.gateways.kube import kubeconfig
 from scaler.gateways.local.files import write_atomically
 from scaler.install.credentials import AUTHORITIES, must_be_private, read_pair, render_kubeconfig
 from scaler.pki import bundles
@@ -31,20 +30,6 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host, Settings
     from scaler.plan.plan import Plan
     from scaler.steps.base import Failures, StepContext
-
-
-def for_node(settings: Settings, *, master: bool) -> bytes:
-    """Return the ca.crt of a node with scaler's own files; a master's API server reads the same file.
-
-    During a rotation, the kubeconfig may not have the second CA yet.
-    """
-    path, given = settings.pki_dir / "ca.crt", kubeconfig.read(settings.admin_kubeconfig).ca
-    try:
-        own = bundles.read(path)
-    except OSError:
-        # Workers need no pki_dir, and the user of a job may not be allowed to read it.
-        return given
-    return own if master or set(bundles.certificates(given)) < set(bundles.certificates(own)) else given
 
 
 def warnings(settings: Settings) -> Iterator[str]:

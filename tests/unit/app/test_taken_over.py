@@ -25,7 +25,7 @@ from tests.fakes import context
 from tests.fakes.control_plane import APISERVER, CONTROLLERS, MEMBER, REHEARSAL, SERVICE, FakeControlPlane
 from tests.fakes.session import FakeSession, session
 from tests.unit.engine.test_resume import KilledError
-from tests.unit.engine.test_rollback import breaks
+from tests.unit.engine.test_rollback import break_step
 
 if TYPE_CHECKING:
     from scaler.app.runs.rollback import Prepared
@@ -104,7 +104,7 @@ def killed(live: FakeSession, plan: Plan, step: str, host: str) -> Run:
 def failed(live: FakeSession, plan: Plan, monkeypatch: pytest.MonkeyPatch, step: str, host: str) -> Outcome:
     live.clock.sleep(1)
     with monkeypatch.context() as broken:
-        breaks(broken, step, host, done=False)
+        break_step(broken, step, host, done=False)
         return live.run(plan, [])
 
 
@@ -274,7 +274,7 @@ def test_files_of_a_rolled_back_run_do_not_belong_to_the_next_one(live: FakeSess
 
 def test_tokens_and_namespaces_of_all_runs_are_deleted(live: FakeSession) -> None:
     first = killed(live, workers(live, "n1"), "worker_installed", "n1")
-    live.fakes.kube.create([{"kind": "Namespace", "metadata": {"name": verification_namespace(first.name)}}])
+    live.fakes.kube.add("Namespace", verification_namespace(first.name))
     second = killed(live, resuming(live), "worker_installed", "n1")
     assert len(live.fakes.kube.of("Secret")) == 1
     rolled_back(live, second)

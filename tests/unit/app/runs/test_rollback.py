@@ -159,7 +159,7 @@ def test_only_the_bootstrap_token_of_the_run_is_deleted(live: FakeSession) -> No
 def test_the_objects_of_its_smoke_tests_are_deleted(live: FakeSession) -> None:
     run = killed(live, 5, "n1")
     namespace = verification_namespace(run.name)
-    live.fakes.kube.create([{"kind": "Namespace", "metadata": {"name": namespace}}])
+    live.fakes.kube.add("Namespace", namespace)
     rolled_back(live, run)
     assert namespace not in live.fakes.kube.of("Namespace")
 

@@ -569,7 +569,7 @@ def as_ini(place: Path, more: str, encoding: str = "utf-8") -> Path:
     ],
 )
 def test_two_values_in_an_ini_file_are_refused(place: Path, lines: str, message: str) -> None:
-    assert f"hosts.ini:{message} than at {place}/hosts.ini:" in refused(as_ini(place, f"[workers]\n{lines}"))
+    assert f"hosts.ini:{message} at {place}/hosts.ini:" in refused(as_ini(place, f"[workers]\n{lines}"))
 
 
 def test_two_addresses_in_different_groups_or_files_are_refused(place: Path) -> None:
