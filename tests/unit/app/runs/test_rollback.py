@@ -149,9 +149,7 @@ def test_a_host_that_cannot_be_reset_stays_and_is_reported(live: FakeSession) ->
 
 def test_only_the_bootstrap_token_of_the_run_is_deleted(live: FakeSession) -> None:
     run = killed(live, 2, "n1")
-    live.fakes.kube.create(
-        [{"kind": "Secret", "metadata": {"name": "bootstrap-token-zzzzzz", "namespace": "kube-system"}}]
-    )
+    live.fakes.kube.add("Secret", "bootstrap-token-zzzzzz", "kube-system")
     rolled_back(live, run)
     assert set(live.fakes.kube.of("Secret")) == {"bootstrap-token-zzzzzz"}
 
