@@ -169,7 +169,8 @@ def test_a_fault_is_found_by_its_check_with_its_reason(check: str, fault: dict[s
 
 
 def test_every_check_has_a_fault_that_it_finds() -> None:
-    assert {check.name for check in found("scaler.preflight", "CHECK").values()} == {check for check, _, _ in FAULTS}
+    names = [check.name for checks in found("scaler.preflight", "CHECKS").values() for check in checks]
+    assert sorted(names) == sorted({check for check, _, _ in FAULTS})
 
 
 @pytest.mark.parametrize(("offset", "warnings"), [(0.5, 0), (0.7, 1), (1.9, 1), (2.0, 1)])
