@@ -160,16 +160,19 @@ def _balancer(balancer: BalancerSeen) -> Iterator[Problem]:
         return
     if not any(backend.up for backend in balancer.backends):
         why = ", ".join(f"{b.name} ({b.told})" if b.told else b.name for b in balancer.backends)
+        silent = balancer.backends and all(backend.no_answer for backend in balancer.backends)
+        state = "gets no answer from any master" if silent else "has no master that is up"
         yield Problem(
-            message=f"load balancer {balancer.name} has no master that is up{': ' if why else ''}{why}",
+            message=f"load balancer {balancer.name} {state}{': ' if why else ''}{why}",
             next="see why the masters are not ready, or why this host does not reach their port 6443",
         )
         return
     for backend in balancer.backends:
         if not backend.up:
             why = f": {backend.told}" if backend.told else ""
+            state = "gives no answer" if backend.no_answer else "is down"
             yield Problem(
-                message=f"load balancer {balancer.name}: {backend.name} is down{why}",
+                message=f"load balancer {balancer.name}: {backend.name} {state}{why}",
                 next=f"see whether {backend.name} is ready, then whether {balancer.name} reaches its port 6443",
             )
 

@@ -185,7 +185,9 @@ def _balancer(
     if isinstance(serving, ScalerError):
         return BalancerSeen(name=balancer.name, why=serving.message, vip=held)
     names = {master.address: master.name for master in cluster.masters}
-    seen = [BackendSeen(name=names.get(b.address, b.address), up=b.up, told=b.told) for b in serving]
+    seen = [
+        BackendSeen(name=names.get(b.address, b.address), up=b.up, told=b.told, no_answer=b.no_answer) for b in serving
+    ]
     return BalancerSeen(name=balancer.name, backends=tuple(seen), vip=held)
 
 

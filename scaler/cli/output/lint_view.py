@@ -47,8 +47,8 @@ def _lines(report: LintReport) -> Iterator[Text]:
                 yield from _finding(report, finding)
     for host, why in report.away.items():
         yield Text.assemble((f"{host} ", "bold"), (f"not read: {for_cluster(why)}", "yellow"))
-    components = sum(map(len, report.judged.values()))
-    yield Text(f"{_count(components, 'component')}, {_count(len(report.findings), 'finding')}")
+    checked = sum(map(len, report.judged.values()))
+    yield Text(f"{_count(checked, 'component')}, {_count(len(report.findings), 'finding')}")
 
 
 def _count(number: int, what: str) -> str:

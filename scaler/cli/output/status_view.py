@@ -178,7 +178,8 @@ def _backends(balancer: BalancerSeen) -> Text:
         return Text(f"not known: {balancer.why}", DOUBT)
     cell = Text()
     for backend in balancer.backends:
-        cell.append(f"{backend.name} {'up' if backend.up else 'down'}  ", GOOD if backend.up else BAD)
+        state = "up" if backend.up else "no answer" if backend.no_answer else "down"
+        cell.append(f"{backend.name} {state}  ", GOOD if backend.up else BAD)
     return cell if balancer.backends else Text("none", BAD)
 
 

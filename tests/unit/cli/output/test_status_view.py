@@ -118,3 +118,11 @@ def test_a_problem_comes_with_what_to_do_next() -> None:
 def test_markup_in_what_hosts_say_is_text() -> None:
     output = shown(status(unknown=(Unknown(what="host m1", why="[red]no[/red] [/]"),)))
     assert "[red]no[/red] [/]" in output
+
+
+def test_a_backend_that_does_not_answer_the_probe_is_not_called_down() -> None:
+    backends = (BackendSeen(name="m1", up=True), BackendSeen(name="m2", up=False, no_answer=True))
+    output = shown(status(balancers=(BalancerSeen(name="lb1", backends=backends),)))
+    assert "m2 no answer" in output
+    assert "m2 gives no answer" in output
+    assert "down" not in output
