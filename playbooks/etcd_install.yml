@@ -1,18 +1,18 @@
 ---
-- name: A host of etcd's own has its files and runs its member
+- name: Install the etcd member's files and start its service
   hosts: etcd:standby
   gather_facts: false
   any_errors_fatal: false
   tasks:
-    - name: Know the cluster
+    - name: Load the cluster's variables
       ansible.builtin.import_role:
         name: cluster
         tasks_from: own
-    - name: Know what etcd needs
+    - name: Load the variables of etcd
       ansible.builtin.import_role:
         name: etcd
         tasks_from: declare
-    - name: A host of etcd's own has its files and runs its member
+    - name: Install the etcd member's files and start its service
       scaler_bundle:
         store: "{{ scaler_store | default(binaries) }}"
         manifest: "{{ binaries_manifest | default(inventory_dir ~ '/binaries.sha256') }}"

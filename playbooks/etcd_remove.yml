@@ -1,13 +1,13 @@
 ---
-- name: A host is given back as it was before it became a member of etcd
+- name: Reset the etcd member
   hosts: etcd:standby
   gather_facts: false
   tasks:
-    - name: Know the cluster
+    - name: Load the cluster's variables
       ansible.builtin.import_role:
         name: cluster
         tasks_from: declare
-    - name: A host is given back as it was before it became a member of etcd
+    - name: Reset the etcd member
       scaler_bundle:
         state: absent
         claim: "{{ scaler_claim | default({}) }}"

@@ -1,26 +1,26 @@
 ---
-- name: A load balancer has its files and runs its units
+- name: Install the load balancer's files and start its services
   hosts: loadbalancers
   gather_facts: false
   any_errors_fatal: false
   tasks:
-    - name: Know the cluster
+    - name: Load the cluster's variables
       ansible.builtin.import_role:
         name: cluster
         tasks_from: own
-    - name: Know what haproxy needs
+    - name: Load the variables of haproxy
       ansible.builtin.import_role:
         name: haproxy
         tasks_from: declare
-    - name: Know what nginx needs
+    - name: Load the variables of nginx
       ansible.builtin.import_role:
         name: nginx
         tasks_from: declare
-    - name: Know what keepalived needs
+    - name: Load the variables of keepalived
       ansible.builtin.import_role:
         name: keepalived
         tasks_from: declare
-    - name: A load balancer has its files and runs its units
+    - name: Install the load balancer's files and start its services
       scaler_bundle:
         store: "{{ scaler_store | default(binaries) }}"
         manifest: "{{ binaries_manifest | default(inventory_dir ~ '/binaries.sha256') }}"

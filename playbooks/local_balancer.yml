@@ -1,18 +1,18 @@
 ---
-- name: A worker balances the API servers for itself
+- name: Install the worker's load balancer
   hosts: workers
   gather_facts: false
   any_errors_fatal: false
   tasks:
-    - name: Know the cluster
+    - name: Load the cluster's variables
       ansible.builtin.import_role:
         name: cluster
         tasks_from: own
-    - name: Know what kube_lb needs
+    - name: Load the variables of kube_lb
       ansible.builtin.import_role:
         name: kube_lb
         tasks_from: declare
-    - name: A worker balances the API servers for itself
+    - name: Install the worker's load balancer
       scaler_bundle:
         store: "{{ scaler_store | default(binaries) }}"
         manifest: "{{ binaries_manifest | default(inventory_dir ~ '/binaries.sha256') }}"

@@ -1,14 +1,14 @@
 ---
 # scaler sets scaler_model for each host: the reference's files for it, and its new certificates.
-- name: A master or etcd member has what its reference has
+- name: Install the master or etcd member from its reference
   hosts: masters:etcd
   gather_facts: false
   tasks:
-    - name: Know the cluster
+    - name: Load the cluster's variables
       ansible.builtin.import_role:
         name: cluster
         tasks_from: declare
-    - name: A master or etcd member has what its reference has
+    - name: Install the master or etcd member from its reference
       scaler_bundle:
         store: "{{ scaler_model.store }}"
         receipt: "/var/lib/scaler/{{ scaler_receipt }}.json"

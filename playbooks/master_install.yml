@@ -1,30 +1,30 @@
 ---
-- name: A master has its files and runs its units
+- name: Install the master's files and start its services
   hosts: masters:standby
   gather_facts: false
   any_errors_fatal: false
   tasks:
-    - name: Know the cluster
+    - name: Load the cluster's variables
       ansible.builtin.import_role:
         name: cluster
         tasks_from: own
-    - name: Know what etcd needs
+    - name: Load the variables of etcd
       ansible.builtin.import_role:
         name: etcd
         tasks_from: declare
-    - name: Know what kube_apiserver needs
+    - name: Load the variables of kube_apiserver
       ansible.builtin.import_role:
         name: kube_apiserver
         tasks_from: declare
-    - name: Know what kube_controller_manager needs
+    - name: Load the variables of kube_controller_manager
       ansible.builtin.import_role:
         name: kube_controller_manager
         tasks_from: declare
-    - name: Know what kube_scheduler needs
+    - name: Load the variables of kube_scheduler
       ansible.builtin.import_role:
         name: kube_scheduler
         tasks_from: declare
-    - name: A master has its files and runs its units
+    - name: Install the master's files and start its services
       scaler_bundle:
         store: "{{ scaler_store | default(binaries) }}"
         manifest: "{{ binaries_manifest | default(inventory_dir ~ '/binaries.sha256') }}"

@@ -1,13 +1,13 @@
 ---
-- name: A host is given back as it was before it became a master
+- name: Reset the master
   hosts: masters:standby
   gather_facts: false
   tasks:
-    - name: Know the cluster
+    - name: Load the cluster's variables
       ansible.builtin.import_role:
         name: cluster
         tasks_from: declare
-    - name: A host is given back as it was before it became a master
+    - name: Reset the master
       scaler_bundle:
         state: absent
         claim: "{{ scaler_claim | default({}) }}"
@@ -16,7 +16,7 @@
         wipe: "{{ _filled.master }}"
     # The previous task has removed the API server's list with the master's files. Restoring its former version from
     # this receipt would start the API server again.
-    - name: What was written when the API server's list changed is forgotten
+    - name: Delete the records of changes to --etcd-servers
       scaler_command:
         argv: [rm, -rf, "{{ item }}"]
         unless: [test, "!", -e, "{{ item }}"]

@@ -1,53 +1,53 @@
 ---
-- name: A host has in its cache what it needs to become a worker
+- name: Copy the worker's binaries and images to the host's cache
   hosts: workers:standby
   gather_facts: false
   any_errors_fatal: false
   tasks:
-    - name: Know the cluster
+    - name: Load the cluster's variables
       ansible.builtin.import_role:
         name: cluster
         tasks_from: declare
-    - name: Know what host needs
+    - name: Load the variables of host
       ansible.builtin.import_role:
         name: host
         tasks_from: declare
-    - name: Know what containerd needs
+    - name: Load the variables of containerd
       ansible.builtin.import_role:
         name: containerd
         tasks_from: declare
-    - name: Know what images needs
+    - name: Load the variables of images
       ansible.builtin.import_role:
         name: images
         tasks_from: declare
-    - name: Know what cni_plugins needs
+    - name: Load the variables of cni_plugins
       ansible.builtin.import_role:
         name: cni_plugins
         tasks_from: declare
-    - name: Know what routed needs
+    - name: Load the variables of routed
       ansible.builtin.import_role:
         name: routed
         tasks_from: declare
-    - name: Know what bird needs
+    - name: Load the variables of bird
       ansible.builtin.import_role:
         name: bird
         tasks_from: declare
-    - name: Know what kube_lb needs
+    - name: Load the variables of kube_lb
       ansible.builtin.import_role:
         name: kube_lb
         tasks_from: declare
-    - name: Know what kubelet needs
+    - name: Load the variables of kubelet
       ansible.builtin.import_role:
         name: kubelet
         tasks_from: declare
-    - name: Know what kube_proxy needs
+    - name: Load the variables of kube_proxy
       ansible.builtin.import_role:
         name: kube_proxy
         tasks_from: declare
-    - name: The container runtime is there
+    - name: Install the container runtime
       ansible.builtin.import_role:
         name: prefetch
-    - name: A host has in its cache what it needs to become a worker
+    - name: Copy the worker's binaries and images to the host's cache
       scaler_bundle:
         state: cached
         store: "{{ scaler_store | default(binaries) }}"

@@ -1,14 +1,14 @@
 ---
 # scaler sets scaler_model for each host: the model's files for it, and its new credentials.
-- name: A worker has what the reference node has
+- name: Install the worker from the worker model
   hosts: workers:standby
   gather_facts: false
   tasks:
-    - name: Know the cluster
+    - name: Load the cluster's variables
       ansible.builtin.import_role:
         name: cluster
         tasks_from: declare
-    - name: A worker has what the reference node has
+    - name: Install the worker from the worker model
       scaler_bundle:
         state: "{{ scaler_model.state | default('present') }}"
         store: "{{ scaler_model.store }}"
@@ -26,7 +26,7 @@
       scaler_command:
         argv: [systemctl, try-restart, systemd-journald.service]
       when: scaler_model.restart_journal | default(false) and _worker_bundle is changed
-    - name: The container runtime has the reference node's images
+    - name: Import the reference node's images
       scaler_command:
         argv: ["{{ scaler_model.ctr }}", --namespace, k8s.io, images, import, "{{ item }}"]
       loop: "{{ scaler_model.images | default([]) }}"

@@ -1,5 +1,5 @@
 ---
-- name: A worker has its files and runs its units
+- name: Install the worker's files and start its services
   hosts: workers:standby
   gather_facts: false
   any_errors_fatal: false
@@ -8,47 +8,47 @@
       ansible.builtin.fail:
         msg: The workers of this cluster are built from {{ worker_model }}. Use scaler add-node.
       when: worker_model | default('', true) | length > 0
-    - name: Know the cluster
+    - name: Load the cluster's variables
       ansible.builtin.import_role:
         name: cluster
         tasks_from: declare
-    - name: Know what host needs
+    - name: Load the variables of host
       ansible.builtin.import_role:
         name: host
         tasks_from: declare
-    - name: Know what containerd needs
+    - name: Load the variables of containerd
       ansible.builtin.import_role:
         name: containerd
         tasks_from: declare
-    - name: Know what images needs
+    - name: Load the variables of images
       ansible.builtin.import_role:
         name: images
         tasks_from: declare
-    - name: Know what cni_plugins needs
+    - name: Load the variables of cni_plugins
       ansible.builtin.import_role:
         name: cni_plugins
         tasks_from: declare
-    - name: Know what routed needs
+    - name: Load the variables of routed
       ansible.builtin.import_role:
         name: routed
         tasks_from: declare
-    - name: Know what bird needs
+    - name: Load the variables of bird
       ansible.builtin.import_role:
         name: bird
         tasks_from: declare
-    - name: Know what kube_lb needs
+    - name: Load the variables of kube_lb
       ansible.builtin.import_role:
         name: kube_lb
         tasks_from: declare
-    - name: Know what kubelet needs
+    - name: Load the variables of kubelet
       ansible.builtin.import_role:
         name: kubelet
         tasks_from: declare
-    - name: Know what kube_proxy needs
+    - name: Load the variables of kube_proxy
       ansible.builtin.import_role:
         name: kube_proxy
         tasks_from: declare
-    - name: A worker has its files and runs its units
+    - name: Install the worker's files and start its services
       scaler_bundle:
         store: "{{ scaler_store | default(binaries) }}"
         manifest: "{{ binaries_manifest | default(inventory_dir ~ '/binaries.sha256') }}"

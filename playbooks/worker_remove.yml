@@ -1,18 +1,18 @@
 ---
-- name: A host is given back as it was before it became a worker
+- name: Reset the worker
   hosts: workers:standby
   gather_facts: false
   tasks:
-    - name: Know the cluster
+    - name: Load the cluster's variables
       ansible.builtin.import_role:
         name: cluster
         tasks_from: declare
     # This task must be the first: the files that the load balancer replaced belong to the worker.
-    - name: A balancer that came to the host later is taken back
+    - name: Remove a load balancer that was installed later
       scaler_bundle:
         state: absent
         receipt: /var/lib/scaler/local-balancer.json
-    - name: A host is given back as it was before it became a worker
+    - name: Reset the worker
       scaler_bundle:
         state: absent
         claim: "{{ scaler_claim | default({}) }}"
@@ -24,7 +24,7 @@
         filled_by_pods: "{{ _filled.network }}"
         networks: "{{ scaler_pod_networks | default([pod_cidr]) }}"
     # The host has no receipt, so scaler has searched for the parts of the node.
-    - name: A host that another installer set up is no node any more
+    - name: Reset a node that another installer set up
       scaler_detach:
         programs: "{{ scaler_detach.programs }}"
         runtime: "{{ scaler_detach.runtime }}"

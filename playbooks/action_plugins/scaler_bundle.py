@@ -119,7 +119,7 @@ class ActionModule(HostModule):
         return bool(self._low_level_execute_command(f"test -d {_CACHE}")["rc"] == 0)
 
     def _arrived(self, operation: str) -> None:
-        """Let the host forget the result; where it cannot be told, the next operation there does."""
+        """Let the host forget the result; if it cannot be reached, the next operation there does."""
         with contextlib.suppress(AnsibleConnectionFailure):
             self._low_level_execute_command(f"rm -f {shlex.quote(f'{_RESULTS}/{operation}.json')}")
 

@@ -49,7 +49,7 @@ author: scaler
 """
 
 EXAMPLES = r"""
-- name: A unit and its configuration are in place and run
+- name: Install a unit with its configuration and start it
   scaler_bundle:
     operation: x-1
     files:
@@ -155,10 +155,10 @@ def act(verb: str, name: str, seconds: float) -> str:
         return done.stderr.strip() or f"exit status {done.returncode}"
     end = time.monotonic() + seconds
     while time.monotonic() < end:
-        told = dict(line.split("=", 1) for line in systemctl("show", *STARTING, name).stdout.splitlines())
+        shown = dict(line.split("=", 1) for line in systemctl("show", *STARTING, name).stdout.splitlines())
         # A unit without a job is active or has failed, though systemd may start it again by itself.
-        if told.get("Job", "0") in {"", "0"}:
-            return "" if told["ActiveState"] == "active" else f"it is {told['ActiveState']} ({told['SubState']})"
+        if shown.get("Job", "0") in {"", "0"}:
+            return "" if shown["ActiveState"] == "active" else f"it is {shown['ActiveState']} ({shown['SubState']})"
         time.sleep(0.1)
     return ""
 
@@ -166,8 +166,8 @@ def act(verb: str, name: str, seconds: float) -> str:
 def states(units: List[Dict[str, Any]]) -> Dict[str, Tuple[bool, bool]]:
     """Return, by one question, of each unit whether it is active and whether it is enabled."""
     names = [unit["name"] for unit in units]
-    told = systemctl("show", "--property=ActiveState", "--property=UnitFileState", *names).stdout if names else ""
-    blocks = [dict(line.split("=", 1) for line in block.splitlines()) for block in told.strip().split("\n\n")]
+    shown = systemctl("show", "--property=ActiveState", "--property=UnitFileState", *names).stdout if names else ""
+    blocks = [dict(line.split("=", 1) for line in block.splitlines()) for block in shown.strip().split("\n\n")]
     return {
         name: (block.get("ActiveState") == "active", block.get("UnitFileState") == "enabled")
         for name, block in zip(names, blocks)
@@ -269,7 +269,7 @@ class Operation:
             os._exit(0)
 
     def end_the_unit(self) -> None:
-        """Have systemd forget the unit: in a container with cgroup v1 it is not told that nobody is left in it."""
+        """Have systemd forget the unit: in a container with cgroup v1 it is not notified that the cgroup is empty."""
         if self.unit:
             signal.signal(signal.SIGTERM, signal.SIG_IGN)
             systemctl("stop", "--no-block", self.unit)
@@ -330,7 +330,7 @@ class Bundle:
         if self.module.diff:
             answer["diff"] = [self.diff(file) for file in changed]
         if self.module.check_mode:
-            self.rehearse(changed)
+            self.validate_content(changed)
             self.module.exit_json(changed=bool(changed) or self.units_differ(names), **answer)
         if missing:
             self.module.exit_json(changed=False, **answer)
@@ -489,7 +489,7 @@ class Bundle:
             if file.get("check"):
                 self.must_be_taken(file, self.staged[file["dest"]])
 
-    def rehearse(self, changed: List[Dict[str, Any]]) -> None:
+    def validate_content(self, changed: List[Dict[str, Any]]) -> None:
         """Validate in check mode: each program looks at a copy that is removed again."""
         for file in changed:
             if file.get("check") and "content" in file:

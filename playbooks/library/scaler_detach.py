@@ -20,7 +20,7 @@ author: scaler
 """
 
 EXAMPLES = r"""
-- name: A host is no node any more
+- name: Reset a node
   scaler_detach:
     credentials: [/etc/kubernetes/kubelet.kubeconfig]
 """

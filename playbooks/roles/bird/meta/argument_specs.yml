@@ -1,5 +1,5 @@
 ---
 argument_specs:
   main:
-    short_description: Pods' routes are told over BGP
+    short_description: Distribute the pods' routes over BGP
     options: {}

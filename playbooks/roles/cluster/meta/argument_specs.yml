@@ -20,10 +20,10 @@ argument_specs:
         description: The CNI driver.
       cni_as_number:
         type: int
-        description: Number of the nodes' own autonomous system, where routes are told over BGP.
+        description: Number of the nodes' own autonomous system, where routes are distributed over BGP.
       cni_reflector:
         type: bool
-        description: Whether the node passes other nodes' routes on, where that is how they are told.
+        description: Whether the node is a BGP route reflector.
       cni_routing:
         type: str
         description: How routed nodes learn each other's routes; static, bgp-mesh or bgp-reflector.

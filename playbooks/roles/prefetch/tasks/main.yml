@@ -1,11 +1,11 @@
 ---
-- name: Know the cluster
+- name: Load the cluster's variables
   ansible.builtin.import_role:
     name: cluster
     tasks_from: declare
 
 # By the package manager's program: Ansible's modules need its bindings, which belong to the system's old Python.
-- name: The distribution's container runtime is installed
+- name: Install the distribution's container runtime
   scaler_command:
     argv: "{{ ['sh', '-c', _prefetch_install, 'install'] + prefetch_packages }}"
     unless: [containerd, --version]
