@@ -394,6 +394,10 @@ class FakeKube(Kube):
                 terms = wanted["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"]["nodeSelectorTerms"]
                 pod["spec"]["nodeName"] = self._scheduled(terms[0]["matchFields"])
             runs = bool(pod["spec"].get("nodeName")) and self.pod_starts(pod["spec"]["nodeName"])
+            if not runs and pod["metadata"].get("labels", {}).get("app") == "scaler-verify":
+                meta = {"name": pod["metadata"]["name"], "namespace": pod["metadata"]["namespace"]}
+                event = {"type": "Warning", "reason": "Failed", "message": "no such image", "involvedObject": meta}
+                self.objects["Event", meta["namespace"], meta["name"]] = {"kind": "Event", "metadata": meta, **event}
             pod["status"] = {
                 "phase": "Running" if runs else "Pending",
                 **({"podIP": f"10.244.9.{number + 1}"} if runs else {}),
