@@ -26,12 +26,12 @@ if TYPE_CHECKING:
 
 REFERENCE = Path(__file__).parents[2] / "docs" / "reference"
 DRAIN = {"--timeout", "--force", "--delete-emptydir-data", "--ignore-daemonsets", "--keep-cordon"}
-SHARED = {"--cluster", "--plan", "--yes", "--output", *DRAIN}
+SHARED = {"--cluster", "--plan", "--yes", "--verbose", "--output", *DRAIN}
 
 
 def _sections(page: str) -> dict[str, str]:
-    """Each heading of a page with the text below it."""
-    text = (REFERENCE / page).read_text(encoding="utf-8")
+    """Each heading of the pages that match a pattern, with the text below it."""
+    text = "\n".join(path.read_text(encoding="utf-8") for path in sorted(REFERENCE.glob(page)))
     parts = re.split(r"^#{1,4} (.+)$", text, flags=re.MULTILINE)
     return dict(zip(parts[1::2], parts[2::2], strict=True))
 
@@ -74,12 +74,12 @@ def _variables() -> set[str]:
 
 @pytest.mark.parametrize("command", sorted(COMMANDS))
 def test_every_command_has_its_heading_and_exit_codes(command: str) -> None:
-    assert "\nExit codes: " in _sections("commands.md")[f"`{command}`"]
+    assert "\nExit codes: " in _sections("commands-*.md")[f"`{command}`"]
 
 
 @pytest.mark.parametrize("command", sorted(COMMANDS))
 def test_every_option_of_a_command_is_explained(command: str) -> None:
-    section = _sections("commands.md")[f"`{command}`"]
+    section = _sections("commands-*.md")[f"`{command}`"]
     options = {flag for p in COMMANDS[command].params for flag in p.opts if flag.startswith("--")} - {"--help"}
     assert {flag for flag in options if f"`{flag}`" not in section} == set()
 
@@ -89,12 +89,12 @@ def test_every_shared_option_is_explained_once() -> None:
 
 
 def test_no_command_is_explained_that_does_not_exist() -> None:
-    headings = {heading.strip("`") for heading in _sections("commands.md") if heading != "Commands"}
+    headings = {heading.strip("`") for heading in _sections("commands-*.md") if not heading.startswith("Commands")}
     assert headings == set(COMMANDS)
 
 
 def test_every_verb_of_the_lab_is_explained() -> None:
-    verbs = re.findall(r"^\| `([a-z]+)(?:=SECONDS)?` \|", _sections("commands.md")["`scaler lab do`"], re.MULTILINE)
+    verbs = re.findall(r"^\| `([a-z]+)(?:=SECONDS)?` \|", _sections("commands-*.md")["`scaler lab do`"], re.MULTILINE)
     argument = next(p for p in COMMANDS["scaler lab do"].params if p.name == "verb")
     assert {verb for verb in verbs if verb not in argument.help} == set()
     assert len(verbs) == argument.help.count(",") + 1
@@ -106,7 +106,7 @@ def test_every_step_has_its_heading_and_undo() -> None:
     assert {heading for heading, text in sections.items() if heading != "Steps" and "\nUndo: " not in text} == set()
 
 
-def test_a_step_that_takes_something_back_says_so() -> None:
+def test_a_step_that_can_be_rolled_back_says_so() -> None:
     sections = _sections("steps.md")
     nothing = {name for name in set(steps.MODULES) if "\nUndo: none." in sections[f"`{name}`"]}
     assert nothing == {name for name in set(steps.MODULES) if isinstance(steps.find(name), Irreversible)}
@@ -114,18 +114,18 @@ def test_a_step_that_takes_something_back_says_so() -> None:
 
 @pytest.mark.parametrize("name", sorted(PREFLIGHT))
 def test_every_preflight_check_has_its_heading_and_remedy(name: str) -> None:
-    section = _sections("checks.md")[f"`{name}`"]
+    section = _sections("*-checks.md")[f"`{name}`"]
     assert re.findall(r"^(Checks|Refuses|Remedy): ", section, re.MULTILINE) == ["Checks", "Refuses", "Remedy"]
 
 
 @pytest.mark.parametrize("name", sorted(VERIFICATION))
 def test_every_join_check_has_its_heading_and_remedy(name: str) -> None:
-    section = _sections("checks.md")[f"`{name}`"]
+    section = _sections("*-checks.md")[f"`{name}`"]
     assert re.findall(r"^(Checks|Fails|Remedy): ", section, re.MULTILINE) == ["Checks", "Fails", "Remedy"]
 
 
 def test_no_check_is_explained_that_does_not_exist() -> None:
-    headings = {heading.strip("`") for heading in _sections("checks.md") if heading.startswith("`")}
+    headings = {heading.strip("`") for heading in _sections("*-checks.md") if heading.startswith("`")}
     assert headings == PREFLIGHT | VERIFICATION
 
 
@@ -151,7 +151,7 @@ def test_every_installer_is_described(name: str) -> None:
     assert f"| `{name}` |" in (REFERENCE.parent / "how-to" / "use-an-existing-cluster.md").read_text(encoding="utf-8")
 
 
-def test_every_kind_of_driver_is_looked_for_here() -> None:
+def test_every_kind_of_driver_is_covered_here() -> None:
     kinds = {module.name for module in pkgutil.iter_modules(drivers.__path__) if module.ispkg}
     assert kinds == {"cni", "installer", "lb"}
 

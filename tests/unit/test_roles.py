@@ -22,8 +22,10 @@ def defaults(role: str) -> dict[str, Any]:
 
 
 def options(role: str) -> dict[str, dict[str, Any]]:
-    told: dict[str, dict[str, Any]] = read(role, "meta/argument_specs.yml")["argument_specs"]["main"].get("options", {})
-    return told
+    declared: dict[str, dict[str, Any]] = read(role, "meta/argument_specs.yml")["argument_specs"]["main"].get(
+        "options", {}
+    )
+    return declared
 
 
 @pytest.mark.parametrize("role", ROLES)

@@ -1,4 +1,4 @@
-"""Titles, help, errors and the documentation are in the words of Kubernetes, etcd and systemd."""
+"""Output, documentation, Ansible tasks and test names are in the words of Kubernetes, etcd and systemd."""
 
 from __future__ import annotations
 
@@ -18,6 +18,7 @@ if TYPE_CHECKING:
 SOURCES = Path(scaler.__file__).parent
 ROOT = Path(__file__).parents[2]
 DOCS = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *sorted((ROOT / "docs").rglob("*.md"))]
+DOCS += sorted((ROOT / "changelog.d").glob("*.md"))
 COINED = re.compile(
     r"\b(told|living|anew|taken back|given back|stands? firm|made it|sold "
     r"out|unfit|rehears\w+|voters?)\b",
@@ -87,6 +88,19 @@ def test_no_coined_word_is_in_what_scaler_prints(path: Path) -> None:
 @pytest.mark.parametrize("page", DOCS, ids=lambda page: str(page.relative_to(ROOT)))
 def test_no_coined_word_is_in_the_documentation(page: Path) -> None:
     assert [f"{line}: {text}" for line, text in text_of(page) if COINED.search(PUBLIC.sub("", text))] == []
+
+
+def test_no_coined_word_is_in_a_playbook() -> None:
+    lines = [line for path in (ROOT / "playbooks").rglob("*.yml") for line in path.read_text("utf-8").splitlines()]
+    assert [line for line in lines if COINED.search(PUBLIC.sub("", line))] == []
+    # A task's name starts with what it does.
+    assert [line for line in lines if re.search(r"- name: (Know|An?|The|What) ", line)] == []
+
+
+def test_no_coined_word_is_in_the_name_of_a_test() -> None:
+    files = [path for path in (ROOT / "tests").rglob("test_*.py") if "released" not in path.parts]
+    names = [(path, name) for path in files for name in re.findall(r"def (test_\w+)", path.read_text("utf-8"))]
+    assert [f"{path.relative_to(ROOT)}::{name}" for path, name in names if COINED.search(name.replace("_", " "))] == []
 
 
 @pytest.mark.parametrize("name", TITLES)

@@ -15,12 +15,12 @@
   ansible.builtin.fail:
     msg: "{{ inventory_hostname }} is a node already"
   when: old_kubelet.stat.exists
-- name: Know the load balancer by name
+- name: Add the load balancer to /etc/hosts
   ansible.builtin.lineinfile:
     path: /etc/hosts
     line: "{{ api_endpoint | split(':') | first }} api.{{ cluster_name }}.local"
     unsafe_writes: true
-- name: Know the new nodes by name
+- name: Add the new nodes to /etc/hosts
   ansible.builtin.lineinfile:
     path: /etc/hosts
     regexp: "\\s{{ item }}$"
