@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from itertools import chain
 from typing import Any, Literal, NamedTuple, Protocol
 
+from scaler import assets
 from scaler.discovery import found
 from scaler.errors import InputError
 from scaler.gateways.kube import Kube
@@ -230,7 +231,8 @@ def chosen(only: Sequence[str] = (), skip: Sequence[str] = ()) -> tuple[Check, .
     wrong = [word for word in (*only, *skip) if word not in {*known, _GRPC.name}]
     if wrong:
         raise InputError(
-            f"there is no check {', '.join(wrong)}", hint=f"one of {', '.join(sorted(known))}; docs: reference/checks"
+            f"there is no check {', '.join(wrong)}",
+            hint=f"one of {', '.join(sorted(known))}; see {assets.page('reference/join-checks.md')}",
         )
 
     def named(check: Check, words: Sequence[str]) -> bool:

@@ -306,7 +306,7 @@ def test_the_autoscaler_logs_the_lines() -> None:
     server.worker._clients = server.worker._clients._replace(start=lambda _: process)
     server.worker.inspect()
     server.groups.increase("web", 1)
-    server.worker._work_on()
+    server.worker._work()
     assert f"add to [kube_node]: {N1}" in "".join(server.said)
 
 
