@@ -11,8 +11,8 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from scaler.errors import ScalerError, StepError
+from scaler.facts.running import ETCD
 from scaler.gateways.clock import wait_while
-from scaler.install.reference.master import ETCD
 from scaler.steps.base import Irreversible
 from scaler.steps.control_plane import inherited
 from scaler.steps.control_plane.place_files import ETCD_UNIT
