@@ -307,7 +307,7 @@ def test_the_autoscaler_logs_the_lines() -> None:
     server.worker.inspect()
     server.groups.increase("web", 1)
     server.worker._work()
-    assert f"add to [kube_node]: {N1}" in "".join(server.said)
+    assert f"add to [kube_node]: {N1}" in "".join(server.output)
 
 
 def test_the_units_of_jobs_may_write_the_file(
