@@ -14,11 +14,12 @@ from scaler.errors import ScalerError
 from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import AlreadyExistsError, ForbiddenError, KubeError, WebhookError, resources
 from scaler.model.verify_pods import RUN_LABEL
+from scaler.model.versions import reached
 from scaler.verify.manifests import APP, prefix_of
 from scaler.verify.objects import verification_namespace
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Iterator, Sequence
 
     from scaler.gateways.clock import Clock
     from scaler.gateways.kube import JsonObject, Kube
@@ -28,6 +29,8 @@ if TYPE_CHECKING:
 ACCOUNT_SECONDS = 45.0
 REFUSED_SECONDS = 5.0
 DELETE_SECONDS = 30.0
+# An earlier API server drops unknown fields instead of refusing them.
+_STRICT_SINCE = "1.25"
 HOLDER_ANNOTATION = "scaler/verified-by"
 _ENFORCE = "pod-security.kubernetes.io/enforce"
 _NAMESPACE = "test namespace"
@@ -149,10 +152,13 @@ class ScratchNamespace:
 
     def _submit(self, objects: Sequence[JsonObject], *, dry_run: bool = False) -> KubeError | None:
         """Create objects; return the first refusal. One that exists has passed admission."""
+        patched = bool(self.site.spec or self.site.container)
         for each in objects:
             try:
                 # The site's patches may have unknown fields.
-                self.kube.create([each], dry_run=dry_run, strict=bool(self.site.spec or self.site.container))
+                (stored,) = self.kube.create([each], dry_run=dry_run, strict=patched)
+                if patched and dry_run and each["kind"] == "Pod":
+                    self._refuse_dropped_fields(stored["spec"])
             except AlreadyExistsError:
                 continue
             except KubeError as e:
@@ -160,6 +166,12 @@ class ScratchNamespace:
                 if not (e.status == HTTPStatus.BAD_REQUEST and _NO_DRY_RUN in e.detail):
                     return e
         return None
+
+    def _refuse_dropped_fields(self, spec: JsonObject) -> None:
+        """Raise KubeError for a field of the site's patches that is missing in ``spec``, where the server is silent."""
+        dropped = [*_missing_keys(self.site.spec, spec), *_missing_keys(self.site.container, spec["containers"][0])]
+        if dropped and not reached(self.kube.version(), _STRICT_SINCE):
+            raise KubeError(f'unknown field "{dropped[0]}" in verify_pods')
 
     def _when_settled(self, request: Callable[[], KubeError | None]) -> KubeError | None:
         """Repeat ``request`` while the namespace is too new for it; return its last error."""
@@ -261,3 +273,13 @@ def _with_name(controller: JsonObject) -> JsonObject:
 def _is_available(service: JsonObject) -> bool:
     conditions = service.get("status", {}).get("conditions", [])
     return not any(each["type"] == "Available" and each["status"] == "False" for each in conditions)
+
+
+def _missing_keys(sent: object, stored: object) -> Iterator[str]:
+    """Yield the keys in ``sent`` that ``stored`` lacks; the API server leaves out empty values, too."""
+    if isinstance(sent, dict) and isinstance(stored, dict):
+        for key, value in sent.items():
+            yield from _missing_keys(value, stored[key]) if key in stored else [key] if value else []
+    elif isinstance(sent, list) and isinstance(stored, list) and len(sent) == len(stored):
+        for pair in zip(sent, stored, strict=True):
+            yield from _missing_keys(*pair)

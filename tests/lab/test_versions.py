@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 
 import pytest
 
@@ -22,6 +23,10 @@ def test_nodes_and_masters_are_added_and_removed(release: str, tmp_path_factory:
     up = ("--kubernetes", release, "--masters", "3", "--workers", "2")
     try:
         cluster = create_cluster(name, tmp_path_factory.mktemp("state"), keep=False, up=up)
+        variables = cluster.variables.read_text()
+        cluster.variables.write_text(f"{variables}verify_pods: {{container: {{securityContext: {{runAsUsr: 7}}}}}}\n")
+        assert re.search("unknown field.*runAsUsr", str(cluster.add("n1", "--plan")))
+        cluster.variables.write_text(variables)
         for verb, *argv in (("add-node", "n1", "n2"), ("add-master", "m2", "m3")):
             code, envelope = cluster.change(verb, *argv)
             assert code == 0, envelope

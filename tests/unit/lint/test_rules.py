@@ -64,7 +64,9 @@ ROWS = [
     Row("kube-controller-manager", "--pod-eviction-timeout=1m", "1.25", "1.27", "--pod-eviction-timeout was removed"),
     Row("kubelet", "--feature-gates=A=true,SeccompDefault=true", "1.28", "1.29", "gate SeccompDefault was removed"),
     Row("kube-apiserver", "--feature-gates=RemoveSelfLink=false", "1.23", "1.24", "cannot be switched off"),
-    Row("kube-apiserver", "--enable-admission-plugins=NodeRestriction,PodSecurityPolicy", "1.20", "1.25", "not accepted"),
+    Row(
+        "kube-apiserver", "--enable-admission-plugins=NodeRestriction,PodSecurityPolicy", "1.20", "1.25", "not accepted"
+    ),
     Row("kube-apiserver", "--cloud-provider=aws", "1.19", "1.33", "--cloud-provider was removed"),
     Row("kubelet", "--cloud-provider=aws", "1.19", "1.32", "--cloud-provider aws: not accepted"),
     Row("kube-proxy", "--proxy-mode=ipvs", "1.34", "1.35", "deprecated since 1.35", error=False),
