@@ -43,6 +43,7 @@ if TYPE_CHECKING:
 Group = Literal["masters", "etcd"]
 QUOTA = "quota-backend-bytes"
 CONTROLLER_PORTS = {"kube-controller-manager": 10257, "kube-scheduler": 10259}
+COMPONENTS = (running.APISERVER, *CONTROLLER_PORTS)
 _APISERVER_ENVIRONMENT = "/etc/kubernetes/kube-apiserver.env"
 _PEER_TLS = {"ca_file": f"{PKI}/ca.crt", "certificate": f"{PKI}/peer.crt", "key": f"{PKI}/peer.key"}
 _CLIENT_TLS = {
@@ -338,6 +339,3 @@ class TemplateMasters(MasterInstaller):
 def _etcd_config(cluster: Cluster, host: Host) -> dict[str, Any]:
     config = cluster.variables_of(host).get("etcd_config")
     return config if isinstance(config, dict) else {}
-
-
-Masters = MasterInstaller

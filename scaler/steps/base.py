@@ -10,15 +10,6 @@ from typing import TYPE_CHECKING, Any
 from scaler.errors import ScalerError, UnreachableError
 from scaler.gateways.clock import difference
 from scaler.gateways.ssh import HostKeyError, on_each
-from scaler.install.binaries import (
-    binaries_for,
-    etcd_binaries,
-    kubectl_binary,
-    master_binaries,
-    needed_binaries,
-    worker_binaries,
-)
-from scaler.install.workers import roles_of
 from scaler.steps.context import Failures, Irreversible, RunContext, Step
 
 if TYPE_CHECKING:
@@ -34,20 +25,7 @@ if TYPE_CHECKING:
     from scaler.model.verify_pods import VerifyPods
     from scaler.plan.plan import Plan
 
-__all__ = [
-    "Failures",
-    "Irreversible",
-    "Step",
-    "StepContext",
-    "binaries_for",
-    "etcd_binaries",
-    "kubectl_binary",
-    "master_binaries",
-    "needed_binaries",
-    "played",
-    "roles_of",
-    "worker_binaries",
-]
+__all__ = ["Failures", "Irreversible", "Step", "StepContext"]
 
 # How often a playbook runs on a host that is lost: one that is shutting down may respond once more and be lost again.
 PLAYS = 3
@@ -85,7 +63,6 @@ class StepContext(RunContext):
     etcd_servers: dict[str, tuple[str, ...]] = field(default_factory=dict)
     initial_cluster: dict[str, str] = field(default_factory=dict)
     answered: set[str] = field(default_factory=set)
-    reference: Any = None
 
     @property
     def api_version(self) -> str:

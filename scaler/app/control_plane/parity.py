@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.errors import PreflightError
+from scaler.facts.running import APISERVER, ETCD
 from scaler.install import credentials
-from scaler.install.masters import Addition, Group
-from scaler.install.reference.master import APISERVER, CONTROL_PLANE, ETCD
+from scaler.install.masters import COMPONENTS, Addition, Group
 from scaler.preflight.parity import compare, setups
 from scaler.preflight.parity.compare import Comparison
 from scaler.preflight.parity.remedies import Remedies
@@ -30,7 +30,7 @@ class RunningHosts:
         self._session, self._group = session, becomes
         etcd_only = becomes == "etcd"
         with_etcd = etcd_only or cluster.own_etcd
-        components = (*(() if etcd_only else CONTROL_PLANE), *((ETCD,) if with_etcd else ()))
+        components = (*(() if etcd_only else COMPONENTS), *((ETCD,) if with_etcd else ()))
         self._setups = setups.read_all(session.ssh, getattr(cluster, becomes), components)
         down = [each.host.name for each in self._setups if APISERVER not in each.found.processes]
         if down and not etcd_only:

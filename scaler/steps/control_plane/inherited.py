@@ -6,9 +6,9 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from scaler.errors import ScalerError, StepError
+from scaler.facts.running import APISERVER, ETCD
 from scaler.gateways.clock import wait_while
 from scaler.gateways.ssh import on_each
-from scaler.install.reference.master import APISERVER, ETCD
 from scaler.preflight.parity import setups
 from scaler.preflight.parity.compare import Comparison
 from scaler.steps.etcd import health as etcd_health

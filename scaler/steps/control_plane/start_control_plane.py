@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from scaler.errors import StepError
 from scaler.gateways.clock import wait_while
 from scaler.gateways.ssh import https
-from scaler.install.reference.master import CONTROL_PLANE
+from scaler.install.masters import COMPONENTS
 from scaler.steps.base import Irreversible
 from scaler.steps.control_plane import inherited
 from scaler.steps.control_plane.api_servers import must_be_ready
@@ -54,7 +54,7 @@ class ControlPlaneStarted(Irreversible):
             for unit in CONTROLLERS:
                 _must_be_healthy(context, host, unit)
             if host.name not in {master.name for master in context.masters}:
-                inherited.must_equal_the_others(context, host, CONTROL_PLANE)
+                inherited.must_equal_the_others(context, host, COMPONENTS)
                 context.masters.append(host)
         return {}
 
