@@ -24,7 +24,7 @@ def warnings(own: Sequence[str] = (), found: dict[str, Any] | None = None, **gro
     here = facts(addresses=("192.0.2.11", "192.0.2.51"), reach=(), time=time.time(), **(found or {}))
     ssh = SimpleNamespace(run=lambda *_, **__: SshResult(0, here.model_dump_json(), ""))
     session = SimpleNamespace(cluster=cluster(workers=(), **groups), ssh=ssh)
-    return list(init._preflight(cast("Session", session), own))
+    return list(init._run_preflight(cast("Session", session), own))
 
 
 def test_a_good_host_has_no_warning() -> None:

@@ -386,14 +386,14 @@ def test_a_lost_member_that_is_healthy_again_stays(plane: FakeControlPlane, monk
 
 
 def test_a_master_whose_member_was_removed_by_hand_is_drained_too(plane: FakeControlPlane) -> None:
-    plane.etcd.remove(plane.etcd.all[0].told)
+    plane.etcd.remove(plane.etcd.all[0].listed)
     plan = told("remove-master", "m1", "--allow-even", "--plan")["data"]["plan"]
     steps = [spec["step"] for spec in plan["steps"]]
     assert steps.index("nodes_drained") < steps.index("kubelet_stopped")
 
 
 def test_a_master_whose_member_was_removed_by_hand_is_never_rolled_back(plane: FakeControlPlane) -> None:
-    plane.etcd.remove(plane.etcd.all[0].told)
+    plane.etcd.remove(plane.etcd.all[0].listed)
     plane.fakes.kube.add_pod("db-0", "m1", "StatefulSet/db", labels={"app": "db"})
     budget = {"selector": {"matchLabels": {"app": "db"}}, "minAvailable": 1}
     plane.fakes.kube.add("PodDisruptionBudget", "db", "default", spec=budget)
