@@ -17,6 +17,7 @@ from scaler.plan.health import problems
 from scaler.plan.membership import Kind, Table, backends, etcd_list, voting_members
 from scaler.plan.plan import Drain
 from scaler.steps.etcd import health as steps_voters
+from tests.fakes import kube
 from tests.fakes.clock import FakeClock
 from tests.fakes.control_plane import ETCD, FakeControlPlane
 from tests.fakes.etcd import FakeEtcd
@@ -147,30 +148,32 @@ def test_without_the_right_certificates_the_members_are_unknown(
 
 
 def test_an_expired_admin_certificate_is_no_master_that_is_not_ready(plane: FakeControlPlane) -> None:
-    plane.fakes.kube.refuse = lambda _: "error: You must be logged in to the server (Unauthorized)"
+    plane.fakes.kube.refuse = lambda _: kube.Status(401, "Unauthorized", "Unauthorized")
     seen = use_case.collect(plane.session())
     assert (seen.api, [master.ready for master in seen.masters]) == (True, [None] * 3)
     assert f"do not accept the credentials in {plane.settings.admin_kubeconfig}" in messages(seen)
     assert "not ready" not in messages(seen)
 
 
-@pytest.mark.parametrize("what", ["kubectl", "admin.kubeconfig", "known_hosts"])
+def test_status_needs_no_kubectl(plane: FakeControlPlane, monkeypatch: pytest.MonkeyPatch) -> None:
+    def path(*_: object) -> Path:
+        raise IntegrityError("binaries.sha256 has no digest for kubectl", hint="add the line")
+
+    session = plane.session()
+    monkeypatch.setattr(session.store, "path", path)
+    monkeypatch.setattr(session.store, "here", lambda _: None)
+    monkeypatch.setenv("PATH", "")
+    assert use_case.collect(session).api
+
+
+@pytest.mark.parametrize("what", ["admin.kubeconfig", "known_hosts"])
 def test_a_file_that_is_missing_on_this_machine_is_the_only_error_and_no_host_is_contacted(
-    plane: FakeControlPlane, monkeypatch: pytest.MonkeyPatch, what: str
+    plane: FakeControlPlane, what: str
 ) -> None:
     session = plane.session()
     plane.fakes.ssh.answered.clear()
-    if what == "kubectl":
-
-        def path(*_: object) -> Path:
-            raise IntegrityError("binaries.sha256 has no digest for kubectl", hint="add the line")
-
-        monkeypatch.setattr(session.store, "path", path)
-        monkeypatch.setattr(session.store, "here", lambda _: None)
-        monkeypatch.setenv("PATH", "")
-    else:
-        (plane.directory / what).unlink()
-    with pytest.raises((InputError, IntegrityError), match=what) as caught:
+    (plane.directory / what).unlink()
+    with pytest.raises(InputError, match=what) as caught:
         use_case.collect(session)
     assert caught.value.hint
     assert refused(session).message == caught.value.message

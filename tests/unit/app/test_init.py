@@ -11,6 +11,7 @@ import pytest
 from scaler.app import init
 from scaler.errors import PreflightError
 from scaler.gateways.ssh import SshResult
+from scaler.install.installer import choose
 from tests.unit.examples import M1, cluster, facts, host, settings
 
 if TYPE_CHECKING:
@@ -23,7 +24,8 @@ def warnings(own: Sequence[str] = (), found: dict[str, Any] | None = None, **gro
     """Return the warnings about new hosts on which ``found`` differs from a good host."""
     here = facts(addresses=("192.0.2.11", "192.0.2.51"), reach=(), time=time.time(), **(found or {}))
     ssh = SimpleNamespace(run=lambda *_, **__: SshResult(0, here.model_dump_json(), ""))
-    session = SimpleNamespace(cluster=cluster(workers=(), **groups), ssh=ssh)
+    known = cluster(workers=(), **groups)
+    session = SimpleNamespace(cluster=known, ssh=ssh, installer=choose(known.settings))
     return list(init._run_preflight(cast("Session", session), own))
 
 
