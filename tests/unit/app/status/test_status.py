@@ -335,7 +335,7 @@ def test_a_few_local_load_balancers_are_queried_and_the_rest_counted(tmp_path: P
 
 def test_an_invalid_response_is_unknown(plane: FakeControlPlane) -> None:
     def nonsense(host: Any, argv: list[str], _: str) -> Any:
-        if host.name == "m2" and "proxy_mode" in " ".join(argv):
+        if host.name == "m2" and argv[-1] == "running.read":
             raise ValueError("not JSON")
         return None
 
