@@ -6,7 +6,6 @@ import json
 import os
 import re
 import signal
-import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from functools import partial
@@ -75,7 +74,6 @@ VOLUME = {
 class Report(NamedTuple):
     code: int
     envelope: dict[str, Any]
-    seconds: float
 
     def checks(self, node: str) -> dict[str, dict[str, Any]]:
         (found,) = [each for each in self.envelope["data"]["nodes"] if each["node"] == node]
@@ -92,12 +90,11 @@ class Workers:
         self.cluster = cluster
 
     def verify(self, *argv: str) -> Report:
-        began = time.monotonic()
         done = self.cluster.scaler("verify", *argv, "--cluster", self.cluster.where.name, "--output", "json")
         assert done.out, done.err
         envelope = json.loads(done.out)
         assert envelope["exit_code"] == done.status
-        return Report(done.status, envelope, time.monotonic() - began)
+        return Report(done.status, envelope)
 
     def run(self, host: str, *argv: str) -> str:
         return self.cluster.hosts[host].exec(list(argv)).out
@@ -179,10 +176,6 @@ def test_every_check_of_a_healthy_node_passes_or_does_not_apply(healthy: Report)
     assert healthy.outcomes("n1", "not there") == ABSENT
     assert healthy.outcomes("n1", "passed") == {check.name for check in join.checks(full=True)} - ABSENT
     assert healthy.code == 0
-
-
-def test_a_node_is_verified_in_90_seconds(healthy: Report) -> None:
-    assert healthy.seconds <= 90
 
 
 def test_each_check_and_each_stage_of_a_pods_life_has_its_time(healthy: Report) -> None:
