@@ -113,16 +113,5 @@ def _glibc(session: Session, host: Host, becomes: Group, model: WorkerModel | No
 def must_pass(findings: Sequence[Finding]) -> list[str]:
     """Return the warnings in ``findings``; raise PreflightError if a host fails preflight."""
     if any(not finding.warning for finding in findings):
-        raise PreflightError(as_text(findings), hint="nothing was changed")
+        raise PreflightError(preflight.as_text(findings), hint="nothing was changed")
     return [f"{finding.host}: {finding.message}" for finding in findings]
-
-
-def as_text(findings: Sequence[Finding]) -> str:
-    """Return the findings as text, one line for each."""
-    lines = []
-    for finding in findings:
-        mark = "warning" if finding.warning else "refused"
-        remedy = f" → {finding.remedy}" if finding.remedy else ""
-        message = finding.message.removeprefix(f"{finding.host}: ")
-        lines.append(f"{finding.host}: {mark}: {finding.check}: {message}{remedy}")
-    return "\n".join(lines)

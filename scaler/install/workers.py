@@ -76,7 +76,10 @@ class JoinContext(Protocol):
     pod_cidrs: dict[str, str]
     tokens: dict[str, str]
     fresh: set[str]
-    note: Callable[[dict[str, Any]], None]
+
+    @property
+    def note(self) -> Callable[[dict[str, Any]], None]:
+        """Return what writes a fact to the journal."""
 
     def secrets(self, host: str) -> Path:
         """Return the private directory for the credentials of ``host``."""

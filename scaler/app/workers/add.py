@@ -14,6 +14,7 @@ from scaler.model import logins, versions
 from scaler.plan.recipes import add_node
 from scaler.plan.recipes.add_node import HostState, NodeBuild
 from scaler.plan.refused import must_be_possible
+from scaler.preflight import as_text
 from scaler.steps.workers import kept_marks
 
 if TYPE_CHECKING:
@@ -137,9 +138,7 @@ def prepare(
         if not f.warning:
             refused[f.host] = "; ".join([*filter(None, [refused.get(f.host)]), f"{f.check}: {f.message}"])
     if refused and (not keep_going or set(refused) >= {host.name for host in candidates}):
-        raise PreflightError(
-            preflight.as_text(findings), hint="nothing was changed" + _keep_going_hint(refused, candidates)
-        )
+        raise PreflightError(as_text(findings), hint="nothing was changed" + _keep_going_hint(refused, candidates))
     accepted = [host for host in hosts if host.name not in refused]
     return CheckedPlan(plan_join(session, state, accepted, examined), tuple(findings), refused)
 

@@ -11,7 +11,7 @@ import yaml
 from pydantic import ValidationError
 
 from scaler.errors import InputError, PreflightError
-from scaler.facts.scripts.files import LARGEST
+from scaler.facts.scripts.common import LARGEST
 from scaler.gateways.local import safe_yaml, text
 from scaler.gateways.local.files import new_directory, write_atomically
 from scaler.install.reference.found import find

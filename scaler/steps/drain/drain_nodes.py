@@ -245,12 +245,13 @@ class _Drain:
         by_key = {pod.key: pod for pod in turn}
         # Before the requests, since one may take effect although its response is lost.
         self._evicted |= {(pod.namespace, pod.owner) for pod in turn if pod.owner}
-        refused = {}
+        refused: dict[str, KubeError] = {}
         for key, error in run_each(by_key, evict, at_once=_AT_ONCE).items():
-            if error and not isinstance(error, KubeError):
+            if error is None or isinstance(error, NotFoundError):
+                continue
+            if not isinstance(error, KubeError):
                 raise error
-            if error and not isinstance(error, NotFoundError):
-                refused[key] = error
+            refused[key] = error
         self._blocked = refused
         self._turns.record_evicted(pod for pod in turn if pod.key not in self._blocked)
 

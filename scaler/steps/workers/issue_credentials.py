@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING
 from scaler.errors import ScalerError
 from scaler.gateways.kube import resources
 from scaler.install.installer import node_installer
-from scaler.install.workers import bootstrap_binding
 from scaler.steps.context import Irreversible
 
 if TYPE_CHECKING:
@@ -63,4 +62,3 @@ def delete_used_token(context: StepContext, host: str) -> None:
 
 ISSUE_CERTIFICATES = IssueCertificates()
 ISSUE_CREDENTIALS = IssueCredentials()
-binding = bootstrap_binding
