@@ -6,9 +6,11 @@ import os
 import re
 import shutil
 import tempfile
+from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+import typer.testing
 from hypothesis import settings
 from xdist.scheduler import LoadScopeScheduling
 
@@ -26,6 +28,9 @@ settings.load_profile(os.environ.get("SCALER_TEST_EXAMPLES", "same"))
 
 # No test asks a download site: what the lab's cache lacks is built.
 os.environ["SCALER_OFFLINE"] = "1"
+
+# CliRunner would build all commands again for each call, which takes as long as most commands do.
+vars(typer.testing)["_get_command"] = cache(typer.main.get_command)
 
 _PROVIDER = re.compile(rf"(?:/test_|\[)({'|'.join(kinds())})(?=[]_.-])")
 # These run scaler_bundle on this machine, where each operation deletes the results of the others.
