@@ -47,7 +47,7 @@ def _commands(command: Any, path: str) -> Iterator[tuple[str, Any]]:
 COMMANDS = dict(_commands(typer.main.get_command(app), "scaler"))
 
 
-PREFLIGHT = {check.name for check in found("scaler.preflight", "CHECK").values()}
+PREFLIGHT = {check.name for checks in found("scaler.preflight", "CHECKS").values() for check in checks}
 VERIFICATION = {check.name for check in verification.checks(full=True)}
 
 
