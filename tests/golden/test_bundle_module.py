@@ -86,7 +86,7 @@ def test_a_file_that_is_as_it_should_be_is_not_looked_at(tmp_path: Path, told: A
     assert told(entry(tmp_path / "x.conf", "nonsense", check=CHECK, **owner))["changed"] is False
 
 
-def test_a_program_that_is_not_there_is_told(tmp_path: Path, told: Any) -> None:
+def test_a_program_that_is_missing_is_reported(tmp_path: Path, told: Any) -> None:
     answer = told(entry(tmp_path / "x.conf", "new", check=["/no/such/program"]))
     assert answer["msg"].startswith(f"{tmp_path / 'x.conf'} cannot be checked, the old one stays: ")
     assert "/no/such/program" in answer["msg"]
@@ -219,7 +219,7 @@ def test_an_operation_that_another_one_keeps_waiting_too_long_says_so(
     assert not (tmp_path / "x.conf").exists()
 
 
-def test_a_defect_is_told_as_a_failure(
+def test_an_internal_error_is_reported_as_a_failure(
     tmp_path: Path, module: ModuleType, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(module.Bundle, "stage", lambda *_: 1 // 0)

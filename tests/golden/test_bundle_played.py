@@ -52,7 +52,7 @@ def play(
     return answer
 
 
-def test_a_change_is_told_and_its_result_is_forgotten_on_the_host(tmp_path: Path) -> None:
+def test_a_change_is_reported_and_its_result_is_deleted_on_the_host(tmp_path: Path) -> None:
     task = {"receipt": str(tmp_path / "r.json"), "files": [{"dest": str(tmp_path / "x"), "content": "new"}]}
     told = play(tmp_path, task)
     assert (told["changed"], told["changed_files"]) == (True, [str(tmp_path / "x")])
@@ -72,7 +72,7 @@ def test_a_result_that_waits_on_the_host_is_collected_and_nothing_is_done(tmp_pa
     assert list(RESULTS.iterdir()) == []
 
 
-def test_a_failure_is_told_as_one_and_forgotten_on_the_host(tmp_path: Path) -> None:
+def test_a_failure_is_reported_and_its_result_is_deleted_on_the_host(tmp_path: Path) -> None:
     refused = {"dest": str(tmp_path / "x"), "content": "new", "check": ["/bin/false"]}
     told = play(tmp_path, {"receipt": str(tmp_path / "r.json"), "files": [refused]})
     assert told["failed"] is True

@@ -229,7 +229,7 @@ def test_lint_has_nothing_to_say_of_what_is_rendered_for_a_version(name: str, mi
 
 @pytest.mark.parametrize("minor", MINORS)
 @pytest.mark.parametrize("mode", ["", "iptables", "ipvs", "nftables"])
-def test_kube_proxy_is_told_its_mode_with_what_that_takes(mode: str, minor: str) -> None:
+def test_kube_proxy_gets_its_mode_and_the_settings_that_it_needs(mode: str, minor: str) -> None:
     text = rendered("kube-proxy/config.yaml", minor, kube_proxy_mode=mode)
     told = YAML(typ="safe", pure=True).load(text)
     assert told["mode"] == (mode or "iptables")
@@ -247,7 +247,7 @@ def test_routes_are_followed_for_bird_where_it_tells_them(routing: str) -> None:
 
 
 @pytest.mark.parametrize("minor", MINORS)
-def test_the_kubelet_is_told_its_runtimes_endpoint_once(minor: str) -> None:
+def test_the_kubelet_gets_its_runtimes_endpoint_once(minor: str) -> None:
     unit, config = rendered("kubelet/kubelet.service", minor), rendered("kubelet/config.yaml", minor)
     assert ("--container-runtime-endpoint=" in unit) != ("containerRuntimeEndpoint:" in config)
 
@@ -295,7 +295,7 @@ def test_pods_never_get_the_hosts_stub_resolver(tmp_path: Path, nameserver: str,
     assert "resolvConf: /run/kubelet-resolv.conf\n" in rendered("kubelet/config.yaml", "1.37", kubelet_resolv_conf="")
 
 
-def test_coredns_asks_others_only_where_it_is_told_whom() -> None:
+def test_coredns_forwards_only_if_it_has_upstream_servers() -> None:
     told = {
         "coredns_image": "registry.example/coredns:v1",
         "cluster_dns": "10.96.0.10",
