@@ -77,11 +77,11 @@ _operating_systems:
     ca_trust_command: [update-ca-certificates]
     nginx_user: www-data
     nginx_modules: /etc/nginx/modules-enabled/*.conf
-  rhel: &rhel
+  rhel:
     name: the RHEL family
     ids: [rhel, centos, rocky, almalinux, ol, fedora]
     install: [dnf, install, --assumeyes]
-    packages: &rhel_packages
+    packages:
       # Not in RHEL itself: from Docker's repository, which has runc in the same package.
       containerd: [containerd.io]
       runc: [runc]
@@ -102,15 +102,52 @@ _operating_systems:
     ca_trust_command: [update-ca-trust, extract]
     nginx_user: nginx
     nginx_modules: /usr/share/nginx/modules/*.conf
-  openeuler: &openeuler
-    <<: *rhel
+  openeuler:
     name: openEuler
     ids: [openeuler]
+    install: [dnf, install, --assumeyes]
     packages:
-      <<: *rhel_packages
       containerd: [containerd, runc]
+      runc: [runc]
+      cni_plugins: [containernetworking-plugins]
+      conntrack: [conntrack-tools]
+      socat: [socat]
+      ipset: [ipset]
+      ipvsadm: [ipvsadm]
+      iptables: [iptables]
+      nft: [nftables]
+      haproxy: [haproxy]
+      nginx: [nginx, nginx-mod-stream]
+      keepalived: [keepalived]
+      ca_certificates: [ca-certificates]
+    cni_dir: /usr/libexec/cni
+    ctr: /usr/bin/ctr
+    ca_trust: /etc/pki/ca-trust/source/anchors
+    ca_trust_command: [update-ca-trust, extract]
+    nginx_user: nginx
+    nginx_modules: /usr/share/nginx/modules/*.conf
   # The server edition. The desktop edition has the same name but is based on Debian: set operating_system there.
   kylin:
-    <<: *openeuler
     name: Kylin
     ids: [kylin]
+    install: [dnf, install, --assumeyes]
+    packages:
+      containerd: [containerd, runc]
+      runc: [runc]
+      cni_plugins: [containernetworking-plugins]
+      conntrack: [conntrack-tools]
+      socat: [socat]
+      ipset: [ipset]
+      ipvsadm: [ipvsadm]
+      iptables: [iptables]
+      nft: [nftables]
+      haproxy: [haproxy]
+      nginx: [nginx, nginx-mod-stream]
+      keepalived: [keepalived]
+      ca_certificates: [ca-certificates]
+    cni_dir: /usr/libexec/cni
+    ctr: /usr/bin/ctr
+    ca_trust: /etc/pki/ca-trust/source/anchors
+    ca_trust_command: [update-ca-trust, extract]
+    nginx_user: nginx
+    nginx_modules: /usr/share/nginx/modules/*.conf
