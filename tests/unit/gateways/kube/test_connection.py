@@ -50,7 +50,7 @@ class Server(ThreadingHTTPServer):
         super().__init__(("127.0.0.1", 0), Handler)
         self.address = f"127.0.0.1:{self.server_port}"
         self.statuses: list[int] = []
-        self.requests: list[tuple[str, str, bool]] = []
+        self.requests: list[tuple[str, str | None, bool]] = []
         if tls:
             context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
             context.verify_mode = ssl.CERT_OPTIONAL
@@ -101,7 +101,7 @@ def server() -> Iterator[Server]:
 def connect(server: Server, tmp_path: Path) -> Callable[..., Kube]:
     """Write a kubeconfig with this user and these changes of its cluster, and return its client."""
 
-    def write(user: Any = None, cluster: Any = None, **how: bool) -> Kube:
+    def write(user: Any = None, cluster: Any = None, **how: Any) -> Kube:
         usual = {"server": f"https://{server.address}", "tls-server-name": NAME, "certificate-authority": "ca.pem"}
         config = {
             "current-context": "c",
