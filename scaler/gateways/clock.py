@@ -54,23 +54,6 @@ def difference(clock: Clock, ask: Callable[[], float]) -> float:
     return max(0.0, abs(other - (before + after) / 2) - (after - before) / 2)
 
 
-def retried(clock: Clock, work: Callable[[], T], passes: Callable[[ScalerError], bool], *, seconds: float) -> T:
-    """Return the result of ``work``; retry each second if it fails with an error for which ``passes`` is true.
-
-    It gives up ``seconds`` after the first error, and raises the last one.
-    """
-    deadline = None
-    while True:
-        try:
-            return work()
-        except ScalerError as e:
-            now = clock.monotonic()
-            deadline = now + seconds if deadline is None else deadline
-            if not passes(e) or now >= deadline:
-                raise
-            clock.sleep(1.0)
-
-
 def retry(
     clock: Clock,
     work: Callable[[], T],
@@ -106,13 +89,3 @@ def wait_while(clock: Clock, problem: Callable[[], T], *, timeout: float, every:
     while (reason := problem()) and clock.monotonic() < deadline:
         clock.sleep(every)
     return reason
-
-
-def wait_until(clock: Clock, holds: Callable[[], bool], *, timeout: float, every: float) -> bool:
-    """Call ``holds`` every ``every`` seconds until it is true; return whether it was within ``timeout`` seconds."""
-    deadline = clock.monotonic() + timeout
-    while not holds():
-        if clock.monotonic() >= deadline:
-            return False
-        clock.sleep(every)
-    return True

@@ -12,10 +12,9 @@ from typing import TYPE_CHECKING, Any, ParamSpec, Self, TypeVar
 from scaler.errors import ScalerError, UnreachableError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Mapping
+    from collections.abc import Callable, Iterable, Iterator
     from types import TracebackType
 
-    from scaler.gateways.clock import Clock
 
 
 P = ParamSpec("P")
@@ -131,20 +130,3 @@ def run_each(
             return {name: future.result() for name, future in futures.items()}
         done, _ = wait(futures.values(), timeout=seconds)
         return {name: future.result() if future in done else late(seconds) for name, future in futures.items()}
-
-
-def at_once(clock: Clock, work: Mapping[str, Callable[[], T]], *, seconds: float) -> dict[str, T | ScalerError]:
-    """Run all of ``work`` in parallel, for at most ``seconds``; threads that are late end with the process."""
-    results: dict[str, T | ScalerError] = {}
-
-    def one(name: str) -> None:
-        results[name] = caught(work[name])
-
-    threads = [threading.Thread(target=one, args=(name,), daemon=True) for name in work]
-    for thread in threads:
-        thread.start()
-    end = clock.monotonic() + seconds
-    for thread in threads:
-        thread.join(timeout=max(0.0, end - clock.monotonic()))
-    result = dict(results)
-    return {name: result[name] if name in result else late(seconds) for name in work}

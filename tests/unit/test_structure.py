@@ -1,0 +1,41 @@
+"""The source stays easy to find one's way in."""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from graphlib import TopologicalSorter
+from pathlib import Path
+
+import grimp
+
+import scaler
+
+ROOT = Path(scaler.__file__).parent
+SOURCES = {path.relative_to(ROOT): path.read_text(encoding="utf-8") for path in ROOT.rglob("*.py")}
+
+
+def test_no_files_import_each_other() -> None:
+    graph = grimp.build_graph("scaler", cache_dir=None)
+    imports = {module: graph.find_modules_directly_imported_by(module) for module in graph.modules}
+    assert set(TopologicalSorter(imports).static_order()) == graph.modules
+
+
+def test_no_folder_has_more_than_25_files_except_commands_and_models() -> None:
+    folders = {path.parent for path in SOURCES} - {Path("cli"), Path("model")}
+    counts = {folder: sum(each.is_file() for each in (ROOT / folder).iterdir()) for folder in folders}
+    assert {folder: count for folder, count in counts.items() if count > 25} == {}
+
+
+def test_a_public_class_name_is_defined_once() -> None:
+    files = defaultdict(list)
+    for path, text in SOURCES.items():
+        for name in re.findall(r"^class ([A-Z]\w*)", text, re.MULTILINE):
+            files[name].append(str(path))
+    assert {name: paths for name, paths in files.items() if len(paths) > 1} == {}
+
+
+def test_no_step_and_no_recipe_checks_whether_the_cluster_is_adopted() -> None:
+    question = re.compile(r"\.(masters_from_reference|from_model|from_master|worker_model)\b(?! import)")
+    steps = {path: text for path, text in SOURCES.items() if path.parts[0] == "steps" or "recipes" in path.parts}
+    assert [str(path) for path, text in steps.items() if question.search(text)] == []
