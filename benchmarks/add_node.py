@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from benchmarks.contenders import Assets, Sample
-    from scaler.lab.host import Host
+    from scaler.lab.host import NspawnHost
 
 PAGE = assets.PLAYBOOKS.parent / "docs" / "benchmarks.md"
 OTHERS = {table.FEW: 5, table.MANY: 1000}
@@ -46,12 +46,12 @@ class Benchmark:
                 self._bed.standby(hosts)
         self._with_others(number)
 
-    def _scaler(self, hosts: Sequence[Host]) -> None:
+    def _scaler(self, hosts: Sequence[NspawnHost]) -> None:
         self._keep(table.SCALER, len(hosts), with_scaler(self._bed, hosts))
         if len(hosts) == 1:
             self._keep(table.AGAIN, 1, with_scaler(self._bed, hosts))
 
-    def _plain(self, hosts: Sequence[Host]) -> None:
+    def _plain(self, hosts: Sequence[NspawnHost]) -> None:
         self._keep(table.PLAIN, len(hosts), plain(self._bed, hosts, self._at_hand.proxy))
 
     def _with_others(self, number: int) -> None:

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
     from ipaddress import IPv4Network
 
-    from scaler.lab.host import Host
+    from scaler.lab.host import NspawnHost
 
 _QUIET_SECONDS = 60.0
 _MARK = "scaler benchmark: other hosts"
@@ -45,7 +45,9 @@ class Bed:
         scaler("lab", "up", "--name", name, "--workers", str(workers), *runtime)
         if not (self.lab.inventory / "admin.kubeconfig").exists():
             scaler("init", "--cluster", str(self.lab.inventory), "--yes")
-        self.workers: tuple[Host, ...] = tuple(h for h in lab.find_hosts(name) if h.name.startswith("n"))[:workers]
+        self.workers: tuple[NspawnHost, ...] = tuple(h for h in lab.find_hosts(name) if h.name.startswith("n"))[
+            :workers
+        ]
         self.cluster = read_cluster(str(self.lab.inventory))
         settings = self.cluster.settings
         self.store = Path(settings.binaries)
@@ -63,7 +65,7 @@ class Bed:
         YAML().dump(tree, text)
         return text.getvalue()
 
-    def ssh(self, host: Host) -> list[str]:
+    def ssh(self, host: NspawnHost) -> list[str]:
         """Return the argv of a plain ssh to ``host``, without its command."""
         options = {
             "UserKnownHostsFile": self.lab.known_hosts,
@@ -75,7 +77,7 @@ class Bed:
         given = [word for key, value in options.items() for word in ("-o", f"{key}={value}")]
         return ["ssh", "-F", "/dev/null", "-i", str(self.lab.client_key), *given, f"root@{host.address}"]
 
-    def standby(self, hosts: Sequence[Host]) -> None:
+    def standby(self, hosts: Sequence[NspawnHost]) -> None:
         """Give ``hosts`` back: freshly installed, unknown to the cluster, on standby in the inventory."""
         with ThreadPoolExecutor(max_workers=len(hosts)) as pool:
             list(pool.map(_reinstall, hosts))
@@ -149,7 +151,7 @@ def packets_to_others() -> int:
     return int(line.removeprefix("[").partition(":")[0])
 
 
-def _reinstall(host: Host) -> None:
+def _reinstall(host: NspawnHost) -> None:
     try:
         host.reset()
     except LabError:

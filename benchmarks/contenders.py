@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from benchmarks.bed import Bed
-    from scaler.lab.host import Host
+    from scaler.lab.host import NspawnHost
 
 _PLAIN = Path(__file__).with_name("plain")
 _TARGET = "/var/lib/floor"
@@ -66,7 +66,7 @@ def collect(bed: Bed, directory: Path) -> Assets:
     return Assets(bundle, proxy)
 
 
-def floor(bed: Bed, hosts: Sequence[Host], bundle: Path) -> Sample:
+def floor(bed: Bed, hosts: Sequence[NspawnHost], bundle: Path) -> Sample:
     """Unpack the worker's files by one ssh a host, all at once."""
     for host in hosts:
         host.exec(["mkdir", "-p", _TARGET])
@@ -85,7 +85,7 @@ def floor(bed: Bed, hosts: Sequence[Host], bundle: Path) -> Sample:
     return Sample(seconds, seconds, bundle.stat().st_size * len(hosts), load)
 
 
-def with_scaler(bed: Bed, hosts: Sequence[Host]) -> Sample:
+def with_scaler(bed: Bed, hosts: Sequence[NspawnHost]) -> Sample:
     """Add ``hosts`` by scaler, a process of its own."""
     load, began = os.getloadavg()[0], time.monotonic()
     data = scaler("add-node", *(host.name for host in hosts), "--cluster", str(bed.lab.inventory), "--yes")
@@ -102,14 +102,14 @@ def _proven(bed: Bed, run_id: str) -> float:
     return datetime.fromisoformat(done["at"]).timestamp()
 
 
-def _first_start(host: Host) -> float:
+def _first_start(host: NspawnHost) -> float:
     """Return when the kubelet of ``host`` first started, by the clock that this machine and its hosts share."""
     argv = ["journalctl", "-u", "kubelet.service", "_PID=1", "-o", "json", "--output-fields=MESSAGE", "--no-pager"]
     told = [json.loads(line) for line in host.exec(argv).out.splitlines()]
     return next(int(t["__REALTIME_TIMESTAMP"]) for t in told if t["MESSAGE"].startswith("Started ")) / 1e6
 
 
-def plain(bed: Bed, hosts: Sequence[Host], proxy: Path) -> Sample:
+def plain(bed: Bed, hosts: Sequence[NspawnHost], proxy: Path) -> Sample:
     """Add ``hosts`` by the plain playbook; its join is what comes after the last kubelet's start."""
     with tempfile.TemporaryDirectory(prefix="scaler-bench-") as name:
         work = Path(name)
@@ -133,13 +133,13 @@ def plain(bed: Bed, hosts: Sequence[Host], proxy: Path) -> Sample:
     return Sample(seconds, started - began, 0, load)
 
 
-def _kubelet_started(host: Host) -> float:
+def _kubelet_started(host: NspawnHost) -> float:
     """Return when the kubelet of ``host`` started, by the clock that this machine and its hosts share."""
     argv = ["systemctl", "show", "--value", "--property=ExecMainStartTimestampMonotonic", "kubelet.service"]
     return int(host.exec(argv).out) / 1e6
 
 
-def _inventory(bed: Bed, hosts: Sequence[Host], work: Path, proxy: Path) -> dict[str, Any]:
+def _inventory(bed: Bed, hosts: Sequence[NspawnHost], work: Path, proxy: Path) -> dict[str, Any]:
     settings = bed.cluster.settings
     # A Go template's braces would be taken for Jinja's.
     pending = '{% raw %}{{range .items}}{{if not .status}}{{.metadata.name}}{{"\\n"}}{{end}}{{end}}{% endraw %}'

@@ -9,7 +9,7 @@ from typing import Any
 
 
 @cache
-def found(package: str, attribute: str) -> dict[str, Any]:
+def find_modules(package: str, attribute: str) -> dict[str, Any]:
     """Return ``attribute`` of each module of ``package`` that has it, by the module's name, in alphabetical order."""
     parent = importlib.import_module(package)
     names = sorted(module.name for module in pkgutil.iter_modules(parent.__path__))

@@ -218,7 +218,7 @@ class LabError(ScalerError):
     kind = "lab"
 
 
-def of(exit_code: int) -> type[ScalerError]:
+def error_class(exit_code: int) -> type[ScalerError]:
     """Return the error class with ``exit_code``, ScalerError if there is none."""
     kinds = [ScalerError]
     for kind in kinds:

@@ -207,7 +207,7 @@ def _keep(file: dict[str, Any], edit: dict[str, Any]) -> dict[str, Any]:
         raise ScalerError("is not scaler's, and may be in use", hint="to keep it, set loadbalancer: existing")
     last = _decoded(edit["last"], "latin-1") if edit["last"] else None
     try:
-        text = edited_files.kept(edited, last, new, file.get("members", ""))
+        text = edited_files.keep_edits(edited, last, new, file.get("members", ""))
     except ScalerError as e:
         raise ScalerError(f"was changed by hand: {e.message}", hint=e.hint) from e
     if text is None:

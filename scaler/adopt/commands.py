@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from cryptography import x509
 
-from scaler.adopt.installer import recognised
+from scaler.adopt.installer import recognise
 from scaler.adopt.kubeconfigs import server_name
 from scaler.model.base import Value
 
@@ -49,7 +49,7 @@ def judge(
 
 
 def _control_plane_refusal(snapshot: ClusterReading) -> str:
-    installer = recognised(snapshot)
+    installer = recognise(snapshot)
     if installer and installer.control_plane:
         return installer.control_plane
     if any("kube-apiserver" in master.facts.contained for master in snapshot.masters):

@@ -14,14 +14,14 @@ if TYPE_CHECKING:
 
     from scaler.adopt.commands import Command
     from scaler.adopt.model import Variable
-    from scaler.install.reference.worker import Worker
+    from scaler.install.reference.worker import RunningWorker
     from scaler.model.inventory import Cluster
 
 # The name is the operator's own choice.
 _OWN = {"cluster_name"}
 
 
-class Difference(Value):
+class InventoryDifference(Value):
     """A variable or host: what the inventory has, what the cluster has, and where that was read."""
 
     what: str
@@ -35,7 +35,7 @@ def differences(
     variables: Sequence[Variable],
     groups: Mapping[str, Mapping[str, str]],
     commands: Sequence[Command],
-) -> Iterator[Difference]:
+) -> Iterator[InventoryDifference]:
     """Yield each difference between the inventory and the cluster as it is now."""
     settings = cluster.settings.model_dump(mode="json", exclude_none=True)
     roles = cluster.masters[0].variables
@@ -45,29 +45,29 @@ def differences(
             has = {key: value for key, value in has.items() if value or key in each.value}
         # A worker model may be anywhere, and the operator may know the installer better.
         if each.name not in _OWN and not (has and each.name in {"worker_model", "installer"}) and has != each.value:
-            yield Difference(what=each.name, inventory=has, cluster=each.value, source=each.source)
+            yield InventoryDifference(what=each.name, inventory=has, cluster=each.value, source=each.source)
     for group, hosts in groups.items():
         if group == "standby":
             continue
         known = {host.name: host.address for host in getattr(cluster, group)}
         for name in sorted(known.keys() | hosts.keys()):
             if known.get(name) != hosts.get(name):
-                yield Difference(
+                yield InventoryDifference(
                     what=f"{name} in {group}", inventory=known.get(name), cluster=hosts.get(name), source="the API"
                 )
     for command in commands:
         refused = cluster.settings.refused_commands.get(command.name)
         if bool(refused) is command.works:
             now = None if command.works else command.why
-            yield Difference(
+            yield InventoryDifference(
                 what=f"{command.name} in refused_commands", inventory=refused, cluster=now, source="scaler adopt"
             )
 
 
-def of_workers(cluster: Cluster, workers: Sequence[Worker]) -> Iterator[Difference]:
+def of_workers(cluster: Cluster, workers: Sequence[RunningWorker]) -> Iterator[InventoryDifference]:
     """Yield how the worker model differs from the workers that it was verified with, or from all if none is left."""
     if cluster.settings.worker_model:
         model = stored.read(cluster.settings.worker_model)
         for worker in [each for each in workers if each.node.name in model.verified] or workers:
             for line in build.differences(model, worker):
-                yield Difference(what="worker model", inventory=None, cluster=line, source=worker.node.name)
+                yield InventoryDifference(what="worker model", inventory=None, cluster=line, source=worker.node.name)

@@ -9,7 +9,7 @@ import yaml
 
 from scaler.errors import InputError
 from scaler.gateways.inventory.sources import OWN_FILE
-from scaler.gateways.inventory.yaml_file import Entry, YamlFile
+from scaler.gateways.inventory.yaml_file import YamlEntry, YamlFile
 from scaler.gateways.local.files import replace
 from scaler.gateways.local.text import read_utf8
 from scaler.model.names import ARCHITECTURES
@@ -61,7 +61,7 @@ def set_variables(directory: Path, variables: Iterable[Variable]) -> Path:
                 number = file.keys(()).index(each.name)
                 comments = [line for line in file.take((), each.name).lines if line.startswith("#")]
                 lines = [*comments, lines[-1]]
-            file.put((), Entry(lines, f"{each.name}: {json.dumps(each.value)}"), number)
+            file.put((), YamlEntry(lines, f"{each.name}: {json.dumps(each.value)}"), number)
         replace(path, str(file).encode())
     except OSError as e:
         raise InputError(f"{path} cannot be changed: {e.strerror}") from e

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, NamedTuple
 import paramiko
 from pydantic import TypeAdapter, ValidationError
 
-from scaler.adopt.model import HostFacts, HostReading
+from scaler.adopt.model import AdoptionFacts, HostReading
 from scaler.drivers.installer import MARKERS
 from scaler.errors import InputError, PreflightError, ScalerError, UnreachableError
 from scaler.facts.components.collect import SetUp
@@ -63,7 +63,7 @@ class Login(NamedTuple):
             raise input_error(f"host {name}", e, names={"connection": ""}) from e
 
 
-def targets(options: Iterable[str]) -> dict[str, str]:
+def parse_ssh_addresses(options: Iterable[str]) -> dict[str, str]:
     """Return the addresses for SSH in the values of --ssh-address."""
     found = {}
     for option in options:
@@ -77,7 +77,7 @@ def targets(options: Iterable[str]) -> dict[str, str]:
     return found
 
 
-def resolved(address: str) -> str:
+def resolve_address(address: str) -> str:
     """Return the IP address of a host name, or ``address`` itself if it is one."""
     try:
         return str(ip_address(address))
@@ -87,7 +87,7 @@ def resolved(address: str) -> str:
 
 def reached_at(address: str) -> str:
     """Return the IP address of the first master; raises InputError for one at which its API server cannot be."""
-    found = resolved(address)
+    found = resolve_address(address)
     try:
         return node_address(found)
     except ValueError as e:
@@ -107,7 +107,9 @@ def trust(
     keys = {name: found for name, found in shown.items() if not isinstance(found, ScalerError)}
     unknown = {}
     for name, (address, key) in keys.items():
-        known = trusted.lookup(_entry(address, login.port)) or trusted.lookup(_entry(resolved(address), login.port))
+        known = trusted.lookup(_entry(address, login.port)) or trusted.lookup(
+            _entry(resolve_address(address), login.port)
+        )
         same = known.get(key.get_name()) if known else None
         if same is not None and same != key:
             raise HostKeyError(
@@ -165,7 +167,7 @@ def _entry(address: str, port: int) -> str:
 
 class _Reading(Value):
     set_up: SetUp
-    facts: HostFacts
+    facts: AdoptionFacts
 
 
 def read(ssh: Ssh, host: Host, wanted: str = "") -> HostReading:
@@ -187,7 +189,7 @@ def read_each(ssh: Ssh, hosts: Sequence[Host], binaries_of: str) -> tuple[dict[s
     return readings, {name: error.message for name, error in found.items() if isinstance(error, ScalerError)}
 
 
-def unreachable(name: str, error: ScalerError) -> UnreachableError:
+def unreachable_error(name: str, error: ScalerError) -> UnreachableError:
     """Return the error that a host without which nothing can be adopted does not answer."""
     other = f"if SSH goes to another address, add --ssh-address {name}=ADDRESS"
     return UnreachableError(f"{name}: {error.message}", hint=f"check address, port and sshd; {other}")

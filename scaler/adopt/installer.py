@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 
 from scaler.adopt import files
 from scaler.adopt.model import Variable
-from scaler.app.installer import opened
-from scaler.drivers import installer as installers
+from scaler.app.installer import read_tool_inventory
+from scaler.drivers import installer
 from scaler.drivers.installer import inventory
 from scaler.drivers.installer.compare import differences, summary
 from scaler.errors import InputError
@@ -21,17 +21,17 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster
 
 
-def recognised(snapshot: ClusterReading) -> ClusterTool | None:
+def recognise(snapshot: ClusterReading) -> ClusterTool | None:
     """Return the installer by what it left on the hosts and in the API."""
     markers = {marker for host in snapshot.hosts for marker in host.facts.markers}
-    return installers.by_markers(markers, kubeadm=snapshot.api.kubeadm)
+    return installer.by_markers(markers, kubeadm=snapshot.api.kubeadm)
 
 
 def variables(snapshot: ClusterReading, path: Path | None) -> Iterator[Variable]:
     """Yield the installer, and its inventory ``path``, which also shows an installer that left nothing on hosts."""
-    found = recognised(snapshot)
+    found = recognise(snapshot)
     if path and not (found and found.groups):
-        found = installers.by_groups(inventory.read(path).groups)
+        found = installer.by_groups(inventory.read(path).groups)
         if found is None or found.uses_kubeadm is not snapshot.api.kubeadm:
             raise InputError(
                 f"--installer-inventory {path}: neither the hosts nor its groups show that kubeasz or kubespray built "
@@ -49,8 +49,8 @@ def variables(snapshot: ClusterReading, path: Path | None) -> Iterator[Variable]
 
 def warnings(cluster: Cluster) -> Iterator[str]:
     """Yield what to know about the installer's inventory; raises InputError if it is not that of ``cluster``."""
-    found = installers.of(cluster)
-    if found is None or not found.groups or installers.is_shared(cluster, found):
+    found = installer.tool_of(cluster)
+    if found is None or not found.groups or installer.is_shared(cluster, found):
         return
     path = cluster.settings.installer_inventory
     if path is None:
@@ -60,7 +60,7 @@ def warnings(cluster: Cluster) -> Iterator[str]:
         )
         return
     members = {role: getattr(cluster, role) for role in inventory.ROLES}
-    if lines := tuple(differences(opened(cluster, found, path), members, {})):
+    if lines := tuple(differences(read_tool_inventory(cluster, found, path), members, {})):
         yield f"{path} does not match the cluster: {summary(lines)}"
 
 
@@ -72,7 +72,7 @@ def record(cluster: Cluster, found: Sequence[Variable], progress: Callable[[str]
         return cluster
     name = str(new["installer"].value)
     if path:
-        opened(cluster, installers.INSTALLERS[name], path)
+        read_tool_inventory(cluster, installer.INSTALLERS[name], path)
     if name == cluster.settings.installer:
         del new["installer"]
     values = " and ".join(f"{each.name}: {each.value}" for each in new.values())

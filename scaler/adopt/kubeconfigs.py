@@ -57,7 +57,7 @@ def portable(found: Administrator, server: str, certified_as: str = "") -> str:
     )
 
 
-def of_this_machine(path: Path) -> Administrator:
+def read_local(path: Path) -> Administrator:
     """Return the current context of the kubeconfig ``path``; raises InputError if it is none."""
     return Administrator(path=str(path), text=SecretStr(yaml.safe_dump(export(path, "default").document())))
 

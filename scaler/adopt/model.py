@@ -17,14 +17,14 @@ if TYPE_CHECKING:
     from scaler.facts.components.model import Component
 
 
-class Binary(Value):
+class HostBinary(Value):
     """The binary of a running component, or of a program beside it."""
 
     path: str
     sha256: str
 
 
-class Listener(Value):
+class ListeningProgram(Value):
     """A TCP port in use, with the program and the unit that listen there."""
 
     address: str
@@ -41,7 +41,7 @@ class Administrator(Value):
     files: dict[str, SecretStr] = Field(default={})
 
 
-class HostFacts(Value):
+class AdoptionFacts(Value):
     """What the host's own script reports; ``contained`` are components that run in containers."""
 
     hostname: str
@@ -51,10 +51,10 @@ class HostFacts(Value):
     # The commands of those among them that use the host's network, and the version in etcd's static pod.
     pods: dict[str, tuple[str, ...]] = Field(default={})
     etcd_tag: str = ""
-    binaries: dict[str, Binary] = Field(default={})
+    binaries: dict[str, HostBinary] = Field(default={})
     certificates: dict[str, tuple[str, ...]] = Field(default={})
     etcd_environment: dict[str, str] = Field(default={})
-    listeners: tuple[Listener, ...] = ()
+    listeners: tuple[ListeningProgram, ...] = ()
     networks: tuple[str, ...] = ()
     proxy_mode: str = ""
     # What installers left there.
@@ -68,7 +68,7 @@ class HostReading(Value):
     name: str
     address: str
     set_up: SetUp
-    facts: HostFacts
+    facts: AdoptionFacts
 
     @property
     def arch(self) -> str:

@@ -26,7 +26,7 @@ from scaler.gateways.local.places import roots
 from scaler.gateways.local.store import Binary, cache_dir
 from scaler.gateways.ssh import ParamikoSsh
 from scaler.gateways.ssh.addresses import interfaces
-from scaler.install.reference import stored as secret_files
+from scaler.install.reference import stored
 from scaler.model import versions
 from scaler.model.base import input_error
 from scaler.model.endpoints import is_loopback, join_host_port
@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from scaler.adopt.commands import Command
-    from scaler.adopt.compare import Difference
+    from scaler.adopt.compare import InventoryDifference
     from scaler.adopt.hosts import Accept
     from scaler.adopt.model import Administrator, HostReading
     from scaler.model.inventory import Cluster, Host
@@ -74,7 +74,7 @@ class Adopted(NamedTuple):
     workers: Workers = Workers()
 
 
-def place(name: str, directory: Path | None) -> Path:
+def new_inventory_path(name: str, directory: Path | None) -> Path:
     """Return the new inventory's directory; raises InputError if it exists, or ``name`` cannot be a cluster's name.
 
     Without ``directory`` it is in the first directory of $SCALER_INVENTORIES, or in ./inventories.
@@ -120,7 +120,7 @@ def adopt(
 
 def refresh(
     name: str, directory: Path | None, accept: Accept, progress: Callable[[str], None], choices: Choices
-) -> tuple[Cluster, tuple[Difference, ...]]:
+) -> tuple[Cluster, tuple[InventoryDifference, ...]]:
     """Read the cluster of an existing inventory again; return it, and its differences.
 
     Nothing is changed, except for an installer that the inventory lacks, and what the ``choices`` ask: a new worker
@@ -140,11 +140,7 @@ def refresh(
         found = _read_cluster(own.address, cluster.name, private, login, accept, progress, choices)
     cluster = installer.record(cluster, found.variables, progress)
     if choices.reference and found.workers.model:
-        progress(
-            secret_files.replace(
-                cluster.settings.worker_model or cluster.directory / secret_files.PLACE, found.workers.model
-            )
-        )
+        progress(stored.replace(cluster.settings.worker_model or cluster.directory / stored.PLACE, found.workers.model))
     _fetch_keys(cluster, choices, progress)
     different = differences(cluster, found.variables, found.groups, found.commands)
     return cluster, (*different, *of_workers(cluster, found.workers.read))
@@ -162,7 +158,7 @@ def _read_cluster(
     if choices.installer_inventory:
         # A wrong path is refused before any host is contacted.
         read_inventory(choices.installer_inventory)
-    given, address = hosts.targets(choices.ssh_addresses), canonical(address)
+    given, address = hosts.parse_ssh_addresses(choices.ssh_addresses), canonical(address)
     first = login._replace(targets={}).host(_provisional_name(address), address)
     known_hosts, reached = directory / "known_hosts", hosts.reached_at(address)
     for error in hosts.trust(login, {first.name: [first.address]}, known_hosts, accept)[1].values():
@@ -185,9 +181,9 @@ def _read_cluster(
         progress("building the worker model")
         built = workers.inspect(ssh, login, snapshot, str(values["pod_cidr"]), choices.reference)
         if built.model:
-            secret_files.write(directory / secret_files.PLACE, built.model)
+            stored.write(directory / stored.PLACE, built.model)
             found += (
-                Variable(name="worker_model", value=secret_files.PLACE, source=f"the files of {built.model.reference}"),
+                Variable(name="worker_model", value=stored.PLACE, source=f"the files of {built.model.reference}"),
             )
         named = _named_load_balancers(ssh, login, snapshot, choices.loadbalancers, known_hosts, accept)
         login = login.with_targets({host.address: host.connection.address for host in named})
@@ -226,7 +222,7 @@ def _fetch_keys(cluster: Cluster, choices: Choices, progress: Callable[[str], No
     with closing(ParamikoSsh(cluster.settings.known_hosts)) as ssh:
         for line in control_plane.fetch_keys(ssh, cluster) if choices.with_keys else ():
             progress(line)
-        for line in secret_files.provide(ssh, cluster) if choices.with_secrets else ():
+        for line in stored.copy_secrets(ssh, cluster) if choices.with_secrets else ():
             progress(line)
 
 
@@ -234,7 +230,7 @@ def _named_load_balancers(
     ssh: ParamikoSsh, login: Login, snapshot: ClusterReading, given: tuple[str, ...], known_hosts: Path, accept: Accept
 ) -> list[Host]:
     """Return the hosts at the ``given`` addresses, by the names that they have in the cluster or give themselves."""
-    addresses, names = list(map(hosts.resolved, given)), {host.address: host.name for host in snapshot.hosts}
+    addresses, names = list(map(hosts.resolve_address, given)), {host.address: host.name for host in snapshot.hosts}
     as_given = {
         address: canonical(each) for address, each in zip(addresses, given, strict=True) if address not in names
     }
@@ -242,7 +238,7 @@ def _named_load_balancers(
     new = {_provisional_name(address): address for address in as_given}
     tried = {name: [login.target(name, address)] for name, address in new.items()}
     for name, error in hosts.trust(login, tried, known_hosts, accept)[1].items():
-        raise hosts.unreachable(new[name], error)
+        raise hosts.unreachable_error(new[name], error)
     names |= {
         address: ssh.run(login.host(name, address), ["uname", "-n"]).out.strip().lower()
         for name, address in new.items()
@@ -356,7 +352,7 @@ def _read_hosts(
     main = master.address
     masters = list(dict.fromkeys([main, *api.masters]))
     members = [kubeconfigs.endpoint_of(url)[0] for url in _etcd_servers(master)]
-    members = [main if is_loopback(each) else hosts.resolved(each) for each in members]
+    members = [main if is_loopback(each) else hosts.resolve_address(each) for each in members]
     nodes = {node.internal_ip: node.name for node in api.nodes if node.internal_ip}
     workers = [address for address in nodes if address not in masters]
     every = list(dict.fromkeys([*masters, *members, *workers]))
@@ -369,7 +365,7 @@ def _read_hosts(
     login = login.with_targets({others[name]: target for name, target in answered.items()})
     needed = [a for a in dict.fromkeys([*masters, *members]) if names[a] in errors]
     for address in needed:
-        raise hosts.unreachable(names[address], errors[names[address]])
+        raise hosts.unreachable_error(names[address], errors[names[address]])
     sample = sorted((a for a in workers if names[a] not in errors), key=lambda a: names[a] != reference)[:SAMPLE]
     wanted = [address for address in dict.fromkeys([*masters, *members, *sample]) if address != master.address]
     progress(f"reading {', '.join(names[address] for address in wanted)}" if wanted else "there are no other hosts")

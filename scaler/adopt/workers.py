@@ -9,21 +9,21 @@ from scaler.errors import PreflightError, ScalerError
 from scaler.gateways.parallel import run_each
 from scaler.install.reference import worker
 from scaler.install.reference.build import build
-from scaler.install.reference.control_plane import of_flags
+from scaler.install.reference.control_plane import from_flags
 from scaler.install.reference.master import CONTROL_PLANE
 
 if TYPE_CHECKING:
     from scaler.adopt.hosts import Login
     from scaler.adopt.model import ClusterReading
     from scaler.gateways.ssh import Ssh
-    from scaler.install.reference.worker import Worker
+    from scaler.install.reference.worker import RunningWorker
     from scaler.model.worker_model import ControlPlane, WorkerModel
 
 
 class Workers(NamedTuple):
     """The workers that were read, their model, and why others were not read or there is no model."""
 
-    read: tuple[Worker, ...] = ()
+    read: tuple[RunningWorker, ...] = ()
     model: WorkerModel | None = None
     errors: tuple[str, ...] = ()
 
@@ -34,7 +34,7 @@ def inspect(ssh: Ssh, login: Login, snapshot: ClusterReading, pod_network: str, 
         host.name: node for host in snapshot.workers if (node := snapshot.api.node_at(host.address)) and node.ready
     }
 
-    def read_worker(name: str) -> Worker:
+    def read_worker(name: str) -> RunningWorker:
         host = login.host(name, nodes[name].internal_ip)
         return worker.read(ssh, host, nodes[name], pod_network, daemonset=snapshot.api.network_daemonset)
 
@@ -61,4 +61,4 @@ def control_plane(snapshot: ClusterReading) -> ControlPlane:
     """Return what the masters do for a new node."""
     running = [filter(None, map(master.running, CONTROL_PLANE)) for master in snapshot.masters]
     flags = [{flag.name: flag.value for component in each for flag in component.flags} for each in running]
-    return of_flags(flags, network_daemonset=snapshot.api.network_daemonset)
+    return from_flags(flags, network_daemonset=snapshot.api.network_daemonset)

@@ -36,14 +36,14 @@ class _Result(NamedTuple):
     edited: bool
 
 
-def touched(cluster: Cluster, plan: Plan) -> list[Host]:
+def affected_hosts(cluster: Cluster, plan: Plan) -> list[Host]:
     """Return the hosts on which ``plan`` may run a playbook or a script; none of them is permanently lost."""
     if plan.empty:
         return []
     hosts = list(plan.hosts)
     # Without the API, a change does no more than remove a member of etcd, or is init, which lists all its hosts.
     if _changes_control_plane(plan) and not plan.without_api:
-        balancers = lb.of(cluster.settings.loadbalancer).balancers(cluster)
+        balancers = lb.driver_for(cluster.settings.loadbalancer).balancers(cluster)
         hosts += [*cluster.masters, *cluster.etcd, *(each.host for each in balancers if each.host)]
     return plan.reachable(({host.name: host for host in hosts} | {host.name: host for host in plan.hosts}).values())
 
@@ -54,7 +54,7 @@ def must_pass(ssh: Ssh, cluster: Cluster, plan: Plan, checked: set[str]) -> list
     Returns the hosts on which the files of a load balancer may have been changed by hand. A host that does not answer
     is left to the steps: some can do without it.
     """
-    hosts = [host for host in touched(cluster, plan) if host.name not in checked]
+    hosts = [host for host in affected_hosts(cluster, plan) if host.name not in checked]
     findings, edited = [], []
     for name, result in on_each(hosts, lambda host: _check(ssh, cluster, plan, host)).items():
         if isinstance(result, UnreachableError):
@@ -94,7 +94,7 @@ def _check(ssh: Ssh, cluster: Cluster, plan: Plan, host: Host) -> _Result:
 
 def _balancer_files(cluster: Cluster) -> list[str]:
     """Return the files that the playbook of a load balancer writes."""
-    own = lb.of(cluster.settings.loadbalancer).configuration
+    own = lb.driver_for(cluster.settings.loadbalancer).configuration
     return [own, *UNIT_FILES, *(KEEPALIVED_FILES if cluster.settings.vip else ())]
 
 

@@ -37,7 +37,7 @@ def _check_router_id(session: Session, host: Host) -> None:
     """Refuse a VRRP router ID that other routers already use: each group would take over the other's address."""
     own = {balancer.address for balancer in session.cluster.loadbalancers}
     router = session.cluster.settings.vrrp_router_id
-    others = [a.source for a in vrrp.heard(session.ssh, host) if a.router == router and a.source not in own]
+    others = [a.source for a in vrrp.listen(session.ssh, host) if a.router == router and a.source not in own]
     if others:
         raise PreflightError(
             f"{host.name} receives VRRP advertisements for router id {router} from {', '.join(others)}",
@@ -52,7 +52,7 @@ def prepare(session: Session, *, progress: Callable[[str], None]) -> Plan:
     """
     cluster = session.cluster
     check_extra_files(cluster.settings)
-    plan = planned(cluster)
+    plan = build_plan(cluster)
     addresses.must_be_known(addresses.control_plane(cluster))
     of_master = binaries_for(cluster.settings, cluster.masters, master_binaries, worker_binaries)
     # kubectl applies the manifests.
@@ -78,9 +78,9 @@ def _run_preflight(session: Session, own: Collection[str]) -> list[str]:
     return preflight.must_pass([finding for finding in findings if finding.check not in _OF_CLUSTERS])
 
 
-def planned(cluster: Cluster) -> Plan:
+def build_plan(cluster: Cluster) -> Plan:
     """Return the plan, with a warning if the user has to apply the manifests of the network."""
-    settings, driver = cluster.settings, cni.of(cluster.settings.cni)
+    settings, driver = cluster.settings, cni.driver_for(cluster.settings.cni)
     for path in settings.network_manifests:
         manifests.read(path)
     known = bool(settings.network_manifests) and settings.cni != "none"
@@ -134,7 +134,7 @@ def _api_answers(session: Session) -> bool:
     return True
 
 
-def again(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:
+def replan(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:
     """Check the hosts again and return the whole plan; steps change only what is not done yet."""
     del plan
     return prepare(session, progress=progress)

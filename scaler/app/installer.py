@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.drivers import installer as installers
 from scaler.drivers.installer import inventory
-from scaler.drivers.installer.base import Change
+from scaler.drivers.installer.base import HostChange
 from scaler.drivers.installer.compare import differences
 from scaler.drivers.installer.update import Update, manual_edit_message, usual_lines
 from scaler.engine import history
@@ -33,7 +33,7 @@ _JOINED = {
 _OWN_INVENTORY = {"inventory_written", "inventory_pruned"}
 
 
-def opened(cluster: Cluster, installer: ClusterTool, path: Path) -> inventory.Inventory:
+def read_tool_inventory(cluster: Cluster, installer: ClusterTool, path: Path) -> inventory.Inventory:
     """Read the inventory ``path`` of ``installer``; raises InputError if it is not that of ``cluster``."""
     found = inventory.Inventory(installer, inventory.read(path))
     found.must_be_of(cluster.hosts().values())
@@ -41,7 +41,7 @@ def opened(cluster: Cluster, installer: ClusterTool, path: Path) -> inventory.In
 
 
 class _Edit(NamedTuple):
-    changes: Sequence[Change]
+    changes: Sequence[HostChange]
     file: inventory.Inventory
     lines: tuple[InventoryLine, ...]
     content: str
@@ -59,7 +59,7 @@ class Tracker:
         self._earlier = self._earlier_changes()
         self._last_edit: _Edit | None = None
 
-    def hear(self, event: Event) -> None:
+    def on_event(self, event: Event) -> None:
         """Record the steps that succeed."""
         for name in event.hosts if event.kind == "step-done" else ():
             self._completed.setdefault(name, set()).add(event.step)
@@ -117,14 +117,14 @@ class Tracker:
         notes = (*self._other_differences(file, changes), *done.notes)
         return done.model_copy(update={"backup": str(backup or ""), "notes": notes})
 
-    def _edit(self, path: Path, changes: Sequence[Change]) -> _Edit:
+    def _edit(self, path: Path, changes: Sequence[HostChange]) -> _Edit:
         """Return the edit for ``changes``; that of the plan is used again unless the hosts or the file differ."""
         if not (self._last_edit and self._last_edit.changes == changes and self._last_edit.file.is_current()):
-            file = opened(self._cluster, self._installer, path)
+            file = read_tool_inventory(self._cluster, self._installer, path)
             self._last_edit = _Edit(changes, file, *file.edit(changes))
         return self._last_edit
 
-    def _other_differences(self, file: inventory.Inventory, changes: Sequence[Change]) -> Iterator[str]:
+    def _other_differences(self, file: inventory.Inventory, changes: Sequence[HostChange]) -> Iterator[str]:
         """Yield a warning if ``file`` was out of date before this change."""
         changed = [each.host for each in changes]
         names = {host.name for host in changed}
@@ -135,13 +135,13 @@ class Tracker:
                 "compare it with the cluster: scaler status"
             )
 
-    def _manual_update(self, state: State, what: str, changes: Sequence[Change]) -> Update:
+    def _manual_update(self, state: State, what: str, changes: Sequence[HostChange]) -> Update:
         if not self._installer.groups:
             return self._update(state, "it has no inventory to change", changes)
         lines = tuple(usual_lines(self._installer, changes))
         return self._update(state, f"{what}. {manual_edit_message(self._installer, None)}", changes, lines)
 
-    def _shared_update(self, path: Path, changes: Sequence[Change]) -> Update:
+    def _shared_update(self, path: Path, changes: Sequence[HostChange]) -> Update:
         """Return what is left to do in an inventory that the steps of the run have written."""
         written = {name for name, steps in self._completed.items() if steps & _OWN_INVENTORY}
         listed = {role: {host.name for host in getattr(self._cluster, role)} for role in inventory.ROLES}
@@ -157,7 +157,7 @@ class Tracker:
             )
             return self._update("pending", message, changes)
         try:
-            lines = tuple(opened(self._cluster, self._installer, path).corrections(changes))
+            lines = tuple(read_tool_inventory(self._cluster, self._installer, path).corrections(changes))
         except InputError:
             # An inventory that is a directory or a program; the run has checked its groups.
             lines = ()
@@ -166,7 +166,7 @@ class Tracker:
         return self._update("done", f"{path} is scaler's inventory too, and has the change", changes)
 
     def _update(
-        self, state: State, message: str, changes: Sequence[Change], lines: Sequence[InventoryLine] = ()
+        self, state: State, message: str, changes: Sequence[HostChange], lines: Sequence[InventoryLine] = ()
     ) -> Update:
         return Update(
             name=self._installer.name,
@@ -177,14 +177,14 @@ class Tracker:
             notes=tuple(self._installer.notes(changes, self._path)),
         )
 
-    def _changes(self, steps: Mapping[str, Collection[str]]) -> list[Change]:
+    def _changes(self, steps: Mapping[str, Collection[str]]) -> list[HostChange]:
         """Return the changes of the earlier runs, and those of this one once its hosts have completed ``steps``."""
         # A host that is repaired does not join.
         members = {host.name for host in getattr(self._cluster, self._plan.makes, ())}
         own = (each for each in self._plan_changes(self._plan, steps) if not (each.joins and each.host.name in members))
         return list((self._earlier | {each.host.name: each for each in own}).values())
 
-    def _earlier_changes(self) -> dict[str, Change]:
+    def _earlier_changes(self) -> dict[str, HostChange]:
         """Return what the runs before changed for the hosts of this command, if the inventory may lack it.
 
         A run that was killed neither edited the file nor printed the lines.
@@ -203,7 +203,7 @@ class Tracker:
             or (name in plan.present and change.joins is not bool(plan.leaves) and (self._path or run.end is None))
         }
 
-    def _plan_changes(self, plan: Plan, steps: Mapping[str, Collection[str]]) -> Iterator[Change]:
+    def _plan_changes(self, plan: Plan, steps: Mapping[str, Collection[str]]) -> Iterator[HostChange]:
         """Yield the hosts of ``plan`` that have joined or left once they have completed ``steps``."""
         cluster = self._cluster
         for host in plan.hosts:
@@ -221,11 +221,13 @@ class Tracker:
             if roles:
                 yield self._change(plan, host, tuple(dict.fromkeys(roles)))
 
-    def _change(self, plan: Plan, host: Host, roles: tuple[str, ...]) -> Change:
+    def _change(self, plan: Plan, host: Host, roles: tuple[str, ...]) -> HostChange:
         joins, user = not plan.leaving([host]), host.connection.user
         member = self._session.installer.masters.member_name(host) if joins and "etcd" in roles else ""
         other_user = any(each.connection.user != user for each in self._cluster.masters[:1])
-        return Change(host, joins, roles, dead=host.name in plan.dead, member=member, user=user if other_user else "")
+        return HostChange(
+            host, joins, roles, dead=host.name in plan.dead, member=member, user=user if other_user else ""
+        )
 
 
 def roles_of(cluster: Cluster, group: str) -> tuple[str, ...]:

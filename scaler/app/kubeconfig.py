@@ -36,7 +36,7 @@ def export(cluster: Cluster | CloudCluster) -> tuple[Exported, list[str]]:
     path = path_of(cluster)
     found = kubeconfig_export.export(path, cluster.name)
     plugin = found.plugin and f"this kubeconfig gets its credentials from {found.plugin}, which must be installed"
-    return found, [each for each in (kubeconfig.expired(path), plugin) if each]
+    return found, [each for each in (kubeconfig.expiry_message(path), plugin) if each]
 
 
 def as_text(exported: Exported) -> str:

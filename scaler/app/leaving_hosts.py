@@ -13,7 +13,7 @@ from urllib.parse import urlsplit
 from scaler.errors import PreflightError, ScalerError, UnreachableError
 from scaler.gateways.ssh import HostKeyError, LoginError, SudoError, on_each
 from scaler.model.names import is_address
-from scaler.plan.plan import Seen
+from scaler.plan.plan import RecordedIdentity
 from scaler.steps.host_identity import other_owner, read_identity
 from scaler.steps.workers import detach_host
 
@@ -24,15 +24,17 @@ if TYPE_CHECKING:
     from scaler.model.etcd import EtcdState
     from scaler.model.inventory import Cluster, Host
     from scaler.model.state import ClusterState, Node
-    from scaler.plan.membership import Table
+    from scaler.plan.membership import MembershipTable
     from scaler.steps.host_identity import HostIdentity
 
 _UNCHANGED = "nothing was changed"
 
 
-def must_be_same(session: Session, state: ClusterState, hosts: Sequence[Host], *, group: str) -> dict[str, Seen]:
+def must_be_same(
+    session: Session, state: ClusterState, hosts: Sequence[Host], *, group: str
+) -> dict[str, RecordedIdentity]:
     """Return the IDs of each host and its Node; refuse a host that does not answer or is not the expected machine."""
-    seen, wrong = dict[str, Seen](), list[tuple[str, str]]()
+    seen, wrong = dict[str, RecordedIdentity](), list[tuple[str, str]]()
     results = on_each(hosts, lambda host: read_identity(session.ssh, host, group))
     for host in hosts:
         found, node = results[host.name], state.node(host.name)
@@ -43,7 +45,7 @@ def must_be_same(session: Session, state: ClusterState, hosts: Sequence[Host], *
             raise PreflightError(f"{host.name} cannot be reached to be cleaned: {found.message}", hint=hint)
         wrong += _differences(session.cluster, state, host, found, group)
         uid = node.metadata.uid if node else ""
-        seen[host.name] = Seen(uid=uid, machine_id=found.machine_id, receipt=found.claim is not None)
+        seen[host.name] = RecordedIdentity(uid=uid, machine_id=found.machine_id, receipt=found.claim is not None)
     if wrong:
         raise PreflightError("\n".join(message for message, _ in wrong), hint=wrong[0][1])
     if group not in session.installer.workers.detached_groups:
@@ -53,7 +55,7 @@ def must_be_same(session: Session, state: ClusterState, hosts: Sequence[Host], *
 
 def must_be_lost(
     session: Session, state: ClusterState, hosts: Sequence[Host], *, group: str = "workers"
-) -> dict[str, Seen]:
+) -> dict[str, RecordedIdentity]:
     """Return the IDs of each host's Node; refuse a host that is Ready, or that may be the one that answers SSH."""
     seen, cluster = {}, session.cluster
     results = on_each(hosts, lambda host: read_identity(session.ssh, host, group))
@@ -71,12 +73,12 @@ def must_be_lost(
         if node is not None and node.ready:
             raise PreflightError(f"{host.name} is not dead: its node is Ready", hint=_if_absent(host, node, group))
         machine = node.status.info.machine_id if node else ""
-        seen[host.name] = Seen(uid=node.metadata.uid if node else "", machine_id=machine)
+        seen[host.name] = RecordedIdentity(uid=node.metadata.uid if node else "", machine_id=machine)
     return seen
 
 
 @contextmanager
-def explained(session: Session, state: ClusterState, hosts: Sequence[Host], *, group: str) -> Iterator[None]:
+def with_host_hints(session: Session, state: ClusterState, hosts: Sequence[Host], *, group: str) -> Iterator[None]:
     """Give an error of SSH the hint of ``must_be_same``, if one of ``hosts`` is the cause."""
     try:
         yield
@@ -88,7 +90,9 @@ def explained(session: Session, state: ClusterState, hosts: Sequence[Host], *, g
         raise
 
 
-def must_have_old_addresses(etcd: EtcdState, table: Table, state: ClusterState, hosts: Sequence[Host]) -> None:
+def must_have_old_addresses(
+    etcd: EtcdState, table: MembershipTable, state: ClusterState, hosts: Sequence[Host]
+) -> None:
     """Refuse a host that etcd or a load balancer has at another address than the inventory: it is not found there."""
     members = {urlsplit(url).hostname or "": member.name for member in etcd.members for url in member.peer_urls}
     for host in hosts:
@@ -103,7 +107,7 @@ def must_have_old_addresses(etcd: EtcdState, table: Table, state: ClusterState, 
             )
 
 
-def while_running(host: Host, group: str) -> str:
+def running_host_hint(host: Host, group: str) -> str:
     """Return what to do about a host that runs, but not at the address for SSH that the inventory has."""
     return (
         f"it still runs: repair SSH there, or {_new_address(host, group)}; if it has just failed, or once you have "
@@ -163,7 +167,7 @@ def _differences(
 def _if_absent(host: Host, node: Node | None, group: str) -> str:
     """Return what to do if the node's machine does not answer at its address."""
     if node is not None and node.ready:
-        return while_running(host, group)
+        return running_host_hint(host, group)
     return (
         f"repair it, or {_new_address(host, group)}; if it is permanently lost or was reinstalled, use --dead, which "
         f"changes nothing on the host; {_UNCHANGED}"

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler import assets
 from scaler.drivers import cni
-from scaler.drivers.cni import Clients
+from scaler.drivers.cni import CniClients
 from scaler.errors import GuardError, ScalerError
 from scaler.facts import running
 from scaler.gateways.parallel import Threads
@@ -54,7 +54,7 @@ def inspect(session: Session, state: ClusterState, *, without: Collection[str] =
     """Read the network from its own API, and the kube-proxy mode from Ready nodes, except those in ``without``."""
     with Threads(1) as pool:
         pending = pool.submit(_read_proxy, session, state, without)
-        found = cni.of(session.cluster.settings.cni).examine(clients(session), network(session))
+        found = cni.driver_for(session.cluster.settings.cni).examine(clients(session), network(session))
         proxy = pending.result()
     if not proxy.mode and found.replaces_proxy and not session.cluster.settings.kube_proxy_mode:
         # No node reported a mode, but the configuration of the network shows that it replaces kube-proxy.
@@ -64,19 +64,19 @@ def inspect(session: Session, state: ClusterState, *, without: Collection[str] =
 
 def network(session: Session) -> Network:
     """Read the pod network only."""
-    return cni.of(session.cluster.settings.cni).read(clients(session))
+    return cni.driver_for(session.cluster.settings.cni).read(clients(session))
 
 
-def clients(session: Session) -> Clients:
+def clients(session: Session) -> CniClients:
     """Return the clients for the network's driver."""
-    return Clients(session.cluster, session.kube, session.ssh, session.etcd)
+    return CniClients(session.cluster, session.kube, session.ssh, session.etcd)
 
 
 def may_leave(session: Session, names: Sequence[str], state: ClusterState) -> Network:
     """Return the network if ``names`` is not empty; raises GuardError if it does not work without these nodes."""
     if not names:
         return Network()
-    driver, found = cni.of(session.cluster.settings.cni), network(session)
+    driver, found = cni.driver_for(session.cluster.settings.cni), network(session)
     why = driver.may_leave(found, names, state.nodes)
     if why:
         raise GuardError(

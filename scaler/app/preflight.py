@@ -16,7 +16,7 @@ from scaler.install.binaries import worker_binaries
 from scaler.install.reference import binaries
 from scaler.install.workers import node_ca
 from scaler.model import versions
-from scaler.preflight import Finding, Subject, probe
+from scaler.preflight import Finding, NewHost, probe
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
@@ -35,7 +35,7 @@ def system_findings(errors: Mapping[str, ScalerError]) -> list[Finding]:
 
 
 # Checks whose findings are ignored on a host that already runs components of the cluster.
-RUNNING = frozenset(
+IGNORED_ON_RUNNING_HOSTS = frozenset(
     {"leftovers", "ports", "routes", "network", "proxy", "units", "model", "images", "firewall", "reboot"}
     | {"balancer", "container", "firewalld", "network_manager"}
 )
@@ -78,7 +78,7 @@ def inspect(  # noqa: PLR0913 - all but three are named
             others = tuple((o, probed[o.name].facts) for o in hosts if o.name in probed and o.name != host.name)
             facts, clock = probed[host.name]
             about = (session.cluster, state, others, digest, becomes, seen.network, seen.proxy, model)
-            findings += preflight.examine(Subject(host, facts, clock, *about, _glibc(session, host, becomes, model)))
+            findings += preflight.examine(NewHost(host, facts, clock, *about, _glibc(session, host, becomes, model)))
     return findings
 
 

@@ -22,7 +22,7 @@ _PORTABLE_USER = re.compile(r"[A-Za-z_][-\w]{0,30}", re.ASCII)
 _PASSED_ON = ("SCALER_INVENTORIES", "SCALER_POLL_SECONDS", "SCALER_LAB_DIR")
 
 
-class Who(NamedTuple):
+class ServiceUser(NamedTuple):
     """Describe the user that runs a service; with ``own_manager``, the user's own systemd manages it."""
 
     user: str
@@ -55,14 +55,14 @@ class Who(NamedTuple):
         }
 
 
-def who(user: str, *, own_manager: bool = False) -> Who:
+def find_user(user: str, *, own_manager: bool = False) -> ServiceUser:
     """Return the user that is to run a service: ``user``, or if it is empty, the present one; raises InputError."""
     try:
         current = pwd.getpwuid(os.getuid())
     except KeyError:
         raise InputError(f"user {os.getuid()} has no entry in /etc/passwd", hint="use one who has") from None
     if not user or user == current.pw_name:
-        return Who(current.pw_name, state_dir().absolute(), cache_dir().absolute(), own_manager)
+        return ServiceUser(current.pw_name, state_dir().absolute(), cache_dir().absolute(), own_manager)
     if own_manager:
         raise InputError("--user installs for yourself; --as is for the machine's own systemd", hint="use one of them")
     try:
@@ -71,7 +71,7 @@ def who(user: str, *, own_manager: bool = False) -> Who:
         raise InputError(f"there is no user {user} on this machine") from None
     state = Path(os.environ.get(STATE_VARIABLE) or home / ".local/state/scaler")
     cache = Path(os.environ.get(CACHE_VARIABLE) or home / ".cache/scaler")
-    return Who(user, state.absolute(), cache.absolute(), own_manager=False)
+    return ServiceUser(user, state.absolute(), cache.absolute(), own_manager=False)
 
 
 def _in_tmp(needed: Iterable[Path]) -> list[Path]:

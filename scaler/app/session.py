@@ -15,7 +15,7 @@ from scaler.app.inventories import argument, place_of, read_managed
 from scaler.cloud import session as cloud_session
 from scaler.cloud.session import CloudSession
 from scaler.drivers import cni, lb
-from scaler.engine.journal import facts, state_dir
+from scaler.engine.journal import read_facts, state_dir
 from scaler.engine.lease import StalePlanError
 from scaler.engine.lock import locked
 from scaler.engine.runner import Runner, new_run_id
@@ -57,7 +57,7 @@ class Session(Runner):
     store: Store
     clock: SystemClock
     scratch: Path
-    steady_at: float = float("-inf")
+    stable_at: float = float("-inf")
     # The hosts that were checked for a plan.
     checked: set[str] = field(default_factory=set)
     routes: Routes = field(default_factory=Routes)
@@ -100,12 +100,12 @@ class Session(Runner):
             client=settings.etcd_client,
         )
 
-    def needs_local_files(self) -> None:
+    def require_local_files(self) -> None:
         """Raise an error that names the first missing file on this machine; no host is contacted."""
         kubeconfig.read(self.cluster.settings.admin_kubeconfig)
-        self.needs_known_hosts()
+        self.require_known_hosts()
 
-    def needs_known_hosts(self) -> None:
+    def require_known_hosts(self) -> None:
         """Raise an error if the file with the hosts' SSH keys is missing."""
         path = self.cluster.settings.known_hosts
         if not path.is_file():
@@ -124,7 +124,7 @@ class Session(Runner):
 
     def certificate_at(self, address: str, port: int) -> str:
         """Return the certificate (PEM) that a server presents in the TLS handshake."""
-        return tls.shown(self.routes.to(address, port), port)
+        return tls.fetch_certificate(self.routes.to(address, port), port)
 
     def own_members(self) -> set[int]:
         """Return the IDs of the members of etcd that runs of scaler added to this cluster.
@@ -132,7 +132,7 @@ class Session(Runner):
         The journal of a run that was killed before it recorded the ID has the peer URL, which identifies the learner.
         """
         known, intended = set(), set()
-        for fact in facts(self.cluster.name):
+        for fact in read_facts(self.cluster.name):
             if "member" in fact:
                 known.add(int(fact["member"], 16))
                 intended.discard(fact.get("peer_url"))
@@ -163,7 +163,7 @@ class Session(Runner):
             etcd=self.etcd.without(host for host in plan.hosts if host.name in plan.dead) if plan.dead else self.etcd,
             masters=[master for master in self.cluster.masters if master.name not in plan.dead],
             own_members=self.own_members(),
-            steady_at=self.steady_at,
+            stable_at=self.stable_at,
             answered=self.ssh.answered,
         )
 
@@ -237,8 +237,8 @@ def any_opened(cluster: Cluster | CloudCluster) -> Iterator[Session | CloudSessi
 
 
 def _checked(cluster: Cluster) -> Cluster:
-    cni.of(cluster.settings.cni)
-    lb.of(cluster.settings.loadbalancer)
+    cni.driver_for(cluster.settings.cni)
+    lb.driver_for(cluster.settings.loadbalancer)
     return cluster
 
 
@@ -279,6 +279,6 @@ def changing(cluster: Cluster, doing: str) -> Iterator[Session]:
     """
     with locked(cluster.name, doing), opened(cluster) as session:
         _must_be_current(session.cluster)
-        session.needs_known_hosts()
+        session.require_known_hosts()
         session.begin_planning()
         yield session

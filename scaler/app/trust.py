@@ -124,7 +124,7 @@ def trust(cluster: Cluster, hosts: Sequence[SshTarget], expected: Sequence[str])
     return Keys({name: (key,) for name, key in shown.items()}, trusted=True, missing=missing)
 
 
-def take(cluster: Cluster, hosts: Sequence[SshTarget], source: Path) -> Keys:
+def import_keys(cluster: Cluster, hosts: Sequence[SshTarget], source: Path) -> Keys:
     """Replace the keys of ``hosts`` in known_hosts by those in ``source``, a file like it; no host is contacted."""
     known, found, missing = _read(source), dict[str, list[paramiko.PKey]](), dict[str, str]()
     for host in hosts:

@@ -28,7 +28,7 @@ from scaler.model.verify_pods import NAMESPACE_PREFIX, RUN_LABEL, VerifyPods
 from scaler.verify import checks
 from scaler.verify import facts as verification_facts
 from scaler.verify.namespace import HOLDER_ANNOTATION, ScratchNamespace
-from scaler.verify.peers import peers_of
+from scaler.verify.peers import choose_peers
 from scaler.verify.verification import Verification, reasons
 
 if TYPE_CHECKING:
@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 
     from scaler.app.session import Session
     from scaler.model.state import Node
-    from scaler.verify.checks import Check, Facts
+    from scaler.verify.checks import Check, ClusterFeatures
 
 # Nodes to verify at once. Each gets about ten pods.
 BATCH = 8
@@ -88,7 +88,7 @@ class Verified:
 
 def verify(session: Session | CloudSession, wanted: Wanted, progress: Callable[[str], None]) -> Verified:
     """Verify the ``wanted`` nodes; raises ScalerError if no check can run at all."""
-    chosen = checks.chosen(wanted.checks, wanted.skip)
+    chosen = checks.choose_checks(wanted.checks, wanted.skip)
     if not chosen:
         raise InputError("no check is left to run", hint="skip fewer with --skip")
     wrong = [name for name in wanted.outside if not _NAME.fullmatch(name)]
@@ -185,7 +185,9 @@ def _choose_peers(
     progress: Callable[[str], None],
 ) -> list[str]:
     hosts = {} if isinstance(session, CloudSession) else session.cluster.hosts()
-    found = peers_of(session.kube, batch, existing.values(), last=_last_choice_peers(session, existing), hosts=hosts)
+    found = choose_peers(
+        session.kube, batch, existing.values(), last=_last_choice_peers(session, existing), hosts=hosts
+    )
     for fault in found.faulty.values():
         _warn(report, progress, fault)
     return found.names
@@ -205,13 +207,13 @@ def _last_choice_peers(session: Session | CloudSession, existing: dict[str, Node
 
 def _read_facts(
     session: Session | CloudSession, namespace: str, existing: dict[str, Node], outside: Sequence[str]
-) -> Facts:
+) -> ClusterFeatures:
     read = partial(verification_facts.read, session.kube, namespace=namespace, outside=outside)
     if isinstance(session, CloudSession):
         return read(domain="cluster.local", dns_ip="")
     settings = session.cluster.settings
     facts = read(domain=settings.cluster_domain, dns_ip=settings.cluster_dns)
-    if cni.of(settings.cni).needs_pod_cidr:
+    if cni.driver_for(settings.cni).needs_pod_cidr:
         own = {name: (node.spec.pod_cidr,) for name, node in existing.items() if node.spec.pod_cidr}
         return facts._replace(pod_networks=own)
     # Use the address pools of the network itself, which may differ from the inventory.

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import InputError
 from scaler.gateways.local.files import write_atomically
-from scaler.pki.certificates import CLIENT, SERVER, Pair, Subject, check_ca, issue, new_ca
+from scaler.pki.certificates import CLIENT, SERVER, CertificateSubject, Pair, check_ca, issue, new_ca
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 SERVER_NAME, CLIENT_NAME = "scaler-autoscaler", "cluster-autoscaler"
 
 
-def make(directory: Path, hosts: Sequence[str], now: datetime) -> list[Path]:
+def create_certificates(directory: Path, hosts: Sequence[str], now: datetime) -> list[Path]:
     """Write ``server`` and ``client``, each as .crt and .key, to ``directory``; an existing CA is used again.
 
     ``hosts`` are the names and addresses at which the autoscaler reaches the server. Returns the files.
@@ -26,8 +26,8 @@ def make(directory: Path, hosts: Sequence[str], now: datetime) -> list[Path]:
     names = tuple(host for host in hosts if host not in addresses)
     try:
         ca, written = _ca(directory, now)
-        server = issue(ca, Subject(SERVER_NAME, dns=names, addresses=addresses), [SERVER], now)
-        client = issue(ca, Subject(CLIENT_NAME), [CLIENT], now)
+        server = issue(ca, CertificateSubject(SERVER_NAME, dns=names, addresses=addresses), [SERVER], now)
+        client = issue(ca, CertificateSubject(CLIENT_NAME), [CLIENT], now)
         for name, pair in (("server", server), ("client", client)):
             written += _write(directory, name, pair)
     except OSError as e:

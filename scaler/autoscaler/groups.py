@@ -12,7 +12,7 @@ from scaler.errors import UnreachableError
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
-    from scaler.autoscaler.model import NodeReference, RunResult, Snapshot, State
+    from scaler.autoscaler.model import GroupSnapshot, NodeReference, RunResult, State
     from scaler.autoscaler.state_file import StateFile
     from scaler.gateways.clock import Clock
 
@@ -26,19 +26,19 @@ class Groups:
     def __init__(self, state_file: StateFile, clock: Clock) -> None:
         self._file = state_file
         self._clock = clock
-        self._snapshot: Snapshot | None = None
+        self._snapshot: GroupSnapshot | None = None
         # The error of the last attempt to read the cluster, or an empty string.
         self.error = ""
 
     @contextmanager
-    def locked(self) -> Iterator[tuple[Snapshot, State]]:
+    def locked(self) -> Iterator[tuple[GroupSnapshot, State]]:
         """Yield the snapshot and the state, and prevent changes until the end of the block."""
         with self._file.locked() as state:
             if self._snapshot is None:
                 raise UnreachableError(self.why_stale())
             yield self._snapshot, state
 
-    def update(self, snapshot: Snapshot) -> None:
+    def update(self, snapshot: GroupSnapshot) -> None:
         """Replace the snapshot, and remove the requests that it shows to be complete."""
         with self._file.locked():
             self._file.change(lambda state: node_groups.settle(snapshot, state))
@@ -89,7 +89,7 @@ class Groups:
         """Return the current state."""
         return self._file.state
 
-    def _change(self, transition: Callable[[Snapshot, State], State]) -> State:
+    def _change(self, transition: Callable[[GroupSnapshot, State], State]) -> State:
         with self.locked() as (snapshot, _):
             why = self.why_stale()
             if why:

@@ -4,20 +4,20 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.app.service_user import who
+from scaler.app.service_user import find_user
 from scaler.autoscaler.server import must_have_pools
 from scaler.errors import InputError
 from scaler.gateways.ansible.templates import render
 from scaler.gateways.local import scaler_process, units
 from scaler.gateways.local.process import run
-from scaler.pki.names import carried
+from scaler.pki.names import names_in
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
     from pathlib import Path
 
-    from scaler.app.service_user import Who
-    from scaler.autoscaler.server import Endpoint, How
+    from scaler.app.service_user import ServiceUser
+    from scaler.autoscaler.server import Endpoint, ServerOptions
     from scaler.model.inventory import Cluster
 
 # The directory with the autoscaler's files in its pod, as described in the how-to.
@@ -34,7 +34,7 @@ class ServiceUnit(NamedTuple):
 
     path: Path
     text: str
-    service_user: Who
+    service_user: ServiceUser
 
     @property
     def name(self) -> str:
@@ -42,7 +42,7 @@ class ServiceUnit(NamedTuple):
         return self.path.name
 
 
-def unit(cluster: Cluster, options: How, *, user: str, directory: Path) -> ServiceUnit:
+def unit(cluster: Cluster, options: ServerOptions, *, user: str, directory: Path) -> ServiceUnit:
     """Return the unit that serves ``cluster`` with this scaler program, and with scaler's current state and cache."""
     must_have_pools(cluster)
     files = [path.resolve() for path in options.certificates or ()]
@@ -55,7 +55,7 @@ def unit(cluster: Cluster, options: How, *, user: str, directory: Path) -> Servi
             argv += [option, str(path)]
     argv += ["--metrics-listen", str(options.metrics)] if options.metrics else []
     argv += options.drain.options()
-    service_user = who(user)
+    service_user = find_user(user)
     edited = file.resolve().parent if (file := cluster.settings.installer_inventory) else None
     text = render(
         "autoscaler/scaler-autoscaler.service.j2",
@@ -91,7 +91,7 @@ def commands(service: ServiceUnit) -> list[list[str]]:
     return [["systemctl", *words] for words in verbs]
 
 
-def cloud_config(options: How) -> str:
+def cloud_config(options: ServerOptions) -> str:
     """Return the YAML file for the Cluster Autoscaler's --cloud-config."""
     lines = [f'address: "{_client_address(options)}"']
     if options.certificates is not None:
@@ -100,16 +100,16 @@ def cloud_config(options: How) -> str:
     return "\n".join([*lines, "grpc_timeout: 10s", ""])
 
 
-def _client_address(options: How) -> Endpoint:
+def _client_address(options: ServerOptions) -> Endpoint:
     """Return the address to call. A server that listens on all addresses is called by a name of its certificate."""
     if options.certificates is None or options.listen.host not in ("0.0.0.0", "::"):  # noqa: S104 - nothing listens here
         return options.listen
-    names = sorted(carried(options.certificates.certificate.read_bytes()))
+    names = sorted(names_in(options.certificates.certificate.read_bytes()))
     outside = (each for each in (options.listen._replace(host=name) for name in names) if not each.is_loopback)
     return next(outside, options.listen)
 
 
-def next_steps(service: ServiceUnit, options: How, *, written: bool, started: bool) -> Sequence[str]:
+def next_steps(service: ServiceUnit, options: ServerOptions, *, written: bool, started: bool) -> Sequence[str]:
     """Return the lines of output: what was written and started, and the next steps."""
     start_lines = [] if started else ["", "Start it:", *(f"    {' '.join(argv)}" for argv in commands(service))]
     first = f"wrote {service.path}" if written else f"# {service.path}\n{service.text}"

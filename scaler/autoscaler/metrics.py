@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
     from scaler.autoscaler.externalgrpc.server import Call
     from scaler.autoscaler.groups import Groups
-    from scaler.autoscaler.model import Snapshot, State
+    from scaler.autoscaler.model import GroupSnapshot, State
     from scaler.autoscaler.worker import RequestWorker
 
 
@@ -101,7 +101,7 @@ def pages(groups: Groups, counters: Counters, worker: RequestWorker) -> dict[str
     return {"/metrics": metrics, "/healthz": healthy, "/readyz": ready}
 
 
-def _cluster_samples(snapshot: Snapshot, state: State) -> dict[str, list[Sample]]:
+def _cluster_samples(snapshot: GroupSnapshot, state: State) -> dict[str, list[Sample]]:
     found: defaultdict[str, list[Sample]] = defaultdict(list)
     requested = {request.host for request in state.wishes}
     for group in node_groups.groups(snapshot):

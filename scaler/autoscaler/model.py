@@ -18,7 +18,7 @@ InstanceState = Literal["running", "creating", "deleting"]
 Verb = Literal["add-node", "remove-node"]
 
 
-class Snapshot(Value):
+class GroupSnapshot(Value):
     """The inventory and the Nodes at one moment."""
 
     cluster: Cluster

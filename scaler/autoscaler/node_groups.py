@@ -17,12 +17,12 @@ from typing import TYPE_CHECKING, Literal, NamedTuple
 from scaler.autoscaler.model import SCHEME, Batch, Failure, GroupInstance, MachineRequest, State
 from scaler.errors import GuardError
 from scaler.plan.drain.annotations import of_node
-from scaler.plan.standby import Candidate, pick
+from scaler.plan.standby import StandbyCandidate, pick
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
-    from scaler.autoscaler.model import NodeReference, RunResult, Snapshot, Verb
+    from scaler.autoscaler.model import GroupSnapshot, NodeReference, RunResult, Verb
     from scaler.model.inventory import Host
 
 # Error codes of machines that did not join. The autoscaler counts errors by code.
@@ -57,12 +57,12 @@ class Bounds(NamedTuple):
     max: int
 
 
-def groups(snapshot: Snapshot) -> tuple[str, ...]:
+def groups(snapshot: GroupSnapshot) -> tuple[str, ...]:
     """Return the names of the groups."""
     return tuple(snapshot.cluster.settings.pools)
 
 
-def bounds(snapshot: Snapshot, group: str) -> Bounds:
+def bounds(snapshot: GroupSnapshot, group: str) -> Bounds:
     """Return the bounds of ``group``.
 
     Without a max, it is the number of machines that the inventory has for the group.
@@ -74,7 +74,7 @@ def bounds(snapshot: Snapshot, group: str) -> Bounds:
     return Bounds(pool.min, len(hosts) if pool.max is None else pool.max)
 
 
-def instances(snapshot: Snapshot, state: State, group: str) -> tuple[GroupInstance, ...]:
+def instances(snapshot: GroupSnapshot, state: State, group: str) -> tuple[GroupInstance, ...]:
     """Return the machines of ``group``: those that are running, are joining, did not join, or are being removed."""
     bounds(snapshot, group)
     found = []
@@ -97,12 +97,12 @@ def instances(snapshot: Snapshot, state: State, group: str) -> tuple[GroupInstan
     return tuple(found)
 
 
-def target(snapshot: Snapshot, state: State, group: str) -> int:
+def target(snapshot: GroupSnapshot, state: State, group: str) -> int:
     """Return the target size of ``group``."""
     return sum(instance.state != "deleting" for instance in instances(snapshot, state, group))
 
 
-def group_of(snapshot: Snapshot, state: State, node: NodeReference) -> str:
+def group_of(snapshot: GroupSnapshot, state: State, node: NodeReference) -> str:
     """Return the group of a Node or machine, or an empty string if it is in none."""
     for group in groups(snapshot):
         if _find(instances(snapshot, state, group), node):
@@ -120,7 +120,7 @@ def _find(among: Iterable[GroupInstance], node: NodeReference) -> GroupInstance 
     return None
 
 
-def increase(snapshot: Snapshot, state: State, group: str, delta: int, now: datetime) -> State:
+def increase(snapshot: GroupSnapshot, state: State, group: str, delta: int, now: datetime) -> State:
     """Request ``delta`` more machines. Hosts on standby are reserved at once, so that no other request gets them.
 
     If there are too few, those are added, and the rest is reported as machines that did not join.
@@ -147,23 +147,23 @@ def increase(snapshot: Snapshot, state: State, group: str, delta: int, now: date
     )
 
 
-def _pick(snapshot: Snapshot, state: State, group: str, count: int) -> tuple[Host, ...]:
+def _pick(snapshot: GroupSnapshot, state: State, group: str, count: int) -> tuple[Host, ...]:
     """Choose hosts on standby. Those that failed recently or already have a Node come last."""
     cluster = snapshot.cluster
     reserved = {request.host for request in state.wishes}
     free = [host for host in cluster.waiting(group) if host.name not in reserved]
     placed = [*cluster.working(), *(host for host in cluster.waiting() if host.name in reserved)]
     doubtful = {host.name for host in free if host.name in state.troubles or snapshot.node(host.name) is not None}
-    preferred = pick([Candidate(host) for host in free if host.name not in doubtful], placed, {}, count).hosts
+    preferred = pick([StandbyCandidate(host) for host in free if host.name not in doubtful], placed, {}, count).hosts
     others = [
-        Candidate(host, doubts=state.troubles[host.name].times if host.name in state.troubles else 1)
+        StandbyCandidate(host, warning_count=state.troubles[host.name].times if host.name in state.troubles else 1)
         for host in free
         if host.name in doubtful
     ]
     return (*preferred, *pick(others, [*placed, *preferred], {}, count - len(preferred)).hosts)
 
 
-def decrease(snapshot: Snapshot, state: State, group: str, delta: int) -> State:
+def decrease(snapshot: GroupSnapshot, state: State, group: str, delta: int) -> State:
     """Cancel the requests for ``-delta`` machines that have not joined: failed ones first, then the newest.
 
     A request that is part of the run in progress cannot be cancelled.
@@ -192,7 +192,7 @@ def decrease(snapshot: Snapshot, state: State, group: str, delta: int) -> State:
     return _without(state, {request.host for request in cancelled})
 
 
-def delete(snapshot: Snapshot, state: State, group: str, nodes: Sequence[NodeReference], now: datetime) -> State:
+def delete(snapshot: GroupSnapshot, state: State, group: str, nodes: Sequence[NodeReference], now: datetime) -> State:
     """Request the removal of the machines ``nodes``.
 
     If one of them cannot be removed, none is, and CallRefusedError has the reason.
@@ -237,7 +237,7 @@ def delete(snapshot: Snapshot, state: State, group: str, nodes: Sequence[NodeRef
     return kept.model_copy(update={"wishes": (*kept.wishes, *removals)})
 
 
-def _ready(snapshot: Snapshot, instance: GroupInstance) -> bool:
+def _ready(snapshot: GroupSnapshot, instance: GroupInstance) -> bool:
     """Return whether the machine is a worker that stays, and its Node was Ready in the snapshot."""
     node = snapshot.node(instance.host)
     return instance.state == "running" and node is not None and node.ready
@@ -249,7 +249,7 @@ def _below_min(group: str, size: int, least: int, fewer: int) -> CallRefusedErro
     )
 
 
-def settle(snapshot: Snapshot, state: State) -> State:
+def settle(snapshot: GroupSnapshot, state: State) -> State:
     """Remove completed requests, and set the error of those whose machine can no longer join."""
     requests = []
     for request in state.wishes:
@@ -268,7 +268,7 @@ def settle(snapshot: Snapshot, state: State) -> State:
     return state.model_copy(update={"wishes": tuple(requests), "troubles": failures})
 
 
-def _settle_request(snapshot: Snapshot, state: State, request: MachineRequest) -> MachineRequest | None:
+def _settle_request(snapshot: GroupSnapshot, state: State, request: MachineRequest) -> MachineRequest | None:
     if request.out:
         return request if _is_in_cluster(snapshot, request.host) or state.is_in_run(request.host) else None
     if any(host.name == request.host for host in snapshot.cluster.working()):
@@ -280,7 +280,7 @@ def _settle_request(snapshot: Snapshot, state: State, request: MachineRequest) -
     return request.model_copy(update={"code": GONE, "error": why})
 
 
-def next_batch(snapshot: Snapshot, state: State, now: datetime) -> State:
+def next_batch(snapshot: GroupSnapshot, state: State, now: datetime) -> State:
     """Begin the next run: the oldest request that is ready, and all others with the same verb.
 
     Without any, return the same state.
@@ -304,12 +304,12 @@ def next_batch(snapshot: Snapshot, state: State, now: datetime) -> State:
     )
 
 
-def _can_run(snapshot: Snapshot, request: MachineRequest) -> bool:
+def _can_run(snapshot: GroupSnapshot, request: MachineRequest) -> bool:
     on_standby = any(host.name == request.host for host in snapshot.cluster.waiting(request.group))
     return _is_in_cluster(snapshot, request.host) if request.out else on_standby
 
 
-def end_batch(snapshot: Snapshot, state: State, result: RunResult, now: datetime) -> State:
+def end_batch(snapshot: GroupSnapshot, state: State, result: RunResult, now: datetime) -> State:
     """Process the result of a run. ``snapshot`` is newer than its end, and shows which hosts have joined or left."""
     batch = state.batch
     if batch is None:
@@ -352,7 +352,7 @@ def _record_failure(state: State, request: MachineRequest, result: RunResult, ba
     return _with_request(state, request.model_copy(update={"code": code, "error": why}))
 
 
-def _is_in_cluster(snapshot: Snapshot, host: str) -> bool:
+def _is_in_cluster(snapshot: GroupSnapshot, host: str) -> bool:
     """Return whether ``host`` is in the cluster: as a worker in the inventory, or as a Node."""
     return snapshot.node(host) is not None or any(host == other.name for other in snapshot.cluster.working())
 
@@ -366,7 +366,7 @@ def _with_request(state: State, request: MachineRequest) -> State:
     return state.model_copy(update={"wishes": requests})
 
 
-def missing_ids(snapshot: Snapshot) -> dict[str, str]:
+def missing_ids(snapshot: GroupSnapshot) -> dict[str, str]:
     """Return the Nodes of all groups that have no provider ID, each with the ID that it will get.
 
     The autoscaler matches a Node with its machine only by this ID.

@@ -9,7 +9,7 @@ from scaler.model.base import Value
 from scaler.model.machine_pools import PoolTaint
 
 if TYPE_CHECKING:
-    from scaler.autoscaler.model import Snapshot
+    from scaler.autoscaler.model import GroupSnapshot
     from scaler.model.inventory import Host
     from scaler.model.state import Node
 
@@ -30,7 +30,7 @@ class Template(Value):
     arch: str
 
 
-def template(snapshot: Snapshot, group: str) -> Template | None:
+def template(snapshot: GroupSnapshot, group: str) -> Template | None:
     """Return the template for a new Node of ``group``, or None if the size of its machines is unknown.
 
     The pool's own resources come first. A Ready Node of the pool has the values that are missing there.
@@ -65,7 +65,7 @@ def template(snapshot: Snapshot, group: str) -> Template | None:
     )
 
 
-def _measured(snapshot: Snapshot, working: tuple[Host, ...]) -> tuple[dict[str, str], dict[str, str]]:
+def _measured(snapshot: GroupSnapshot, working: tuple[Host, ...]) -> tuple[dict[str, str], dict[str, str]]:
     """Return the capacity and the allocatable resources of the first Ready Node of the pool."""
     nodes: list[Node] = [node for host in working if (node := snapshot.node(host.name)) is not None and node.ready]
     return (nodes[0].status.capacity, nodes[0].status.allocatable) if nodes else ({}, {})

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from scaler.app.session import read_cluster
 from scaler.autoscaler import node_groups
-from scaler.autoscaler.model import Snapshot
+from scaler.autoscaler.model import GroupSnapshot
 from scaler.gateways import kube
 from scaler.gateways.kube import Kube, resources
 
@@ -45,7 +45,7 @@ class Poller:
                 changes = {"metadata": {"resourceVersion": metadata["resourceVersion"]}, "spec": {"taints": kept}}
                 self._kube.patch(resources.NODES, metadata["name"], changes)
 
-    def inspect(self) -> Snapshot:
+    def inspect(self) -> GroupSnapshot:
         """Return a new snapshot.
 
         A Node without a provider ID gets one, by which the autoscaler identifies its machine. It can never be changed.
@@ -56,13 +56,13 @@ class Poller:
             self._cluster = read_cluster(self._name)
             self._kube = Kube.connect(self._cluster.settings.admin_kubeconfig)
             self._stamp = stamp
-        snapshot = Snapshot(cluster=self._cluster, nodes=tuple(kube.nodes(self._kube)), at=at)
+        snapshot = GroupSnapshot(cluster=self._cluster, nodes=tuple(kube.nodes(self._kube)), at=at)
         missing = node_groups.missing_ids(snapshot)
         if not missing:
             return snapshot
         for name, provider_id in missing.items():
             self._kube.patch(resources.NODES, name, {"spec": {"providerID": provider_id}})
-        return Snapshot(cluster=self._cluster, nodes=tuple(kube.nodes(self._kube)), at=at)
+        return GroupSnapshot(cluster=self._cluster, nodes=tuple(kube.nodes(self._kube)), at=at)
 
 
 def _stamp(directory: Path) -> Stamp:

@@ -14,7 +14,7 @@ from scaler.autoscaler.groups import Groups
 from scaler.autoscaler.metrics import Counters, pages, serve_pages
 from scaler.autoscaler.poller import Poller
 from scaler.autoscaler.state_file import StateFile, lock_server
-from scaler.autoscaler.worker import Drain, RequestWorker, WorkerClients
+from scaler.autoscaler.worker import DrainOptions, RequestWorker, WorkerClients
 from scaler.errors import InputError, ScalerError
 from scaler.gateways.clock import SystemClock
 from scaler.gateways.local.scaler_process import ScalerProcess
@@ -66,7 +66,7 @@ class Endpoint(NamedTuple):
         return join_host_port(self.host, self.port)
 
 
-class How(NamedTuple):
+class ServerOptions(NamedTuple):
     """The addresses, the certificates and the options for drains.
 
     Without ``certificates``, it listens on loopback only.
@@ -75,10 +75,10 @@ class How(NamedTuple):
     listen: Endpoint
     certificates: Certificates | None
     metrics: Endpoint | None = None
-    drain: Drain = Drain()
+    drain: DrainOptions = DrainOptions()
 
 
-def endpoint(text: str, option: str) -> Endpoint:
+def parse_endpoint(text: str, option: str) -> Endpoint:
     """Return the endpoint in a text like 127.0.0.1:8086 or [::1]:8086. Raise InputError if it is invalid."""
     host, _, port = text.rpartition(":")
     if not host or not port.isdigit() or int(port) >= 2**16:
@@ -124,9 +124,9 @@ def must_have_pools(cluster: Cluster) -> None:
         )
 
 
-def serve(argument: str, cluster: Cluster, options: How, say: Callable[[str], None]) -> None:
+def serve(argument: str, cluster: Cluster, options: ServerOptions, say: Callable[[str], None]) -> None:
     """Serve until SIGTERM or SIGINT. Then finish the running calls, and stop a run in progress as with Ctrl-C."""
-    from scaler.autoscaler.externalgrpc.server import listening  # noqa: PLC0415 - grpc is an extra
+    from scaler.autoscaler.externalgrpc.server import listen as listening  # noqa: PLC0415 - grpc is an extra
     from scaler.autoscaler.service import ProviderService  # noqa: PLC0415 - grpc is an extra
 
     must_have_pools(cluster)

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from scaler.autoscaler.groups import Groups
-    from scaler.autoscaler.model import GroupInstance, Snapshot, State
+    from scaler.autoscaler.model import GroupInstance, GroupSnapshot, State
     from scaler.gateways.clock import Clock
 
 _STATES = {"running": 1, "creating": 2, "deleting": 3}
@@ -128,7 +128,7 @@ class ProviderService:
         return message("NodeGroupAutoscalingOptionsResponse")()
 
 
-def _group(snapshot: Snapshot, state: State, name: str) -> Message:
+def _group(snapshot: GroupSnapshot, state: State, name: str) -> Message:
     least, most = node_groups.bounds(snapshot, name)
     found = node_groups.instances(snapshot, state, name)
     states = ", ".join(f"{sum(each.state == state for each in found)} {state}" for state in _STATES)

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from pydantic import ValidationError
 
 from scaler.autoscaler.model import State
-from scaler.engine.journal import state_dir, writable
+from scaler.engine.journal import make_writable_dir, state_dir
 from scaler.errors import InputError, LockedError, ScalerError
 from scaler.gateways.local.files import write_atomically
 
@@ -29,7 +29,7 @@ def state_path(cluster: str) -> Path:
 def lock_server(cluster: str) -> Iterator[None]:
     """Prevent a second server of ``cluster`` on this machine. The lock ends with the process."""
     path = state_path(cluster).with_suffix(".lock")
-    writable(path.parent)
+    make_writable_dir(path.parent)
     descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
     try:
         fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)

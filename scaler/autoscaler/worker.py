@@ -14,9 +14,9 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from scaler.autoscaler.groups import Groups
-    from scaler.autoscaler.model import Batch, Snapshot
+    from scaler.autoscaler.model import Batch, GroupSnapshot
     from scaler.gateways.clock import Clock
-    from scaler.gateways.local.scaler_process import CommandResult, Process
+    from scaler.gateways.local.scaler_process import ChildProcess, CommandResult
 
 _IDLE_SECONDS = 10.0
 _BUSY_SECONDS = 2.0
@@ -24,7 +24,7 @@ _BUSY_SECONDS = 2.0
 _GATHER_SECONDS = 1.0
 
 
-class Drain(NamedTuple):
+class DrainOptions(NamedTuple):
     """How to drain nodes. The autoscaler has drained them before, so these options are for the pods that are left."""
 
     timeout: str = "300"
@@ -44,9 +44,9 @@ class Drain(NamedTuple):
 class WorkerClients(NamedTuple):
     """Functions that read the cluster, remove the autoscaler's taint from Nodes that stay, and start runs; a clock."""
 
-    inspect: Callable[[], Snapshot]
+    inspect: Callable[[], GroupSnapshot]
     untaint: Callable[[Sequence[str]], None]
-    start: Callable[[Sequence[str]], Process]
+    start: Callable[[Sequence[str]], ChildProcess]
     clock: Clock
 
 
@@ -63,7 +63,7 @@ class RequestWorker:
         cluster: str,
         groups: Groups,
         clients: WorkerClients,
-        drain: Drain,
+        drain: DrainOptions,
         *,
         say: Callable[[str], None],
         count_run: Callable[[str, int, float], None] = lambda *_: None,
@@ -78,7 +78,7 @@ class RequestWorker:
         self._reading = threading.Lock()
         self._stopping = threading.Event()
         self._poll_wanted, self._work_wanted = threading.Event(), threading.Event()
-        self._child: Process | None = None
+        self._child: ChildProcess | None = None
         self._starting = threading.Lock()
         self._threads = [
             threading.Thread(target=self._forever, args=(act, wanted), name=title, daemon=True)

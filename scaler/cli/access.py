@@ -81,7 +81,7 @@ def trust(
         known = read_cluster(cluster)
         chosen = use_case.targets(known, host, port)
         if known_hosts:
-            keys = use_case.take(known, chosen, known_hosts.expanduser())
+            keys = use_case.import_keys(known, chosen, known_hosts.expanduser())
         elif fingerprint:
             keys = use_case.trust(known, chosen, fingerprint)
         else:
@@ -231,7 +231,7 @@ def adopt(
             with_keys=with_keys,
             with_secrets=with_secrets,
             ssh_addresses=tuple(ssh_address or ()),
-            administrator=kubeconfigs.of_this_machine(kubeconfig.expanduser()) if kubeconfig else None,
+            administrator=kubeconfigs.read_local(kubeconfig.expanduser()) if kubeconfig else None,
             installer_inventory=installer_inventory.expanduser().absolute() if installer_inventory else None,
         )
         if refresh:
@@ -248,7 +248,7 @@ def adopt(
             )
             return
         login = Login(user, port, key.expanduser().absolute() if key else None, known_hosts.expanduser())
-        target = service.place(name, directory)
+        target = service.new_inventory_path(name, directory)
         found = service.adopt(address, name, target, login, _accept(report, yes=yes), report.say, choices)
         report.result(adopt_view.data(found), lambda: adopt_view.show(found))
 

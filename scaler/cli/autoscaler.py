@@ -12,7 +12,7 @@ from scaler.cli.output.report import Output, reporting
 from scaler.errors import InputError
 
 if TYPE_CHECKING:
-    from scaler.autoscaler.server import How
+    from scaler.autoscaler.server import ServerOptions
 
 Listen = Annotated[str, typer.Option(metavar="ADDRESS:PORT", help="Address for the Cluster Autoscaler.")]
 Cert = Annotated[Path | None, typer.Option(help="The server's certificate, PEM.")]
@@ -141,7 +141,7 @@ def certificates(
 
         from scaler.autoscaler import certificates as use_case
 
-        files = [str(path) for path in use_case.make(out, host, datetime.now(UTC))]
+        files = [str(path) for path in use_case.create_certificates(out, host, datetime.now(UTC))]
         report.result({"files": files}, lambda: typer.echo("\n".join(files)))
 
 
@@ -152,19 +152,19 @@ def _server_options(
     drain: tuple[str, bool, bool],
     *,
     insecure_loopback: bool,
-) -> How:
+) -> ServerOptions:
     """Return the settings of the server, from the options that serve and install share."""
     _require_grpc()
     from scaler.autoscaler import server as use_case
-    from scaler.autoscaler.worker import Drain
+    from scaler.autoscaler.worker import DrainOptions
     from scaler.model.durations import of_option
 
     of_option("--timeout", drain[0])
-    where = use_case.endpoint(listen, "--listen")
-    metrics_at = use_case.endpoint(metrics, "--metrics-listen") if metrics else None
+    where = use_case.parse_endpoint(listen, "--listen")
+    metrics_at = use_case.parse_endpoint(metrics, "--metrics-listen") if metrics else None
     given = dict(zip(("--cert", "--key", "--client-ca"), files, strict=True))
     certificates = use_case.certificates(given, where, insecure_loopback=insecure_loopback)
-    return use_case.How(where, certificates, metrics_at, Drain(*drain))
+    return use_case.ServerOptions(where, certificates, metrics_at, DrainOptions(*drain))
 
 
 def _require_grpc() -> None:

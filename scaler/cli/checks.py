@@ -113,24 +113,24 @@ def lint(
     with reporting("lint", output) as report:
         from scaler.app.session import opened, read_cluster
         from scaler.cli.output import lint_view
-        from scaler.lint import service as use_case
+        from scaler.lint import service
 
-        use_case.target_is_known(target)
+        service.must_know_target(target)
         if file is not None:
             if hosts:
                 raise InputError("--file is judged alone", hint="leave the hosts out")
-            lint_report = use_case.inspect_file(file, component, target=target)
+            lint_report = service.inspect_file(file, component, target=target)
         else:
             if component or not cluster:
                 raise InputError("use --cluster, or --file", hint="--component goes with --file")
             known = read_cluster(cluster)
-            chosen = use_case.choose(known, hosts or [])
+            chosen = service.choose(known, hosts or [])
             with opened(known) as session:
-                session.needs_known_hosts()
-                lint_report = use_case.inspect(
+                session.require_known_hosts()
+                lint_report = service.inspect(
                     known, session.ssh, chosen, target=target, progress=report.say, kube=lambda: session.kube
                 )
-        report.result(lint_view.data(lint_report), lambda: lint_view.show(lint_report), use_case.error(lint_report))
+        report.result(lint_view.data(lint_report), lambda: lint_view.show(lint_report), service.error(lint_report))
 
 
 def register(app: typer.Typer) -> None:

@@ -328,7 +328,7 @@ def snapshot(
 
         known = read_cluster(cluster)
         with opened(known) as session:
-            session.needs_known_hosts()
+            session.require_known_hosts()
             saved = use_case.take(session, directory, keep=keep, progress=report.say)
         data = {
             "snapshot": str(saved.path),
@@ -359,7 +359,7 @@ def init(
 
         known = read_cluster(cluster)
         with locked(known.name, "init"), opened(known) as session:
-            session.needs_known_hosts()
+            session.require_known_hosts()
             warn_of_unfinished(report, known.name)
             wanted = use_case.prepare(session, progress=report.say)
             present(report, wanted, lambda: show_plan(report, wanted, session), ask=not plan)

@@ -192,7 +192,7 @@ def show(cluster: Cluster, output: Format = Output.text) -> None:
         from scaler.cli.output import inventory_view
 
         if managed := read_managed(cluster):
-            data = use_case.managed(managed)
+            data = use_case.managed_variables(managed)
             report.result(data, partial(inventory_view.show, data, managed.settings))
             return
         found = inspect(cluster)
@@ -252,7 +252,7 @@ def digests(cluster: Cluster, plan: PlanOnly = False, yes: Yes = False, output: 
         from scaler.gateways.local import releases
 
         known = read_cluster(cluster)
-        wanted = use_case.missing(known)
+        wanted = use_case.find_missing(known)
         if output is Output.text:
             typer.echo(f"{wanted.manifest}: {wanted.present} digests present, {len(wanted.published)} missing")
             for component, binaries in wanted.components():

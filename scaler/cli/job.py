@@ -13,7 +13,7 @@ from scaler.cli.options import Cluster, Format, PlanOnly, command_group
 from scaler.cli.output.report import Output, reporting
 
 if TYPE_CHECKING:
-    from scaler.gateways.local.units import Manager
+    from scaler.gateways.local.units import SystemdManager
 
 Name = Annotated[str, typer.Argument(metavar="NAME", help="Name of the job in jobs.yaml.", autocompletion=names.jobs)]
 OneOrAll = Annotated[
@@ -110,7 +110,7 @@ def next_times(
 
         known, now = service.read(cluster), SystemClock().now()
         chosen = [known.find(name)] if name else [each for each in known.jobs.named() if each.job.enabled]
-        due = {each.name: service.following(known, each, now, count) for each in chosen}
+        due = {each.name: service.next_times(known, each, now, count) for each in chosen}
         data = {"times": {job: [time.isoformat() for time in times] for job, times in due.items()}}
         report.result(data, lambda: jobs_view.show_next(chosen, due))
 
@@ -161,14 +161,14 @@ def install(
     Exit code 0: the timers are installed. 3: jobs.yaml is wrong, or you may not write there.
     """
     with reporting("job install", output) as report:
-        from scaler.app.service_user import who
+        from scaler.app.service_user import find_user
         from scaler.cli.output import jobs_view
         from scaler.gateways.clock import SystemClock
         from scaler.jobs import install as job_install
         from scaler.jobs import service
 
         known = service.read(cluster)
-        service_user = who(run_as, own_manager=user)
+        service_user = find_user(run_as, own_manager=user)
         if printed:
             lines = job_install.crontab(known, service_user)
             report.result({"crontab": lines}, lambda: typer.echo(lines, nl=False))
@@ -204,16 +204,16 @@ def uninstall(
 
         known = read_any(cluster).name
         place, manager = _unit_directory(directory, user=user)
-        todo = job_install.removals(units.of(known, place))
+        todo = job_install.removals(units.files_of(known, place))
         if not plan:
-            todo = job_install.take_out(todo, manager)
+            todo = job_install.uninstall(todo, manager)
         report.result(jobs_view.unit_data(todo, plan=plan), lambda: jobs_view.show_units(todo, plan=plan))
 
 
-def _unit_directory(directory: Path | None, *, user: bool) -> tuple[Path, Manager | None]:
+def _unit_directory(directory: Path | None, *, user: bool) -> tuple[Path, SystemdManager | None]:
     """Return the directory of the units, and the systemd that runs them; None if they are only written."""
     from scaler.gateways.local import units
 
     if directory:
         return directory.absolute(), None
-    return (units.own_directory() if user else units.SYSTEM), units.Manager(user)
+    return (units.own_directory() if user else units.SYSTEM), units.SystemdManager(user)

@@ -20,7 +20,7 @@ def kubectl(context: typer.Context, cluster: Cluster) -> None:
 
         known = read_any(cluster)
         path = path_of(known)
-        if expired := kubeconfig.expired(path):
+        if expired := kubeconfig.expiry_message(path):
             typer.echo(f"warning: {expired}", err=True)
         binary = any_kubectl_of(known)
         argv = [str(binary), f"--kubeconfig={path}", *context.args]

@@ -13,10 +13,10 @@ from scaler.cli.options import Format, assignments, command_group
 from scaler.cli.output.report import Output, reporting
 from scaler.lab.layouts import LabLayout
 from scaler.lab.networks import LabNetwork
-from scaler.lab.roles import Balancer
+from scaler.lab.roles import LabBalancer
 
 if TYPE_CHECKING:
-    from scaler.lab.host import Host
+    from scaler.lab.host import NspawnHost
 
 Name = Annotated[
     str,
@@ -62,7 +62,7 @@ def up(
     ] = 1,
     etcd: Annotated[int, typer.Option(min=0, help="etcd hosts e1, e2, …; with 0 etcd runs on the masters.")] = 0,
     loadbalancer: Annotated[
-        Balancer | None,
+        LabBalancer | None,
         typer.Option(
             show_default="haproxy",
             help="Load balancer of the API servers; local runs on every worker, so --loadbalancers may be 0.",
@@ -143,14 +143,14 @@ def up(
         from scaler.lab.layout import Lab
         from scaler.lab.layouts import build
 
-        installer = build.chosen(
+        installer = build.choose_layout(
             Lab(name),
             layout,
             {"--etcd": etcd, "--loadbalancer": loadbalancer, "--vip": vip, "--set": variables}
             | {"--network": network is not LabNetwork.routed, "--subnets": subnets > 1},
         )
         loadbalancers = 0 if installer and not (vip or loadbalancer) else loadbalancers
-        shape = roles.Shape(masters, loadbalancers, workers, etcd, loadbalancer or Balancer.haproxy, vip)
+        shape = roles.Shape(masters, loadbalancers, workers, etcd, loadbalancer or LabBalancer.haproxy, vip)
         if ssh_network and subnets > 1:
             raise InputError("--ssh-network and --subnets 2 do not go together", hint="make a lab for each")
         wanted = shape.names()
@@ -283,7 +283,7 @@ def do(
         report.result({"host": host, "done": verb}, lambda: typer.echo(f"{host}: {verb} done"))
 
 
-def _host(hosts: tuple[Host, ...], name: str) -> Host:
+def _host(hosts: tuple[NspawnHost, ...], name: str) -> NspawnHost:
     from scaler.errors import InputError
 
     found = next((host for host in hosts if host.name == name), None)

@@ -12,7 +12,7 @@ import typer
 from scaler import assets
 from scaler.cli import usage
 from scaler.cli.about import version
-from scaler.discovery import found
+from scaler.discovery import find_modules
 
 app = typer.Typer(
     name="scaler",
@@ -44,9 +44,9 @@ def _root(
     """Grow and shrink Kubernetes clusters safely."""
 
 
-for _register in found("scaler.cli", "register").values():
+for _register in find_modules("scaler.cli", "register").values():
     _register(app)
-for _group in found("scaler.cli", "commands").values():
+for _group in find_modules("scaler.cli", "commands").values():
     app.add_typer(_group)
 usage.apply_to(app)
 

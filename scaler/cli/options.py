@@ -134,7 +134,7 @@ def host_by_address(
     hosts: Sequence[str], *, name: str, user: str, port: int | None, key: Path | None, node_ip: str = ""
 ) -> Host | None:
     """Return the host that an address and its options describe; None if ``hosts`` are names in the inventory."""
-    from scaler.gateways.inventory.hosts import validated
+    from scaler.gateways.inventory.hosts import validate
     from scaler.model.names import canonical, is_address
 
     if not name and not any(map(is_address, hosts)):
@@ -152,4 +152,4 @@ def host_by_address(
     # The inventory supplies the fields that are not set.
     connection = {field: value for field, value in given.items() if value is not None}
     fields = {"name": canonical(name), "connection": connection, "node_ip": node_ip or None}
-    return validated("the command line", fields, {"address": "HOST", "node_ip": "--node-ip"})
+    return validate("the command line", fields, {"address": "HOST", "node_ip": "--node-ip"})

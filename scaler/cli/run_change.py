@@ -114,9 +114,9 @@ def require_managed(cluster: str) -> CloudCluster:
 
 def warn_of_unfinished(report: Report, cluster: str) -> None:
     """Warn of an incomplete earlier run; no reason to refuse, since every command reads the cluster's state."""
-    from scaler.app.runs.resume import warning
+    from scaler.app.runs.resume import unfinished_warning
 
-    if incomplete := warning(cluster):
+    if incomplete := unfinished_warning(cluster):
         report.say(f"warning: {incomplete}")
 
 
@@ -152,10 +152,10 @@ def present(report: Report, wanted: object, show: Callable[[], None], *, ask: bo
 
 def _must_be_possible(wanted: object) -> None:
     """Raise InputError if this user can plan the change, but not run it: without a journal, or without ssh."""
-    from scaler.engine.journal import state_dir, writable
+    from scaler.engine.journal import make_writable_dir, state_dir
     from scaler.plan.pool_plan import PoolPlan
 
-    writable(state_dir())
+    make_writable_dir(state_dir())
     try:
         pwd.getpwuid(os.getuid())
     except KeyError:
@@ -206,7 +206,7 @@ def perform(report: Report, session: Runner, wanted: AnyPlan) -> Outcome | None:
     if report.plan_only:
         announce(report, update)
         return None
-    with observing(report, tracker) as observers:
+    with observe(report, tracker) as observers:
         return session.run(wanted, observers) if runs else None
 
 
@@ -232,13 +232,13 @@ def track_installer(session: Runner, wanted: AnyPlan) -> Tracker | None:
     from scaler.drivers import installer
     from scaler.plan.plan import Plan
 
-    if isinstance(session, Session) and isinstance(wanted, Plan) and (found := installer.of(session.cluster)):
+    if isinstance(session, Session) and isinstance(wanted, Plan) and (found := installer.tool_of(session.cluster)):
         return Tracker(session, wanted, found)
     return None
 
 
 @contextmanager
-def observing(report: Report, tracker: Tracker | None) -> Iterator[list[Observer]]:
+def observe(report: Report, tracker: Tracker | None) -> Iterator[list[Observer]]:
     """Yield the observers of a run; however it ends, the installer's inventory is then edited or reported."""
     from scaler.cli.output.progress import ProgressPrinter
 

@@ -16,7 +16,7 @@ from scaler.cli.run_change import (
     announce,
     confirm,
     in_cloud,
-    observing,
+    observe,
     present,
     repeat_if_stale,
     show_plan,
@@ -126,7 +126,7 @@ def resume(
                 return
             with changing(known, f"runs resume {run}".rstrip()) as session:
                 warn_of_other(report, session)
-                inspect = partial(use_case.resumed, session, progress=report.say)
+                inspect = partial(use_case.plan_resume, session, progress=report.say)
                 wanted, outcome = _resume_run(report, session, run, inspect)
                 error = ending.error(outcome, {})
                 report.result(ending.data(wanted, outcome, {}), partial(ending.show, outcome), error)
@@ -140,7 +140,7 @@ def _resume_pools(report: Report, known: CloudCluster, name: str) -> None:
     from scaler.cloud import resume as cloud_runs
 
     with in_cloud(report, known, f"runs resume {name}".rstrip()) as session:
-        inspect = partial(cloud_runs.resumed, session, progress=report.say)
+        inspect = partial(cloud_runs.plan_resume, session, progress=report.say)
         wanted, outcome = _resume_run(report, session, name, inspect)
         error = pool_outcome.error(outcome)
         report.result(pool_outcome.data(wanted, outcome), partial(ending.show, outcome), error)
@@ -154,7 +154,7 @@ def _resume_run(
     from scaler.engine import history
 
     all_runs = history.runs(session.name)
-    old = use_case.to_resume(all_runs, name)
+    old = use_case.find_resumable(all_runs, name)
     report.say(f"run {old.name}: {old.change} {' '.join(old.hosts)}, {old.status}")
     wanted = inspect(old, all_runs)
     tracker, update, outcome = track_installer(session, wanted), None, None
@@ -169,7 +169,7 @@ def _resume_run(
     if report.plan_only:
         announce(report, update)
     else:
-        with observing(report, tracker) as observers:
+        with observe(report, tracker) as observers:
             outcome = session.run(wanted, observers)
     if wanted.empty:
         report.say(f"nothing of run {old.name} is missing")
@@ -208,7 +208,7 @@ def rollback(
                 present(report, ready, partial(plan_view.show_rollback, ready, known, verbose=verbose), ask=asks)
                 outcome = None
                 if not plan:
-                    with observing(report, track_installer(session, ready.plan)) as observers:
+                    with observe(report, track_installer(session, ready.plan)) as observers:
                         outcome = use_case.roll_back(session, ready, observers)
                 data = runs_view.rollback_data(ready, outcome)
                 show = partial(runs_view.show_rolled_back, outcome)

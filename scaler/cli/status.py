@@ -109,7 +109,7 @@ def _pools(known: CloudCluster) -> Iterator[_Source]:
 def _hosts(report: Report, cluster: str) -> Iterator[_Source]:
     """Connect to a self-managed cluster; its inventory is read again when it has changed."""
     from scaler.app.session import opened, read_cluster
-    from scaler.app.status import changed, collect, error
+    from scaler.app.status import collect, error, has_changed
     from scaler.cli.output.status_view import view
     from scaler.plan.health import problems
 
@@ -118,7 +118,7 @@ def _hosts(report: Report, cluster: str) -> Iterator[_Source]:
             report.warn(warning)
 
         def read() -> StatusView:
-            if changed(session.cluster):
+            if has_changed(session.cluster):
                 session.use(read_cluster(cluster))
             seen = collect(session)
             found = problems(seen)

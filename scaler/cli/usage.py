@@ -75,7 +75,7 @@ class ScalerCommand(TyperCommand):
 
     def invoke(self, ctx: Context) -> Any:  # noqa: ANN401 - inherited
         """Run the command."""
-        with hints.running(ctx):
+        with hints.complete_for(ctx):
             return super().invoke(ctx)
 
 

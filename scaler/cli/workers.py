@@ -48,7 +48,7 @@ from scaler.errors import InputError, PartialError
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from scaler.app.workers.scale import How
+    from scaler.app.workers.scale import WorkerScaleOptions
     from scaler.cli.output.report import Report
 
 
@@ -127,19 +127,19 @@ def add_node(
 
         found = read_managed(cluster)
         if found is not None:
-            from scaler.cloud import scale as pools
+            from scaler.cloud import scale as of_clouds
 
             if hosts or not pool:
                 raise InputError(
                     f"cluster {found.name} is of kind {found.settings.kind}: the cloud creates its machines",
                     hint="use --pool POOL --count N; list the pools: scaler pool list",
                 )
-            how = pools.How(autoscaler or "", rollback, verify=verify)
+            how = of_clouds.ScaleOptions(autoscaler or "", rollback, verify=verify)
             change_pools(
                 report,
                 found,
                 f"add-node --pool {pool} --count {count}",
-                lambda session: pools.prepare(session, pool, f"+{count}", how, progress=report.say),
+                lambda session: of_clouds.prepare(session, pool, f"+{count}", how, progress=report.say),
             )
             return
         if pool or not hosts:
@@ -314,7 +314,7 @@ def scale(
             clouds = {"--autoscaler": autoscaler, "--rollback": rollback, "--verify": verify}
             _refuse({**clouds, "--provider-picks": provider_picks}, f"{cluster} is a binary cluster")
             _require_one_size(pool, to, workers)
-            how = use_case.How(partially, drain, max_unavailable, partial_shrink or partially)
+            how = use_case.WorkerScaleOptions(partially, drain, max_unavailable, partial_shrink or partially)
             _scale_hosts(report, cluster, pool or None, to or workers, how)
             return
         _refuse(
@@ -322,7 +322,7 @@ def scale(
         )
         if not pool or not to:
             raise InputError("no pool or no size given", hint="use --pool POOL --to SIZE")
-        of_pool = of_clouds.How(
+        of_pool = of_clouds.ScaleOptions(
             autoscaler or "", rollback, provider_picks, drain, max_unavailable, verify, partial_shrink=partial_shrink
         )
         change_pools(
@@ -347,7 +347,7 @@ def _require_one_size(pool: str, to: str, workers: str) -> None:
         )
 
 
-def _scale_hosts(report: Report, cluster: str, pool: str | None, size: str, how: How) -> None:
+def _scale_hosts(report: Report, cluster: str, pool: str | None, size: str, how: WorkerScaleOptions) -> None:
     from scaler.app.workers import scale as use_case
     from scaler.cli.output import outcome
 

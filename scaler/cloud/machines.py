@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import GuardError, InputError
 from scaler.plan import zones
-from scaler.plan.pool_plan import Machine
+from scaler.plan.pool_plan import NodeMachine
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
@@ -30,7 +30,7 @@ class Machines:
             self._read[pool.id] = self._cloud.instances(pool)
         return self._read[pool.id]
 
-    def of_node(self, node: Node, known: Machine | None) -> Machine:
+    def of_node(self, node: Node, known: NodeMachine | None) -> NodeMachine:
         """Return the machine of ``node``; its ``instance`` is empty if the machine no longer exists.
 
         ``known`` is the machine that an earlier run found. If it no longer exists, it was removed since then, so no
@@ -45,9 +45,9 @@ class Machines:
         instance = next((each for each in self.in_pool(pool) if each.is_node(node.name, node.spec.provider_id)), None)
         if instance is None and not known:
             must_match_nodes(pool, self.in_pool(pool), [node], self._nodes)
-        return Machine(pool=pool.id, instance=instance.id if instance else "")
+        return NodeMachine(pool=pool.id, instance=instance.id if instance else "")
 
-    def of_deleted_node(self, name: str, known: Machine | None) -> Machine | None:
+    def of_deleted_node(self, name: str, known: NodeMachine | None) -> NodeMachine | None:
         """Return the machine of a deleted Node, by the Node's name or the machine's ID; None if it no longer exists.
 
         Raises GuardError if it may be one of the machines that run without a Node.
@@ -63,7 +63,7 @@ class Machines:
                 if node and each.id == name:
                     raise InputError(f"{name} is the machine of node {node.name}", hint="name the node")
                 if not node and each.state != "leaving" and name in {each.id, each.node}:
-                    return Machine(pool=pool.id, instance=each.id)
+                    return NodeMachine(pool=pool.id, instance=each.id)
                 others += [each.id] if each.state == "running" and not node else []
         if others:
             raise GuardError(
@@ -72,7 +72,7 @@ class Machines:
             )
         return None
 
-    def in_order(self, leaving: Mapping[str, Machine]) -> dict[str, Machine]:
+    def in_order(self, leaving: Mapping[str, NodeMachine]) -> dict[str, NodeMachine]:
         """Return ``leaving`` in an order that keeps the zones of each pool even while its machines leave."""
         names = {machine.instance: name for name, machine in leaving.items() if machine.instance}
         ordered = [name for name, machine in leaving.items() if not machine.instance]
@@ -80,7 +80,7 @@ class Machines:
             ordered += [names[each.id] for each in zones.fullest_first(to_remove, present, len(to_remove))]
         return {name: leaving[name] for name in ordered}
 
-    def warnings(self, leaving: Mapping[str, Machine]) -> list[str]:
+    def warnings(self, leaving: Mapping[str, NodeMachine]) -> list[str]:
         """Return a warning for each pool whose zones are uneven without the machines that are ``leaving``."""
         to_remove = {machine.instance for machine in leaving.values()}
         warnings = [
@@ -89,7 +89,7 @@ class Machines:
         ]
         return [warning for warning in warnings if warning]
 
-    def _pools_of(self, leaving: Mapping[str, Machine]) -> list[tuple[Pool, list[Instance], list[Instance]]]:
+    def _pools_of(self, leaving: Mapping[str, NodeMachine]) -> list[tuple[Pool, list[Instance], list[Instance]]]:
         """Return each pool that loses machines, with its machines that are not leaving yet and those to remove.
 
         The machines to remove are in the order of ``leaving``.

@@ -11,16 +11,16 @@ from typing import TYPE_CHECKING, NamedTuple
 from scaler.errors import ConflictError, GuardError, InputError
 from scaler.model.pools import Autoscaling
 from scaler.plan.plan import StepSpec
-from scaler.plan.pool_plan import PoolPlan, Unit, Verify, Wants
-from scaler.plan.recipes.remove_node import checked
+from scaler.plan.pool_plan import NodesToVerify, PoolPlan, PoolUnit, Wants
+from scaler.plan.recipes.remove_node import pod_start_steps
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
 
     from scaler.model.pools import Operation, Pool, PoolSpec
-    from scaler.plan.plan import Drain, Seen
+    from scaler.plan.plan import Drain, RecordedIdentity
     from scaler.plan.pods import Leaving
-    from scaler.plan.pool_plan import Autoscaler, Machine
+    from scaler.plan.pool_plan import Autoscaler, NodeMachine
 
 GROW = "scale"
 SHRINK = "remove-node"
@@ -53,7 +53,7 @@ def must_be_idle(pool: Pool) -> None:
         )
 
 
-def may_have(pool: Pool, size: int, autoscaler: Autoscaler, *, going: bool = False) -> None:
+def must_allow_size(pool: Pool, size: int, autoscaler: Autoscaler, *, going: bool = False) -> None:
     """Refuse a size that the pool may not have; ``going`` means that the cloud is changing the pool to it already."""
     _must_accept_change(pool, autoscaler, going=going)
     if size != pool.target:
@@ -63,7 +63,7 @@ def may_have(pool: Pool, size: int, autoscaler: Autoscaler, *, going: bool = Fal
         _must_be_within_limits(pool, size)
 
 
-def may_lose(pool: Pool, size: int, autoscaler: Autoscaler) -> None:
+def must_allow_removal(pool: Pool, size: int, autoscaler: Autoscaler) -> None:
     """Refuse the size that remains after a removal of given machines; the zones may then differ in size.
 
     The present min and max apply, also with ``pin``, which changes them only after the removal.
@@ -120,7 +120,7 @@ def grow(
     rollback: bool = False,
     begun: Operation | None = None,
     settled: bool = False,
-    verify: Verify | None = None,
+    verify: NodesToVerify | None = None,
 ) -> PoolPlan:
     """Return the plan that resizes ``pool`` to ``size``.
 
@@ -140,7 +140,7 @@ def grow(
     return PoolPlan(
         change=GROW,
         cluster=cluster,
-        hosts=(Unit(name=pool.name, what="pool", id=pool.id),),
+        hosts=(PoolUnit(name=pool.name, what="pool", id=pool.id),),
         steps=steps,
         present=() if steps else (pool.name,),
         warnings=tuple(warnings),
@@ -175,12 +175,12 @@ def _off_already(pools: Iterable[Pool], autoscaler: Autoscaler) -> list[str]:
     return [f"pool {name} has no autoscaler on: there is none to disable" for name in off if autoscaler == "disable"]
 
 
-class Removal(NamedTuple):
+class MachineRemoval(NamedTuple):
     """The machines to remove, by the name of their Node, and their ``pools``; ``absent`` Nodes are removed already."""
 
-    machines: Mapping[str, Machine]
+    machines: Mapping[str, NodeMachine]
     pools: Mapping[str, Pool]
-    seen: Mapping[str, Seen]
+    seen: Mapping[str, RecordedIdentity]
     pods: Sequence[Leaving]
     absent: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
@@ -193,7 +193,7 @@ class Removal(NamedTuple):
 
 
 def shrink(
-    cluster: str, removal: Removal, drain: Drain, *, max_unavailable: int, autoscaler: Autoscaler = ""
+    cluster: str, removal: MachineRemoval, drain: Drain, *, max_unavailable: int, autoscaler: Autoscaler = ""
 ) -> PoolPlan:
     """Return the plan that removes the machines, ``max_unavailable`` at a time.
 
@@ -208,7 +208,7 @@ def shrink(
             hint="name the nodes of one pool at a time",
         )
     steps = [
-        *checked(names, removal.pods),
+        *pod_start_steps(names, removal.pods),
         *_step("pool_autoscaling_set", names, when=bool(limits) and autoscaler == "disable"),
         *_step("nodes_cordoned", (name for name in names if name in seen)),
     ]
@@ -219,7 +219,7 @@ def shrink(
     return PoolPlan(
         change=SHRINK,
         cluster=cluster,
-        hosts=tuple(Unit(name=name, what="node", id=removal.machines[name].instance) for name in names),
+        hosts=tuple(PoolUnit(name=name, what="node", id=removal.machines[name].instance) for name in names),
         steps=tuple(steps),
         present=removal.absent,
         warnings=(*removal.warnings, *_off_already(removal.pools.values(), autoscaler)),
@@ -244,7 +244,7 @@ def create(cluster: str, like: Pool, spec: PoolSpec, *, there: Pool | None, veri
     return PoolPlan(
         change=CREATE,
         cluster=cluster,
-        hosts=(Unit(name=spec.name, what="pool", id=there.id if there else ""),),
+        hosts=(PoolUnit(name=spec.name, what="pool", id=there.id if there else ""),),
         steps=(
             *_step("pool_created", [spec.name], when=there is None),
             *_step("pool_nodes_ready", [spec.name]),
@@ -253,21 +253,28 @@ def create(cluster: str, like: Pool, spec: PoolSpec, *, there: Pool | None, veri
         untouched=_UNTOUCHED,
         on_failure="stop",
         wants=Wants(
-            pool=like.id, spec=spec, size=spec.size, before=0, there={}, verify=Verify(which="new") if verify else None
+            pool=like.id,
+            spec=spec,
+            size=spec.size,
+            before=0,
+            there={},
+            verify=NodesToVerify(which="new") if verify else None,
         ),
     )
 
 
-def delete(cluster: str, pool: Pool, *, seen: Mapping[str, Seen], pods: Sequence[Leaving], drain: Drain) -> PoolPlan:
+def delete(
+    cluster: str, pool: Pool, *, seen: Mapping[str, RecordedIdentity], pods: Sequence[Leaving], drain: Drain
+) -> PoolPlan:
     """Return the plan that deletes ``pool``, after all of its Nodes are cordoned and drained."""
     nodes = tuple(seen)
-    units = [*(Unit(name=name, what="node") for name in nodes), Unit(name=pool.name, what="pool", id=pool.id)]
+    units = [*(PoolUnit(name=name, what="node") for name in nodes), PoolUnit(name=pool.name, what="pool", id=pool.id)]
     return PoolPlan(
         change=DELETE,
         cluster=cluster,
         hosts=tuple(units),
         steps=(
-            *checked(nodes, pods),
+            *pod_start_steps(nodes, pods),
             *_step("nodes_cordoned", nodes),
             *_step("nodes_drained", nodes),
             # This step includes the Nodes, so that they are uncordoned if the pool is not deleted after all.
@@ -296,7 +303,7 @@ def autoscale(cluster: str, pool: Pool, wanted: Autoscaling, *, off: bool = Fals
     return PoolPlan(
         change=AUTOSCALE,
         cluster=cluster,
-        hosts=(Unit(name=pool.name, what="pool", id=pool.id),),
+        hosts=(PoolUnit(name=pool.name, what="pool", id=pool.id),),
         steps=_step("pool_autoscaling_set", [pool.name], when=not unchanged),
         present=(pool.name,) if unchanged else (),
         untouched="the size of the pool, and all nodes",
@@ -319,7 +326,7 @@ def add_masters(
     return PoolPlan(
         change=MASTERS,
         cluster=cluster,
-        hosts=tuple(Unit(name=name, what="machine") for name in new),
+        hosts=tuple(PoolUnit(name=name, what="machine") for name in new),
         steps=_step("cloud_masters_added", new),
         present=tuple(name for name in machines if name in existing),
         untouched="all pools",

@@ -6,15 +6,15 @@ from typing import TYPE_CHECKING
 
 from scaler.cloud import cluster_autoscaler, recipes
 from scaler.cloud.machines import Machines
-from scaler.cloud.recipes import Removal
+from scaler.cloud.recipes import MachineRemoval
 from scaler.cloud.session import api_version
 from scaler.engine import unknown_names
 from scaler.engine.pod_evictions import check_drain
 from scaler.errors import InputError
 from scaler.gateways import kube
 from scaler.model.state import ClusterState
-from scaler.plan.plan import Seen
-from scaler.plan.pool_plan import Machine
+from scaler.plan.plan import RecordedIdentity
+from scaler.plan.pool_plan import NodeMachine
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -33,7 +33,7 @@ def prepare(
     max_unavailable: int,
     autoscaler: Autoscaler = "",
     progress: Callable[[str], None],
-    known: Mapping[str, Machine] | None = None,
+    known: Mapping[str, NodeMachine] | None = None,
 ) -> PoolPlan:
     """Find the machines of the Nodes called ``names`` and return the plan that removes them; change nothing.
 
@@ -46,7 +46,7 @@ def prepare(
     progress(f"reading cluster {session.name}")
     state = read_state(session)
     machines = Machines(session.cloud, session.cloud.pools(), state.nodes)
-    found: dict[str, Machine] = {}
+    found: dict[str, NodeMachine] = {}
     for name in names:
         node, before = state.node(name), (known or {}).get(name)
         machine = machines.of_node(node, before) if node else machines.of_deleted_node(name, before)
@@ -69,7 +69,7 @@ def plan_for(
 ) -> PoolPlan:
     """Return the plan that removes machines of ``pool``; ``leaving`` has the chosen machines by Node name."""
     state = read_state(session)
-    found = {name: Machine(pool=pool.id, instance=instance.id) for name, instance in leaving.items()}
+    found = {name: NodeMachine(pool=pool.id, instance=instance.id) for name, instance in leaving.items()}
     machines = Machines(session.cloud, [pool], state.nodes)
     return _plan(session, found, machines, state, drain, max_unavailable, autoscaler, ())
 
@@ -79,15 +79,15 @@ def read_state(session: CloudSession) -> ClusterState:
     return ClusterState(server_version=api_version(session.kube), nodes=tuple(kube.nodes(session.kube)))
 
 
-def node_uids(state: ClusterState, names: Iterable[str]) -> dict[str, Seen]:
+def node_uids(state: ClusterState, names: Iterable[str]) -> dict[str, RecordedIdentity]:
     """Return the UIDs of the Nodes called ``names``."""
     # Identify a Node only by its UID, not by its machine ID: a Node of the same name may be on another machine.
-    return {name: Seen(uid=node.metadata.uid) for name in names if (node := state.node(name))}
+    return {name: RecordedIdentity(uid=node.metadata.uid) for name in names if (node := state.node(name))}
 
 
 def _plan(
     session: CloudSession,
-    found: Mapping[str, Machine],
+    found: Mapping[str, NodeMachine],
     machines: Machines,
     state: ClusterState,
     drain: Drain,
@@ -101,9 +101,11 @@ def _plan(
     warnings += [*machines.warnings(found), *drained.warnings]
     if found and not any(node.takes_pods and node.name not in found for node in state.nodes):
         warnings.append("no schedulable node remains: evicted pods stay Pending")
-    removal = Removal(machines.in_order(found), pools, node_uids(state, found), drained.pods, absent, tuple(warnings))
+    removal = MachineRemoval(
+        machines.in_order(found), pools, node_uids(state, found), drained.pods, absent, tuple(warnings)
+    )
     for pool_id, size in removal.sizes().items():
         cluster_autoscaler.must_be_switchable(session, pools[pool_id], autoscaler)
-        recipes.may_lose(pools[pool_id], size, autoscaler)
+        recipes.must_allow_removal(pools[pool_id], size, autoscaler)
     plan = recipes.shrink(session.name, removal, drain, max_unavailable=max_unavailable, autoscaler=autoscaler)
     return cluster_autoscaler.with_warning(session, pools.values(), plan)

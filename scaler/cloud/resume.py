@@ -19,7 +19,9 @@ if TYPE_CHECKING:
     from scaler.plan.pool_plan import Wants
 
 
-def resumed(session: CloudSession, run: Run, all_runs: Sequence[Run], *, progress: Callable[[str], None]) -> PoolPlan:
+def plan_resume(
+    session: CloudSession, run: Run, all_runs: Sequence[Run], *, progress: Callable[[str], None]
+) -> PoolPlan:
     """Read the present state and return the plan for the rest of ``run``; change nothing."""
     intended = run.must_be_understood()
     if not isinstance(intended, PoolPlan):
@@ -43,7 +45,7 @@ def _plan_rest(
                 hint=f"it was changed since; set the size: scaler scale --pool {pool.name} --to {wants.size}",
             )
         # Use the absolute size that was meant then: another "+3" would add more nodes.
-        options = scale.How(
+        options = scale.ScaleOptions(
             wants.autoscaler,
             plan.on_failure == "undo",
             provider_picks=wants.provider_picks,

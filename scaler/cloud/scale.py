@@ -9,11 +9,11 @@ from scaler.cloud.machines import must_match_nodes, nodes_of
 from scaler.cloud.steps import count_nodes
 from scaler.engine.pod_evictions import read_workload
 from scaler.errors import GuardError, InputError
-from scaler.gateways.kube import labelled
+from scaler.gateways.kube import nodes_with_label
 from scaler.plan import zones
-from scaler.plan.node_choice.choose import Candidate, Rules, choose, sized
+from scaler.plan.node_choice.choose import Candidate, ChoiceRules, apply_choice, choose
 from scaler.plan.plan import Drain
-from scaler.plan.pool_plan import Verify
+from scaler.plan.pool_plan import NodesToVerify
 from scaler.plan.standby import Sizing
 
 if TYPE_CHECKING:
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from scaler.plan.pool_plan import Autoscaler, PoolPlan
 
 
-class How(NamedTuple):
+class ScaleOptions(NamedTuple):
     """The operator's options beside the size; a resumed run also has the ``earlier_`` values of its first run."""
 
     autoscaler: Autoscaler = ""
@@ -34,7 +34,7 @@ class How(NamedTuple):
     drain: Drain = Drain()
     max_unavailable: int = 1
     verify: bool = False
-    earlier_verify: Verify | None = None
+    earlier_verify: NodesToVerify | None = None
     earlier_nodes: dict[str, str] | None = None
     partial_shrink: bool = False
 
@@ -43,7 +43,7 @@ def prepare(
     session: CloudSession,
     ref: str,
     wanted: str,
-    options: How,
+    options: ScaleOptions,
     *,
     progress: Callable[[str], None],
     begun: Operation | None = None,
@@ -53,9 +53,9 @@ def prepare(
     pool = session.find(ref)
     cluster_autoscaler.must_be_switchable(session, pool, options.autoscaler)
     size = recipes.size_of(pool, wanted)
-    recipes.may_have(pool, size, options.autoscaler, going=pool.target == size)
+    recipes.must_allow_size(pool, size, options.autoscaler, going=pool.target == size)
     instances = session.cloud.instances(pool)
-    nodes = labelled(session.kube, pool.label, pool.value)
+    nodes = nodes_with_label(session.kube, pool.label, pool.value)
     if options.verify and size < sum(each.state != "leaving" for each in instances):
         raise InputError(f"--verify is for new nodes, and pool {pool.name} shrinks", hint="leave it out")
     provider_picks = options.provider_picks and size < pool.target
@@ -89,7 +89,7 @@ def prepare(
 
 
 def _plan_shrink(
-    session: CloudSession, pool: Pool, present: Mapping[str, Instance], size: int, options: How
+    session: CloudSession, pool: Pool, present: Mapping[str, Instance], size: int, options: ScaleOptions
 ) -> PoolPlan:
     """Return the plan that removes the machines that are cheapest to drain; the zones stay even if they can."""
     if len(present) != pool.target:
@@ -101,9 +101,11 @@ def _plan_shrink(
     drain = options.drain.model_copy(update={"respect_annotations": True})
     workload = read_workload(session, remove_nodes.read_state(session))
     candidates = [Candidate(name, each.zone, running=each.state == "running") for name, each in present.items()]
-    rules = Rules(drain, domains_first=True, cautious=options.partial_shrink)
+    rules = ChoiceRules(drain, domains_first=True, cautious=options.partial_shrink)
     choice = choose(workload, candidates, len(present) - size, rules)
-    sizing = sized(Sizing(pool=pool.name, before=len(present), wanted=size), choice, partial=options.partial_shrink)
+    sizing = apply_choice(
+        Sizing(pool=pool.name, before=len(present), wanted=size), choice, partial=options.partial_shrink
+    )
     leaving = {name: present[name] for name in choice.chosen}
     plan = remove_nodes.plan_for(session, pool, leaving, drain, options.max_unavailable, options.autoscaler)
     return plan.model_copy(update={"sizing": sizing})
@@ -136,10 +138,10 @@ def _removal_order(instances: Sequence[Instance], nodes: Sequence[Node]) -> list
     return sorted(instances, key=rank)
 
 
-def _nodes_to_verify(nodes: Sequence[Node], size: int) -> Verify:
+def _nodes_to_verify(nodes: Sequence[Node], size: int) -> NodesToVerify:
     """Return which nodes to verify after a resize to ``size``: the new ones, or all if none is added."""
     ready = tuple(sorted(node.metadata.uid for node in nodes if node.ready))
-    return Verify(which="new", before=ready) if size > len(ready) else Verify(which="all")
+    return NodesToVerify(which="new", before=ready) if size > len(ready) else NodesToVerify(which="all")
 
 
 def _all_ready(instances: Sequence[Instance], nodes: Sequence[Node], size: int) -> bool:

@@ -64,7 +64,7 @@ class CloudSession(Runner):
     @cached_property
     def cloud(self) -> Cloud:
         """Return the driver of the cloud; its SDK is imported here."""
-        driver = providers.of(self.cluster.settings.kind)
+        driver = providers.driver_for(self.cluster.settings.kind)
         pause = min(1.0, self.poll_seconds)
         return driver(
             DriverContext(

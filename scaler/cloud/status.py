@@ -9,7 +9,7 @@ from scaler.engine import history, lock
 from scaler.errors import PreflightError, ScalerError, UnreachableError
 from scaler.gateways.kube import lease, nodes, resources
 from scaler.gateways.parallel import run_each
-from scaler.model.cloud_status import CloudStatus, PoolSeen
+from scaler.model.cloud_status import CloudStatus, PoolSnapshot
 from scaler.model.status import Unknown
 from scaler.plan.health import Problem
 
@@ -39,7 +39,7 @@ def problems(status: CloudStatus) -> tuple[Problem, ...]:
     return tuple(sorted(found, key=lambda problem: problem.warning))
 
 
-def _pool_problems(pool: PoolSeen, *, nodes_read: bool) -> Iterator[Problem]:
+def _pool_problems(pool: PoolSnapshot, *, nodes_read: bool) -> Iterator[Problem]:
     busy = pool.state == "changing"
     if nodes_read and pool.ready != pool.target:
         yield Problem(
@@ -98,9 +98,9 @@ def error(status: CloudStatus, found: Sequence[Problem]) -> ScalerError | None:
     return PreflightError(f"{len(errors)} problems in cluster {status.cluster}", hint=errors[0].next)
 
 
-def _with_nodes(pool: Pool, all_nodes: Sequence[Node]) -> PoolSeen:
+def _with_nodes(pool: Pool, all_nodes: Sequence[Node]) -> PoolSnapshot:
     members = [node for node in all_nodes if _is_in(node, pool)]
-    return PoolSeen(
+    return PoolSnapshot(
         **pool.model_dump(exclude={"etag"}),
         ready=sum(node.ready for node in members),
         not_ready=tuple(f"{node.name}: {node.why_not_ready}" for node in members if not node.ready),

@@ -48,5 +48,5 @@ class Event(Value):
 class Observer(Protocol):
     """Receive every event, in order."""
 
-    def hear(self, event: Event) -> None:
+    def on_event(self, event: Event) -> None:
         """Handle one event."""

@@ -19,7 +19,7 @@ from scaler import steps
 from scaler.engine.journal import Reader, is_open, runs_dir
 from scaler.engine.undo import commit_reason, has_undo
 from scaler.errors import InputError
-from scaler.model.status import RunSeen
+from scaler.model.status import RunSnapshot
 from scaler.plan.plan import AnyPlan, Plan
 from scaler.plan.pool_plan import PoolPlan
 
@@ -290,7 +290,7 @@ def _update_chain(chain: list[Run], run: Run, plan: AnyPlan, host: str, *, plann
             own_runs = (*_continued_runs(chain[-1], host, chain[:-1]), chain[-1])
             if _all_undone(own_runs, host, run):
                 del chain[-len(own_runs) :]
-    elif plan.goes_nowhere(host):
+    elif plan.keeps_in_place(host):
         return
     elif not planned or host in run.finished:
         chain.clear()
@@ -315,8 +315,8 @@ def _continued_runs(run: Run, host: str, chain: Sequence[Run]) -> Sequence[Run]:
 
 def _with_same_goal(plan: AnyPlan | None, host: str, chain: Sequence[Run]) -> Sequence[Run]:
     """Return the last runs of ``chain`` with the same goal for ``host`` as ``plan``, like adding it as a worker."""
-    wanted = plan and plan.aim(host)
-    last = list(takewhile(lambda run: run.plan and run.plan.aim(host) == wanted, reversed(chain)))
+    wanted = plan and plan.intent_for(host)
+    last = list(takewhile(lambda run: run.plan and run.plan.intent_for(host) == wanted, reversed(chain)))
     return tuple(reversed(last))
 
 
@@ -405,7 +405,7 @@ class History:
             self._followers[run.plan.rolls_back or run.plan.resumes].append(run)
             if run.change != ROLLBACK:
                 self._changed |= dict.fromkeys(run.hosts if run.problem else run.begun, run)
-                self._finished |= {host: run for host in run.finished if not run.plan.goes_nowhere(host)}
+                self._finished |= {host: run for host in run.finished if not run.plan.keeps_in_place(host)}
 
     def changed_later(self, run: Run) -> dict[str, str]:
         """Return the hosts of ``run`` that a later run changed or rolled back, with the name of the later run.
@@ -430,7 +430,7 @@ class History:
         last = {host: self._finished.get(host, run) for host in run.hosts}
         return {host: later.name for host, later in last.items() if later.order > run.order}
 
-    def left_half_way(self, run: Run) -> set[str]:
+    def incomplete_hosts(self, run: Run) -> set[str]:
         """Return the hosts that are incomplete now, and that ``run`` is responsible for."""
         if run.running:
             return set()
@@ -441,7 +441,7 @@ class History:
     def is_unfinished(self, run: Run) -> bool:
         """Return whether ``run`` left hosts incomplete, or may have: its journal has neither its hosts nor success."""
         unknown = run.plan is None and not run.hosts and not run.is_blank and run.status not in {"done", "running"}
-        return unknown or bool(self.left_half_way(run))
+        return unknown or bool(self.incomplete_hosts(run))
 
     def unfinished(self) -> list[Run]:
         """Return the runs that left hosts incomplete and were not taken over by a later run."""
@@ -460,8 +460,8 @@ class History:
             return e.hint if unfinished else ""
         if plan.rolls_back:
             return self._after_rollback(run, plan.rolls_back)
-        undoable = any(self._is_undoable(run, plan, host) for host in self.left_half_way(run))
-        return plan.next_moves(run.name, undoable=undoable) if unfinished else ""
+        undoable = any(self._is_undoable(run, plan, host) for host in self.incomplete_hosts(run))
+        return plan.next_commands(run.name, undoable=undoable) if unfinished else ""
 
     def _after_rollback(self, rollback: Run, name: str) -> str:
         target = self.runs.get(name)
@@ -491,11 +491,11 @@ def unfinished(all_runs: Sequence[Run]) -> list[Run]:
     return History(all_runs).unfinished()
 
 
-def summaries(cluster: str) -> tuple[RunSeen, ...]:
+def summaries(cluster: str) -> tuple[RunSnapshot, ...]:
     """Return the runs on this cluster that are incomplete or still running, from this machine's journals."""
     known = History(runs(cluster))
     return tuple(
-        RunSeen(
+        RunSnapshot(
             run=run.name,
             change=run.change,
             hosts=run.hosts,

@@ -33,7 +33,7 @@ def state_dir() -> Path:
     return Path(os.environ.get(STATE_VARIABLE) or platformdirs.user_state_path("scaler"))
 
 
-def writable(directory: Path) -> Path:
+def make_writable_dir(directory: Path) -> Path:
     """Return a directory below the state directory, which is created if needed; raises InputError if that fails."""
     try:
         directory.mkdir(parents=True, exist_ok=True, mode=0o700)
@@ -53,7 +53,7 @@ def runs_dir(cluster: str) -> Path:
     return state_dir() / cluster / "runs"
 
 
-def journalled(cluster: str) -> set[str]:
+def run_names(cluster: str) -> set[str]:
     """Return the names of the runs that have a journal on this machine."""
     return {path.stem for path in runs_dir(cluster).glob("*.jsonl")}
 
@@ -102,7 +102,7 @@ def _parse_event(line: bytes) -> Event | None:
     return event if event.at.tzinfo else None
 
 
-def facts(cluster: str) -> Iterator[dict[str, Any]]:
+def read_facts(cluster: str) -> Iterator[dict[str, Any]]:
     """Yield the facts that the steps of all runs on ``cluster`` recorded, oldest run first."""
     for path in sorted(runs_dir(cluster).glob("*.jsonl")):
         yield from (event.data for event in Reader(path) if event.kind == "step-fact")
@@ -127,14 +127,14 @@ class Journal:
 
     def __init__(self, cluster: str, run: str) -> None:
         # Without a writable directory for the cluster, this command does not hold the lock in it.
-        writable(state_dir() / cluster)
-        self.path = writable(runs_dir(cluster)) / f"{run}.jsonl"
+        make_writable_dir(state_dir() / cluster)
+        self.path = make_writable_dir(runs_dir(cluster)) / f"{run}.jsonl"
         self._descriptor = os.open(self.path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
         self._length = 0
         fcntl.flock(self._descriptor, fcntl.LOCK_EX)
         fsync_directory(self.path.parent)
 
-    def hear(self, event: Event) -> None:
+    def on_event(self, event: Event) -> None:
         """Write one event; progress messages and notices are not written."""
         if event.kind in {"step-progress", "notice"}:
             return

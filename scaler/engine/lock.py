@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 from filelock import FileLock, Timeout
 from pydantic import ValidationError
 
-from scaler.engine.journal import state_dir, writable
+from scaler.engine.journal import make_writable_dir, state_dir
 from scaler.errors import InputError, LockedError
 from scaler.gateways.ansible import orphans
 from scaler.gateways.local.files import write_atomically
@@ -34,7 +34,7 @@ def locked(cluster: str, doing: str) -> Iterator[None]:
     journal, but a plan can be shown.
     """
     try:
-        lock = FileLock(writable(state_dir() / cluster) / "lock")
+        lock = FileLock(make_writable_dir(state_dir() / cluster) / "lock")
     except InputError:
         yield
         return

@@ -6,7 +6,7 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any, Protocol
 
 from scaler.errors import PreflightError
-from scaler.model.machine_pools import carried
+from scaler.model.machine_pools import labels_and_taints
 from scaler.model.state import Taint
 from scaler.plan.plan import Plan
 from scaler.plan.pool_plan import PoolPlan
@@ -85,7 +85,7 @@ def _needed(session: Connected, plan: AnyPlan) -> admission.Needed | None:
         # Masters join one at a time, workers together.
         together = max((spec.hosts for spec in plan.steps if spec.step == "join_verified"), key=len, default=())
         for name in together:
-            taints = carried(settings.pools, plan.host(name).pool, None).taints
+            taints = labels_and_taints(settings.pools, plan.host(name).pool, None).taints
             joining.append((CORDON, *(Taint.model_validate(taint.model_dump()) for taint in taints)))
     elif isinstance(plan, PoolPlan) and plan.wants.verify:
         joining = [()] * max((plan.wants.size or 0) - len(plan.wants.verify.before), 1)

@@ -31,14 +31,14 @@ JUMP_SECONDS = 2.0
 class Outcome:
     """Describe how a run ended.
 
-    ``made`` are the hosts that succeeded, ``failed`` those that failed, and ``left`` those that could not be rolled
+    ``left`` are the hosts that could not be rolled
     back, both with the reason. ``waiting`` are hosts with steps that were not started. ``later`` names what could not
     be reached and does not stop a run, like the load balancer on one worker. ``warnings`` are about other things to
     repair. ``causes`` are the exceptions of steps that raised one, by host.
     """
 
     run: str
-    made: tuple[str, ...]
+    succeeded: tuple[str, ...]
     failed: dict[str, str] = field(default_factory=dict)
     left: dict[str, str] = field(default_factory=dict)
     seconds: dict[str, float] = field(default_factory=dict)
@@ -99,7 +99,7 @@ class Engine:
     def roll_back(self, plan: AnyPlan, begun: Mapping[str, Sequence[str]], keeps: Mapping[str, str]) -> Outcome:
         """Undo the steps that an earlier run has ``begun`` on each host, except on the hosts in ``keeps``.
 
-        In the outcome, ``made`` are the hosts on which all steps of the earlier run were undone.
+        In the outcome, ``succeeded`` are the hosts on which all steps of the earlier run were undone.
         """
         self._begun = [StepSpec(step=step, hosts=(name,)) for name, started in begun.items() for step in started]
         self._committed = dict(keeps)
@@ -134,12 +134,12 @@ class Engine:
         plan = self._context.plan
         begun = {host.name: [spec.step for spec in self._begun if host.name in spec.hosts] for host in plan.hosts}
         undoable = any(name not in self._committed and not commit_reason(plan, own, ()) for name, own in begun.items())
-        return plan.next_moves(self._run, undoable=undoable)
+        return plan.next_commands(self._run, undoable=undoable)
 
     def _finish(self, succeeded: tuple[str, ...]) -> Outcome:
         outcome = Outcome(
             run=self._run,
-            made=succeeded,
+            succeeded=succeeded,
             failed=self._failed,
             left=self._left,
             seconds=self._seconds,
@@ -150,7 +150,7 @@ class Engine:
             causes=self._causes,
         )
         status, message = ("failed", "some hosts failed") if self._failed else ("done", "done")
-        self._send("run-ended", hosts=outcome.made, message=message, data={"status": status})
+        self._send("run-ended", hosts=outcome.succeeded, message=message, data={"status": status})
         return outcome
 
     def _succeeded(self) -> tuple[str, ...]:
@@ -298,7 +298,7 @@ class Engine:
 
     def _notify(self, observer: Observer, event: Event) -> None:
         try:
-            observer.hear(event)
+            observer.on_event(event)
         except ScalerError:
             raise
         except (Exception, SystemExit):  # noqa: BLE001 - rich exits the program when its output is closed

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 from scaler.engine import history, lock, pod_admission
 from scaler.engine.events import Event
 from scaler.engine.interrupts import Interrupts
-from scaler.engine.journal import Journal, journalled
+from scaler.engine.journal import Journal, run_names
 from scaler.engine.lease import Lease, hold_lease
 from scaler.engine.run import Engine, Outcome
 from scaler.errors import ScalerError
@@ -115,7 +115,7 @@ class Runner(Protocol):
         def warn(message: str) -> None:
             for observer in observers:
                 with suppress(Exception):  # the run has ended: its outcome is more important
-                    observer.hear(Event(kind="lease-left", at=self.clock.now(), run=run, message=message))
+                    observer.on_event(Event(kind="lease-left", at=self.clock.now(), run=run, message=message))
 
         with hold_lease(lease, seconds, self._has_ended, warn):
             context.fence = lease.must_hold
@@ -124,7 +124,7 @@ class Runner(Protocol):
     def _has_ended(self, found: Held) -> bool:
         """Return whether the holder is a run of this machine and state directory whose process has ended."""
         holder = found.holder
-        ours = holder.host == socket.gethostname() and holder.run in journalled(self.name)
+        ours = holder.host == socket.gethostname() and holder.run in run_names(self.name)
         return ours and not alive(holder.pid)
 
 

@@ -52,7 +52,7 @@ class Credential(NamedTuple):
     gives: str
 
 
-class Credentials(NamedTuple):
+class HostCredentials(NamedTuple):
     """The files that certainly belong to the node, and the other credentials on the host.
 
     ``proven`` means that a kubeconfig of its kubelet or kube-proxy is for this cluster.
@@ -81,7 +81,7 @@ class _Kubeconfig(NamedTuple):
     users: tuple[tuple[str, tuple[str, ...]], ...]
 
 
-def inspect(ssh: Ssh, host: Host, parts: Parts, identity: ClusterIdentity, *, spared: str = "") -> Credentials:
+def inspect(ssh: Ssh, host: Host, parts: Parts, identity: ClusterIdentity, *, spared: str = "") -> HostCredentials:
     """Return the credentials on ``host``, a node of the cluster that ``identity`` identifies.
 
     ``spared`` is the kubeconfig that scaler itself uses, if it runs on this host.
@@ -94,7 +94,7 @@ def inspect(ssh: Ssh, host: Host, parts: Parts, identity: ClusterIdentity, *, sp
     return judge(result.files, parts, identity, spared=spared)
 
 
-def judge(files: Mapping[str, str], parts: Parts, identity: ClusterIdentity, *, spared: str = "") -> Credentials:
+def judge(files: Mapping[str, str], parts: Parts, identity: ClusterIdentity, *, spared: str = "") -> HostCredentials:
     """Find the credentials among ``files``, and separate the node's own from the others.
 
     The node's own are the kubeconfigs that its kubelet and kube-proxy use, the keys that these name, the keys that the
@@ -126,7 +126,7 @@ def judge(files: Mapping[str, str], parts: Parts, identity: ClusterIdentity, *, 
         others |= dict.fromkeys(own, f"perhaps used by {', '.join(parts.control_plane)}, which runs there")
         own = set()
     left = tuple(Credential(path, gives) for path, gives in sorted(others.items()) if path not in own)
-    return Credentials(tuple(sorted(own)), left, proven)
+    return HostCredentials(tuple(sorted(own)), left, proven)
 
 
 def _parse_kubeconfig(path: str, text: str, files: Mapping[str, str]) -> _Kubeconfig | None:

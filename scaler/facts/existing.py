@@ -48,7 +48,7 @@ class EndpointState(Value):
     trusted: bool
 
 
-class Existing(Value):
+class ClusterTraces(Value):
     """What was found on a host; ``claims`` are scaler's own records there, by bundle."""
 
     ca: str
@@ -60,7 +60,7 @@ class Existing(Value):
     endpoint: EndpointState
 
 
-def inspect(ssh: Ssh, host: Host, cluster: Cluster) -> Existing:
+def inspect(ssh: Ssh, host: Host, cluster: Cluster) -> ClusterTraces:
     """Return what is on ``host``; nothing is changed."""
     settings = cluster.settings
     # The operator's own load balancer may exist before the cluster does.
@@ -68,10 +68,10 @@ def inspect(ssh: Ssh, host: Host, cluster: Cluster) -> Existing:
     ca = _ca(cluster).decode("ascii", "ignore")
     request = {"wanted_ports": sorted({*PORTS, *own}), "endpoint": settings.api_endpoint, "ca": ca}
     failed = "cannot check whether a cluster is there already"
-    return host_script.read(ssh, host, "existing.read", request, Existing, failed=failed)
+    return host_script.read(ssh, host, "existing.read", request, ClusterTraces, failed=failed)
 
 
-def conflicts(found: Existing, host: Host, cluster: Cluster) -> Iterator[str]:
+def conflicts(found: ClusterTraces, host: Host, cluster: Cluster) -> Iterator[str]:
     """Yield each sign that ``host`` is in use by a cluster other than the one that scaler built from this inventory."""
     endpoint = cluster.settings.api_endpoint
     master = host in cluster.masters
@@ -94,7 +94,7 @@ def conflicts(found: Existing, host: Host, cluster: Cluster) -> Iterator[str]:
         yield f"an API server answers at {endpoint} (api_endpoint) already"
 
 
-def is_own(found: Existing, host: Host, cluster: Cluster) -> bool:
+def is_own(found: ClusterTraces, host: Host, cluster: Cluster) -> bool:
     """Return whether scaler's records on ``host`` show that scaler installed it for this cluster.
 
     A master needs the record of a master: scaler also adds workers to clusters that it did not build.

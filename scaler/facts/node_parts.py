@@ -6,7 +6,7 @@ from pathlib import PurePosixPath
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.facts.components import collect, read
-from scaler.facts.components.unit_files import program, started
+from scaler.facts.components.unit_files import program, resolve_command
 
 if TYPE_CHECKING:
     from scaler.facts.components.collect import Unit
@@ -103,4 +103,4 @@ def _value(component: Component, flag: str, field: str = "") -> str:
 
 
 def _binary(unit: Unit) -> str:
-    return program(started(unit.files, unit.environment).words)[0] or next(iter(unit.argv), "")
+    return program(resolve_command(unit.files, unit.environment).words)[0] or next(iter(unit.argv), "")

@@ -41,7 +41,7 @@ def flags(argv: Sequence[str]) -> dict[str, str]:
     return found
 
 
-class MasterFacts(Value):
+class ControlPlaneFlags(Value):
     """The flags of each component of Kubernetes' control plane on a host, and of those in static ``pods``."""
 
     components: dict[str, dict[str, str]]
@@ -102,6 +102,8 @@ def inspect(ssh: Ssh, host: Host, *, etcd: bool, client: EtcdClient | None = Non
     return host_script.read(ssh, host, "running.read", request, Running, failed=failed, timeout=SECONDS)
 
 
-def read_flags(ssh: Ssh, host: Host) -> MasterFacts:
+def read_flags(ssh: Ssh, host: Host) -> ControlPlaneFlags:
     """Return the flags with which the components of ``host`` run."""
-    return host_script.read(ssh, host, "running.commands", {}, MasterFacts, failed="its components could not be read")
+    return host_script.read(
+        ssh, host, "running.commands", {}, ControlPlaneFlags, failed="its components could not be read"
+    )

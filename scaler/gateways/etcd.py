@@ -26,12 +26,12 @@ from scaler.model.etcd import (
     HashKv,
     Member,
     MemberList,
+    MemberStatus,
     Range,
     SnapshotStatus,
-    Status,
 )
 from scaler.model.inventory import EtcdClient
-from scaler.plan.etcd_versions import parsed
+from scaler.plan.etcd_versions import parse
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
@@ -98,7 +98,7 @@ class Etcd(Protocol):
     def members(self) -> tuple[Member, ...]:
         """Return the member list."""
 
-    def status(self, members: Iterable[Member]) -> dict[int, Status]:
+    def status(self, members: Iterable[Member]) -> dict[int, MemberStatus]:
         """Return the status of each of ``members`` that answers, by its ID."""
 
     def inspect(self) -> EtcdState:
@@ -174,7 +174,7 @@ class Etcdctl:
         """Return the member list."""
         return self._parse(MemberList, self._call(["member", "list"])).members
 
-    def status(self, members: Iterable[Member]) -> dict[int, Status]:
+    def status(self, members: Iterable[Member]) -> dict[int, MemberStatus]:
         """Return the status of each of ``members`` that answers, by its ID."""
         urls = [m.client_urls[0] for m in members if m.client_urls]
         if not urls:
@@ -285,7 +285,7 @@ class Etcdctl:
         digest at the end of the file is verified. The snapshot has at least the revision that its member had
         ``reached`` before.
         """
-        tool = "etcdutl" if parsed(self._version) >= (3, 6, 0) else "etcdctl"
+        tool = "etcdutl" if parse(self._version) >= (3, 6, 0) else "etcdctl"
         command = [*self._program(host, tool), "snapshot", "status", path, "-w", "json"]
         result = self._ssh.run(host, command, timeout=600)
         if result.status == 0:

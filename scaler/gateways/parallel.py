@@ -16,7 +16,6 @@ if TYPE_CHECKING:
     from types import TracebackType
 
 
-
 P = ParamSpec("P")
 T = TypeVar("T")
 _AT_ONCE = 50
@@ -89,7 +88,7 @@ class Threads:
                 future.set_exception(e)
 
 
-def caught(work: Callable[[], T]) -> T | ScalerError:
+def catch_error(work: Callable[[], T]) -> T | ScalerError:
     """Return the result of ``work``, or its error, since one failure must not hide the other results."""
     try:
         return work()
@@ -99,7 +98,7 @@ def caught(work: Callable[[], T]) -> T | ScalerError:
         return ScalerError(f"{type(e).__name__}: {e}")
 
 
-def late(seconds: float) -> ScalerError:
+def timeout_error(seconds: float) -> ScalerError:
     """Return the error for something that did not answer within ``seconds``."""
     return UnreachableError(f"no answer within {seconds:g} s")
 
@@ -129,4 +128,4 @@ def run_each(
         if seconds is None:
             return {name: future.result() for name, future in futures.items()}
         done, _ = wait(futures.values(), timeout=seconds)
-        return {name: future.result() if future in done else late(seconds) for name, future in futures.items()}
+        return {name: future.result() if future in done else timeout_error(seconds) for name, future in futures.items()}

@@ -9,7 +9,7 @@ from scaler.errors import UnreachableError
 SECONDS = 5.0
 
 
-def shown(address: str, port: int) -> str:
+def fetch_certificate(address: str, port: int) -> str:
     """Return a server's certificate in PEM from its TLS handshake, without verification."""
     try:
         return ssl.get_server_certificate((address, port), timeout=SECONDS)

@@ -72,5 +72,5 @@ def master_binaries(settings: Settings) -> tuple[Binary, ...]:
 def etcd_binaries(settings: Settings) -> tuple[Binary, ...]:
     """Return the store's files that an etcd member gets."""
     # From 3.6 on only etcdutl can verify a snapshot.
-    names = ("etcd", "etcdctl", *(("etcdutl",) if etcd_versions.parsed(settings.etcd_version) >= (3, 6, 0) else ()))
+    names = ("etcd", "etcdctl", *(("etcdutl",) if etcd_versions.parse(settings.etcd_version) >= (3, 6, 0) else ()))
     return tuple(Binary("etcd", settings.etcd_version, settings.kubernetes_arch, name) for name in names)

@@ -11,7 +11,7 @@ from scaler.gateways.kube import kubeconfig
 from scaler.gateways.local.files import write_atomically
 from scaler.model.names import is_address
 from scaler.pki import bundles
-from scaler.pki.certificates import CLIENT, SERVER, Pair, Subject, check_ca, issue, signing_certificate
+from scaler.pki.certificates import CLIENT, SERVER, CertificateSubject, Pair, check_ca, issue, signing_certificate
 from scaler.pki.names import check_leaf
 
 if TYPE_CHECKING:
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     # Names for serving certificates, by the flag of the certificate.
     Names = Mapping[str, Sequence[str]]
 
-AUTHORITIES = ("ca", "etcd-ca", "front-proxy-ca")
+CA_NAMES = ("ca", "etcd-ca", "front-proxy-ca")
 _FLAGS = {"apiserver": "--tls-cert-file", "etcd-server": "--cert-file", "etcd-peer": "--peer-cert-file"}
 
 
@@ -58,7 +58,7 @@ def check_pki(cluster: Cluster, hosts: Sequence[Host], now: datetime) -> None:
     more days. Certificates that were prepared for ``hosts`` must be issued by the right CA and have all names.
     """
     pki = cluster.settings.pki_dir
-    pairs = (f"{name}.{half}" for name in AUTHORITIES for half in ("crt", "key"))
+    pairs = (f"{name}.{half}" for name in CA_NAMES for half in ("crt", "key"))
     for name in (*pairs, "sa.pub", "sa.key", "encryption.yaml"):
         if not (pki / name).is_file():
             raise InputError(
@@ -68,7 +68,7 @@ def check_pki(cluster: Cluster, hosts: Sequence[Host], now: datetime) -> None:
             )
         if not name.endswith((".crt", ".pub")):
             must_be_private(pki / name)
-    for name in AUTHORITIES:
+    for name in CA_NAMES:
         check_ca(str(pki / name), read_pair(pki, name), now)
     for host in hosts:
         _check_prepared(cluster, host, now)
@@ -107,43 +107,45 @@ def given_names(cluster: Cluster, flag: str) -> tuple[str, ...]:
     return settings.kube_apiserver_cert_sans if flag == "--tls-cert-file" else settings.etcd_cert_sans
 
 
-def _with_names(subject: Subject, names: Iterable[str]) -> Subject:
+def _with_names(subject: CertificateSubject, names: Iterable[str]) -> CertificateSubject:
     everything = dict.fromkeys((*subject.dns, *subject.addresses, *names))
     addresses = tuple(filter(is_address, everything))
     return subject._replace(dns=tuple(name for name in everything if name not in addresses), addresses=addresses)
 
 
-def apiserver_subject(cluster: Cluster, host: Host) -> Subject:
+def apiserver_subject(cluster: Cluster, host: Host) -> CertificateSubject:
     """Return the certificate subject of the API server on ``host``, with the names and addresses of the inventory."""
     settings = cluster.settings
     first = str(next(ipaddress.ip_network(settings.service_cidr).hosts()))
     service = "kubernetes.default.svc"
     dns = ("kubernetes", "kubernetes.default", service, f"{service}.{settings.cluster_domain}", "localhost", host.name)
     balancers = (name for balancer in cluster.loadbalancers for name in (balancer.name, balancer.address))
-    own = Subject("kube-apiserver", dns=dns, addresses=(host.address, first, "127.0.0.1"))
+    own = CertificateSubject("kube-apiserver", dns=dns, addresses=(host.address, first, "127.0.0.1"))
     return _with_names(own, (settings.api_host, *balancers, *settings.kube_apiserver_cert_sans))
 
 
-def etcd_subject(host: Host, names: Iterable[str] = ()) -> Subject:
+def etcd_subject(host: Host, names: Iterable[str] = ()) -> CertificateSubject:
     """Return the certificate subject of the etcd member on ``host``, with more ``names``."""
-    return _with_names(Subject(host.name, dns=(host.name, "localhost"), addresses=(host.address, "127.0.0.1")), names)
+    return _with_names(
+        CertificateSubject(host.name, dns=(host.name, "localhost"), addresses=(host.address, "127.0.0.1")), names
+    )
 
 
 def _leaves(
     cluster: Cluster, host: Host, *, etcd_only: bool = False
-) -> dict[str, tuple[Pair, Subject, list[x509.ObjectIdentifier]]]:
+) -> dict[str, tuple[Pair, CertificateSubject, list[x509.ObjectIdentifier]]]:
     """Return the certificates of ``host`` by name, each with the CA that signs it, its subject and its usages."""
-    ca, etcd, proxy = (read_pair(cluster.settings.pki_dir, name) for name in AUTHORITIES)
+    ca, etcd, proxy = (read_pair(cluster.settings.pki_dir, name) for name in CA_NAMES)
     member = (etcd, etcd_subject(host, cluster.settings.etcd_cert_sans), [SERVER, CLIENT])
     members = {"etcd-server": member, "etcd-peer": member}
     if etcd_only:
         return members
     return {
         **members,
-        "etcd-client": (etcd, Subject("kube-apiserver"), [CLIENT]),
+        "etcd-client": (etcd, CertificateSubject("kube-apiserver"), [CLIENT]),
         "apiserver": (ca, apiserver_subject(cluster, host), [SERVER]),
-        "apiserver-kubelet-client": (ca, Subject("kube-apiserver-kubelet-client"), [CLIENT]),
-        "front-proxy-client": (proxy, Subject("front-proxy-client"), [CLIENT]),
+        "apiserver-kubelet-client": (ca, CertificateSubject("kube-apiserver-kubelet-client"), [CLIENT]),
+        "front-proxy-client": (proxy, CertificateSubject("front-proxy-client"), [CLIENT]),
     }
 
 
@@ -163,13 +165,13 @@ def issue_files(
         files |= {f"{name}.crt": pair.certificate, f"{name}.key": pair.key}
     if etcd_only:
         return files | {name: bundles.read(pki / name) for name in ("ca.crt", "etcd-ca.crt")}
-    for name in (*(f"{a}.crt" for a in AUTHORITIES), "ca.key", "sa.pub", "sa.key", "encryption.yaml"):
+    for name in (*(f"{a}.crt" for a in CA_NAMES), "ca.key", "sa.pub", "sa.key", "encryption.yaml"):
         files[name] = bundles.read(pki / name)
     # The controller manager signs only with a file of one certificate; it gets this one if ca.crt has more.
     files["ca-signer.crt"] = bundles.as_pem(signing_certificate(ca))
     local = f"https://{host.address}:6443"
     for name in ("controller-manager", "scheduler"):
-        pair = issue(ca, Subject(f"system:kube-{name}"), [CLIENT], now)
+        pair = issue(ca, CertificateSubject(f"system:kube-{name}"), [CLIENT], now)
         files[f"{name}.kubeconfig"] = render_kubeconfig(cluster, name, pair, local)
     return files
 
@@ -185,4 +187,4 @@ def write(
 def render_kubeconfig(cluster: Cluster, user: str, pair: Pair, server: str) -> bytes:
     """Return a kubeconfig for ``user`` against ``server``."""
     ca = base64.b64encode(bundles.read(cluster.settings.pki_dir / "ca.crt")).decode()
-    return kubeconfig.written(server, ca, kubeconfig.embedded(*pair), cluster=cluster.name, name=user)
+    return kubeconfig.render(server, ca, kubeconfig.embedded_user(*pair), cluster=cluster.name, name=user)

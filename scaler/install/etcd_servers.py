@@ -32,17 +32,17 @@ wait $job || exit
 """
 
 
-def find_changes(ssh: Ssh, host: Host, urls: Sequence[str]) -> list[host_files.Change]:
+def find_changes(ssh: Ssh, host: Host, urls: Sequence[str]) -> list[host_files.FileChange]:
     """Return how the files of the running API server have to change; raises PreflightError if none has the list."""
     found = find(ssh, host, ["kube-apiserver"])
     texts = {path: found.text(path) for path in found.files}
-    changed = setting_lines.changed(texts, "etcd-servers", ",".join(urls))
+    changed = setting_lines.with_changes(texts, "etcd-servers", ",".join(urls))
     if not changed or UNIT not in found.units:
         raise PreflightError(
             f"{host.name}: no file of a running kube-apiserver.service has the value of --etcd-servers",
             hint="write the list in its unit, or in an environment file without secrets",
         )
-    return [host_files.Change(path, texts[path], text) for path, text in changed.items()]
+    return [host_files.FileChange(path, texts[path], text) for path, text in changed.items()]
 
 
 def write(ssh: Ssh, host: Host, urls: Sequence[str]) -> None:

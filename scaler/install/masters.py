@@ -154,7 +154,7 @@ class MasterInstaller(ABC):
         """Return the names and addresses under which the new API server must answer."""
 
     @abstractmethod
-    def readyz_error(self, response: https.Answer) -> str:
+    def readyz_error(self, response: https.HttpResponse) -> str:
         """Return why a ``response`` to /readyz without credentials is a failure; empty if it is none."""
 
     @abstractmethod
@@ -298,7 +298,7 @@ class TemplateMasters(MasterInstaller):
         subject = credentials.apiserver_subject(cluster, host)
         return (*subject.dns, *subject.addresses)
 
-    def readyz_error(self, response: https.Answer) -> str:
+    def readyz_error(self, response: https.HttpResponse) -> str:
         """Accept no refusal: scaler's load balancers check /readyz without credentials."""
         return response.error
 

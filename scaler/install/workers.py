@@ -10,7 +10,7 @@ from datetime import timedelta
 from typing import TYPE_CHECKING, Any, Protocol
 
 from scaler import assets
-from scaler.discovery import found
+from scaler.discovery import find_modules
 from scaler.drivers import cni
 from scaler.errors import IntegrityError, PreflightError, ScalerError, StepError
 from scaler.gateways.clock import retry, wait_while
@@ -23,7 +23,7 @@ from scaler.model import versions
 from scaler.model.node_marks import Marks
 from scaler.model.state import Csr, Taint
 from scaler.pki import bundles
-from scaler.pki.certificates import Subject, new_key, pem, request
+from scaler.pki.certificates import CertificateSubject, new_key, pem, request
 from scaler.plan.recipes.add_node import NodeBuild
 
 if TYPE_CHECKING:
@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster, Host, Settings
     from scaler.model.state import ClusterState, Node
     from scaler.model.worker_model import WorkerModel
-    from scaler.plan.plan import Entries, Plan
+    from scaler.plan.plan import NodeEntries, Plan
 
     Progress = Callable[[str], None]
 
@@ -136,7 +136,7 @@ class WorkerInstaller(ABC):
     def is_prefetched(self, ssh: Ssh, store: Store, settings: Settings, host: Host) -> bool:
         """Return whether a prefetch would change nothing on ``host``."""
 
-    def entries_to_remove(self, cluster: Cluster, state: ClusterState, hosts: Sequence[Host]) -> Entries | None:
+    def entries_to_remove(self, cluster: Cluster, state: ClusterState, hosts: Sequence[Host]) -> NodeEntries | None:
         """Return where other hosts may name the leaving ``hosts``; None if scaler writes no such entries."""
         del cluster, state, hosts
         return None
@@ -293,7 +293,10 @@ class TemplateNodes(NodeInstaller):
         requests = {name: f"scaler-{context.run}-kube-proxy-{name}-{_random(5)}" for name in keys}
         objects = [_token(context, *tokens[name]) for name in keys]
         for name, key in keys.items():
-            content, usages = request(key, Subject("system:kube-proxy")), ["digital signature", "client auth"]
+            content, usages = (
+                request(key, CertificateSubject("system:kube-proxy")),
+                ["digital signature", "client auth"],
+            )
             objects.append(signing_request(requests[name], content, API_CLIENT_SIGNER, usages))
         # Only the token IDs, not the secrets: with them a rollback can delete the tokens before they expire.
         identities = {name: token[0] for name, token in tokens.items()}
@@ -308,11 +311,11 @@ class TemplateNodes(NodeInstaller):
             server = f"https://{settings.endpoint_for(host, master=master)}"
             users = {
                 "kubelet-bootstrap": {"token": ".".join(tokens[name])},
-                "kube-proxy": kubeconfig.embedded(base64.b64decode(certificates[requests[name]]), pem(keys[name])),
+                "kube-proxy": kubeconfig.embedded_user(base64.b64decode(certificates[requests[name]]), pem(keys[name])),
             }
             write_atomically(context.secrets(name) / "ca.crt", cas[master], mode=0o600)
             for user, credentials in users.items():
-                content = kubeconfig.written(
+                content = kubeconfig.render(
                     server, _base64(cas[master]), credentials, cluster=context.cluster.name, name=user
                 )
                 write_atomically(context.secrets(name) / f"{user}.kubeconfig", content, mode=0o600)
@@ -320,8 +323,10 @@ class TemplateNodes(NodeInstaller):
 
     def describe_files(self, settings: Settings) -> list[str]:
         """Name the binaries, and the roles that have something to do."""
-        of_networks = {role for driver in found("scaler.drivers.cni", "DRIVER").values() for role in driver.roles}
-        unused = dict.fromkeys(of_networks - set(cni.of(settings.cni).roles), True)
+        of_networks = {
+            role for driver in find_modules("scaler.drivers.cni", "DRIVER").values() for role in driver.roles
+        }
+        unused = dict.fromkeys(of_networks - set(cni.driver_for(settings.cni).roles), True)
         idle = {
             "bird": settings.cni_routing == "static",
             "kube_proxy": self._follows.get("kube_proxy_mode", settings.kube_proxy_mode) == "none",
@@ -381,7 +386,7 @@ def roles_of(playbook: str) -> list[str]:
     return [each["name"] for each in imports if each["name"] != "cluster"]
 
 
-def route_warnings(entries: Entries | None, state: ClusterState, hosts: Sequence[Host]) -> Iterator[str]:
+def route_warnings(entries: NodeEntries | None, state: ClusterState, hosts: Sequence[Host]) -> Iterator[str]:
     """Yield a warning if the routes of some nodes cannot be updated."""
     if entries and entries.file:
         others = {node.name for node in state.nodes} - {*entries.routes_on, *(host.name for host in hosts)}

@@ -152,5 +152,5 @@ def _suggestion(errors: list[ErrorDetails]) -> str:
 def _keys() -> Iterator[str]:
     for module in (model, actions, targets):
         for value in vars(module).values():
-            if isinstance(value, type) and issubclass(value, BaseModel) and value is not model.Named:
+            if isinstance(value, type) and issubclass(value, BaseModel) and value is not model.NamedJob:
                 yield from value.model_fields

@@ -158,7 +158,7 @@ def blocking_runs(guards: Guards, runs: Sequence[UnfinishedRun], job: str) -> st
     return f"unfinished: {names}"
 
 
-def expiring(health: Health | None, days: int) -> list[str]:
+def expiry_warnings(health: Health | None, days: int) -> list[str]:
     """Return a sentence for each certificate that expires within ``days`` days."""
     soon = [each for each in (health.certificates if health else ()) if each.days < days]
     return [

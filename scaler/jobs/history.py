@@ -10,7 +10,7 @@ from filelock import FileLock, Timeout
 from pydantic import Field, ValidationError
 
 from scaler.engine import lock
-from scaler.engine.journal import state_dir, writable
+from scaler.engine.journal import make_writable_dir, state_dir
 from scaler.errors import BusyError
 from scaler.gateways.local.files import write_atomically
 from scaler.model.base import Value
@@ -63,7 +63,7 @@ class Totals(Value):
     failures: int = 0
 
 
-class Record(Value):
+class JobRecord(Value):
     """One run of a job; ``result`` is interrupted if its process ended before the run did.
 
     ``ran`` has the commands in order. ``resumed`` and ``rolled_back`` are the runs of scaler that the job last resumed
@@ -117,7 +117,7 @@ def directory(cluster: str, job: str = "") -> Path:
 @contextmanager
 def locked(cluster: str, job: str) -> Iterator[None]:
     """Prevent other runs of the job at the same time. Raise BusyError if it is running already."""
-    place = writable(directory(cluster, job))
+    place = make_writable_dir(directory(cluster, job))
     job_lock = FileLock(place / "lock")
     try:
         job_lock.acquire(timeout=0)
@@ -131,7 +131,7 @@ def locked(cluster: str, job: str) -> Iterator[None]:
         job_lock.release()
 
 
-def records(cluster: str, job: str) -> list[Record]:
+def records(cluster: str, job: str) -> list[JobRecord]:
     """Return the job's records, oldest first.
 
     A run whose process has ended without a result is returned as interrupted.
@@ -141,7 +141,7 @@ def records(cluster: str, job: str) -> list[Record]:
     return [*map(_as_interrupted, found[:-1]), *(found[-1:] if held else map(_as_interrupted, found[-1:]))]
 
 
-def mark_interrupted(cluster: str, job: str) -> list[Record]:
+def mark_interrupted(cluster: str, job: str) -> list[JobRecord]:
     """Mark interrupted runs as such in their records, and return those. The caller must hold the job's lock."""
     found = [_as_interrupted(record) for record in _read_records(cluster, job) if record.result == "running"]
     for record in found:
@@ -154,16 +154,16 @@ def jobs(cluster: str) -> list[str]:
     return sorted(path.name for path in directory(cluster).glob("*") if path.is_dir())
 
 
-def _read_records(cluster: str, job: str) -> list[Record]:
+def _read_records(cluster: str, job: str) -> list[JobRecord]:
     found = []
     for path in sorted(directory(cluster, job).glob("*.json")):
         # The record may be from a newer version of scaler, or it was removed in the meantime.
         with suppress(OSError, ValidationError):
-            found.append(Record.model_validate_json(path.read_bytes()))
+            found.append(JobRecord.model_validate_json(path.read_bytes()))
     return found
 
 
-def _as_interrupted(record: Record) -> Record:
+def _as_interrupted(record: JobRecord) -> JobRecord:
     if record.result != "running":
         return record
     totals = record.totals.model_copy(update={"failures": record.totals.failures + 1})
@@ -171,7 +171,7 @@ def _as_interrupted(record: Record) -> Record:
     return record.model_copy(update={"result": "interrupted", "exit_code": 1, "totals": totals, **messages})
 
 
-def write(record: Record, *, keep: int = 0) -> None:
+def write(record: JobRecord, *, keep: int = 0) -> None:
     """Write the record atomically. With ``keep``, remove all but the newest ``keep`` records."""
     place = directory(record.cluster, record.job)
     write_atomically(place / f"{record.id}.json", record.model_dump_json(indent=1).encode() + b"\n", mode=0o600)

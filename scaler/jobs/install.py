@@ -16,7 +16,7 @@ from scaler.gateways.local.scaler_process import GRACE_SECONDS
 from scaler.jobs import schedule
 from scaler.jobs import service as jobs
 from scaler.jobs.actions import SaveSnapshot
-from scaler.jobs.schedule import normalized
+from scaler.jobs.schedule import normalize
 from scaler.jobs.targets import Mail
 
 if TYPE_CHECKING:
@@ -24,9 +24,9 @@ if TYPE_CHECKING:
     from datetime import datetime
     from pathlib import Path
 
-    from scaler.app.service_user import Who
-    from scaler.jobs.model import Named
-    from scaler.jobs.service import Known
+    from scaler.app.service_user import ServiceUser
+    from scaler.jobs.model import NamedJob
+    from scaler.jobs.service import ClusterJobs
 
 # Seconds after a job's limit to stop its command cleanly, read the cluster's status and send notifications.
 _CLEANUP_SECONDS = GRACE_SECONDS + 300
@@ -35,7 +35,7 @@ _CREDENTIALS = 247
 _UTC = {"UTC", "Etc/UTC", "Etc/UCT", "Etc/Universal", "Etc/Zulu", "UCT", "Universal", "Zulu"}
 
 
-class Change(NamedTuple):
+class UnitChange(NamedTuple):
     """The change of one unit file."""
 
     path: Path
@@ -44,7 +44,7 @@ class Change(NamedTuple):
     diff: str = ""
 
 
-def changes(known: Known, account: Who, directory: Path, now: datetime) -> list[Change]:
+def changes(known: ClusterJobs, account: ServiceUser, directory: Path, now: datetime) -> list[UnitChange]:
     """Return the changes after which ``directory`` has the units of all enabled jobs, and no others of the cluster."""
     wanted = {
         directory / name: text
@@ -53,24 +53,24 @@ def changes(known: Known, account: Who, directory: Path, now: datetime) -> list[
         for name, text in _units(known, named, account, now).items()
     }
     found = [_change(known, path, text) for path, text in wanted.items()]
-    outdated = [path for path in units.of(known.cluster, directory) if path not in wanted]
+    outdated = [path for path in units.files_of(known.cluster, directory) if path not in wanted]
     return [*found, *removals(outdated)]
 
 
-def removals(paths: Iterable[Path]) -> list[Change]:
+def removals(paths: Iterable[Path]) -> list[UnitChange]:
     """Return the changes that remove ``paths``."""
-    return [Change(path, "remove", diff=_diff(path, path.read_text(encoding="utf-8"), "")) for path in paths]
+    return [UnitChange(path, "remove", diff=_diff(path, path.read_text(encoding="utf-8"), "")) for path in paths]
 
 
-def _change(known: Known, path: Path, text: str) -> Change:
+def _change(known: ClusterJobs, path: Path, text: str) -> UnitChange:
     if not path.exists():
-        return Change(path, "write", text, _diff(path, "", text))
+        return UnitChange(path, "write", text, _diff(path, "", text))
     old = path.read_text(encoding="utf-8")
     if old == text:
-        return Change(path, "keep", text)
+        return UnitChange(path, "keep", text)
     if not units.is_of(known.cluster, old):
         raise InputError(f"{path} exists and was not written by scaler", hint="remove it, or rename the job")
-    return Change(path, "change", text, _diff(path, old, text))
+    return UnitChange(path, "change", text, _diff(path, old, text))
 
 
 def _diff(path: Path, old: str, new: str) -> str:
@@ -78,11 +78,11 @@ def _diff(path: Path, old: str, new: str) -> str:
     return "".join(difflib.unified_diff(old.splitlines(keepends=True), new.splitlines(keepends=True), *names))
 
 
-def _units(known: Known, named: Named, account: Who, now: datetime) -> dict[str, str]:
+def _units(known: ClusterJobs, named: NamedJob, account: ServiceUser, now: datetime) -> dict[str, str]:
     job, base = named.job, units.name(known.cluster, named.name)
     values = {
         "header": units.header(known.cluster),
-        "description": units.escaped(job.description or f"scaler job {named.name} of cluster {known.cluster}"),
+        "description": units.escape(job.description or f"scaler job {named.name} of cluster {known.cluster}"),
         "source": str(known.path),
     }
     service = render(
@@ -110,28 +110,28 @@ def _units(known: Known, named: Named, account: Who, now: datetime) -> dict[str,
     return {f"{base}.service": service, f"{base}.timer": timer}
 
 
-def _job_arguments(known: Known, named: Named) -> list[str]:
+def _job_arguments(known: ClusterJobs, named: NamedJob) -> list[str]:
     return ["job", "run", named.name, "--cluster", str(known.directory), "--scheduled"]
 
 
-def _writable_paths(known: Known, named: Named, account: Who) -> list[Path]:
+def _writable_paths(known: ClusterJobs, named: NamedJob, account: ServiceUser) -> list[Path]:
     places = (account.state, account.cache, known.directory, known.jobs.metrics, _snapshots(named))
     return [path for path in places if path]
 
 
-def _snapshots(named: Named) -> Path | None:
+def _snapshots(named: NamedJob) -> Path | None:
     """Return the directory of the job's snapshots, or None if it is below the state directory."""
     action = named.job.action
     return action.directory if isinstance(action, SaveSnapshot) else None
 
 
-def _credentials(named: Named) -> list[str]:
+def _credentials(named: NamedJob) -> list[str]:
     secrets = [secret for target in named.notify for secret in target.secrets if secret.credential]
     lines = [f"{each.credential}:{each.file}" if each.file else str(each.credential) for each in secrets]
     return list(dict.fromkeys(lines))
 
 
-def check_credentials(known: Known, account: Who) -> None:
+def check_credentials(known: ClusterJobs, account: ServiceUser) -> None:
     """Raise InputError if this machine's systemd has no credentials, and a job cannot read a secret without them."""
     version = units.systemd_version()
     if version is None or version >= _CREDENTIALS:
@@ -158,7 +158,9 @@ def _may_read(user: str, path: Path) -> bool:
     return bool(file.st_mode & stat.S_IRGRP) and file.st_gid in os.getgrouplist(user, entry.pw_gid)
 
 
-def apply(known: Known, account: Who, planned: Iterable[Change], manager: units.Manager | None) -> list[Change]:
+def apply(
+    known: ClusterJobs, account: ServiceUser, planned: Iterable[UnitChange], manager: units.SystemdManager | None
+) -> list[UnitChange]:
     """Write and remove the unit files, and return what was done. ``manager`` then starts the timers."""
     done = _remove_units(planned, manager)
     for change in done:
@@ -179,7 +181,7 @@ def apply(known: Known, account: Who, planned: Iterable[Change], manager: units.
     return done
 
 
-def take_out(planned: Iterable[Change], manager: units.Manager | None) -> list[Change]:
+def uninstall(planned: Iterable[UnitChange], manager: units.SystemdManager | None) -> list[UnitChange]:
     """Stop the timers and remove the files; return what was done."""
     done = _remove_units(planned, manager)
     if manager and done:
@@ -187,7 +189,7 @@ def take_out(planned: Iterable[Change], manager: units.Manager | None) -> list[C
     return done
 
 
-def _remove_units(planned: Iterable[Change], manager: units.Manager | None) -> list[Change]:
+def _remove_units(planned: Iterable[UnitChange], manager: units.SystemdManager | None) -> list[UnitChange]:
     """Stop the timers of removed jobs, remove their unit files, and return what was done.
 
     The file of a running service stays. Without it, systemd would forget the time limit and stop it after 90 s.
@@ -203,11 +205,11 @@ def _remove_units(planned: Iterable[Change], manager: units.Manager | None) -> l
     return planned
 
 
-def _timers(planned: Iterable[Change], *what: str) -> list[str]:
+def _timers(planned: Iterable[UnitChange], *what: str) -> list[str]:
     return [change.path.name for change in planned if change.what in what and change.path.suffix == ".timer"]
 
 
-def crontab(known: Known, account: Who) -> str:
+def crontab(known: ClusterJobs, account: ServiceUser) -> str:
     """Return lines for a crontab that run the jobs. Raise InputError if cron does not support a job's settings."""
     lines = [f"# Jobs of cluster {known.cluster}, by scaler job install --print crontab from {known.path}"]
     for named in known.jobs.named():
@@ -216,7 +218,7 @@ def crontab(known: Known, account: Who) -> str:
             continue
         try:
             schedule.calendar(job.schedule)
-            due = job.schedule if schedule.is_cron(job.schedule) else schedule.cron(normalized(job.schedule))
+            due = job.schedule if schedule.is_cron(job.schedule) else schedule.cron(normalize(job.schedule))
         except InputError as e:
             raise InputError(
                 f"{known.path}: jobs.{named.name}: {e.message}",

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
     from datetime import datetime
 
-    from scaler.jobs.history import Record
+    from scaler.jobs.history import JobRecord
     from scaler.jobs.targets import Target, Webhook, When
 
 # WeCom accepts 2048 bytes of text. It truncates longer texts, even within a character.
@@ -40,12 +40,12 @@ class Post(NamedTuple):
     query: str = ""
 
 
-def is_wanted(record: Record, when: tuple[When, ...]) -> bool:
+def is_wanted(record: JobRecord, when: tuple[When, ...]) -> bool:
     """Return whether a target with this ``when`` is notified about the record."""
     return "always" in when or ("failure" in when and record.needs_attention) or ("change" in when and record.changed)
 
 
-def subject(record: Record) -> str:
+def subject(record: JobRecord) -> str:
     """Return the result of a job in one line."""
     hosts = {"added": record.added, "removed": record.removed}
     changed = " ".join(f"{verb} {', '.join(names)}" for verb, names in hosts.items() if names)
@@ -53,7 +53,7 @@ def subject(record: Record) -> str:
     return f"scaler: job {record.job} on {record.cluster}: {record.result}{code}" + (f": {changed}" if changed else "")
 
 
-def text(record: Record) -> str:
+def text(record: JobRecord) -> str:
     """Return the result of a job in full sentences."""
     lines = [subject(record), record.message, f"next: {record.hint}" if record.hint else ""]
     lines += [f"later: {each}" for each in record.later]
@@ -67,7 +67,7 @@ def text(record: Record) -> str:
     return "\n".join(filter(None, lines))
 
 
-def post(target: Webhook, record: Record, secret: str, now: datetime) -> Post:
+def post(target: Webhook, record: JobRecord, secret: str, now: datetime) -> Post:
     """Return the request for ``target``. With a ``secret`` it is signed as this kind of webhook requires."""
     markup = _MARKUP.get(target.webhook)
     content = _truncate(markup.sub("\u200b", text(record)) if markup else text(record))
@@ -116,7 +116,7 @@ def _code(target: Webhook, response: Mapping[str, Any]) -> str:
     return str(response.get("errcode", 0)) if target.webhook in {"dingtalk", "wecom"} else "0"
 
 
-def recipients(targets: tuple[Target, ...], record: Record) -> list[Target]:
+def recipients(targets: tuple[Target, ...], record: JobRecord) -> list[Target]:
     """Return the targets that are notified about the record."""
     return [target for target in targets if is_wanted(record, target.when)]
 

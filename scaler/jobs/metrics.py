@@ -10,7 +10,7 @@ from scaler.jobs.history import Result
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
-    from scaler.jobs.history import Health, Record
+    from scaler.jobs.history import Health, JobRecord
 
 _ABOUT = {
     "scaler_job_last_success_timestamp_seconds": "gauge: When the job last succeeded, in Unix time.",
@@ -35,7 +35,7 @@ _ABOUT = {
 Sample = tuple[str, dict[str, str], float]
 
 
-def text(cluster: str, last: Mapping[str, Record]) -> str:
+def text(cluster: str, last: Mapping[str, JobRecord]) -> str:
     """Return the metrics of the last record of each job, and of the cluster from the newest of them."""
     metrics = Metrics(_ABOUT)
     for name, record in sorted(last.items()):
@@ -50,7 +50,7 @@ def text(cluster: str, last: Mapping[str, Record]) -> str:
     return metrics.text()
 
 
-def _of_job(record: Record, job: dict[str, str]) -> Iterator[Sample]:
+def _of_job(record: JobRecord, job: dict[str, str]) -> Iterator[Sample]:
     if record.last_success:
         yield "scaler_job_last_success_timestamp_seconds", job, record.last_success.timestamp()
     yield "scaler_job_last_run_timestamp_seconds", job, record.began.timestamp()
@@ -63,7 +63,7 @@ def _of_job(record: Record, job: dict[str, str]) -> Iterator[Sample]:
     yield "scaler_job_failures_total", job, record.totals.failures
 
 
-def _of_cluster(record: Record, cluster: dict[str, str]) -> Iterator[Sample]:
+def _of_cluster(record: JobRecord, cluster: dict[str, str]) -> Iterator[Sample]:
     health: Health | None = record.health
     if health is None or record.ended is None:
         return

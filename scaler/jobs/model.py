@@ -146,7 +146,7 @@ class Job(Value):
         return self
 
 
-class Named(Value):
+class NamedJob(Value):
     """A job with its name and its effective settings: where it has none of its own, those for all jobs of the file."""
 
     name: str
@@ -176,10 +176,10 @@ class Jobs(Value):
                 )
         return self
 
-    def named(self) -> tuple[Named, ...]:
+    def named(self) -> tuple[NamedJob, ...]:
         """Return every job with its effective settings, in the order of the file."""
         return tuple(
-            Named(
+            NamedJob(
                 name=name,
                 job=job,
                 time_zone=job.time_zone or self.time_zone,

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from datetime import datetime
 
     from scaler.gateways.clock import Clock
-    from scaler.jobs.history import Record
+    from scaler.jobs.history import JobRecord
     from scaler.jobs.targets import Target, Webhook
 
 _SECONDS = 15
@@ -30,7 +30,7 @@ _BUSY = 429
 _SLACK_ERROR = re.compile(r"[a-z_]{1,60}")
 
 
-def notify(target: Target, record: Record, clock: Clock) -> None:
+def notify(target: Target, record: JobRecord, clock: Clock) -> None:
     """Notify ``target`` about ``record``. If that fails, raise ScalerError with the reason, but without any secret."""
     if isinstance(target, Mail):
         _mail(target, record, clock.now())
@@ -38,7 +38,7 @@ def notify(target: Target, record: Record, clock: Clock) -> None:
         _post(target, record, clock)
 
 
-def _post(target: Webhook, record: Record, clock: Clock) -> None:
+def _post(target: Webhook, record: JobRecord, clock: Clock) -> None:
     url = secrets.read(target.url)
     parts = urlsplit(url)
     if parts.scheme not in {"http", "https"} or not parts.hostname:
@@ -93,7 +93,7 @@ def _fields(content: bytes) -> dict[str, Any]:
     return parsed if isinstance(parsed, dict) else {}
 
 
-def _mail(target: Mail, record: Record, now: datetime) -> None:
+def _mail(target: Mail, record: JobRecord, now: datetime) -> None:
     message = EmailMessage()
     message["Subject"] = messages.subject(record)
     message["To"] = ", ".join(target.mail)

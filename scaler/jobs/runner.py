@@ -29,7 +29,7 @@ from scaler.jobs import guards as job_guards
 from scaler.jobs import history as job_history
 from scaler.jobs import schedule
 from scaler.jobs.actions import Certs, ShowStatus
-from scaler.jobs.history import CommandRecord, Record, Totals
+from scaler.jobs.history import CommandRecord, JobRecord, Totals
 from scaler.model.durations import as_text
 
 if TYPE_CHECKING:
@@ -39,7 +39,7 @@ if TYPE_CHECKING:
     from scaler.gateways.clock import Clock
     from scaler.gateways.local.scaler_process import CommandResult, Commands
     from scaler.jobs.history import Health, Result
-    from scaler.jobs.model import Named
+    from scaler.jobs.model import NamedJob
 
 # Seconds between attempts while another machine holds the cluster's lock: this machine cannot see when it is released.
 LEASE_SECONDS = 15.0
@@ -71,14 +71,14 @@ class ForwardedInterrupts(Interrupts):
 class JobRun:
     """A run of a job that is in progress."""
 
-    named: Named
+    named: NamedJob
     cluster: str
     directory: Path
     clock: Clock
     commands: Commands
     say: Callable[[str], None]
     interrupts: Interrupts
-    record: Record
+    record: JobRecord
     deadline: float
     lock_deadline: float | None = None
     ran: list[CommandRecord] = field(default_factory=list)
@@ -93,7 +93,7 @@ class JobRun:
 
 
 def begin(
-    named: Named,
+    named: NamedJob,
     cluster: str,
     directory: Path,
     clock: Clock,
@@ -101,13 +101,13 @@ def begin(
     say: Callable[[str], None],
     *,
     scheduled: bool,
-    last: Record | None,
+    last: JobRecord | None,
 ) -> JobRun:
     """Write the record of a new run. The caller must hold the job's lock."""
     now = clock.now()
     argv = job_argv.command(named.job.action, str(directory))
     totals = last.totals if last else Totals()
-    record = Record(
+    record = JobRecord(
         id=job_history.new_id(now),
         job=named.name,
         cluster=cluster,
@@ -123,7 +123,7 @@ def begin(
     return JobRun(named, cluster, directory, clock, commands, say, ForwardedInterrupts(commands), record, deadline)
 
 
-def work(run: JobRun, previous: Sequence[Record]) -> None:
+def work(run: JobRun, previous: Sequence[JobRecord]) -> None:
     """Run the job. Its result is in ``run.record``; no ScalerError is raised."""
     error: ScalerError | None = None
     with run.interrupts.listening():
@@ -140,7 +140,7 @@ def work(run: JobRun, previous: Sequence[Record]) -> None:
     _finish(run, error)
 
 
-def _must_be_due(run: JobRun, previous: Sequence[Record]) -> None:
+def _must_be_due(run: JobRun, previous: Sequence[JobRecord]) -> None:
     job, now = run.named.job, run.clock.now()
     why = job_guards.outside_window(job.window, now, run.named.time_zone)
     if why:
@@ -260,7 +260,7 @@ def _error_of_action(run: JobRun, result: CommandResult) -> ScalerError | None:
                 "no certificate could be read",
                 hint=f"see which hosts could not be queried, and why: scaler status --cluster {_cluster(run)}",
             )
-        soon = job_guards.expiring(run.health, action.warn_days)
+        soon = job_guards.expiry_warnings(run.health, action.warn_days)
         count = f"{len(soon)} certificates expire" if len(soon) > 1 else "a certificate expires"
         message = f"{count} within {action.warn_days} days: {'; '.join(soon)}"
         return PreflightError(message, hint="renew them, and restart their components") if soon else None
@@ -278,7 +278,7 @@ def _error(result: CommandResult, what: str = "") -> ScalerError:
     """Return the error of a command, as the class that has its exit code."""
     hint = result.error.hint
     message = f"{what}: {result.message}" if what else result.message
-    return errors.of(result.exit_code)(message, hint=hint)
+    return errors.error_class(result.exit_code)(message, hint=hint)
 
 
 def _roll_back(run: JobRun, error: ScalerError) -> None:

@@ -39,13 +39,13 @@ def check(schedule: str, expressions: Sequence[str]) -> None:
             )
 
 
-def normalized(expression: str) -> str:
+def normalize(expression: str) -> str:
     """Return ``expression`` in systemd's normalized form, like ``Mon..Fri *-*-* 20:00:00``."""
     check(expression, [expression])
     return _analyze([expression]).out.partition("Normalized form: ")[2].partition("\n")[0]
 
 
-def following(expression: str, after: datetime, count: int = 1) -> list[datetime]:
+def next_elapses(expression: str, after: datetime, count: int = 1) -> list[datetime]:
     """Return the next ``count`` times of ``expression`` after a moment, or fewer if there are no more."""
     if (units.systemd_version() or _BASE_TIME) < _BASE_TIME:
         return _compute_times(expression, after, count)
@@ -59,7 +59,7 @@ def following(expression: str, after: datetime, count: int = 1) -> list[datetime
 def _compute_times(expression: str, after: datetime, count: int) -> list[datetime]:
     """Return the next times without systemd, whose older versions only know the first time from now on."""
     try:
-        return [time.astimezone(UTC) for time in islice(TzIterator(normalized(expression), after), count)]
+        return [time.astimezone(UTC) for time in islice(TzIterator(normalize(expression), after), count)]
     except OnCalendarError as e:
         raise InputError(
             f"the times of {expression!r} cannot be computed with systemd {units.systemd_version()}: {e}",

@@ -21,12 +21,12 @@ if TYPE_CHECKING:
 
     from scaler.gateways.clock import Clock
     from scaler.gateways.local.scaler_process import Commands
-    from scaler.jobs.history import Record
-    from scaler.jobs.model import Jobs, Named
+    from scaler.jobs.history import JobRecord
+    from scaler.jobs.model import Jobs, NamedJob
     from scaler.jobs.targets import Target
 
 
-class Known(NamedTuple):
+class ClusterJobs(NamedTuple):
     """A cluster's jobs, its name, and the directory of its inventory; ``given`` is how the user named the cluster."""
 
     cluster: str
@@ -40,7 +40,7 @@ class Known(NamedTuple):
         """Return the path of the file with the jobs."""
         return config_file.find(self.directory) or self.directory / config_file.FILE
 
-    def find(self, name: str) -> Named:
+    def find(self, name: str) -> NamedJob:
         """Return the job called ``name``."""
         found = next((each for each in self.jobs.named() if each.name == name), None)
         if found is None:
@@ -49,17 +49,17 @@ class Known(NamedTuple):
         return found
 
 
-def read(cluster: str) -> Known:
+def read(cluster: str) -> ClusterJobs:
     """Read the jobs of ``cluster``. Raise InputError with all errors of the file."""
     directory = directory_of(cluster)
     found = read_any(cluster)
     kind = found.settings.kind if isinstance(found, CloudCluster) else BINARY
     edited = None if isinstance(found, CloudCluster) else found.settings.installer_inventory
     jobs = config_file.read(directory, found.name, kind)
-    return Known(found.name, directory, jobs, cluster, edited.resolve().parent if edited else None)
+    return ClusterJobs(found.name, directory, jobs, cluster, edited.resolve().parent if edited else None)
 
 
-def expressions(known: Known, named: Named) -> tuple[str, ...]:
+def expressions(known: ClusterJobs, named: NamedJob) -> tuple[str, ...]:
     """Return the job's schedule as systemd calendar expressions. Raise InputError if systemd does not accept it."""
     try:
         calendars = schedule.calendar(named.job.schedule)
@@ -69,7 +69,7 @@ def expressions(known: Known, named: Named) -> tuple[str, ...]:
     return schedule.in_zone(calendars, named.time_zone)
 
 
-def timer(known: Known, named: Named, now: datetime, years: int = schedule.YEARS) -> tuple[str, ...]:
+def timer(known: ClusterJobs, named: NamedJob, now: datetime, years: int = schedule.YEARS) -> tuple[str, ...]:
     """Return the calendar expressions of the job's timer: its schedule, and replacements for skipped times."""
     due = expressions(known, named)
     if named.job.missed == "skip":
@@ -79,25 +79,25 @@ def timer(known: Known, named: Named, now: datetime, years: int = schedule.YEARS
 
 
 def _following(expression: str, after: datetime) -> datetime | None:
-    return next(iter(schedule.following(expression, after)), None)
+    return next(iter(schedule.next_elapses(expression, after)), None)
 
 
-def following(known: Known, named: Named, now: datetime, count: int) -> list[datetime]:
+def next_times(known: ClusterJobs, named: NamedJob, now: datetime, count: int) -> list[datetime]:
     """Return the job's next times."""
-    times = {time for each in timer(known, named, now, 1) for time in schedule.following(each, now, count)}
+    times = {time for each in timer(known, named, now, 1) for time in schedule.next_elapses(each, now, count)}
     return sorted(times)[:count]
 
 
 def run(
-    known: Known,
+    known: ClusterJobs,
     name: str,
     clock: Clock,
     commands: Commands,
     say: Callable[[str], None],
     *,
     scheduled: bool = False,
-    send: Callable[[Target, Record, Clock], None] = notify.notify,
-) -> Record:
+    send: Callable[[Target, JobRecord, Clock], None] = notify.notify,
+) -> JobRecord:
     """Run the job, save its record and send the notifications. Raise BusyError if it is running already."""
     named = known.find(name)
     with job_history.locked(known.cluster, name):
@@ -123,12 +123,12 @@ def run(
 
 
 def _notify(
-    record: Record,
-    named: Named,
+    record: JobRecord,
+    named: NamedJob,
     clock: Clock,
     say: Callable[[str], None],
-    send: Callable[[Target, Record, Clock], None],
-) -> Record:
+    send: Callable[[Target, JobRecord, Clock], None],
+) -> JobRecord:
     """Send the notifications, and return the record with their results. If one fails, there is only a warning."""
     errors_by_target = {}
     for target in messages.recipients(named.notify, record):
@@ -141,13 +141,13 @@ def _notify(
     return record.model_copy(update={"told": errors_by_target})
 
 
-def metrics(known: Known) -> str:
+def metrics(known: ClusterJobs) -> str:
     """Return the metrics of each job's last run, as text for node_exporter."""
     last = {name: job_history.records(known.cluster, name)[-1:] for name in known.jobs.jobs}
     return job_metrics.text(known.cluster, {name: found[0] for name, found in last.items() if found})
 
 
-def _write_metrics(known: Known, say: Callable[[str], None]) -> None:
+def _write_metrics(known: ClusterJobs, say: Callable[[str], None]) -> None:
     if known.jobs.metrics is None:
         return
     try:
@@ -157,14 +157,14 @@ def _write_metrics(known: Known, say: Callable[[str], None]) -> None:
         say(f"warning: the metrics in {known.jobs.metrics} cannot be written: {e.strerror}")
 
 
-def error(record: Record) -> ScalerError | None:
+def error(record: JobRecord) -> ScalerError | None:
     """Return the error of the job, with which the command ends too, or None if the job succeeded."""
     if record.result == "done":
         return None
-    return errors.of(record.exit_code)(f"job {record.job}: {record.message}", hint=record.hint)
+    return errors.error_class(record.exit_code)(f"job {record.job}: {record.message}", hint=record.hint)
 
 
-def history(cluster: str, names: list[str]) -> list[Record]:
+def history(cluster: str, names: list[str]) -> list[JobRecord]:
     """Return the records of the jobs, the newest first."""
     found = [record for name in names for record in job_history.records(cluster, name)]
     return sorted(found, key=lambda record: record.id, reverse=True)

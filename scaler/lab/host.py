@@ -53,7 +53,7 @@ _PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 
 @dataclass(frozen=True)
-class Host:
+class NspawnHost:
     """A host of a lab. Each method can be repeated, and returns when its effect is complete."""
 
     lab: Lab

@@ -43,7 +43,7 @@ ETC = {
 }
 
 
-class Entry(NamedTuple):
+class TarEntry(NamedTuple):
     """One member of an image's layer: a file, a symlink (``target``) or, with neither, a directory."""
 
     name: str
@@ -52,7 +52,7 @@ class Entry(NamedTuple):
     target: str = ""
 
 
-def tarred(entries: Sequence[Entry]) -> bytes:
+def build_tar(entries: Sequence[TarEntry]) -> bytes:
     """Return a tar archive of the entries.
 
     They are sorted, owned by root and dated 1970, so that equal entries give equal bytes.
@@ -74,7 +74,7 @@ def tarred(entries: Sequence[Entry]) -> bytes:
 
 def docker_archive(
     tag: str,
-    layer: Sequence[Entry],
+    layer: Sequence[TarEntry],
     command: Sequence[str],
     architecture: str,
     *,
@@ -85,7 +85,7 @@ def docker_archive(
 
     A pod's own arguments replace the command. With ``entrypoint`` they are appended to it.
     """
-    rootfs = tarred(layer)
+    rootfs = build_tar(layer)
     layer_digest = hashlib.sha256(rootfs).hexdigest()
     config = json.dumps(
         {
@@ -101,26 +101,26 @@ def docker_archive(
     config_name = f"{hashlib.sha256(config).hexdigest()}.json"
     layer_name = f"{layer_digest}/layer.tar"
     manifest = json.dumps([{"Config": config_name, "Layers": [layer_name], "RepoTags": [tag]}], sort_keys=True)
-    return tarred(
+    return build_tar(
         [
-            Entry(config_name, 0o644, config),
-            Entry(layer_digest),
-            Entry(layer_name, 0o644, rootfs),
-            Entry("manifest.json", 0o644, manifest.encode()),
+            TarEntry(config_name, 0o644, config),
+            TarEntry(layer_digest),
+            TarEntry(layer_name, 0o644, rootfs),
+            TarEntry("manifest.json", 0o644, manifest.encode()),
         ]
     )
 
 
-def busybox_layer(busybox: bytes, applets: Sequence[str]) -> list[Entry]:
+def busybox_layer(busybox: bytes, applets: Sequence[str]) -> list[TarEntry]:
     """Return busybox, its applets as symlinks, and the lab's scripts: get, serve and answer."""
-    links = [Entry(f"bin/{name}", target="busybox") for name in applets if name not in {"busybox", *SCRIPTS}]
+    links = [TarEntry(f"bin/{name}", target="busybox") for name in applets if name not in {"busybox", *SCRIPTS}]
     return [
-        *(Entry(name) for name in DIRECTORIES),
-        *(Entry(name, 0o644, data) for name, data in ETC.items()),
-        Entry("tmp", 0o1777),
-        Entry("bin/busybox", data=busybox),
+        *(TarEntry(name) for name in DIRECTORIES),
+        *(TarEntry(name, 0o644, data) for name, data in ETC.items()),
+        TarEntry("tmp", 0o1777),
+        TarEntry("bin/busybox", data=busybox),
         *links,
-        *(Entry(f"bin/{name}", data=(PARTS / f"{name}.sh").read_bytes()) for name in SCRIPTS),
+        *(TarEntry(f"bin/{name}", data=(PARTS / f"{name}.sh").read_bytes()) for name in SCRIPTS),
     ]
 
 
@@ -137,35 +137,35 @@ def write_pause(path: Path, *, cache: Path, architecture: str) -> None:
         program = Path(scratch) / "pause"
         flags = ["-ldflags", "-s -w -buildid=", "-o", str(program), "pause.go"]
         go.find("1.0", cache).build(flags, lambda _: None, cwd=PARTS)
-        layer = [Entry("pause", data=program.read_bytes())]
+        layer = [TarEntry("pause", data=program.read_bytes())]
     path.write_bytes(docker_archive(PAUSE_TAG, layer, ["/pause"], architecture))
 
 
 def write_coredns(path: Path, *, program: Path, architecture: str) -> None:
     """Write an image that contains only CoreDNS."""
-    layer = [Entry("coredns", data=program.read_bytes())]
+    layer = [TarEntry("coredns", data=program.read_bytes())]
     path.write_bytes(docker_archive(COREDNS_TAG, layer, ["/coredns"], architecture, entrypoint=True))
 
 
-def tools(cache: Path) -> list[Entry]:
+def tools(cache: Path) -> list[TarEntry]:
     """Return the files of a small Debian with the programs that network daemons call."""
     with TemporaryDirectory(dir=cache) as temporary:
         root = Path(temporary) / "rootfs"
         hooks = ("--variant=extract", "--hook-dir=/usr/share/mmdebstrap/hooks/merged-usr")
         bootstrap(root, RELEASE, _TOOLS, *hooks)
         found = tree(root)
-    return [*(each for each in found if each.name not in _LINKS), *(Entry(n, target=t) for n, t in _LINKS.items())]
+    return [*(each for each in found if each.name not in _LINKS), *(TarEntry(n, target=t) for n, t in _LINKS.items())]
 
 
-def tree(root: Path) -> list[Entry]:
+def tree(root: Path) -> list[TarEntry]:
     """Return the files, links and directories below ``root``."""
     found = []
     for path in root.rglob("*"):
         name, mode = str(path.relative_to(root)), path.lstat().st_mode
         if stat.S_ISLNK(mode):
-            found.append(Entry(name, target=str(path.readlink())))
+            found.append(TarEntry(name, target=str(path.readlink())))
         elif stat.S_ISDIR(mode):
-            found.append(Entry(name, stat.S_IMODE(mode)))
+            found.append(TarEntry(name, stat.S_IMODE(mode)))
         elif stat.S_ISREG(mode):
-            found.append(Entry(name, stat.S_IMODE(mode), path.read_bytes()))
+            found.append(TarEntry(name, stat.S_IMODE(mode), path.read_bytes()))
     return found

@@ -20,7 +20,7 @@ from scaler.lab.components.store import IMAGES_VERSION
 from scaler.lab.leaf import SUMS
 from scaler.lab.network import POD_NETWORK
 from scaler.lab.networks import LabNetwork, manifest
-from scaler.lab.roles import ETCD, LOADBALANCER, MASTER, Balancer, Shape, role_of
+from scaler.lab.roles import ETCD, LOADBALANCER, MASTER, LabBalancer, Shape, role_of
 from scaler.model.component_versions import DISTRIBUTION, VARIABLES, choose, newest
 from scaler.model.versions import has_field
 
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
     from pathlib import Path
 
-    from scaler.lab.host import Host
+    from scaler.lab.host import NspawnHost
     from scaler.lab.layout import Lab
 
 NOTHING: Mapping[str, str] = MappingProxyType({})
@@ -40,7 +40,7 @@ SHARED_API_PORT = 8443
 
 def write(
     lab: Lab,
-    hosts: Sequence[Host],
+    hosts: Sequence[NspawnHost],
     store: Path,
     versions: Mapping[str, str],
     shape: Shape,
@@ -61,7 +61,7 @@ def write(
     # The last address of the subnet, which no host has.
     vip = str(hosts[0].subnet[-2]) if shape.vip else ""
     shared = shape.vip and not balancers
-    front = balancers[0] if balancers and shape.balancer is not Balancer.local else masters[0]
+    front = balancers[0] if balancers and shape.balancer is not LabBalancer.local else masters[0]
     active = [*balancers, *masters[:1], *members]
     port = SHARED_API_PORT if shared else API_PORT
     values = {
@@ -145,7 +145,7 @@ def _with(text: str, given: Mapping[str, str]) -> str:
     return text
 
 
-def must_agree(lab: Lab, *, balancer: Balancer | None, vip: bool, given: Mapping[str, str] = NOTHING) -> None:
+def must_agree(lab: Lab, *, balancer: LabBalancer | None, vip: bool, given: Mapping[str, str] = NOTHING) -> None:
     """Raise InputError if the options differ from the lab's existing inventory, which is never created again."""
     path = lab.inventory / "group_vars" / "all.yml"
     if not (lab.inventory / "hosts.yml").exists():
@@ -155,17 +155,17 @@ def must_agree(lab: Lab, *, balancer: Balancer | None, vip: bool, given: Mapping
         if result.get(name) != YAML(typ="safe", pure=True).load(value):
             has = f"{name}: {result.get(name, 'not set')}"
             raise InputError(f"lab {lab.name} is there already, with {has} ({path})", hint="take it down first")
-    known = result.get("loadbalancer", Balancer.haproxy)
+    known = result.get("loadbalancer", LabBalancer.haproxy)
     if (balancer and balancer != known) or (vip and not result.get("vip")):
         has = f"loadbalancer {known}, {'a' if result.get('vip') else 'no'} vip"
         raise InputError(f"lab {lab.name} is there already, with {has} ({path})", hint="take it down first")
 
 
-def _of(hosts: Sequence[Host], role: str) -> list[Host]:
+def _of(hosts: Sequence[NspawnHost], role: str) -> list[NspawnHost]:
     return [host for host in hosts if role_of(host.name) == role]
 
 
-def _addresses(host: Host) -> dict[str, str]:
+def _addresses(host: NspawnHost) -> dict[str, str]:
     return {"ansible_host": str(host.ssh_address)} | ({"node_ip": str(host.address)} if host.spec.ssh_address else {})
 
 
@@ -179,7 +179,7 @@ def _manifest(path: Path, store: Path) -> None:
     write_atomically(path, "".join(lines).encode())
 
 
-def _extend(path: Path, hosts: Sequence[Host]) -> None:
+def _extend(path: Path, hosts: Sequence[NspawnHost]) -> None:
     yaml = YAML()
     yaml.preserve_quotes = True
     yaml.indent(mapping=2, sequence=4, offset=2)

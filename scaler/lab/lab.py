@@ -15,10 +15,10 @@ from scaler.gateways.parallel import Threads
 from scaler.lab import cgroups, network, record
 from scaler.lab.base import RELEASES, ensure_base
 from scaler.lab.disk import Disk, loops_on, mounts_below, share, unmount_below
-from scaler.lab.host import Host
+from scaler.lab.host import NspawnHost
 from scaler.lab.keys import ensure_key
 from scaler.lab.layout import CGROUP_ROOT, DEFAULT_PARENT, RUNTIME, Lab, check_name
-from scaler.lab.record import Record
+from scaler.lab.record import LabRecord
 from scaler.lab.tools import wait_until
 
 if TYPE_CHECKING:
@@ -80,7 +80,7 @@ def up(  # noqa: PLR0913 - the options of a lab
     subnets: int = 1,
     ssh_network: bool = False,
     pythons: Mapping[str, Path] | None = None,
-) -> tuple[Host, ...]:
+) -> tuple[NspawnHost, ...]:
     """Create the lab and ``hosts``, and return them when all answer on SSH. Existing hosts stay as they are."""
     require_tools()
     lab = Lab(name)
@@ -91,7 +91,7 @@ def up(  # noqa: PLR0913 - the options of a lab
         # A host's disk needs the base image with which it was created. Only a new lab uses a newer recipe.
         base = known.base if known and known.base.is_dir() else ensure_base(cache, RELEASES[debian], progress)
         with _machine_locked():
-            known = known or Record(
+            known = known or LabRecord(
                 subnet=_free_subnet(lab), base=base, disk_bytes=disk_bytes, subnets=subnets, ssh_network=ssh_network
             )
             known = known.model_copy(update={"base": base}).with_hosts(hosts, pythons)
@@ -107,7 +107,7 @@ def up(  # noqa: PLR0913 - the options of a lab
         _write_known_hosts(lab, every)
         wanted = [host for host in every if host.name in set(hosts)]
 
-        def switch_on(host: Host) -> None:
+        def switch_on(host: NspawnHost) -> None:
             host.power_on()
             progress(f"{host.name} answers on {host.ssh_address}")
 
@@ -115,7 +115,7 @@ def up(  # noqa: PLR0913 - the options of a lab
     return tuple(wanted)
 
 
-def find_hosts(name: str) -> tuple[Host, ...]:
+def find_hosts(name: str) -> tuple[NspawnHost, ...]:
     """Return every host of a lab. Raise LabError if there is no such lab."""
     lab = Lab(name)
     known = record.load(lab)
@@ -130,7 +130,7 @@ def status(name: str) -> LabStatus:
     known = record.load(lab)
     hosts = _hosts(lab, known) if known else ()
 
-    def inspect(host: Host) -> HostStatus:
+    def inspect(host: NspawnHost) -> HostStatus:
         leader = host.leader
         return HostStatus(host.name, host.address, host.running, leader, leader is not None and host.answers())
 
@@ -152,7 +152,7 @@ def down(name: str, progress: Callable[[str], None] = lambda _: None) -> None:
         # bridge.
         with contextlib.suppress(LabError):
             if known := record.load(lab):
-                _all_at_once(Host.kill, _hosts(lab, known))
+                _all_at_once(NspawnHost.kill, _hosts(lab, known))
         cgroups.kill(lab.cgroup)
         cgroups.remove(lab.cgroup)
         progress("all hosts are off")
@@ -171,9 +171,9 @@ def down(name: str, progress: Callable[[str], None] = lambda _: None) -> None:
     progress(f"lab {name} removed")
 
 
-def _hosts(lab: Lab, known: Record) -> tuple[Host, ...]:
+def _hosts(lab: Lab, known: LabRecord) -> tuple[NspawnHost, ...]:
     return tuple(
-        Host(lab, spec, part, Disk(lab.host_dir(spec.name), known.disk_bytes, known.base))
+        NspawnHost(lab, spec, part, Disk(lab.host_dir(spec.name), known.disk_bytes, known.base))
         for spec in known.hosts
         for part in known.parts
         if spec.address in part
@@ -187,14 +187,14 @@ def _free_subnet(lab: Lab) -> IPv4Network:
     return network.pick_subnet([*network.machine_networks(), *(other.subnet for other in others)])
 
 
-def _write_known_hosts(lab: Lab, hosts: Sequence[Host]) -> None:
+def _write_known_hosts(lab: Lab, hosts: Sequence[NspawnHost]) -> None:
     lines = [f"{host.name},{host.ssh_address} {' '.join(host.public_key.split()[:2])}\n" for host in hosts]
     new = lab.known_hosts.with_suffix(".new")
     new.write_text("".join(lines))
     new.replace(lab.known_hosts)
 
 
-def _all_at_once(verb: Callable[[Host], T], hosts: Sequence[Host]) -> list[T]:
+def _all_at_once(verb: Callable[[NspawnHost], T], hosts: Sequence[NspawnHost]) -> list[T]:
     with Threads(len(hosts)) as pool:
         return list(pool.map(verb, hosts))
 

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from scaler.lab.layout import Lab
 
 
-class Record(BaseModel):
+class LabRecord(BaseModel):
     """The subnet, the base image and the hosts of a lab, in the order they were made."""
 
     model_config = ConfigDict(frozen=True, extra="forbid")
@@ -36,7 +36,7 @@ class Record(BaseModel):
         """Return the subnet, or its two halves: for more workers, or for SSH. This machine is their router."""
         return tuple(self.subnet.subnets(int(self.subnets > 1 or self.ssh_network)))
 
-    def with_hosts(self, names: Sequence[str], pythons: Mapping[str, Path] | None = None) -> Record:
+    def with_hosts(self, names: Sequence[str], pythons: Mapping[str, Path] | None = None) -> LabRecord:
         """Return the record with ``names`` added. New hosts get the next address, existing ones keep theirs."""
         hosts, pythons = list(self.hosts), pythons or {}
         if others := [host.name for host in hosts if pythons.get(host.name, host.python) != host.python]:
@@ -52,19 +52,19 @@ class Record(BaseModel):
         return self.model_copy(update={"hosts": tuple(hosts)})
 
 
-def load(lab: Lab) -> Record | None:
+def load(lab: Lab) -> LabRecord | None:
     """Return a lab's record, or None if there is no such lab."""
     try:
         text = lab.record.read_text()
     except FileNotFoundError:
         return None
     try:
-        return Record.model_validate_json(text)
+        return LabRecord.model_validate_json(text)
     except ValidationError as e:
         raise LabError(f"{lab.record} is not a lab's record: {e.errors()[0]['msg']}", hint="take the lab down") from e
 
 
-def save(lab: Lab, record: Record) -> None:
+def save(lab: Lab, record: LabRecord) -> None:
     """Write a lab's record atomically."""
     lab.root.mkdir(parents=True, exist_ok=True)
     new = lab.record.with_suffix(".new")

@@ -16,7 +16,7 @@ _PREFIXES = (("lb", LOADBALANCER), ("m", MASTER), ("e", ETCD))
 _ADDRESSES = 253
 
 
-class Balancer(StrEnum):
+class LabBalancer(StrEnum):
     """The load balancer in front of a lab's API servers."""
 
     haproxy = "haproxy"
@@ -35,14 +35,14 @@ class Shape:
     loadbalancers: int = 1
     workers: int = 3
     etcd: int = 0
-    balancer: Balancer = Balancer.haproxy
+    balancer: LabBalancer = LabBalancer.haproxy
     vip: bool = False
 
     def __post_init__(self) -> None:
-        if self.vip and self.balancer is Balancer.local:
+        if self.vip and self.balancer is LabBalancer.local:
             why = "--vip and --loadbalancer local do not go together"
             raise InputError(why, hint="the VIP moves between hosts that are load balancers")
-        if self.loadbalancers == 0 and self.balancer is Balancer.nginx and not self.vip:
+        if self.loadbalancers == 0 and self.balancer is LabBalancer.nginx and not self.vip:
             raise InputError("--loadbalancer nginx needs a host for it", hint="use --loadbalancers 1 or more")
         if self.vip and len(self.names()) >= _ADDRESSES:
             raise InputError(f"with --vip a lab has at most {_ADDRESSES - 1} hosts", hint="make a second lab")

@@ -11,7 +11,7 @@ from cryptography import x509
 from scaler.errors import InputError, PartialError, PreflightError, ScalerError, UnreachableError
 from scaler.facts import running as masters
 from scaler.facts.components import collect, read
-from scaler.facts.components.model import Component, Machine, Place, Setting, Text
+from scaler.facts.components.model import Component, HostProperties, Location, Setting, Text
 from scaler.gateways import kube as api
 from scaler.gateways.clock import SystemClock
 from scaler.gateways.kube import kubeconfig
@@ -20,7 +20,7 @@ from scaler.gateways.local.text import read as read_text
 from scaler.gateways.ssh import on_each
 from scaler.install.reference.master import CONTROL_PLANE
 from scaler.lint import rules
-from scaler.lint.rules import LintFinding, Subject
+from scaler.lint.rules import LintFinding, LintSubject
 from scaler.model import versions
 from scaler.model.versions import facts
 from scaler.pki.approval import waiting
@@ -67,7 +67,7 @@ def choose(cluster: Cluster, names: Sequence[str]) -> tuple[Host, ...]:
     return tuple(known[name] for name in dict.fromkeys(names)) if names else tuple(every.values())
 
 
-def target_is_known(target: str) -> None:
+def must_know_target(target: str) -> None:
     """Refuse a target version that is not in the table of facts."""
     if target and not versions.supported(target):
         raise InputError(f"--for {target} is not one of 1.20 to 1.37")
@@ -88,7 +88,7 @@ def inspect(
     for approval; if the API does not answer, the files are checked without them.
     """
     progress(f"reading {', '.join(host.name for host in hosts)}")
-    if expired := kubeconfig.expired(cluster.settings.admin_kubeconfig):
+    if expired := kubeconfig.expiry_message(cluster.settings.admin_kubeconfig):
         progress(f"warning: {expired}")
     requests = _pending_requests(kube, cluster) if kube else {}
     setups_by_host = on_each(hosts, lambda host: collect.inspect(ssh, host))
@@ -146,7 +146,7 @@ def _component(unit: collect.Unit, cluster: Cluster) -> Component:
     )
     if unit.api is None:
         return component
-    place = Place(file=unit.api.path, line=unit.api.line)
+    place = Location(file=unit.api.path, line=unit.api.line)
     return component.model_copy(
         update={"api": Setting(name="server", value=unit.api.server, source="field", place=place)}
     )
@@ -169,7 +169,7 @@ def inspect_file(path: Path, name: str, *, target: str) -> LintReport:
     at = target if component.name in _OF_KUBERNETES else (versions.newest_row(facts().etcd_default, target) or "")
     if component.name == "containerd":
         at = versions.containerd_tested(target) or ""
-    subject = Subject(component, at, at, target)
+    subject = LintSubject(component, at, at, target)
     judged = component.model_copy(update={"version": at})
     return LintReport(target, {"": (judged,)}, tuple(rules.examine("", subject)), {})
 
@@ -180,16 +180,16 @@ def judge(
     *,
     target: str,
     kubernetes: str,
-    machine: Machine | None = None,
+    machine: HostProperties | None = None,
     masters: Mapping[str, str] = MappingProxyType({}),
 ) -> list[LintFinding]:
     """Return the errors in ``component`` now, and further ones at ``target``, or at the next minor."""
     now = component.version
-    found = rules.examine(host, Subject(component, now, now, kubernetes, machine, masters))
+    found = rules.examine(host, LintSubject(component, now, now, kubernetes, machine, masters))
     known = {finding.key for finding in found}
     later = _later_version(component.name, now, target)
     if later:
-        subject = Subject(component, later, now, target or kubernetes, machine, masters)
+        subject = LintSubject(component, later, now, target or kubernetes, machine, masters)
         found += [finding for finding in rules.examine(host, subject) if finding.key not in known]
     return found
 

@@ -7,7 +7,7 @@ from pydantic import Field
 from scaler.model.base import Value
 
 
-class Program(Value):
+class ClientProgram(Value):
     """A process, by its name and its systemd unit."""
 
     name: str
@@ -25,7 +25,7 @@ class Outgoing(Value):
     """A connection of a program to the API server at the address ``server``."""
 
     server: str
-    program: Program
+    program: ClientProgram
 
 
 class KubeconfigFile(Value):
@@ -33,7 +33,7 @@ class KubeconfigFile(Value):
 
     paths: tuple[str, ...] = Field(min_length=1)
     servers: tuple[str, ...] = Field(min_length=1)
-    programs: tuple[Program, ...] = ()
+    programs: tuple[ClientProgram, ...] = ()
 
 
 class HostClients(Value):

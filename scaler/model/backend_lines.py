@@ -36,7 +36,7 @@ def hosts(text: str) -> set[str]:
     return {_address(found, {}) for line in text.split("\n") if (found := _SERVER.match(line))}
 
 
-def named(text: str) -> dict[str, str]:
+def addresses_by_name(text: str) -> dict[str, str]:
     """Return the addresses by name in a text that scaler rendered: nginx has the name in a comment."""
     servers = filter(None, map(_SERVER.match, text.split("\n")))
     return {found["label"] or found["comment"]: _address(found, {}) for found in servers}

@@ -7,10 +7,10 @@ from datetime import datetime
 from scaler.model.base import Value
 from scaler.model.holder import Holder
 from scaler.model.pools import Pool
-from scaler.model.status import LeaseSeen, RunSeen, Unknown
+from scaler.model.status import LeaseSnapshot, RunSnapshot, Unknown
 
 
-class PoolSeen(Pool):
+class PoolSnapshot(Pool):
     """A pool, how many of its Nodes are Ready, and those that are not, each with the reason."""
 
     ready: int = 0
@@ -26,10 +26,10 @@ class CloudStatus(Value):
     at: datetime
     api: bool = False
     version: str = ""
-    pools: tuple[PoolSeen, ...] | None = None
+    pools: tuple[PoolSnapshot, ...] | None = None
     nodes: int | None = None
     foreign_nodes: tuple[str, ...] = ()
-    runs: tuple[RunSeen, ...] = ()
+    runs: tuple[RunSnapshot, ...] = ()
     lock: Holder | None = None
-    lease: LeaseSeen | None = None
+    lease: LeaseSnapshot | None = None
     unknown: tuple[Unknown, ...] = ()

@@ -37,7 +37,7 @@ class MemberLines(NamedTuple):
     is_line: Callable[[str], object]
 
 
-def kept(edited: str, last: str | None, new: str, members: str = "") -> str | None:
+def keep_edits(edited: str, last: str | None, new: str, members: str = "") -> str | None:
     """Return the ``edited`` text with the members of the ``new`` one; None if that has other changes which it lacks.
 
     ``last`` is what scaler rendered before the edit. If that is unknown, every other difference counts as an edit.
@@ -94,8 +94,8 @@ def _settings(text: str, kind: MemberLines) -> Counter[str]:
 
 
 def _with_backends(edited: str, last: str, new: str) -> str | None:
-    wanted = backend_lines.named(new)
-    known = backend_lines.named(last) | wanted
+    wanted = backend_lines.addresses_by_name(new)
+    known = backend_lines.addresses_by_name(last) | wanted
     if not backend_lines.backends(edited, known, SECTION):
         return None
     return backend_lines.with_backends(edited, known, wanted, section=SECTION)

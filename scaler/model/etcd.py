@@ -43,7 +43,7 @@ class Header(ApiObject):
     raft_term: int = 0
 
 
-class Status(ApiObject):
+class MemberStatus(ApiObject):
     """The status of one member; sizes in bytes. ``errors`` includes its alarms; ``quota`` is 0 before etcd 3.6."""
 
     header: Header = Header()
@@ -61,7 +61,7 @@ class EndpointStatus(ApiObject):
     """One line of ``endpoint status``."""
 
     endpoint: str = Field(alias="Endpoint")
-    status: Status = Field(alias="Status")
+    status: MemberStatus = Field(alias="Status")
 
 
 class EndpointHealth(ApiObject):
@@ -123,7 +123,7 @@ class EtcdState(ApiObject):
     """A snapshot of an etcd cluster: its members, their status, and the IDs of those that answer linearizable reads."""
 
     members: tuple[Member, ...]
-    status: dict[int, Status] = Field(default={})
+    status: dict[int, MemberStatus] = Field(default={})
     healthy: frozenset[int] = frozenset()
     why: dict[int, str] = Field(default={})
     alarms: tuple[Alarm, ...] = ()

@@ -11,7 +11,7 @@ from pydantic import BeforeValidator, Field, JsonValue, SecretStr, model_validat
 from scaler.model import versions
 from scaler.model.base import Value
 from scaler.model.endpoints import join_host_port
-from scaler.model.machine_pools import Carried, LabelValue, MachinePool, PoolName, carried
+from scaler.model.machine_pools import Carried, LabelValue, MachinePool, PoolName, labels_and_taints
 from scaler.model.names import (
     Address,
     Architecture,
@@ -337,7 +337,7 @@ class Cluster(Value):
 
     def carried_by(self, host: Host, *, master: bool = False) -> Carried:
         """Return the labels and taints for the Node of ``host``; a master can have a failure domain, but no pool."""
-        return carried(self.settings.pools, None if master else host.pool, host.failure_domain)
+        return labels_and_taints(self.settings.pools, None if master else host.pool, host.failure_domain)
 
     def waiting(self, pool: str | None = None) -> tuple[Host, ...]:
         """Return the hosts on standby of ``pool``, or all, without masters, etcd members and load balancers."""

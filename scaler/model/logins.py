@@ -20,7 +20,7 @@ def usual(hosts: Sequence[Host]) -> dict[str, Any]:
     return {field: value for field in fields for value, count in counts[field].items() if count * 2 > len(hosts)}
 
 
-def completed(cluster: Cluster, new: Host, group: str) -> Host:
+def with_usual_login(cluster: Cluster, new: Host, group: str) -> Host:
     """Return ``new``, a host of the command line, with the inventory's login where the operator gave none.
 
     That is the host's own if the inventory has it, or else the usual one of ``group``, or of all hosts.

@@ -151,7 +151,7 @@ class Carried(Value):
                 yield f"taint {taint.text}"
 
 
-def carried(pools: Mapping[str, MachinePool], pool: str | None, failure_domain: str | None) -> Carried:
+def labels_and_taints(pools: Mapping[str, MachinePool], pool: str | None, failure_domain: str | None) -> Carried:
     """Return the labels and taints for the Node of a worker in ``pool`` and ``failure_domain``."""
     own = pools.get(pool or "", MachinePool())
     labels = {**({POOL_LABEL: pool} if pool else {}), **own.labels}
@@ -160,7 +160,7 @@ def carried(pools: Mapping[str, MachinePool], pool: str | None, failure_domain: 
     return Carried(labels=labels, taints=own.taints)
 
 
-class Machine(Value):
+class PoolMachine(Value):
     """A host of a pool, a worker or on standby; ``ready`` is whether its Node is Ready, None if it has no Node."""
 
     name: str
@@ -177,15 +177,15 @@ class PoolStatus(Value):
     max: int | None = None
     labels: dict[str, str] = Field(default={})
     taints: tuple[str, ...] = ()
-    machines: tuple[Machine, ...] = ()
+    machines: tuple[PoolMachine, ...] = ()
 
     @property
-    def workers(self) -> tuple[Machine, ...]:
+    def workers(self) -> tuple[PoolMachine, ...]:
         """The hosts that are workers."""
         return tuple(machine for machine in self.machines if machine.group == "workers")
 
     @property
-    def standby(self) -> tuple[Machine, ...]:
+    def standby(self) -> tuple[PoolMachine, ...]:
         """The hosts on standby."""
         return tuple(machine for machine in self.machines if machine.group == "standby")
 
@@ -194,7 +194,7 @@ class PoolStatus(Value):
         """The number of workers and of hosts on standby in each failure domain."""
         names = sorted({machine.failure_domain or "" for machine in self.machines})
 
-        def count(machines: tuple[Machine, ...], name: str) -> int:
+        def count(machines: tuple[PoolMachine, ...], name: str) -> int:
             return sum((machine.failure_domain or "") == name for machine in machines)
 
         return {name: (count(self.workers, name), count(self.standby, name)) for name in names}

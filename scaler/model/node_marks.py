@@ -51,7 +51,7 @@ class Marks(Value):
         ]
 
 
-def of(node: Node) -> Marks:
+def marks_of(node: Node) -> Marks:
     """Return what people put on ``node``."""
     return Marks(
         labels=_without(_LABELS, node.metadata.labels),
@@ -62,7 +62,7 @@ def of(node: Node) -> Marks:
 
 def shared(nodes: Sequence[Node]) -> Marks:
     """Return the labels and taints that people put on all of ``nodes``, and that suit another machine too."""
-    first, *others = map(of, nodes)
+    first, *others = map(marks_of, nodes)
     labels = {key: value for key, value in first.labels.items() if all(o.labels.get(key) == value for o in others)}
     taints = tuple(each for each in first.taints if all(each in other.taints for other in others))
     return Marks(labels=_without(_OF_A_MACHINE, labels), taints=taints)

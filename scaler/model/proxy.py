@@ -60,7 +60,7 @@ def _needs(mode: str, modules: tuple[str, ...], programs: tuple[str, ...]) -> Ne
 def refusal(mode: str, version: str) -> str:
     """Return why kube-proxy ``version`` does not have ``mode``, empty if it does."""
     row = _row(mode)
-    if row and not version_facts.there(version, row):
+    if row and not version_facts.exists_in(version, row):
         return f"kube-proxy {version} has no mode {mode}, which was added in {row.since}"
     return ""
 
@@ -93,5 +93,5 @@ def wants_conntrack(mode: str, version: str) -> bool:
     return mode != "none" and not version_facts.reached(version, _WITHOUT_CONNTRACK)
 
 
-def _row(mode: str) -> version_facts.Row | None:
+def _row(mode: str) -> version_facts.VersionRow | None:
     return version_facts.facts().values["kube-proxy"]["proxy-mode"].get(mode)

@@ -23,7 +23,7 @@ def with_value(text: str, flag: str, value: str, variables: frozenset[str] = fro
     return "\n".join(line for line, _ in lines) if any(count for _, count in lines) else None
 
 
-def changed(texts: dict[str, str], flag: str, value: str, variable: str = "") -> dict[str, str]:
+def with_changes(texts: dict[str, str], flag: str, value: str, variable: str = "") -> dict[str, str]:
     """Return those of a component's files that set ``flag``, also through a variable, with the new ``value``."""
     whole_value = re.compile(rf"--{flag}{_IS}[\"']?\$\{{?(\w+)\}}?(?!{_VALUE})")
     used = {name for text in texts.values() for name in whole_value.findall(text)}

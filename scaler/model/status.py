@@ -19,7 +19,7 @@ class Unknown(Value):
     next: str = ""
 
 
-class NodeSeen(Value):
+class NodeSnapshot(Value):
     """A Node; ``why`` is the message of its Ready condition if it is not Ready.
 
     ``serving_request`` is its pending request for a serving certificate; one that scaler would not approve is
@@ -48,7 +48,7 @@ class NodeSeen(Value):
     finalizers: tuple[str, ...] = ()
 
 
-class MasterSeen(Value):
+class MasterSnapshot(Value):
     """An API server, queried directly; ``ready`` is None if that is unknown, as after a timeout (``no_answer``).
 
     ``etcd_servers`` is the ``--etcd-servers`` of the running process, None if it could not be read from the host.
@@ -72,7 +72,7 @@ class MemberState(StrEnum):
     STOPPED = "stopped"
 
 
-class MemberSeen(Value):
+class MemberSnapshot(Value):
     """An etcd member; ``healthy`` is None if it could not be queried; ``lag`` is the number of missing log entries."""
 
     name: str
@@ -96,19 +96,19 @@ class MemberSeen(Value):
         return self.db_bytes / self.quota_bytes if self.quota_bytes else 0.0
 
 
-class EtcdSeen(Value):
+class EtcdSnapshot(Value):
     """The etcd members, and the name of the leader, if those that answered agree on it."""
 
-    members: tuple[MemberSeen, ...] = ()
+    members: tuple[MemberSnapshot, ...] = ()
     leader: str = ""
 
     @property
-    def voting_members(self) -> tuple[MemberSeen, ...]:
+    def voting_members(self) -> tuple[MemberSnapshot, ...]:
         """The voting members, which count for quorum."""
         return tuple(m for m in self.members if not m.learner)
 
 
-class BackendSeen(Value):
+class BackendSnapshot(Value):
     """An API server as a backend of a load balancer."""
 
     name: str
@@ -117,14 +117,14 @@ class BackendSeen(Value):
     no_answer: bool = Field(default=False, exclude=True)
 
 
-class BalancerSeen(Value):
+class BalancerSnapshot(Value):
     """A load balancer; ``backends`` is None if it could not be queried.
 
     ``vip`` is whether it holds the virtual IP, None if there is none or if this is unknown.
     """
 
     name: str
-    backends: tuple[BackendSeen, ...] | None = None
+    backends: tuple[BackendSnapshot, ...] | None = None
     why: str = ""
     vip: bool | None = None
 
@@ -139,7 +139,7 @@ class ApiClient(Value):
     master: str
 
 
-class WorkloadSeen(Value):
+class WorkloadSnapshot(Value):
     """A Deployment or DaemonSet of kube-system, with its number of ready and of desired pods."""
 
     kind: str
@@ -148,14 +148,14 @@ class WorkloadSeen(Value):
     wanted: int
 
 
-class DnsSeen(Value):
+class DnsSnapshot(Value):
     """The Service with the address cluster_dns, empty if there is none, and the number of its endpoints."""
 
     service: str = ""
     endpoints: int = 0
 
 
-class CertificateSeen(Value):
+class CertificateSnapshot(Value):
     """A certificate: its host, what it is for, and when it expires."""
 
     host: str
@@ -167,7 +167,7 @@ class CertificateSeen(Value):
         return self.ends - now
 
 
-class LeaseSeen(Value):
+class LeaseSnapshot(Value):
     """The Lease in the cluster; it is free if ``holder`` is empty."""
 
     holder: str = ""
@@ -180,7 +180,7 @@ class LeaseSeen(Value):
         return self.renewed is not None and now > self.renewed + timedelta(seconds=self.seconds)
 
 
-class RunSeen(Value):
+class RunSnapshot(Value):
     """A run that left hosts incomplete, or is active (``running``); ``next`` is what to do about it."""
 
     run: str
@@ -216,24 +216,24 @@ class Status(Value):
     cni: str = ""
     proxy: dict[str, str] = Field(default={})
     hosts: dict[str, str] = Field(default={})
-    nodes: tuple[NodeSeen, ...] | None = None
-    masters: tuple[MasterSeen, ...] = ()
-    etcd: EtcdSeen = EtcdSeen()
-    balancers: tuple[BalancerSeen, ...] = ()
+    nodes: tuple[NodeSnapshot, ...] | None = None
+    masters: tuple[MasterSnapshot, ...] = ()
+    etcd: EtcdSnapshot = EtcdSnapshot()
+    balancers: tuple[BalancerSnapshot, ...] = ()
     balancers_left: int = 0
     vip: str = ""
-    dns: DnsSeen | None = None
-    workloads: tuple[WorkloadSeen, ...] = ()
-    certificates: tuple[CertificateSeen, ...] = ()
+    dns: DnsSnapshot | None = None
+    workloads: tuple[WorkloadSnapshot, ...] = ()
+    certificates: tuple[CertificateSnapshot, ...] = ()
     differences: tuple[str, ...] = ()
     repairs: dict[str, tuple[str, ...]] = Field(default={}, exclude=True)
     api_clients: tuple[ApiClient, ...] = ()
     installer: InstallerMismatch | None = None
     missing_nodes: tuple[str, ...] = ()
     foreign_nodes: tuple[str, ...] = ()
-    runs: tuple[RunSeen, ...] = ()
+    runs: tuple[RunSnapshot, ...] = ()
     lock: Holder | None = None
-    lease: LeaseSeen | None = None
+    lease: LeaseSnapshot | None = None
     unknown: tuple[Unknown, ...] = ()
 
     @property

@@ -48,7 +48,7 @@ def family(os_id: str) -> str:
     return next((name for name, system in systems().items() if os_id.lower() in system.ids), "")
 
 
-def of(os_id: str, os_version: str = "") -> OperatingSystem:
+def find_system(os_id: str, os_version: str = "") -> OperatingSystem:
     """Return the family of ``os_id``; Debian for an unknown one, since messages need some package name."""
     system = systems()[family(os_id) or DEFAULT]
     has_no_dnf = family(os_id) == "rhel" and versions.parts(os_version)[:1] == (7,)
@@ -62,5 +62,5 @@ def is_old_python(version: str) -> bool:
 
 def python_remedy(os_id: str, os_version: str) -> str:
     """Return how a host gets a Python that scaler can use."""
-    install = " ".join([*of(os_id, os_version).install, "python3"])
+    install = " ".join([*find_system(os_id, os_version).install, "python3"])
     return f"set ansible_python_interpreter to a Python {PYTHON} or newer, or run there: {install}"

@@ -20,7 +20,7 @@ Unknown = Literal["fatal", "ignored"]
 _LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 
 
-class Row(Value):
+class VersionRow(Value):
     """The history of a flag, field, feature gate, value or API version; the top of the file explains the keys."""
 
     since: str = ""
@@ -32,19 +32,19 @@ class Row(Value):
     instead: str = ""
 
 
-class Kind(Value):
+class ConfigKind(Value):
     """A configuration file of a component: its fields in 1.20, and those that were added or removed since."""
 
     component: str
     group: str = ""
     unknown: Unknown
-    apis: dict[str, Row] = Field(default={})
+    apis: dict[str, VersionRow] = Field(default={})
     base: tuple[str, ...] = ()
-    fields: dict[str, Row] = Field(default={})
+    fields: dict[str, VersionRow] = Field(default={})
     not_in: dict[str, tuple[str, ...]] = Field(default={})
 
 
-class Required(Row):
+class Required(VersionRow):
     """A flag without which a component exits; with ``where``, only if that other flag is set."""
 
     component: str
@@ -80,10 +80,10 @@ class Kernel(Value):
 class VersionTable(Value):
     """The whole table."""
 
-    flags: dict[str, dict[str, Row]]
-    kinds: dict[str, Kind]
-    gates: dict[str, Row]
-    values: dict[str, dict[str, dict[str, Row]]]
+    flags: dict[str, dict[str, VersionRow]]
+    kinds: dict[str, ConfigKind]
+    gates: dict[str, VersionRow]
+    values: dict[str, dict[str, dict[str, VersionRow]]]
     required: tuple[Required, ...]
     defaults: tuple[Default, ...]
     containerd_min: dict[str, str]
@@ -101,7 +101,7 @@ class VersionTable(Value):
     coredns_image: dict[str, str]
     skew: dict[str, int]
 
-    def flag(self, component: str, name: str) -> Row | None:
+    def flag(self, component: str, name: str) -> VersionRow | None:
         """Return the row for ``--name`` of ``component``; exact names are before patterns that match them too."""
         for table in (self.flags.get(component, {}), self.flags["all"] if component != "etcd" else {}):
             for pattern, row in table.items():
@@ -109,7 +109,7 @@ class VersionTable(Value):
                     return row
         return None
 
-    def field(self, kind: str, path: str) -> Row | None:
+    def field(self, kind: str, path: str) -> VersionRow | None:
         """Return the row for the field ``path``, or None if the table has none."""
         return self.kinds[kind].fields.get(path) if kind in self.kinds else None
 
@@ -162,21 +162,21 @@ def reached(version: str, first: str) -> bool:
     return bool(first) and minor(version) >= minor(first)
 
 
-def there(version: str, row: Row | None) -> bool:
+def exists_in(version: str, row: VersionRow | None) -> bool:
     """Return whether ``version`` has the flag, field or other item of ``row``; without a row, all versions have it."""
     return row is None or not ((row.since and not reached(version, row.since)) or reached(version, row.removed))
 
 
 def has_flag(version: str, component: str, flag: str) -> bool:
     """Return whether ``component`` of ``version`` accepts ``--flag`` (it exits if it does not know a flag)."""
-    return there(version, facts().flag(component, flag))
+    return exists_in(version, facts().flag(component, flag))
 
 
 def has_field(version: str, kind: str, field: str) -> bool:
     """Return whether the config ``kind`` of ``version`` has ``field`` (most silently ignore an unknown one)."""
     row = facts().field(kind, field)
     if row is not None:
-        return there(version, row)
+        return exists_in(version, row)
     parent = field.rpartition(".")[0]
     return knows_field(kind, field) and (not parent or has_field(version, kind, parent))
 
@@ -184,7 +184,7 @@ def has_field(version: str, kind: str, field: str) -> bool:
 def needs_gate(version: str, gate: str) -> bool:
     """Return whether ``version`` has the feature gate ``gate``, disabled by default."""
     row = facts().gates[gate]
-    return there(version, row) and not reached(version, row.opened)
+    return exists_in(version, row) and not reached(version, row.opened)
 
 
 def knows_field(kind: str, field: str) -> bool:

@@ -42,10 +42,10 @@ class NodeValues(NamedTuple):
 
     def fill(self, text: str) -> str:
         """Return ``text`` with these values."""
-        return filled(text, self._asdict())
+        return fill_placeholders(text, self._asdict())
 
 
-class File(Value):
+class ModelFile(Value):
     """A text file. The operator provides a ``secret`` one; without ``compare`` it may differ from running nodes."""
 
     mode: str = Field(default="0644", pattern=r"^0[0-7]{3}$")
@@ -118,7 +118,7 @@ class WorkerModel(Value):
     directories: tuple[HostPath, ...] = ()
     packages: dict[HostPath, str] = Field(default={})
     programs: dict[HostPath, Program] = Field(default={})
-    files: dict[HostPath, File] = Field(default={})
+    files: dict[HostPath, ModelFile] = Field(default={})
     ignored: tuple[HostPath, ...] = ()
     # Never part of a plan's output or a journal: the operator may have provided secrets.
     texts: dict[str, str] = Field(default={}, exclude=True, repr=False)
@@ -167,7 +167,7 @@ class WorkerModel(Value):
         peers = [dict(zip(PEER_FIELDS, each, strict=True)) for each in routes.items() if each[0] != values.node_ip]
         return {
             path: "\n".join(
-                filled(line, values._asdict() | peer)
+                fill_placeholders(line, values._asdict() | peer)
                 for line in text.split("\n")
                 for peer in (peers if is_for_peers(line) else [{}])
             )
@@ -180,7 +180,7 @@ def placeholder(field: str) -> str:
     return f"{{{{ scaler.{field} }}}}"
 
 
-def filled(text: str, values: Mapping[str, str]) -> str:
+def fill_placeholders(text: str, values: Mapping[str, str]) -> str:
     """Return ``text`` with ``values`` for its placeholders. Nothing else in it has a meaning."""
     return PLACEHOLDER.sub(lambda found: values.get(found[1], found[0]), text)
 

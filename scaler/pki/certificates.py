@@ -33,7 +33,7 @@ class Pair(NamedTuple):
     key: bytes
 
 
-class Subject(NamedTuple):
+class CertificateSubject(NamedTuple):
     """Who a certificate is for."""
 
     name: str
@@ -57,7 +57,7 @@ def pem(key: ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey) -> bytes:
 def new_ca(name: str, now: datetime) -> Pair:
     """Create a CA called ``name``, valid for ten years."""
     key = new_key()
-    subject = _name(Subject(name))
+    subject = _name(CertificateSubject(name))
     builder = _builder(subject, subject, key.public_key(), now, CA_LIFE)
     builder = builder.add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
     builder = builder.add_extension(_usage(ca=True), critical=True)
@@ -65,7 +65,7 @@ def new_ca(name: str, now: datetime) -> Pair:
     return Pair(builder.sign(key, hashes.SHA256()).public_bytes(serialization.Encoding.PEM), pem(key))
 
 
-def issue(ca: Pair, subject: Subject, usages: Iterable[x509.ObjectIdentifier], now: datetime) -> Pair:
+def issue(ca: Pair, subject: CertificateSubject, usages: Iterable[x509.ObjectIdentifier], now: datetime) -> Pair:
     """Create a key and a certificate for ``subject``, signed by ``ca``; it expires with the CA at the latest."""
     issuer = signing_certificate(ca)
     signer = serialization.load_pem_private_key(ca.key, password=None)
@@ -114,7 +114,7 @@ def _identifier_of(
     return x509.AuthorityKeyIdentifier.from_issuer_subject_key_identifier(named)
 
 
-def request(key: ec.EllipticCurvePrivateKey, subject: Subject) -> bytes:
+def request(key: ec.EllipticCurvePrivateKey, subject: CertificateSubject) -> bytes:
     """Return a PEM certificate signing request for ``subject``."""
     builder = x509.CertificateSigningRequestBuilder().subject_name(_name(subject))
     if subject.dns or subject.addresses:
@@ -181,12 +181,12 @@ def _builder(
     return builder.not_valid_before(now - BACKDATE).not_valid_after(now + life)
 
 
-def _name(subject: Subject) -> x509.Name:
+def _name(subject: CertificateSubject) -> x509.Name:
     parts = [x509.NameAttribute(NameOID.ORGANIZATION_NAME, subject.organization)] if subject.organization else []
     return x509.Name([*parts, x509.NameAttribute(NameOID.COMMON_NAME, subject.name)])
 
 
-def _alternatives(subject: Subject) -> list[x509.GeneralName]:
+def _alternatives(subject: CertificateSubject) -> list[x509.GeneralName]:
     names: list[x509.GeneralName] = [x509.DNSName(name) for name in subject.dns]
     return names + [x509.IPAddress(ipaddress.ip_address(address)) for address in subject.addresses]
 

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from scaler.pki.certificates import Pair
 
 
-def carried(pem: bytes) -> set[str]:
+def names_in(pem: bytes) -> set[str]:
     """Return every DNS name and address of the certificate's subject alternative names."""
     certificate = x509.load_pem_x509_certificate(pem)
     try:
@@ -31,7 +31,7 @@ def carried(pem: bytes) -> set[str]:
 
 def missing(pem: bytes, wanted: Iterable[str]) -> list[str]:
     """Return the names and addresses of ``wanted`` that are not in the certificate."""
-    have = {name.lower() for name in carried(pem)}
+    have = {name.lower() for name in names_in(pem)}
     return [name for name in wanted if have.isdisjoint(_covering(name.lower()))]
 
 

@@ -12,12 +12,12 @@ from urllib.parse import urlsplit
 from scaler.model.endpoints import is_loopback
 from scaler.model.names import canonical, is_address
 from scaler.model.status import ApiClient
-from scaler.plan.standby import natural
+from scaler.plan.standby import natural_key
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Iterator, Mapping
 
-    from scaler.model.api_clients import HostClients, Program
+    from scaler.model.api_clients import ClientProgram, HostClients
     from scaler.model.inventory import Cluster, Host
     from scaler.model.state import ClusterState
 
@@ -136,7 +136,7 @@ class Departure:
 
     def _staying(self) -> list[tuple[str, HostClients]]:
         leaving = {host.name for host in self.leaving}
-        return [(name, self.seen[name]) for name in sorted(self.seen.keys() - leaving, key=natural)]
+        return [(name, self.seen[name]) for name in sorted(self.seen.keys() - leaving, key=natural_key)]
 
     def _is_internal(self, address: str) -> bool:
         """Return whether ``address`` is of a pod, a Service, or only valid on its own host or link."""
@@ -156,7 +156,7 @@ class Departure:
                 if not self._follows(name, each.program):
                     yield name, f"{each.program}, to {self._owners[each.server]}"
 
-    def _follows(self, host: str, program: Program) -> bool:
+    def _follows(self, host: str, program: ClientProgram) -> bool:
         """Return whether a connected program gets to the other masters by itself."""
         settings = self.cluster.settings
         if program.in_pod:
@@ -232,4 +232,4 @@ def _by_hosts(findings: Iterable[tuple[str, str]]) -> list[str]:
     hosts = dict[str, set[str]]()
     for host, finding in findings:
         hosts.setdefault(finding, set()).add(host)
-    return [f"{', '.join(sorted(names, key=natural))}: {finding}" for finding, names in sorted(hosts.items())]
+    return [f"{', '.join(sorted(names, key=natural_key))}: {finding}" for finding, names in sorted(hosts.items())]

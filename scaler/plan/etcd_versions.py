@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 FIRST_WITH_LEARNERS = (3, 4, 0)
 
 
-def parsed(version: str) -> tuple[int, int, int]:
+def parse(version: str) -> tuple[int, int, int]:
     """Return the three numbers of ``version``, like 3.5.9."""
     major, minor, patch = (int(part) for part in version.split("."))
     return major, minor, patch
@@ -20,7 +20,7 @@ def parsed(version: str) -> tuple[int, int, int]:
 
 def refusal(version: str) -> str:
     """Return why members cannot be added safely with ``version``; empty where they can."""
-    if parsed(version) < FIRST_WITH_LEARNERS:
+    if parse(version) < FIRST_WITH_LEARNERS:
         return (
             f"etcd {version} has no learners (3.4 has): a new voting member counts before it starts, "
             "and the step from one member to two stops every write until it does"
@@ -28,7 +28,7 @@ def refusal(version: str) -> str:
     return ""
 
 
-def traps(version: str) -> tuple[str, ...]:
+def known_issues(version: str) -> tuple[str, ...]:
     """Return known errors of ``version`` after a change of members; none if the patch version is unknown."""
     found = parts(version)
     if len(found) < len(FIRST_WITH_LEARNERS):
@@ -44,7 +44,7 @@ def traps(version: str) -> tuple[str, ...]:
     return ()
 
 
-def beside(version: str, kubernetes: str) -> Iterator[str]:
+def check_kubernetes(version: str, kubernetes: str) -> Iterator[str]:
     """Yield a message if etcd ``version`` is older than the oldest known to work with this version of Kubernetes."""
     least = newest_row(facts().etcd_min, kubernetes)
     if least and parts(version) and parts(version) < parts(least):

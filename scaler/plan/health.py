@@ -15,7 +15,7 @@ from scaler.plan.quorum import quorum, tolerance
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from scaler.model.status import BalancerSeen, EtcdSeen, MemberSeen, NodeSeen, Status
+    from scaler.model.status import BalancerSnapshot, EtcdSnapshot, MemberSnapshot, NodeSnapshot, Status
 
 WARN, URGENT = timedelta(days=30), timedelta(days=7)
 # Log entries that a member may be behind: one or two writes of every active client.
@@ -51,7 +51,7 @@ def problems(status: Status) -> tuple[Problem, ...]:
     return tuple(sorted(found, key=lambda problem: problem.warning))
 
 
-def lost_quorum(etcd: EtcdSeen) -> bool:
+def lost_quorum(etcd: EtcdSnapshot) -> bool:
     """Return whether the members' own states show that quorum is lost; an unknown state does not count as a failure."""
     states = [member.state for member in etcd.voting_members]
     if not states or MemberState.HAS_LEADER in states:
@@ -81,7 +81,7 @@ def _etcd(status: Status) -> Iterator[Problem]:
         yield from _member(member)
 
 
-def _member(member: MemberSeen) -> Iterator[Problem]:
+def _member(member: MemberSnapshot) -> Iterator[Problem]:
     if member.healthy is False:
         yield Problem(
             message=f"etcd: {member.name} is not healthy: {member.why}",
@@ -155,7 +155,7 @@ def _balancers(status: Status) -> Iterator[Problem]:
         yield Problem(message=f"no load balancer holds VIP {status.vip}", next="systemctl status keepalived on each")
 
 
-def _balancer(balancer: BalancerSeen) -> Iterator[Problem]:
+def _balancer(balancer: BalancerSnapshot) -> Iterator[Problem]:
     if balancer.backends is None:
         return
     if not any(backend.up for backend in balancer.backends):
@@ -205,7 +205,7 @@ def _nodes(status: Status) -> Iterator[Problem]:
             )
 
 
-def _addresses(node: NodeSeen, *, master: bool) -> Iterator[Problem]:
+def _addresses(node: NodeSnapshot, *, master: bool) -> Iterator[Problem]:
     if node.address and node.inventory_address not in {"", node.address}:
         again = f"scaler remove-master {node.name}" if master else f"scaler remove-node {node.name}"
         yield Problem(
@@ -215,7 +215,7 @@ def _addresses(node: NodeSeen, *, master: bool) -> Iterator[Problem]:
         )
 
 
-def _requests(node: NodeSeen) -> Iterator[Problem]:
+def _requests(node: NodeSnapshot) -> Iterator[Problem]:
     if node.serving_request:
         yield Problem(
             message=f"node {node.name}: its kubelet's request for a serving certificate waits for approval; "
@@ -246,7 +246,7 @@ def _inventory(status: Status) -> Iterator[Problem]:
             yield Problem(message=f"node {node.name} is not in the inventory", next=_if_foreign(node), warning=True)
 
 
-def _if_foreign(node: NodeSeen) -> str:
+def _if_foreign(node: NodeSnapshot) -> str:
     if not set(node.roles).isdisjoint(MASTER_ROLES):
         return "it has the role of a master: put it under 'masters' there"
     if not node.inventory_address and not node.address:
@@ -254,13 +254,13 @@ def _if_foreign(node: NodeSeen) -> str:
     return f"test it and add it there: {_add_node(node)}"
 
 
-def _add_node(node: NodeSeen) -> str:
+def _add_node(node: NodeSnapshot) -> str:
     if node.inventory_address:
         return f"scaler add-node {node.name}"
     return f"scaler add-node {node.address or 'ADDRESS'} --name {node.name}"
 
 
-def _if_cordoned(status: Status, node: NodeSeen) -> str:
+def _if_cordoned(status: Status, node: NodeSnapshot) -> str:
     """Return what to do about a cordoned node; one that a run has not finished with must not get pods."""
     for run in reversed(status.runs):
         if node.name in run.hosts:

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from scaler.model.etcd import Member
 
 
-class Kind(StrEnum):
+class RowKind(StrEnum):
     """What the hosts of a row are read from, for callers that need to know."""
 
     OTHER = ""
@@ -22,7 +22,7 @@ class Kind(StrEnum):
     BACKENDS = "backends"
 
 
-class Row(Value):
+class MembershipRow(Value):
     """A row of the table: its title in the output, its hosts, and whether they are etcd members or masters.
 
     ``owner`` is the master whose API server uses this etcd list, or the load balancer that has these backends.
@@ -31,33 +31,33 @@ class Row(Value):
     title: str
     hosts: tuple[str, ...]
     of_etcd: bool = False
-    kind: Kind = Kind.OTHER
+    kind: RowKind = RowKind.OTHER
     owner: str = ""
 
 
-def voting_members(hosts: Iterable[str]) -> Row:
+def voting_members(hosts: Iterable[str]) -> MembershipRow:
     """Return the voting members of etcd."""
-    return Row(title="etcd's voters", hosts=_unique(hosts), of_etcd=True, kind=Kind.VOTERS)
+    return MembershipRow(title="etcd's voters", hosts=_unique(hosts), of_etcd=True, kind=RowKind.VOTERS)
 
 
-def etcd_list(master: str, hosts: Iterable[str]) -> Row:
+def etcd_list(master: str, hosts: Iterable[str]) -> MembershipRow:
     """Return the members of etcd that the API server of ``master`` uses."""
     title = f"etcd list of {master}"
-    return Row(title=title, hosts=_unique(hosts), of_etcd=True, kind=Kind.ETCD_LIST, owner=master)
+    return MembershipRow(title=title, hosts=_unique(hosts), of_etcd=True, kind=RowKind.ETCD_LIST, owner=master)
 
 
-def backends(balancer: str, hosts: Iterable[str]) -> Row:
+def backends(balancer: str, hosts: Iterable[str]) -> MembershipRow:
     """Return the masters behind ``balancer``."""
-    return Row(title=f"backends of {balancer}", hosts=_unique(hosts), kind=Kind.BACKENDS, owner=balancer)
+    return MembershipRow(title=f"backends of {balancer}", hosts=_unique(hosts), kind=RowKind.BACKENDS, owner=balancer)
 
 
-class Table(Value):
+class MembershipTable(Value):
     """All rows that were read."""
 
-    rows: tuple[Row, ...]
+    rows: tuple[MembershipRow, ...]
     learners: int = 0
 
-    def hosts_of(self, kind: Kind) -> set[str]:
+    def hosts_of(self, kind: RowKind) -> set[str]:
         """Return the hosts of all rows of ``kind``."""
         return {host for row in self.rows if row.kind is kind for host in row.hosts}
 
@@ -86,10 +86,10 @@ def table(
     members: Sequence[Member],
     etcd_lists: Mapping[str, Iterable[str]],
     by_url: Mapping[str, str],
-    backends: Iterable[Row],
+    backends: Iterable[MembershipRow],
     nodes: Iterable[str] | None,
     serving: Iterable[str] | None = None,
-) -> Table:
+) -> MembershipTable:
     """Return the table; what was not read has no row.
 
     ``etcd`` and ``masters`` are the hosts in the inventory, ``etcd_lists`` the etcd URLs that each master's API server
@@ -102,14 +102,14 @@ def table(
             voting_members(by_url.get(m.client_urls[0], m.called) if m.client_urls else m.called for m in voting)
         )
     rows += [etcd_list(name, (by_url.get(url, url) for url in urls)) for name, urls in etcd_lists.items()]
-    rows.append(Row(title="etcd in the inventory", hosts=_unique(etcd), of_etcd=True))
-    listed = Row(title="masters in the inventory", hosts=_unique(masters))
+    rows.append(MembershipRow(title="etcd in the inventory", hosts=_unique(etcd), of_etcd=True))
+    listed = MembershipRow(title="masters in the inventory", hosts=_unique(masters))
     # The other rows of a kind are compared with the first one.
-    rows += [listed] if serving is None else [Row(title="masters", hosts=_unique(serving))]
+    rows += [listed] if serving is None else [MembershipRow(title="masters", hosts=_unique(serving))]
     rows += backends
-    rows += [] if nodes is None else [Row(title="nodes with the role", hosts=_unique(nodes))]
+    rows += [] if nodes is None else [MembershipRow(title="nodes with the role", hosts=_unique(nodes))]
     rows += [] if serving is None else [listed]
-    return Table(rows=tuple(rows), learners=sum(m.learner for m in members))
+    return MembershipTable(rows=tuple(rows), learners=sum(m.learner for m in members))
 
 
 def _unique(names: Iterable[str]) -> tuple[str, ...]:

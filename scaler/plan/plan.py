@@ -44,7 +44,7 @@ class FromMaster(Value):
     issued: tuple[str, ...]
 
 
-class Entries(Value):
+class NodeEntries(Value):
     """The existing hosts that name each node: in /etc/hosts, and with a ``route`` in a ``file``, ``after`` a line."""
 
     # What a new host gets in its own /etc/hosts.
@@ -96,7 +96,7 @@ class ExistingNodes(Value):
     works: bool = False
 
 
-class Seen(Value):
+class RecordedIdentity(Value):
     """The identity of a host at planning; a host or Node that has another UID or machine ID later is not changed.
 
     ``uid`` is that of the Node, empty if the Node was not found. ``machine_id`` is that of the host; for a
@@ -137,7 +137,7 @@ class AnyPlan(Value):
     drain: Drain | None = None
     resumes: str = ""
     rolls_back: str = ""
-    seen: dict[str, Seen] = Field(default={})
+    seen: dict[str, RecordedIdentity] = Field(default={})
     pods: tuple[Leaving, ...] = ()
     # Whether `scaler runs rollback` can roll back a run of this kind of plan.
     can_roll_back: ClassVar[bool] = True
@@ -147,7 +147,7 @@ class AnyPlan(Value):
         """Return whether the plan creates the cluster; a rollback would delete it, and is refused."""
         return self.change == "init"
 
-    def next_moves(self, run: str, *, undoable: bool = True) -> str:
+    def next_commands(self, run: str, *, undoable: bool = True) -> str:
         """Return the commands with which an operator can continue or roll back the incomplete ``run`` of this plan.
 
         Unless it is ``undoable``, all its incomplete hosts are past a step that cannot be undone.
@@ -156,12 +156,12 @@ class AnyPlan(Value):
         back = undoable and self.can_roll_back and not self.creates_cluster
         return f"{resume}, or scaler runs rollback {run}" if back else resume
 
-    def aim(self, name: str) -> tuple[str, ...]:
+    def intent_for(self, name: str) -> tuple[str, ...]:
         """Return what the plan does with host ``name``; a later plan that returns the same continues this one."""
         del name
         return (self.change,)
 
-    def goes_nowhere(self, name: str) -> bool:
+    def keeps_in_place(self, name: str) -> bool:
         """Return whether the plan neither adds nor removes the host called ``name``."""
         del name
         return False
@@ -206,8 +206,8 @@ class Plan(AnyPlan):
     marks: dict[NodeName, Marks] = Field(default={})
     from_model: FromModel | None = None
     from_master: FromMaster | None = None
-    entries: Entries | None = None
-    seen: dict[NodeName, Seen] = Field(default={})
+    entries: NodeEntries | None = None
+    seen: dict[NodeName, RecordedIdentity] = Field(default={})
     balancer_files: tuple[str, ...] = ()
     endpoint_moves: tuple[EndpointMove, ...] = Field(default=(), exclude_if=lambda moves: not moves)
 
@@ -215,7 +215,7 @@ class Plan(AnyPlan):
         """Return the host called ``name``."""
         return next(host for host in self.hosts if host.name == name)
 
-    def aim(self, name: str) -> tuple[str, ...]:
+    def intent_for(self, name: str) -> tuple[str, ...]:
         """Return what the plan does with the host called ``name``; a host with another address is another host.
 
         A host that was permanently lost in the meantime is removed by other steps, so the result is another one, too.
@@ -225,7 +225,7 @@ class Plan(AnyPlan):
             return ("leaves", self.leaves, address, "dead" if name in self.dead else "living")
         return ("joins", self.makes, address)
 
-    def goes_nowhere(self, name: str) -> bool:
+    def keeps_in_place(self, name: str) -> bool:
         """Return whether the plan neither adds nor removes the host called ``name``."""
         return not self.leaves and not self.makes and any(host.name == name for host in self.hosts)
 

@@ -15,7 +15,7 @@ from scaler.plan.standby import Sizing  # noqa: TC001 - pydantic reads it
 Autoscaler = Literal["", "keep", "pin", "disable"]
 
 
-class Unit(Subject):
+class PoolUnit(Subject):
     """What a step of a plan for a cloud is for: a pool, a Node, or a machine by its ID."""
 
     what: Literal["pool", "node", "machine"]
@@ -27,14 +27,14 @@ class Unit(Subject):
         return f"{self.what} {self.name}" + (f" ({self.id})" if self.id not in {"", self.name} else "")
 
 
-class Machine(Value):
+class NodeMachine(Value):
     """The instance of a Node that is removed, and its pool."""
 
     pool: str
     instance: str
 
 
-class Verify(Value):
+class NodesToVerify(Value):
     """Which Nodes of a pool get smoke tests at the end: the new ones, or all if none is new.
 
     ``before`` are the UIDs of the Nodes that were Ready at planning, and so are not new.
@@ -65,16 +65,16 @@ class Wants(Value):
     masters: int | None = None
     begun: Operation | None = None
     there: dict[str, str] | None = None
-    verify: Verify | None = None
+    verify: NodesToVerify | None = None
     provider_picks: bool = False
-    machines: dict[str, Machine] = Field(default={})
+    machines: dict[str, NodeMachine] = Field(default={})
     sizes: dict[str, int] = Field(default={})
 
 
 class PoolPlan(AnyPlan):
     """What one run will request from a cloud; it has a ``sizing`` if scaler chose the nodes that leave."""
 
-    hosts: tuple[Unit, ...]
+    hosts: tuple[PoolUnit, ...]
     wants: Wants
     sizing: Sizing | None = Field(default=None, exclude_if=lambda value: value is None)
     # Terminated instances cannot be restored, and new ones may already run workloads.

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection
 
 
-class Seen(NamedTuple):
+class MemberHealth(NamedTuple):
     """The state of a member at one moment; ``ours`` means that a run of scaler added it."""
 
     name: str
@@ -39,7 +39,7 @@ def tolerance(voters: int) -> int:
     return voters - quorum(voters)
 
 
-def refusal(members: Collection[Seen], request: MemberChange) -> str:
+def refusal(members: Collection[MemberHealth], request: MemberChange) -> str:
     """Return why ``request`` is unsafe among ``members``, with the arithmetic; empty where it is safe."""
     voters = [m for m in members if m.voter]
     healthy = [m for m in voters if m.healthy]
@@ -55,7 +55,7 @@ def refusal(members: Collection[Seen], request: MemberChange) -> str:
     return _refuse_removal(request.name, healthy, after)
 
 
-def why_lost(members: Collection[Seen]) -> str:
+def why_lost(members: Collection[MemberHealth]) -> str:
     """Return that quorum is lost, with the numbers; empty if the healthy voting members are a quorum."""
     voters = [m for m in members if m.voter]
     healthy = [m for m in voters if m.healthy]
@@ -64,7 +64,7 @@ def why_lost(members: Collection[Seen]) -> str:
     return f"{_describe_health(healthy, voters)}: no quorum, nothing can be changed"
 
 
-def why_foreign(members: Collection[Seen]) -> str:
+def why_foreign(members: Collection[MemberHealth]) -> str:
     """Return a message about learners that no run of scaler added; empty if there are none."""
     names = [m.name for m in members if not m.voter and not m.ours]
     if not names:
@@ -72,7 +72,7 @@ def why_foreign(members: Collection[Seen]) -> str:
     return f"etcd has a learner that scaler did not add: {', '.join(names)}; it allows only one at a time"
 
 
-def leaving(members: Collection[Seen], names: Collection[str]) -> tuple[tuple[str, ...], str]:
+def order_removals(members: Collection[MemberHealth], names: Collection[str]) -> tuple[tuple[str, ...], str]:
     """Return ``names`` in order of removal, unhealthy members first, and why one of them may not be removed."""
     left = list(members)
     broken = {m.name for m in members if not m.healthy}
@@ -84,12 +84,12 @@ def leaving(members: Collection[Seen], names: Collection[str]) -> tuple[tuple[st
     return tuple(order), ""
 
 
-def even(final: int) -> str:
+def why_even(final: int) -> str:
     """Return why ``final`` is a poor number of voting members; empty if it is odd."""
     return "" if final % 2 else f"{final} voting members tolerate no more failures than {final - 1}"
 
 
-def _refuse_add(voters: list[Seen], healthy: list[Seen]) -> str:
+def _refuse_add(voters: list[MemberHealth], healthy: list[MemberHealth]) -> str:
     if len(healthy) == len(voters):
         return ""
     down = ", ".join(m.name for m in voters if not m.healthy)
@@ -100,7 +100,7 @@ def _refuse_add(voters: list[Seen], healthy: list[Seen]) -> str:
     )
 
 
-def _refuse_removal(name: str, healthy: list[Seen], after: list[Seen]) -> str:
+def _refuse_removal(name: str, healthy: list[MemberHealth], after: list[MemberHealth]) -> str:
     if not after:
         return f"{name} is the last voting member"
     remaining = [m for m in after if m.healthy]
@@ -112,11 +112,11 @@ def _refuse_removal(name: str, healthy: list[Seen], after: list[Seen]) -> str:
     return ""
 
 
-def _refuse_replacement(name: str, healthy: list[Seen], after: list[Seen]) -> str:
+def _refuse_replacement(name: str, healthy: list[MemberHealth], after: list[MemberHealth]) -> str:
     if any(m.name == name for m in healthy):
         return f"{name} is healthy; a replacement is for a member that is permanently lost"
     return _refuse_removal(name, healthy, after)
 
 
-def _describe_health(healthy: list[Seen], voters: list[Seen]) -> str:
+def _describe_health(healthy: list[MemberHealth], voters: list[MemberHealth]) -> str:
     return f"{len(healthy)} of {len(voters)} voting members are healthy, quorum is {quorum(len(voters))}"

@@ -48,15 +48,15 @@ class Sizing(Value):
         return pool_title(self.pool)
 
 
-class Candidate(NamedTuple):
-    """A host on standby and its preflight result: ``refusal`` is why it fails, ``doubts`` the number of its warnings.
+class StandbyCandidate(NamedTuple):
+    """A host on standby and its preflight result: ``refusal`` is why it fails.
 
     ``begun`` means that an earlier run began to add it: such a host is finished before another one is begun.
     """
 
     host: Host
     refusal: str = ""
-    doubts: int = 0
+    warning_count: int = 0
     begun: bool = False
 
 
@@ -72,7 +72,7 @@ def pool_title(pool: str | None) -> str:
     return f"pool {pool}" if pool else "the cluster"
 
 
-def size_of(wanted: str, before: int, pool: str | None) -> int:
+def parse_size(wanted: str, before: int, pool: str | None) -> int:
     """Return the absolute size for ``10``, ``+3`` or ``-2``; raises InputError if ``wanted`` is no size."""
     option = "--to" if pool else "--workers"
     match = re.fullmatch(r"([+-]?)([0-9]{1,6})", wanted)
@@ -85,7 +85,7 @@ def size_of(wanted: str, before: int, pool: str | None) -> int:
     return size
 
 
-def may_have(pools: Mapping[str, MachinePool], pool: str | None, size: int, before: int) -> None:
+def check_limits(pools: Mapping[str, MachinePool], pool: str | None, size: int, before: int) -> None:
     """Refuse a size beyond the pool's limits.
 
     For all workers (``pool`` is None), the limits of each pool apply when hosts are chosen.
@@ -105,13 +105,13 @@ def may_have(pools: Mapping[str, MachinePool], pool: str | None, size: int, befo
             )
 
 
-def present(cluster: Cluster, state: ClusterState, pool: str | None) -> tuple[Host, ...]:
+def present_workers(cluster: Cluster, state: ClusterState, pool: str | None) -> tuple[Host, ...]:
     """Return the workers of ``pool``, or all, that have a Node: only these count for a size."""
     return tuple(host for host in cluster.working(pool) if state.node(host.name) is not None)
 
 
 def pick(
-    candidates: Iterable[Candidate], workers: Iterable[Host], pools: Mapping[str, MachinePool], count: int
+    candidates: Iterable[StandbyCandidate], workers: Iterable[Host], pools: Mapping[str, MachinePool], count: int
 ) -> Picked:
     """Choose ``count`` of ``candidates``, or as many as pass preflight; ``workers`` are those that the cluster has.
 
@@ -122,11 +122,11 @@ def pick(
     workers, candidates = tuple(workers), tuple(candidates)
     domains, sizes = Counter(h.failure_domain for h in workers), Counter(h.pool for h in workers)
     passed_over = {each.host.name: each.refusal for each in candidates if each.refusal}
-    left = sorted((each for each in candidates if not each.refusal), key=lambda each: natural(each.host.name))
+    left = sorted((each for each in candidates if not each.refusal), key=lambda each: natural_key(each.host.name))
     chosen: list[Host] = []
 
-    def rank(each: Candidate) -> tuple[bool, int, int]:
-        return not each.begun, domains[each.host.failure_domain], each.doubts
+    def rank(each: StandbyCandidate) -> tuple[bool, int, int]:
+        return not each.begun, domains[each.host.failure_domain], each.warning_count
 
     while len(chosen) < count and left:
         best = min(left, key=rank)
@@ -141,11 +141,11 @@ def pick(
     return Picked(tuple(chosen), passed_over)
 
 
-def natural(name: str) -> list[tuple[bool, int, str]]:
+def natural_key(name: str) -> list[tuple[bool, int, str]]:
     """Return a sort key that puts n2 before n10."""
     return [(part.isdigit(), int(part) if part.isdigit() else 0, part) for part in re.findall(r"\d+|\D+", name)]
 
 
-def short(names: Sequence[str], of: int) -> str:
+def describe_count(names: Sequence[str], of: int) -> str:
     """Return how many of the ``of`` requested ones are there, with their ``names``, for the output."""
     return f"{len(names)} of {of}" + (f" ({', '.join(names)})" if names else "")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Literal, NamedTuple
 
-from scaler.discovery import found
+from scaler.discovery import find_modules
 from scaler.model.base import Value
 from scaler.model.facts import HostFacts
 from scaler.model.inventory import Cluster, Host
@@ -25,7 +25,7 @@ class Finding(Value):
     warning: bool = False
 
 
-class Subject(NamedTuple):
+class NewHost(NamedTuple):
     """The host to check, and what it is compared with; ``existing`` is how the existing nodes forward Services.
 
     ``glibc`` has the oldest glibc with which each component from the store, or program of the model, starts.
@@ -84,13 +84,13 @@ class Check(NamedTuple):
     """A check of one host; ``of_nodes`` means that it does not apply to hosts without a kubelet."""
 
     name: str
-    inspect: Callable[[Subject], Iterable[Violation]]
+    inspect: Callable[[NewHost], Iterable[Violation]]
     of_nodes: bool = False
 
 
-def examine(subject: Subject) -> list[Finding]:
+def examine(subject: NewHost) -> list[Finding]:
     """Return the findings about ``subject`` of the ``CHECKS`` of all modules, by the name of their check."""
-    checks = [check for checks in found(__name__, "CHECKS").values() for check in checks]
+    checks = [check for checks in find_modules(__name__, "CHECKS").values() for check in checks]
     return [
         Finding(check=check.name, host=subject.host.name, **violation._asdict())
         for check in sorted(checks, key=lambda check: check.name)

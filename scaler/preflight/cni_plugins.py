@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.drivers import cni
 from scaler.model import systems
-from scaler.preflight import Check, Subject, Violation
+from scaler.preflight import Check, NewHost, Violation
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -28,12 +28,12 @@ def directory_of(cluster: Cluster, host: Host) -> str:
     return str(cluster.variables_of(host).get("cni_bin_dir", DEFAULT))
 
 
-def _check(subject: Subject) -> Iterator[Violation]:
+def _check(subject: NewHost) -> Iterator[Violation]:
     settings, present = subject.cluster.settings, subject.facts.files
-    plugins = cni.of(settings.cni).plugins
+    plugins = cni.driver_for(settings.cni).plugins
     directory, system = (
         directory_of(subject.cluster, subject.host),
-        systems.of(subject.facts.os_id, subject.facts.os_version),
+        systems.find_system(subject.facts.os_id, subject.facts.os_version),
     )
     missing = [plugin for plugin in plugins if f"{directory}/{plugin}" not in present]
     if not missing or settings.cni_plugins_version or subject.model:

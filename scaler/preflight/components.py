@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from scaler.model import systems, versions
 from scaler.model.endpoints import routable_ipv6
 from scaler.plan import skew
-from scaler.preflight import Check, Subject, Violation
+from scaler.preflight import Check, NewHost, Violation
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -32,7 +32,7 @@ def balancer_violations(facts: SystemFacts) -> Iterator[Violation]:
     """Yield a violation for each program that is missing or too old."""
     for name, version in facts.balancers.items():
         if not version:
-            install = systems.of(facts.os_id, facts.os_version).install_command(name)
+            install = systems.find_system(facts.os_id, facts.os_version).install_command(name)
             yield Violation(f"/usr/sbin/{name} is not installed, or does not run", install)
         elif versions.parts(version) < versions.parts(_OLDEST_BALANCERS[name]):
             yield Violation(
@@ -41,7 +41,7 @@ def balancer_violations(facts: SystemFacts) -> Iterator[Violation]:
             )
 
 
-def _check_model(subject: Subject) -> Iterator[Violation]:
+def _check_model(subject: NewHost) -> Iterator[Violation]:
     """Check that the host has what the worker model needs and does not bring."""
     model, facts, host = subject.model, subject.facts, subject.host
     if model is None:
@@ -59,7 +59,7 @@ def _check_model(subject: Subject) -> Iterator[Violation]:
         yield Violation(f"{link.name} has no IPv6 address, and {model.reference} is dual-stack", "give it one")
 
 
-def _check_skew(subject: Subject) -> Iterator[Violation]:
+def _check_skew(subject: NewHost) -> Iterator[Violation]:
     """Check that the host's version is supported by every API server that may answer it, also during an upgrade."""
     wanted = subject.cluster.settings.kubernetes_version
     servers = [reach.version for reach in subject.facts.reach if reach.version]

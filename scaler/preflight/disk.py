@@ -8,7 +8,7 @@ from itertools import chain, islice
 from pathlib import PurePosixPath
 from typing import TYPE_CHECKING
 
-from scaler.preflight import Check, Subject, Violation, cni_plugins
+from scaler.preflight import Check, NewHost, Violation, cni_plugins
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -64,7 +64,7 @@ def _of_nodes(model: WorkerModel | None) -> dict[str, str]:
     }
 
 
-def _check(subject: Subject) -> Iterator[Violation]:
+def _check(subject: NewHost) -> Iterator[Violation]:
     of_nodes = _of_nodes(subject.model)
     idle = {_DATA} if not subject.has_member else set(of_nodes) if subject.becomes == "etcd" else set()
     with_programs = _with_programs(subject.cluster, subject.host, subject.model)
@@ -77,7 +77,7 @@ def _check(subject: Subject) -> Iterator[Violation]:
             )
 
 
-def _noexec(subject: Subject, of_nodes: dict[str, str], with_programs: list[str]) -> Iterator[Violation]:
+def _noexec(subject: NewHost, of_nodes: dict[str, str], with_programs: list[str]) -> Iterator[Violation]:
     """Yield one violation for each file system from which programs or containers could not start."""
     effects = {subject.cluster.settings.bin_dir: "no component could start"}
     volumes = {path for path, name in of_nodes.items() if name == "nodefs"}
@@ -114,7 +114,7 @@ def _free_space(space: Space, name: str) -> Iterator[Violation]:
         )
 
 
-def _access(subject: Subject, space: Space, name: str) -> Iterator[Violation]:
+def _access(subject: NewHost, space: Space, name: str) -> Iterator[Violation]:
     if space.closed and subject.has_member and not name:
         yield Violation(
             f"the user etcd needs {space.path}, and cannot enter {space.closed}", f"chmod o+x {space.closed}"
@@ -125,7 +125,7 @@ def _access(subject: Subject, space: Space, name: str) -> Iterator[Violation]:
         )
 
 
-def _eviction(subject: Subject, space: Space, name: str) -> Iterator[Violation]:
+def _eviction(subject: NewHost, space: Space, name: str) -> Iterator[Violation]:
     own = subject.kubelet_config.get("evictionHard")
     merged = not isinstance(own, dict) or subject.kubelet_config.get("mergeDefaultEvictionSettings")
     limits = (_EVICTION if merged else {}) | (own if isinstance(own, dict) else {})

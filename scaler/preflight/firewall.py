@@ -6,7 +6,7 @@ from ipaddress import ip_network
 from typing import TYPE_CHECKING
 
 from scaler.model.iptables import Packet, dropped_by
-from scaler.preflight import Check, Subject, Violation
+from scaler.preflight import Check, NewHost, Violation
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -19,7 +19,7 @@ _TUNNELS = {"ipip": "4", "vxlan": "8472/udp", "geneve": "6081/udp", "wireguard":
 _OWN_TUNNELS = {"calico": {"vxlan": "4789/udp"}, "cilium": {"wireguard": "51871/udp"}}
 
 
-def _check_firewall(subject: Subject) -> Iterator[Violation]:
+def _check_firewall(subject: NewHost) -> Iterator[Violation]:
     """Check that the host's own packet filter lets pods talk to each other, and API servers to the kubelet."""
     firewall, pods = subject.facts.firewall, subject.cluster.settings.pod_cidr
     yield from _iptables(subject)
@@ -31,7 +31,7 @@ def _check_firewall(subject: Subject) -> Iterator[Violation]:
         )
 
 
-def _iptables(subject: Subject) -> Iterator[Violation]:
+def _iptables(subject: NewHost) -> Iterator[Violation]:
     settings, host, model = subject.cluster.settings, subject.host, subject.model
     link, pods = subject.facts.link_of(host.address), settings.pod_cidr
     if link is None or ":" in host.address:
@@ -78,7 +78,7 @@ def _violation(message: str, command: str, *, warning: bool) -> Violation:
     return Violation(f"{message}; to allow it: {command}", warning=True) if warning else Violation(message, command)
 
 
-def _check_firewalld(subject: Subject) -> Iterator[Violation]:
+def _check_firewalld(subject: NewHost) -> Iterator[Violation]:
     """Check that firewalld lets other hosts reach the host's components, and forwards the packets of pods."""
     firewalld, link = subject.facts.firewalld, subject.facts.link_of(subject.host.address)
     if firewalld is None:
@@ -110,7 +110,7 @@ def _addresses(addresses: Iterable[str], own: str) -> list[str]:
     return [address for address in addresses if address != own] or [own]
 
 
-def _of_pods(subject: Subject, firewalld: Firewalld, interface: str, nodes: Sequence[str]) -> Iterator[Violation]:
+def _of_pods(subject: NewHost, firewalld: Firewalld, interface: str, nodes: Sequence[str]) -> Iterator[Violation]:
     settings, network = subject.cluster.settings, subject.network
     # With the backend iptables, the rules of a network's daemon come before those of firewalld.
     overruled = not firewalld.nftables and settings.cni != "routed"

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from scaler.preflight import Check, Subject, Violation
+from scaler.preflight import Check, NewHost, Violation
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -15,7 +15,7 @@ _MAC = re.compile(r"(?!(?:00:)*00$)[0-9a-f]{2}(?::[0-9a-f]{2}){5,}")
 _CLONE = "a cloned machine: remove /etc/machine-id, run systemd-machine-id-setup, and reboot it"
 
 
-def _check(subject: Subject) -> Iterator[Violation]:
+def _check(subject: NewHost) -> Iterator[Violation]:
     facts, host = subject.facts, subject.host
     if not facts.machine_id:
         yield Violation("/etc/machine-id is empty", "run systemd-machine-id-setup")
@@ -38,7 +38,7 @@ def _check(subject: Subject) -> Iterator[Violation]:
             yield Violation(f"MAC {shared[0]} is also {other.name}'s", "give it its own MAC")
 
 
-def _among_nodes(subject: Subject) -> Iterator[Violation]:
+def _among_nodes(subject: NewHost) -> Iterator[Violation]:
     facts, host = subject.facts, subject.host
     for node in subject.state.nodes:
         info = node.status.info

@@ -6,7 +6,7 @@ from pathlib import PurePosixPath
 from typing import TYPE_CHECKING
 
 from scaler.model import versions
-from scaler.preflight import Check, Subject, Violation
+from scaler.preflight import Check, NewHost, Violation
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -19,7 +19,7 @@ _BOOT = "boot it with systemd.unified_cgroup_hierarchy=1"
 _OWN_SYSCTLS = "/etc/sysctl.d/90-kubernetes.conf"
 
 
-def _check_kernel(subject: Subject) -> Iterator[Violation]:
+def _check_kernel(subject: NewHost) -> Iterator[Violation]:
     """Check that the kernel has what containers and Services need, and that it can be enabled."""
     facts = subject.facts
     yield from _old_kernel(subject)
@@ -40,7 +40,7 @@ def _check_kernel(subject: Subject) -> Iterator[Violation]:
         yield Violation("/etc/resolv.conf is missing; pods could not start", "create it")
 
 
-def _old_kernel(subject: Subject) -> Iterator[Violation]:
+def _old_kernel(subject: NewHost) -> Iterator[Violation]:
     """Yield a violation if the kernel or the cgroup version is too old for the version of Kubernetes."""
     facts, version, table = subject.facts, subject.cluster.settings.kubernetes_version, versions.facts()
     v1 = facts.cgroup == 1 and subject.kubelet_config.get("failCgroupV1") is not False
@@ -58,7 +58,7 @@ def _old_kernel(subject: Subject) -> Iterator[Violation]:
             yield Violation(f"has kernel {facts.kernel}: {row.why}", remedy, warning=row.effect != "fatal")
 
 
-def _check_swap(subject: Subject) -> Iterator[Violation]:
+def _check_swap(subject: NewHost) -> Iterator[Violation]:
     """Check that swap is off, since the kubelet refuses to start with it."""
     if subject.facts.swaps and subject.kubelet_config.get("failSwapOn") is not False:
         yield Violation(
@@ -66,7 +66,7 @@ def _check_swap(subject: Subject) -> Iterator[Violation]:
         )
 
 
-def _check_reboot(subject: Subject) -> Iterator[Violation]:
+def _check_reboot(subject: NewHost) -> Iterator[Violation]:
     """Check that the node will still work after the next reboot of its host."""
     boot = subject.facts.boot
     if boot.swaps and not subject.facts.swaps and subject.kubelet_config.get("failSwapOn") is not False:

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
 from scaler.model.endpoints import is_loopback
-from scaler.preflight import Check, Subject, Violation
+from scaler.preflight import Check, NewHost, Violation
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -27,7 +27,7 @@ ETCD_PORTS = {2379: "etcd's clients", 2380: "etcd's members", 2381: "etcd's metr
 _OURS = {"kubelet", "kube-proxy", "kube-apiserver", "kube-controller", "kube-scheduler", "etcd"}
 
 
-def _check_leftovers(subject: Subject) -> Iterator[Violation]:
+def _check_leftovers(subject: NewHost) -> Iterator[Violation]:
     """Check that a new host has no files of another cluster, or of an earlier installation for this one."""
     facts = subject.facts
     if subject.ours:
@@ -44,7 +44,7 @@ def _check_leftovers(subject: Subject) -> Iterator[Violation]:
         )
 
 
-def _check_units(subject: Subject) -> Iterator[Violation]:
+def _check_units(subject: NewHost) -> Iterator[Violation]:
     """Check that no mask or drop-in on the host keeps a new unit from running as it is written."""
     model, units = subject.model, subject.facts.units
     installed = {*(unit.name for unit in units), *((*model.files, *model.programs) if model else ())}
@@ -69,7 +69,7 @@ def _check_units(subject: Subject) -> Iterator[Violation]:
                 yield Violation(f"{each.path} makes {unit.name} need {', '.join(missing)}: not found", remedy, later)
 
 
-def _check_ports(subject: Subject) -> Iterator[Violation]:
+def _check_ports(subject: NewHost) -> Iterator[Violation]:
     """Check that the ports of the components that will run on the host are free."""
     proxied = (subject.cluster.settings.kube_proxy_mode or subject.existing.mode) != "none"
     wanted = {

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from scaler.drivers import cni
 from scaler.model import proxy, systems, versions
 from scaler.model.network import on_one_subnet, overlapping
-from scaler.preflight import Check, Subject, Violation
+from scaler.preflight import Check, NewHost, Violation
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -30,13 +30,13 @@ _INTERFACES = {
 _BACKPORTED = {"rhel", "centos", "rocky", "almalinux", "ol", "openeuler", "kylin"}
 
 
-def _check_network(subject: Subject) -> Iterator[Violation]:
+def _check_network(subject: NewHost) -> Iterator[Violation]:
     """Check that the host can join the cluster's network: kernel, subnet, MTU, and what the CNI driver requires."""
     network, nodes = subject.network, subject.state.nodes
     for why in network.refusals:
         yield Violation(why, "correct the inventory, or the network's configuration")
     yield from _unmet_needs(subject, network.needs)
-    driver = cni.of(subject.cluster.settings.cni)
+    driver = cni.driver_for(subject.cluster.settings.cni)
     for item in driver.violations(network, subject.host, subject.facts, nodes):
         yield Violation(item.message, item.remedy, item.warning)
     yield from _pools(subject)
@@ -44,7 +44,7 @@ def _check_network(subject: Subject) -> Iterator[Violation]:
     yield from _mtu(subject)
 
 
-def _pools(subject: Subject) -> Iterator[Violation]:
+def _pools(subject: NewHost) -> Iterator[Violation]:
     """Warn where pods may get addresses that are in use; the check ``routes`` refuses routes inside pod_cidr."""
     settings, cidrs = subject.cluster.settings, subject.network.cidrs
     for cidr in overlapping(cidrs, settings.service_cidr):
@@ -74,7 +74,7 @@ def _pools(subject: Subject) -> Iterator[Violation]:
                 )
 
 
-def _nodes_by_subnet(subject: Subject) -> tuple[list[str], list[str]]:
+def _nodes_by_subnet(subject: NewHost) -> tuple[list[str], list[str]]:
     """Return the nodes in the host's own subnet, and those outside; none where its subnet is not known."""
     own = subject.facts.with_prefix(subject.host.address)
     if "/" not in own:
@@ -85,7 +85,7 @@ def _nodes_by_subnet(subject: Subject) -> tuple[list[str], list[str]]:
     return on_one_subnet(own, addresses)
 
 
-def _subnets(subject: Subject) -> Iterator[Violation]:
+def _subnets(subject: NewHost) -> Iterator[Violation]:
     network, own = subject.network, subject.facts.with_prefix(subject.host.address)
     inside, outside = _nodes_by_subnet(subject)
     if network.one_link and outside:
@@ -100,7 +100,7 @@ def _subnets(subject: Subject) -> Iterator[Violation]:
         )
 
 
-def _mtu(subject: Subject) -> Iterator[Violation]:
+def _mtu(subject: NewHost) -> Iterator[Violation]:
     network, link = subject.network, subject.facts.link_of(subject.host.address)
     tunnels = network.tunnels != "across subnets" or _nodes_by_subnet(subject)[1]
     overhead = network.overhead if tunnels else 0
@@ -120,7 +120,7 @@ def _are(names: list[str]) -> str:
     return f"{_named(names)} {'is' if len(names) == 1 else 'are'}"
 
 
-def _check_network_manager(subject: Subject) -> Iterator[Violation]:
+def _check_network_manager(subject: NewHost) -> Iterator[Violation]:
     """Check that NetworkManager leaves the interfaces of the pod network alone."""
     manager, cni = subject.facts.network_manager, subject.cluster.settings.cni
     wanted = _INTERFACES.get(cni, ())
@@ -147,7 +147,7 @@ def _is_unmanaged(name: str, devices: Sequence[str]) -> bool:
     return only_exceptions or any(fnmatchcase(example, pattern) for pattern in patterns)
 
 
-def _check_proxy(subject: Subject) -> Iterator[Violation]:
+def _check_proxy(subject: NewHost) -> Iterator[Violation]:
     """Check that the host can forward Services in the same mode as the existing nodes, and has what the mode needs."""
     settings, existing = subject.cluster.settings, subject.existing
     mode = settings.kube_proxy_mode or existing.mode or proxy.DEFAULT_MODE
@@ -193,19 +193,19 @@ def _check_proxy(subject: Subject) -> Iterator[Violation]:
         yield from _missing_program(subject, "conntrack", why, warning=True)
 
 
-def _missing_program(subject: Subject, program: str, why: str, *, warning: bool = False) -> Iterator[Violation]:
+def _missing_program(subject: NewHost, program: str, why: str, *, warning: bool = False) -> Iterator[Violation]:
     """Yield a violation if ``program`` is not installed, with the command that installs its package.
 
     Yield nothing if the probe did not check for programs.
     """
-    facts, system = subject.facts, systems.of(subject.facts.os_id, subject.facts.os_version)
+    facts, system = subject.facts, systems.find_system(subject.facts.os_id, subject.facts.os_version)
     if facts.programs is not None and program not in facts.programs:
         known = program in system.packages
         remedy = system.install_command(program) if known else "install the distribution's package"
         yield Violation(f"{program} is not installed, {why}", remedy, warning)
 
 
-def _unmet_needs(subject: Subject, needs: Needs) -> Iterator[Violation]:
+def _unmet_needs(subject: NewHost, needs: Needs) -> Iterator[Violation]:
     """Yield a violation for everything in ``needs`` that the host does not have."""
     facts = subject.facts
     for module, what in needs.modules.items():

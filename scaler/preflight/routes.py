@@ -5,7 +5,7 @@ from __future__ import annotations
 import ipaddress
 from typing import TYPE_CHECKING
 
-from scaler.preflight import Check, Subject, Violation
+from scaler.preflight import Check, NewHost, Violation
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Settings
 
 
-def _check_routes(subject: Subject) -> Iterator[Violation]:
+def _check_routes(subject: NewHost) -> Iterator[Violation]:
     """Check that no route of the host overlaps the pod network or the Service network."""
     if subject.ours:
         return
@@ -46,7 +46,7 @@ def _network(text: str) -> ipaddress.IPv4Network | ipaddress.IPv6Network | None:
         return None
 
 
-def _check_reach(subject: Subject) -> Iterator[Violation]:
+def _check_reach(subject: NewHost) -> Iterator[Violation]:
     """Check that the host reaches the API with the cluster's CA: at a master, and through the load balancer."""
     endpoint = subject.cluster.settings.api_endpoint
     direct = [reach for reach in subject.facts.reach if reach.endpoint != endpoint]

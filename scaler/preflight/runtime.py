@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from scaler.model import systems, versions
 from scaler.model.versions import facts
-from scaler.preflight import Check, Subject, Violation
+from scaler.preflight import Check, NewHost, Violation
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 RUNC_PROFILE = "/etc/apparmor.d/runc"
 
 
-def _check_runtime(subject: Subject) -> Iterator[Violation]:
+def _check_runtime(subject: NewHost) -> Iterator[Violation]:
     """Check that the kubelet supports the container runtime."""
     settings, model = subject.cluster.settings, subject.model
     yield from _glibc(subject)
@@ -31,7 +31,7 @@ def _check_runtime(subject: Subject) -> Iterator[Violation]:
     distribution = settings.runtime_source == "distribution"
     version = subject.facts.containerd if distribution else settings.containerd_version or ""
     if not version:
-        install = systems.of(subject.facts.os_id, subject.facts.os_version).install_command("containerd")
+        install = systems.find_system(subject.facts.os_id, subject.facts.os_version).install_command("containerd")
         yield Violation("containerd is not installed", f"{install}; or set runtime_source: store")
         return
     if not versions.parts(version):
@@ -41,7 +41,7 @@ def _check_runtime(subject: Subject) -> Iterator[Violation]:
     yield from refused or _within_bounds(subject, version, distribution=distribution)
 
 
-def _glibc(subject: Subject) -> Iterator[Violation]:
+def _glibc(subject: NewHost) -> Iterator[Violation]:
     has, model = subject.facts.glibc, subject.model
     for name, needed in subject.glibc.items():
         if not has or versions.parts(has) >= versions.parts(needed):
@@ -55,7 +55,7 @@ def _glibc(subject: Subject) -> Iterator[Violation]:
         yield Violation(f"has glibc {has}, and the {name} that it would get needs {needed}", remedy)
 
 
-def _out_of_bounds(subject: Subject, version: str, *, distribution: bool) -> Iterator[Violation]:
+def _out_of_bounds(subject: NewHost, version: str, *, distribution: bool) -> Iterator[Violation]:
     kubelet = subject.cluster.settings.kubernetes_version
     least, below = versions.containerd_bounds(kubelet)
     kills = facts().containerd_killing_under_apparmor.get(versions.release(version))
@@ -78,7 +78,7 @@ def _out_of_bounds(subject: Subject, version: str, *, distribution: bool) -> Ite
         )
 
 
-def _within_bounds(subject: Subject, version: str, *, distribution: bool) -> Iterator[Violation]:
+def _within_bounds(subject: NewHost, version: str, *, distribution: bool) -> Iterator[Violation]:
     """Check containerd's patch version and configuration format, and runc if its version is known."""
     settings = subject.cluster.settings
     tested = versions.containerd_tested(settings.kubernetes_version, version)
@@ -106,7 +106,7 @@ def _within_bounds(subject: Subject, version: str, *, distribution: bool) -> Ite
         )
 
 
-def _check_images(subject: Subject) -> Iterator[Violation]:
+def _check_images(subject: NewHost) -> Iterator[Violation]:
     """Check that containerd can pull the sandbox image and the image of the smoke tests."""
     for pull in subject.facts.pulls:
         if pull.status == HTTPStatus.OK:

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from scaler.drivers import cni
 from scaler.model.endpoints import join_host_port
-from scaler.preflight import Check, Subject, Violation
+from scaler.preflight import Check, NewHost, Violation
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -43,7 +43,7 @@ class _Own(NamedTuple):
         return any(str(own).lower() in given for own in self.values)
 
 
-def _check(subject: Subject) -> Iterator[Violation]:
+def _check(subject: NewHost) -> Iterator[Violation]:
     host, variables = subject.host, subject.cluster.variables_of(subject.host)
     if host.variables.get("node_name", host.name) != host.name:
         yield Violation(
@@ -91,7 +91,7 @@ def _shown(value: object) -> str:
     return "null" if value is None else str(value).lower() if isinstance(value, bool) else str(value)
 
 
-def _own_settings(subject: Subject) -> dict[str, dict[str, _Own]]:
+def _own_settings(subject: NewHost) -> dict[str, dict[str, _Own]]:
     """Return the settings that scaler relies on, by the variable that could override them on this host."""
     return {
         **(_of_node(subject) if subject.is_node else {}),
@@ -100,7 +100,7 @@ def _own_settings(subject: Subject) -> dict[str, dict[str, _Own]]:
     }
 
 
-def _of_node(subject: Subject) -> dict[str, dict[str, _Own]]:
+def _of_node(subject: NewHost) -> dict[str, dict[str, _Own]]:
     host, settings = subject.host, subject.cluster.settings
     name = _Own((host.name,), "k8s_nodename for the host")
     domain = _Own((settings.cluster_domain,), "cluster_domain")
@@ -127,7 +127,7 @@ def _of_node(subject: Subject) -> dict[str, dict[str, _Own]]:
     }
 
 
-def _of_master(subject: Subject) -> dict[str, dict[str, _Own]]:
+def _of_master(subject: NewHost) -> dict[str, dict[str, _Own]]:
     address, settings = subject.host.address, subject.cluster.settings
     services = _Own((settings.service_cidr,), "service_cidr", in_list=True)
     pod_cidrs = {
@@ -146,13 +146,13 @@ def _of_master(subject: Subject) -> dict[str, dict[str, _Own]]:
         },
         "kube_controller_manager_extra_args": {
             "service-cluster-ip-range": services._replace(values=(*services.values, None)),
-            **(pod_cidrs if cni.of(settings.cni).needs_pod_cidr else {}),
+            **(pod_cidrs if cni.driver_for(settings.cni).needs_pod_cidr else {}),
         },
         "kube_scheduler_extra_args": {},
     }
 
 
-def _of_member(subject: Subject) -> dict[str, _Own]:
+def _of_member(subject: NewHost) -> dict[str, _Own]:
     def urls(port: int, *others: str) -> _Own:
         values = tuple(f"https://{join_host_port(each, port)}" for each in (subject.host.address, *others))
         return _Own(values, "node_ip for the host", in_list=True)

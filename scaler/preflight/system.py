@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.model import systems, versions
 from scaler.model.names import ARCHITECTURES
-from scaler.preflight import Check, Subject, Violation
+from scaler.preflight import Check, NewHost, Violation
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -29,7 +29,7 @@ def old_python(facts: SystemFacts) -> Iterator[Violation]:
         )
 
 
-def _architecture(subject: Subject) -> Iterator[Violation]:
+def _architecture(subject: NewHost) -> Iterator[Violation]:
     found = ARCHITECTURES.get(subject.facts.arch)
     wanted = subject.cluster.settings.for_host(subject.host).kubernetes_arch
     if found is None:
@@ -41,7 +41,7 @@ def _architecture(subject: Subject) -> Iterator[Violation]:
         )
 
 
-def _check_system(subject: Subject) -> Iterator[Violation]:
+def _check_system(subject: NewHost) -> Iterator[Violation]:
     """Check that the binaries run on the host's operating system."""
     facts = subject.facts
     yield from _architecture(subject)
@@ -73,7 +73,7 @@ def _check_system(subject: Subject) -> Iterator[Violation]:
     yield from old_python(facts)
 
 
-def _check_container(subject: Subject) -> Iterator[Violation]:
+def _check_container(subject: NewHost) -> Iterator[Violation]:
     """Check that a host that is a container has the variables with which pods and kube-proxy start there."""
     facts, settings = subject.facts, subject.cluster.settings
     if not facts.container or not subject.gets_own_files:
@@ -104,7 +104,7 @@ def _check_container(subject: Subject) -> Iterator[Violation]:
         yield Violation(f"is a container ({facts.container}), which may need: {lines}", warning=True)
 
 
-def _check_clock(subject: Subject) -> Iterator[Violation]:
+def _check_clock(subject: NewHost) -> Iterator[Violation]:
     """Check that the host's clock agrees with this machine's, since certificates and leases depend on it."""
     offset, uncertainty = subject.clock
     certain = abs(offset) - uncertainty

@@ -36,8 +36,8 @@ class StepContext(RunContext):
     """Provide everything that a step on hosts may use.
 
     ``masters`` are the masters whose API server is in service: first in the inventory's order, then new ones as they
-    join. ``steady_at`` is when etcd was last found to be stable (monotonic, seconds). ``own_members`` are the IDs of
-    the etcd members that runs of scaler added, ``asked_for`` the peer URLs of the members that this run adds.
+    join. ``stable_at`` is when etcd was last found to be stable (monotonic, seconds). ``own_members`` are the IDs of
+    the etcd members that runs of scaler added, ``requested_peer_urls`` the peer URLs of the members that this run adds.
     ``answered`` are the hosts that responded in this run: if the connection to one of them is lost, scaler waits for
     it. ``ssh`` does so itself and repeats the command, so use it only for commands that may run twice. ``stopped`` are
     the units that this run stopped, by host.
@@ -57,9 +57,9 @@ class StepContext(RunContext):
     tokens: dict[str, str] = field(default_factory=dict)
     fresh: set[str] = field(default_factory=set)
     own_members: set[int] = field(default_factory=set)
-    asked_for: set[str] = field(default_factory=set)
+    requested_peer_urls: set[str] = field(default_factory=set)
     stopped: dict[str, tuple[str, ...]] = field(default_factory=dict)
-    steady_at: float = float("-inf")
+    stable_at: float = float("-inf")
     etcd_servers: dict[str, tuple[str, ...]] = field(default_factory=dict)
     initial_cluster: dict[str, str] = field(default_factory=dict)
     answered: set[str] = field(default_factory=set)
@@ -82,7 +82,7 @@ class StepContext(RunContext):
     def recall(self, fact: dict[str, Any]) -> None:
         """Restore what a step of an earlier run recorded: its learners and bootstrap tokens."""
         if fact.get("peer_url"):
-            self.asked_for.add(fact["peer_url"])
+            self.requested_peer_urls.add(fact["peer_url"])
         self.tokens.update(fact.get("tokens", {}))
 
     def clock_difference(self) -> float:
@@ -109,7 +109,7 @@ class StepContext(RunContext):
         return joins or any(host.name == master.name for master in self.cluster.masters)
 
 
-def played(
+def run_playbook(
     context: StepContext,
     playbook: str,
     group: str,

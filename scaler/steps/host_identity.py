@@ -6,7 +6,7 @@ import json
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from scaler.errors import ScalerError
-from scaler.plan.plan import Seen
+from scaler.plan.plan import RecordedIdentity
 
 if TYPE_CHECKING:
     from scaler.gateways.ssh import Ssh
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from scaler.model.state import Node
     from scaler.plan.plan import AnyPlan
 
-MARK = "scaler.dev/leaving-in-run"
+LEAVING_ANNOTATION = "scaler.dev/leaving-in-run"
 RECEIPTS = {"workers": "worker", "masters": "master", "etcd": "etcd"}
 # The directory that a host of each group has, whichever installer set it up.
 FILES = {"workers": "/var/lib/kubelet", "masters": "/etc/kubernetes", "etcd": "/var/lib/etcd"}
@@ -59,19 +59,19 @@ def other_owner(identity: HostIdentity, host: Host, cluster: str) -> str:
     return "" if theirs == (cluster, host.name) else f"the host says it is node {theirs[1]} of cluster {theirs[0]}"
 
 
-def seen(plan: AnyPlan, name: str) -> Seen:
+def recorded_identity(plan: AnyPlan, name: str) -> RecordedIdentity:
     """Return what the plan recorded about ``name``."""
-    return plan.seen.get(name, Seen())
+    return plan.seen.get(name, RecordedIdentity())
 
 
 def is_detached(workers: WorkerInstaller, plan: AnyPlan, name: str) -> bool:
     """Return whether another installer set up the leaving node ``name``, so that it is detached."""
-    return plan.leaves in workers.detached_groups and not seen(plan, name).receipt
+    return plan.leaves in workers.detached_groups and not recorded_identity(plan, name).receipt
 
 
 def is_same(plan: AnyPlan, node: Node) -> bool:
     """Return whether ``node`` is the one in the plan, or the same machine registered again."""
-    known, machine = seen(plan, node.name), node.status.info.machine_id
+    known, machine = recorded_identity(plan, node.name), node.status.info.machine_id
     return known.uid == node.metadata.uid or bool(machine and machine == known.machine_id)
 
 

@@ -38,7 +38,7 @@ done
 """
 
 
-def active(context: StepContext, host: Host, *units: str) -> list[str]:
+def active_units(context: StepContext, host: Host, *units: str) -> list[str]:
     """Return those of ``units`` that run or are enabled."""
     found = context.ssh.run(host, ["sh", "-c", ACTIVE, "active", *units], timeout=SECONDS).out.split()
     return [unit for unit in units if unit in found]
@@ -48,7 +48,7 @@ def stop(context: StepContext, host: Host, *units: str) -> None:
     """Stop and disable ``units`` in this order; record in ``context.stopped`` which of them ran or were enabled."""
     # A unit that is stopped a second time was recorded the first time.
     known = context.stopped.get(host.name, ())
-    context.stopped[host.name] = (*known, *(unit for unit in active(context, host, *units) if unit not in known))
+    context.stopped[host.name] = (*known, *(unit for unit in active_units(context, host, *units) if unit not in known))
     result = context.ssh.run(host, ["sh", "-c", STOP, "stop", *units], timeout=SECONDS)
     if result.status != 0:
         raise StepError(f"{host.name}: {', '.join(units)} cannot be stopped: {result.err.strip()}")
@@ -65,7 +65,7 @@ def start(context: StepContext, host: Host, *units: str) -> None:
 _RESTARTS = 3
 
 
-def log(context: StepContext, host: Host, unit: str) -> str:
+def log_excerpt(context: StepContext, host: Host, unit: str) -> str:
     """Return the line of ``unit``'s log on ``host`` that matters; empty if the host is unreachable."""
     try:
         result = context.ssh.run(host, ["journalctl", "-u", unit, "-n", "1000", "--no-pager", "-o", "cat"], timeout=15)
@@ -84,7 +84,7 @@ def failing_units(context: StepContext, host: Host) -> str:
         return ""
     states = [dict(line.partition("=")[::2] for line in unit.splitlines()) for unit in result.out.split("\n\n")]
     return "".join(
-        f"\n{state['Id']} fails on {host.name}{log(context, host, state['Id'])}"
+        f"\n{state['Id']} fails on {host.name}{log_excerpt(context, host, state['Id'])}"
         for state in states
         if state.get("ActiveState") == "failed"
         or state.get("SubState") == "auto-restart"

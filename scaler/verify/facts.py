@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from scaler.gateways.kube import resources
-from scaler.verify.checks import Facts
+from scaler.verify.checks import ClusterFeatures
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
@@ -27,10 +27,10 @@ _ENGINES = (
 )
 
 
-def read(kube: Kube, *, namespace: str, domain: str, dns_ip: str, outside: Sequence[str]) -> Facts:
+def read(kube: Kube, *, namespace: str, domain: str, dns_ip: str, outside: Sequence[str]) -> ClusterFeatures:
     """Read everything from the API; ``dns_ip`` is the address of the DNS Service in the inventory, if it has one."""
     services, daemonsets = kube.get(resources.SERVICES), kube.get(resources.DAEMON_SETS, metadata_only=True)
-    return Facts(
+    return ClusterFeatures(
         version=kube.version().partition("-")[0].partition("+")[0],
         namespace=namespace,
         domain=domain,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from scaler.verify.checks import HOST_PORT, MAIN_SIZE, PORT, Facts
+from scaler.verify.checks import HOST_PORT, MAIN_SIZE, PORT, ClusterFeatures
 from scaler.verify.manifests import (
     JsonObject,
     PodPlace,
@@ -32,7 +32,7 @@ class NodePart(NamedTuple):
 
     name: str
     objects: Callable[[PodPlace], list[JsonObject]]
-    supported: Callable[[Facts, str], bool] = lambda _facts, _node: True
+    supported: Callable[[ClusterFeatures, str], bool] = lambda _facts, _node: True
 
 
 def _volumes(place: PodPlace) -> list[JsonObject]:

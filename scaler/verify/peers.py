@@ -30,7 +30,7 @@ class Peers(NamedTuple):
     faulty: dict[str, str]
 
 
-def peers_of(
+def choose_peers(
     kube: Kube, names: Sequence[str], existing: Iterable[Node], last: Iterable[str], hosts: Mapping[str, Host]
 ) -> Peers:
     """Return up to three existing nodes, those in ``last`` after the others.

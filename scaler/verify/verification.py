@@ -11,7 +11,7 @@ from scaler.model.verification import NodeResult, Result
 from scaler.model.verify_pods import RUN_LABEL
 from scaler.verify import checks
 from scaler.verify.admission import Admission
-from scaler.verify.checks import SIDES, Absent, ApiCheck, CheckTarget, JoinCheck, Peer
+from scaler.verify.checks import SIDES, Absent, ApiCheck, CheckTarget, Peer, ShellCheck
 from scaler.verify.context import NamespaceSnapshot, NodeTestContext
 from scaler.verify.manifests import taints_of
 from scaler.verify.namespace import HOLDER_ANNOTATION, RefusedError
@@ -21,7 +21,7 @@ from scaler.verify.parts import PARTS
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
-    from scaler.verify.checks import Check, Facts, Side
+    from scaler.verify.checks import Check, ClusterFeatures, Side
     from scaler.verify.manifests import PodPlace
     from scaler.verify.namespace import ScratchNamespace
 
@@ -47,7 +47,7 @@ class Verification:
     def __init__(
         self,
         where: ScratchNamespace,
-        facts: Facts,
+        facts: ClusterFeatures,
         chosen: Sequence[Check],
         *,
         image: str,
@@ -285,7 +285,7 @@ class Verification:
         return _worst(by_peer) if by_peer else checks.results(lines, "", context.target)
 
     def _run_on_any(
-        self, context: NodeTestContext, lines: Sequence[JoinCheck], part: str, peers: Iterable[str]
+        self, context: NodeTestContext, lines: Sequence[ShellCheck], part: str, peers: Iterable[str]
     ) -> list[Result]:
         """Run lines on the first of ``peers`` where that works: a fault of theirs is not one of the verified node."""
         failures = []
@@ -297,7 +297,7 @@ class Verification:
         raise ScalerError(f"kubectl exec works on no other node to test the network with: {'; '.join(failures)}")
 
     def _run_lines(
-        self, context: NodeTestContext, lines: Sequence[JoinCheck], pod: str, peer: str = ""
+        self, context: NodeTestContext, lines: Sequence[ShellCheck], pod: str, peer: str = ""
     ) -> list[Result]:
         """Run lines in a pod; if that fails, they have failed, and the reason names the ``peer``."""
         try:
@@ -307,7 +307,7 @@ class Verification:
             results = checks.results(lines, "", context.target)
             return [_with_reason(each, why) if each.outcome == "failed" else each for each in results]
 
-    def _run_script(self, context: NodeTestContext, lines: Sequence[JoinCheck], pod: str) -> list[Result]:
+    def _run_script(self, context: NodeTestContext, lines: Sequence[ShellCheck], pod: str) -> list[Result]:
         """Return the results of lines in a pod; raises ScalerError if they cannot run there."""
         script = checks.script(lines, context.target)
         if script == "true":
@@ -329,7 +329,7 @@ def reasons(result: NodeResult) -> str:
 
 def _parts_of(check: Check) -> set[str]:
     """Return the parts that a check needs on its node, and the shared Services."""
-    part = {SIDES[check.side][0]} if isinstance(check, JoinCheck) else set()
+    part = {SIDES[check.side][0]} if isinstance(check, ShellCheck) else set()
     return {*check.needs, *part}
 
 

@@ -98,7 +98,7 @@ def driver() -> Cloud:
     settings = Settings.model_validate(
         {"kind": "ack", "cluster_name": "shop", "region": REGION, "cluster_id": CLUSTER, "admin_kubeconfig": "/none"}
     )
-    return providers.of("ack")(
+    return providers.driver_for("ack")(
         DriverContext(
             cluster=settings,
             clock=CLOCK,
@@ -155,7 +155,7 @@ def test_a_missing_cluster_is_an_error(server: AckServer) -> None:
     )
     clients = DriverContext(other, CLOCK, os.environ, lambda translate: Calls(CLOCK, translate, pause=0.01))
     with pytest.raises(CloudError):
-        providers.of("ack")(clients).pool("np1")
+        providers.driver_for("ack")(clients).pool("np1")
 
 
 def test_a_size_is_one_absolute_number_and_nothing_else(ack: Cloud, server: AckServer, web: FakePool) -> None:

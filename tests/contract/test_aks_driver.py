@@ -14,7 +14,7 @@ import trustme
 from azure.core.exceptions import ServiceRequestError
 from requests.exceptions import SSLError as SslError
 
-from scaler.cloud.providers import Cloud, DriverContext, of
+from scaler.cloud.providers import Cloud, DriverContext, driver_for
 from scaler.cloud.providers.aks.api import translate
 from scaler.cloud.retry import ATTEMPTS, Calls
 from scaler.errors import (
@@ -105,7 +105,7 @@ def driver(server: AksServer, clock: FakeClock, **settings: str) -> Cloud:
     cluster = MANAGED.validate_python(
         {"cluster_name": "shop", "admin_kubeconfig": "kubeconfig", **server.variables(), **settings}
     )
-    return of("aks")(DriverContext(cluster, clock, os.environ, lambda translate: Calls(clock, translate)))
+    return driver_for("aks")(DriverContext(cluster, clock, os.environ, lambda translate: Calls(clock, translate)))
 
 
 def read_pool(cloud: Cloud, name: str = "web") -> Pool:
@@ -832,7 +832,7 @@ def test_a_driver_of_another_kind_is_refused(server: AksServer, clock: FakeClock
     settings: dict[str, Any] = {"cluster_name": "x", "admin_kubeconfig": "k", "region": "r", "cluster_id": CLUSTER}
     cluster = MANAGED.validate_python({**settings, "kind": "tke"})
     with pytest.raises(InputError):
-        of("aks")(DriverContext(cluster, clock, os.environ, lambda translate: Calls(clock, translate)))
+        driver_for("aks")(DriverContext(cluster, clock, os.environ, lambda translate: Calls(clock, translate)))
     assert not server.record
 
 

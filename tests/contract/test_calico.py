@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 import pytest
 
-from scaler.drivers.cni import Clients, calico
+from scaler.drivers.cni import CniClients, calico
 from scaler.drivers.cni.calico.objects import ADDRESS, CLUSTER_ID, Calico
 from scaler.gateways.clock import SystemClock, retry
 from scaler.gateways.kube import Kube, nodes, resources
@@ -113,9 +113,9 @@ def node(name: str, number: int, *, reflector: bool = False, ready: bool = True)
     }
 
 
-def clients(kube: Kube) -> Clients:
+def clients(kube: Kube) -> CniClients:
     known: Cluster = cluster()
-    return Clients(known, kube, cast("Any", None), cast("Any", None))
+    return CniClients(known, kube, cast("Any", None), cast("Any", None))
 
 
 def read(kube: Kube) -> Calico:

@@ -13,7 +13,7 @@ from urllib.parse import parse_qsl
 import httpx2 as httpx
 import pytest
 
-from scaler.cloud.providers import DriverContext, of
+from scaler.cloud.providers import DriverContext, driver_for
 from scaler.cloud.retry import ATTEMPTS, Calls
 from scaler.errors import (
     AmbiguousError,
@@ -85,7 +85,9 @@ def eks(aws: EksServer, driver: Cloud) -> Cloud:  # noqa: ARG001 - it resets the
 
 def make(cluster: Eks = CLUSTER) -> Cloud:
     clock = SystemClock()
-    return of("eks")(DriverContext(cluster, clock, os.environ, lambda translate: Calls(clock, translate, pause=0.001)))
+    return driver_for("eks")(
+        DriverContext(cluster, clock, os.environ, lambda translate: Calls(clock, translate, pause=0.001))
+    )
 
 
 def read_pool(eks: Cloud, name: str = "web") -> Pool:

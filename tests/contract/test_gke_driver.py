@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from google.api_core import exceptions as google
 
-from scaler.cloud.providers import Cloud, DriverContext, of
+from scaler.cloud.providers import Cloud, DriverContext, driver_for
 from scaler.cloud.providers.gke import errors
 from scaler.cloud.retry import ATTEMPTS, Calls
 from scaler.errors import (
@@ -138,7 +138,7 @@ def driver(server: GkeServer, **changed: Any) -> Cloud:
         environment=os.environ,
         make_calls=lambda translate: Calls(clock, translate),
     )
-    return of("gke")(clients)
+    return driver_for("gke")(clients)
 
 
 def web(gke: Cloud) -> Pool:

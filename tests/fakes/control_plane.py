@@ -18,7 +18,7 @@ from scaler.errors import UnreachableError
 from scaler.facts.scripts import parity
 from scaler.gateways.ssh import SshResult
 from scaler.install import credentials
-from scaler.pki.names import carried
+from scaler.pki.names import names_in
 from scaler.plan.quorum import quorum
 from scaler.preflight.parity import planned
 from scaler.steps.cluster.pki import CREATE_PKI as PKI_MADE
@@ -632,7 +632,7 @@ class FakeControlPlane:
         files |= {path: text.encode() for path, text in machine.files.items() if path != "/etc/etcd/etcd.yaml"}
         if "etcd" in running:
             files["/etc/etcd/etcd.yaml"] += machine.etcd_lines.encode()
-        processes = {name: planned.started(name, files, {}).model_dump() for name in running}
+        processes = {name: planned.planned_command(name, files, {}).model_dump() for name in running}
         if "kube-apiserver" in processes:
             other = self.other_flags.get(host.name, {})
             kept = [word for word in processes["kube-apiserver"]["argv"] if word[2:].partition("=")[0] not in other]
@@ -676,7 +676,7 @@ class FakeControlPlane:
             # The masters of the beginning have none here, and carry every name.
             own = target.files.get("/etc/kubernetes/pki/apiserver.crt")
             name = ask["name"] or ask["address"]
-            if own and name not in carried(own.encode()):
+            if own and name not in names_in(own.encode()):
                 return f"Hostname mismatch, certificate is not valid for {name!r}"
             return "" if self.ready(target.host.address) else "HTTP 500"
         return ""

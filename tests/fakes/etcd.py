@@ -4,7 +4,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from scaler.gateways.etcd import EtcdError, SilentError
-from scaler.model.etcd import Alarm, EtcdState, HashKv, Header, Member, MemberList, SnapshotStatus, Status
+from scaler.model.etcd import Alarm, EtcdState, HashKv, Header, Member, MemberList, MemberStatus, SnapshotStatus
 from scaler.plan.quorum import quorum
 
 if TYPE_CHECKING:
@@ -106,7 +106,7 @@ class FakeEtcd:
             raise EtcdError("context deadline exceeded")
         return tuple(m.listed for m in self.all)
 
-    def status(self, members: Iterable[Member]) -> dict[int, Status]:
+    def status(self, members: Iterable[Member]) -> dict[int, MemberStatus]:
         wanted = {m.id for m in members if m.client_urls}
         return {m.id: self._status(m) for m in self.all if m.id in wanted and m.runs}
 
@@ -233,15 +233,15 @@ class FakeEtcd:
         up = [m for m in self.all if not m.learner and m.runs] if self.quorate else []
         return next((m.id for m in up if m.name == self.led_by), up[0].id if up else 0)
 
-    def own_status(self, member: FakeMember) -> Status:
+    def own_status(self, member: FakeMember) -> MemberStatus:
         """Return what a member tells of itself, its alarms among its errors."""
         raised = tuple(f"memberID:{a.member} alarm:{a.called} " for a in self.alarms if a.member == member.id)
         return self._status(member).model_copy(update={"errors": raised})
 
-    def _status(self, member: FakeMember) -> Status:
+    def _status(self, member: FakeMember) -> MemberStatus:
         leader = self._leader()
         header = Header(member_id=member.id, revision=self.revision, raft_term=self.term)
-        return Status(
+        return MemberStatus(
             header=header,
             version="3.4.23",
             dbSize=self.db_size,
@@ -270,6 +270,6 @@ class FakeMemberDoor(FakeEtcd):  # its other methods are not called
             raise EtcdError("context deadline exceeded")
         return self._etcd.members()
 
-    def status(self, members: Iterable[Member]) -> dict[int, Status]:
+    def status(self, members: Iterable[Member]) -> dict[int, MemberStatus]:
         assert [m.client_urls for m in members] == [("https://127.0.0.1:2379",)]
         return {self._me.id: self._etcd.own_status(self._me)}

@@ -4,7 +4,7 @@ import threading
 from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any
 
-from scaler.autoscaler.model import Snapshot
+from scaler.autoscaler.model import GroupSnapshot
 from scaler.gateways.local.scaler_process import CommandResult, Envelope, ErrorDetail
 from scaler.model.inventory import Connection, Host
 from scaler.model.state import Node
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
     from scaler.autoscaler.model import Verb
-    from scaler.gateways.local.scaler_process import Process
+    from scaler.gateways.local.scaler_process import ChildProcess
 
 NOW = datetime(2026, 3, 1, 12, 0, tzinfo=UTC)
 POOLS: dict[str, Any] = {
@@ -44,7 +44,7 @@ class Fleet:
         number = 40 + self.names.index(name)
         return Host(name=name, pool=name.split("-", maxsplit=1)[0], connection=Connection(address=f"192.0.2.{number}"))
 
-    def inspect(self) -> Snapshot:
+    def inspect(self) -> GroupSnapshot:
         """Look as the server does."""
         hosts = [self.host(name) for name in self.names]
         cluster = examples.cluster(
@@ -52,7 +52,7 @@ class Fleet:
             workers=tuple(host for host in hosts if host.name in self.working),
             standby=tuple(host for host in hosts if host.name not in self.working),
         )
-        return Snapshot(cluster=cluster, nodes=tuple(self.node(name) for name in sorted(self.nodes)), at=self.now)
+        return GroupSnapshot(cluster=cluster, nodes=tuple(self.node(name) for name in sorted(self.nodes)), at=self.now)
 
     def node(self, name: str) -> Node:
         spec = {"providerID": f"scaler://prod/{name}", **self.nodes[name]}
@@ -99,7 +99,7 @@ class FakeProcesses:
         self.begun = threading.Semaphore(0)
         self.stopped = threading.Event()
 
-    def start(self, argv: Sequence[str]) -> Process:
+    def start(self, argv: Sequence[str]) -> ChildProcess:
         self.started.append(list(argv))
         self.begun.release()
         return FakeProcess(self, list(argv))

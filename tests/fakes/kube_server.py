@@ -12,7 +12,7 @@ import httpx2 as httpx
 from wsproto import ConnectionType, events
 from wsproto.connection import Connection as WebSocket
 
-from scaler.gateways.kube.connection import Connection
+from scaler.gateways.kube.connection import ApiConnection
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
@@ -51,7 +51,7 @@ class Request(NamedTuple):
     body: Any = None
 
 
-class Loopback(Connection):
+class Loopback(ApiConnection):
     """A connection whose requests go to ``handle``, with the server that they are for."""
 
     def __init__(self, handle: Callable[[str, httpx.Request], httpx.Response]) -> None:

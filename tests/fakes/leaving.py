@@ -4,7 +4,7 @@ import hashlib
 import json
 from typing import TYPE_CHECKING, Any
 
-from scaler.plan.plan import Drain, Seen
+from scaler.plan.plan import Drain, RecordedIdentity
 from tests.fakes import context
 from tests.fakes.context import Fakes, hosts
 
@@ -55,7 +55,7 @@ def leaving(directory: Path, *names: str, drain: Drain | None = None, **more: An
     fakes.kube.add_node("m1", address="10.0.0.1", unschedulable=True)
     inhabit(fakes, directory, "n1", "n2", "w1")
     nodes = fakes.kube.of("Node")
-    seen = {n: Seen(uid=nodes[n]["metadata"]["uid"], machine_id=f"machine-{n}") for n in names}
+    seen = {n: RecordedIdentity(uid=nodes[n]["metadata"]["uid"], machine_id=f"machine-{n}") for n in names}
     out = [each for each in chosen if each.name in names]
     fields = {"change": "remove-node", "leaves": "workers", "drain": drain or Drain(timeout=30), "seen": seen, **more}
     fakes.hosts = tuple(out)

@@ -6,7 +6,7 @@ import copy
 import re
 from typing import TYPE_CHECKING, Any, cast
 
-from scaler.drivers.cni import Clients
+from scaler.drivers.cni import CniClients
 from scaler.drivers.cni.calico.objects import GROUP
 from scaler.gateways.kube.resources import Resource
 from scaler.gateways.ssh import SshResult
@@ -80,9 +80,11 @@ class TableSsh:
         return self._answer(host, argv)
 
 
-def clients(api: ObjectsApi, *, etcd: FakeEtcd | None = None, ssh: TableSsh | None = None, **settings: Any) -> Clients:
+def clients(
+    api: ObjectsApi, *, etcd: FakeEtcd | None = None, ssh: TableSsh | None = None, **settings: Any
+) -> CniClients:
     known = cluster(**settings) if settings else cluster()
-    return Clients(known, api, cast("Any", ssh or TableSsh()), cast("Any", etcd or FakeEtcd.of(M1.name)))
+    return CniClients(known, api, cast("Any", ssh or TableSsh()), cast("Any", etcd or FakeEtcd.of(M1.name)))
 
 
 def node(name: str, number: int, *, ready: bool = True, cidr: str = "", **more: Any) -> JsonObject:

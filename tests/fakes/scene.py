@@ -2,7 +2,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from scaler.verify.checks import CheckTarget, Facts, Peer, is_ready
+from scaler.verify.checks import CheckTarget, ClusterFeatures, Peer, is_ready
 from tests.fakes.clock import FakeClock
 from tests.fakes.kube import FakeKube
 
@@ -15,7 +15,7 @@ TARGET = CheckTarget(
     service_ip="10.96.0.99",
     peers=(PEER,),
     affine_ip="10.96.0.98",
-    facts=Facts(version="1.20.2", namespace="scaler-verify-r", dns="kube-dns"),
+    facts=ClusterFeatures(version="1.20.2", namespace="scaler-verify-r", dns="kube-dns"),
 )
 
 

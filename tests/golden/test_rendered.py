@@ -12,7 +12,7 @@ from ruamel.yaml import YAML
 
 from scaler import assets
 from scaler.facts.components import config_files, read
-from scaler.facts.components.model import Machine, Text
+from scaler.facts.components.model import HostProperties, Text
 from scaler.gateways.ansible.templates import render
 from scaler.gateways.local.process import run
 from scaler.lint import rules
@@ -220,7 +220,7 @@ def test_lint_has_nothing_to_say_of_what_is_rendered_for_a_version(name: str, mi
         configs={path: rendered(file, minor) for path, file in configs.items()},
     )
     at = f"{minor}.0"
-    found = rules.examine("m1", rules.Subject(component, at, at, at, Machine(cgroup=2, kernel="6.1.0")))
+    found = rules.examine("m1", rules.LintSubject(component, at, at, at, HostProperties(cgroup=2, kernel="6.1.0")))
     # The kubelet of these three has its endpoint by a flag alone, and warns that the flag beside it will go.
     known = {"--container-runtime"} if minor in {"1.24", "1.25", "1.26"} else set()
     assert [f.message for f in found if f.message.split()[0] not in known] == []
@@ -266,7 +266,7 @@ def test_containerds_file_is_toml_that_its_version_reads_without_a_word(minor: s
     (plugin,) = [p for name, p in told["plugins"].items() if "runtimes" in p.get("containerd", {})]
     assert plugin["containerd"]["runtimes"]["runc"]["options"] == {"SystemdCgroup": True}
     component = read.of_unit("containerd", [], environment={}, configs={"/etc/containerd/config.toml": text})
-    assert rules.examine("n1", rules.Subject(component, f"{minor}.0", f"{minor}.0", "1.30.0")) == []
+    assert rules.examine("n1", rules.LintSubject(component, f"{minor}.0", f"{minor}.0", "1.30.0")) == []
 
 
 def test_a_containerd_of_the_distribution_gets_a_file_that_all_versions_read() -> None:

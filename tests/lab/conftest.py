@@ -25,7 +25,7 @@ from tests.pythons import OLDEST_PYTHON
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from scaler.lab.host import Host
+    from scaler.lab.host import NspawnHost
 
 # Two processes that share the tests have a lab each.
 NAME = os.environ.get("SCALER_TEST_LAB", "test") + os.environ.get("PYTEST_XDIST_WORKER", "")
@@ -94,7 +94,7 @@ class Cluster:
 
     where: Lab
     state: Path
-    hosts: dict[str, Host]
+    hosts: dict[str, NspawnHost]
     baseline: bytes = b""
     untouched: dict[str, dict[str, Any]] = field(default_factory=dict)
     environment: dict[str, str] = field(default_factory=dict)

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
 
-    from scaler.lab.host import Host
+    from scaler.lab.host import NspawnHost
     from scaler.lab.layouts import LabLayout
 
 NAME = f"{os.environ.get('SCALER_TEST_LAB', '')}adopt"
@@ -46,7 +46,7 @@ class Foreign(NamedTuple):
     """A cluster that scaler did not build, and the directory in which its user works."""
 
     layout: LabLayout
-    hosts: dict[str, Host]
+    hosts: dict[str, NspawnHost]
     home: Path
 
     @property

@@ -9,7 +9,7 @@ import pytest
 from scaler.gateways.local.process import run
 from scaler.lab.layouts import LabLayout
 from scaler.lab.tools import wait_until
-from scaler.pki.names import carried
+from scaler.pki.names import names_in
 from tests.lab.foreign import Foreign, adopted
 
 if TYPE_CHECKING:
@@ -58,7 +58,7 @@ def test_it_has_the_webhooks_kubeconfig_and_the_files_that_this_names(cluster: F
 
 
 def test_its_certificate_has_the_name_of_the_variable(cluster: Foreign) -> None:
-    assert "api.example.test" in carried(cluster.shell("m2", "cat /etc/kubernetes/ssl/kubernetes.pem").encode())
+    assert "api.example.test" in names_in(cluster.shell("m2", "cat /etc/kubernetes/ssl/kubernetes.pem").encode())
 
 
 def test_the_data_directory_of_its_member_is_private(cluster: Foreign) -> None:

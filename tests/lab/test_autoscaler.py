@@ -127,7 +127,7 @@ def _driven(cluster: Cluster, tmp_path_factory: pytest.TempPathFactory) -> Itera
     cluster.pristine()
     variables = cluster.variables.read_text()
     pki = tmp_path_factory.mktemp("pki")
-    certificates.make(pki, ["127.0.0.1"], datetime.now(UTC))
+    certificates.create_certificates(pki, ["127.0.0.1"], datetime.now(UTC))
     server = Driven(cluster, pki)
     yaml = YAML()
     document = yaml.load(cluster.inventory.read_text())
@@ -168,7 +168,7 @@ def test_a_pool_without_nodes_has_a_complete_template(driven: Driven) -> None:
 
 def test_who_has_another_cas_certificate_is_refused(driven: Driven, tmp_path: Path) -> None:
     driven.serves()
-    certificates.make(tmp_path, ["127.0.0.1"], datetime.now(UTC))
+    certificates.create_certificates(tmp_path, ["127.0.0.1"], datetime.now(UTC))
     with channel(int(ADDRESS.rpartition(":")[2]), driven.pki, client=tmp_path) as wrong:
         assert Client(wrong).refused("NodeGroups")[0] == "UNAVAILABLE"
 

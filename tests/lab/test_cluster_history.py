@@ -12,7 +12,7 @@ import yaml
 
 from scaler.app.session import read_cluster
 from scaler.lab.tools import wait_until
-from scaler.pki.certificates import CLIENT, Pair, Subject, issue
+from scaler.pki.certificates import CLIENT, CertificateSubject, Pair, issue
 from tests.lab.conftest import NAME, create_cluster
 
 if TYPE_CHECKING:
@@ -28,7 +28,7 @@ def test_every_command_names_the_expired_certificate(cluster: Cluster) -> None:
     settings = read_cluster(NAME).settings
     path, valid = settings.admin_kubeconfig, settings.admin_kubeconfig.read_text()
     ca = Pair(*((settings.pki_dir / name).read_bytes() for name in ("ca.crt", "ca.key")))
-    old = issue(ca, Subject("admin", "system:masters"), [CLIENT], datetime.now(UTC) - timedelta(days=367))
+    old = issue(ca, CertificateSubject("admin", "system:masters"), [CLIENT], datetime.now(UTC) - timedelta(days=367))
     config = yaml.safe_load(valid)
     config["users"][0]["user"] = {f"client-{k}-data": base64.b64encode(v).decode() for k, v in old._asdict().items()}
     path.write_text(yaml.safe_dump(config))

@@ -152,5 +152,5 @@ def test_every_call_is_answered_and_the_labs_nodes_follow(driven: Driven, autosc
     a_template_is_what_came(driven, autoscaler)
     a_node_goes_and_its_host_waits_again(driven, autoscaler)
     every_other_call_is_answered(driven, autoscaler)
-    assert set(autoscaler.calls.made) == set(METHODS)
+    assert set(autoscaler.calls.sent) == set(METHODS)
     assert driven.server.stop() == 0

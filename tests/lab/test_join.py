@@ -16,7 +16,7 @@ import pytest
 from scaler import assets
 from scaler.gateways.local.process import run
 from scaler.lab.tools import wait_until
-from scaler.pki.certificates import Subject, new_key, request
+from scaler.pki.certificates import CertificateSubject, new_key, request
 from tests.lab.conftest import NAME
 from tests.lab.routes import STATIC, right
 from tests.pythons import OLDEST_PYTHON
@@ -44,7 +44,7 @@ FOREIGN = {
     "spec": {
         "signerName": "kubernetes.io/kube-apiserver-client-kubelet",
         "usages": ["digital signature", "client auth"],
-        "request": base64.b64encode(request(new_key(), Subject("system:node:n1", "system:nodes"))).decode(),
+        "request": base64.b64encode(request(new_key(), CertificateSubject("system:node:n1", "system:nodes"))).decode(),
     },
 }
 

@@ -24,7 +24,7 @@ class TestLab(Contract):
         return Kube.connect(read_cluster(cluster.where.name).settings.admin_kubeconfig)
 
     @pytest.fixture
-    def node(self, kube: Kube) -> str:  # type: ignore[override]
+    def node(self, kube: Kube) -> str:
         del kube
         return "m1"
 

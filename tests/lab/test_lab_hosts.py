@@ -22,7 +22,7 @@ from scaler.lab.tools import wait_until
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from scaler.lab.host import Host
+    from scaler.lab.host import NspawnHost
 
 pytestmark = [
     pytest.mark.lab,
@@ -61,7 +61,7 @@ def _is_nspawn(process: Path) -> bool:
     return False
 
 
-def ssh(host: Host, command: str, *, user: str = "root", check: bool = True) -> Completed:
+def ssh(host: NspawnHost, command: str, *, user: str = "root", check: bool = True) -> Completed:
     options = [
         "BatchMode=yes",
         "StrictHostKeyChecking=yes",
@@ -75,39 +75,39 @@ def ssh(host: Host, command: str, *, user: str = "root", check: bool = True) -> 
 
 
 @pytest.fixture(scope="module")
-def hosts() -> Iterator[tuple[Host, ...]]:
+def hosts() -> Iterator[tuple[NspawnHost, ...]]:
     lab.down(NAME)
     yield lab.up(NAME, ["m1", "w1"], cache=CACHE)
     lab.down(NAME)
 
 
 @pytest.fixture
-def m1(hosts: tuple[Host, ...]) -> Host:
+def m1(hosts: tuple[NspawnHost, ...]) -> NspawnHost:
     hosts[0].power_on()
     return hosts[0]
 
 
 @pytest.fixture
-def w1(hosts: tuple[Host, ...]) -> Host:
+def w1(hosts: tuple[NspawnHost, ...]) -> NspawnHost:
     hosts[1].power_on()
     return hosts[1]
 
 
-def test_a_host_answers_ssh(m1: Host) -> None:
+def test_a_host_answers_ssh(m1: NspawnHost) -> None:
     assert ssh(m1, "hostname").out == "m1\n"
 
 
-def test_a_host_comes_up_without_a_failed_unit(m1: Host) -> None:
+def test_a_host_comes_up_without_a_failed_unit(m1: NspawnHost) -> None:
     assert ssh(m1, "systemctl is-system-running --wait").out == "running\n"
     assert ssh(m1, "systemctl is-active containerd haproxy nginx keepalived", check=False).out == "inactive\n" * 4
 
 
-def test_one_user_may_sudo_without_a_password_and_the_other_not(m1: Host) -> None:
+def test_one_user_may_sudo_without_a_password_and_the_other_not(m1: NspawnHost) -> None:
     assert ssh(m1, "sudo -n id -un", user="ops").out == "root\n"
     assert ssh(m1, "sudo -n id -un", user="nosudo", check=False).status != 0
 
 
-def test_hosts_reach_each_other_and_nothing_else(m1: Host, w1: Host) -> None:
+def test_hosts_reach_each_other_and_nothing_else(m1: NspawnHost, w1: NspawnHost) -> None:
     assert ssh(m1, f"ping -c1 -W2 {w1.address}").status == 0
     # A pod's and a service's address, which no host of this lab carries.
     for address in ("10.244.9.9", "10.96.0.1"):
@@ -117,12 +117,12 @@ def test_hosts_reach_each_other_and_nothing_else(m1: Host, w1: Host) -> None:
     assert ["ACCEPT" in fence[0], "REJECT" in fence[1], len(fence)] == [True, True, 2]
 
 
-def test_every_host_has_numbers_of_its_own(m1: Host, w1: Host) -> None:
+def test_every_host_has_numbers_of_its_own(m1: NspawnHost, w1: NspawnHost) -> None:
     numbers = "cat /etc/machine-id /etc/scaler-lab/product_uuid /sys/class/net/host0/address"
     assert not set(ssh(m1, numbers).out.split()) & set(ssh(w1, numbers).out.split())
 
 
-def test_a_killed_host_comes_back_with_its_address_and_key(m1: Host) -> None:
+def test_a_killed_host_comes_back_with_its_address_and_key(m1: NspawnHost) -> None:
     ssh(m1, "echo kept > /root/file; sync")
     before = ssh(m1, "cat /etc/machine-id").out
     m1.kill()
@@ -132,14 +132,14 @@ def test_a_killed_host_comes_back_with_its_address_and_key(m1: Host) -> None:
     assert ssh(m1, "cat /root/file /etc/machine-id").out == "kept\n" + before
 
 
-def test_a_host_powers_off_cleanly(m1: Host) -> None:
+def test_a_host_powers_off_cleanly(m1: NspawnHost) -> None:
     m1.stop()
     assert not m1.running
     assert "Reached target" in m1.console.read_text()
     m1.stop()
 
 
-def test_a_host_reboots_by_itself_and_from_outside(m1: Host) -> None:
+def test_a_host_reboots_by_itself_and_from_outside(m1: NspawnHost) -> None:
     first = ssh(m1, "cut -d' ' -f1 /proc/1/stat; systemctl show -P UserspaceTimestampMonotonic").out
     m1.reboot()
     second = ssh(m1, "cut -d' ' -f1 /proc/1/stat; systemctl show -P UserspaceTimestampMonotonic").out
@@ -151,7 +151,7 @@ def test_a_host_reboots_by_itself_and_from_outside(m1: Host) -> None:
     assert ssh(m1, "hostname").out == "m1\n"
 
 
-def test_a_reset_host_is_pristine_and_keeps_its_key(m1: Host) -> None:
+def test_a_reset_host_is_pristine_and_keeps_its_key(m1: NspawnHost) -> None:
     ssh(m1, "touch /root/file /var/lib/etcd/file")
     identity = ssh(m1, "cat /etc/machine-id").out
     started = time.monotonic()
@@ -162,7 +162,7 @@ def test_a_reset_host_is_pristine_and_keeps_its_key(m1: Host) -> None:
     assert ssh(m1, "cat /etc/machine-id").out == identity
 
 
-def test_a_host_can_be_reset_while_another_one_made_later_runs(m1: Host, w1: Host) -> None:
+def test_a_host_can_be_reset_while_another_one_made_later_runs(m1: NspawnHost, w1: NspawnHost) -> None:
     assert w1.running
     w1.reboot()
     m1.reset()
@@ -170,7 +170,7 @@ def test_a_host_can_be_reset_while_another_one_made_later_runs(m1: Host, w1: Hos
     m1.power_on()
 
 
-def test_a_cut_host_does_not_answer_and_a_mended_one_does(m1: Host) -> None:
+def test_a_cut_host_does_not_answer_and_a_mended_one_does(m1: NspawnHost) -> None:
     m1.cut()
     assert not m1.answers()
     assert m1.exec(["hostname"]).out == "m1\n"
@@ -178,14 +178,14 @@ def test_a_cut_host_does_not_answer_and_a_mended_one_does(m1: Host) -> None:
     wait_until(m1.answers, "m1 answers", timeout=10)
 
 
-def test_a_cut_port_is_silent_and_others_answer(m1: Host) -> None:
+def test_a_cut_port_is_silent_and_others_answer(m1: NspawnHost) -> None:
     m1.cut_port(22)
     assert not m1.answers()
     m1.mend_port(22)
     assert m1.answers()
 
 
-def test_a_full_disk_is_full_inside_and_not_outside(m1: Host) -> None:
+def test_a_full_disk_is_full_inside_and_not_outside(m1: NspawnHost) -> None:
     outside = os.statvfs(m1.directory)
     m1.fill(leave_bytes=8 * MIB)
     for directory in ("/root", "/var/lib/etcd", "/var/lib/containerd", "/var/lib/kubelet"):
@@ -200,7 +200,7 @@ def test_a_full_disk_is_full_inside_and_not_outside(m1: Host) -> None:
     assert ssh(m1, "head -c 20M /dev/zero > /root/big && rm /root/big").status == 0
 
 
-def test_a_shifted_clock_is_seen_over_ssh(m1: Host) -> None:
+def test_a_shifted_clock_is_seen_over_ssh(m1: NspawnHost) -> None:
     def skew(command: str, user: str) -> float:
         return float(ssh(m1, command, user=user).out) - time.time()
 
@@ -212,7 +212,7 @@ def test_a_shifted_clock_is_seen_over_ssh(m1: Host) -> None:
     assert skew("date +%s.%N", "root") == pytest.approx(0, abs=3)
 
 
-def test_containers_run_on_a_host(m1: Host) -> None:
+def test_containers_run_on_a_host(m1: NspawnHost) -> None:
     script = """
         set -e
         mkdir -p /etc/containerd
@@ -232,7 +232,7 @@ def test_containers_run_on_a_host(m1: Host) -> None:
 
 
 @pytest.mark.alone
-def test_up_twice_changes_nothing(hosts: tuple[Host, ...]) -> None:
+def test_up_twice_changes_nothing(hosts: tuple[NspawnHost, ...]) -> None:
     for host in hosts:
         host.power_on()
     before, state = [host.leader for host in hosts], machine()
@@ -245,7 +245,7 @@ def test_up_twice_changes_nothing(hosts: tuple[Host, ...]) -> None:
     ]
 
 
-def test_a_host_that_was_destroyed_comes_back_at_its_address(w1: Host) -> None:
+def test_a_host_that_was_destroyed_comes_back_at_its_address(w1: NspawnHost) -> None:
     w1.destroy()
     assert not w1.directory.exists()
     again = lab.up(NAME, ["w1"], cache=CACHE)[0]

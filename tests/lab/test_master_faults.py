@@ -17,7 +17,7 @@ import pytest
 
 from scaler.gateways.local.process import run
 from scaler.lab.tools import wait_until
-from scaler.pki.certificates import SERVER, Pair, Subject, issue
+from scaler.pki.certificates import SERVER, CertificateSubject, Pair, issue
 from tests.lab.conftest import FRONTED, Cluster
 from tests.lab.masters import ETCDCTL, Masters, equal, etcdctl, holds_vip, members, read_until, voters
 from tests.lab.writing import SELDOM, writing
@@ -25,7 +25,7 @@ from tests.lab.writing import SELDOM, writing
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-    from scaler.lab.host import Host
+    from scaler.lab.host import NspawnHost
 
 pytestmark = [pytest.mark.lab, pytest.mark.alone]
 
@@ -46,7 +46,7 @@ def _mended(masters: Masters) -> Iterator[None]:
         host.power_on()
 
 
-def drop_in(host: Host, unit: str, text: str) -> Callable[[], None]:
+def drop_in(host: NspawnHost, unit: str, text: str) -> Callable[[], None]:
     """Give ``unit`` of ``host`` a drop-in; return what takes it away."""
     place = f"/etc/systemd/system/{unit}.d"
     host.exec(["mkdir", "-p", place])
@@ -95,12 +95,12 @@ def _none(_: object) -> None:
     return None
 
 
-def _serves(balancer: Host) -> bool:
+def _serves(balancer: NspawnHost) -> bool:
     return balancer.exec(["systemctl", "is-active", "--quiet", "haproxy"], check=False).status == 0
 
 
 @contextmanager
-def slow(host: Host, rate: str) -> Iterator[None]:
+def slow(host: NspawnHost, rate: str) -> Iterator[None]:
     """Let no more than ``rate`` come to ``host`` over its cable."""
     link = host.lab.link(host.spec)
     run(["tc", "qdisc", "add", "dev", link, "root", "tbf", "rate", rate, "burst", "64kb", "latency", "200ms"])
@@ -288,7 +288,7 @@ def foreign_learner(cluster: Cluster) -> Callable[[], None]:
 def missing_name(cluster: Cluster) -> Callable[[], None]:
     pki = cluster.where.inventory / "pki"
     ca = Pair((pki / "ca.crt").read_bytes(), (pki / "ca.key").read_bytes())
-    only = Subject("kube-apiserver", dns=("m2",), addresses=(str(cluster.hosts["m2"].address),))
+    only = CertificateSubject("kube-apiserver", dns=("m2",), addresses=(str(cluster.hosts["m2"].address),))
     pair = issue(ca, only, [SERVER], datetime.now(UTC))
     ready = pki / "hosts" / "m2"
     ready.mkdir(parents=True)
@@ -398,7 +398,7 @@ def _raise_corrupt(cluster: Cluster) -> None:
 
 
 @contextmanager
-def etcd_configured(host: Host, line: str) -> Iterator[None]:
+def etcd_configured(host: NspawnHost, line: str) -> Iterator[None]:
     """Let the host's etcd run with one line more in its configuration."""
     path = "/etc/etcd/etcd.yaml"
     before = host.exec(["cat", path]).out

@@ -12,8 +12,8 @@ import yaml
 from scaler.gateways.local.process import run
 from scaler.lab import lab
 from scaler.lab.tools import wait_until
-from scaler.pki.certificates import SERVER, Pair, Subject, issue
-from scaler.pki.names import carried
+from scaler.pki.certificates import SERVER, CertificateSubject, Pair, issue
+from scaler.pki.names import names_in
 from tests.lab.conftest import NAME, create_hosts
 from tests.lab.masters import etcdctl
 
@@ -138,9 +138,11 @@ def test_a_new_encryption_key_is_refused_with_the_command_that_copies_it(cluster
 def grown(cluster: Cluster) -> Cluster:
     """Give the first master one more name and a larger quota, and add the second."""
     host, pki, path = cluster.hosts["m1"], cluster.where.inventory / "pki", "/etc/kubernetes/pki/apiserver"
-    names = carried(host.exec(["cat", f"{path}.crt"]).out.encode())
+    names = names_in(host.exec(["cat", f"{path}.crt"]).out.encode())
     addresses = {name for name in names if name[0].isdigit()}
-    subject = Subject("kube-apiserver", dns=(*(names - addresses), "api.example.test"), addresses=tuple(addresses))
+    subject = CertificateSubject(
+        "kube-apiserver", dns=(*(names - addresses), "api.example.test"), addresses=tuple(addresses)
+    )
     ca = Pair((pki / "ca.crt").read_bytes(), (pki / "ca.key").read_bytes())
     for ending, content in zip(("crt", "key"), issue(ca, subject, [SERVER], datetime.now(UTC)), strict=True):
         host.exec(["tee", f"{path}.{ending}"], stdin=content.decode())

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from scaler.app.session import read_cluster
-from scaler.install.credentials import AUTHORITIES, apiserver_subject
+from scaler.install.credentials import CA_NAMES, apiserver_subject
 from scaler.lab import lab
 from scaler.pki.certificates import SERVER, issue
 from tests.certificates import create_ca, saved_on_windows
@@ -64,7 +64,7 @@ def grow(cluster: Cluster) -> None:
 
 
 def test_a_cluster_grows_with_intermediate_cas_alone(cluster: Cluster) -> None:
-    for name in AUTHORITIES:
+    for name in CA_NAMES:
         put(cluster.where.inventory / "pki" / name, create_ca(name, ROOT))
     code, output = cluster.change("init")
     assert code == 0, output["error"]
@@ -72,7 +72,7 @@ def test_a_cluster_grows_with_intermediate_cas_alone(cluster: Cluster) -> None:
 
 
 def test_a_cluster_grows_with_chains_and_a_second_ca_before_the_signing_one(cluster: Cluster, tmp_path: Path) -> None:
-    pki, cas = cluster.where.inventory / "pki", {name: create_ca(name, ROOT) for name in AUTHORITIES}
+    pki, cas = cluster.where.inventory / "pki", {name: create_ca(name, ROOT) for name in CA_NAMES}
     for name, ca in cas.items():
         put(pki / name, ca, saved_on_windows(ROOT, create_ca(f"old {name}"), ca))
     known, servers = read_cluster(cluster.where.name), create_ca("servers", cas["ca"])

@@ -270,7 +270,7 @@ def test_a_claim_is_verified_where_there_is_a_default_class(workers: Workers) ->
         report = workers.verify("n1", "--checks", "volume-claim")
         # There is one volume, and it is taken.
         again = workers.verify("n1", "--checks", "volume-claim", "--timeout", "30")
-    assert report.outcomes("n1", "passed") == {"volume-claim"}, report.envelope
+    assert report.outcomes("n1", "passed") == {"volume-claim"}, report.envelope["error"]["message"]
     assert again.outcomes("n1", "failed") == {"volume-claim"}
 
 

@@ -19,7 +19,7 @@ from scaler.lab import cgroups
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from scaler.lab.host import Host
+    from scaler.lab.host import NspawnHost
     from scaler.lab.layout import Lab
 
 SCRIPT = Path(__file__).with_name("writer_script.py")
@@ -61,7 +61,7 @@ def writing(
     lab: Lab,
     prefix: str,
     *,
-    on: Host | None = None,
+    on: NspawnHost | None = None,
     endpoint: str = "",
     pace: Pace = OFTEN,
     inventory: Path | None = None,

@@ -90,7 +90,7 @@ def test_add_master(path: Path) -> None:
     backends = case.get("backends", [each.name for each in known.masters])
 
     def planned(requested: list[Host]) -> Plan:
-        stands = {each.name: add_master.standing(each, known, voters, backends) for each in requested}
+        stands = {each.name: add_master.master_state(each, known, voters, backends) for each in requested}
         return add_master.plan(known, there, requested, stands, voters=voters, allow_even=case.get("allow_even", False))
 
     _holds(case, planned)

@@ -15,7 +15,7 @@ import scaler
 from scaler import drivers, steps
 from scaler.cli.main import app
 from scaler.cloud import providers
-from scaler.discovery import found
+from scaler.discovery import find_modules
 from scaler.drivers.installer import INSTALLERS
 from scaler.errors import ScalerError
 from scaler.steps.context import Irreversible
@@ -47,7 +47,7 @@ def _commands(command: Any, path: str) -> Iterator[tuple[str, Any]]:
 COMMANDS = dict(_commands(typer.main.get_command(app), "scaler"))
 
 
-PREFLIGHT = {check.name for checks in found("scaler.preflight", "CHECKS").values() for check in checks}
+PREFLIGHT = {check.name for checks in find_modules("scaler.preflight", "CHECKS").values() for check in checks}
 VERIFICATION = {check.name for check in verification.checks(full=True)}
 
 
@@ -129,12 +129,12 @@ def test_no_check_is_explained_that_does_not_exist() -> None:
     assert headings == PREFLIGHT | VERIFICATION
 
 
-@pytest.mark.parametrize("name", sorted(found("scaler.drivers.cni", "DRIVER")))
+@pytest.mark.parametrize("name", sorted(find_modules("scaler.drivers.cni", "DRIVER")))
 def test_every_cni_driver_has_its_heading(name: str) -> None:
     assert f"`{name}`" in _sections("cni.md")
 
 
-@pytest.mark.parametrize("name", sorted(found("scaler.drivers.lb", "DRIVER")))
+@pytest.mark.parametrize("name", sorted(find_modules("scaler.drivers.lb", "DRIVER")))
 def test_every_load_balancer_driver_has_its_heading(name: str) -> None:
     assert f"`{name.replace('_', '-')}`" in _sections("load-balancers.md")
 

@@ -8,20 +8,20 @@ from scaler.app import addresses
 from scaler.app.control_plane import addition
 from scaler.errors import InputError, PreflightError
 from scaler.plan import membership as rows
-from scaler.plan.membership import Kind
+from scaler.plan.membership import RowKind
 from scaler.plan.recipes import add_etcd, add_master, repair
 from scaler.plan.refused import must_be_possible
 from scaler.steps.control_plane import membership
 from scaler.steps.control_plane.api_servers import why_not_ready
 from scaler.steps.etcd import health as etcd_health
-from scaler.steps.load_balancers.backends import backends_of
+from scaler.steps.load_balancers.backends import read_backends
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator, Sequence
 
     from scaler.app.session import Session
     from scaler.model.inventory import Host
-    from scaler.plan.membership import Row
+    from scaler.plan.membership import MembershipRow
     from scaler.plan.plan import Plan
     from scaler.steps.base import StepContext
 
@@ -33,7 +33,7 @@ def _are_members(hosts: Sequence[Host], group: Sequence[Host]) -> bool:
 
 def plan_repair(session: Session, change: str, hosts: Sequence[Host], progress: Callable[[str], None]) -> Plan:
     """Read every load balancer and API server, and return the plan for those that differ; nothing is changed."""
-    session.needs_local_files()
+    session.require_local_files()
     cluster = session.cluster
     must_be_possible(cluster, change)
     addresses.must_be_known(addresses.control_plane(cluster))
@@ -47,10 +47,10 @@ def plan_repair(session: Session, change: str, hosts: Sequence[Host], progress: 
         addition.check_membership(table.model_copy(update={"rows": others}), cluster, ())
         lists = [
             *_read_backends(context, down),
-            *(row for row in table.rows if row.kind is Kind.ETCD_LIST and row.hosts),
+            *(row for row in table.rows if row.kind is RowKind.ETCD_LIST and row.hosts),
         ]
     wrong = [row for row in lists if repair.difference(row, cluster)]
-    if broken := sorted(down.keys() - {row.owner for row in wrong if row.kind is Kind.ETCD_LIST}):
+    if broken := sorted(down.keys() - {row.owner for row in wrong if row.kind is RowKind.ETCD_LIST}):
         raise PreflightError(
             "\n".join(f"the API server of {name} is not available: {down[name]}" for name in broken),
             hint="see why: journalctl -u kube-apiserver there; nothing was changed",
@@ -62,11 +62,11 @@ def plan_repair(session: Session, change: str, hosts: Sequence[Host], progress: 
     return session.with_balancer_files(plan)
 
 
-def _read_backends(context: StepContext, down: Collection[str]) -> Iterator[Row]:
+def _read_backends(context: StepContext, down: Collection[str]) -> Iterator[MembershipRow]:
     """Yield the backends of each load balancer, without the masters that are ready but get no connections."""
     names = {host.address: host.name for host in context.cluster.hosts().values()}
     masters = {host.name for host in context.cluster.masters}
-    for balancer, backends in backends_of(context).items():
+    for balancer, backends in read_backends(context).items():
         up = {names.get(backend.address, backend.address): backend.up for backend in backends}
         if unknown := [name for name in up if up[name] and name not in masters]:
             raise PreflightError(
@@ -94,8 +94,8 @@ def plan_new_masters(
     """Return the plan that adds ``hosts``, as if the ``lost`` masters, which the session lacks, were removed."""
     snapshot = addition.inspect(session, hosts, becomes="masters", progress=progress, lost=lost)
     away = {host.name for host in lost}
-    voters, backends = snapshot.table.hosts_of(Kind.VOTERS) - away, snapshot.table.hosts_of(Kind.BACKENDS) - away
-    states = {host.name: add_master.standing(host, session.cluster, voters, backends) for host in hosts}
+    voters, backends = snapshot.table.hosts_of(RowKind.VOTERS) - away, snapshot.table.hosts_of(RowKind.BACKENDS) - away
+    states = {host.name: add_master.master_state(host, session.cluster, voters, backends) for host in hosts}
     return add_master.plan(
         session.cluster,
         snapshot.state,
@@ -125,7 +125,7 @@ def plan_members(session: Session, hosts: Sequence[Host], *, allow_even: bool, p
     if _are_members(hosts, cluster.etcd):
         return plan_repair(session, "add-etcd", hosts, progress)
     snapshot = addition.inspect(session, hosts, becomes="etcd", progress=progress)
-    voters = snapshot.table.hosts_of(Kind.VOTERS)
+    voters = snapshot.table.hosts_of(RowKind.VOTERS)
     plan = add_etcd.plan(
         cluster, hosts, voters=voters, allow_even=allow_even, warnings=snapshot.warnings, build=snapshot.build
     )

@@ -7,14 +7,14 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app import addresses, networks, preflight
 from scaler.app.control_plane import parity
-from scaler.app.workers.add import versions_agree
+from scaler.app.workers.add import check_version_skew
 from scaler.errors import GuardError, PreflightError, StepError
 from scaler.gateways import kube
 from scaler.gateways.kube import kubeconfig
 from scaler.gateways.parallel import Threads
 from scaler.model import versions
 from scaler.plan import etcd_versions
-from scaler.plan.membership import Kind
+from scaler.plan.membership import RowKind
 from scaler.plan.recipes.add_master import MasterBuild
 from scaler.plan.refused import must_be_possible
 from scaler.steps.control_plane import membership
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from scaler.model.etcd import EtcdState
     from scaler.model.inventory import Cluster, Host
     from scaler.model.state import ClusterState
-    from scaler.plan.membership import Table
+    from scaler.plan.membership import MembershipTable
     from scaler.plan.plan import ExistingNodes
 
 
@@ -39,7 +39,7 @@ class ClusterSnapshot(NamedTuple):
     """Hold the state of a cluster that passed all checks; ``table`` is its control-plane membership."""
 
     state: ClusterState
-    table: Table
+    table: MembershipTable
     warnings: tuple[str, ...]
     existing: ExistingNodes
     build: MasterBuild
@@ -58,7 +58,7 @@ def inspect(
     Raises InputError, GuardError, PreflightError or IntegrityError if the change is not possible. ``lost`` are
     permanently lost hosts, in no group of the session's cluster, that are removed before a host is added.
     """
-    session.needs_local_files()
+    session.require_local_files()
     cluster = session.cluster
     must_be_possible(cluster, _COMMANDS[becomes])
     addresses.must_be_known([*hosts, *lost, *addresses.control_plane(cluster)])
@@ -82,8 +82,8 @@ def inspect(
         binaries.result()
     if lost:
         _others_must_be_healthy(etcd_state, going or [])
-    session.steady_at = session.clock.monotonic()
-    if difference := etcd_health.same_data(session.etcd, etcd_state):
+    session.stable_at = session.clock.monotonic()
+    if difference := etcd_health.data_difference(session.etcd, etcd_state):
         raise GuardError(difference, hint="find the inconsistent member first; nothing was changed")
     wrong = [s.version for s in etcd_state.status.values() if s.version.split(".")[:2] != _minor(cluster)]
     if wrong:
@@ -92,8 +92,8 @@ def inspect(
             hint="a new member has the minor of the others; correct etcd_version",
         )
     settings = cluster.settings
-    old = etcd_versions.beside(settings.etcd_version, settings.kubernetes_version)
-    return snapshot._replace(warnings=(*snapshot.warnings, *etcd_versions.traps(settings.etcd_version), *old))
+    old = etcd_versions.check_kubernetes(settings.etcd_version, settings.kubernetes_version)
+    return snapshot._replace(warnings=(*snapshot.warnings, *etcd_versions.known_issues(settings.etcd_version), *old))
 
 
 def _others_must_be_healthy(state: EtcdState, going: Collection[str]) -> None:
@@ -123,7 +123,7 @@ def _inspect_cluster(
     cluster = session.cluster
     state = kube.inspect(session.kube)
     if becomes == "masters":
-        versions_agree(cluster, state)
+        check_version_skew(cluster, state)
         if versions.minor(cluster.settings.kubernetes_version) != versions.minor(state.server_version):
             raise PreflightError(
                 f"the inventory's kubernetes_version {cluster.settings.kubernetes_version} is not the masters' "
@@ -161,8 +161,8 @@ def _inspect_cluster(
             leftovers=build.leftovers,
         )
     # On a host that already is a voting member or a backend, the components are expected to run.
-    runs = table.hosts_of(Kind.VOTERS) | table.hosts_of(Kind.BACKENDS)
-    findings = [f for f in findings if not (f.host in runs and f.check in preflight.RUNNING)]
+    runs = table.hosts_of(RowKind.VOTERS) | table.hosts_of(RowKind.BACKENDS)
+    findings = [f for f in findings if not (f.host in runs and f.check in preflight.IGNORED_ON_RUNNING_HOSTS)]
     warnings += [*build.warnings, *network.warnings, *preflight.must_pass(findings), *running.check(addition)]
     return ClusterSnapshot(state, table, tuple(warnings), network.existing_nodes, build)
 
@@ -176,7 +176,9 @@ def as_preflight_error() -> Iterator[None]:
         raise PreflightError(e.message, hint=f"{e.hint or 'repair it first'}; nothing was changed") from e
 
 
-def check_membership(table: Table, cluster: Cluster, new: Collection[str], leaving: Collection[str] = ()) -> list[str]:
+def check_membership(
+    table: MembershipTable, cluster: Cluster, new: Collection[str], leaving: Collection[str] = ()
+) -> list[str]:
     """Raise PreflightError if control-plane membership is inconsistent, apart from the hosts of this command.
 
     Returns a warning for each difference that this run will correct.
@@ -190,7 +192,7 @@ def check_membership(table: Table, cluster: Cluster, new: Collection[str], leavi
             continue
         if foreign:
             problems.append(f"{row.title}: {', '.join(foreign)} is not in the inventory")
-        if lacking and row.kind in {Kind.BACKENDS, Kind.ETCD_LIST}:
+        if lacking and row.kind in {RowKind.BACKENDS, RowKind.ETCD_LIST}:
             warnings.append(f"{row.title}: {', '.join(lacking)} is missing; this run adds it")
         elif lacking:
             problems.append(f"{row.title}: {', '.join(lacking)} is missing")

@@ -44,7 +44,7 @@ def _connected_nodes(cluster: Cluster, seen: Iterable[tuple[Host, Running]]) -> 
     return [host for host in nodes.values() if host.address in clients]
 
 
-def found(session: Session, seen: Mapping[str, Running], *, seconds: float) -> list[ApiClient]:
+def find_clients(session: Session, seen: Mapping[str, Running], *, seconds: float) -> list[ApiClient]:
     """Return the clients that depend on one master, on the hosts in ``seen`` and up to LIMIT other connected nodes."""
     cluster = session.cluster
     nodes = _connected_nodes(
@@ -73,7 +73,7 @@ def may_leave(
         seen=dict(masters),
         other_addresses={name: _addresses(session, cluster.hosts()[name]) for name in masters},
         endpoint_addresses=endpoint.addresses_of(cluster.settings.api_host),
-        balancers={each.name for each in lb.of(cluster.settings.loadbalancer).balancers(cluster) if each.host},
+        balancers={each.name for each in lb.driver_for(cluster.settings.loadbalancer).balancers(cluster) if each.host},
     )
     needed = {host.name for host in (*cluster.masters, *cluster.etcd, *cluster.loadbalancers)} | departure.connected()
     if dead or not all(each.api_port for each in masters.values()):

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
     from scaler.app.session import Session
     from scaler.model.inventory import Host
-    from scaler.preflight.parity.compare import Difference
+    from scaler.preflight.parity.compare import SettingDifference
     from scaler.preflight.parity.setups import Setup
 
 
@@ -38,14 +38,14 @@ class RunningHosts:
                 "\n".join(f"{name}: no API server runs there" for name in down),
                 hint=f"start it there (systemctl start {APISERVER}), or remove that master; nothing was changed",
             )
-        self._known = [*self._setups, *(setups.Setup(host, setups.Found()) for host in lost)]
+        self._known = [*self._setups, *(setups.Setup(host, setups.ControlPlaneSettings()) for host in lost)]
         self._comparison = Comparison(self._known, cluster.settings.control_plane_may_differ)
-        self._quotas = etcd_health.quotas(session.etcd) if with_etcd else {}
+        self._quotas = etcd_health.read_quotas(session.etcd) if with_etcd else {}
 
     def addition_of(self, new: Sequence[Host]) -> Addition:
         """Return the ``new`` hosts with what they need from all running ones."""
         first, names = self._setups[0], self._comparison.shared_names()
-        quota = etcd_health.largest(self._quotas.values())
+        quota = etcd_health.largest_quota(self._quotas.values())
         return Addition(
             hosts=new,
             group=self._group,
@@ -95,7 +95,7 @@ class RunningHosts:
         return [*lines, *self._name_warnings(), *self._quota_warnings(new)] if new else lines
 
     def _intended(
-        self, key: tuple[str, str], differing: dict[tuple[str, str], list[Difference]], new: Sequence[Setup]
+        self, key: tuple[str, str], differing: dict[tuple[str, str], list[SettingDifference]], new: Sequence[Setup]
     ) -> Setup:
         """Return the host whose setting is most likely the intended one: set at all, by hand, and last."""
         by_roles = [each for each in new if each.from_variables]
@@ -125,10 +125,10 @@ class RunningHosts:
     def _quota_warnings(self, new: Sequence[Host]) -> Iterator[str]:
         """Yield a warning if the members have different quotas; raises PreflightError if a new one would have less."""
         quotas, cluster = dict(self._quotas), self._session.cluster
-        largest = etcd_health.largest(quotas.values())
+        largest = etcd_health.largest_quota(quotas.values())
         for host in new if quotas else ():
             own = quotas[host.name] = self._session.installer.masters.configured_quota(cluster, host) or largest
-            if etcd_health.largest([own, largest]) != own:
+            if etcd_health.largest_quota([own, largest]) != own:
                 raise PreflightError(
                     f"etcd {compare.QUOTA}: the running members have {largest}, {host.name} would get {own}",
                     hint="remove quota-backend-bytes from etcd_config: a new member then gets the running members' "

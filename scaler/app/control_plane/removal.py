@@ -8,7 +8,13 @@ from typing import TYPE_CHECKING
 from scaler import assets
 from scaler.app import addresses, networks
 from scaler.app.control_plane import addition, api_clients, endpoint
-from scaler.app.leaving_hosts import explained, must_be_lost, must_be_same, must_have_old_addresses, while_running
+from scaler.app.leaving_hosts import (
+    must_be_lost,
+    must_be_same,
+    must_have_old_addresses,
+    running_host_hint,
+    with_host_hints,
+)
 from scaler.app.status import etcd as status_etcd
 from scaler.engine import unknown_names
 from scaler.engine.pod_evictions import check_drain
@@ -32,7 +38,7 @@ if TYPE_CHECKING:
     from scaler.model.etcd import EtcdState
     from scaler.model.inventory import Cluster, Host
     from scaler.model.state import ClusterState
-    from scaler.plan.membership import Table
+    from scaler.plan.membership import MembershipTable
     from scaler.plan.plan import Drain
 
 # The API may not answer for a moment after a load balancer lost a master, or while a VIP moves.
@@ -62,7 +68,7 @@ def inspect(
     Raises InputError, GuardError or PreflightError if the removal is not possible. ``joining`` are hosts that are added
     to the group before any is removed.
     """
-    session.needs_local_files()
+    session.require_local_files()
     cluster = session.cluster
     must_be_possible(cluster, COMMANDS[group])
     addresses.must_be_known(addresses.control_plane(cluster))
@@ -74,7 +80,7 @@ def inspect(
     remaining = without(session, hosts) if dead else session
     progress(f"reading cluster {cluster.name}: etcd for {etcd_health.HOLD_SECONDS:g} s, masters, load balancers")
     etcd = _wait_for_etcd(remaining, () if joining else hosts, group)
-    session.steady_at = session.clock.monotonic()
+    session.stable_at = session.clock.monotonic()
     voting = frozenset(host.name for host in hosts if etcd.at(etcd_health.peer_url(host)))
     try:
         state = kube.inspect(remaining.kube)
@@ -84,7 +90,7 @@ def inspect(
         return _without_api(session, etcd, hosts, group)
     staying = [master for master in cluster.masters if master not in hosts]
     session.installer.masters.must_be_changeable(session.ssh, cluster.settings, staying)
-    with explained(session, state, () if dead else hosts, group=group):
+    with with_host_hints(session, state, () if dead else hosts, group=group):
         table = _read_membership(remaining, hosts, group, dead=dead)
     must_have_old_addresses(etcd, table, state, hosts)
     _must_be_absent(table, etcd, state, absent, group)
@@ -195,8 +201,11 @@ def _in_order(etcd: EtcdState, hosts: Sequence[Host], new: Sequence[Host], sessi
     """Return the hosts in the order of removal; raises GuardError with the quorum if one cannot be removed."""
     members = {host.name: etcd.at(etcd_health.peer_url(host)) for host in hosts}
     called = {member.called: name for name, member in members.items() if member}
-    every = [*etcd_health.seen(etcd, session.own_members()), *(quorum.Seen(host.name) for host in new)]
-    order, refusal = quorum.leaving(every, list(called))
+    every = [
+        *etcd_health.quorum_members(etcd, session.own_members()),
+        *(quorum.MemberHealth(host.name) for host in new),
+    ]
+    order, refusal = quorum.order_removals(every, list(called))
     if refusal:
         raise GuardError(f"not all of them can leave: {refusal}", hint="nothing was changed")
     rank = [called[name] for name in order]
@@ -208,18 +217,20 @@ def _members_must_be_lost(etcd: EtcdState, hosts: Sequence[Host]) -> None:
     for host in hosts:
         member = etcd.at(etcd_health.peer_url(host))
         if member and member.id in etcd.healthy:
-            hint = while_running(host, "etcd")
+            hint = running_host_hint(host, "etcd")
             raise PreflightError(f"{host.name} is not dead: its member of etcd is healthy", hint=hint)
 
 
-def _read_membership(session: Session, hosts: Sequence[Host], group: Group, *, dead: bool) -> Table:
+def _read_membership(session: Session, hosts: Sequence[Host], group: Group, *, dead: bool) -> MembershipTable:
     names = tuple(host.name for host in hosts) if dead else ()
     context = session.context_for_planning(COMMANDS[group], hosts, makes=group, dead=names)
     with addition.as_preflight_error():
         return membership.inspect(context, everywhere=False, configured=True)
 
 
-def _must_be_absent(table: Table, etcd: EtcdState, state: ClusterState, names: Sequence[str], group: Group) -> None:
+def _must_be_absent(
+    table: MembershipTable, etcd: EtcdState, state: ClusterState, names: Sequence[str], group: Group
+) -> None:
     """Raise PreflightError if the cluster still has a host that is not in the inventory's ``group``."""
     for name in names:
         found = next((f"{row.title} has it" for row in table.rows if name in row.hosts), "")

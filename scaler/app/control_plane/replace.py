@@ -54,7 +54,7 @@ def prepare(
     return session.with_balancer_files(replace_master.plan(cluster, removed, added))
 
 
-def again(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:
+def replan(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:
     """Inspect the cluster again, and return a plan for what an earlier run's ``plan`` has not completed."""
     drain, dead = plan.drain or Drain(), bool(plan.dead)
     # The plan may have fewer hosts by now: a finished one is in the inventory, or was removed from it.

@@ -13,7 +13,7 @@ from scaler.drivers import cni, lb
 from scaler.errors import InputError, ScalerError, all_mistakes
 from scaler.gateways import inventory
 from scaler.gateways.kube import kubeconfig, manifests
-from scaler.gateways.parallel import caught
+from scaler.gateways.parallel import catch_error
 from scaler.plan.endpoint import single_master_warnings
 
 if TYPE_CHECKING:
@@ -71,17 +71,19 @@ def inspect(name: str) -> inventory.Inspected:
     if found.cluster is None:
         return found
     settings = found.cluster.settings
-    return found._replace(mistakes=_errors([partial(cni.of, settings.cni), partial(lb.of, settings.loadbalancer)]))
+    return found._replace(
+        mistakes=_errors([partial(cni.driver_for, settings.cni), partial(lb.driver_for, settings.loadbalancer)])
+    )
 
 
 def _errors(checks: Iterable[Callable[[], object]]) -> tuple[ScalerError, ...]:
-    return tuple(result for result in map(caught, checks) if isinstance(result, ScalerError))
+    return tuple(result for result in map(catch_error, checks) if isinstance(result, ScalerError))
 
 
 def _checks(cluster: Cluster) -> Iterator[Callable[[], object]]:
     """Yield the checks of everything that the inventory names."""
     settings = cluster.settings
-    yield partial(digests.missing, cluster)
+    yield partial(digests.find_missing, cluster)
     if settings.admin_kubeconfig.exists():
         yield partial(kubeconfig.read, settings.admin_kubeconfig)
     for path in settings.network_manifests:
@@ -104,7 +106,7 @@ def _todo(cluster: Cluster) -> Iterator[Todo]:
             yield Todo(f"{host.name}: {host.unresolved}", "correct DNS, or set its node_ip")
     if unknown := trust.unknown(cluster):
         yield Todo(f"{settings.known_hosts} has no SSH key of {', '.join(unknown)}", f"scaler trust {option}")
-    if lacking := digests.missing(cluster).published:
+    if lacking := digests.find_missing(cluster).published:
         yield Todo(f"{settings.binaries_manifest} lacks {len(lacking)} digests", f"scaler inventory digests {option}")
     if not settings.admin_kubeconfig.exists():
         yield Todo(

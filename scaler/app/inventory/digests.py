@@ -53,7 +53,7 @@ class Added(NamedTuple):
         return serious[0] if serious else PartialError("\n".join(f"{k}: {e.message}" for k, e in self.failed.items()))
 
 
-def missing(cluster: Cluster) -> Missing:
+def find_missing(cluster: Cluster) -> Missing:
     """Return the binaries without a digest; nothing is downloaded."""
     path = cluster.settings.binaries_manifest
     known = read_manifest(path) if path.exists() else {}
@@ -100,7 +100,9 @@ def _fetch_digests(binaries: Sequence[Binary], progress: Callable[[str], None]) 
 
     urls = {binary.path: release.url(binary.version, binary.arch, binary.name) for binary in binaries}
     digests = {}
-    for path, digest in run_each(urls, lambda path: releases.published(urls[path], release), at_once=_AT_ONCE).items():
+    for path, digest in run_each(
+        urls, lambda path: releases.fetch_digest(urls[path], release), at_once=_AT_ONCE
+    ).items():
         if isinstance(digest, ScalerError):
             raise digest
         digests[path] = digest

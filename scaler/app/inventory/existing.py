@@ -49,7 +49,7 @@ class ApiReading(Value):
         return next((node for node in self.nodes if node.internal_ip == address), None)
 
 
-class Existing(NamedTuple):
+class ExistingCluster(NamedTuple):
     """An existing cluster: its hosts with their addresses, variables, and a kubeconfig without references to files."""
 
     masters: dict[str, str]
@@ -106,7 +106,7 @@ def parse_api(version: str, objects: Iterable[JsonObject]) -> ApiReading:
     )
 
 
-def read(path: Path) -> Existing:
+def read(path: Path) -> ExistingCluster:
     """Query the cluster of the kubeconfig ``path``; nothing is changed."""
     config = export(path, "default").document()
     client = Kube.connect(path, proxy_variables=True)
@@ -124,7 +124,7 @@ def read(path: Path) -> Existing:
     host = server.hostname or ""
     if not is_loopback(host):
         variables["api_endpoint"] = join_host_port(host, server.port or 443)
-    return Existing(
+    return ExistingCluster(
         masters, workers, {name: value for name, value in variables.items() if value}, yaml.safe_dump(config)
     )
 

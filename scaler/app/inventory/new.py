@@ -27,7 +27,7 @@ from scaler.plan.endpoint import single_master_warnings
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
 
-    from scaler.app.inventory.existing import Existing
+    from scaler.app.inventory.existing import ExistingCluster
     from scaler.model.inventory import Cluster
 
 # The first letters of hosts that are given without a name.
@@ -83,7 +83,7 @@ def of_new_cluster(
 def of_existing_cluster(
     given: Mapping[str, Mapping[str, str]],
     node_ips: Mapping[str, str],
-    known: Existing,
+    known: ExistingCluster,
     variables: Mapping[str, object],
 ) -> Draft:
     """Return the inventory of a running cluster; groups that are ``given`` replace those that the API reports."""

@@ -50,7 +50,7 @@ def _host(host: Host) -> dict[str, Any]:
     }
 
 
-def managed(cluster: CloudCluster) -> dict[str, Any]:
+def managed_variables(cluster: CloudCluster) -> dict[str, Any]:
     """Return the variables of a managed cluster."""
     variables = without_secrets(cluster.settings.model_dump(mode="json"))
     return {"cluster": cluster.name, "directory": str(cluster.directory), "variables": variables}

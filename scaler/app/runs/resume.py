@@ -22,19 +22,19 @@ if TYPE_CHECKING:
 
 # For each change in a journal: the function that plans what such a run has not completed.
 _REPLAN: dict[str, Callable[..., Plan]] = {
-    "init": init.again,
-    "add-node": add.again,
-    "remove-node": remove.again,
-    "prefetch": prefetch.again,
+    "init": init.replan,
+    "add-node": add.replan,
+    "remove-node": remove.replan,
+    "prefetch": prefetch.replan,
     "add-master": add_members.replan_masters,
     "add-etcd": add_members.replan_members,
     "remove-master": remove_members.replan_masters,
     "remove-etcd": remove_members.replan_members,
-    "replace-master": replace.again,
+    "replace-master": replace.replan,
 }
 
 
-def warning(cluster: str) -> str:
+def unfinished_warning(cluster: str) -> str:
     """Return the warning to show before a change if earlier runs are unfinished, else an empty string."""
     return "\n".join(
         f"run {run.run} ({' '.join([run.change, *run.hosts])}) is unfinished: {run.next}"
@@ -43,7 +43,7 @@ def warning(cluster: str) -> str:
     )
 
 
-def to_resume(all_runs: Sequence[Run], name: str) -> Run:
+def find_resumable(all_runs: Sequence[Run], name: str) -> Run:
     """Return the run called ``name``, or without a name the unfinished one; refuse a run that needs no resume."""
     if name:
         run = history.find(all_runs, name)
@@ -66,7 +66,7 @@ def to_resume(all_runs: Sequence[Run], name: str) -> Run:
     return run
 
 
-def resumed(session: Session, run: Run, all_runs: Sequence[Run], *, progress: Callable[[str], None]) -> Plan:
+def plan_resume(session: Session, run: Run, all_runs: Sequence[Run], *, progress: Callable[[str], None]) -> Plan:
     """Inspect the cluster, and return a plan for what ``run`` has not completed; nothing is changed.
 
     Hosts that a later run took over are left out. The journal is used only for the planned change: what is done already

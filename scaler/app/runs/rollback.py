@@ -13,7 +13,7 @@ from scaler.engine import history
 from scaler.engine.undo import commit_reason
 from scaler.errors import InputError, PreflightError, ScalerError
 from scaler.gateways.kube import nodes
-from scaler.plan.membership import Kind
+from scaler.plan.membership import RowKind
 from scaler.plan.plan import Plan
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
 from scaler.steps.control_plane import membership
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 RECEIPTS = tuple(f"/var/lib/scaler/{bundle}.json" for bundle in ("worker", "master", "etcd"))
 
 
-class Prepared(NamedTuple):
+class PreparedRollback(NamedTuple):
     """Describe a rollback of the run ``of``.
 
     ``begun`` are the steps to undo, by host; they are undone in reverse order. ``keeps`` are the hosts that are not
@@ -57,7 +57,9 @@ class Prepared(NamedTuple):
         return tuple(host for host in self.plan.hosts if host.name not in self.keeps)
 
 
-def prepare(session: Session, run: Run, all_runs: Sequence[Run], *, progress: Callable[[str], None]) -> Prepared:
+def prepare(
+    session: Session, run: Run, all_runs: Sequence[Run], *, progress: Callable[[str], None]
+) -> PreparedRollback:
     """Inspect the hosts that ``run`` changed, and return which of them can be rolled back; nothing is changed."""
     intended = run.must_be_understood()
     if not isinstance(intended, Plan):
@@ -102,10 +104,10 @@ def prepare(session: Session, run: Run, all_runs: Sequence[Run], *, progress: Ca
         dead=intended.dead,
         rolls_back=run.name,
     )
-    return Prepared(run, plan, {host.name: begun[host.name] for host in hosts}, keeps, before)
+    return PreparedRollback(run, plan, {host.name: begun[host.name] for host in hosts}, keeps, before)
 
 
-def roll_back(session: Session, prepared: Prepared, observers: Iterable[Observer]) -> Outcome:
+def roll_back(session: Session, prepared: PreparedRollback, observers: Iterable[Observer]) -> Outcome:
     """Roll back with a journal of its own; the steps are undone in the context of the run that started them."""
     context = _context_of(session, prepared.of, prepared.before)
     return session.roll_back(context, prepared.plan, prepared.begun, prepared.keeps, observers)
@@ -151,9 +153,9 @@ def _depended_on(context: StepContext) -> dict[str, str]:
     """Return the hosts that are voting members of etcd, or backends of a load balancer."""
     found: dict[str, str] = {}
     for row in membership.inspect(context, configured=True).rows:
-        if row.kind is Kind.VOTERS:
+        if row.kind is RowKind.VOTERS:
             found |= dict.fromkeys(row.hosts, "it is a voting member of etcd, which is never removed automatically")
-        elif row.kind is Kind.BACKENDS:
+        elif row.kind is RowKind.BACKENDS:
             found |= {name: found.get(name, f"it is a load balancer backend ({row.title})") for name in row.hosts}
     return found
 

@@ -18,12 +18,12 @@ from scaler.engine import history, lock
 from scaler.errors import PreflightError, ScalerError, UnreachableError
 from scaler.gateways import inventory
 from scaler.gateways.kube import kubeconfig, lease
-from scaler.gateways.parallel import caught, late, run_each
+from scaler.gateways.parallel import catch_error, run_each, timeout_error
 from scaler.model.state import MASTER_ROLES
-from scaler.model.status import BackendSeen, BalancerSeen, CertificateSeen, Status, Unknown
+from scaler.model.status import BackendSnapshot, BalancerSnapshot, CertificateSnapshot, Status, Unknown
 from scaler.pki import bundles
 from scaler.plan import membership
-from scaler.plan.membership import Kind
+from scaler.plan.membership import RowKind
 from scaler.steps.etcd.health import client_url
 
 if TYPE_CHECKING:
@@ -41,19 +41,19 @@ _SYSTEM = "DNS, workloads and the Lease of kube-system"
 
 def collect(session: Session) -> Status:
     """Query all sources, and return what is known after at most SECONDS."""
-    session.needs_local_files()
+    session.require_local_files()
     cluster, clock = session.cluster, session.clock
     queried, left = status_hosts.balancers(cluster)
     hosts = status_hosts.queried_hosts(cluster, queried)
     fronts = {balancer.host.name: balancer for balancer in queried if balancer.host is not None}
     snapshots = {name: HostSnapshot() for name in hosts}
-    api = ApiSnapshot(why=late(SECONDS).message)
+    api = ApiSnapshot(why=timeout_error(SECONDS).message)
     work: dict[str, Callable[[], Any]] = {"api": partial(status_api.inspect, session, api)}
     for name, host in hosts.items():
         work[f"host {name}"] = partial(status_hosts.inspect, session, host, fronts.get(name), snapshots[name])
     for master in cluster.masters:
         work[f"tls {master.name}"] = partial(session.certificate_at, master.address, 6443)
-    work |= {f"balancer {b.name}": partial(status_hosts.serving, session, b) for b in queried if b.host is None}
+    work |= {f"balancer {b.name}": partial(status_hosts.read_backends, session, b) for b in queried if b.host is None}
     end = clock.monotonic() + _CLIENTS_SECONDS
     results = run_each(work, lambda name: work[name](), seconds=SECONDS)
     if isinstance(failed := results["api"], ScalerError) and api.nodes is None:
@@ -62,7 +62,7 @@ def collect(session: Session) -> Status:
     seen = {
         name: snapshot.running for name, snapshot in snapshots.items() if not isinstance(snapshot.running, ScalerError)
     }
-    clients = api_clients.found(session, seen, seconds=max(0.0, end - clock.monotonic()))
+    clients = api_clients.find_clients(session, seen, seconds=max(0.0, end - clock.monotonic()))
     status = _combine(session, api, snapshots, results, queried, left)
     mismatch = installer.compare(cluster, status)
     return status.model_copy(update={"api_clients": tuple(clients), "installer": mismatch})
@@ -81,7 +81,7 @@ def error(status: Status, found: Sequence[Problem]) -> ScalerError | None:
     return None
 
 
-def changed(cluster: Cluster) -> bool:
+def has_changed(cluster: Cluster) -> bool:
     """Return whether the inventory has changed since it was read."""
     return inventory.digest(cluster.hosts_file) != cluster.hosts_digest
 
@@ -120,7 +120,7 @@ def _combine(
     nodes = api.nodes if not isinstance(api.nodes, ScalerError) else None
     system = api.system if not isinstance(api.system, ScalerError) else None
     failed = {
-        what: part or late(SECONDS)
+        what: part or timeout_error(SECONDS)
         for what, part in (("nodes", api.nodes), (_SYSTEM, api.system))
         if part is None or isinstance(part, ScalerError)
     }
@@ -131,7 +131,7 @@ def _combine(
     masters = []
     for master in cluster.masters:
         running = snapshots[master.name].running
-        seen = api.masters.get(master.name) or status_api.master_seen(master, late(SECONDS))
+        seen = api.masters.get(master.name) or status_api.master_seen(master, timeout_error(SECONDS))
         servers = None if isinstance(running, ScalerError) else running.etcd_servers
         masters.append(seen.model_copy(update={"etcd_servers": servers}))
     if isinstance(api.network, ScalerError):
@@ -177,18 +177,19 @@ def _unknown(what: str, error: ScalerError) -> Unknown:
 
 def _balancer(
     cluster: Cluster, balancer: Balancer, snapshots: Mapping[str, HostSnapshot], results: Mapping[str, Any]
-) -> BalancerSeen:
+) -> BalancerSnapshot:
     snapshot = snapshots.get(balancer.host.name) if balancer.host else None
     serving: tuple[Backend, ...] | ScalerError = snapshot.backends if snapshot else results[f"balancer {balancer.name}"]
     vip = snapshot.vip if snapshot and cluster.settings.vip else None
     held = None if isinstance(vip, ScalerError) else vip
     if isinstance(serving, ScalerError):
-        return BalancerSeen(name=balancer.name, why=serving.message, vip=held)
+        return BalancerSnapshot(name=balancer.name, why=serving.message, vip=held)
     names = {master.address: master.name for master in cluster.masters}
     seen = [
-        BackendSeen(name=names.get(b.address, b.address), up=b.up, told=b.told, no_answer=b.no_answer) for b in serving
+        BackendSnapshot(name=names.get(b.address, b.address), up=b.up, told=b.told, no_answer=b.no_answer)
+        for b in serving
     ]
-    return BalancerSeen(name=balancer.name, backends=tuple(seen), vip=held)
+    return BalancerSnapshot(name=balancer.name, backends=tuple(seen), vip=held)
 
 
 def _proxies(snapshots: Mapping[str, HostSnapshot]) -> dict[str, str]:
@@ -203,7 +204,7 @@ def _proxies(snapshots: Mapping[str, HostSnapshot]) -> dict[str, str]:
 
 def _certificates(
     cluster: Cluster, snapshots: Mapping[str, HostSnapshot], results: Mapping[str, Any]
-) -> tuple[tuple[CertificateSeen, ...], list[Unknown]]:
+) -> tuple[tuple[CertificateSnapshot, ...], list[Unknown]]:
     """Return the certificates, those that expire first at the head, and what could not be read."""
     pems: list[tuple[str, str, bytes]] = []
     unknown = []
@@ -221,11 +222,11 @@ def _certificates(
     here, unread = _own_certificates(cluster)
     found = []
     for host, what, pem in (*pems, *here):
-        certificate = caught(partial(x509.load_pem_x509_certificate, pem))
+        certificate = catch_error(partial(x509.load_pem_x509_certificate, pem))
         if isinstance(certificate, ScalerError):
             unread.append(_unknown(f"certificate of {host}: {what}", certificate))
         else:
-            found.append(CertificateSeen(host=host, what=what, ends=certificate.not_valid_after_utc))
+            found.append(CertificateSnapshot(host=host, what=what, ends=certificate.not_valid_after_utc))
     return tuple(sorted(set(found), key=lambda each: (each.ends, each.host, each.what))), [*unknown, *unread]
 
 
@@ -234,13 +235,13 @@ def _own_certificates(cluster: Cluster) -> tuple[list[tuple[str, str, bytes]], l
     settings = cluster.settings
     found, unknown = [], []
     for path in sorted(settings.pki_dir.glob("*.crt")):
-        read = caught(path.read_bytes)
+        read = catch_error(path.read_bytes)
         if isinstance(read, ScalerError):
             unknown.append(_unknown(f"certificate {path}", read))
         else:
             each = [bundles.as_pem(certificate) for certificate in bundles.certificates(read)]
             found += [("this machine", str(path), pem) for pem in each or [read]]
-    admin = caught(partial(kubeconfig.client_certificate, settings.admin_kubeconfig))
+    admin = catch_error(partial(kubeconfig.client_certificate, settings.admin_kubeconfig))
     if isinstance(admin, ScalerError):
         unknown.append(_unknown(f"certificate in {settings.admin_kubeconfig}", admin))
     elif admin:
@@ -248,24 +249,24 @@ def _own_certificates(cluster: Cluster) -> tuple[list[tuple[str, str, bytes]], l
     return found, unknown
 
 
-def _repairs(cluster: Cluster, table: membership.Table) -> dict[str, tuple[str, ...]]:
+def _repairs(cluster: Cluster, table: membership.MembershipTable) -> dict[str, tuple[str, ...]]:
     """Return the masters with which add-master repairs backends or --etcd-servers, by the difference."""
     found: dict[str, tuple[str, ...]] = {}
-    for row in (row for row in table.rows if row.kind in {Kind.BACKENDS, Kind.ETCD_LIST}):
+    for row in (row for row in table.rows if row.kind in {RowKind.BACKENDS, RowKind.ETCD_LIST}):
         first = next(other for other in table.rows if other.of_etcd is row.of_etcd)
         listed = {host.name for host in (cluster.etcd if row.of_etcd else cluster.masters)}
         if listed == set(first.hosts):
             masters = (row.owner,) if row.of_etcd else tuple(sorted(listed - set(row.hosts))) or first.hosts[:1]
-            found |= dict.fromkeys(membership.Table(rows=(first, row)).differences(), masters)
+            found |= dict.fromkeys(membership.MembershipTable(rows=(first, row)).differences(), masters)
     return found
 
 
 def _membership(
     cluster: Cluster,
     snapshots: Mapping[str, HostSnapshot],
-    balancers: Iterable[BalancerSeen],
+    balancers: Iterable[BalancerSnapshot],
     nodes: tuple[Any, ...] | None,
-) -> membership.Table:
+) -> membership.MembershipTable:
     """Return control-plane membership in the same table as a change has; leave out what could not be read."""
     members = (
         snapshot.members

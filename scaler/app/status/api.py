@@ -6,15 +6,15 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from scaler.drivers import cni
-from scaler.drivers.cni import Clients
+from scaler.drivers.cni import CniClients
 from scaler.errors import ScalerError, UnreachableError
 from scaler.gateways.kube import KubeError, NoAnswerError, SilentServerError, UnauthorizedError, resources
 from scaler.gateways.parallel import run_each
 from scaler.model.state import Csr, Node
-from scaler.model.status import DnsSeen, MasterSeen, NodeSeen, WorkloadSeen
+from scaler.model.status import DnsSnapshot, MasterSnapshot, NodeSnapshot, WorkloadSnapshot
 from scaler.pki.approval import Waiting, waiting
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
-from scaler.steps.host_identity import MARK
+from scaler.steps.host_identity import LEAVING_ANNOTATION
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -35,9 +35,9 @@ class ApiSnapshot:
     why: str = "no answer yet"
     unauthorized: UnauthorizedError | None = None
     told_by: str = ""
-    masters: dict[str, MasterSeen] = field(default_factory=dict)
+    masters: dict[str, MasterSnapshot] = field(default_factory=dict)
     version: str = ""
-    nodes: tuple[NodeSeen, ...] | ScalerError | None = None
+    nodes: tuple[NodeSnapshot, ...] | ScalerError | None = None
     system: list[dict[str, Any]] | ScalerError | None = None
     network: str | ScalerError | None = None
 
@@ -64,7 +64,9 @@ def inspect(session: Session, seen: ApiSnapshot) -> None:
         "nodes": lambda: kube.get(resources.NODES),
         "requests": lambda: kube.get(resources.CSRS),
         "system": lambda: kube.get(_SYSTEM, namespace="kube-system"),
-        "network": lambda: cni.of(cluster.settings.cni).read(Clients(cluster, kube, session.ssh, session.etcd)).way,
+        "network": lambda: (
+            cni.driver_for(cluster.settings.cni).read(CniClients(cluster, kube, session.ssh, session.etcd)).way
+        ),
     }
     read = run_each(reads, lambda name: reads[name](), seconds=2 * _REQUEST_SECONDS)
     seen.system, seen.network = read["system"], read["network"]
@@ -86,25 +88,25 @@ def _reason(error: ScalerError) -> str:
     return error.why if isinstance(error, SilentServerError) else error.message
 
 
-def master_seen(host: Host, result: str | ScalerError) -> MasterSeen:
+def master_seen(host: Host, result: str | ScalerError) -> MasterSnapshot:
     """Return a master with its version or its error; it is not ready only if it says so, or the connection fails."""
     if isinstance(result, str):
-        return MasterSeen(name=host.name, address=host.address, ready=True, version=result)
+        return MasterSnapshot(name=host.name, address=host.address, ready=True, version=result)
     refused = isinstance(result, KubeError | SilentServerError) and not isinstance(
         result, NoAnswerError | UnauthorizedError
     )
     no_answer = isinstance(result, UnreachableError) and not refused
-    return MasterSeen(
+    return MasterSnapshot(
         name=host.name, address=host.address, ready=False if refused else None, why=_reason(result), no_answer=no_answer
     )
 
 
-def _node(node: Node, host: Host | None, waits: Waiting) -> NodeSeen:
+def _node(node: Node, host: Host | None, waits: Waiting) -> NodeSnapshot:
     listed = host.address if host else ""
     internal = {each.address for each in node.status.addresses if each.type == "InternalIP"}
     # A host with only a DNS name has the address of its Node.
     agrees = host and internal and (host.by_dns or listed in internal)
-    return NodeSeen(
+    return NodeSnapshot(
         name=node.name,
         address=node.internal_ip,
         roles=tuple(sorted(node.roles)),
@@ -122,11 +124,11 @@ def _node(node: Node, host: Host | None, waits: Waiting) -> NodeSeen:
         deleting=node.metadata.deleted is not None,
         finalizers=node.metadata.finalizers,
         joining=node.metadata.annotations.get(RUN_ANNOTATION, ""),
-        leaving=node.metadata.annotations.get(MARK, ""),
+        leaving=node.metadata.annotations.get(LEAVING_ANNOTATION, ""),
     )
 
 
-def workloads(system: Sequence[dict[str, Any]]) -> tuple[WorkloadSeen, ...]:
+def workloads(system: Sequence[dict[str, Any]]) -> tuple[WorkloadSnapshot, ...]:
     """Return the Deployments and DaemonSets."""
     found = []
     for each in system:
@@ -137,11 +139,11 @@ def workloads(system: Sequence[dict[str, Any]]) -> tuple[WorkloadSeen, ...]:
             ready, wanted = status.get("numberReady", 0), status.get("desiredNumberScheduled", 0)
         else:
             continue
-        found.append(WorkloadSeen(kind=kind, name=each["metadata"]["name"], ready=ready, wanted=wanted))
+        found.append(WorkloadSnapshot(kind=kind, name=each["metadata"]["name"], ready=ready, wanted=wanted))
     return tuple(found)
 
 
-def dns(system: Sequence[dict[str, Any]], address: str) -> DnsSeen:
+def dns(system: Sequence[dict[str, Any]], address: str) -> DnsSnapshot:
     """Return the Service at ``address`` and how many addresses are ready behind it."""
     service = next(
         (s["metadata"]["name"] for s in system if s["kind"] == "Service" and s["spec"].get("clusterIP") == address), ""
@@ -153,4 +155,4 @@ def dns(system: Sequence[dict[str, Any]], address: str) -> DnsSeen:
         for subset in item.get("subsets") or ()
         for each in subset.get("addresses") or ()
     }
-    return DnsSeen(service=service, endpoints=len(behind))
+    return DnsSnapshot(service=service, endpoints=len(behind))

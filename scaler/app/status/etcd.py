@@ -9,8 +9,8 @@ from scaler.app.status import hosts as status_hosts
 from scaler.app.status.hosts import HostSnapshot
 from scaler.errors import ScalerError
 from scaler.gateways.parallel import run_each
-from scaler.model.etcd import Member, Status
-from scaler.model.status import EtcdSeen, MemberSeen, MemberState, Unknown
+from scaler.model.etcd import Member, MemberStatus
+from scaler.model.status import EtcdSnapshot, MemberSnapshot, MemberState, Unknown
 from scaler.steps.etcd.health import QUOTA_BYTES, client_url, peer_url
 
 if TYPE_CHECKING:
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 _ALARM = re.compile(r"memberID:(\d+)\s+alarm:(\w+)")
 
 
-def inspect(session: Session) -> EtcdSeen:
+def inspect(session: Session) -> EtcdSnapshot:
     """Query each member on its own host, in parallel, and return the state of etcd."""
     hosts = {host.name: host for host in session.cluster.etcd}
     snapshots = {name: HostSnapshot() for name in hosts}
@@ -34,10 +34,10 @@ def inspect(session: Session) -> EtcdSeen:
     return combine(session.cluster, snapshots)[0]
 
 
-def combine(cluster: Cluster, snapshots: Mapping[str, HostSnapshot]) -> tuple[EtcdSeen, list[Unknown]]:
+def combine(cluster: Cluster, snapshots: Mapping[str, HostSnapshot]) -> tuple[EtcdSnapshot, list[Unknown]]:
     """Return the state of etcd, and what is unknown; without a member list, the inventory's hosts are used instead."""
     listed, unknown = _listed(cluster, snapshots)
-    status = {h.name: own for h in cluster.etcd if isinstance(own := snapshots[h.name].member, Status)}
+    status = {h.name: own for h in cluster.etcd if isinstance(own := snapshots[h.name].member, MemberStatus)}
     newest = max((s.raft_index for s in status.values()), default=0)
     raised = {found for s in status.values() for error in s.errors for found in _ALARM.findall(error)}
     # A member that is cut off may still report itself, or no leader at all: only healthy members count.
@@ -50,7 +50,7 @@ def combine(cluster: Cluster, snapshots: Mapping[str, HostSnapshot]) -> tuple[Et
     seen = []
     for member, host in listed:
         alarms = tuple(sorted(alarm for owner, alarm in raised if int(owner) == member.id))
-        base = MemberSeen(
+        base = MemberSnapshot(
             name=host.name if host else member.called,
             id=member.hex if member.id else "",
             url=(*member.client_urls, *member.peer_urls, "")[0],
@@ -69,7 +69,7 @@ def combine(cluster: Cluster, snapshots: Mapping[str, HostSnapshot]) -> tuple[Et
                 unknown.append(
                     Unknown(what=f"etcd member {base.name}", why=seen[-1].why, next=_hint(snapshots[host.name]))
                 )
-    return EtcdSeen(members=tuple(seen), leader=next((m.name for m in seen if m.leader), "")), unknown
+    return EtcdSnapshot(members=tuple(seen), leader=next((m.name for m in seen if m.leader), "")), unknown
 
 
 def _listed(
@@ -91,7 +91,7 @@ def _listed(
                 name=host.name,
                 peer_urls=(peer_url(host),),
                 client_urls=(client_url(host),),
-                learner=isinstance(result := snapshots[host.name].member, Status) and result.learner,
+                learner=isinstance(result := snapshots[host.name].member, MemberStatus) and result.learner,
             ),
             host,
         )
@@ -108,8 +108,8 @@ def _hint(snapshot: HostSnapshot) -> str:
     return failed.hint if isinstance(failed, ScalerError) else ""
 
 
-def _id(status: Status | ScalerError) -> int:
-    return status.header.member_id if isinstance(status, Status) else 0
+def _id(status: MemberStatus | ScalerError) -> int:
+    return status.header.member_id if isinstance(status, MemberStatus) else 0
 
 
 def _own(snapshot: HostSnapshot, newest: int, *, learner: bool) -> dict[str, object]:

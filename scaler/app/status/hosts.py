@@ -11,10 +11,10 @@ from scaler.errors import ScalerError, UnreachableError
 from scaler.facts import running
 from scaler.gateways.etcd import LOCAL, EtcdError
 from scaler.gateways.kube import kubeconfig
-from scaler.gateways.parallel import caught, late
+from scaler.gateways.parallel import catch_error, timeout_error
 from scaler.gateways.ssh import LostError, https
 from scaler.gateways.ssh.addresses import interfaces
-from scaler.model.etcd import Member, Status
+from scaler.model.etcd import Member, MemberStatus
 from scaler.model.inventory import EtcdClient
 
 if TYPE_CHECKING:
@@ -35,12 +35,12 @@ T = TypeVar("T")
 class HostSnapshot:
     """Hold the responses of one host so far; each response that is still missing is an error."""
 
-    running: running.Running | ScalerError = field(default_factory=lambda: late(SECONDS))
-    member: Status | ScalerError = field(default_factory=lambda: late(SECONDS))
-    health: https.Answer | ScalerError = field(default_factory=lambda: late(SECONDS))
-    members: tuple[Member, ...] | ScalerError = field(default_factory=lambda: late(SECONDS))
-    backends: tuple[Backend, ...] | ScalerError = field(default_factory=lambda: late(SECONDS))
-    vip: bool | ScalerError = field(default_factory=lambda: late(SECONDS))
+    running: running.Running | ScalerError = field(default_factory=lambda: timeout_error(SECONDS))
+    member: MemberStatus | ScalerError = field(default_factory=lambda: timeout_error(SECONDS))
+    health: https.HttpResponse | ScalerError = field(default_factory=lambda: timeout_error(SECONDS))
+    members: tuple[Member, ...] | ScalerError = field(default_factory=lambda: timeout_error(SECONDS))
+    backends: tuple[Backend, ...] | ScalerError = field(default_factory=lambda: timeout_error(SECONDS))
+    vip: bool | ScalerError = field(default_factory=lambda: timeout_error(SECONDS))
 
     @property
     def away(self) -> str:
@@ -50,12 +50,12 @@ class HostSnapshot:
     @property
     def etcd_healthy(self) -> bool:
         """Return whether the host's member of etcd reports that it is healthy."""
-        return isinstance(self.health, https.Answer) and self.health.status == HTTPStatus.OK
+        return isinstance(self.health, https.HttpResponse) and self.health.status == HTTPStatus.OK
 
 
 def balancers(cluster: Cluster) -> tuple[list[Balancer], int]:
     """Return the load balancers to query, and how many others there are."""
-    driver = lb.of(cluster.settings.loadbalancer)
+    driver = lb.driver_for(cluster.settings.loadbalancer)
     every = list(driver.balancers(cluster))
     queried = every[:LOCAL_LIMIT] if driver.everywhere else every
     return queried, len(every) - len(queried)
@@ -80,11 +80,11 @@ def inspect(session: Session, host: Host, balancer: Balancer | None, seen: HostS
         return
     if balancer is not None:
         seen.backends = _read_twice(
-            lambda: serving(session, balancer),
+            lambda: read_backends(session, balancer),
             lambda first: isinstance(first, ScalerError) or not all(each.up for each in first),
         )
         if cluster.settings.vip:
-            seen.vip = caught(lambda: cluster.settings.vip in interfaces(ssh, host))
+            seen.vip = catch_error(lambda: cluster.settings.vip in interfaces(ssh, host))
     if has_etcd:
         etcd, listens = session.etcd_on(host), isinstance(seen.running, ScalerError) or seen.running.etcd_listens
         seen.member = _read_twice(
@@ -102,8 +102,8 @@ def inspect(session: Session, host: Host, balancer: Balancer | None, seen: HostS
 
 def _read_twice(read: Callable[[], T], doubtful: Callable[[T | ScalerError], bool]) -> T | ScalerError:
     """Return the result or the error of ``read``; repeat it once if that is ``doubtful``: the host may only be busy."""
-    first = caught(read)
-    return caught(read) if doubtful(first) else first
+    first = catch_error(read)
+    return catch_error(read) if doubtful(first) else first
 
 
 def _failed(result: object) -> bool:
@@ -117,13 +117,13 @@ def _health(cluster: Cluster, host: Host) -> https.Request:
     return https.Request(address=own.address(host), port=2379, path="/health", **files)
 
 
-def _status(by_id: dict[int, Status]) -> Status:
+def _status(by_id: dict[int, MemberStatus]) -> MemberStatus:
     for status in by_id.values():
         return status
     raise EtcdError("etcdctl returned no status of the member there")
 
 
-def serving(session: Session, balancer: Balancer) -> tuple[Backend, ...]:
+def read_backends(session: Session, balancer: Balancer) -> tuple[Backend, ...]:
     """Return the backends of the running load balancer."""
     cluster = session.cluster
 
@@ -131,4 +131,6 @@ def serving(session: Session, balancer: Balancer) -> tuple[Backend, ...]:
         raise ScalerError("a status changes nothing")
 
     ca = kubeconfig.read(cluster.settings.admin_kubeconfig).ca.decode()
-    return lb.of(cluster.settings.loadbalancer).serving(lb.Clients(cluster, session.ssh, play, ca), balancer)
+    return lb.driver_for(cluster.settings.loadbalancer).serving(
+        lb.BalancerClients(cluster, session.ssh, play, ca), balancer
+    )

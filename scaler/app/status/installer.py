@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
-from scaler.app.installer import opened
+from scaler.app.installer import read_tool_inventory
 from scaler.drivers import installer as installers
 from scaler.drivers.installer import inventory
 from scaler.drivers.installer.compare import differences, summary
@@ -20,11 +20,11 @@ if TYPE_CHECKING:
 
 def compare(cluster: Cluster, status: Status) -> InstallerMismatch | None:
     """Return how the installer's inventory differs from the cluster; None if it does not, or that is unknown."""
-    installer, path = installers.of(cluster), cluster.settings.installer_inventory
+    installer, path = installers.tool_of(cluster), cluster.settings.installer_inventory
     if installer is None or path is None or installers.is_shared(cluster, installer) or status.nodes is None:
         return None
     try:
-        file = opened(cluster, installer, path)
+        file = read_tool_inventory(cluster, installer, path)
     except InputError as e:
         return InstallerMismatch(
             message=f"installer_inventory: {e.message}", next=e.hint or "correct the file or the variable"

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Literal
 
-from scaler.app.workers.scale import of_pool
+from scaler.app.workers.scale import find_pool
 from scaler.gateways import kube
-from scaler.model.machine_pools import Machine, MachinePool, PoolStatus
+from scaler.model.machine_pools import MachinePool, PoolMachine, PoolStatus
 
 if TYPE_CHECKING:
     from scaler.app.session import Session
@@ -18,8 +18,8 @@ def inspect(session: Session) -> tuple[PoolStatus, ...]:
     cluster = session.cluster
     ready = {node.name: node.ready for node in kube.nodes(session.kube)}
 
-    def machine(host: Host, group: Literal["workers", "standby"]) -> Machine:
-        return Machine(name=host.name, group=group, failure_domain=host.failure_domain, ready=ready.get(host.name))
+    def machine(host: Host, group: Literal["workers", "standby"]) -> PoolMachine:
+        return PoolMachine(name=host.name, group=group, failure_domain=host.failure_domain, ready=ready.get(host.name))
 
     def status(name: str | None, pool: MachinePool) -> PoolStatus:
         working = [machine(host, "workers") for host in cluster.working() if host.pool == name]
@@ -40,5 +40,5 @@ def inspect(session: Session) -> tuple[PoolStatus, ...]:
 
 def find(session: Session, name: str) -> PoolStatus:
     """Return the pool called ``name``; raises InputError if the cluster has no such pool."""
-    of_pool(session.cluster, name)
+    find_pool(session.cluster, name)
     return next(pool for pool in inspect(session) if pool.name == name)

@@ -12,7 +12,7 @@ from scaler.gateways.kube import kubeconfig
 from scaler.gateways.parallel import Threads
 from scaler.model import logins, versions
 from scaler.plan.recipes import add_node
-from scaler.plan.recipes.add_node import HostState, NodeBuild
+from scaler.plan.recipes.add_node import NodeBuild, NodeState
 from scaler.plan.refused import must_be_possible
 from scaler.preflight import as_text
 from scaler.steps.workers import kept_marks
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 
 GROUPS = ("masters", "etcd", "loadbalancers", "workers", "standby")
-_JOINING = {HostState.NEW, HostState.UNFINISHED}
+_JOINING = {NodeState.NEW, NodeState.UNFINISHED}
 OWN_GROUP = {"worker": "workers", "master": "masters", "etcd member": "etcd"}
 
 
@@ -43,7 +43,7 @@ class CheckedPlan(NamedTuple):
 class Examination(NamedTuple):
     """Hold the state of each host, the preflight findings, the cluster's network, and how new nodes are built."""
 
-    host_states: Mapping[str, HostState]
+    host_states: Mapping[str, NodeState]
     findings: tuple[Finding, ...]
     existing: NetworkSnapshot = NetworkSnapshot()
     build: NodeBuild = add_node.TEMPLATES
@@ -53,7 +53,7 @@ def choose(
     cluster: Cluster, names: Sequence[str], new: Host | None = None, *, to_be: str = "worker"
 ) -> tuple[Host, ...]:
     """Return the hosts in ``names``, or the ``new`` host of the command line; refuse hosts with another role."""
-    chosen = [_resolve(cluster, logins.completed(cluster, new, OWN_GROUP[to_be]))] if new else []
+    chosen = [_resolve(cluster, logins.with_usual_login(cluster, new, OWN_GROUP[to_be]))] if new else []
     for name in names if new is None else ():
         if (host := cluster.host_named(name)) is None:
             candidates = ", ".join(host.name for host in cluster.standby) or "none"
@@ -122,16 +122,16 @@ def prepare(
 
     Raises PreflightError with all findings of all hosts, unless ``keep_going`` is set and some hosts pass preflight.
     """
-    session.needs_local_files()
+    session.require_local_files()
     cluster = session.cluster
     # A worker has the address of its Node, which the session has read since the hosts were chosen.
     members = {host.name: host for host in addresses.named_members(cluster)}
     hosts = [members.get(host.name, host) for host in hosts]
     progress(f"reading cluster {cluster.name}")
     state = kube.inspect(session.kube)
-    versions_agree(cluster, state)
+    check_version_skew(cluster, state)
     examined = examine(session, hosts, state, progress)
-    candidates = [host for host in hosts if examined.host_states[host.name] is not HostState.PRESENT]
+    candidates = [host for host in hosts if examined.host_states[host.name] is not NodeState.PRESENT]
     findings = examined.findings
     refused: dict[str, str] = {}
     for f in findings:
@@ -158,7 +158,7 @@ def plan_join(session: Session, state: ClusterState, hosts: Sequence[Host], exam
     return plan.model_copy(update={"marks": kept_marks.read(session.kube, joining)})
 
 
-def again(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:
+def replan(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:
     """Inspect the cluster again, and return a plan for what an earlier run's ``plan`` has not completed.
 
     Raises PreflightError if any host fails preflight.
@@ -171,8 +171,8 @@ def examine(
 ) -> Examination:
     """Verify the binaries, read the network, and probe the hosts that are not workers yet, all in parallel."""
     cluster, workers = session.cluster, session.installer.workers
-    states = {host.name: add_node.standing(host, cluster, state) for host in hosts}
-    candidates = [host for host in hosts if states[host.name] is not HostState.PRESENT]
+    states = {host.name: add_node.node_state(host, cluster, state) for host in hosts}
+    candidates = [host for host in hosts if states[host.name] is not NodeState.PRESENT]
     if not candidates:
         return Examination(states, ())
     joining = [host for host in candidates if states[host.name] in _JOINING]
@@ -197,12 +197,12 @@ def examine(
     if joining:
         workers.check_authentication(network.result().proxy.without_tokens)
     # A host that is a node already has a kubelet's files and ports.
-    relevant = [f for f in findings if states[f.host] in _JOINING or f.check not in preflight.RUNNING]
+    relevant = [f for f in findings if states[f.host] in _JOINING or f.check not in preflight.IGNORED_ON_RUNNING_HOSTS]
     relevant += preflight.system_findings(workers.refuse_hosts(session.ssh, joining))
     return Examination(states, tuple(relevant), network.result(), build.result())
 
 
-def versions_agree(cluster: Cluster, state: ClusterState) -> None:
+def check_version_skew(cluster: Cluster, state: ClusterState) -> None:
     """Raise PreflightError if the cluster's API servers do not support the version of the new kubelet."""
     wanted = cluster.settings.kubernetes_version
     if not versions.kubelet_may_join(wanted, state.server_version):

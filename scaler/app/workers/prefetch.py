@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.app.workers.scale import of_pool
+from scaler.app.workers.scale import find_pool
 from scaler.errors import InputError, PreflightError, ScalerError
 from scaler.gateways.ssh import host_script, on_each
 from scaler.plan.recipes import prefetch as recipe
@@ -26,7 +26,7 @@ class PrefetchPlan(NamedTuple):
 
 def choose(cluster: Cluster, names: Sequence[str], pool: str | None) -> tuple[Host, ...]:
     """Return the hosts in ``names``; if it is empty, all hosts on standby, or those of ``pool``."""
-    of_pool(cluster, pool)
+    find_pool(cluster, pool)
     if not names:
         waiting = cluster.waiting(pool)
         if not waiting:
@@ -74,6 +74,6 @@ def prepare(session: Session, hosts: Sequence[Host], *, progress: Callable[[str]
     return PrefetchPlan(recipe.plan(session.cluster, lacking, present=present, warnings=left_out), refused)
 
 
-def again(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:
+def replan(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:
     """Inspect the cluster again, and return a plan for what an earlier run's ``plan`` has not completed."""
     return prepare(session, plan.hosts, progress=progress).plan

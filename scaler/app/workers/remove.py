@@ -87,7 +87,7 @@ def prepare(  # noqa: PLR0913 - all but two are named
     return plan.model_copy(update={"to_standby": to_standby, "marks": marks})
 
 
-def again(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:
+def replan(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:
     """Inspect the cluster again, and return a plan for what an earlier run's ``plan`` has not completed."""
     at_once = max((len(spec.hosts) for spec in plan.steps if spec.step == "nodes_drained"), default=1)
     return prepare(

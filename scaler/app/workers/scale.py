@@ -11,10 +11,10 @@ from scaler.errors import InputError, PreflightError
 from scaler.gateways import kube
 from scaler.plan import standby
 from scaler.plan.node_choice import choose
-from scaler.plan.node_choice.choose import sized
+from scaler.plan.node_choice.choose import apply_choice
 from scaler.plan.plan import Drain, Plan
 from scaler.plan.recipes import add_node as recipe
-from scaler.plan.standby import Candidate, Sizing
+from scaler.plan.standby import Sizing, StandbyCandidate
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from scaler.model.state import ClusterState
 
 
-class How(NamedTuple):
+class WorkerScaleOptions(NamedTuple):
     """Hold the options of a scale command.
 
     ``partial`` accepts fewer new workers than requested, ``partial_shrink`` that fewer are removed. ``drain`` and
@@ -38,21 +38,23 @@ class How(NamedTuple):
     partial_shrink: bool = False
 
 
-def prepare(session: Session, pool: str | None, wanted: str, how: How, *, progress: Callable[[str], None]) -> Plan:
+def prepare(
+    session: Session, pool: str | None, wanted: str, how: WorkerScaleOptions, *, progress: Callable[[str], None]
+) -> Plan:
     """Inspect the workers of ``pool``, or all workers, and return the plan that scales them to ``wanted``.
 
     Nothing is changed. ``plan.sizing`` has the requested size, and how many workers are missing. Raises InputError,
     GuardError if the size is out of bounds, and PreflightError if too few hosts on standby pass preflight, unless
     ``how.partial`` is set.
     """
-    session.needs_local_files()
+    session.require_local_files()
     cluster = session.cluster
-    of_pool(cluster, pool)
+    find_pool(cluster, pool)
     progress(f"reading cluster {cluster.name}")
     state = kube.inspect(session.kube)
-    before = len(standby.present(cluster, state, pool))
-    size = standby.size_of(wanted, before, pool)
-    standby.may_have(cluster.settings.pools, pool, size, before)
+    before = len(standby.present_workers(cluster, state, pool))
+    size = standby.parse_size(wanted, before, pool)
+    standby.check_limits(cluster.settings.pools, pool, size, before)
     sizing = Sizing(pool=pool, before=before, wanted=size)
     if size > before:
         return _plan_growth(session, state, sizing, how, progress)
@@ -68,7 +70,7 @@ def prepare(session: Session, pool: str | None, wanted: str, how: How, *, progre
     )
 
 
-def of_pool(cluster: Cluster, pool: str | None) -> MachinePool | None:
+def find_pool(cluster: Cluster, pool: str | None) -> MachinePool | None:
     """Return the pool called ``pool``, or None without a name; raises InputError if the cluster has no such pool."""
     if pool is None:
         return None
@@ -83,7 +85,7 @@ def of_pool(cluster: Cluster, pool: str | None) -> MachinePool | None:
 
 def _examine_standby(
     session: Session, state: ClusterState, pool: str | None, progress: Callable[[str], None]
-) -> tuple[list[Candidate], add_node.Examination]:
+) -> tuple[list[StandbyCandidate], add_node.Examination]:
     """Run preflight in parallel on the hosts of ``pool`` on standby, and on its workers without a Node.
 
     Returns the hosts with their results, and all findings.
@@ -102,10 +104,10 @@ def _examine_standby(
                 filter(None, [refusals.get(finding.host), f"{finding.check}: {finding.message}"])
             )
     return [
-        Candidate(
+        StandbyCandidate(
             host,
             refusal=refusals.get(host.name, ""),
-            doubts=doubts[host.name],
+            warning_count=doubts[host.name],
             begun=host in unfinished or state.node(host.name) is not None,
         )
         for host in hosts
@@ -116,18 +118,18 @@ def _contradicting(cluster: Cluster, state: ClusterState, hosts: Iterable[Host])
     """Yield the hosts for which the inventory and the cluster contradict each other, with the reason."""
     for host in hosts:
         try:
-            recipe.standing(host, cluster, state)
+            recipe.node_state(host, cluster, state)
         except PreflightError as e:
             yield host.name, e.message
 
 
 def _plan_growth(
-    session: Session, state: ClusterState, sizing: Sizing, how: How, progress: Callable[[str], None]
+    session: Session, state: ClusterState, sizing: Sizing, how: WorkerScaleOptions, progress: Callable[[str], None]
 ) -> Plan:
     cluster, count = session.cluster, sizing.wanted - sizing.before
-    add_node.versions_agree(cluster, state)
+    add_node.check_version_skew(cluster, state)
     candidates, examined = _examine_standby(session, state, sizing.pool, progress)
-    workers = standby.present(cluster, state, sizing.pool)
+    workers = standby.present_workers(cluster, state, sizing.pool)
     chosen, passed_over = standby.pick(candidates, workers, cluster.settings.pools, count)
     names = [host.name for host in chosen]
     sizing = sizing.model_copy(update={"short": count - len(chosen), "passed_over": passed_over})
@@ -154,26 +156,28 @@ def _refuse(sizing: Sizing, names: list[str], count: int, *, partial: bool) -> N
     )
 
 
-def leavers(cluster: Cluster, state: ClusterState, pool: str | None) -> list[choose.Candidate]:
+def removal_candidates(cluster: Cluster, state: ClusterState, pool: str | None) -> list[choose.Candidate]:
     """Return the workers of ``pool``, or all, as candidates to leave."""
     # A host that is also an etcd member or a load balancer cannot go on standby.
     busy = {host.name: "it has another role in the inventory too" for host in (*cluster.etcd, *cluster.loadbalancers)}
     return [
         choose.Candidate(host.name, host.failure_domain, host.pool, stays=busy.get(host.name, ""))
-        for host in standby.present(cluster, state, pool)
+        for host in standby.present_workers(cluster, state, pool)
     ]
 
 
 def _plan_shrink(
-    session: Session, state: ClusterState, sizing: Sizing, how: How, progress: Callable[[str], None]
+    session: Session, state: ClusterState, sizing: Sizing, how: WorkerScaleOptions, progress: Callable[[str], None]
 ) -> Plan:
     cluster, drain = session.cluster, how.drain.model_copy(update={"respect_annotations": True})
     progress("reading the pods, to choose the workers that leave")
     minimums = {name: pool.min for name, pool in cluster.settings.pools.items()}
-    rules = choose.Rules(drain, minimums, cautious=how.partial_shrink)
+    rules = choose.ChoiceRules(drain, minimums, cautious=how.partial_shrink)
     workload = read_workload(session, state)
-    choice = choose.choose(workload, leavers(cluster, state, sizing.pool), sizing.before - sizing.wanted, rules)
-    sizing = sized(sizing, choice, partial=how.partial_shrink)
+    choice = choose.choose(
+        workload, removal_candidates(cluster, state, sizing.pool), sizing.before - sizing.wanted, rules
+    )
+    sizing = apply_choice(sizing, choice, partial=how.partial_shrink)
     plan = remove_node.prepare(
         session,
         list(choice.chosen),

@@ -50,7 +50,7 @@ class Call(NamedTuple):
 
 
 @contextmanager
-def listening(
+def listen(
     address: str, certificates: Certificates | None, service: object, count_call: Callable[[Call], None]
 ) -> Iterator[int]:
     """Answer calls at ``address`` until the end of the block, then finish those that are running; yield the port.

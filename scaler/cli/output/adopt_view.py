@@ -11,7 +11,7 @@ from scaler.cli.output.console import lines, out, paragraph
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from scaler.adopt.compare import Difference
+    from scaler.adopt.compare import InventoryDifference
     from scaler.adopt.model import Variable
     from scaler.adopt.service import Adopted
     from scaler.model.inventory import Cluster
@@ -69,12 +69,12 @@ def _rows(variable: Variable) -> Iterator[tuple[str, str, str]]:
         yield f"{variable.name}.{name}" if name else variable.name, str(value), variable.source
 
 
-def differences(cluster: Cluster, found: Sequence[Difference]) -> dict[str, Any]:
+def differences(cluster: Cluster, found: Sequence[InventoryDifference]) -> dict[str, Any]:
     """Return the differences for programs."""
     return {"inventory": str(cluster.directory), "differences": [each.model_dump(mode="json") for each in found]}
 
 
-def show_differences(cluster: Cluster, found: Sequence[Difference]) -> None:
+def show_differences(cluster: Cluster, found: Sequence[InventoryDifference]) -> None:
     """Print the differences for people."""
     if not found:
         typer.echo(f"{cluster.directory} has what the cluster has")

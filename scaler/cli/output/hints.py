@@ -29,7 +29,7 @@ _running: list[Context] = []
 
 
 @contextmanager
-def running(context: Context) -> Iterator[None]:
+def complete_for(context: Context) -> Iterator[None]:
     """Complete hints for the cluster of the command in ``context``."""
     _running.append(context)
     try:

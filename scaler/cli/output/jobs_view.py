@@ -16,19 +16,19 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
     from datetime import datetime
 
-    from scaler.jobs.history import Record
-    from scaler.jobs.install import Change
-    from scaler.jobs.model import Named
-    from scaler.jobs.service import Known
+    from scaler.jobs.history import JobRecord
+    from scaler.jobs.install import UnitChange
+    from scaler.jobs.model import NamedJob
+    from scaler.jobs.service import ClusterJobs
 
 _TIMES = 5
 # As many as fit on one line.
 _SHOWN = 3
 
 
-def row(known: Known, named: Named, now: datetime) -> dict[str, Any]:
+def row(known: ClusterJobs, named: NamedJob, now: datetime) -> dict[str, Any]:
     """Return one job of the list."""
-    due = service.following(known, named, now, 1) if named.job.enabled else []
+    due = service.next_times(known, named, now, 1) if named.job.enabled else []
     last = history.records(known.cluster, named.name)[-1:]
     return {
         "job": named.name,
@@ -42,14 +42,14 @@ def row(known: Known, named: Named, now: datetime) -> dict[str, Any]:
     }
 
 
-def command(known: Known, named: Named) -> str:
+def command(known: ClusterJobs, named: NamedJob) -> str:
     """Return the job's action as a command line."""
     return shlex.join(["scaler", *argv.command(named.job.action, known.given or known.cluster)[:-2]])
 
 
-def details(known: Known, named: Named, now: datetime) -> dict[str, Any]:
+def details(known: ClusterJobs, named: NamedJob, now: datetime) -> dict[str, Any]:
     """Return all details of one job, including the calendar expressions of its timer."""
-    due = service.following(known, named, now, _TIMES)
+    due = service.next_times(known, named, now, _TIMES)
     return {
         **row(known, named, now),
         "file": str(known.path),
@@ -60,12 +60,12 @@ def details(known: Known, named: Named, now: datetime) -> dict[str, Any]:
     }
 
 
-def data(record: Record) -> dict[str, Any]:
+def data(record: JobRecord) -> dict[str, Any]:
     """Return a record for programs."""
     return {**record.model_dump(mode="json"), "seconds": round(record.seconds, 3)}
 
 
-def show_list(known: Known, rows: Sequence[Mapping[str, Any]]) -> None:
+def show_list(known: ClusterJobs, rows: Sequence[Mapping[str, Any]]) -> None:
     """Print the jobs, a line each."""
     if not rows:
         out().print(f"no jobs in {known.path}")
@@ -122,7 +122,7 @@ def _failure(policy: Mapping[str, Any]) -> str:
     return again + {"leave": "the next run resumes it", "roll-back": "it is rolled back"}[policy["then"]]
 
 
-def show_record(record: Record) -> None:
+def show_record(record: JobRecord) -> None:
     """Print the result of a job's run, if it succeeded."""
     changed = [f"added {', '.join(record.added)}"] if record.added else []
     changed += [f"removed {', '.join(record.removed)}"] if record.removed else []
@@ -133,7 +133,7 @@ def show_record(record: Record) -> None:
         out().print(f"later: {each}", style="yellow")
 
 
-def show_next(chosen: Iterable[Named], due: Mapping[str, Sequence[datetime]]) -> None:
+def show_next(chosen: Iterable[NamedJob], due: Mapping[str, Sequence[datetime]]) -> None:
     """Print the next times, a line each."""
     lines = [("job", "time", "UTC")]
     for named in chosen:
@@ -143,7 +143,7 @@ def show_next(chosen: Iterable[Named], due: Mapping[str, Sequence[datetime]]) ->
     _table(lines)
 
 
-def show_history(cluster: str, found: Sequence[Record]) -> None:
+def show_history(cluster: str, found: Sequence[JobRecord]) -> None:
     """Print records, a line each, with the first line of the message."""
     if not found:
         out().print(f"no runs of jobs in {history.directory(cluster)}")
@@ -157,14 +157,14 @@ def show_history(cluster: str, found: Sequence[Record]) -> None:
     _table(lines)
 
 
-def unit_data(todo: Iterable[Change], *, plan: bool) -> dict[str, Any]:
+def unit_data(todo: Iterable[UnitChange], *, plan: bool) -> dict[str, Any]:
     """Return the changes of unit files, made or planned."""
     todo = list(todo)
     units = [{"path": str(each.path), "change": each.what, "diff": each.diff} for each in todo]
     return {"units": units, "changed": not plan and any(each.what not in {"keep", "in-use"} for each in todo)}
 
 
-def show_units(todo: Iterable[Change], *, plan: bool) -> None:
+def show_units(todo: Iterable[UnitChange], *, plan: bool) -> None:
     """Print the changes of unit files; with ``plan``, the planned changes and their diffs."""
     console = out()
     words = {

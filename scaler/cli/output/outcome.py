@@ -9,7 +9,7 @@ from rich.table import Table as RichTable
 
 from scaler.cli.output.console import out, paragraph
 from scaler.errors import PartialError, ScalerError, StepError
-from scaler.plan.membership import Table
+from scaler.plan.membership import MembershipTable
 
 if TYPE_CHECKING:
     from scaler.engine.run import Outcome
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 def data(plan: Plan, outcome: Outcome | None, refused: dict[str, str]) -> dict[str, Any]:
     """Return the outcome of a run for programs; ``outcome`` is None if no run was needed or requested."""
-    succeeded = outcome.made if outcome else ()
+    succeeded = outcome.succeeded if outcome else ()
     return {
         "plan": plan.to_json(),
         "run": outcome.run if outcome else None,
@@ -32,7 +32,7 @@ def data(plan: Plan, outcome: Outcome | None, refused: dict[str, str]) -> dict[s
         "measures": outcome.measures if outcome else {},
         "later": outcome.later if outcome else {},
         "warnings": list(outcome.warnings) if outcome else [],
-        "changed": bool(outcome and outcome.made),
+        "changed": bool(outcome and outcome.succeeded),
         "repaired": [name for name in succeeded if name in plan.present],
         **({"prefetched": list(succeeded)} if plan.change == "prefetch" else {}),
     }
@@ -46,7 +46,7 @@ def error(outcome: Outcome | None, refused: dict[str, str]) -> ScalerError | Non
     left = outcome.left if outcome else {}
     reasons = [f"{name}: {reason}" for name, reason in failed.items()]
     reasons += [f"{name}: left as it is: {reason}" for name, reason in left.items()]
-    succeeded, waiting = (outcome.made, outcome.waiting) if outcome else ((), ())
+    succeeded, waiting = (outcome.succeeded, outcome.waiting) if outcome else ((), ())
     reasons += [f"{name}: skipped: the run stopped earlier" for name in waiting]
     count = len(succeeded) + len(failed) + len(waiting)
     again = "fix the cause, then run the same command again: it finishes what is missing"
@@ -57,18 +57,18 @@ def error(outcome: Outcome | None, refused: dict[str, str]) -> ScalerError | Non
 
 def show(outcome: Outcome | None) -> None:
     """Print the hosts that succeeded, control-plane membership, warnings, and what is left for later."""
-    if outcome and outcome.made:
+    if outcome and outcome.succeeded:
         seconds = sum(outcome.seconds.values())
-        out().print(f"done: {', '.join(outcome.made)} ({seconds:.1f} s, run {outcome.run})")
+        out().print(f"done: {', '.join(outcome.succeeded)} ({seconds:.1f} s, run {outcome.run})")
     if outcome and "sets" in outcome.measures:
-        _show_membership(Table.model_validate(outcome.measures["sets"]))
+        _show_membership(MembershipTable.model_validate(outcome.measures["sets"]))
     for warning in outcome.warnings if outcome else ():
         paragraph(out(), f"warning: {warning}", "yellow")
     for name, why in (outcome.later if outcome else {}).items():
         paragraph(out(), f"later: {name}: {why}", "yellow")
 
 
-def _show_membership(table: Table) -> None:
+def _show_membership(table: MembershipTable) -> None:
     """Print control-plane membership; in a healthy cluster, all rows of the same kind are equal."""
     grid = RichTable("set", *table.hosts, box=SIMPLE, pad_edge=False)
     for row in table.rows:
@@ -105,15 +105,18 @@ def sizing_error(plan: Plan, outcome: Outcome | None) -> ScalerError | None:
 
 def with_shortfall(failure: ScalerError | None, sizing: Sizing | None, outcome: Outcome | None) -> ScalerError | None:
     """Return ``failure``, the error of the run, or PartialError if the run could not reach the requested size."""
-    if sizing is None or not sizing.short or outcome is None or not outcome.made:
+    if sizing is None or not sizing.short or outcome is None or not outcome.succeeded:
         return failure
     if sizing.wanted < sizing.before:
-        size = f"{sizing.display_name} has {sizing.before - len(outcome.made)} workers, {sizing.wanted} were requested"
+        left = sizing.before - len(outcome.succeeded)
+        size = f"{sizing.display_name} has {left} workers, {sizing.wanted} were requested"
         return PartialError(
             "\n".join([size, *sizing.staying, *([failure.message] if failure else [])]),
             hint="run the same command again once the nodes that stay can be drained",
         )
-    lines = [f"{sizing.display_name} has {sizing.before + len(outcome.made)} of the {sizing.wanted} requested workers"]
+    lines = [
+        f"{sizing.display_name} has {sizing.before + len(outcome.succeeded)} of the {sizing.wanted} requested workers"
+    ]
     lines += [f"{name}: passed over: {why}" for name, why in sizing.passed_over.items()]
     lines += [failure.message] if failure else []
     return PartialError("\n".join(lines), hint="put more hosts on standby, then run the same command again")

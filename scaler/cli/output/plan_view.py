@@ -16,7 +16,7 @@ from scaler.plan.pool_plan import PoolPlan
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-    from scaler.app.runs.rollback import Prepared
+    from scaler.app.runs.rollback import PreparedRollback
     from scaler.model.clouds import CloudCluster
     from scaler.plan.plan import AnyPlan, StepSpec
     from scaler.plan.standby import Sizing
@@ -125,7 +125,7 @@ def show(plan: AnyPlan, cluster: Cluster | CloudCluster, *, verbose: bool = Fals
     _print(_rollback(plan))
 
 
-def show_rollback(prepared: Prepared, cluster: Cluster, *, verbose: bool = False) -> None:
+def show_rollback(prepared: PreparedRollback, cluster: Cluster, *, verbose: bool = False) -> None:
     """Print what a rollback will undo, in order, and which hosts it will not change."""
     out().print(f"Plan: roll back run {prepared.of.name} on cluster {prepared.plan.cluster}", style="bold")
     _print(f"  also roll back run {run}, which this run continued" for run in prepared.earlier)
@@ -302,7 +302,7 @@ def _control_plane_changes(
 ) -> Iterator[tuple[Sequence[str], str]]:
     from scaler.drivers import lb
 
-    settings, driver = cluster.settings, lb.of(cluster.settings.loadbalancer)
+    settings, driver = cluster.settings, lb.driver_for(cluster.settings.loadbalancer)
     leaving = {host.name for host in plan.leaving(plan.hosts)}
     staying = [master.name for master in cluster.masters if master.name not in leaving]
     if "balancers_without" in hosts_of or ("balancers_updated" in hosts_of and not _adds_etcd(plan)):

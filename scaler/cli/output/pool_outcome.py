@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 def data(plan: PoolPlan, outcome: Outcome | None) -> dict[str, Any]:
     """Return the outcome of a run for programs; ``outcome`` is None if no run was needed or requested."""
     added, removed = _moved(plan, outcome)
-    acted = bool(outcome and outcome.made and any(s.step != "pool_nodes_verified" for s in plan.steps))
+    acted = bool(outcome and outcome.succeeded and any(s.step != "pool_nodes_verified" for s in plan.steps))
     return {
         "plan": plan.to_json(),
         "run": outcome.run if outcome else None,
@@ -52,7 +52,7 @@ def _moved(plan: PoolPlan, outcome: Outcome | None) -> tuple[list[str], list[str
     """Return the nodes that were added and removed: those that the plan names, or those that the cloud chose."""
     if outcome is None:
         return [], []
-    named = [host.name for host in plan.hosts if host.what != "pool" and host.name in outcome.made]
+    named = [host.name for host in plan.hosts if host.what != "pool" and host.name in outcome.succeeded]
     if plan.leaves:
         return [], named
     return named + list(outcome.measures.get("added", ())), list(outcome.measures.get("removed", ()))
@@ -69,7 +69,7 @@ def error(outcome: Outcome | None) -> ScalerError | None:
     if outcome is None or failure is None:
         return None
     causes = list({id(cause): cause for cause in outcome.causes.values()}.values())
-    if outcome.made or len(causes) != 1 or not isinstance(causes[0], CloudError | PartialError):
+    if outcome.succeeded or len(causes) != 1 or not isinstance(causes[0], CloudError | PartialError):
         return failure
     left = "".join(f"\n{name}: left as it is: {why}" for name, why in outcome.left.items())
     return _extend(causes[0], left, failure.hint)

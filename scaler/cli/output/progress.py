@@ -43,7 +43,7 @@ class ProgressPrinter:
         self._label: _Elapsed
         self._began: datetime | None = None
 
-    def hear(self, event: Event) -> None:
+    def on_event(self, event: Event) -> None:
         """Print one event."""
         if self._report.output is Output.jsonl:
             event = event.model_copy(update={"message": for_cluster(event.message)})

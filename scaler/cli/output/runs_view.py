@@ -13,7 +13,7 @@ from scaler.errors import PartialError, ScalerError, StepError
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from scaler.app.runs.rollback import Prepared
+    from scaler.app.runs.rollback import PreparedRollback
     from scaler.engine.history import History, Run
     from scaler.engine.prune import Pruning
     from scaler.engine.run import Outcome
@@ -29,7 +29,7 @@ def data(run: Run, known: History) -> dict[str, Any]:
         "status": run.status,
         "job": run.job,
         "seconds": round(run.seconds, 3),
-        "half_way": sorted(known.left_half_way(run)),
+        "half_way": sorted(known.incomplete_hosts(run)),
         "resumes": run.plan.resumes if run.plan else "",
         "rolls_back": run.plan.rolls_back if run.plan else "",
         "taken_over": known.changed_later(run),
@@ -138,16 +138,16 @@ def _count(pruning: Pruning) -> str:
     return "1 run" if len(pruning.delete) == 1 else f"{len(pruning.delete)} runs"
 
 
-def rollback_data(prepared: Prepared, outcome: Outcome | None) -> dict[str, Any]:
+def rollback_data(prepared: PreparedRollback, outcome: Outcome | None) -> dict[str, Any]:
     """Return the outcome of a rollback for programs; ``outcome`` is None if nothing was done."""
     return {
         "plan": prepared.plan.to_json(),
         "run": outcome.run if outcome else None,
         "rolls_back": prepared.of.name,
-        "taken_back": list(outcome.made) if outcome else [],
+        "taken_back": list(outcome.succeeded) if outcome else [],
         "left": dict(outcome.left if outcome else prepared.keeps),
         "waiting": [] if outcome else [host.name for host in prepared.rolled_back],
-        "changed": bool(outcome and outcome.made),
+        "changed": bool(outcome and outcome.succeeded),
     }
 
 
@@ -155,14 +155,14 @@ def rollback_error(outcome: Outcome | None) -> ScalerError | None:
     """Return the error that a rollback ends with; None if nothing of the run is left."""
     if outcome is None or not outcome.left:
         return None
-    count = len(outcome.made) + len(outcome.left)
+    count = len(outcome.succeeded) + len(outcome.left)
     reasons = "\n".join(f"{name}: left as it is: {why}" for name, why in outcome.left.items())
-    kind = PartialError if outcome.made else StepError
-    return kind(f"{len(outcome.made)} of {count} hosts were reset\n{reasons}", hint="see scaler runs list")
+    kind = PartialError if outcome.succeeded else StepError
+    return kind(f"{len(outcome.succeeded)} of {count} hosts were reset\n{reasons}", hint="see scaler runs list")
 
 
 def show_rolled_back(outcome: Outcome | None) -> None:
     """Print the hosts that were rolled back."""
     if outcome:
         console = out()
-        console.print(f"done: rolled back on {', '.join(outcome.made) or 'no host'} (run {outcome.run})")
+        console.print(f"done: rolled back on {', '.join(outcome.succeeded) or 'no host'} (run {outcome.run})")

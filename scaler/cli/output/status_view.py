@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
     from rich.console import Console, ConsoleOptions, RenderableType, RenderResult
 
-    from scaler.model.status import BalancerSeen, MasterSeen, MemberSeen, NodeSeen, Status
+    from scaler.model.status import BalancerSnapshot, MasterSnapshot, MemberSnapshot, NodeSnapshot, Status
     from scaler.plan.health import Problem
 
 GOOD, BAD, DOUBT = "green", "red", "yellow"
@@ -93,7 +93,7 @@ class _Grid:
         return Measurement.get(console, options.update(max_width=_WIDE), table).maximum <= options.max_width
 
 
-def _nodes(status: Status, nodes: tuple[NodeSeen, ...]) -> tuple[str, _Grid]:
+def _nodes(status: Status, nodes: tuple[NodeSnapshot, ...]) -> tuple[str, _Grid]:
     ready = sum(node.ready for node in nodes)
     table = _Grid("node", "state", "roles", "kubelet", "runtime", "pods", "age", optional=("pods", "runtime"))
     unhealthy = [node for node in nodes if not node.ready or node.cordoned]
@@ -138,7 +138,7 @@ def _count(states: Sequence[bool | None], what: str, neither: str = "unknown") -
     return f"{states.count(True)} of {len(states)} {what}" + (f", {unknown} {neither}" if unknown else "")
 
 
-def _master(master: MasterSeen, named: dict[str, str]) -> tuple[Text, str]:
+def _master(master: MasterSnapshot, named: dict[str, str]) -> tuple[Text, str]:
     state = {
         True: Text(f"ready {master.version}", GOOD),
         False: Text("not ready", BAD),
@@ -149,7 +149,7 @@ def _master(master: MasterSeen, named: dict[str, str]) -> tuple[Text, str]:
     return state, listed
 
 
-def _member(member: MemberSeen | None) -> tuple[Text | str, ...]:
+def _member(member: MemberSnapshot | None) -> tuple[Text | str, ...]:
     if member is None:
         return "", "", "", "", ""
     states = {True: Text("healthy", GOOD), False: Text("not healthy", BAD), None: Text("not known", DOUBT)}
@@ -173,7 +173,7 @@ def _balancers(status: Status) -> tuple[str, _Grid]:
     return "load balancers" + (f", VIP {status.vip}" if status.vip else ""), table
 
 
-def _backends(balancer: BalancerSeen) -> Text:
+def _backends(balancer: BalancerSnapshot) -> Text:
     if balancer.backends is None:
         return Text(f"not known: {balancer.why}", DOUBT)
     cell = Text()

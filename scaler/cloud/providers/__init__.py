@@ -173,7 +173,7 @@ def kinds() -> tuple[str, ...]:
     return tuple(sorted(module.name for module in pkgutil.iter_modules(__path__)))
 
 
-def of(kind: str) -> Driver:
+def driver_for(kind: str) -> Driver:
     """Return the driver of ``kind``; raises InputError where there is none, or its SDK is not installed."""
     if kind not in kinds():
         raise InputError(f"kind: there is no driver {kind!r}", hint=f"binary, or one of {', '.join(kinds())}")

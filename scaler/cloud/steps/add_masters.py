@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.cloud.steps.base import CloudContext
-    from scaler.plan.pool_plan import PoolPlan, Unit
+    from scaler.plan.pool_plan import PoolPlan, PoolUnit
     from scaler.steps.context import Failures
 
 
@@ -31,7 +31,7 @@ class CloudMastersAdded(Irreversible):
         del settings
         return [f"Request the new masters, and wait until {plan.wants.masters} masters run and their nodes are Ready."]
 
-    def apply(self, context: CloudContext, hosts: Sequence[Unit]) -> Failures:
+    def apply(self, context: CloudContext, hosts: Sequence[PoolUnit]) -> Failures:
         """Request the machines that are not masters yet; a request for a relative number is never repeated."""
         total = context.plan.wants.masters or 0
         existing = {each.id for each in context.cloud.masters()}

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.cloud.steps.base import CloudContext
-    from scaler.plan.pool_plan import PoolPlan, Unit
+    from scaler.plan.pool_plan import PoolPlan, PoolUnit
     from scaler.steps.context import Failures
 
 
@@ -28,7 +28,7 @@ class PoolCreated(Irreversible):
         del settings
         return [f"Create the pool with the settings of pool {plan.wants.pool} and {plan.wants.size} nodes."]
 
-    def apply(self, context: CloudContext, hosts: Sequence[Unit]) -> Failures:
+    def apply(self, context: CloudContext, hosts: Sequence[PoolUnit]) -> Failures:
         """Create the pool, unless one of that name exists; never repeat a request whose outcome is unknown."""
         wants, name = context.plan.wants, hosts[0].name
         spec = wants.spec
@@ -67,7 +67,7 @@ class PoolDeleted:
         del settings
         return [f"Delete the pool and terminate its {plan.wants.before} machines."]
 
-    def apply(self, context: CloudContext, hosts: Sequence[Unit]) -> Failures:
+    def apply(self, context: CloudContext, hosts: Sequence[PoolUnit]) -> Failures:
         """Delete the pool; a pool that no longer exists is not an error."""
         pool = context.cloud.pool(context.plan.wants.pool)
         if pool is None:
@@ -89,7 +89,7 @@ class PoolDeleted:
         base.wait_for_success(context, operation, what)
         return {}
 
-    def undo(self, context: CloudContext, host: Unit) -> None:
+    def undo(self, context: CloudContext, host: PoolUnit) -> None:
         """Allow the engine to uncordon the Node if the cloud refused the deletion.
 
         Raises StepError if the Node's machine is being terminated, or may be.
@@ -119,7 +119,7 @@ class PoolAutoscalingSet(Irreversible):
             return [f"Turn the autoscaler off. Set {limits} if the cloud has limits without an autoscaler."]
         return [f"Set {limits}. This cloud does not report whether an autoscaler resizes the pool."]
 
-    def apply(self, context: CloudContext, hosts: Sequence[Unit]) -> Failures:
+    def apply(self, context: CloudContext, hosts: Sequence[PoolUnit]) -> Failures:
         """Set min and max size and the autoscaler, unless they are set already."""
         del hosts
         wants = context.plan.wants

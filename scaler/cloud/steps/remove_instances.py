@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
     from scaler.cloud.steps.base import CloudContext
     from scaler.model.pools import Instance, Pool
-    from scaler.plan.pool_plan import PoolPlan, Unit
+    from scaler.plan.pool_plan import PoolPlan, PoolUnit
     from scaler.steps.context import Failures
 
 
@@ -34,7 +34,7 @@ class PoolInstancesRemoved:
         ]
         return [*machines, *(f"Pool {pool} then has {size} nodes." for pool, size in plan.wants.sizes.items())]
 
-    def apply(self, context: CloudContext, hosts: Sequence[Unit]) -> Failures:
+    def apply(self, context: CloudContext, hosts: Sequence[PoolUnit]) -> Failures:
         """Terminate the machines, pool by pool; a machine that no longer exists is not an error."""
         failures: Failures = {}
         machines = context.plan.wants.machines
@@ -47,7 +47,7 @@ class PoolInstancesRemoved:
         context.kube.delete(resources.NODES, [node.name for node in remaining if is_same(context.plan, node)])
         return failures
 
-    def undo(self, context: CloudContext, host: Unit) -> None:
+    def undo(self, context: CloudContext, host: PoolUnit) -> None:
         """Allow the engine to uncordon the Node if the cloud refused the termination.
 
         Raises StepError if the Node's machine is being terminated, or may be.

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
     from scaler.cloud.steps.base import CloudContext
     from scaler.model.pools import Operation, Pool
-    from scaler.plan.pool_plan import PoolPlan, Unit
+    from scaler.plan.pool_plan import PoolPlan, PoolUnit
     from scaler.steps.context import Failures
 
 
@@ -32,7 +32,7 @@ class PoolSized:
         lines = [f"Resize the pool from {wants.before} to {wants.size} nodes, and wait until the cloud is done."]
         return [*lines, "The cloud chooses which nodes it terminates."] if wants.provider_picks else lines
 
-    def apply(self, context: CloudContext, hosts: Sequence[Unit]) -> Failures:
+    def apply(self, context: CloudContext, hosts: Sequence[PoolUnit]) -> Failures:
         """Request the size, unless it is requested already; do not overwrite a target that someone else has changed."""
         del hosts
         wants, name = context.plan.wants, context.plan.hosts[0].name
@@ -47,7 +47,7 @@ class PoolSized:
             raise ConflictError(f"pool {name}: {size} nodes were requested, and then {pool.target} by someone else")
         return {}
 
-    def undo(self, context: CloudContext, host: Unit) -> None:
+    def undo(self, context: CloudContext, host: PoolUnit) -> None:
         """Lower the target to the number of nodes that have started, so that no more start and none is terminated.
 
         If none started, this is the size from before the change. A pool with the same number of nodes in each zone gets

@@ -10,7 +10,7 @@ from scaler.cloud.steps.remove_instances import REMOVE_INSTANCES
 from scaler.errors import PartialError, ScalerError, StepError
 from scaler.gateways import kube
 from scaler.gateways.kube import resources
-from scaler.steps.drain.drain_nodes import drained
+from scaler.steps.drain.drain_nodes import drain_in_parallel
 from scaler.steps.workers import smoke_tests
 
 if TYPE_CHECKING:
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from scaler.cloud.steps.base import CloudContext
     from scaler.model.clouds import ManagedCluster
     from scaler.model.state import Node
-    from scaler.plan.pool_plan import PoolPlan, Unit
+    from scaler.plan.pool_plan import PoolPlan, PoolUnit
     from scaler.steps.context import Failures
 
 
@@ -32,9 +32,9 @@ class PoolNodesVerified:
     def describe(self, plan: PoolPlan, settings: ManagedCluster) -> Sequence[str]:
         """Describe what the step will do."""
         which = "each node of the pool" if _tests_all(plan) else "each new node"
-        return [f"Test {which}.", smoke_tests.described(settings.verify_image, settings.verify_pods)]
+        return [f"Test {which}.", smoke_tests.describe_smoke_tests(settings.verify_image, settings.verify_pods)]
 
-    def apply(self, context: CloudContext, hosts: Sequence[Unit]) -> Failures:
+    def apply(self, context: CloudContext, hosts: Sequence[PoolUnit]) -> Failures:
         """Start one pod on each node, and some on other nodes of the cluster, and run all checks."""
         name = hosts[0].name
         old = context.plan.wants.verify.before if context.plan.wants.verify else ()
@@ -61,7 +61,7 @@ class PoolNodesVerified:
             hint=_hint(context.plan, list(failed)),
         )
 
-    def undo(self, context: CloudContext, host: Unit) -> None:
+    def undo(self, context: CloudContext, host: PoolUnit) -> None:
         """Drain and terminate exactly the new nodes that failed, and lower the pool's size with them."""
         smoke_tests.clean_up(context)
         if _tests_all(context.plan) or not context.failed_nodes:
@@ -75,7 +75,7 @@ class PoolNodesVerified:
         # The new nodes are schedulable, so other pods may run there.
         context.kube.cordon(names)
         # Do not wait until the pods run elsewhere: they may have been pending for these nodes, and are pending again.
-        not_drained = drained(context, names, replaced=False)
+        not_drained = drain_in_parallel(context, names, replaced=False)
         if not_drained:
             raise StepError("; ".join(f"{name}: {why}" for name, why in not_drained.items()))
         failures = REMOVE_INSTANCES.terminate(context, base.pool_of_plan(context), machines)
@@ -94,7 +94,7 @@ def _nodes_by_machine(context: CloudContext) -> dict[str, Node]:
     """Return the pool's Nodes by the ID of the machine that each runs on."""
     pool = base.pool_of_plan(context)
     running = [each for each in context.cloud.instances(pool) if each.state == "running"]
-    return nodes_of(running, kube.labelled(context.kube, pool.label, pool.value))
+    return nodes_of(running, kube.nodes_with_label(context.kube, pool.label, pool.value))
 
 
 def _hint(plan: PoolPlan, names: Sequence[str]) -> str:

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from scaler.cloud.steps.base import CloudContext
     from scaler.model.pools import Instance, Pool
     from scaler.model.state import Node
-    from scaler.plan.pool_plan import PoolPlan, Unit
+    from scaler.plan.pool_plan import PoolPlan, PoolUnit
     from scaler.steps.context import Failures
 
 
@@ -31,7 +31,7 @@ class PoolNodesReady(Irreversible):
         del settings
         return [f"Wait until {plan.wants.size} machines run and their nodes are Ready."]
 
-    def apply(self, context: CloudContext, hosts: Sequence[Unit]) -> Failures:
+    def apply(self, context: CloudContext, hosts: Sequence[PoolUnit]) -> Failures:
         """Poll until all nodes are Ready; if the cloud gives up on some machines, report which and why."""
         name, size = hosts[0].name, context.plan.wants.size or 0
         poller = _PoolPoller(context, base.pool_of_plan(context))
@@ -72,7 +72,7 @@ class _PoolPoller:
         context, size = self._context, self._context.plan.wants.size or 0
         self._pool = base.must_find(context, self._pool.id)
         self._instances = context.cloud.instances(self._pool)
-        self._nodes = kube.labelled(context.kube, self._pool.label, self._pool.value)
+        self._nodes = kube.nodes_with_label(context.kube, self._pool.label, self._pool.value)
         self._has_state = True
         running = self._in_state("running")
         self.ready = [each for each in running if any(node.ready and _runs_on(each, node) for node in self._nodes)]

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple, Protocol
 
-from scaler.discovery import found
+from scaler.discovery import find_modules
 from scaler.errors import InputError
 from scaler.gateways.etcd import Etcd
 from scaler.gateways.kube import Kube
@@ -22,7 +22,7 @@ PLUGINS = ("bridge", "host-local", "loopback", "portmap")
 
 
 @dataclass(frozen=True)
-class Clients:
+class CniClients:
     """What a driver may use for one cluster."""
 
     cluster: Cluster
@@ -38,7 +38,7 @@ class Lacking(NamedTuple):
     fatal: bool = True
 
 
-class Violation(NamedTuple):
+class NetworkViolation(NamedTuple):
     """A reason why a host fails preflight, and how to repair it; a ``warning`` does not refuse the host."""
 
     message: str
@@ -63,28 +63,30 @@ class Cni(Protocol):
     def brought_by_scaler(self, settings: Settings) -> bool:
         """Return whether scaler itself installs the network's daemons, so that a cluster's first node joins it too."""
 
-    def read(self, clients: Clients) -> Network:
+    def read(self, clients: CniClients) -> Network:
         """Return how the network is set up and what it needs of a host; raises PreflightError if it is missing."""
 
-    def examine(self, clients: Clients, network: Network) -> Network:
+    def examine(self, clients: CniClients, network: Network) -> Network:
         """Return ``network`` with what only preflight needs; this takes more requests, made once before nodes join."""
 
-    def violations(self, network: Network, host: Host, facts: HostFacts, nodes: Sequence[Node]) -> Iterator[Violation]:
+    def violations(
+        self, network: Network, host: Host, facts: HostFacts, nodes: Sequence[Node]
+    ) -> Iterator[NetworkViolation]:
         """Yield why this host fails preflight, beyond ``network.needs``, which are the same for all hosts."""
 
     def may_leave(self, network: Network, names: Sequence[str], nodes: Sequence[Node]) -> str:
         """Return why these nodes may not all be removed; empty if they may."""
 
-    def join(self, clients: Clients, hosts: Sequence[Host]) -> dict[str, str]:
+    def join(self, clients: CniClients, hosts: Sequence[Host]) -> dict[str, str]:
         """Create the objects that joining nodes need in the network's API; return the failures by host."""
 
-    def lacking(self, clients: Clients, hosts: Sequence[Host]) -> Mapping[str, Lacking]:
+    def lacking(self, clients: CniClients, hosts: Sequence[Host]) -> Mapping[str, Lacking]:
         """Return the hosts whose network is not ready, and why; a join waits for this, and is verified by it."""
 
-    def unjoin(self, clients: Clients, host: Host) -> None:
+    def unjoin(self, clients: CniClients, host: Host) -> None:
         """Delete what ``join`` created for ``host``."""
 
-    def leave(self, clients: Clients, hosts: Sequence[Host]) -> dict[str, str]:
+    def leave(self, clients: CniClients, hosts: Sequence[Host]) -> dict[str, str]:
         """Delete what the network keeps for removed nodes; return what the operator has to delete or check, by node."""
 
 
@@ -101,16 +103,18 @@ class Plain:
         del settings
         return False
 
-    def read(self, clients: Clients) -> Network:
+    def read(self, clients: CniClients) -> Network:
         """Return a network without any needs."""
         return Network(way=clients.cluster.settings.cni)
 
-    def examine(self, clients: Clients, network: Network) -> Network:
+    def examine(self, clients: CniClients, network: Network) -> Network:
         """Return ``network`` as it is: preflight needs no more."""
         del clients
         return network
 
-    def violations(self, network: Network, host: Host, facts: HostFacts, nodes: Sequence[Node]) -> Iterator[Violation]:
+    def violations(
+        self, network: Network, host: Host, facts: HostFacts, nodes: Sequence[Node]
+    ) -> Iterator[NetworkViolation]:
         """Yield nothing: no host fails preflight."""
         del network, host, facts, nodes
         yield from ()
@@ -120,28 +124,28 @@ class Plain:
         del network, names, nodes
         return ""
 
-    def join(self, clients: Clients, hosts: Sequence[Host]) -> dict[str, str]:
+    def join(self, clients: CniClients, hosts: Sequence[Host]) -> dict[str, str]:
         """Create nothing, and return no failures."""
         del clients, hosts
         return {}
 
-    def lacking(self, clients: Clients, hosts: Sequence[Host]) -> Mapping[str, Lacking]:
+    def lacking(self, clients: CniClients, hosts: Sequence[Host]) -> Mapping[str, Lacking]:
         """Return no hosts: the smoke tests of the join verify the network too."""
         del clients, hosts
         return {}
 
-    def unjoin(self, clients: Clients, host: Host) -> None:
+    def unjoin(self, clients: CniClients, host: Host) -> None:
         """Do nothing: ``join`` has created nothing."""
 
-    def leave(self, clients: Clients, hosts: Sequence[Host]) -> dict[str, str]:
+    def leave(self, clients: CniClients, hosts: Sequence[Host]) -> dict[str, str]:
         """Delete nothing: the network keeps nothing for a node."""
         del clients, hosts
         return {}
 
 
-def of(name: str) -> Cni:
+def driver_for(name: str) -> Cni:
     """Return the driver called ``name``; raises InputError where there is none."""
-    drivers: dict[str, Cni] = found(__name__, "DRIVER")
+    drivers: dict[str, Cni] = find_modules(__name__, "DRIVER")
     if name not in drivers:
         raise InputError(f"cni: there is no driver {name!r}", hint=f"one of {', '.join(drivers)}")
     return drivers[name]

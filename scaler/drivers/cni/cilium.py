@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Literal
 
-from scaler.drivers.cni import Clients, Cni, Lacking, Plain, daemonset
+from scaler.drivers.cni import Cni, CniClients, Lacking, Plain, daemonset
 from scaler.gateways.kube.resources import Resource
 from scaler.model import versions
 from scaler.model.network import Needs, Network
@@ -33,7 +33,7 @@ class Cilium(Plain):
 
     node_kinds: tuple[Resource, ...] = (_NODES,)
 
-    def read(self, clients: Clients) -> Network:
+    def read(self, clients: CniClients) -> Network:
         """Return how Cilium is set up, by cilium-config and the version of the agent's image."""
         found = daemonset.find(clients.kube, "cilium", NAMESPACES, "cilium-agent")
         conf = daemonset.read_config_map(clients.kube, _CONFIG, found.namespace)
@@ -65,7 +65,7 @@ class Cilium(Plain):
             works=True,
         )
 
-    def lacking(self, clients: Clients, hosts: Sequence[Host]) -> Mapping[str, Lacking]:
+    def lacking(self, clients: CniClients, hosts: Sequence[Host]) -> Mapping[str, Lacking]:
         """Check that the agent is Ready on each node, and has created its CiliumNode with the node's address."""
         found = daemonset.find(clients.kube, "cilium", NAMESPACES, "cilium-agent")
         cilium_nodes = {

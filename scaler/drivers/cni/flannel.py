@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING
 
-from scaler.drivers.cni import PLUGINS, Clients, Cni, Lacking, Plain, daemonset
+from scaler.drivers.cni import PLUGINS, Cni, CniClients, Lacking, Plain, daemonset
 from scaler.errors import PreflightError
 from scaler.gateways.kube import nodes as read_nodes
 from scaler.model.base import Value
@@ -42,7 +42,7 @@ class Flannel(Plain):
     needs_pod_cidr = True
     plugins: tuple[str, ...] = PLUGINS
 
-    def read(self, clients: Clients) -> Network:
+    def read(self, clients: CniClients) -> Network:
         """Return how flannel is set up, by net-conf.json."""
         found = _daemonset(clients)
         conf = net_conf(clients, found.namespace)
@@ -62,7 +62,7 @@ class Flannel(Plain):
             works=True,
         )
 
-    def lacking(self, clients: Clients, hosts: Sequence[Host]) -> Mapping[str, Lacking]:
+    def lacking(self, clients: CniClients, hosts: Sequence[Host]) -> Mapping[str, Lacking]:
         """Check that flannel runs on each node, and has published the node's address and backend as annotations."""
         found = _daemonset(clients)
         conf = net_conf(clients, found.namespace)
@@ -81,7 +81,7 @@ class Flannel(Plain):
         return lacking
 
 
-def _daemonset(clients: Clients) -> daemonset.DaemonSet:
+def _daemonset(clients: CniClients) -> daemonset.DaemonSet:
     """Return flannel's DaemonSet, by any of its names; older manifests have one for each architecture."""
     errors = []
     for name in NAMES:
@@ -92,7 +92,7 @@ def _daemonset(clients: Clients) -> daemonset.DaemonSet:
     raise errors[0]
 
 
-def net_conf(clients: Clients, namespace: str) -> NetConf:
+def net_conf(clients: CniClients, namespace: str) -> NetConf:
     """Return flannel's configuration from its ConfigMap; raises PreflightError if it cannot be read."""
     text = daemonset.read_config_map(clients.kube, _CONFIG, namespace).get("net-conf.json", "")
     try:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING
 
-from scaler.drivers.cni import PLUGINS, Clients, Cni, Lacking, Plain, Violation, reflectors
+from scaler.drivers.cni import PLUGINS, Cni, CniClients, Lacking, NetworkViolation, Plain, reflectors
 from scaler.errors import ScalerError
 from scaler.gateways.kube import nodes as read_nodes
 from scaler.gateways.ssh import on_each
@@ -42,7 +42,7 @@ class Routed(Plain):
         """Return whether BIRD is installed."""
         return settings.cni_routing != "static"
 
-    def read(self, clients: Clients) -> Network:
+    def read(self, clients: CniClients) -> Network:
         """Return the network that the inventory describes, with its route reflectors."""
         settings = clients.cluster.settings
         way = _WAYS[settings.cni_routing].format(settings.cni_as_number)
@@ -64,17 +64,19 @@ class Routed(Plain):
             works=True,
         )
 
-    def violations(self, network: Network, host: Host, facts: HostFacts, nodes: Sequence[Node]) -> Iterator[Violation]:
+    def violations(
+        self, network: Network, host: Host, facts: HostFacts, nodes: Sequence[Node]
+    ) -> Iterator[NetworkViolation]:
         """Refuse a node without a BGP peer, and a reflector if ``cni_routing`` is not ``bgp-reflector``."""
         del facts
         wanted = bool(host.variables.get("cni_reflector"))
         if network.reflectors is None:
             if wanted:
-                yield Violation(
+                yield NetworkViolation(
                     "cni_reflector is true, and cni_routing is not bgp-reflector", "set cni_routing, or drop it"
                 )
         elif not network.reflectors and not wanted and nodes:
-            yield Violation(
+            yield NetworkViolation(
                 f"no node is a reflector (label {REFLECTOR_LABEL}): it would get no route",
                 f"label two nodes: scaler kubectl -- label node NODE {REFLECTOR_LABEL}=true; "
                 "or set cni_reflector: true on this host",
@@ -84,14 +86,14 @@ class Routed(Plain):
         """Refuse to remove the last reflectors if other nodes stay."""
         return reflectors.last_reflectors_error(network.reflectors or (), names, nodes)
 
-    def join(self, clients: Clients, hosts: Sequence[Host]) -> dict[str, str]:
+    def join(self, clients: CniClients, hosts: Sequence[Host]) -> dict[str, str]:
         """Label the hosts with ``cni_reflector``; the BIRD of every node reads the label from the API."""
         wanted = [host.name for host in hosts if host.variables.get("cni_reflector")]
         if wanted and clients.cluster.settings.cni_routing == "bgp-reflector":
             clients.kube.label(wanted, {REFLECTOR_LABEL: "true"})
         return {}
 
-    def lacking(self, clients: Clients, hosts: Sequence[Host]) -> Mapping[str, Lacking]:
+    def lacking(self, clients: CniClients, hosts: Sequence[Host]) -> Mapping[str, Lacking]:
         """Check that BIRD on each host has added a route to the pods of every Ready node to the kernel."""
         if clients.cluster.settings.cni_routing == "static":
             return {}

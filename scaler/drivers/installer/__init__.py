@@ -18,7 +18,7 @@ INSTALLERS: dict[str, ClusterTool] = {each.name: each for each in (Kubeasz(), Ku
 MARKERS = tuple(marker for each in INSTALLERS.values() for marker in each.markers)
 
 
-def of(cluster: Cluster) -> ClusterTool | None:
+def tool_of(cluster: Cluster) -> ClusterTool | None:
     """Return the installer of ``cluster``: the one that it names, or the one whose inventory scaler runs on."""
     name = cluster.settings.installer
     return INSTALLERS.get(name) if name else by_groups(cluster.group_names.values())

@@ -11,9 +11,9 @@ from yaml import YAMLError
 from scaler.drivers.installer.update import InventoryLine
 from scaler.errors import InputError
 from scaler.gateways.inventory import limits, ranges, sources, writing
-from scaler.gateways.inventory.entries import Entries
+from scaler.gateways.inventory.entries import InventoryEntries
 from scaler.gateways.inventory.ini_file import IniFile
-from scaler.gateways.inventory.yaml_file import Entry, YamlFile, hosts_of
+from scaler.gateways.inventory.yaml_file import YamlEntry, YamlFile, hosts_of
 from scaler.gateways.local import text
 from scaler.gateways.local.files import replace, write_atomically
 from scaler.model.names import canonical, is_address
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
     from pathlib import Path
 
-    from scaler.drivers.installer.base import Change, ClusterTool, Variables
+    from scaler.drivers.installer.base import ClusterTool, HostChange, Variables
     from scaler.gateways.inventory.writing import File
     from scaler.model.inventory import Host
 
@@ -41,7 +41,7 @@ class InventoryFile(NamedTuple):
     path: Path
     content: str
     ini: bool
-    entries: Entries
+    entries: InventoryEntries
 
     @property
     def groups(self) -> set[str]:
@@ -61,13 +61,13 @@ def read(path: Path) -> InventoryFile:
         data = text.read_bytes(path)
         content = data.decode(errors="surrogateescape")
         kind = sources.kind_of_text(path, content.removeprefix("\ufeff"))
-        ini = kind is sources.Kind.INI
+        ini = kind is sources.SourceKind.INI
         plain = content if ini and text.encoding_of(data).startswith("utf-8") else text.read_utf8(path)
     except OSError as e:
         raise InputError(f"{path}: {e.strerror}") from e
-    if kind not in {sources.Kind.INI, sources.Kind.YAML}:
+    if kind not in {sources.SourceKind.INI, sources.SourceKind.YAML}:
         raise InputError(f"{path} is {kind.value}, which scaler cannot edit")
-    entries = Entries()
+    entries = InventoryEntries()
     (entries.add_ini if ini else entries.add_yaml)(path, plain)
     return InventoryFile(path, content, ini, entries)
 
@@ -129,12 +129,12 @@ class Inventory:
         """Return the line to delete for the host ``name`` with ``role``."""
         return self._line(self._group(role), name, self._variables[name], joins=False)
 
-    def missing(self, role: str, change: Change) -> InventoryLine:
+    def missing(self, role: str, change: HostChange) -> InventoryLine:
         """Return the line to add for a host that lacks ``role``."""
         name, variables = self._entry(change)
         return self._line(self._group(role), name, variables, joins=True)
 
-    def edit(self, changes: Sequence[Change]) -> tuple[tuple[InventoryLine, ...], str]:
+    def edit(self, changes: Sequence[HostChange]) -> tuple[tuple[InventoryLine, ...], str]:
         """Return the lines that ``changes`` need, and the text with them; raises InputError if that is not safe."""
         old, new = self._document.file(), self._document.file()
         try:
@@ -150,7 +150,7 @@ class Inventory:
         """Return whether the file still has the content that was read."""
         return self.path.read_bytes().decode(errors="surrogateescape") == self._document.content
 
-    def corrections(self, changes: Sequence[Change]) -> Iterator[InventoryLine]:
+    def corrections(self, changes: Sequence[HostChange]) -> Iterator[InventoryLine]:
         """Yield the lines that ``changes`` still need, also for a host with a name that the installer cannot use."""
         for change in changes:
             name, (usual, variables) = self.find(change.host), self.installer.entry(change)
@@ -180,7 +180,7 @@ class Inventory:
         replace(path, content.encode(errors="surrogateescape"))
         return backup
 
-    def _add(self, file: File, change: Change) -> Iterator[InventoryLine]:
+    def _add(self, file: File, change: HostChange) -> Iterator[InventoryLine]:
         """Add a host at the end of its groups; its first line has the variables."""
         self._must_not_conflict(change)
         name, variables = self._entry(change)
@@ -190,7 +190,7 @@ class Inventory:
             # With [etcd:children], a host can get one role with another.
             if role not in self._roles(file, name):
                 group = role if role in defined else self._group(role)
-                entry = Entry([self.installer.ini_line(name, variables)], "")
+                entry = YamlEntry([self.installer.ini_line(name, variables)], "")
                 place = writing.place_of(file, group, self.installer.groups["masters"])
                 file.put(place, entry if self._document.ini else file.entry(name, variables))
                 yield self._line(group, name, variables, joins=True)
@@ -205,7 +205,7 @@ class Inventory:
         if extra := self._roles(file, name) - had - {*change.roles, "workers"}:
             raise InputError(f"{self.path}: {name} would also be in [{self._group(min(extra))}], through a child group")
 
-    def _delete(self, file: File, change: Change) -> Iterator[InventoryLine]:
+    def _delete(self, file: File, change: HostChange) -> Iterator[InventoryLine]:
         """Delete a host from its groups, and its definition if it is in no other group."""
         if not (name := self.find(change.host)):
             return
@@ -230,7 +230,7 @@ class Inventory:
                 hint="write the hosts of that range or group one by one",
             )
 
-    def _must_not_conflict(self, change: Change) -> None:
+    def _must_not_conflict(self, change: HostChange) -> None:
         """Refuse a host whose name the file has for another address, or whose address for another name."""
         host, name = change.host, self.find(change.host)
         namesake = self._by_node.get(host.name, name)
@@ -243,7 +243,7 @@ class Inventory:
             hint="correct or delete that line",
         )
 
-    def _entry(self, change: Change) -> tuple[str, Variables]:
+    def _entry(self, change: HostChange) -> tuple[str, Variables]:
         """Return the name of a host that joins, and the variables that the file lacks for it."""
         name, variables = self.installer.entry(change)
         if known := self.find(change.host):
@@ -258,7 +258,7 @@ class Inventory:
             port = str(shown.get("ansible_port", ""))
             line = self.installer.ini_line(name, shown | ({"ansible_port": int(port)} if port.isdigit() else {}))
         else:
-            line = Entry.of(name, shown).lines[0]
+            line = YamlEntry.of(name, shown).lines[0]
         return InventoryLine(action="add" if joins else "delete", group=group, host=name, line=line)
 
     def _target(self, name: str) -> str:

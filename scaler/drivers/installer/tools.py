@@ -12,7 +12,7 @@ from scaler.drivers.installer.base import ClusterTool, changed_hosts, host_names
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from scaler.drivers.installer.base import Change, Variables
+    from scaler.drivers.installer.base import HostChange, Variables
 
 
 class Kubeasz(ClusterTool):
@@ -38,7 +38,7 @@ class Kubeasz(ClusterTool):
     usual_path = "/etc/kubeasz/clusters/CLUSTER/hosts"
     commands = "ezctl or kubeasz's playbooks"
 
-    def entry(self, change: Change) -> tuple[str, Variables]:
+    def entry(self, change: HostChange) -> tuple[str, Variables]:
         """Return the address of the host, with the name of its Node."""
         host, (_, login) = change.host, super().entry(change)
         named = {} if change.roles == ("etcd",) else {self.name_variable: host.name}
@@ -55,7 +55,7 @@ class Kubeasz(ClusterTool):
         """Return the name as kubeasz registers it."""
         return written.replace("_", "-").lower()
 
-    def notes(self, changes: Sequence[Change], path: Path | None) -> Iterator[str]:
+    def notes(self, changes: Sequence[HostChange], path: Path | None) -> Iterator[str]:
         """Yield how to repair its kubeconfig, and that it turns certificate renewal off."""
         if left := changed_hosts(changes, "masters", joins=False):
             path = path or Path(self.usual_path)
@@ -94,13 +94,13 @@ class Kubespray(ClusterTool):
     commands = "cluster.yml, scale.yml, upgrade-cluster.yml or another playbook of kubespray"
     control_plane = "kubespray set up the control plane with kubeadm: use its cluster.yml and remove-node.yml"
 
-    def entry(self, change: Change) -> tuple[str, Variables]:
+    def entry(self, change: HostChange) -> tuple[str, Variables]:
         """Return the name of the host, with its addresses and the name of its etcd member."""
         host, (name, login) = change.host, super().entry(change)
         addresses = {"ansible_host": host.connection.address, "ip6" if ":" in host.address else "ip": host.address}
         return name, {**addresses, **({"etcd_member_name": change.member} if change.member else {}), **login}
 
-    def notes(self, changes: Sequence[Change], path: Path | None) -> Iterator[str]:
+    def notes(self, changes: Sequence[HostChange], path: Path | None) -> Iterator[str]:
         """Yield how the lines look in other inventories, and what depends on the order of hosts."""
         if path is None:
             yield "older inventories have the groups kube-master and kube-node"
@@ -135,7 +135,7 @@ class Kubeadm(ClusterTool):
         "--certificate-key $(kubeadm init phase upload-certs --upload-certs | tail -n 1)"
     )
 
-    def notes(self, changes: Sequence[Change], path: Path | None) -> Iterator[str]:
+    def notes(self, changes: Sequence[HostChange], path: Path | None) -> Iterator[str]:
         """Yield which commands of kubeadm the hosts need later."""
         del path
         if joined := changed_hosts(changes, "masters", "workers", joins=True):

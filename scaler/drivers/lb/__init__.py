@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple, Protocol
 
-from scaler.discovery import found
+from scaler.discovery import find_modules
 from scaler.errors import InputError, StepError
 from scaler.gateways.ssh import Ssh
 from scaler.model.inventory import Cluster, Host
@@ -41,7 +41,7 @@ class Play(Protocol):
 
 
 @dataclass(frozen=True)
-class Clients:
+class BalancerClients:
     """What a driver may use for one cluster; ``ca`` is the cluster's, in PEM."""
 
     cluster: Cluster
@@ -70,34 +70,38 @@ class LoadBalancer(Protocol):
     def balancers(self, cluster: Cluster) -> tuple[Balancer, ...]:
         """Return the load balancers of ``cluster``."""
 
-    def validate(self, clients: Clients, balancers: Sequence[Balancer], masters: Sequence[Host]) -> dict[str, str]:
+    def validate(
+        self, clients: BalancerClients, balancers: Sequence[Balancer], masters: Sequence[Host]
+    ) -> dict[str, str]:
         """Let each load balancer validate the configuration with ``masters``, and change nothing."""
 
-    def put(self, clients: Clients, balancers: Sequence[Balancer], masters: Sequence[Host]) -> dict[str, str]:
+    def put(self, clients: BalancerClients, balancers: Sequence[Balancer], masters: Sequence[Host]) -> dict[str, str]:
         """Set exactly ``masters`` as backends: the configuration is validated first, and reloaded without a restart."""
 
-    def serving(self, clients: Clients, balancer: Balancer) -> tuple[Backend, ...]:
+    def serving(self, clients: BalancerClients, balancer: Balancer) -> tuple[Backend, ...]:
         """Return the backends of the running load balancer."""
 
-    def set_aside(self, clients: Clients, balancer: Balancer, masters: Sequence[Host], master: Host) -> None:
+    def set_aside(self, clients: BalancerClients, balancer: Balancer, masters: Sequence[Host], master: Host) -> None:
         """Send no new connection to ``master``, one of ``masters``."""
 
-    def enable(self, clients: Clients, balancer: Balancer, masters: Sequence[Host], master: Host) -> None:
+    def enable(self, clients: BalancerClients, balancer: Balancer, masters: Sequence[Host], master: Host) -> None:
         """Send new connections to ``master`` again."""
 
-    def probe(self, clients: Clients, balancer: Balancer) -> str:
+    def probe(self, clients: BalancerClients, balancer: Balancer) -> str:
         """Probe the API through this load balancer; return why it does not answer, empty if it does."""
 
 
-def of(name: str) -> LoadBalancer:
+def driver_for(name: str) -> LoadBalancer:
     """Return the driver called ``name``; raises InputError where there is none."""
-    drivers: dict[str, LoadBalancer] = {key.replace("_", "-"): each for key, each in found(__name__, "DRIVER").items()}
+    drivers: dict[str, LoadBalancer] = {
+        key.replace("_", "-"): each for key, each in find_modules(__name__, "DRIVER").items()
+    }
     if name not in drivers:
         raise InputError(f"loadbalancer: there is no driver {name!r}", hint=f"one of {', '.join(drivers)}")
     return drivers[name]
 
 
-def must_put(driver: LoadBalancer, clients: Clients, balancer: Balancer, masters: Sequence[Host]) -> None:
+def must_put(driver: LoadBalancer, clients: BalancerClients, balancer: Balancer, masters: Sequence[Host]) -> None:
     """Set exactly ``masters`` as backends of one load balancer; raises StepError with the reason if that fails."""
     _raise(driver.put(clients, [balancer], masters))
 
@@ -110,24 +114,24 @@ def _raise(failures: dict[str, str]) -> None:
 class ByConfiguration:
     """A load balancer that can drain a master only by a configuration without it."""
 
-    def set_aside(self, clients: Clients, balancer: Balancer, masters: Sequence[Host], master: Host) -> None:
+    def set_aside(self, clients: BalancerClients, balancer: Balancer, masters: Sequence[Host], master: Host) -> None:
         """Apply a configuration without ``master``."""
         self._must_put(clients, balancer, [other for other in masters if other.name != master.name])
 
-    def enable(self, clients: Clients, balancer: Balancer, masters: Sequence[Host], master: Host) -> None:
+    def enable(self, clients: BalancerClients, balancer: Balancer, masters: Sequence[Host], master: Host) -> None:
         """Apply the configuration with all ``masters`` again."""
         del master
         self._must_put(clients, balancer, masters)
 
-    def put(self, clients: Clients, balancers: Sequence[Balancer], masters: Sequence[Host]) -> dict[str, str]:
+    def put(self, clients: BalancerClients, balancers: Sequence[Balancer], masters: Sequence[Host]) -> dict[str, str]:
         """Set exactly ``masters`` as backends of each load balancer."""
         raise NotImplementedError
 
-    def _must_put(self, clients: Clients, balancer: Balancer, masters: Sequence[Host]) -> None:
+    def _must_put(self, clients: BalancerClients, balancer: Balancer, masters: Sequence[Host]) -> None:
         _raise(self.put(clients, [balancer], masters))
 
 
-def on(balancer: Balancer) -> Host:
+def host_of(balancer: Balancer) -> Host:
     """Return the host of a load balancer; raises StepError if it does not run on a host of the inventory."""
     if balancer.host is None:
         raise StepError(f"{balancer.name} runs on no host of the inventory")

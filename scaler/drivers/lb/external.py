@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Any
 
 from pydantic import ValidationError
 
-from scaler.drivers.lb import API_SERVER_PORT, Backend, Balancer, ByConfiguration, Clients
+from scaler.drivers.lb import API_SERVER_PORT, Backend, Balancer, BalancerClients, ByConfiguration
 from scaler.errors import StepError
 from scaler.gateways.local.process import ProcessError, run
 from scaler.model.state import ApiObject
@@ -50,15 +50,17 @@ class External(ByConfiguration):
         """Return the only load balancer, which has the API's endpoint as its name."""
         return (Balancer(cluster.settings.api_endpoint, None),)
 
-    def validate(self, clients: Clients, balancers: Sequence[Balancer], masters: Sequence[Host]) -> dict[str, str]:
+    def validate(
+        self, clients: BalancerClients, balancers: Sequence[Balancer], masters: Sequence[Host]
+    ) -> dict[str, str]:
         """Let the program check whether it could set the masters as backends."""
         return _set(clients, balancers, masters, check=True)
 
-    def put(self, clients: Clients, balancers: Sequence[Balancer], masters: Sequence[Host]) -> dict[str, str]:
+    def put(self, clients: BalancerClients, balancers: Sequence[Balancer], masters: Sequence[Host]) -> dict[str, str]:
         """Let the program set the masters as backends."""
         return _set(clients, balancers, masters, check=False)
 
-    def serving(self, clients: Clients, balancer: Balancer) -> tuple[Backend, ...]:
+    def serving(self, clients: BalancerClients, balancer: Balancer) -> tuple[Backend, ...]:
         """Return the backends that the program reports."""
         output = _request(clients, "get")
         try:
@@ -68,13 +70,15 @@ class External(ByConfiguration):
             raise StepError(f"{balancer.name}: loadbalancer_command answered 'get' with no backends: {why}") from e
         return tuple(Backend(each.address, up=each.up) for each in response.backends)
 
-    def probe(self, clients: Clients, balancer: Balancer) -> str:
+    def probe(self, clients: BalancerClients, balancer: Balancer) -> str:
         """Return no error: the step that changes the load balancer probes the API through its endpoint itself."""
         del clients, balancer
         return ""
 
 
-def _set(clients: Clients, balancers: Sequence[Balancer], masters: Sequence[Host], *, check: bool) -> dict[str, str]:
+def _set(
+    clients: BalancerClients, balancers: Sequence[Balancer], masters: Sequence[Host], *, check: bool
+) -> dict[str, str]:
     failures = {}
     for balancer in balancers:
         try:
@@ -88,7 +92,7 @@ def _backends(masters: Sequence[Host]) -> list[dict[str, Any]]:
     return [{"name": master.name, "address": master.address, "port": API_SERVER_PORT} for master in masters]
 
 
-def _request(clients: Clients, action: str, **more: Any) -> str:  # noqa: ANN401 - JSON values
+def _request(clients: BalancerClients, action: str, **more: Any) -> str:  # noqa: ANN401 - JSON values
     settings = clients.cluster.settings
     request = {"action": action, "cluster": settings.cluster_name, "endpoint": settings.api_endpoint, **more}
     try:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.drivers.lb import API_SERVER_PORT, Backend, Balancer, Clients, on
+from scaler.drivers.lb import API_SERVER_PORT, Backend, Balancer, BalancerClients, host_of
 from scaler.errors import ScalerError, StepError, UnreachableError
 from scaler.gateways.ansible.playbooks import Lost
 from scaler.gateways.ssh import host_files, host_script, https, on_each
@@ -54,21 +54,25 @@ class InPlace:
         """Return one for each host of the group."""
         return tuple(Balancer(host.name, host) for host in cluster.loadbalancers)
 
-    def files_on(self, clients: Clients, host: Host) -> list[str]:
+    def files_on(self, clients: BalancerClients, host: Host) -> list[str]:
         """Return the files on ``host`` that name masters."""
         return [path for _, path in _must_find(clients, host)]
 
-    def validate(self, clients: Clients, balancers: Sequence[Balancer], masters: Sequence[Host]) -> dict[str, str]:
+    def validate(
+        self, clients: BalancerClients, balancers: Sequence[Balancer], masters: Sequence[Host]
+    ) -> dict[str, str]:
         """Let each program validate the file that it would get."""
-        return _failures(on_each(map(on, balancers), lambda host: _write(clients, host, masters, only_validate=True)))
+        return _failures(
+            on_each(map(host_of, balancers), lambda host: _write(clients, host, masters, only_validate=True))
+        )
 
-    def put(self, clients: Clients, balancers: Sequence[Balancer], masters: Sequence[Host]) -> dict[str, str]:
+    def put(self, clients: BalancerClients, balancers: Sequence[Balancer], masters: Sequence[Host]) -> dict[str, str]:
         """Add and delete lines, validate, and reload."""
-        return _failures(on_each(map(on, balancers), lambda host: _write(clients, host, masters)))
+        return _failures(on_each(map(host_of, balancers), lambda host: _write(clients, host, masters)))
 
-    def serving(self, clients: Clients, balancer: Balancer) -> tuple[Backend, ...]:
+    def serving(self, clients: BalancerClients, balancer: Balancer) -> tuple[Backend, ...]:
         """Return the servers in the files, and whether each answers this host."""
-        host, known = on(balancer), clients.masters_by_name
+        host, known = host_of(balancer), clients.masters_by_name
         texts = [program.files[path] for program, path in _must_find(clients, host)]
         addresses = dict.fromkeys(address for text in texts for address in backend_lines.backends(text, known))
         requests = [https.Request(address=address, port=API_SERVER_PORT, ca=clients.ca) for address in addresses]
@@ -78,18 +82,18 @@ class InPlace:
             for address, each in responses
         )
 
-    def set_aside(self, clients: Clients, balancer: Balancer, masters: Sequence[Host], master: Host) -> None:
+    def set_aside(self, clients: BalancerClients, balancer: Balancer, masters: Sequence[Host], master: Host) -> None:
         """Comment out the line of ``master``, so that it returns as it was."""
-        _write(clients, on(balancer), masters, aside=[master.address])
+        _write(clients, host_of(balancer), masters, aside=[master.address])
 
-    def enable(self, clients: Clients, balancer: Balancer, masters: Sequence[Host], master: Host) -> None:
+    def enable(self, clients: BalancerClients, balancer: Balancer, masters: Sequence[Host], master: Host) -> None:
         """Restore the line."""
         del master
-        _write(clients, on(balancer), masters)
+        _write(clients, host_of(balancer), masters)
 
-    def probe(self, clients: Clients, balancer: Balancer) -> str:
+    def probe(self, clients: BalancerClients, balancer: Balancer) -> str:
         """Request /readyz through the load balancer, from its own host; it may listen only at the VIP."""
-        settings, host = clients.cluster.settings, on(balancer)
+        settings, host = clients.cluster.settings, host_of(balancer)
         places = [("127.0.0.1", settings.local_api_port)]
         if host in clients.cluster.loadbalancers:
             places = [(address, settings.api_port) for address in (host.address, settings.vip) if address]
@@ -97,7 +101,7 @@ class InPlace:
         return min(each.anonymous_error for each in https.send(clients.ssh, host, requests))
 
 
-def _must_find(clients: Clients, host: Host) -> list[tuple[RunningBalancer, str]]:
+def _must_find(clients: BalancerClients, host: Host) -> list[tuple[RunningBalancer, str]]:
     found = find(clients.ssh, host, clients.masters_by_name)
     if not found:
         raise StepError(
@@ -108,7 +112,12 @@ def _must_find(clients: Clients, host: Host) -> list[tuple[RunningBalancer, str]
 
 
 def _write(
-    clients: Clients, host: Host, masters: Sequence[Host], *, aside: Sequence[str] = (), only_validate: bool = False
+    clients: BalancerClients,
+    host: Host,
+    masters: Sequence[Host],
+    *,
+    aside: Sequence[str] = (),
+    only_validate: bool = False,
 ) -> None:
     wanted = {master.name: master.address for master in masters}
     for program, path in _must_find(clients, host):
@@ -117,12 +126,14 @@ def _write(
         old = program.files[path]
         new = backend_lines.with_backends(old, clients.masters_by_name, wanted, aside)
         if not only_validate:
-            new = _with_own_lines(clients, host, host_files.Change(path, old, new), wanted)
-        change = host_files.Change(path, old, new)
+            new = _with_own_lines(clients, host, host_files.FileChange(path, old, new), wanted)
+        change = host_files.FileChange(path, old, new)
         host_files.replace(clients.ssh, host, change, check=program.check, then="" if only_validate else program.reload)
 
 
-def _with_own_lines(clients: Clients, host: Host, change: host_files.Change, wanted: Mapping[str, str]) -> str:
+def _with_own_lines(
+    clients: BalancerClients, host: Host, change: host_files.FileChange, wanted: Mapping[str, str]
+) -> str:
     """Return the new text. A deleted line that is unlike the others is kept in a copy, and returns in a rollback."""
     known = clients.masters_by_name
     before, after = ({known.get(each, each) for each in backend_lines.hosts(text)} for text in change[1:])

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from scaler.drivers.lb import Balancer, Clients, on
+from scaler.drivers.lb import Balancer, BalancerClients, host_of
 from scaler.drivers.lb.on_hosts import WithSocket
 from scaler.gateways.ssh import https
 
@@ -34,16 +34,16 @@ class Local(WithSocket):
         masters = {host.name for host in cluster.masters}
         return tuple(Balancer(host.name, host) for host in cluster.workers if host.name not in masters)
 
-    def variables(self, clients: Clients, host: Host, masters: Sequence[Host]) -> dict[str, Any]:
+    def variables(self, clients: BalancerClients, host: Host, masters: Sequence[Host]) -> dict[str, Any]:
         """Return the masters; workers hold no VIP."""
         del clients, host
         return {"lb_masters": [{"name": m.name, "address": m.address} for m in masters]}
 
-    def probe(self, clients: Clients, balancer: Balancer) -> str:
+    def probe(self, clients: BalancerClients, balancer: Balancer) -> str:
         """Request /readyz through 127.0.0.1 of the worker."""
         port = clients.cluster.settings.local_api_port
         request = https.Request(address="127.0.0.1", port=port, ca=clients.ca)
-        return https.send(clients.ssh, on(balancer), [request])[0].error
+        return https.send(clients.ssh, host_of(balancer), [request])[0].error
 
 
 DRIVER = Local()

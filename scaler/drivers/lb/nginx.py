@@ -5,7 +5,7 @@ It has no health checks, so scaler itself probes each backend from the same host
 
 from __future__ import annotations
 
-from scaler.drivers.lb import API_SERVER_PORT, Backend, Balancer, Clients, on
+from scaler.drivers.lb import API_SERVER_PORT, Backend, Balancer, BalancerClients, host_of
 from scaler.drivers.lb.on_hosts import OnHosts
 from scaler.errors import StepError
 from scaler.gateways.ssh import https
@@ -20,9 +20,9 @@ class Nginx(OnHosts):
     configuration = "/etc/nginx/nginx.conf"
     selinux_boolean = "httpd_can_network_connect"
 
-    def serving(self, clients: Clients, balancer: Balancer) -> tuple[Backend, ...]:
+    def serving(self, clients: BalancerClients, balancer: Balancer) -> tuple[Backend, ...]:
         """Return the servers in the configuration file, with the response of each to /readyz from this host."""
-        host = on(balancer)
+        host = host_of(balancer)
         result = clients.ssh.run(host, ["cat", self.configuration])
         if result.status != 0:
             raise StepError(f"{balancer.name}: {self.configuration} cannot be read: {result.err.strip()}")

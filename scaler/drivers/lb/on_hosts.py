@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Literal
 
-from scaler.drivers.lb import API_SERVER_PORT, Backend, Balancer, ByConfiguration, Clients, on
+from scaler.drivers.lb import API_SERVER_PORT, Backend, Balancer, BalancerClients, ByConfiguration, host_of
 from scaler.errors import ScalerError, StepError
 from scaler.gateways.ssh import haproxy, https, on_each
 from scaler.gateways.ssh.addresses import interface_of
@@ -40,28 +40,30 @@ class OnHosts(ByConfiguration):
         """Return one for each host of the group."""
         return tuple(Balancer(host.name, host) for host in cluster.loadbalancers)
 
-    def validate(self, clients: Clients, balancers: Sequence[Balancer], masters: Sequence[Host]) -> dict[str, str]:
+    def validate(
+        self, clients: BalancerClients, balancers: Sequence[Balancer], masters: Sequence[Host]
+    ) -> dict[str, str]:
         """Run the playbook in check mode, in which the program validates the file that would be placed."""
         return self._play(clients, balancers, masters, check=True)
 
-    def put(self, clients: Clients, balancers: Sequence[Balancer], masters: Sequence[Host]) -> dict[str, str]:
+    def put(self, clients: BalancerClients, balancers: Sequence[Balancer], masters: Sequence[Host]) -> dict[str, str]:
         """Run the playbook: the file is validated, replaced, and the unit reloaded."""
         return self._play(clients, balancers, masters, check=False)
 
-    def probe(self, clients: Clients, balancer: Balancer) -> str:
+    def probe(self, clients: BalancerClients, balancer: Balancer) -> str:
         """Request /readyz through the load balancer, from its own host."""
-        settings, host = clients.cluster.settings, on(balancer)
+        settings, host = clients.cluster.settings, host_of(balancer)
         request = https.Request(address=host.address, port=settings.api_port, name=settings.api_host, ca=clients.ca)
         return https.send(clients.ssh, host, [request])[0].error
 
-    def variables(self, clients: Clients, host: Host, masters: Sequence[Host]) -> dict[str, Any]:
+    def variables(self, clients: BalancerClients, host: Host, masters: Sequence[Host]) -> dict[str, Any]:
         """Return the role's variables for ``host``."""
         values: dict[str, Any] = {"lb_masters": [{"name": m.name, "address": m.address} for m in masters]}
         if clients.cluster.settings.vip:
             values |= self._keepalived(clients, host)
         return values
 
-    def _keepalived(self, clients: Clients, host: Host) -> dict[str, Any]:
+    def _keepalived(self, clients: BalancerClients, host: Host) -> dict[str, Any]:
         hosts = clients.cluster.loadbalancers
         rank = [other.name for other in hosts].index(host.name)
         others = [other.address for other in hosts if other.name != host.name]
@@ -71,9 +73,9 @@ class OnHosts(ByConfiguration):
         return {name: value for name, value in values.items() if name not in host.variables}
 
     def _play(
-        self, clients: Clients, balancers: Sequence[Balancer], masters: Sequence[Host], *, check: bool
+        self, clients: BalancerClients, balancers: Sequence[Balancer], masters: Sequence[Host], *, check: bool
     ) -> dict[str, str]:
-        hosts = [on(balancer) for balancer in balancers]
+        hosts = [host_of(balancer) for balancer in balancers]
         confined = on_each(
             hosts, lambda host: clients.ssh.run(host, ["sh", "-c", _CONFINED, "sh", self.selinux_boolean])
         )
@@ -87,7 +89,7 @@ class OnHosts(ByConfiguration):
         return failures | (clients.play(self.playbook, self.group, free, variables, check=check) if free else {})
 
 
-def _former_peers(clients: Clients, host: Host) -> list[str]:
+def _former_peers(clients: BalancerClients, host: Host) -> list[str]:
     """Return the former peers of a load balancer that is the only one now.
 
     Without any peer Keepalived would change from unicast to multicast, and drop the VIP for seconds while it does.
@@ -102,16 +104,16 @@ class WithSocket(OnHosts):
     socket = ""
     unit = ""
 
-    def put(self, clients: Clients, balancers: Sequence[Balancer], masters: Sequence[Host]) -> dict[str, str]:
+    def put(self, clients: BalancerClients, balancers: Sequence[Balancer], masters: Sequence[Host]) -> dict[str, str]:
         """Place the configuration, and end the drain of each master in the running process, reloaded or not."""
         failures = super().put(clients, balancers, masters)
-        updated = [on(balancer) for balancer in balancers if balancer.name not in failures]
+        updated = [host_of(balancer) for balancer in balancers if balancer.name not in failures]
         for host, result in on_each(updated, lambda host: self._end_drains(clients, host, masters)).items():
             if isinstance(result, ScalerError):
                 failures[host] = result.message
         return failures
 
-    def _end_drains(self, clients: Clients, host: Host, masters: Sequence[Host]) -> None:
+    def _end_drains(self, clients: BalancerClients, host: Host, masters: Sequence[Host]) -> None:
         servers = haproxy.servers(clients.ssh, host, self.socket)
         if {_address(server) for server in servers} == {master.address for master in masters}:
             for server in servers:
@@ -122,7 +124,7 @@ class WithSocket(OnHosts):
         if result.status != 0:
             raise StepError(f"{self.unit} cannot be reloaded: {result.err.strip()}")
 
-    def _set_state(self, clients: Clients, host: Host, master: Host, state: Literal["ready", "drain"]) -> None:
+    def _set_state(self, clients: BalancerClients, host: Host, master: Host, state: Literal["ready", "drain"]) -> None:
         # The server may have been renamed by hand.
         names = [
             each.name for each in haproxy.servers(clients.ssh, host, self.socket) if _address(each) == master.address
@@ -130,20 +132,20 @@ class WithSocket(OnHosts):
         for name in names or [master.name]:
             haproxy.set_state(clients.ssh, host, self.socket, name, state)
 
-    def serving(self, clients: Clients, balancer: Balancer) -> tuple[Backend, ...]:
+    def serving(self, clients: BalancerClients, balancer: Balancer) -> tuple[Backend, ...]:
         """Return the servers of the running process; one is up when its own check of /readyz has passed."""
-        servers = haproxy.servers(clients.ssh, on(balancer), self.socket)
+        servers = haproxy.servers(clients.ssh, host_of(balancer), self.socket)
         return tuple(Backend(_address(each), up=each.up, told=each.told) for each in servers)
 
-    def set_aside(self, clients: Clients, balancer: Balancer, masters: Sequence[Host], master: Host) -> None:
+    def set_aside(self, clients: BalancerClients, balancer: Balancer, masters: Sequence[Host], master: Host) -> None:
         """Drain the master: its connections stay, and new ones go to the others."""
         del masters
-        self._set_state(clients, on(balancer), master, "drain")
+        self._set_state(clients, host_of(balancer), master, "drain")
 
-    def enable(self, clients: Clients, balancer: Balancer, masters: Sequence[Host], master: Host) -> None:
+    def enable(self, clients: BalancerClients, balancer: Balancer, masters: Sequence[Host], master: Host) -> None:
         """End the drain."""
         del masters
-        self._set_state(clients, on(balancer), master, "ready")
+        self._set_state(clients, host_of(balancer), master, "ready")
 
 
 def _address(server: haproxy.Server) -> str:

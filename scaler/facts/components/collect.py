@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from pydantic import Field
 
-from scaler.facts.components.model import Machine, Text
+from scaler.facts.components.model import HostProperties, Text
 from scaler.gateways.ssh import host_script
 from scaler.model.base import Value
 
@@ -41,7 +41,7 @@ class SetUp(Value):
     """All components of one host, and the host's own properties."""
 
     units: tuple[Unit, ...]
-    machine: Machine
+    machine: HostProperties
     # Whether scaler installed the node.
     receipt: bool = False
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import yaml
 
-from scaler.facts.components.model import ConfigFile, Place, Setting
+from scaler.facts.components.model import ConfigFile, Location, Setting
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -19,12 +19,12 @@ _KEY = re.compile(r"^\s*([\w.-]+|\"[^\"]+\"|'[^']+')\s*=\s*(.*?)\s*$")
 
 def read_yaml(path: str, text: str) -> ConfigFile:
     """Return the fields of a YAML or JSON file; if it cannot be read, ``wrong`` has the reason."""
-    place = Place(file=path)
+    place = Location(file=path)
     try:
         root = yaml.compose(text, Loader=_LOADER)
     except yaml.MarkedYAMLError as e:
         line = e.problem_mark.line + 1 if e.problem_mark else 0
-        return ConfigFile(place=Place(file=path, line=line), wrong=f"is not YAML: {e.problem}")
+        return ConfigFile(place=Location(file=path, line=line), wrong=f"is not YAML: {e.problem}")
     except yaml.YAMLError as e:
         return ConfigFile(place=place, wrong=f"is not YAML: {e}")
     if not isinstance(root, yaml.MappingNode):
@@ -48,7 +48,7 @@ _DEEPEST = 20
 def _fields(path: str, node: yaml.MappingNode, above: str = "", *, depth: int = 0) -> Iterator[Setting]:
     for key, value in node.value:
         name = f"{above}{key.value}"
-        place = Place(file=path, line=key.start_mark.line + 1)
+        place = Location(file=path, line=key.start_mark.line + 1)
         text = ""
         if isinstance(value, yaml.ScalarNode):
             text = str(value.value)
@@ -67,7 +67,7 @@ def read_containerd(path: str, text: str) -> ConfigFile:
     """
     fields, table = [], ""
     for number, line in enumerate(text.splitlines(), 1):
-        place = Place(file=path, line=number)
+        place = Location(file=path, line=number)
         if line.lstrip().startswith("#"):
             continue
         if found := _TABLE.match(line):
@@ -80,4 +80,4 @@ def read_containerd(path: str, text: str) -> ConfigFile:
             fields.append(
                 Setting(name=f"{plugin}.{name}" if plugin else name, value=value, source="field", place=place)
             )
-    return ConfigFile(place=Place(file=path), kind="containerd", fields=tuple(fields))
+    return ConfigFile(place=Location(file=path), kind="containerd", fields=tuple(fields))

@@ -14,7 +14,7 @@ class Text(Value):
     text: str
 
 
-class Place(Value):
+class Location(Value):
     """A line of a file; 0 if no line in particular is meant."""
 
     file: str
@@ -30,7 +30,7 @@ class Setting(Value):
     name: str
     value: str = ""
     source: Literal["flag", "field", "variable"] = "flag"
-    place: Place
+    place: Location
 
     @property
     def display_name(self) -> str:
@@ -46,7 +46,7 @@ class Setting(Value):
 class ConfigFile(Value):
     """A configuration file: its kind, the group and version of its API, and its fields."""
 
-    place: Place
+    place: Location
     kind: str = ""
     group: str = ""
     api: Setting | None = None
@@ -63,7 +63,7 @@ class Component(Value):
     name: str
     version: str = ""
     running: str = ""
-    place: Place
+    place: Location
     flags: tuple[Setting, ...] = ()
     files: tuple[ConfigFile, ...] = ()
     api: Setting | None = None
@@ -83,7 +83,7 @@ class Component(Value):
         return self.flag(flag) or (named[-1] if named else None)
 
 
-class Machine(Value):
+class HostProperties(Value):
     """Properties of the host that decide whether a component starts.
 
     ``serving``: its kubelet has a serving certificate that it requested; None if it was not read. ``serving_ended``

@@ -6,7 +6,7 @@ import re
 from typing import TYPE_CHECKING
 
 from scaler.facts.components import config_files, unit_files
-from scaler.facts.components.model import Component, Place, Setting, Text
+from scaler.facts.components.model import Component, Location, Setting, Text
 from scaler.facts.components.unit_files import Word
 from scaler.model.versions import facts
 
@@ -37,12 +37,12 @@ def of_unit(
     running: str = "",
 ) -> Component:
     """Return the component as its ``unit`` starts it; without a unit, as its process was started."""
-    started = unit_files.started(unit, environment)
+    started = unit_files.resolve_command(unit, environment)
     words = started.words
     if words:
-        place = Place(file=words[0].place.file, line=words[0].place.line)
+        place = Location(file=words[0].place.file, line=words[0].place.line)
     else:
-        place = Place(file=unit[0].path if unit else f"the running {name}")
+        place = Location(file=unit[0].path if unit else f"the running {name}")
         words = tuple(Word(word, place) for word in argv)
     found = unit_files.flags(unit_files.program(words)[1], single_dash=name == "etcd")
     variables = [
@@ -68,7 +68,7 @@ def of_file(file: Text, name: str = "") -> Component | None:
     None if neither the file nor ``name`` shows the component.
     """
     if re.search(r"^\s*\[(Service|Unit)\]", file.text, re.MULTILINE):
-        started = unit_files.started([file], {})
+        started = unit_files.resolve_command([file], {})
         path, _ = unit_files.program(started.words)
         name = name or _known(path.rpartition("/")[2])
         return of_unit(name, [file], environment={}, configs={}) if name else None
@@ -82,12 +82,14 @@ def of_file(file: Text, name: str = "") -> Component | None:
         return None
     lines = enumerate(file.text.splitlines(), 1)
     words = [
-        Word(word, Place(file=file.path, line=number))
+        Word(word, Location(file=file.path, line=number))
         for number, line in lines
         if not line.lstrip().startswith("#")
         for word in re.findall(r"--[^\s\"'\\]+", line)
     ]
-    return Component(name=name, place=Place(file=file.path), flags=unit_files.flags(words, single_dash=name == "etcd"))
+    return Component(
+        name=name, place=Location(file=file.path), flags=unit_files.flags(words, single_dash=name == "etcd")
+    )
 
 
 def _known(name: str) -> str:

@@ -6,7 +6,7 @@ import re
 import shlex
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.facts.components.model import Place, Setting, Text
+from scaler.facts.components.model import Location, Setting, Text
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -19,7 +19,7 @@ class Word(NamedTuple):
     """A word of a command line, and the file and line that it comes from."""
 
     text: str
-    place: Place
+    place: Location
 
 
 class Started(NamedTuple):
@@ -29,7 +29,7 @@ class Started(NamedTuple):
     environment: dict[str, Word]
 
 
-def started(unit: Sequence[Text], environment_files: Mapping[str, str]) -> Started:
+def resolve_command(unit: Sequence[Text], environment_files: Mapping[str, str]) -> Started:
     """Return what ``unit`` (its fragment first, then its drop-ins) starts; ``environment_files`` are texts by path."""
     command: list[Word] = []
     variables: dict[str, Word] = {}
@@ -85,7 +85,7 @@ def _service_lines(unit: Sequence[Text]) -> Iterator[tuple[str, list[Word]]]:
                 key, _, line = (part.strip() for part in line.partition("="))
                 words = []
             continued = line.endswith("\\")
-            words += [Word(each, Place(file=file.path, line=number)) for each in _split(line.removesuffix("\\"))]
+            words += [Word(each, Location(file=file.path, line=number)) for each in _split(line.removesuffix("\\"))]
             if not continued:
                 if section == "[Service]" and key in _NEEDED:
                     yield key, words
@@ -112,7 +112,7 @@ def _environment_words(file: Text) -> Iterator[Word]:
         if "=" in line and not line.startswith(("#", ";")):
             name, _, value = line.partition("=")
             yield Word(
-                f"{name.removeprefix('export ').strip()}={' '.join(_split(value))}", Place(file=file.path, line=at)
+                f"{name.removeprefix('export ').strip()}={' '.join(_split(value))}", Location(file=file.path, line=at)
             )
 
 

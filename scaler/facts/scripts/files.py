@@ -136,7 +136,7 @@ def field(name: str, text: str) -> str:
     return "".join(re.findall(r"(?<![\w-])%s\"?:\s*[\"']?([^\s\"',}]+)" % name, uncommented(text))[:1])
 
 
-class Found:
+class Collector:
     """The units, files and programs that were found so far."""
 
     def __init__(self, *, secrets: bool) -> None:
@@ -258,7 +258,7 @@ class Found:
 
 def read(*, names: List[str], pod_network: str, paths: List[str], secrets: bool) -> Json:
     """Read the components with these ``names``, and ``paths``; with a ``pod_network`` also what sets that up."""
-    found, every = Found(secrets=secrets), components(each for each in processes(names) if each.unit())
+    found, every = Collector(secrets=secrets), components(each for each in processes(names) if each.unit())
     running = {name: every[name] for name in names if name in every}
     for each in running.values():
         found.add_service(each)

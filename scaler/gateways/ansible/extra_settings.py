@@ -23,11 +23,11 @@ def with_fields(text: str, fields: Mapping[str, Any]) -> str:
 
 
 def _merged(own: Mapping[str, Any], given: Mapping[str, Any]) -> dict[str, Any]:
-    made = {**own, **given}
+    result = {**own, **given}
     for name, value in given.items():
         if isinstance(value, dict):
-            made[name] = _merged(own[name] if isinstance(own.get(name), dict) else {}, value)
-    return {name: value for name, value in made.items() if value is not None}
+            result[name] = _merged(own[name] if isinstance(own.get(name), dict) else {}, value)
+    return {name: value for name, value in result.items() if value is not None}
 
 
 def with_flags(text: str, flags: Mapping[str, Any]) -> str:

@@ -64,10 +64,10 @@ class HostRun:
     @property
     def lost(self) -> bool:
         """Return whether the host or its result was lost (runner#1330): it is unknown what was done there."""
-        return lost(self.failure)
+        return is_lost(self.failure)
 
 
-def lost(failure: str) -> bool:
+def is_lost(failure: str) -> bool:
     """Return whether ``failure`` means that the host was unreachable or its result was lost."""
     return isinstance(failure, Lost)
 
@@ -132,7 +132,7 @@ class RunnerPlaybooks:
                 envvars=self._environment(),
                 suppress_env_files=True,
                 quiet=True,
-                event_handler=seen.hear,
+                event_handler=seen.on_event,
                 cancel_callback=lambda: False,
             )
             output = Path(done.stdout.name).read_text(encoding="utf-8", errors="replace") if done.stdout else ""
@@ -174,7 +174,7 @@ class _Results:
         self._failures: dict[str, str] = {}
         self._succeeded: set[str] = set()
 
-    def hear(self, event: Mapping[str, Any]) -> bool:
+    def on_event(self, event: Mapping[str, Any]) -> bool:
         data = event.get("event_data", {})
         host, kind = data.get("host"), event["event"]
         if kind == "playbook_on_stats":

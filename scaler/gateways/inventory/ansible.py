@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 from scaler import assets
 from scaler.errors import InputError
-from scaler.gateways.inventory.sources import Kind
+from scaler.gateways.inventory.sources import SourceKind
 from scaler.gateways.local.files import private_directory
 from scaler.gateways.local.places import IGNORED
 from scaler.gateways.local.process import ProcessError, run
@@ -31,14 +31,14 @@ _WHY = re.compile(r"Failed to parse inventory with '\w+' plugin: (.+)|^\[?ERROR\
 _NO_PASSWORD = re.compile(r"no vault secrets|vault password|vault secret", re.IGNORECASE)
 
 
-def inventory(path: Path, kind: Kind, files: Sources) -> dict[str, Any]:
+def inventory(path: Path, kind: SourceKind, files: Sources) -> dict[str, Any]:
     """Return the output of ``ansible-inventory --list``."""
     env = {
         "ANSIBLE_INVENTORY_UNPARSED_FAILED": "True",
         "ANSIBLE_INVENTORY_ANY_UNPARSED_IS_FAILED": "True",
         "ANSIBLE_INVENTORY_IGNORE_REGEX": ",".join(IGNORED),
     }
-    if kind in {Kind.YAML, Kind.INI}:
+    if kind in {SourceKind.YAML, SourceKind.INI}:
         env["ANSIBLE_INVENTORY_ENABLED"] = kind.value
         if not files.encrypted:
             env["ANSIBLE_CONFIG"] = str(assets.PLAYBOOKS / "ansible.cfg")

@@ -57,7 +57,7 @@ class Child(NamedTuple):
 
 
 @dataclass
-class Entries:
+class InventoryEntries:
     """The entries of all files that were added, in their order."""
 
     hosts: list[HostEntry] = field(default_factory=list)

@@ -58,7 +58,7 @@ def members(inventory: Mapping[str, Any], group: str) -> list[str]:
     return list(dict.fromkeys(found))
 
 
-def filled(inventory: Mapping[str, Any]) -> dict[str, list[str]]:
+def with_hosts(inventory: Mapping[str, Any]) -> dict[str, list[str]]:
     """Return the groups in which hosts are written, with these hosts."""
     return {name: group["hosts"] for name, group in inventory.items() if name != "_meta" and group.get("hosts")}
 

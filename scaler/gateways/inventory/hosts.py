@@ -44,10 +44,10 @@ def build(path: Path, directory: Path, name: str, values: Mapping[str, Any]) -> 
         **{field: values[field] for field in _PLACE if field in values},
     }
     names = {field: others[0] for field, others in connections.VARIABLES.items()}
-    return validated(where, fields, names | {"arch": _ARCH, "node_ip": "node_ip" if "node_ip" in values else "ip"})
+    return validate(where, fields, names | {"arch": _ARCH, "node_ip": "node_ip" if "node_ip" in values else "ip"})
 
 
-def validated(where: str, fields: Mapping[str, Any], names: Mapping[str, str]) -> Host:
+def validate(where: str, fields: Mapping[str, Any], names: Mapping[str, str]) -> Host:
     """Return the host with ``fields``; errors have the ``names`` under which the operator gave them."""
     try:
         host = Host.model_validate(fields)

@@ -24,7 +24,7 @@ class IgnoredHost(NamedTuple):
 def hosts(inventory: Mapping[str, Any], used: Collection[str]) -> list[IgnoredHost]:
     """Return the hosts in the output of ansible-inventory that are not ``used``."""
     found = dict[str, IgnoredHost]()
-    for group, names in groups.filled(inventory).items():
+    for group, names in groups.with_hosts(inventory).items():
         for name in (name for name in names if name not in used):
             address = inventory["_meta"]["hostvars"].get(name, {}).get("ansible_host")
             host = IgnoredHost(name, address if isinstance(address, str) else name, [])
@@ -40,7 +40,7 @@ def warnings(
     ``names`` and ``inside`` have the name in the inventory and the hosts of each known group.
     """
     known = {name for members in inside.values() for name in members}
-    for group, members in groups.filled(inventory).items():
+    for group, members in groups.with_hosts(inventory).items():
         meant = groups.near(group)
         if lost := [name for name in members if name not in known]:
             where = "in no group" if group in {"all", "ungrouped"} else f"in the unknown group '{group}'"
@@ -52,7 +52,7 @@ def warnings(
 
 def no_masters(path: object, inventory: Mapping[str, Any]) -> InputError:
     """Return the error for an inventory without masters."""
-    filled = [name for name in groups.filled(inventory) if name != "ungrouped"]
+    filled = [name for name in groups.with_hosts(inventory) if name != "ungrouped"]
     near = next((name for name in filled if groups.near(name) == "masters"), None)
     return InputError(
         f"{path}: group 'masters' is empty; groups with hosts: {some(filled) or 'none'}",

@@ -11,7 +11,7 @@ import shlex
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from scaler.gateways.inventory.yaml_file import Entry, hosts_of, without
+from scaler.gateways.inventory.yaml_file import YamlEntry, hosts_of, without
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -82,19 +82,19 @@ class IniFile:
                 return [key for line in self._hosts(group) if line.name == name for key in variables_of(line)]
         return []
 
-    def entry(self, name: str, values: Mapping[str, Any]) -> Entry:
+    def entry(self, name: str, values: Mapping[str, Any]) -> YamlEntry:
         """Return the entry of a host with ``values``."""
-        return Entry([" ".join([name, *(f"{key}={_literal(value)}" for key, value in values.items())])], "")
+        return YamlEntry([" ".join([name, *(f"{key}={_literal(value)}" for key, value in values.items())])], "")
 
-    def take(self, place: Place, name: str, *, comments: bool = True) -> Entry:
+    def take(self, place: Place, name: str, *, comments: bool = True) -> YamlEntry:
         """Remove and return the first line of the host ``name`` at ``place``, with the ``comments`` above it."""
         line = next(line for line in self._hosts(place[0]) if line.name == name)
         first = self._first(line) if comments else line.number
         lines = [text.rstrip("\r\n") for text in self._lines[first : line.number + 1]]
         self._replace(first, line.number + 1, [])
-        return Entry(lines, "")
+        return YamlEntry(lines, "")
 
-    def put(self, place: Place, entry: Entry, number: int | None = None) -> None:
+    def put(self, place: Place, entry: YamlEntry, number: int | None = None) -> None:
         """Add ``entry`` to the group at ``place``, at index ``number`` or at the end; create the group if needed."""
         hosts = self._hosts(place[0])
         if hosts:

@@ -12,7 +12,7 @@ from scaler.gateways.local.text import over_limit
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
 
-    from scaler.gateways.inventory.entries import Child, Entries, WrittenVariable
+    from scaler.gateways.inventory.entries import Child, InventoryEntries, WrittenVariable
 
 MAX_HOSTS = 20_000
 MAX_NAME = 1000
@@ -23,7 +23,7 @@ MAX_MEMBERSHIPS = 500_000
 MAX_VALUES = 5_000_000
 
 
-def members(entries: Entries) -> dict[str, set[str]]:
+def members(entries: InventoryEntries) -> dict[str, set[str]]:
     """Return the hosts of each group; raises InputError if there are too many, or if groups contain each other."""
     found: dict[str, set[str]] = {"all": set()}
     memberships = len(entries.children)

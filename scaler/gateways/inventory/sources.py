@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from scaler.errors import InputError
 from scaler.gateways.inventory import limits, ranges, variables
-from scaler.gateways.inventory.entries import Entries, YamlDocument
+from scaler.gateways.inventory.entries import InventoryEntries, YamlDocument
 from scaler.gateways.local import safe_yaml, text
 from scaler.gateways.local.places import IGNORED, inventory_files, playbook_directory
 
@@ -32,7 +32,7 @@ _NO_INVENTORY = re.compile("|".join([*IGNORED, r"^(group_vars|host_vars|vars_plu
 _ADDRESSES = ("ansible_host", "ansible_ssh_host", "node_ip", "ip")
 
 
-class Kind(Enum):
+class SourceKind(Enum):
     """Who wrote an inventory, and how; scaler can edit only the first two kinds."""
 
     YAML = "yaml"
@@ -42,23 +42,23 @@ class Kind(Enum):
     DIRECTORY = "a directory of several inventory files"
 
 
-def kind_of(path: Path) -> Kind:
+def kind_of(path: Path) -> SourceKind:
     """Return the kind of an inventory; Ansible also decides by the content, not by the name."""
     if path.is_dir():
-        return Kind.DIRECTORY
+        return SourceKind.DIRECTORY
     with path.open("rb") as file:
         if file.read(4).startswith(_PROGRAMS):
-            return Kind.PROGRAM
+            return SourceKind.PROGRAM
     return kind_of_text(path, text.read_utf8(path))
 
 
-def kind_of_text(path: Path, content: str) -> Kind:
+def kind_of_text(path: Path, content: str) -> SourceKind:
     """Return the kind of the file ``path``, which has ``content``."""
     if content.startswith("#!"):
-        return Kind.PROGRAM
+        return SourceKind.PROGRAM
     if path.suffix == ".ini" or _SECTION.search(content.replace("\r", "\n")):
-        return Kind.INI
-    return Kind.PLUGIN if re.search(r"^plugin\s*:", content, re.MULTILINE) else Kind.YAML
+        return SourceKind.INI
+    return SourceKind.PLUGIN if re.search(r"^plugin\s*:", content, re.MULTILINE) else SourceKind.YAML
 
 
 def digest(path: Path) -> str:
@@ -78,7 +78,7 @@ class Sources:
         self.encrypted = False
         self.marked: list[Path] = []
         self.warnings: list[str] = []
-        entries = Entries()
+        entries = InventoryEntries()
         for file in _inventories(path):
             self._add_inventory(entries, file)
         members, values = limits.members(entries), limits.Values()
@@ -111,13 +111,13 @@ class Sources:
         groups.sort(key=lambda group: (group != "all", -len(self._members[group])))
         return _last(variable, [each for group in groups for each in self._of_groups[group]])
 
-    def _add_inventory(self, entries: Entries, file: Path) -> None:
+    def _add_inventory(self, entries: InventoryEntries, file: Path) -> None:
         kind = kind_of(file)
-        if kind is Kind.PLUGIN:
+        if kind is SourceKind.PLUGIN:
             safe_yaml.check_limits(file, text.read_utf8(file))
-        elif kind is Kind.YAML:
+        elif kind is SourceKind.YAML:
             entries.add_yaml(file, text.read_utf8(file))
-        elif kind is Kind.INI:
+        elif kind is SourceKind.INI:
             entries.add_ini(file, text.read_utf8(file))
             if text.read_bytes(file).startswith(codecs.BOM_UTF8):
                 self.marked.append(file)
@@ -140,7 +140,7 @@ class Sources:
         self.own = {each.name: loaded.get(each.name) for each in found}
         self.own_places = {each.name: each.place for each in found}
 
-    def _add_hosts(self, entries: Entries, values: limits.Values) -> None:
+    def _add_hosts(self, entries: InventoryEntries, values: limits.Values) -> None:
         """Add the variables beside the hosts' names. A host's own line may override those of its range."""
         own: dict[str, list[WrittenVariable]] = {}
         for entry in entries.hosts:

@@ -16,7 +16,7 @@ from scaler.gateways.local.safe_yaml import Loader
 from scaler.model import role_values
 from scaler.model.base import needs_quotes
 from scaler.model.inventory import Settings
-from scaler.plan.standby import natural
+from scaler.plan.standby import natural_key
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping
@@ -83,7 +83,7 @@ def unknown_error(places: Mapping[str, str], known: Collection[str], own_file: P
         hint = f"did you mean {near[name][0]}?" if near[name] else _foreign(own_file)
         return InputError(f"{place}: unknown variable {name}", hint=hint)
     # Typos come first, since another tool can have hundreds of variables.
-    names = sorted(places, key=lambda name: (not near[name], natural(places[name])))
+    names = sorted(places, key=lambda name: (not near[name], natural_key(places[name])))
     lines = [f"{places[name]}: {name}" + (f" (did you mean {near[name][0]}?)" if near[name] else "") for name in names]
     if len(lines) > _SHOWN:
         lines[_SHOWN:] = [f"and {', '.join(names[_SHOWN:])}"]

@@ -12,10 +12,10 @@ from scaler.errors import InputError
 from scaler.gateways.inventory import connections
 from scaler.gateways.inventory.groups import GROUPS
 from scaler.gateways.inventory.ini_file import IniFile
-from scaler.gateways.inventory.sources import Kind, digest, kind_of
+from scaler.gateways.inventory.sources import SourceKind, digest, kind_of
 from scaler.gateways.inventory.yaml_file import YamlFile
 from scaler.gateways.local.files import replace
-from scaler.plan.standby import natural
+from scaler.plan.standby import natural_key
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
@@ -105,7 +105,7 @@ def leave(
 
 
 def _editable(cluster: Cluster) -> bool:
-    return kind_of(cluster.hosts_file) in {Kind.YAML, Kind.INI}
+    return kind_of(cluster.hosts_file) in {SourceKind.YAML, SourceKind.INI}
 
 
 def _edit(cluster: Cluster, change: Callable[[File], Wanted], by_hand: str, first: str, *, write: bool) -> str:
@@ -120,12 +120,14 @@ def _edit(cluster: Cluster, change: Callable[[File], Wanted], by_hand: str, firs
             hint=f"{by_hand}, or run the same command again",
         )
     kind = kind_of(path)
-    if kind not in {Kind.YAML, Kind.INI}:
+    if kind not in {SourceKind.YAML, SourceKind.INI}:
         raise InputError(f"{path} is {kind.value}, which scaler cannot edit", hint=first)
     if not os.access(path.resolve().parent, os.W_OK):
         raise InputError(f"{path.resolve().parent} is not writable, so {path.name} cannot be changed", hint=by_hand)
     content = path.read_bytes().decode()
-    old, new = (YamlFile(content), YamlFile(content)) if kind is Kind.YAML else (IniFile(content), IniFile(content))
+    old, new = (
+        (YamlFile(content), YamlFile(content)) if kind is SourceKind.YAML else (IniFile(content), IniFile(content))
+    )
     try:
         wanted = change(new)
     except YAMLError as e:
@@ -228,8 +230,8 @@ def _place_in(names: Sequence[str], name: str) -> int:
 
     So the file is as before when hosts return to standby.
     """
-    there = [natural(other) for other in names]
-    return sum(other < natural(name) for other in there) if there == sorted(there) else len(there)
+    there = [natural_key(other) for other in names]
+    return sum(other < natural_key(name) for other in there) if there == sorted(there) else len(there)
 
 
 def _variables(cluster: Cluster, host: Host) -> dict[str, Any]:

@@ -33,7 +33,7 @@ _COMMENTED_OUT = re.compile(r"#\s*(?:[\w.\[:\]-]+:\s*(?:\{.*)?$|ansible_\w+:)")
 _RANGE = re.compile(r"([^\[\]]*)\[(\d+):(\d+)\]([^\[\]]*)")
 
 
-class Entry(NamedTuple):
+class YamlEntry(NamedTuple):
     """A key with its value: as ``lines`` with comments, and ``inline`` for ``{…}``, with the ``comments`` separate."""
 
     lines: Sequence[str]
@@ -41,15 +41,15 @@ class Entry(NamedTuple):
     comments: Sequence[str] = ()
 
     @classmethod
-    def of(cls, name: str, values: Mapping[str, Any]) -> Entry:
+    def of(cls, name: str, values: Mapping[str, Any]) -> YamlEntry:
         """Return the entry of ``name`` with ``values``."""
         inline = _bare(yaml.safe_dump({name: dict(values) or None}, default_flow_style=True, sort_keys=False, **_AS_IS))
         return cls([inline.rstrip()], inline)
 
-    def below(self, key: str, indent: str) -> Entry:
+    def below(self, key: str, indent: str) -> YamlEntry:
         """Return an entry of ``key`` that has this entry as its value."""
         lines = [f"{key}:", *(indent + line for line in self.lines)]
-        return Entry(lines, f"{key}: {{{self.inline}}}", self.comments)
+        return YamlEntry(lines, f"{key}: {{{self.inline}}}", self.comments)
 
 
 class YamlFile:
@@ -88,11 +88,11 @@ class YamlFile:
         """Return the keys of the map at ``place``, none if there is no map."""
         return [key.value for key, _ in pairs(self._node(place))]
 
-    def entry(self, name: str, values: Mapping[str, Any]) -> Entry:
+    def entry(self, name: str, values: Mapping[str, Any]) -> YamlEntry:
         """Return the entry of a host with ``values``."""
-        return Entry.of(name, values)
+        return YamlEntry.of(name, values)
 
-    def take(self, place: Place, name: str, *, comments: bool = True) -> Entry:
+    def take(self, place: Place, name: str, *, comments: bool = True) -> YamlEntry:
         """Remove ``name`` from the map at ``place``, with the ``comments`` above it, and return its entry."""
         node = self._node(place)
         number = self.keys(place).index(name)
@@ -107,13 +107,13 @@ class YamlFile:
             inline = _inline(yaml.MappingNode(node.tag, [(key, value)]))
         if node.flow_style:
             self._edit((*self._with_comma(node.value, number), ""))
-            return Entry([inline.rstrip()], inline)
+            return YamlEntry([inline.rstrip()], inline)
         column = key.start_mark.column
         lines = [re.sub(rf"^ {{0,{column}}}", "", line.rstrip("\r\n")) for line in self._lines[first:after]]
         self._edit((self._starts[first], self._starts[after], ""))
-        return Entry(lines, inline, _comments(lines))
+        return YamlEntry(lines, inline, _comments(lines))
 
-    def put(self, place: Place, entry: Entry, number: int | None = None) -> None:
+    def put(self, place: Place, entry: YamlEntry, number: int | None = None) -> None:
         """Add ``entry`` to the map at ``place``, at index ``number`` or at the end; create the map if it is missing."""
         node = self._tree
         for depth, name in enumerate(place):
@@ -247,7 +247,7 @@ class YamlFile:
         bare = text.lstrip(" ")
         return len(text) - len(bare) if bare.startswith("#") else -1
 
-    def _insert(self, node: Any, entry: Entry, number: int | None) -> None:  # noqa: ANN401 - as above
+    def _insert(self, node: Any, entry: YamlEntry, number: int | None) -> None:  # noqa: ANN401 - as above
         """Add ``entry`` to a map that has entries."""
         pairs = node.value
         number = len(pairs) if number is None else number
@@ -268,7 +268,7 @@ class YamlFile:
             new = (start, start, f"{entry.inline},{space or ' '}")
         self._edit(new, self._above(node, entry.comments))
 
-    def _fill(self, pair: tuple[Any, Any], entry: Entry, *, flow: bool) -> None:
+    def _fill(self, pair: tuple[Any, Any], entry: YamlEntry, *, flow: bool) -> None:
         """Set ``entry`` as the value of a key whose value is missing or an empty map."""
         key, value = pair
         start = _after(_COLON, self._text, self._at(key.end_mark))

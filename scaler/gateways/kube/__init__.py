@@ -58,7 +58,7 @@ def nodes(kube: Kube, names: Iterable[str] = ()) -> list[Node]:
     return [Node.model_validate(item) for item in kube.get(resources.NODES, names)]
 
 
-def labelled(kube: Kube, label: str, value: str) -> list[Node]:
+def nodes_with_label(kube: Kube, label: str, value: str) -> list[Node]:
     """Return the Nodes whose ``label`` has this ``value``."""
     return [Node.model_validate(item) for item in kube.get(resources.NODES, labels=f"{label}={value}")]
 

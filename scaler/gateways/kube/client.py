@@ -15,7 +15,7 @@ import httpx2 as httpx
 from scaler.errors import ScalerError, UnreachableError
 from scaler.gateways.clock import SystemClock, retry, wait_while
 from scaler.gateways.kube import errors, resources, streams
-from scaler.gateways.kube.connection import Connection
+from scaler.gateways.kube.connection import ApiConnection
 from scaler.gateways.kube.errors import KubeError, NotFoundError, UnknownResourceError
 from scaler.gateways.kube.resources import CSRS, NODES, PODS, Resource
 
@@ -45,7 +45,7 @@ class Kube:
     the server throttled it. A method for several objects tries all of them, and then raises the first refusal.
     """
 
-    def __init__(self, connection: Connection, clock: Clock, *, server: str = "", attempts: int = 4) -> None:
+    def __init__(self, connection: ApiConnection, clock: Clock, *, server: str = "", attempts: int = 4) -> None:
         self.connection, self.server, self._clock = connection, server, clock
         self._timeout, self._attempts = 20.0, attempts
         self._discovered: dict[str, JsonObject] = {}
@@ -55,7 +55,7 @@ class Kube:
         kubeconfig: Path, *, server: str = "", routes: Routes | None = None, proxy_variables: bool = False
     ) -> Kube:
         """Return a client for the cluster of ``kubeconfig``, which is read at the first request."""
-        return Kube(Connection(kubeconfig, routes, proxy_variables=proxy_variables), SystemClock(), server=server)
+        return Kube(ApiConnection(kubeconfig, routes, proxy_variables=proxy_variables), SystemClock(), server=server)
 
     def at(self, server: str) -> Self:
         """Return a client for the API server at HOST:PORT, without a load balancer."""

@@ -98,7 +98,7 @@ class Plugin:
         return credentials
 
 
-class Connection:
+class ApiConnection:
     """The way to the API server of the kubeconfig ``path``, which is read again when it changes.
 
     ``routes`` choose the address of a host that has two. HTTPS_PROXY and NO_PROXY count only with ``proxy_variables``.
@@ -151,7 +151,7 @@ class Connection:
                     rejected = credentials
                     continue
                 denied = response.status_code in {HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN}
-                if denied and (why := kubeconfig.expired(self.path)):
+                if denied and (why := kubeconfig.expiry_message(self.path)):
                     raise ExpiredError(why, hint=f"renew it: {assets.page('how-to/renew-certificates.md')}")
                 yield response
                 return

@@ -56,7 +56,7 @@ def client_certificate(path: Path) -> bytes:
         return (path.parent / file).read_bytes() if (file := user.get("client-certificate")) else b""
 
 
-def expired(path: Path) -> str:
+def expiry_message(path: Path) -> str:
     """Return a message if the client certificate in the kubeconfig has expired."""
     from cryptography import x509  # noqa: PLC0415 - slow to load, and needed only after an error
 
@@ -74,7 +74,7 @@ class _Dumper(yaml.SafeDumper):
 _Dumper.add_implicit_resolver("!other", re.compile(r"(y|n|\d+(\.\d*)?e-?\d+|0o\d+|0\d+)$"), None)
 
 
-def written(server: str, ca: str, user: Mapping[str, str], *, cluster: str = "default", name: str = "") -> bytes:
+def render(server: str, ca: str, user: Mapping[str, str], *, cluster: str = "default", name: str = "") -> bytes:
     """Return a kubeconfig with the credentials ``user``, under the user's ``name`` if any; ``ca`` is in base64."""
     context, name = (f"{name}@{cluster}", name) if name else ("default", "default")
     config = {
@@ -88,7 +88,7 @@ def written(server: str, ca: str, user: Mapping[str, str], *, cluster: str = "de
     return yaml.dump(config, Dumper=_Dumper, sort_keys=False).encode()
 
 
-def embedded(certificate: bytes, key: bytes) -> dict[str, str]:
+def embedded_user(certificate: bytes, key: bytes) -> dict[str, str]:
     """Return the user of a kubeconfig that has its certificate and key in it."""
     return {
         "client-certificate-data": base64.b64encode(certificate).decode(),

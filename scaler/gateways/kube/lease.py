@@ -15,7 +15,7 @@ from scaler.errors import LockedError
 from scaler.gateways.kube import AlreadyExistsError, KubeError, NotFoundError, ObjectChangedError, resources
 from scaler.model.base import Value
 from scaler.model.holder import Holder
-from scaler.model.status import LeaseSeen
+from scaler.model.status import LeaseSnapshot
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -48,7 +48,7 @@ class Held(Value):
         return f"{self.holder.sentence}; {ends}"
 
 
-class Seen(Value):
+class LeaseState(Value):
     """A snapshot of the Lease: its version, empty if there is no Lease, and its holder, if any."""
 
     version: str = ""
@@ -64,10 +64,10 @@ def inspect(kube: Kube) -> Held | None:
     return read(kube).held
 
 
-def read(kube: Kube) -> Seen:
+def read(kube: Kube) -> LeaseState:
     """Return a snapshot of the Lease, with or without a holder."""
     lease = kube.within(_REQUEST_SECONDS).find(resources.LEASES, NAME, namespace=NAMESPACE)
-    return Seen(version=_version(lease), held=_held(lease)) if lease else Seen()
+    return LeaseState(version=_version(lease), held=_held(lease)) if lease else LeaseState()
 
 
 def write(kube: Kube, holder: Holder, seconds: int, now: datetime, version: str) -> Held:
@@ -97,13 +97,13 @@ def free(kube: Kube, held: Held) -> None:
     _put(kube, held.version, {}, {"leaseDurationSeconds": held.seconds, "renewTime": _time(held.renewed)})
 
 
-def summary(objects: Iterable[dict[str, Any]]) -> LeaseSeen | None:
+def summary(objects: Iterable[dict[str, Any]]) -> LeaseSnapshot | None:
     """Return the Lease among ``objects`` of its namespace, None if there is none."""
     specs = (x.get("spec", {}) for x in objects if x["kind"] == "Lease" and x["metadata"]["name"] == NAME)
     spec = next(specs, None)
     if spec is None:
         return None
-    return LeaseSeen(
+    return LeaseSnapshot(
         holder=spec.get("holderIdentity") or "",
         acquired=spec.get("acquireTime"),
         renewed=spec.get("renewTime"),

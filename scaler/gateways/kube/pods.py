@@ -53,7 +53,7 @@ def jobs(kube: Kube, pods: Iterable[Pod]) -> list[BatchJob]:
     return [BatchJob.model_validate(each) for each in kube.get(resources.JOBS)]
 
 
-def named(kube: Kube, namespace: str, name: str) -> Pod | None:
+def find_pod(kube: Kube, namespace: str, name: str) -> Pod | None:
     """Return one pod, None if it does not exist."""
     found = kube.find(resources.PODS, name, namespace=namespace)
     return Pod.model_validate(found) if found else None
@@ -102,7 +102,7 @@ def attachments(kube: Kube, node: str) -> list[Attachment]:
     return [each for each in found if each.spec.node == node]
 
 
-def wanted(kube: Kube, namespace: str, stateful_set: str, ordinal: int) -> bool:
+def needs_ordinal(kube: Kube, namespace: str, stateful_set: str, ordinal: int) -> bool:
     """Return whether a StatefulSet needs a pod with this ordinal."""
     for item in kube.get(resources.STATEFUL_SETS, [stateful_set], namespace=namespace):
         spec = item["spec"]

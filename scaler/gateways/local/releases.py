@@ -192,7 +192,7 @@ def fetch(
         url = release.url(version, arch, file)
         progress(f"{name} {version}: downloading {url}")
         if file:
-            download(url, into / file, published(url, release))
+            download(url, into / file, fetch_digest(url, release))
         else:
             _extract(url, release, files, into)
 
@@ -201,7 +201,7 @@ def _extract(url: str, release: Release, files: Collection[str], into: Path) -> 
     """Extract the programs from an archive. A download that is no archive is the program itself."""
     with TemporaryDirectory(dir=into.parent) as temporary:
         downloaded = Path(temporary) / "download"
-        download(url, downloaded, published(url, release))
+        download(url, downloaded, fetch_digest(url, release))
         if not tarfile.is_tarfile(downloaded):
             downloaded.rename(into / next(iter(files)))
             return
@@ -213,7 +213,7 @@ def _extract(url: str, release: Release, files: Collection[str], into: Path) -> 
                 archive.extract(members[name].replace(name=name, mode=0o755), into, filter="data")
 
 
-def published(url: str, release: Release) -> str:
+def fetch_digest(url: str, release: Release) -> str:
     """Return the published SHA-256 of ``url``. The file with it has only the digest, or one line for each name."""
     beside = url + release.sums if release.sums.startswith(".") else f"{url.rpartition('/')[0]}/{release.sums}"
     name = url.rpartition("/")[2]

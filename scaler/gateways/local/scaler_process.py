@@ -78,7 +78,7 @@ class CommandResult(NamedTuple):
         return f"{ended}: {' / '.join(lines[-_LAST_LINES:])}" if lines else ended
 
 
-class Process(Protocol):
+class ChildProcess(Protocol):
     """A running command."""
 
     def wait(self, seconds: float | None = None) -> CommandResult:

@@ -67,7 +67,7 @@ def is_of(cluster: str, text: str) -> bool:
     return text.partition("\n")[0] == header(cluster)
 
 
-def of(cluster: str, directory: Path) -> list[Path]:
+def files_of(cluster: str, directory: Path) -> list[Path]:
     """Return the files in ``directory`` that were written for ``cluster``."""
     files = [path for path in sorted(directory.glob(f"{name(cluster, '*')}.*")) if path.suffix in _KINDS]
     return [path for path in files if is_of(cluster, path.read_text(encoding="utf-8", errors="replace"))]
@@ -76,7 +76,7 @@ def of(cluster: str, directory: Path) -> list[Path]:
 def word(text: str) -> str:
     """Quote a path or an assignment for a unit file."""
     quoted = text.replace("\\", "\\\\").replace('"', '\\"')
-    return escaped(f'"{quoted}"' if quoted != text or not quoted or any(c in quoted for c in " \t';") else quoted)
+    return escape(f'"{quoted}"' if quoted != text or not quoted or any(c in quoted for c in " \t';") else quoted)
 
 
 def argument(text: str) -> str:
@@ -84,7 +84,7 @@ def argument(text: str) -> str:
     return word(text).replace("$", "$$")
 
 
-def escaped(text: str) -> str:
+def escape(text: str) -> str:
     """Escape % in ``text``, so that systemd finds no specifiers."""
     return text.replace("%", "%%")
 
@@ -134,7 +134,7 @@ def own_zone() -> str:
     return "UTC"
 
 
-class Manager(NamedTuple):
+class SystemdManager(NamedTuple):
     """The systemd manager that starts the jobs: that of the system, or of a user."""
 
     user: bool

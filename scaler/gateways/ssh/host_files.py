@@ -34,7 +34,7 @@ sh -ec "$after" || { mv "$new.old" "$file"; exit 1; }
 """
 
 
-class Change(NamedTuple):
+class FileChange(NamedTuple):
     """A file with its old and its new text, as Latin-1."""
 
     path: str
@@ -58,7 +58,7 @@ def save(ssh: Ssh, host: Host, path: str, copy: str) -> None:
         raise StepError(f"{path} cannot be copied to {copy}: {result.err.strip()}")
 
 
-def replace(ssh: Ssh, host: Host, change: Change, *, check: Sequence[str] = (), then: str) -> None:
+def replace(ssh: Ssh, host: Host, change: FileChange, *, check: Sequence[str] = (), then: str) -> None:
     """Validate with ``check``, replace the file atomically, and run the shell line ``then``; without it only validate.
 
     Owner and mode stay. Raises StepError, with the old file in place.

@@ -33,7 +33,7 @@ class Request(Value):
     key: str = ""
 
 
-class Answer(Value):
+class HttpResponse(Value):
     """The response to a request: the HTTP status, and the error, which is empty for status 200."""
 
     status: int = 0
@@ -46,14 +46,14 @@ class Answer(Value):
 
 
 class _Responses(Value):
-    responses: list[Answer]
+    responses: list[HttpResponse]
 
 
 class _Clients(Value):
     clients: list[tuple[str, int]]
 
 
-def send(ssh: Ssh, host: Host, requests: Sequence[Request], *, seconds: float = 5.0) -> list[Answer]:
+def send(ssh: Ssh, host: Host, requests: Sequence[Request], *, seconds: float = 5.0) -> list[HttpResponse]:
     """Send ``requests`` from ``host``, one after another, each with a timeout of ``seconds``."""
     request = {"requests": [each.model_dump() for each in requests], "seconds": seconds}
     failed = "it could not connect to others over HTTPS"

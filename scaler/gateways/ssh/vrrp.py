@@ -44,7 +44,7 @@ class Advert(NamedTuple):
     router: int
 
 
-def heard(ssh: Ssh, host: Host) -> tuple[Advert, ...]:
+def listen(ssh: Ssh, host: Host) -> tuple[Advert, ...]:
     """Return the advertisements that ``host`` receives in its network within SECONDS."""
     argv = [host.connection.python, "-c", _LISTEN, host.address, str(SECONDS)]
     result = ssh.run(host, argv, timeout=30)

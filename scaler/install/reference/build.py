@@ -16,8 +16,8 @@ from scaler.model.base import input_error
 from scaler.model.worker_model import (
     PEER_FIELDS,
     Client,
-    File,
     Kubelet,
+    ModelFile,
     Program,
     Serving,
     WorkerModel,
@@ -30,7 +30,7 @@ from scaler.pki.certificates import alternative_names
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-    from scaler.install.reference.worker import Worker
+    from scaler.install.reference.worker import RunningWorker
     from scaler.model.worker_model import ControlPlane
 
 
@@ -41,7 +41,7 @@ _CRI_SOCKET = "kubeadm.alpha.kubernetes.io/cri-socket"
 
 
 def build(
-    workers: Sequence[Worker], control_plane: ControlPlane, reference: str = "", common: Iterable[str] = ()
+    workers: Sequence[RunningWorker], control_plane: ControlPlane, reference: str = "", common: Iterable[str] = ()
 ) -> WorkerModel:
     """Return the model of ``reference``, or of the worker that most others equal.
 
@@ -70,7 +70,7 @@ def build(
 class _Builder:
     """Replace what is the reference node's own with placeholders."""
 
-    def __init__(self, worker: Worker, others: Sequence[Worker], common: Iterable[str]) -> None:
+    def __init__(self, worker: RunningWorker, others: Sequence[RunningWorker], common: Iterable[str]) -> None:
         self._worker, self._others = worker, others
         # A line that another worker has too is not about this node, even if it has its name: a list, or a certificate.
         self._shared = {line for each in others for line in (*each.lines, *each.found.files, *each.found.directories)}
@@ -99,7 +99,7 @@ class _Builder:
             packages=worker.found.packages,
             programs={path: Program(sha256=digest) for path, digest in sorted(worker.found.programs.items())},
             files={
-                path: File(mode=file.mode, secret=file.text is None, crlf="\r\n" in (file.text or ""))
+                path: ModelFile(mode=file.mode, secret=file.text is None, crlf="\r\n" in (file.text or ""))
                 for path, file in files.items()
             },
             texts={path: "\n".join(self._lines(file.text)) for path, file in files.items() if file.text is not None},
@@ -186,13 +186,13 @@ def _replaced(text: str, values: Mapping[str, str]) -> str:
 OPTIONAL = re.compile(r"/etc/modprobe\.d/|/etc/systemd/journald\.conf\.d/|.*/crictl$")
 
 
-def differences(model: WorkerModel, worker: Worker) -> Iterator[str]:
+def differences(model: WorkerModel, worker: RunningWorker) -> Iterator[str]:
     """Yield a line for each file in which ``worker`` differs. Lines for other hosts, and renewal, may differ."""
     found = (*_files(model, worker), *_programs(model, worker), *_servers(model, worker), *_others(model, worker))
     return (f"{worker.node.name}: {path}: {what}" for path, what in found)
 
 
-def _files(model: WorkerModel, worker: Worker) -> Iterator[tuple[str, str]]:
+def _files(model: WorkerModel, worker: RunningWorker) -> Iterator[tuple[str, str]]:
     plain, renewed = (each.rendered(worker.values, {}) for each in (model, with_renewal(model)))
     for name, file in model.files.items():
         path = worker.values.fill(name)
@@ -215,14 +215,14 @@ def _quoted(line: str | None) -> str:
     return repr(readable(line)[:200]) if line else "nothing" if line is None else "an empty line"
 
 
-def _programs(model: WorkerModel, worker: Worker) -> Iterator[tuple[str, str]]:
+def _programs(model: WorkerModel, worker: RunningWorker) -> Iterator[tuple[str, str]]:
     for path, program in model.programs.items():
         digest = worker.found.programs.get(path)
         if program.compare and digest != program.sha256 and path not in worker.found.packages:
             yield path, f"is another build (SHA-256 {digest})" if digest else "is missing"
 
 
-def _servers(model: WorkerModel, worker: Worker) -> Iterator[tuple[str, str]]:
+def _servers(model: WorkerModel, worker: RunningWorker) -> Iterator[tuple[str, str]]:
     for client in filter(None, (model.kubelet, model.kube_proxy)):
         path = worker.values.fill(client.kubeconfig)
         found = worker.found.kubeconfigs.get(path)
@@ -230,7 +230,7 @@ def _servers(model: WorkerModel, worker: Worker) -> Iterator[tuple[str, str]]:
             yield path, f"names {found.server} where the model has {client.server}"
 
 
-def _others(model: WorkerModel, worker: Worker) -> Iterator[tuple[str, str]]:
+def _others(model: WorkerModel, worker: RunningWorker) -> Iterator[tuple[str, str]]:
     known = {worker.values.fill(path) for path in (*model.files, *model.programs, *model.packages, *model.ignored)}
     unknown = (path for path in (*worker.files, *worker.found.programs) if path not in known)
     return ((path, "is not in the model") for path in unknown if not OPTIONAL.match(path))

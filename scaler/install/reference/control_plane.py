@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
 
-def of_flags(masters: Sequence[Mapping[str, str]], *, network_daemonset: bool) -> ControlPlane:
+def from_flags(masters: Sequence[Mapping[str, str]], *, network_daemonset: bool) -> ControlPlane:
     """Return it for the flags that API server and controller manager have on each of the ``masters``."""
     # Without a cloud provider a Node has only these two kinds of address.
     first = [

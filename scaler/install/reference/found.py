@@ -36,7 +36,7 @@ class FoundKubeconfig(Value):
     certificate: str = ""
 
 
-class Found(Value):
+class ComponentFiles(Value):
     """The output of ``scripts/files.py``; ``commands`` are those of the running components."""
 
     units: tuple[str, ...]
@@ -86,7 +86,9 @@ def find(
     pod_network: str = "",
     paths: Iterable[str] = (),
     secrets: bool = False,
-) -> Found:
+) -> ComponentFiles:
     """Read ``components`` and ``paths`` on ``host``; with a ``pod_network`` also what sets that up."""
     request = {"names": components, "pod_network": pod_network, "paths": list(paths), "secrets": secrets}
-    return host_script.read(ssh, host, "files.read", request, Found, failed="its files could not be read", timeout=120)
+    return host_script.read(
+        ssh, host, "files.read", request, ComponentFiles, failed="its files could not be read", timeout=120
+    )

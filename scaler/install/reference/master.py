@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
     from scaler.gateways.ssh import Ssh
-    from scaler.install.reference.found import Found
+    from scaler.install.reference.found import ComponentFiles
     from scaler.model.inventory import Host
 
 ETCD, APISERVER = "etcd", "kube-apiserver"
@@ -41,7 +41,7 @@ class Part:
     """etcd, or the three components of the control plane, as they are set up on ``host``."""
 
     host: Host
-    found: Found
+    found: ComponentFiles
     # Files that must have the same content on all hosts.
     shared: frozenset[str] = frozenset()
 

@@ -68,7 +68,7 @@ class Reference:
 def master_files(part: Part, host: Host, etcd_servers: Sequence[str]) -> dict[str, str]:
     """Return the files of the control plane on ``host``."""
     texts = with_address(part, host)
-    return texts | setting_lines.changed(texts, "etcd-servers", ",".join(etcd_servers))
+    return texts | setting_lines.with_changes(texts, "etcd-servers", ",".join(etcd_servers))
 
 
 def member_files(part: Part, host: Host, initial_cluster: str, quota: int = 0) -> dict[str, str]:
@@ -83,7 +83,7 @@ def member_files(part: Part, host: Host, initial_cluster: str, quota: int = 0) -
         wanted["quota-backend-bytes"] = str(quota)
     for flag, value in wanted.items():
         variable = f"ETCD_{flag.upper().replace('-', '_')}"
-        if changed := setting_lines.changed({config: texts[config]} if config else texts, flag, value, variable):
+        if changed := setting_lines.with_changes({config: texts[config]} if config else texts, flag, value, variable):
             texts |= changed
         elif config:
             texts[config] += f"\n{flag}: {value}\n" if flag == "quota-backend-bytes" else f"\n{flag}: '{value}'\n"

@@ -49,7 +49,7 @@ def issuers(parts: Sequence[Part]) -> dict[str, Ca]:
     return found
 
 
-def with_keys(parts: Sequence[Part], pki_dir: Path, keys: Iterable[str], now: datetime) -> dict[str, Pair]:
+def find_ca_keys(parts: Sequence[Part], pki_dir: Path, keys: Iterable[str], now: datetime) -> dict[str, Pair]:
     """Return the CA of each certificate with its key: one of ``keys``, or one that the reference uses itself.
 
     Raises InputError with all files that the operator has to provide.
@@ -98,6 +98,6 @@ def issue(
             files |= {leaf.key: b"".join(pair)} if both else dict(zip(leaf, pair, strict=True))
         for path, config in part.found.kubeconfigs.items():
             if path in cas:
-                user = kubeconfig.embedded(*alike.issue(config.certificate, cas[path], renamed, now))
-                files[path] = kubeconfig.written(renamed(config.server), ca_data, user)
+                user = kubeconfig.embedded_user(*alike.issue(config.certificate, cas[path], renamed, now))
+                files[path] = kubeconfig.render(renamed(config.server), ca_data, user)
     return files

@@ -30,7 +30,7 @@ from scaler.install.reference.build import build
 from scaler.install.workers import route_warnings
 from scaler.model.worker_model import Program
 from scaler.pki.alike import identity
-from scaler.plan.plan import Entries, FromMaster
+from scaler.plan.plan import FromMaster, NodeEntries
 from scaler.plan.recipes.add_master import MasterBuild
 from scaler.plan.recipes.add_node import NodeBuild
 from scaler.preflight.parity import planned
@@ -122,7 +122,7 @@ class ReferenceMasters(MasterInstaller):
         issued = tuple(reference.credentials[hosts[0].name])
         copied = tuple(sorted({*programs, *files}.difference(issued)))
         known = [*copied, *issued, *(unit for part in parts for unit in part.found.units)]
-        known += system.covered(result.node_source.model, source) if result.node_source else ()
+        known += system.copied_paths(result.node_source.model, source) if result.node_source else ()
         leftovers = [path for path in files if path.endswith(".service")]
         leftovers += [path for part in parts for path in (*part.data, *part.certificates)]
         return result._replace(
@@ -185,7 +185,7 @@ class ReferenceMasters(MasterInstaller):
         """Return those that the inventory has."""
         return (host.address, cluster.settings.api_host, *cluster.settings.kube_apiserver_cert_sans)
 
-    def readyz_error(self, response: https.Answer) -> str:
+    def readyz_error(self, response: https.HttpResponse) -> str:
         """Accept a refusal: the cluster may allow no anonymous requests."""
         return response.anonymous_error
 
@@ -246,7 +246,7 @@ def _read_reference(session: PlanningSession, source: Host, addition: Addition) 
     keys = sorted(settings.pki_dir.glob("*.key"))
     for path in keys:
         must_be_private(path)
-    cas = master_credentials.with_keys(parts, settings.pki_dir, map(text.read, keys), now)
+    cas = master_credentials.find_ca_keys(parts, settings.pki_dir, map(text.read, keys), now)
     ca_data = kubeconfig.read(settings.admin_kubeconfig).ca_data
     issued = {
         host.name: master_credentials.issue(parts, cas, host, ca_data, now, names=addition.names)
@@ -266,12 +266,12 @@ def _prepare_node(
     if node is None:
         _check_kubelet_user(session.kube, part, of_workers)
         lines = workers.hosts_file_lines(cluster, state, hosts, part.found.host_entries, former)
-        return MasterBuild(before_start=("entries_added",), late_node=None, entries=Entries(hosts=lines))
+        return MasterBuild(before_start=("entries_added",), late_node=None, entries=NodeEntries(hosts=lines))
     daemonset = of_workers.control_plane.network_daemonset if of_workers else settings.cni != "none"
     flags = {k: v for each in running.read_flags(session.ssh, part.host).components.values() for k, v in each.items()}
     original = worker.read(session.ssh, part.host, node, settings.pod_cidr, daemonset=daemonset, secrets=True)
     common = "\n".join(of_workers.texts.values() if of_workers else ()).split("\n")
-    model = build([original], control_plane.of_flags([flags], network_daemonset=daemonset), node.name, common)
+    model = build([original], control_plane.from_flags([flags], network_daemonset=daemonset), node.name, common)
     _check_kubelet_user(session.kube, part, model)
     source = workers.copy_from_node(session, model, state, original, progress)
     renews = permissions.may_renew(session.kube, hosts[0].name)

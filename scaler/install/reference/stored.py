@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
     from scaler.gateways.ssh import Ssh
     from scaler.model.inventory import Cluster
-    from scaler.model.worker_model import File
+    from scaler.model.worker_model import ModelFile
 
 
 PLACE = "layout/worker"
@@ -87,7 +87,7 @@ def read(directory: Path) -> WorkerModel:
     return model.model_copy(update={"texts": texts, "files": files})
 
 
-def _text(path: Path, file: File) -> str:
+def _text(path: Path, file: ModelFile) -> str:
     """Return a file without what an editor or git on Windows has added."""
     data = text.read_bytes(path)
     if data.startswith((codecs.BOM_UTF8, codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
@@ -104,7 +104,7 @@ def _must_know_placeholders(path: Path, content: str) -> None:
             raise InputError(f"{path}: unknown placeholder {found[0]}", hint=f"there are: {', '.join(known)}")
 
 
-def provide(ssh: Ssh, cluster: Cluster) -> Iterator[str]:
+def copy_secrets(ssh: Ssh, cluster: Cluster) -> Iterator[str]:
     """Copy the secret files that the model lacks, and yield a message for each; raises PreflightError."""
     directory = cluster.settings.worker_model
     if directory is None:

@@ -38,7 +38,7 @@ class System(Value):
     files: dict[str, str]
 
 
-def covered(model: WorkerModel, reference: Host) -> list[str]:
+def copied_paths(model: WorkerModel, reference: Host) -> list[str]:
     """Return the paths on ``reference`` that a new node gets from ``model``, has its own of, or is not to get."""
     paths = (*model.files, *model.programs, *model.ignored, *bundle.credentials(model).values())
     return [*map(NodeValues(reference.name, reference.address).fill, paths), *model.units]

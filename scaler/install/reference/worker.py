@@ -8,7 +8,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING
 
 from scaler.errors import PreflightError
-from scaler.install.reference.found import Found, FoundFile, find
+from scaler.install.reference.found import ComponentFiles, FoundFile, find
 from scaler.model import entry_lines
 from scaler.model.worker_model import NodeValues
 
@@ -23,11 +23,11 @@ _COMPONENTS = ("flanneld", "containerd", "crio", "dockerd", "cri-dockerd", "kube
 
 
 @dataclass
-class Worker:
+class RunningWorker:
     """A running worker of a cluster whose pods are in ``pod_network``."""
 
     node: Node
-    found: Found
+    found: ComponentFiles
     pod_network: str
 
     def setting(self, flag: str, field: str = "", *, bare: str = "") -> str:
@@ -85,10 +85,10 @@ def read(
     daemonset: bool,
     paths: Iterable[str] = (),
     secrets: bool = False,
-) -> Worker:
+) -> RunningWorker:
     """Read ``host``, and ``paths`` there; if a ``daemonset`` sets up the pod network, its files are left out."""
     found = find(ssh, host, _COMPONENTS, pod_network="" if daemonset else pod_network, paths=paths, secrets=secrets)
-    worker = Worker(node, found, pod_network)
+    worker = RunningWorker(node, found, pod_network)
     if worker.kubeconfig("kubelet") not in found.kubeconfigs:
         raise PreflightError(f"{host.name}: no systemd service runs a kubelet with a kubeconfig there")
     return worker

@@ -37,9 +37,9 @@ from scaler.model.names import is_address
 from scaler.model.node_marks import Marks
 from scaler.model.worker_model import NodeValues, is_for_peers
 from scaler.pki.approval import CLIENT_SIGNER, SERVING_SIGNER
-from scaler.pki.certificates import Pair, Subject, new_key, pem, request
+from scaler.pki.certificates import CertificateSubject, Pair, new_key, pem, request
 from scaler.plan import pod_cidrs
-from scaler.plan.plan import Entries, FromModel
+from scaler.plan.plan import FromModel, NodeEntries
 from scaler.plan.recipes.add_node import NodeBuild
 
 if TYPE_CHECKING:
@@ -49,7 +49,7 @@ if TYPE_CHECKING:
     from scaler.gateways.clock import Clock
     from scaler.gateways.local.store import Store
     from scaler.gateways.ssh import Ssh
-    from scaler.install.reference.worker import Worker
+    from scaler.install.reference.worker import RunningWorker
     from scaler.install.workers import JoinContext, PlanningSession, Progress
     from scaler.model.inventory import Cluster, Host, Settings
     from scaler.model.state import ClusterState, Node
@@ -67,10 +67,10 @@ class AdoptedWorkers(TemplateWorkers):
 
     detached_groups = ("workers", "masters")
 
-    def entries_to_remove(self, cluster: Cluster, state: ClusterState, hosts: Sequence[Host]) -> Entries:
+    def entries_to_remove(self, cluster: Cluster, state: ClusterState, hosts: Sequence[Host]) -> NodeEntries:
         """Return no other host: only a master that scaler built has entries, in its own /etc/hosts."""
         del cluster, state, hosts
-        return Entries()
+        return NodeEntries()
 
 
 class ModelWorkers(WorkerInstaller):
@@ -135,7 +135,7 @@ class ModelWorkers(WorkerInstaller):
         entries = entries_to_add(session, source.model, state, hosts)
         warnings = [*_unverified(source, cluster), *route_warnings(entries, state, hosts)]
         if node := cluster.hosts().get(source.compared):
-            known = system.covered(source.model, node)
+            known = system.copied_paths(source.model, node)
             warnings += system.warnings(session.ssh, node, hosts, known, update=_refresh_command(node.name))
         return NodeBuild(STEPS, with_pod_cidrs(source, cluster, state, hosts), entries, tuple(warnings))
 
@@ -158,10 +158,10 @@ class ModelWorkers(WorkerInstaller):
         del store, settings
         return has_cached(ssh, host, {each.sha256 for each in stored.read(self._directory).programs.values()})
 
-    def entries_to_remove(self, cluster: Cluster, state: ClusterState, hosts: Sequence[Host]) -> Entries:
+    def entries_to_remove(self, cluster: Cluster, state: ClusterState, hosts: Sequence[Host]) -> NodeEntries:
         """Return the masters that resolve node names, and the nodes with routes."""
         if not cluster.settings.masters_are_nodes and any(host in cluster.masters for host in hosts):
-            return Entries()
+            return NodeEntries()
         model = stored.read(self._directory)
         masters = [each.name for each in cluster.masters if model.control_plane.needs_names and each not in hosts]
         return _entries(cluster, model, state, hosts, masters)
@@ -274,16 +274,16 @@ class ModelNodes(NodeInstaller):
         return NodeValues(host.name, host.address, second, context.pod_cidrs.get(host.name, ""))
 
 
-def _subjects(model: WorkerModel, values: NodeValues) -> Iterator[tuple[str, Subject]]:
+def _subjects(model: WorkerModel, values: NodeValues) -> Iterator[tuple[str, CertificateSubject]]:
     """Yield signer and subject of each certificate of a node."""
-    node = Subject(values.fill(model.kubelet.user), model.kubelet.group)
+    node = CertificateSubject(values.fill(model.kubelet.user), model.kubelet.group)
     yield CLIENT_SIGNER, node
     if model.kubelet.serving:
         names = dict.fromkeys(map(values.fill, model.kubelet.serving.names))
         addresses = tuple(filter(_ADDRESS.match, names))
         yield SERVING_SIGNER, node._replace(dns=tuple(n for n in names if n not in addresses), addresses=addresses)
     if model.kube_proxy:
-        yield API_CLIENT_SIGNER, Subject(values.fill(model.kube_proxy.user), model.kube_proxy.group)
+        yield API_CLIENT_SIGNER, CertificateSubject(values.fill(model.kube_proxy.user), model.kube_proxy.group)
 
 
 def _files(model: WorkerModel, values: NodeValues, signer: str, pair: Pair, ca: str) -> Iterator[tuple[str, bytes]]:
@@ -291,12 +291,12 @@ def _files(model: WorkerModel, values: NodeValues, signer: str, pair: Pair, ca: 
         current = dict.fromkeys(("client-certificate", "client-key"), values.fill(bundle.current_certificate(model)))
         yield "ca.crt", base64.b64decode(ca)
         yield "kubelet.pem", pair.certificate + pair.key
-        yield "kubelet.kubeconfig", kubeconfig.written(values.fill(model.kubelet.server), ca, current)
+        yield "kubelet.kubeconfig", kubeconfig.render(values.fill(model.kubelet.server), ca, current)
     elif signer == SERVING_SIGNER:
         yield from zip(("serving.crt", "serving.key"), pair, strict=True)
     elif model.kube_proxy:
         server = values.fill(model.kube_proxy.server)
-        yield "kube-proxy.kubeconfig", kubeconfig.written(server, ca, kubeconfig.embedded(*pair))
+        yield "kube-proxy.kubeconfig", kubeconfig.render(server, ca, kubeconfig.embedded_user(*pair))
 
 
 def source_hosts(cluster: Cluster, model: WorkerModel, state: ClusterState | None = None) -> list[Host]:
@@ -312,7 +312,7 @@ def source_hosts(cluster: Cluster, model: WorkerModel, state: ClusterState | Non
 
 
 def copy_from_node(
-    session: PlanningSession, model: WorkerModel, state: ClusterState, running: Worker | None, progress: Progress
+    session: PlanningSession, model: WorkerModel, state: ClusterState, running: RunningWorker | None, progress: Progress
 ) -> FromModel:
     """Copy programs and images from the ``running`` node, if there is one."""
     settings, ctr = session.cluster.settings, model.path_of("ctr")
@@ -333,7 +333,7 @@ def copy_from_node(
 
 def _read_running(
     session: PlanningSession, model: WorkerModel, state: ClusterState, progress: Progress
-) -> Worker | None:
+) -> RunningWorker | None:
     errors, nodes = [], {node.name: node for node in state.nodes}
     pod_cidr, daemonset = session.cluster.settings.pod_cidr, model.control_plane.network_daemonset
     paths = (*model.files, *model.programs)
@@ -358,7 +358,9 @@ def _refresh_command(node: str) -> str:
 def with_pod_cidrs(source: FromModel, cluster: Cluster, state: ClusterState, hosts: Sequence[Host]) -> FromModel:
     """Choose the pod CIDRs of ``hosts``, if they need some and the controller manager allocates none."""
     settings, model = cluster.settings, source.model
-    if model.control_plane.allocates_pod_cidrs or not (model.uses("pod_cidr") or cni.of(settings.cni).needs_pod_cidr):
+    if model.control_plane.allocates_pod_cidrs or not (
+        model.uses("pod_cidr") or cni.driver_for(settings.cni).needs_pod_cidr
+    ):
         return source
     known = {node.name: node.spec.pod_cidr or source.routes.get(node.internal_ip, "") for node in state.nodes}
     given = {host.name: str(host.variables.get("node_pod_cidr") or "") for host in hosts}
@@ -378,7 +380,9 @@ def _unverified(source: FromModel, cluster: Cluster) -> Iterator[str]:
         yield "no unit on the nodes sets routes to pods: your network has to route the pod CIDRs of new nodes"
 
 
-def entries_to_add(session: PlanningSession, model: WorkerModel, state: ClusterState, hosts: Sequence[Host]) -> Entries:
+def entries_to_add(
+    session: PlanningSession, model: WorkerModel, state: ClusterState, hosts: Sequence[Host]
+) -> NodeEntries:
     """Return where new ``hosts`` need entries; raises PreflightError if an API server would not find their kubelets."""
     masters = session.cluster.masters if model.control_plane.needs_names else ()
     known = {model.reference, *(node.name for node in state.nodes)}
@@ -422,11 +426,11 @@ def _lacks_names(session: PlanningSession, master: Host, hosts: Sequence[Host], 
 
 def _entries(
     cluster: Cluster, model: WorkerModel, state: ClusterState, hosts: Sequence[Host], masters: Sequence[str]
-) -> Entries:
+) -> NodeEntries:
     others = cluster.hosts().keys() - {host.name for host in hosts}
     ready = tuple(node.name for node in state.nodes if node.ready and node.name in others)
     for path, text in model.texts.items():
         for before, line in pairwise(text.split("\n")):
             if is_for_peers(line):
-                return Entries(names_on=tuple(masters), routes_on=ready, file=path, route=line, after=before)
-    return Entries(names_on=tuple(masters))
+                return NodeEntries(names_on=tuple(masters), routes_on=ready, file=path, route=line, after=before)
+    return NodeEntries(names_on=tuple(masters))

@@ -36,7 +36,7 @@ class Module(NamedTuple):
     unpublished: tuple[str, ...] = ()
 
 
-class Component(NamedTuple):
+class LabComponent(NamedTuple):
     """A component of a cluster: its directory in the store, and its files and its Go modules for each version."""
 
     name: str
@@ -133,16 +133,16 @@ def _flannel(_: str) -> tuple[Module, ...]:
 
 
 COMPONENTS = (
-    Component("runc", lambda _: ("runc",), _runc),
-    Component("cni-plugins", lambda _: tuple(name for names in CNI.values() for name in names), _cni),
-    Component("etcd", _etcd_files, _etcd),
-    Component("containerd", lambda _: CONTAINERD, _containerd),
-    Component("coredns", lambda _: ("coredns",), _coredns),
-    Component("kubernetes", lambda _: KUBERNETES, _kubernetes),
-    Component("kubeadm", lambda _: ("kubeadm",), lambda version: _kubernetes(version, ("kubeadm",))),
+    LabComponent("runc", lambda _: ("runc",), _runc),
+    LabComponent("cni-plugins", lambda _: tuple(name for names in CNI.values() for name in names), _cni),
+    LabComponent("etcd", _etcd_files, _etcd),
+    LabComponent("containerd", lambda _: CONTAINERD, _containerd),
+    LabComponent("coredns", lambda _: ("coredns",), _coredns),
+    LabComponent("kubernetes", lambda _: KUBERNETES, _kubernetes),
+    LabComponent("kubeadm", lambda _: ("kubeadm",), lambda version: _kubernetes(version, ("kubeadm",))),
     # Images and manifests of networks, only for labs that use them.
-    Component(
+    LabComponent(
         "calico", lambda _: ("calico-cni.tar", "calico-kube-controllers.tar", "calico-node.tar", "calico.yaml"), _calico
     ),
-    Component("flannel", lambda _: ("flannel.tar", "flannel.yaml"), _flannel),
+    LabComponent("flannel", lambda _: ("flannel.tar", "flannel.yaml"), _flannel),
 )

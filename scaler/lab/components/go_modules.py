@@ -17,12 +17,12 @@ from scaler.lab.streaming import count_packages
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
-    from scaler.lab.components import Component, Module
+    from scaler.lab.components import LabComponent, Module
 
 _MODULE = "scaler.local/lab"
 
 
-def build(component: Component, version: str, cache: Path, into: Path, *, progress: Callable[[str], None]) -> None:
+def build(component: LabComponent, version: str, cache: Path, into: Path, *, progress: Callable[[str], None]) -> None:
     """Build the component's programs of ``version`` ("1.37.3") into a directory."""
     modules = component.modules(version)
     if not modules:

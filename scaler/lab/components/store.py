@@ -14,7 +14,7 @@ from scaler.gateways.local import releases
 from scaler.gateways.local.process import ProcessError, run
 from scaler.lab import images
 from scaler.lab.apt import RELEASE, private_apt
-from scaler.lab.components import COMPONENTS, Component, debian, go_modules
+from scaler.lab.components import COMPONENTS, LabComponent, debian, go_modules
 from scaler.lab.leaf import is_complete, publish
 from scaler.lab.networks import calico, flannel
 
@@ -47,7 +47,7 @@ def fill(store: Path, versions: Mapping[str, str], *, progress: Callable[[str], 
     architecture = architecture_here()
     wanted = [component for component in COMPONENTS if component.name in versions]
 
-    def missing() -> list[Component]:
+    def missing() -> list[LabComponent]:
         return [each for each in wanted if not _is_there(store, each, versions[each.name], architecture)]
 
     if not missing() and is_complete(_leaf(store, "images", IMAGES_VERSION, architecture), IMAGES):
@@ -73,12 +73,12 @@ def _leaf(store: Path, name: str, version: str, architecture: str) -> Path:
     return store / name / version / f"linux-{architecture}"
 
 
-def _is_there(store: Path, component: Component, version: str, architecture: str) -> bool:
+def _is_there(store: Path, component: LabComponent, version: str, architecture: str) -> bool:
     return is_complete(_leaf(store, component.name, f"v{version}", architecture), component.files(version))
 
 
 def _fill(
-    component: Component, version: str, architecture: str, cache: Path, into: Path, progress: Callable[[str], None]
+    component: LabComponent, version: str, architecture: str, cache: Path, into: Path, progress: Callable[[str], None]
 ) -> None:
     """Try all sources in order. Raise LabError with the reason of each if none has the component."""
     sources: dict[str, Callable[[], None]] = {

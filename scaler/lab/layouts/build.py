@@ -22,17 +22,17 @@ from scaler.lab.components.store import COREDNS, architecture_here
 from scaler.lab.disk import REAL
 from scaler.lab.layouts import LabLayout, registry
 from scaler.lab.layouts.model import read
-from scaler.lab.layouts.values import DNS, Build, Place, address6
+from scaler.lab.layouts.values import DNS, Build, Placement, address6
 from scaler.lab.network import POD_NETWORK
 from scaler.lab.roles import ETCD, LOADBALANCER, MASTER, WORKER, role_of
 from scaler.lab.tools import wait_until
 from scaler.pki import certificates
-from scaler.pki.certificates import Pair, Subject
+from scaler.pki.certificates import CertificateSubject, Pair
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping, Sequence
 
-    from scaler.lab.host import Host
+    from scaler.lab.host import NspawnHost
     from scaler.lab.layout import Lab
     from scaler.lab.layouts.model import Layout
 
@@ -40,7 +40,7 @@ _STARTED, _COMPLETE = "layout", "layout.complete"
 _READY_SECONDS = 90
 
 
-def chosen(lab: Lab, wanted: LabLayout | None, others: Mapping[str, object]) -> LabLayout | None:
+def choose_layout(lab: Lab, wanted: LabLayout | None, others: Mapping[str, object]) -> LabLayout | None:
     """Return the layout of a lab, the ``wanted`` one if it is new; None if it is one for ``scaler init``.
 
     Raises InputError if the lab exists with another layout, or if one of the ``others``, which are options, is used.
@@ -61,7 +61,7 @@ def chosen(lab: Lab, wanted: LabLayout | None, others: Mapping[str, object]) -> 
     return found
 
 
-def summary(lab: Lab, name: LabLayout, hosts: Sequence[Host]) -> str:
+def summary(lab: Lab, name: LabLayout, hosts: Sequence[NspawnHost]) -> str:
     """Return what a user has to know about a new cluster: how to log in, and which host is not a part of it."""
     master = next(host for host in hosts if role_of(host.name) == MASTER)
     members = (lab.root / _COMPLETE).read_text(encoding="utf-8").split()
@@ -75,7 +75,7 @@ def summary(lab: Lab, name: LabLayout, hosts: Sequence[Host]) -> str:
 
 def ensure(
     lab: Lab,
-    hosts: Sequence[Host],
+    hosts: Sequence[NspawnHost],
     name: LabLayout,
     store: Path,
     versions: Mapping[str, str],
@@ -104,7 +104,7 @@ def ensure(
         raise InputError(f"the layout {name.value} has one master in the lab", hint="leave out --masters")
     subnets = POD_NETWORK.subnets(new_prefix=24)
     places = {
-        host.name: Place(host.name, str(host.address), str(subnet))
+        host.name: Placement(host.name, str(host.address), str(subnet))
         for host, subnet in zip((*masters, *workers, *etcd, *balancers), subnets, strict=False)
     }
     cas = {key: _traditional(certificates.new_ca(ca.name, now)) for key, ca in layout.cas.items()}
@@ -159,7 +159,7 @@ def _traditional(ca: Pair) -> Pair:
     return Pair(ca.certificate, key.private_bytes(serialization.Encoding.PEM, form, plain))
 
 
-def _each(hosts: Sequence[Host], work: Callable[[Host], None]) -> None:
+def _each(hosts: Sequence[NspawnHost], work: Callable[[NspawnHost], None]) -> None:
     with Threads(len(hosts)) as pool:
         list(pool.map(work, hosts))
 
@@ -174,7 +174,7 @@ def _images(lab: Lab, build: Build, store: Path, programs: Mapping[str, Path]) -
         if not archive.exists():
             layer = images.tools(cache) if image.tools else []
             layer += [
-                images.Entry(f"usr/local/bin/{each}", data=programs[each].read_bytes()) for each in image.programs
+                images.TarEntry(f"usr/local/bin/{each}", data=programs[each].read_bytes()) for each in image.programs
             ]
             path = ["PATH=/usr/local/bin:/usr/sbin:/usr/bin"]
             tag = f"scaler.local/lab/{name}"
@@ -193,7 +193,9 @@ def _programs(store: Path, versions: Mapping[str, str]) -> dict[str, Path]:
     }
 
 
-def _place(build: Build, programs: Mapping[str, Path], issued: dict[tuple[str, Subject], Pair], host: Host) -> None:
+def _place(
+    build: Build, programs: Mapping[str, Path], issued: dict[tuple[str, CertificateSubject], Pair], host: NspawnHost
+) -> None:
     """Write binaries, certificates and files of one host."""
     layout = build.layout
     for each in layout.programs:
@@ -208,7 +210,7 @@ def _place(build: Build, programs: Mapping[str, Path], issued: dict[tuple[str, S
     for wanted in layout.certificates:
         if host in build.of(wanted.hosts):
             name, sans = filled(wanted.name), filled(wanted.sans)
-            subject = Subject(name, wanted.organization, *_split(sans.split()))
+            subject = CertificateSubject(name, wanted.organization, *_split(sans.split()))
             # Installers copy one certificate to all hosts for which it has the same subject.
             pair = issued.setdefault((wanted.certificate, subject), build.issue(wanted.ca, subject))
             _write(host, filled(wanted.certificate), pair.certificate)
@@ -247,18 +249,18 @@ def _objects(build: Build) -> str:
     return "\n---\n".join([yaml.safe_dump_all(nodes), dns, build.filled(build.layout.objects, build.masters[0])])
 
 
-def _start_runtime(layout: Layout, archives: Iterable[str], host: Host) -> None:
+def _start_runtime(layout: Layout, archives: Iterable[str], host: NspawnHost) -> None:
     _start(host, ["containerd"])
     for archive in archives:
         host.exec([f"{layout.directory_of('ctr')}/ctr", "-n", "k8s.io", "images", "import", archive], timeout=120)
 
 
-def _run(build: Build, command: str, host: Host) -> None:
+def _run(build: Build, command: str, host: NspawnHost) -> None:
     if command:
         host.exec(shlex.split(build.filled(command, host)), timeout=300)
 
 
-def _start(host: Host, units: Iterable[str]) -> None:
+def _start(host: NspawnHost, units: Iterable[str]) -> None:
     host.exec(["systemctl", "daemon-reload"])
     for unit in units:
         host.exec(["systemctl", "enable", "--now", f"{unit}.service"], timeout=_READY_SECONDS)
@@ -270,13 +272,13 @@ def _kubectl(build: Build, *words: str, stdin: str = "", check: bool = True) -> 
     return build.masters[0].exec(argv, stdin=stdin, check=check, timeout=_READY_SECONDS + 10).out.strip()
 
 
-def _write(host: Host, path: str, content: bytes, *, mode: int = 0o644) -> None:
+def _write(host: NspawnHost, path: str, content: bytes, *, mode: int = 0o644) -> None:
     local = _local(host, path)
     local.write_bytes(content)
     local.chmod(mode)
 
 
-def _local(host: Host, path: str) -> Path:
+def _local(host: NspawnHost, path: str) -> Path:
     """Return where ``path`` of a host is on this machine; its directory is created."""
     for name, target in REAL.items():
         if path.startswith(f"{target}/"):

@@ -25,7 +25,7 @@ class Programs(Value):
     hosts: Group = "nodes"
 
 
-class Ca(Value):
+class LayoutCa(Value):
     """A CA; its certificate and key are on all hosts, as most installers leave them."""
 
     certificate: str
@@ -46,7 +46,7 @@ class Certificate(Value):
     hosts: Group = "nodes"
 
 
-class File(Value):
+class LayoutFile(Value):
     """A text file."""
 
     text: str
@@ -80,9 +80,9 @@ class Layout(Value):
 
     programs: tuple[Programs, ...]
     images: tuple[Image, ...] = ()
-    cas: dict[str, Ca] = Field(default={})
+    cas: dict[str, LayoutCa] = Field(default={})
     certificates: tuple[Certificate, ...] = ()
-    files: dict[str, File]
+    files: dict[str, LayoutFile]
     # Directories that only root may enter, with the hosts that have them.
     private_directories: dict[str, Group] = Field(default={})
     nodes: dict[Group, NodeKind]

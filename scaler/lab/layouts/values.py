@@ -13,13 +13,13 @@ from scaler.gateways.ansible.templates import render
 from scaler.lab import images
 from scaler.lab.network import POD_NETWORK, SERVICE_NETWORK
 from scaler.pki import certificates
-from scaler.pki.certificates import Pair, Subject
+from scaler.pki.certificates import CertificateSubject, Pair
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
     from datetime import datetime
 
-    from scaler.lab.host import Host
+    from scaler.lab.host import NspawnHost
     from scaler.lab.layouts.model import Group, Layout
 
 DNS = str(SERVICE_NETWORK[10])
@@ -27,7 +27,7 @@ _BESIDE_API_SERVER = 16443
 _API_NAMES = "kubernetes kubernetes.default kubernetes.default.svc kubernetes.default.svc.cluster.local"
 
 
-class Place(NamedTuple):
+class Placement(NamedTuple):
     """A host as the templates see it."""
 
     name: str
@@ -44,18 +44,18 @@ class Build(NamedTuple):
     """What all hosts of a cluster share while it is set up."""
 
     layout: Layout
-    masters: tuple[Host, ...]
-    workers: tuple[Host, ...]
-    places: dict[str, Place]
+    masters: tuple[NspawnHost, ...]
+    workers: tuple[NspawnHost, ...]
+    places: dict[str, Placement]
     cas: dict[str, Pair]
     now: datetime
     on_cgroup_v1: bool
     versions: Mapping[str, str]
     secret: bytes
-    etcd: tuple[Host, ...]
-    balancers: tuple[Host, ...]
+    etcd: tuple[NspawnHost, ...]
+    balancers: tuple[NspawnHost, ...]
 
-    def of(self, hosts: Group) -> tuple[Host, ...]:
+    def of(self, hosts: Group) -> tuple[NspawnHost, ...]:
         """Return the hosts that a data file calls ``hosts``."""
         if hosts == "nodes":
             return tuple(host for role in self.layout.nodes for host in self.of(role))
@@ -71,11 +71,11 @@ class Build(NamedTuple):
             "balancers": self.balancers,
         }[hosts]
 
-    def issue(self, ca: str, subject: Subject) -> Pair:
+    def issue(self, ca: str, subject: CertificateSubject) -> Pair:
         """Return a new certificate for a server that is a client too."""
         return certificates.issue(self.cas[ca], subject, [certificates.SERVER, certificates.CLIENT], self.now)
 
-    def filled(self, text: str, host: Host) -> str:
+    def filled(self, text: str, host: NspawnHost) -> str:
         """Render a template for ``host``."""
         environment = jinja2.Environment(  # noqa: S701 - unit files and YAML, no HTML
             undefined=jinja2.StrictUndefined, trim_blocks=True, lstrip_blocks=True, keep_trailing_newline=True
@@ -89,7 +89,7 @@ def address6(address: str) -> str:
     return f"fd00:213::{address.rpartition('.')[2]}"
 
 
-def _values(build: Build, host: Host) -> dict[str, Any]:
+def _values(build: Build, host: NspawnHost) -> dict[str, Any]:
     """Return what the templates of ``host`` may use."""
     places = [build.places[each.name] for each in build.of("nodes")]
     masters = [build.places[each.name] for each in build.masters]
@@ -99,7 +99,7 @@ def _values(build: Build, host: Host) -> dict[str, Any]:
     port = _BESIDE_API_SERVER if build.balancers == build.masters else 6443
 
     def kubeconfig(server: str, user: str, organization: str = "", token: str = "") -> str:
-        pair = build.issue("ca", Subject(user, organization))
+        pair = build.issue("ca", CertificateSubject(user, organization))
         files = {"ca": build.cas["ca"].certificate, "certificate": pair.certificate, "key": pair.key}
         data = {name: base64.b64encode(pem).decode() for name, pem in files.items()}
         return render("kubeconfig.j2", cluster_name="kubernetes", server=server, user=user, token=token, **data)
@@ -150,7 +150,7 @@ def _kubeconfig_of_files(server: str, ca: str, credential: str) -> str:
     return yaml.safe_dump(config, sort_keys=False)
 
 
-def _bridge(own: Place) -> str:
+def _bridge(own: Placement) -> str:
     """Return the CNI configuration of a host whose pods are behind a bridge."""
     ipam = {"type": "host-local", "ranges": [[{"subnet": own.pod_cidr}]], "routes": [{"dst": "0.0.0.0/0"}]}
     bridge = {"type": "bridge", "bridge": "cni0", "isGateway": True, "hairpinMode": True, "ipam": ipam}
@@ -158,7 +158,7 @@ def _bridge(own: Place) -> str:
     return json.dumps({"cniVersion": "0.4.0", "name": "bridge", "plugins": [bridge, portmap]}, indent=2) + "\n"
 
 
-def _routes(own: Place, places: Iterable[Place]) -> str:
+def _routes(own: Placement, places: Iterable[Placement]) -> str:
     """Return a unit with the routes to the pods of the other hosts."""
     routes = [f"ExecStart=/usr/sbin/ip route replace {p.pod_cidr} via {p.address}" for p in places if p != own]
     return "\n".join(

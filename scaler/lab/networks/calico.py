@@ -6,7 +6,7 @@ import re
 from typing import TYPE_CHECKING, Any
 
 from scaler.lab.components import CALICO_PLUGINS
-from scaler.lab.images import Entry, docker_archive, tools, tree
+from scaler.lab.images import TarEntry, docker_archive, tools, tree
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -34,31 +34,33 @@ def pack(leaf: Path, source: Path, cache: Path, architecture: str) -> None:
     (leaf / "calico.yaml").write_text(manifest, encoding="utf-8")
     tags = {name.partition(":")[0]: name for name in _THEIRS.findall(manifest)}
 
-    def write(name: str, layer: Iterable[Entry], command: str, *environment: str) -> None:
+    def write(name: str, layer: Iterable[TarEntry], command: str, *environment: str) -> None:
         image = docker_archive(f"{IMAGES}{tags[name]}", [*layer], [command], architecture, environment=environment)
         (leaf / f"calico-{name}.tar").write_bytes(image)
 
     node = {entry.name: entry for entry in tools(cache)}
     node |= {entry.name: entry for entry in _files(source)}
-    node["usr/bin/calico-node"] = Entry("usr/bin/calico-node", data=programs["calico-node"])
+    node["usr/bin/calico-node"] = TarEntry("usr/bin/calico-node", data=programs["calico-node"])
     # Without that variable confd cannot reload BIRD.
     write("node", node.values(), "start_runit", "SVDIR=/etc/service/enabled")
-    cni = [Entry(f"opt/cni/bin/{name}", data=programs[name]) for name in _CNI]
+    cni = [TarEntry(f"opt/cni/bin/{name}", data=programs[name]) for name in _CNI]
     write(
-        "cni", [*cni, Entry("opt/cni/bin/calico-ipam", target="calico"), Entry("tmp", 0o1777)], "/opt/cni/bin/install"
+        "cni",
+        [*cni, TarEntry("opt/cni/bin/calico-ipam", target="calico"), TarEntry("tmp", 0o1777)],
+        "/opt/cni/bin/install",
     )
-    controllers = [Entry(f"usr/bin/{name}", data=programs[name]) for name in _CONTROLLERS]
-    write("kube-controllers", [*controllers, Entry("status", 0o1777)], "/usr/bin/kube-controllers")
+    controllers = [TarEntry(f"usr/bin/{name}", data=programs[name]) for name in _CONTROLLERS]
+    write("kube-controllers", [*controllers, TarEntry("status", 0o1777)], "/usr/bin/kube-controllers")
 
 
-def _files(source: Path) -> Iterator[Entry]:
+def _files(source: Path) -> Iterator[TarEntry]:
     """Return the files of the node image that are no programs, all executable: a Go module does not keep file modes."""
     for top, below in (("node/filesystem/etc", "etc"), ("node/filesystem/sbin", "usr/sbin"), ("confd/etc", "etc")):
         for entry in tree(source / top):
             data = entry.data
             if entry.name.endswith("bird_ipam.cfg.template"):
                 data = _TUNNEL.sub("", (data or b"").decode()).encode()
-            yield Entry(f"{below}/{entry.name}", 0o755, data, entry.target)
+            yield TarEntry(f"{below}/{entry.name}", 0o755, data, entry.target)
 
 
 def adapt(objects: Iterable[JsonObject], way: str, pod_cidr: str) -> list[JsonObject]:

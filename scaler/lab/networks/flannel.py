@@ -6,7 +6,7 @@ import json
 import re
 from typing import TYPE_CHECKING
 
-from scaler.lab.images import Entry, docker_archive, tools
+from scaler.lab.images import TarEntry, docker_archive, tools
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -22,7 +22,7 @@ def pack(leaf: Path, source: Path, cache: Path, architecture: str) -> None:
     """Build an image from the programs in ``leaf``, and copy the manifest of the module in ``source``."""
     layer = tools(cache)
     for name, place in _PLACES.items():
-        layer.append(Entry(place, data=(leaf / name).read_bytes()))
+        layer.append(TarEntry(place, data=(leaf / name).read_bytes()))
         (leaf / name).unlink()
     (leaf / "flannel.tar").write_bytes(docker_archive(IMAGE, layer, ["/opt/bin/flanneld"], architecture))
     (leaf / "flannel.yaml").write_bytes((source / "Documentation" / "kube-flannel.yml").read_bytes())

@@ -6,8 +6,8 @@ from collections.abc import Callable, Iterable, Mapping
 from itertools import chain
 from typing import NamedTuple
 
-from scaler.discovery import found
-from scaler.facts.components.model import Component, Machine, Place
+from scaler.discovery import find_modules
+from scaler.facts.components.model import Component, HostProperties, Location
 from scaler.model.base import Value
 
 
@@ -31,7 +31,7 @@ class LintFinding(Value):
         return self.host, self.component, self.check, self.file, self.line, self.message, self.error
 
 
-class Subject(NamedTuple):
+class LintSubject(NamedTuple):
     """A component as a restart at version ``at`` would find it, after an upgrade from ``now``.
 
     ``kubernetes`` is the cluster's version of Kubernetes, if ``at`` is the version of etcd or containerd.
@@ -42,7 +42,7 @@ class Subject(NamedTuple):
     at: str
     now: str
     kubernetes: str
-    machine: Machine | None = None
+    machine: HostProperties | None = None
     masters: Mapping[str, str] = {}
 
 
@@ -50,7 +50,7 @@ class Defect(NamedTuple):
     """A finding as a check returns it; with a ``warning`` the component still runs as before."""
 
     message: str
-    place: Place
+    place: Location
     since: str = ""
     instead: str = ""
     warning: bool = False
@@ -60,15 +60,15 @@ class LintCheck(NamedTuple):
     """A family of rules."""
 
     name: str
-    inspect: Callable[[Subject], Iterable[Defect]]
+    inspect: Callable[[LintSubject], Iterable[Defect]]
 
 
 def checks() -> list[LintCheck]:
     """Return the ``CHECKS`` of all modules, sorted by name."""
-    return sorted(chain.from_iterable(found(__name__, "CHECKS").values()), key=lambda check: check.name)
+    return sorted(chain.from_iterable(find_modules(__name__, "CHECKS").values()), key=lambda check: check.name)
 
 
-def examine(host: str, subject: Subject) -> list[LintFinding]:
+def examine(host: str, subject: LintSubject) -> list[LintFinding]:
     """Return all findings of all checks about ``subject``."""
     return [
         LintFinding(

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.lint.rules import Defect, LintCheck, Subject
+from scaler.lint.rules import Defect, LintCheck, LintSubject
 from scaler.plan.departure import server_name
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
 
-def _check_endpoint(subject: Subject) -> Iterator[Defect]:
+def _check_endpoint(subject: LintSubject) -> Iterator[Defect]:
     """Find nodes that reach the API through one master only, and so fail together with that master."""
     api = subject.component.api
     master = subject.masters.get(server_name(api.value)) if api else None
@@ -31,7 +31,7 @@ _REQUEST_AGAIN = (
 _FAILS = "kubectl logs and exec fail on this node"
 
 
-def _check_serving(subject: Subject) -> Iterator[Defect]:
+def _check_serving(subject: LintSubject) -> Iterator[Defect]:
     """Find kubelets without a valid serving certificate: Kubernetes itself never approves their requests for one."""
     component, machine = subject.component, subject.machine
     if component.name != "kubelet" or machine is None or machine.serving is None:

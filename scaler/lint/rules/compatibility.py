@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.lint.rules import Defect, LintCheck, Subject
+from scaler.lint.rules import Defect, LintCheck, LintSubject
 from scaler.model import versions
 from scaler.model.versions import facts, parts, reached
 from scaler.plan import etcd_versions
@@ -12,23 +12,23 @@ from scaler.plan import etcd_versions
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from scaler.facts.components.model import Machine
+    from scaler.facts.components.model import HostProperties
 
 
-def _check_etcd(subject: Subject) -> Iterator[Defect]:
+def _check_etcd(subject: LintSubject) -> Iterator[Defect]:
     """Check that etcd's version works with Kubernetes, and warn of its known errors after a change of members."""
     if subject.component.name != "etcd":
         return
-    for message in etcd_versions.traps(subject.at):
+    for message in etcd_versions.known_issues(subject.at):
         yield Defect(message, subject.component.place, instead="the newest patch of its minor", warning=True)
     if subject.kubernetes:
-        for message in etcd_versions.beside(subject.at, subject.kubernetes):
+        for message in etcd_versions.check_kubernetes(subject.at, subject.kubernetes):
             yield Defect(
                 message, subject.component.place, instead="upgrade etcd first, one minor at a time", warning=True
             )
 
 
-def _check_host(subject: Subject) -> Iterator[Defect]:
+def _check_host(subject: LintSubject) -> Iterator[Defect]:
     """Check whether the host's kernel and cgroup version are supported."""
     machine, place = subject.machine, subject.component.place
     if machine is None:
@@ -44,7 +44,7 @@ def _check_host(subject: Subject) -> Iterator[Defect]:
         yield from _check_kernel(subject, machine, mode=mode.value)
 
 
-def _check_kernel(subject: Subject, machine: Machine, *, mode: str) -> Iterator[Defect]:
+def _check_kernel(subject: LintSubject, machine: HostProperties, *, mode: str) -> Iterator[Defect]:
     for row in facts().kernels:
         if row.mode != mode or not reached(subject.at, row.since) or row.cgroup not in {None, machine.cgroup}:
             continue
@@ -58,7 +58,7 @@ def _check_kernel(subject: Subject, machine: Machine, *, mode: str) -> Iterator[
             )
 
 
-def _check_runtime(subject: Subject) -> Iterator[Defect]:
+def _check_runtime(subject: LintSubject) -> Iterator[Defect]:
     """Check that kubelet, containerd and runc support each other, and check the settings in containerd's own file."""
     if subject.component.name == "kubelet" and subject.machine:
         yield from _check_runtime_versions(subject)
@@ -66,7 +66,7 @@ def _check_runtime(subject: Subject) -> Iterator[Defect]:
         yield from _check_containerd_file(subject)
 
 
-def _check_runtime_versions(subject: Subject) -> Iterator[Defect]:
+def _check_runtime_versions(subject: LintSubject) -> Iterator[Defect]:
     place, machine = subject.component.place, subject.machine
     containerd = machine.containerd if machine else ""
     endpoint = subject.component.value("container-runtime-endpoint", "containerRuntimeEndpoint")
@@ -90,7 +90,7 @@ def _check_runtime_versions(subject: Subject) -> Iterator[Defect]:
         yield Defect(message, place, instead=f"runc {least} or newer")
 
 
-def _check_containerd_file(subject: Subject) -> Iterator[Defect]:
+def _check_containerd_file(subject: LintSubject) -> Iterator[Defect]:
     rows = facts().kinds["containerd"].fields
     for file in subject.component.files:
         names = set[str]()

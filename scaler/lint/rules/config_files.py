@@ -5,17 +5,17 @@ from __future__ import annotations
 import difflib
 from typing import TYPE_CHECKING
 
-from scaler.lint.rules import Defect, LintCheck, Subject
-from scaler.model.versions import facts, knows_field, reached, there
+from scaler.lint.rules import Defect, LintCheck, LintSubject
+from scaler.model.versions import exists_in, facts, knows_field, reached
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from scaler.facts.components.model import ConfigFile, Setting
-    from scaler.model.versions import Kind, Row
+    from scaler.model.versions import ConfigKind, VersionRow
 
 
-def _check_apis(subject: Subject) -> Iterator[Defect]:
+def _check_apis(subject: LintSubject) -> Iterator[Defect]:
     """Check the API versions of files: with another kind, group or version, the component does not start."""
     name = subject.component.name
     wanted = {kind: row for kind, row in facts().kinds.items() if row.component == name and row.group}
@@ -31,15 +31,15 @@ def _check_apis(subject: Subject) -> Iterator[Defect]:
             yield from _check_api_version(subject, file, kind)
 
 
-def _check_api_version(subject: Subject, file: ConfigFile, kind: Kind) -> Iterator[Defect]:
+def _check_api_version(subject: LintSubject, file: ConfigFile, kind: ConfigKind) -> Iterator[Defect]:
     if file.api is None:
         return
     api = file.api
     row = kind.apis.get(api.value)
     if row is None:
-        known = ", ".join(version for version, each in kind.apis.items() if there(subject.at, each))
+        known = ", ".join(version for version, each in kind.apis.items() if exists_in(subject.at, each))
         yield Defect(f"no version knows {file.group}/{api.value}", api.place, instead=known)
-    elif not there(subject.at, row):
+    elif not exists_in(subject.at, row):
         bound = f"removed in {row.removed}" if reached(subject.at, row.removed) else f"known from {row.since} on only"
         since = row.removed if reached(subject.at, row.removed) else row.since
         yield Defect(
@@ -59,7 +59,7 @@ def _check_api_version(subject: Subject, file: ConfigFile, kind: Kind) -> Iterat
 _FATAL, _IGNORED = "{} does not start with it", "{} ignores it"
 
 
-def _check_fields(subject: Subject) -> Iterator[Defect]:
+def _check_fields(subject: LintSubject) -> Iterator[Defect]:
     """Find fields of configuration files that a version does not support; most components ignore them silently."""
     for file in subject.component.files:
         if file.wrong:
@@ -70,7 +70,7 @@ def _check_fields(subject: Subject) -> Iterator[Defect]:
             yield from _check_etcd_fields(subject, file)
 
 
-def _check_fields_of_kind(subject: Subject, file: ConfigFile) -> Iterator[Defect]:
+def _check_fields_of_kind(subject: LintSubject, file: ConfigFile) -> Iterator[Defect]:
     kind, names = facts().kinds[file.kind], set[str]()
     for field in file.fields:
         parent = field.name.rpartition(".")[0]
@@ -97,7 +97,7 @@ def _check_unknown_field(kind: str, field: Setting) -> Iterator[Defect]:
     )
 
 
-def _check_field(subject: Subject, field: Setting, row: Row, unknown: str) -> Iterator[Defect]:
+def _check_field(subject: LintSubject, field: Setting, row: VersionRow, unknown: str) -> Iterator[Defect]:
     fatal = (row.unknown or unknown) == "fatal"
     effect = (_FATAL if fatal else _IGNORED).format(subject.component.name)
     if row.since and not reached(subject.at, row.since):
@@ -112,7 +112,7 @@ def _check_field(subject: Subject, field: Setting, row: Row, unknown: str) -> It
         yield Defect(message, field.place, row.deprecated, row.instead, True)
 
 
-def _check_etcd_fields(subject: Subject, file: ConfigFile) -> Iterator[Defect]:
+def _check_etcd_fields(subject: LintSubject, file: ConfigFile) -> Iterator[Defect]:
     """Check etcd's own configuration file, whose options have the names of its flags."""
     for field in file.fields:
         row = facts().flag("etcd", field.name) if "." not in field.name else None

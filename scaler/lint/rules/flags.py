@@ -5,17 +5,17 @@ from __future__ import annotations
 import shlex
 from typing import TYPE_CHECKING
 
-from scaler.lint.rules import Defect, LintCheck, Subject
-from scaler.model.versions import facts, reached, there
+from scaler.lint.rules import Defect, LintCheck, LintSubject
+from scaler.model.versions import exists_in, facts, reached
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from scaler.facts.components.model import Setting
-    from scaler.model.versions import Row
+    from scaler.model.versions import VersionRow
 
 
-def _check_flags(subject: Subject) -> Iterator[Defect]:
+def _check_flags(subject: LintSubject) -> Iterator[Defect]:
     """Find flags that a version no longer supports, or does not support yet: a component exits on any unknown flag."""
     name = subject.component.name
     for setting in subject.component.flags:
@@ -24,7 +24,7 @@ def _check_flags(subject: Subject) -> Iterator[Defect]:
             yield from _check_flag(subject, setting, row)
 
 
-def _check_flag(subject: Subject, setting: Setting, row: Row) -> Iterator[Defect]:
+def _check_flag(subject: LintSubject, setting: Setting, row: VersionRow) -> Iterator[Defect]:
     # etcd warns of an unknown variable and continues.
     variable = setting.source == "variable"
     name = f"ETCD_{setting.name.replace('-', '_').upper()}" if variable else setting.display_name
@@ -44,14 +44,14 @@ def _check_flag(subject: Subject, setting: Setting, row: Row) -> Iterator[Defect
         )
 
 
-def _check_required(subject: Subject) -> Iterator[Defect]:
+def _check_required(subject: LintSubject) -> Iterator[Defect]:
     """Find missing flags without which a component does not start, or differs from those on other hosts."""
     component = subject.component
     # A single file that was read without its unit does not show the flags.
     if not component.flags:
         return
     for row in facts().required:
-        if row.component != component.name or not there(subject.at, row) or component.flag(row.flag):
+        if row.component != component.name or not exists_in(subject.at, row) or component.flag(row.flag):
             continue
         if row.where and not component.flag(row.where):
             continue
@@ -83,7 +83,7 @@ def _is_below(namespace: str, domains: tuple[str, ...]) -> bool:
     return any(namespace == domain or namespace.endswith(f".{domain}") for domain in domains)
 
 
-def _check_labels(subject: Subject) -> Iterator[Defect]:
+def _check_labels(subject: LintSubject) -> Iterator[Defect]:
     """Find labels that a kubelet may not set on its own Node: with one of Kubernetes' own, it does not start."""
     labels = subject.component.flag("node-labels") if subject.component.name == "kubelet" else None
     for label in labels.items if labels else ():

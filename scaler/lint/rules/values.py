@@ -5,17 +5,17 @@ from __future__ import annotations
 import fnmatch
 from typing import TYPE_CHECKING
 
-from scaler.lint.rules import Defect, LintCheck, Subject
+from scaler.lint.rules import Defect, LintCheck, LintSubject
 from scaler.model.versions import facts, reached
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from scaler.facts.components.model import Component, Place, Setting
-    from scaler.model.versions import Default, Row
+    from scaler.facts.components.model import Component, Location, Setting
+    from scaler.model.versions import Default, VersionRow
 
 
-def _default_applies(subject: Subject, row: Default) -> bool:
+def _default_applies(subject: LintSubject, row: Default) -> bool:
     component, machine = subject.component, subject.machine
     if row.component != component.name or not reached(subject.at, row.since):
         return False
@@ -30,7 +30,7 @@ def _default_applies(subject: Subject, row: Default) -> bool:
     return row.effect != "changed" or not reached(subject.now, row.since)
 
 
-def _check_defaults(subject: Subject) -> Iterator[Defect]:
+def _check_defaults(subject: LintSubject) -> Iterator[Defect]:
     """Find settings that are not set, and whose default changes with the version."""
     for row in facts().defaults:
         if _default_applies(subject, row):
@@ -43,7 +43,7 @@ def _check_defaults(subject: Subject) -> Iterator[Defect]:
             yield Defect(message, place, row.since, row.instead, row.effect != "fatal")
 
 
-def _feature_gates(component: Component) -> Iterator[tuple[str, str, Place]]:
+def _feature_gates(component: Component) -> Iterator[tuple[str, str, Location]]:
     """Yield each feature gate with its value; etcd has its own gates."""
     if component.name in {"etcd", "containerd"}:
         return
@@ -56,7 +56,7 @@ def _feature_gates(component: Component) -> Iterator[tuple[str, str, Place]]:
             yield setting.name.partition(".")[2], setting.value, setting.place
 
 
-def _check_gates(subject: Subject) -> Iterator[Defect]:
+def _check_gates(subject: LintSubject) -> Iterator[Defect]:
     """Find feature gates that a version does not have, or does not allow to be disabled: both are fatal."""
     effect = f"{subject.component.name} does not start with it"
     for gate, value, place in _feature_gates(subject.component):
@@ -74,7 +74,7 @@ def _check_gates(subject: Subject) -> Iterator[Defect]:
             yield Defect(message, place, row.changed, row.instead)
 
 
-def _check_values(subject: Subject) -> Iterator[Defect]:
+def _check_values(subject: LintSubject) -> Iterator[Defect]:
     """Find values that a version rejects, or interprets in another way: plugins, proxy modes, providers, runtimes."""
     component = subject.component
     of_flags = facts().values.get(component.name, {})
@@ -92,14 +92,14 @@ def _matches(value: str, pattern: str) -> bool:
     return fnmatch.fnmatchcase(value, pattern)
 
 
-def _check_setting(subject: Subject, setting: Setting, rows: dict[str, Row]) -> Iterator[Defect]:
+def _check_setting(subject: LintSubject, setting: Setting, rows: dict[str, VersionRow]) -> Iterator[Defect]:
     for item in setting.items:
         for pattern, row in rows.items():
             if _matches(item, pattern):
                 yield from _check_value(subject, setting, item, row)
 
 
-def _check_value(subject: Subject, setting: Setting, value: str, row: Row) -> Iterator[Defect]:
+def _check_value(subject: LintSubject, setting: Setting, value: str, row: VersionRow) -> Iterator[Defect]:
     shown, name = f"{setting.display_name} {value}", subject.component.name
     if reached(subject.at, row.removed):
         yield Defect(

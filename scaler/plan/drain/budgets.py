@@ -20,7 +20,7 @@ class Blocked(NamedTuple):
     final: bool
 
 
-def blocked(budgets: Sequence[Budget], evicted: Sequence[Pod], lost: Collection[str]) -> Iterator[Blocked]:
+def find_blocked(budgets: Sequence[Budget], evicted: Sequence[Pod], lost: Collection[str]) -> Iterator[Blocked]:
     """Yield the ``evicted`` pods that a budget holds; those whose keys are in ``lost`` get no healthy replacement."""
     # The API evicts pods that have not started whatever their budgets allow.
     running = [pod for pod in evicted if pod.status.phase != "Pending"]

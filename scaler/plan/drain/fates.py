@@ -30,7 +30,7 @@ def describe_finalizers(node: Node) -> str:
     )
 
 
-def stranded(workload: Workload, names: Collection[str]) -> dict[str, str]:
+def stranded_claims(workload: Workload, names: Collection[str]) -> dict[str, str]:
     """Return the claims whose volume only the nodes called ``names`` can use, each with one of these nodes.
 
     The claims of ephemeral volumes are left out, since they are deleted with their pods in any case.
@@ -53,7 +53,7 @@ def local_claims(workload: Workload, claims: Iterable[str]) -> set[str]:
     return {claim for claim in claims if not workload.by_claim[claim].zonal}
 
 
-def leaving(pods: Sequence[Pod], local: Collection[str], jobs: Sequence[BatchJob] = ()) -> tuple[Leaving, ...]:
+def classify_pods(pods: Sequence[Pod], local: Collection[str], jobs: Sequence[BatchJob] = ()) -> tuple[Leaving, ...]:
     """Return what happens to each of ``pods``; ``local`` are the claims whose data is on their nodes."""
     evicted = Counter(pod.owner.uid for pod in pods if pod.owner and not (pod.finished or pod.metadata.deleted))
     by_uid = {job.metadata.uid: job for job in jobs}

@@ -39,9 +39,9 @@ def forecast(workload: Workload, names: Collection[str], drain: Drain, *, joinin
     With ``joining`` a node is added before the drain. Its size is not known, so no pod is packed.
     """
     pods = {pod.key: pod for name in names for pod in workload.pods[name]}
-    stranded = fates.stranded(workload, names)
+    stranded = fates.stranded_claims(workload, names)
     local = fates.local_claims(workload, stranded)
-    leaving = fates.leaving([*pods.values()], local, workload.jobs)
+    leaving = fates.classify_pods([*pods.values()], local, workload.jobs)
     if not joining:
         leaving = _placed(workload, names, leaving, pods)
     evicted = [pods[pod.key] for pod in leaving if not pod.stays and not pods[pod.key].metadata.deleted]
@@ -61,7 +61,7 @@ def forecast(workload: Workload, names: Collection[str], drain: Drain, *, joinin
         missing = [pod for pod in leaving if pod.pending and local.isdisjoint(pods[pod.key].claims)]
         found += [Obstacle(p.node, Cause.room, f"{p.key} ({p.reason})", "add a node, or make room") for p in missing]
     lost = {pod.key for pod in leaving if not pod.starts_elsewhere}
-    held = [*budgets.blocked(workload.budgets, evicted, lost)]
+    held = [*budgets.find_blocked(workload.budgets, evicted, lost)]
     found += [_obstacle(each) for each in held if each.final]
     warnings += [f"{e.pod.spec.node}: the drain waits for {e.pod.key}: {e.reason}" for e in held if not e.final]
     return Forecast(leaving, tuple(found), (*warnings, *_tight(leaving)))

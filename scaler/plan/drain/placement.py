@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 _NAMED = 3
 
 
-class PodPlace(NamedTuple):
+class PodPlacement(NamedTuple):
     """A node with room for a pod; ``pending`` is why there is none, ``tight`` that other pods may take the room."""
 
     node: str = ""
@@ -27,7 +27,7 @@ class PodPlace(NamedTuple):
     tight: bool = False
 
 
-def places(workload: Workload, pods: Sequence[Pod], staying: Sequence[Node]) -> dict[str, PodPlace]:
+def places(workload: Workload, pods: Sequence[Pod], staying: Sequence[Node]) -> dict[str, PodPlacement]:
     """Return the place of each of ``pods`` by its key; the pods of the ``staying`` nodes must be in ``workload``."""
     alike: dict[str, list[Pod]] = {}
     for pod in pods:
@@ -47,18 +47,18 @@ def places(workload: Workload, pods: Sequence[Pod], staying: Sequence[Node]) -> 
         for key in group.pods:
             if key in packed.nodes:
                 left[packed.nodes[key]].add(group.requests, -1)
-    result: dict[str, PodPlace] = {}
+    result: dict[str, PodPlacement] = {}
     for group, rule in groups:
         tight = bool(group.nodes) and not packing.is_certain(group, possible, free)
         missing = [key for key in group.pods if key not in packed.nodes]
-        result |= {key: PodPlace(packed.nodes.get(key, ""), tight=tight) for key in group.pods}
+        result |= {key: PodPlacement(packed.nodes.get(key, ""), tight=tight) for key in group.pods}
         if missing and (packed.impossible or not group.nodes):
             rooms = left if group.nodes else {}
             reasons = {
                 node.name: rule.rejection(node) or _lack(group.requests, rooms.get(node.name) or workload.free(node))
                 for node in staying
             }
-            result |= dict.fromkeys(missing, PodPlace(pending=_summary(reasons)))
+            result |= dict.fromkeys(missing, PodPlacement(pending=_summary(reasons)))
     return result
 
 

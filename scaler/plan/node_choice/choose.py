@@ -14,7 +14,7 @@ from scaler.plan.drain.annotations import of_node, of_pod
 from scaler.plan.drain.forecast import Forecast, forecast
 from scaler.plan.drain.obstacles import Cause, Obstacle
 from scaler.plan.node_choice.cost import Cost, costs
-from scaler.plan.standby import natural
+from scaler.plan.standby import natural_key
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -43,7 +43,7 @@ class Candidate(NamedTuple):
     stays: str = ""
 
 
-class Rules(NamedTuple):
+class ChoiceRules(NamedTuple):
     """What limits the choice: the options of the drain, and the ``minimums`` of pools.
 
     With ``domains_first`` even domains matter more than the health of nodes. With ``cautious`` the pods must fit
@@ -68,7 +68,7 @@ class Choice(NamedTuple):
     options: str = ""
 
 
-def choose(workload: Workload, candidates: Sequence[Candidate], count: int, rules: Rules) -> Choice:
+def choose(workload: Workload, candidates: Sequence[Candidate], count: int, rules: ChoiceRules) -> Choice:
     """Choose ``count`` of the ``candidates``; fewer if no more can be drained."""
     search = _Search(workload, candidates, rules)
     choice = search.run(count, certain=not rules.drain.allow_pending)
@@ -78,7 +78,7 @@ def choose(workload: Workload, candidates: Sequence[Candidate], count: int, rule
 
 
 class _Search:
-    def __init__(self, workload: Workload, candidates: Sequence[Candidate], rules: Rules) -> None:
+    def __init__(self, workload: Workload, candidates: Sequence[Candidate], rules: ChoiceRules) -> None:
         self._workload, self._candidates, self._rules = workload, candidates, rules
         self._costs = costs(workload, (each.name for each in candidates if each.name in workload.by_name))
         self._health = {each.name: self._health_of(each) for each in candidates}
@@ -177,7 +177,12 @@ class _Search:
     def _rank(self, candidate: Candidate) -> tuple[object, ...]:
         node = self._workload.by_name.get(candidate.name)
         created = node.metadata.created.timestamp() if node and node.metadata.created else 0.0
-        return self._health[candidate.name], self._costs.get(candidate.name, Cost()), -created, natural(candidate.name)
+        return (
+            self._health[candidate.name],
+            self._costs.get(candidate.name, Cost()),
+            -created,
+            natural_key(candidate.name),
+        )
 
     def _protections(self, name: str) -> list[Obstacle]:
         if name not in self._costs:
@@ -196,7 +201,7 @@ def _by_node(found: Iterable[Obstacle]) -> dict[str, str]:
     }
 
 
-def sized(sizing: Sizing, choice: Choice, *, partial: bool) -> Sizing:
+def apply_choice(sizing: Sizing, choice: Choice, *, partial: bool) -> Sizing:
     """Return ``sizing`` with the ``choice``; with ``partial`` that may have fewer nodes than requested, but not none.
 
     Raises PreflightError if pods or annotations keep nodes, and GuardError if only the inventory does.

@@ -55,7 +55,7 @@ def costs(workload: Workload, names: Iterable[str]) -> dict[str, Cost]:
     result = {}
     for name in names:
         pods = {pod.key: pod for pod in workload.pods[name] if not (pod.metadata.deleted or pod.placeholder)}
-        evicted = [each for each in fates.leaving([*pods.values()], ()) if not each.stays]
+        evicted = [each for each in fates.classify_pods([*pods.values()], ()) if not each.stays]
         requests, losses, held = Resources(), volumes[name], 0
         for each in evicted:
             pod = pods[each.key]

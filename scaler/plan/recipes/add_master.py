@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
     from scaler.model.inventory import Cluster, Host
     from scaler.model.state import ClusterState
-    from scaler.plan.plan import Entries, ExistingNodes, FromMaster, FromModel
+    from scaler.plan.plan import ExistingNodes, FromMaster, FromModel, NodeEntries
     from scaler.plan.recipes.add_node import NodeBuild
 
 
@@ -32,7 +32,7 @@ class MasterBuild(NamedTuple):
     late_node: NodeBuild | None = add_node.TEMPLATES
     source: FromMaster | None = None
     node_source: FromModel | None = None
-    entries: Entries | None = None
+    entries: NodeEntries | None = None
     leftovers: tuple[str, ...] = ()
     untouched: str = ""
     warnings: tuple[str, ...] = ()
@@ -67,7 +67,7 @@ def _runbook(build: MasterBuild, *, new: bool, own_etcd: bool, is_node: bool, ne
     )
 
 
-class HostState(Enum):
+class MasterState(Enum):
     """The state of a host in the control plane before the change."""
 
     NEW = "new"
@@ -75,30 +75,30 @@ class HostState(Enum):
     PRESENT = "a master already"
 
 
-def standing(host: Host, cluster: Cluster, voters: Collection[str], backends: Collection[str]) -> HostState:
+def master_state(host: Host, cluster: Cluster, voters: Collection[str], backends: Collection[str]) -> MasterState:
     """Return the state of ``host``.
 
     ``voters`` and ``backends`` are host names, as reported by etcd and the load balancers. Raises PreflightError if
     the host is already a backend of a load balancer, but was not tested yet.
     """
     if any(host.name == master.name for master in cluster.masters):
-        return HostState.PRESENT
+        return MasterState.PRESENT
     if host.name in voters or (host.name in backends and not cluster.own_etcd):
-        return HostState.SERVING
+        return MasterState.SERVING
     if host.name in backends:
         raise PreflightError(
             f"{host.name} is a load balancer backend already, but no voting member of etcd: its API server would get "
             "connections before it is tested",
             hint="remove it from the load balancers' configuration first; nothing was changed",
         )
-    return HostState.NEW
+    return MasterState.NEW
 
 
 def plan(  # noqa: PLR0913 - all but four are named
     cluster: Cluster,
     state: ClusterState,
     hosts: Sequence[Host],
-    host_states: dict[str, HostState],
+    host_states: dict[str, MasterState],
     *,
     voters: Collection[str],
     allow_even: bool,
@@ -107,13 +107,13 @@ def plan(  # noqa: PLR0913 - all but four are named
     build: MasterBuild = TEMPLATES,
 ) -> Plan:
     """Return the plan that makes ``hosts`` masters, one after the other; empty if all of them are already."""
-    changing = [host for host in hosts if host_states[host.name] is not HostState.PRESENT]
+    changing = [host for host in hosts if host_states[host.name] is not MasterState.PRESENT]
     risks = quorum_warnings([h.name for h in changing], voters, allow_even=allow_even) if cluster.own_etcd else []
     risks += _vip_warnings(cluster, changing) + single_master_warnings(cluster)
     steps = []
     for host in changing:
-        new = host_states[host.name] is HostState.NEW
-        is_node = add_node.standing(host, cluster, state) in {add_node.HostState.ADOPTED, add_node.HostState.PRESENT}
+        new = host_states[host.name] is MasterState.NEW
+        is_node = add_node.node_state(host, cluster, state) in {add_node.NodeState.UNLISTED, add_node.NodeState.PRESENT}
         names = _runbook(build, new=new, own_etcd=cluster.own_etcd, is_node=is_node, network=existing.works)
         steps += [StepSpec(step=name, hosts=(host.name,)) for name in names]
     workers = "workers, except their local load balancers" if cluster.settings.balancer_on_each_node else "workers"
@@ -122,7 +122,7 @@ def plan(  # noqa: PLR0913 - all but four are named
         cluster=cluster.name,
         hosts=tuple(changing),
         steps=tuple(steps),
-        present=tuple(host.name for host in hosts if host_states[host.name] is HostState.PRESENT),
+        present=tuple(host.name for host in hosts if host_states[host.name] is MasterState.PRESENT),
         warnings=(*warnings, *risks) if changing else tuple(warnings),
         untouched=build.untouched or f"{workers}; the existing members of etcd are never restarted",
         on_failure="undo",
@@ -152,7 +152,7 @@ def quorum_warnings(new: Sequence[str], voters: Collection[str], *, allow_even: 
     count = len(voters)
     joining = [name for name in new if name not in voters]
     final = count + len(joining)
-    why = quorum.even(final)
+    why = quorum.why_even(final)
     if why and joining and not allow_even:
         raise GuardError(
             f"etcd would end with an even number of voting members: {why}",

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
     from scaler.model.inventory import Cluster, Host
     from scaler.model.state import ClusterState, Node
-    from scaler.plan.plan import Entries, FromModel
+    from scaler.plan.plan import FromModel, NodeEntries
 
 RUN_ANNOTATION = "scaler.dev/joining-in-run"
 
@@ -37,7 +37,7 @@ class NodeBuild(NamedTuple):
 
     steps: tuple[str, ...] = ("credentials_issued", "worker_installed")
     source: FromModel | None = None
-    entries: Entries | None = None
+    entries: NodeEntries | None = None
     warnings: tuple[str, ...] = ()
 
 
@@ -59,35 +59,35 @@ def node_steps(build: NodeBuild = TEMPLATES, *, network: bool) -> tuple[str, ...
 STEPS = (*node_steps(network=False), "inventory_written")
 
 
-class HostState(Enum):
+class NodeState(Enum):
     """The state of a host in the cluster before the change."""
 
     NEW = "new"
     UNFINISHED = "partially joined by an earlier run"
-    ADOPTED = "a node already, but not in the inventory"
+    UNLISTED = "a node already, but not in the inventory"
     PRESENT = "a worker already"
 
 
-def standing(host: Host, cluster: Cluster, state: ClusterState) -> HostState:
+def node_state(host: Host, cluster: Cluster, state: ClusterState) -> NodeState:
     """Return the state of ``host``; raises PreflightError if the inventory and the cluster contradict each other."""
     node = state.node(host.name)
     listed = any(host.name == worker.name for worker in cluster.workers)
     if node is None:
-        return HostState.NEW
+        return NodeState.NEW
     if node.metadata.deleted:
         hint = describe_finalizers(node) or "wait until it is deleted"
         raise PreflightError(f"{host.name}: its Node is being deleted", hint=hint)
     if RUN_ANNOTATION in node.metadata.annotations:
-        return HostState.UNFINISHED
+        return NodeState.UNFINISHED
     if listed:
         _must_be_same_and_ready(host, node)
-        return HostState.PRESENT
+        return NodeState.PRESENT
     if not node.ready:
         raise PreflightError(
             f"{host.name} is a node already, not Ready, and was not created by scaler: {node.why_not_ready}",
             hint=f"repair it; or stop its kubelet, and delete the Node: scaler kubectl -- delete node {host.name}",
         )
-    return HostState.ADOPTED
+    return NodeState.UNLISTED
 
 
 def _must_be_same_and_ready(host: Host, node: Node) -> None:
@@ -114,9 +114,9 @@ def plan(
 ) -> Plan:
     """Return the plan that makes ``hosts`` workers; empty if all of them are workers already."""
     by_name = {host.name: host for host in hosts}
-    host_states: Mapping[str, HostState] = {name: standing(host, cluster, state) for name, host in by_name.items()}
-    joining = [name for name, host_state in host_states.items() if host_state in {HostState.NEW, HostState.UNFINISHED}]
-    unlisted = [name for name, host_state in host_states.items() if host_state is HostState.ADOPTED]
+    host_states: Mapping[str, NodeState] = {name: node_state(host, cluster, state) for name, host in by_name.items()}
+    joining = [name for name, host_state in host_states.items() if host_state in {NodeState.NEW, NodeState.UNFINISHED}]
+    unlisted = [name for name, host_state in host_states.items() if host_state is NodeState.UNLISTED]
     fresh = [name for name in joining if not _has_cidr(state, name)]
     used = [node.spec.pod_cidr for node in state.nodes if node.spec.pod_cidr]
     if used:
@@ -132,7 +132,7 @@ def plan(
         cluster=cluster.name,
         hosts=tuple(by_name[name] for name in changing),
         steps=tuple(spec for spec in specs if spec.hosts),
-        present=tuple(name for name, host_state in host_states.items() if host_state is HostState.PRESENT),
+        present=tuple(name for name, host_state in host_states.items() if host_state is NodeState.PRESENT),
         warnings=(*warnings, *build.warnings, *_missing_marks(cluster, state, [by_name[name] for name in unlisted])),
         untouched=(build.entries.untouched if build.entries else "") or unchanged,
         follows=existing.follows,

@@ -9,14 +9,14 @@ from scaler.errors import GuardError
 from scaler.plan import quorum
 from scaler.plan.plan import Plan, StepSpec
 from scaler.plan.recipes import only_if
-from scaler.plan.recipes.remove_node import checked, reset_steps
+from scaler.plan.recipes.remove_node import pod_start_steps, reset_steps
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping
 
     from scaler.model.inventory import Cluster, Host
     from scaler.plan.endpoint import EndpointMove
-    from scaler.plan.plan import Drain, Entries, Seen
+    from scaler.plan.plan import Drain, NodeEntries, RecordedIdentity
     from scaler.plan.pods import Leaving
 
 # etcd does not need the API; nothing else can be changed without it.
@@ -36,12 +36,12 @@ class Removal(NamedTuple):
     voting_members: int
     dead: bool = False
     absent: tuple[str, ...] = ()
-    seen: Mapping[str, Seen] = {}
+    seen: Mapping[str, RecordedIdentity] = {}
     pods: tuple[Leaving, ...] = ()
     warnings: tuple[str, ...] = ()
     network: bool = False
     api: bool = True
-    entries: Entries | None = None
+    entries: NodeEntries | None = None
     endpoint_moves: tuple[EndpointMove, ...] = ()
 
 
@@ -129,7 +129,7 @@ def steps(cluster: Cluster, removal: Removal) -> tuple[StepSpec, ...]:
         runbook = _runbook_for_lost(cluster, removal) if removal.api else WITHOUT_API
         return tuple(StepSpec(step=step, hosts=names) for step in runbook if names)
     specs = (StepSpec(step=step, hosts=(name,)) for name in names for step in _runbook(cluster, removal, name))
-    return (*checked(names, removal.pods), *specs)
+    return (*pod_start_steps(names, removal.pods), *specs)
 
 
 def quorum_warnings(removal: Removal, *, allow_even: bool) -> list[str]:
@@ -139,7 +139,7 @@ def quorum_warnings(removal: Removal, *, allow_even: bool) -> list[str]:
     """
     leaving = [host.name for host in removal.hosts if host.name in removal.voting]
     final = removal.voting_members - len(leaving)
-    why = quorum.even(final) if leaving else ""
+    why = quorum.why_even(final) if leaving else ""
     if why and not allow_even:
         raise GuardError(
             f"etcd would end with an even number of voting members: {why}",

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
 
     from scaler.model.inventory import Cluster, Host
-    from scaler.plan.plan import Drain, Entries, Seen
+    from scaler.plan.plan import Drain, NodeEntries, RecordedIdentity
     from scaler.plan.pods import Leaving
 
 CHECK = "pods_start"
@@ -35,13 +35,13 @@ def plan(  # noqa: PLR0913 - all but two are named
     cluster: Cluster,
     requested: RequestedHosts,
     *,
-    seen: Mapping[str, Seen],
+    seen: Mapping[str, RecordedIdentity],
     pods: Sequence[Leaving],
     drain: Drain,
     max_unavailable: int,
     warnings: Sequence[str] = (),
     network: bool = False,
-    entries: Entries | None = None,
+    entries: NodeEntries | None = None,
 ) -> Plan:
     """Return the plan that removes the hosts; empty if all of them are removed already.
 
@@ -50,7 +50,7 @@ def plan(  # noqa: PLR0913 - all but two are named
     """
     names = [host.name for host in requested.hosts]
     batches = [tuple(names[at : at + max_unavailable]) for at in range(0, len(names), max_unavailable)]
-    steps = [*checked(names, pods, dead=requested.dead)]
+    steps = [*pod_start_steps(names, pods, dead=requested.dead)]
     steps += [StepSpec(step="nodes_cordoned", hosts=tuple(names))] if names else []
     for_each_batch = (
         "nodes_drained",
@@ -78,12 +78,14 @@ def plan(  # noqa: PLR0913 - all but two are named
     )
 
 
-def reset_steps(entries: Entries | None, *, network: bool) -> tuple[str, ...]:
+def reset_steps(entries: NodeEntries | None, *, network: bool) -> tuple[str, ...]:
     """Return the reset of a host, and what follows: another node may get its addresses only once nothing runs there."""
     return ("hosts_wiped", *(["entries_removed"] if entries else []), *(["network_left"] if network else []))
 
 
-def checked(names: Sequence[str], pods: Sequence[Leaving], *, dead: Collection[str] = ()) -> tuple[StepSpec, ...]:
+def pod_start_steps(
+    names: Sequence[str], pods: Sequence[Leaving], *, dead: Collection[str] = ()
+) -> tuple[StepSpec, ...]:
     """Return the step that checks whether new pods start, for those of ``names`` whose pods move to other nodes."""
     moving = {pod.node for pod in pods if pod.starts_elsewhere} - set(dead)
     hosts = tuple(name for name in names if name in moving)

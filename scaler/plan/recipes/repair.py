@@ -10,20 +10,20 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.plan.membership import Kind
+from scaler.plan.membership import RowKind
 from scaler.plan.plan import Plan, StepSpec
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.model.inventory import Cluster, Host
-    from scaler.plan.membership import Row
+    from scaler.plan.membership import MembershipRow
 
-KINDS = {Kind.BACKENDS: "balancers_updated", Kind.ETCD_LIST: "etcd_lists_rolled"}
+KINDS = {RowKind.BACKENDS: "balancers_updated", RowKind.ETCD_LIST: "etcd_lists_rolled"}
 _SHOWN = 10
 
 
-def difference(row: Row, cluster: Cluster) -> str:
+def difference(row: MembershipRow, cluster: Cluster) -> str:
     """Return how the hosts of ``row`` differ from those of the inventory; empty if they do not."""
     wanted = {host.name for host in (cluster.etcd if row.of_etcd else cluster.masters)}
     differences = {"adds": wanted - set(row.hosts), "removes": set(row.hosts) - wanted}
@@ -31,7 +31,13 @@ def difference(row: Row, cluster: Cluster) -> str:
 
 
 def plan(
-    change: str, cluster: Cluster, hosts: Sequence[Host], wrong: Sequence[Row], *, all_ready: bool, later: Sequence[str]
+    change: str,
+    cluster: Cluster,
+    hosts: Sequence[Host],
+    wrong: Sequence[MembershipRow],
+    *,
+    all_ready: bool,
+    later: Sequence[str],
 ) -> Plan:
     """Return the plan that repairs the ``wrong`` rows, for ``hosts`` that are members already; empty if none is."""
     names = tuple(host.name for host in hosts)

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
     from pydantic import JsonValue
 
-    from scaler.preflight.parity.setups import File, Setup
+    from scaler.preflight.parity.setups import FileDigests, Setup
 
 QUOTA = "--quota-backend-bytes"
 _EXCEPTIONS = (
@@ -52,7 +52,7 @@ _CLIENT_FIELD = re.compile(r"(?i)client-?(cert(ificate)?|key) ")
 SERVING = {"--tls-cert-file": APISERVER, "--cert-file": ETCD, "--peer-cert-file": ETCD}
 
 
-class Difference(NamedTuple):
+class SettingDifference(NamedTuple):
     """A setting of a component in which two hosts differ, and a sentence about it without any secret."""
 
     component: str
@@ -82,12 +82,12 @@ class Comparison:
                     found[flag].update(self._shared(setup.found.files[path]))
         return {flag: tuple(sorted(each)) for flag, each in found.items()}
 
-    def _shared(self, file: File) -> list[str]:
-        carried = names.carried(file.certificates.encode()) if bundles.certificates(file.certificates) else set()
+    def _shared(self, file: FileDigests) -> list[str]:
+        carried = names.names_in(file.certificates.encode()) if bundles.certificates(file.certificates) else set()
         others = {name.lower() for name in carried} - self._own - self._allowed
         return sorted(name for name in others if is_address(name) or name.partition(".")[0] not in self._labels)
 
-    def differences(self, one: Setup, other: Setup, *, new: bool = False) -> Iterator[Difference]:
+    def differences(self, one: Setup, other: Setup, *, new: bool = False) -> Iterator[SettingDifference]:
         """Yield the differences in the components that both have; if ``one`` is ``new``, it needs all shared names."""
         for component in sorted(one.found.processes.keys() & other.found.processes.keys()):
             mine, theirs = one.settings(component), other.settings(component)
@@ -96,9 +96,9 @@ class Comparison:
                     continue
                 pair = _Pair(self, one, other, component, setting, new=new)
                 for text in dict.fromkeys(pair.differences(mine.get(setting), theirs.get(setting))):
-                    yield Difference(component, setting, text)
+                    yield SettingDifference(component, setting, text)
 
-    def identity(self, setup: Setup, file: File, *, subject: bool) -> str:
+    def identity(self, setup: Setup, file: FileDigests, *, subject: bool) -> str:
         """Return what a peer checks in a certificate, apart from names: its CA and, of a client, its subject."""
         leaf = bundles.certificates(file.certificates)[0]
         # During a rotation a cluster has two CAs, and accepts both.
@@ -107,7 +107,7 @@ class Comparison:
         user = ",".join(sorted(each.rfc4514_string() for each in leaf.subject))
         return parity.without(f"for {user} from {issuer}" if subject else f"from {issuer}", self._own)
 
-    def missing_names(self, file: File, like: File) -> list[str]:
+    def missing_names(self, file: FileDigests, like: FileDigests) -> list[str]:
         """Return the shared names of the certificate ``like`` that the one in ``file`` lacks."""
         return names.missing(file.certificates.encode(), self._shared(like))
 
@@ -120,12 +120,12 @@ def compared_files(setup: Setup, component: str, setting: str) -> list[str]:
     return setup.reached(setup.paths(value), lambda file: not _is_own_kubeconfig(component, file))
 
 
-def same_content(one: File | None, other: File) -> bool:
+def same_content(one: FileDigests | None, other: FileDigests) -> bool:
     """Return whether two files are equal, as they are or with each host's own address."""
     return one is not None and any(a == b for a, b in zip(one.digests, other.digests, strict=True))
 
 
-def _is_own_kubeconfig(component: str, file: File) -> bool:
+def _is_own_kubeconfig(component: str, file: FileDigests) -> bool:
     """Return whether a controller reaches its own API server with ``file``; the API server's lead to webhooks."""
     return file.kubeconfig and component != APISERVER
 
@@ -185,7 +185,7 @@ class _Pair:
         for name, path in theirs.names.items():
             yield from self._of_files(mine.names.get(name, path), path, own=bool(_CLIENT_FIELD.match(name)))
 
-    def _of_certificates(self, mine: File, theirs: File, here: str, there: str) -> Iterator[str]:
+    def _of_certificates(self, mine: FileDigests, theirs: FileDigests, here: str, there: str) -> Iterator[str]:
         if self._setting in KEYS.values() and self._setting not in KEYS:
             return
         if not bundles.certificates(mine.certificates):

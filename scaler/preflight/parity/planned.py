@@ -18,7 +18,7 @@ from scaler.gateways.local import safe_yaml
 from scaler.model import setting_lines
 from scaler.pki import bundles
 from scaler.preflight.parity import setups
-from scaler.preflight.parity.setups import Found, Process, Setup
+from scaler.preflight.parity.setups import ControlPlaneSettings, Invocation, Setup
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
@@ -78,17 +78,17 @@ def _given_files(cluster: Cluster, components: Sequence[str]) -> dict[str, Path]
     }
 
 
-def started(component: str, files: Mapping[str, bytes], environment: Mapping[str, str]) -> Process:
+def planned_command(component: str, files: Mapping[str, bytes], environment: Mapping[str, str]) -> Invocation:
     """Return what the unit of ``component`` among ``files`` starts, if systemd gives all units ``environment``."""
     texts = {path: content.decode(errors="replace") for path, content in files.items()}
     path = f"{_UNITS}/{component}.service"
     drop_ins = sorted(each for each in texts if each.startswith(f"{path}.d/") and each.endswith(".conf"))
     unit = [Text(path=each, text=texts[each]) for each in (path, *drop_ins)]
-    start = unit_files.started(unit, texts)
+    start = unit_files.resolve_command(unit, texts)
     program, arguments = unit_files.program(start.words)
     variables = {**environment, **{name: word.text.replace("%%", "%") for name, word in start.environment.items()}}
     argv, command = [program, *(word.text for word in arguments)], "\n".join(each.text for each in unit)
-    return Process.model_validate(parity.process_of(argv, variables, command, files.get))
+    return Invocation.model_validate(parity.process_of(argv, variables, command, files.get))
 
 
 def from_roles(
@@ -97,7 +97,7 @@ def from_roles(
     """Return the components of ``running`` as scaler's own roles would set them up on ``host``."""
     components = sorted({name for setup in running for name in setup.found.processes})
     files, present = own_files(cluster, host, components, credentials), _present(ssh, host, running)
-    processes = {name: started(name, files, present.environment) for name in components}
+    processes = {name: planned_command(name, files, present.environment) for name in components}
     pki = cluster.settings.pki_dir
     sources = {
         path: pki / name if (pki / name).exists() else pki / "hosts" / host.name / name
@@ -118,7 +118,7 @@ def from_copy(
         return setting_lines.with_address(text, source.address, host.address)
 
     processes = {
-        name: Process(
+        name: Invocation(
             argv=tuple(shlex.split(moved(shlex.join(each.argv)))),
             environment={key: moved(f"{key}={value}").partition("=")[2] for key, value in each.environment.items()},
             config=moved(each.config),
@@ -131,14 +131,14 @@ def from_copy(
     return Setup(host, present.model_copy(update={"processes": processes, "files": described}), planned=True)
 
 
-def _present(ssh: Ssh, host: Host, running: Iterable[Setup]) -> Found:
+def _present(ssh: Ssh, host: Host, running: Iterable[Setup]) -> ControlPlaneSettings:
     """Read the files of the running hosts that ``host`` has already; another tool may have installed them."""
     return setups.read(ssh, host, (), {path for setup in running for path in setup.found.files}).found
 
 
-def _described(files: Mapping[str, bytes], host: Host) -> dict[str, setups.File]:
+def _described(files: Mapping[str, bytes], host: Host) -> dict[str, setups.FileDigests]:
     def listed(directory: str) -> list[str]:
         return sorted(path for path in files if posixpath.dirname(path) == directory)
 
     found = parity.follow(files, setups.own_words(host), files.get, listed)
-    return {path: setups.File.model_validate(each) for path, each in found.items()}
+    return {path: setups.FileDigests.model_validate(each) for path, each in found.items()}

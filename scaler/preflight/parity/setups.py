@@ -12,7 +12,7 @@ from pydantic import Field, JsonValue
 
 from scaler.errors import ScalerError
 from scaler.facts.components import unit_files
-from scaler.facts.components.model import Place
+from scaler.facts.components.model import Location
 from scaler.facts.running import ETCD
 from scaler.facts.scripts import parity
 from scaler.gateways.local import safe_yaml
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 ETCD_SECTIONS = {"client-transport-security": "", "peer-transport-security": "peer-"}
 
 
-class File(Value):
+class FileDigests(Value):
     """A file by its digests: as it is, and without its host's address. ``names`` are the paths in it, by field."""
 
     digests: tuple[str, str]
@@ -40,7 +40,7 @@ class File(Value):
     modified: float = 0
 
 
-class Process(Value):
+class Invocation(Value):
     """How a component is started; ``config`` is the text of etcd's configuration file."""
 
     argv: tuple[str, ...] = Field(repr=False)
@@ -48,11 +48,11 @@ class Process(Value):
     config: str = Field(default="", repr=False)
 
 
-class Found(Value):
+class ControlPlaneSettings(Value):
     """The output of ``scripts/parity.py``; ``environment`` is what systemd gives to all units."""
 
-    processes: dict[str, Process] = Field(default={})
-    files: dict[str, File] = Field(default={})
+    processes: dict[str, Invocation] = Field(default={})
+    files: dict[str, FileDigests] = Field(default={})
     own: tuple[str, ...] = ()
     environment: dict[str, str] = Field(default={}, repr=False)
 
@@ -66,7 +66,7 @@ class Setup:
     """
 
     host: Host
-    found: Found
+    found: ControlPlaneSettings
     planned: bool = False
     from_variables: bool = False
     sources: Mapping[str, Path] = field(default_factory=dict)
@@ -86,7 +86,7 @@ class Setup:
     def settings(self, component: str) -> dict[str, JsonValue]:
         """Return the environment of a component, and its flags with two dashes; etcd's settings all as flags."""
         process = self.found.processes[component]
-        words = [unit_files.Word(word, Place(file="")) for word in process.argv[1:]]
+        words = [unit_files.Word(word, Location(file="")) for word in process.argv[1:]]
         given: dict[str, list[JsonValue]] = {}
         for flag in unit_files.flags(words, single_dash=component == ETCD):
             given.setdefault(f"--{flag.name}", []).append(flag.value)
@@ -109,7 +109,7 @@ class Setup:
         """Return the files that the value of a setting names."""
         return [path for path in parity.PATH.findall(as_text(value)) if path in self.found.files]
 
-    def reached(self, paths: Iterable[str], counts: Callable[[File], bool]) -> list[str]:
+    def reached(self, paths: Iterable[str], counts: Callable[[FileDigests], bool]) -> list[str]:
         """Return those of ``paths``, and of the files that they name, that count."""
         files, found, waiting = self.found.files, list[str](), list(paths)
         while waiting:
@@ -135,7 +135,9 @@ def own_words(host: Host) -> list[str]:
 def read(ssh: Ssh, host: Host, components: Sequence[str], paths: Iterable[str] = ()) -> Setup:
     """Read those of ``components`` that run on ``host``, with their files and those at ``paths``."""
     request = {"names": components, "paths": list(paths), "own": own_words(host)}
-    found = host_script.read(ssh, host, "parity.read", request, Found, failed="its settings could not be read")
+    found = host_script.read(
+        ssh, host, "parity.read", request, ControlPlaneSettings, failed="its settings could not be read"
+    )
     return Setup(host, found)
 
 

@@ -8,7 +8,7 @@ from scaler.gateways.clock import wait_while
 from scaler.install.binaries import etcd_binaries, master_binaries
 from scaler.install.workers import roles_of
 from scaler.steps.base import Irreversible
-from scaler.steps.control_plane.place_files import place
+from scaler.steps.control_plane.place_files import install_host
 from scaler.steps.etcd.health import client_url
 
 if TYPE_CHECKING:
@@ -36,7 +36,7 @@ class InstallEtcd(Irreversible):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Install and start etcd."""
         for host in hosts:
-            place(context, host, None, group="etcd", first=True)
+            install_host(context, host, None, group="etcd", first=True)
         return {}
 
 
@@ -62,7 +62,7 @@ class InstallMaster(Irreversible):
         # With external etcd, the first member is already running on its own host.
         urls = [] if context.own_etcd else [client_url(member) for member in context.cluster.etcd]
         for host in hosts:
-            place(context, host, None, etcd_servers=urls, group="masters", first=True)
+            install_host(context, host, None, etcd_servers=urls, group="masters", first=True)
         return {}
 
 

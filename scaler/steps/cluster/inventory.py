@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.drivers import installer
-from scaler.drivers.installer.base import Change
+from scaler.drivers.installer.base import HostChange
 from scaler.gateways import inventory
 from scaler.steps.base import Irreversible
 
@@ -56,11 +56,11 @@ def check_additions(plan: Plan, cluster: Cluster) -> None:
 
 def _move(cluster: Cluster, hosts: Sequence[Host], group: str, *, write: bool) -> str:
     """Move ``hosts`` to ``group``; in the inventory of an installer, a new host is written as that one needs it."""
-    tool = installer.of(cluster)
+    tool = installer.tool_of(cluster)
     if tool is None or not installer.is_shared(cluster, tool):
         return inventory.move(cluster, hosts, group, write=write)
     return inventory.move(
-        cluster, hosts, group, write=write, entry=lambda host: tool.entry(Change(host, joins=True, roles=(group,)))
+        cluster, hosts, group, write=write, entry=lambda host: tool.entry(HostChange(host, joins=True, roles=(group,)))
     )
 
 

@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING
 from scaler.errors import InputError
 from scaler.gateways.ansible.templates import render
 from scaler.gateways.local.files import write_atomically
-from scaler.install.credentials import AUTHORITIES, must_be_private, read_pair, render_kubeconfig
+from scaler.install.credentials import CA_NAMES, must_be_private, read_pair, render_kubeconfig
 from scaler.pki import bundles
 from scaler.pki.certificates import (
     CLIENT,
+    CertificateSubject,
     Pair,
-    Subject,
     check_ca,
     issue,
     new_ca,
@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 
 def warnings(settings: Settings) -> Iterator[str]:
     """Yield a warning for each CA above one of the cluster's: what any CA below it issues is accepted, too."""
-    for path in (settings.pki_dir / f"{name}.crt" for name in AUTHORITIES):
+    for path in (settings.pki_dir / f"{name}.crt" for name in CA_NAMES):
         bundle = bundles.read(path) if path.is_file() else b""
         own = bundles.own_cas(bundle)
         if above := [each.subject.rfc4514_string() for each in bundles.certificates(bundle) if each not in own]:
@@ -63,7 +63,7 @@ class CreatePki(Irreversible):
         settings, now = context.cluster.settings, context.clock.now()
         pki = settings.pki_dir
         pki.mkdir(parents=True, exist_ok=True, mode=0o700)
-        for name in AUTHORITIES:
+        for name in CA_NAMES:
             if not (pki / f"{name}.crt").exists() and not (pki / f"{name}.key").exists():
                 _write_pair(pki, f"{name}.crt", f"{name}.key", new_ca(f"{context.cluster.name}-{name}", now))
             for file in (f"{name}.crt", f"{name}.key"):
@@ -80,7 +80,7 @@ class CreatePki(Irreversible):
             text = render("kube-apiserver/encryption.yaml.j2", secret=base64.b64encode(os.urandom(32)).decode())
             write_atomically(pki / "encryption.yaml", text.encode(), mode=0o600)
         if not settings.admin_kubeconfig.exists():
-            admin = issue(read_pair(pki, "ca"), Subject("scaler-admin", "system:masters"), [CLIENT], now)
+            admin = issue(read_pair(pki, "ca"), CertificateSubject("scaler-admin", "system:masters"), [CLIENT], now)
             server = f"https://{settings.api_endpoint}"
             write_atomically(
                 settings.admin_kubeconfig, render_kubeconfig(context.cluster, "admin", admin, server), mode=0o600

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from scaler.errors import StepError
 from scaler.gateways.clock import wait_while
 from scaler.model.endpoints import join_host_port
-from scaler.steps.units import log
+from scaler.steps.units import log_excerpt
 
 if TYPE_CHECKING:
     from scaler.gateways.kube import Kube
@@ -45,5 +45,5 @@ def must_be_ready(context: StepContext, host: Host) -> None:
     if why := wait_while(context.clock, last_failure, timeout=READY_SECONDS, every=1.0):
         raise StepError(
             f"{host.name}: its API server is not ready after {READY_SECONDS:g} s: {why}"
-            + log(context, host, "kube-apiserver.service")
+            + log_excerpt(context, host, "kube-apiserver.service")
         )

@@ -33,14 +33,14 @@ def read_quota(context: StepContext) -> int:
 
     def is_unknown() -> bool:
         with suppress(ScalerError):
-            quotas.update(etcd_health.quotas(context.etcd))
+            quotas.update(etcd_health.read_quotas(context.etcd))
         return not quotas
 
     if wait_while(context.clock, is_unknown, timeout=etcd_health.TIMEOUT_SECONDS, every=1.0):
         raise StepError(
             "no voting member of etcd reports its quota", hint="see the state of each member: scaler status"
         )
-    quota = etcd_health.largest(quotas.values())
+    quota = etcd_health.largest_quota(quotas.values())
     return 0 if quota == etcd_health.QUOTA_BYTES else quota
 
 
@@ -68,5 +68,5 @@ def _others(context: StepContext, host: Host, components: Sequence[str]) -> list
 
 
 def _comparison(context: StepContext, running: Sequence[setups.Setup]) -> Comparison:
-    others = (setups.Setup(each, setups.Found()) for each in context.plan.hosts)
+    others = (setups.Setup(each, setups.ControlPlaneSettings()) for each in context.plan.hosts)
     return Comparison([*running, *others], context.cluster.settings.control_plane_may_differ)

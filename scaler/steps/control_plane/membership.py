@@ -10,20 +10,20 @@ from scaler.gateways.clock import wait_while
 from scaler.plan import membership
 from scaler.steps.base import Irreversible
 from scaler.steps.etcd.health import client_url
-from scaler.steps.load_balancers.backends import backends_of, driver_of
+from scaler.steps.load_balancers.backends import driver_of, read_backends
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Sequence
 
     from scaler.model.inventory import Host, Settings
-    from scaler.plan.membership import Row, Table
+    from scaler.plan.membership import MembershipRow, MembershipTable
     from scaler.plan.plan import Plan
     from scaler.steps.base import Failures, StepContext
 
 
 def inspect(
     context: StepContext, *, everywhere: bool = True, configured: bool = False, removed: Collection[Host] = ()
-) -> Table:
+) -> MembershipTable:
     """Return the current membership as a table; hosts have the names that the inventory or this plan gives them.
 
     Without ``everywhere``, load balancers on the workers are not queried; with it, unreachable ones are reported for
@@ -62,12 +62,12 @@ def _without(away: Collection[str], hosts: Iterable[Host]) -> list[str]:
 
 def _backends(
     context: StepContext, by_address: dict[str, str], away: Collection[str], *, everywhere: bool, configured: bool
-) -> list[Row]:
+) -> list[MembershipRow]:
     if driver_of(context).everywhere and not everywhere:
         return []
     return [
         membership.backends(name, (by_address.get(b.address, b.address) for b in backends if b.up or configured))
-        for name, backends in backends_of(context, away).items()
+        for name, backends in read_backends(context, away).items()
     ]
 
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from scaler.errors import StepError
 from scaler.gateways.local.files import sha256
 from scaler.install.masters import Group, Installation, TemplateMasters
-from scaler.steps.base import played
+from scaler.steps.base import run_playbook
 from scaler.steps.control_plane import inherited
 from scaler.steps.etcd.health import client_urls, peer_url
 
@@ -24,7 +24,7 @@ REMOVALS = {"masters": "master_remove.yml", "etcd": "etcd_remove.yml"}
 _PKI = ("etcd_pki", "kube_apiserver_pki", "kube_controller_manager_pki", "kube_scheduler_pki")
 
 
-def place(
+def install_host(
     context: StepContext,
     host: Host,
     run: Sequence[str] | None,
@@ -80,7 +80,9 @@ def place(
         variables["scaler_run"] = list(run)
     if etcd_servers:
         variables["kube_apiserver_etcd_servers"] = list(etcd_servers)
-    if failure := played(context, installer.playbooks[group], group, [host], {host.name: variables}).get(host.name):
+    if failure := run_playbook(context, installer.playbooks[group], group, [host], {host.name: variables}).get(
+        host.name
+    ):
         raise StepError(f"{host.name}: {failure}")
 
 
@@ -93,5 +95,5 @@ def other_members(context: StepContext, host: Host) -> list[str]:
 def reset_host(context: StepContext, host: Host) -> None:
     """Stop the units of ``host`` and restore its previous state; raises StepError if that fails."""
     group = context.plan.makes
-    if failure := played(context, REMOVALS[group], group, [host], {}).get(host.name):
+    if failure := run_playbook(context, REMOVALS[group], group, [host], {}).get(host.name):
         raise StepError(f"{host.name} could not be reset: {failure}")

@@ -10,17 +10,17 @@ from typing import TYPE_CHECKING, Any
 
 from scaler.errors import ScalerError, StepError
 from scaler.facts import running
-from scaler.steps.base import played
+from scaler.steps.base import run_playbook
 from scaler.steps.control_plane.api_servers import must_be_ready, why_not_ready
 from scaler.steps.control_plane.place_files import APISERVER
 from scaler.steps.etcd.health import client_urls, peer_url
 from scaler.steps.load_balancers.backends import (
+    disable,
     enable,
     enable_if_ready,
     forget_removed,
     must_answer,
     must_serve,
-    set_aside,
 )
 
 if TYPE_CHECKING:
@@ -75,7 +75,7 @@ class ApiServersRestarted:
 
 def _restart(context: StepContext, master: Host, urls: list[str]) -> None:
     installer, play = context.installer.masters, partial(_play_on, context, master)
-    aside = set_aside(context, master)
+    aside = disable(context, master)
     if not aside:
         # No other master would answer during the restart, so it would be an outage. The running API server can keep its
         # old list, as long as one of its members stays.
@@ -112,7 +112,7 @@ def _restart(context: StepContext, master: Host, urls: list[str]) -> None:
 
 def _play_on(context: StepContext, master: Host, playbook: str, variables: dict[str, Any]) -> None:
     own = {"node_name": master.name, "node_ip": master.address, **variables}
-    if failure := played(context, playbook, "masters", [master], {master.name: own}).get(master.name):
+    if failure := run_playbook(context, playbook, "masters", [master], {master.name: own}).get(master.name):
         raise StepError(failure)
 
 

@@ -11,7 +11,7 @@ from scaler.gateways.parallel import Threads
 from scaler.gateways.ssh import https, on_each
 from scaler.install.installer import choose
 from scaler.pki import names
-from scaler.steps.control_plane.place_files import ETCD_UNIT, place, reset_host
+from scaler.steps.control_plane.place_files import ETCD_UNIT, install_host, reset_host
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -44,7 +44,7 @@ class MasterStaged:
         failures: Failures = {}
         for host in hosts:
             try:
-                place(context, host, [])
+                install_host(context, host, [])
                 _must_have_all_names(context, host)
                 _must_reach_members(context, host)
                 _must_be_reached_by_members(context, host)

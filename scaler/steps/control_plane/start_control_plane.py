@@ -11,10 +11,10 @@ from scaler.install.masters import COMPONENTS
 from scaler.steps.base import Irreversible
 from scaler.steps.control_plane import inherited
 from scaler.steps.control_plane.api_servers import must_be_ready
-from scaler.steps.control_plane.place_files import APISERVER, CONTROLLERS, ETCD_UNIT, place
+from scaler.steps.control_plane.place_files import APISERVER, CONTROLLERS, ETCD_UNIT, install_host
 from scaler.steps.etcd.health import client_urls
-from scaler.steps.load_balancers.backends import enable, set_aside
-from scaler.steps.units import log
+from scaler.steps.load_balancers.backends import disable, enable
+from scaler.steps.units import log_excerpt
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -46,9 +46,9 @@ class ControlPlaneStarted(Irreversible):
             own = [ETCD_UNIT] if context.own_etcd else []
             urls = client_urls(members, host)
             # After an earlier run, the host may already be a load balancer backend when its API server needs a restart.
-            aside = set_aside(context, host)
+            aside = disable(context, host)
             context.installer.masters.prepare_restart(context.ssh, host, urls)
-            place(context, host, [*own, APISERVER, *CONTROLLERS], etcd_servers=urls)
+            install_host(context, host, [*own, APISERVER, *CONTROLLERS], etcd_servers=urls)
             must_be_ready(context, host)
             enable(context, aside, host)
             for unit in CONTROLLERS:
@@ -65,7 +65,7 @@ def _must_be_healthy(context: StepContext, host: Host, unit: str) -> None:
     if why := wait_while(
         context.clock, lambda: https.send(context.ssh, host, [request])[0].error, timeout=HEALTHY_SECONDS, every=0.5
     ):
-        raise StepError(f"{host.name}: {unit} is not healthy: {why}" + log(context, host, unit))
+        raise StepError(f"{host.name}: {unit} is not healthy: {why}" + log_excerpt(context, host, unit))
 
 
 START_CONTROL_PLANE = ControlPlaneStarted()

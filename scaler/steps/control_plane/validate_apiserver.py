@@ -15,8 +15,8 @@ from scaler.gateways.kube import resources
 from scaler.gateways.ssh import https
 from scaler.steps.control_plane import inherited
 from scaler.steps.control_plane.api_servers import client_for, must_be_ready
-from scaler.steps.control_plane.place_files import APISERVER, other_members, place
-from scaler.steps.load_balancers.backends import ca_of, reachable
+from scaler.steps.control_plane.place_files import APISERVER, install_host, other_members
+from scaler.steps.load_balancers.backends import ca_of, reachable_balancers
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -47,7 +47,7 @@ class ApiserverValidated:
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Start the API server and test it."""
         for host in hosts:
-            place(context, host, [APISERVER], etcd_servers=other_members(context, host))
+            install_host(context, host, [APISERVER], etcd_servers=other_members(context, host))
             must_be_ready(context, host)
             inherited.must_equal_the_others(context, host, [running.APISERVER])
             _must_answer_under_every_name(context, host)
@@ -73,8 +73,8 @@ def _must_answer_under_every_name(context: StepContext, host: Host) -> None:
 
 def _must_be_reachable(context: StepContext, host: Host) -> None:
     """Connect to it from each master and each load balancer host; load balancers on workers are not tested."""
-    driver = lb.of(context.cluster.settings.loadbalancer)
-    balancers = [] if driver.everywhere else [b.host for b in reachable(context) if b.host]
+    driver = lb.driver_for(context.cluster.settings.loadbalancer)
+    balancers = [] if driver.everywhere else [b.host for b in reachable_balancers(context) if b.host]
     everyone = {each.name: each for each in (*context.masters, *balancers) if each.name != host.name}
     request = https.Request(address=host.address, port=lb.API_SERVER_PORT, ca=ca_of(context))
     for other in everyone.values():

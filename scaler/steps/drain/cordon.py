@@ -9,7 +9,7 @@ from scaler.gateways.kube import nodes
 from scaler.install.installer import node_installer
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
 from scaler.steps.base import Irreversible
-from scaler.steps.host_identity import MARK, is_same, not_planned
+from scaler.steps.host_identity import LEAVING_ANNOTATION, is_same, not_planned
 from scaler.steps.workers import kept_marks
 
 if TYPE_CHECKING:
@@ -37,9 +37,9 @@ class CordonNodes:
         found = nodes(context.kube, [host.name for host in hosts])
         failures = {node.name: not_planned(node) for node in found if not is_same(context.plan, node)}
         ours = [node for node in found if node.name not in failures]
-        to_cordon = [n.name for n in ours if not n.spec.unschedulable or MARK in n.metadata.annotations]
+        to_cordon = [n.name for n in ours if not n.spec.unschedulable or LEAVING_ANNOTATION in n.metadata.annotations]
         # Annotate first: if the run is killed in between, the next one must not take this cordon for an operator's.
-        context.kube.annotate(to_cordon, {MARK: context.run})
+        context.kube.annotate(to_cordon, {LEAVING_ANNOTATION: context.run})
         context.kube.cordon(to_cordon)
         return failures
 
@@ -48,9 +48,9 @@ class CordonNodes:
         if context.plan.drain and context.plan.drain.keep_cordon:
             return
         for node in nodes(context.kube, [host.name]):
-            if context.is_ours(node.metadata.annotations.get(MARK, ""), host.name):
+            if context.is_ours(node.metadata.annotations.get(LEAVING_ANNOTATION, ""), host.name):
                 context.kube.uncordon([node.name])
-                context.kube.annotate([node.name], {MARK: None})
+                context.kube.annotate([node.name], {LEAVING_ANNOTATION: None})
 
 
 CORDON_NODES = CordonNodes()

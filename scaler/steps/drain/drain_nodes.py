@@ -19,7 +19,7 @@ from scaler.model.workload import Workload
 from scaler.plan import pods as fates
 from scaler.plan.drain import obstacles
 from scaler.plan.drain.annotations import pod_obstacles
-from scaler.plan.drain.fates import leaving, local_claims, stranded
+from scaler.plan.drain.fates import classify_pods, local_claims, stranded_claims
 from scaler.plan.plan import Drain, Plan
 from scaler.steps.context import Irreversible
 from scaler.steps.drain import replacements
@@ -66,10 +66,10 @@ class DrainNodes(Irreversible):
         found = {node.name: node for node in nodes(context.kube, [host.name for host in hosts])}
         names = [host.name for host in hosts if host.name in found]
         failures = {name: not_planned(found[name]) for name in names if not is_same(context.plan, found[name])}
-        return failures | drained(context, [name for name in names if name not in failures])
+        return failures | drain_in_parallel(context, [name for name in names if name not in failures])
 
 
-def drained(context: RunContext, names: Sequence[str], *, replaced: bool = True) -> Failures:
+def drain_in_parallel(context: RunContext, names: Sequence[str], *, replaced: bool = True) -> Failures:
     """Drain nodes in parallel, with the options of the plan; return those that failed, with the reasons.
 
     Without ``replaced``, the drain does not wait until the pods run on other nodes.
@@ -211,7 +211,7 @@ class _Drain:
             self._jobs = pods.jobs(self._kube, here)
             self._volumes = pods.persistent_volumes(self._kube)
             self._local = self._local_claims(here)
-        found = leaving(here, self._local, self._jobs)
+        found = classify_pods(here, self._local, self._jobs)
         self._seen |= new
         self._returned |= {pod.uid for pod in found if pod.uid in new and (pod.namespace, pod.owner) in self._evicted}
         # There may be pods that are newer than the plan, and the operator chose the options for those in the plan.
@@ -230,7 +230,7 @@ class _Drain:
             return set()
         workload = Workload(nodes(self._kube), {}, volumes)
         names = {self._name, *(host.name for host in plan.hosts if host.name not in plan.joins)}
-        return local_claims(workload, stranded(workload, names & workload.by_name.keys()))
+        return local_claims(workload, stranded_claims(workload, names & workload.by_name.keys()))
 
     def _replaced(self) -> list[Pod]:
         """Return the pods that their controllers create again on other nodes, except StatefulSet pods (see Turns)."""
@@ -257,11 +257,11 @@ class _Drain:
 
     def _is_back(self, old: Leaving) -> bool:
         """Return whether a StatefulSet's pod runs again, or is no longer needed."""
-        new = pods.named(self._kube, old.namespace, old.name)
+        new = pods.find_pod(self._kube, old.namespace, old.name)
         if (old.namespace, old.owner) in self._pending:
             return new is None or new.metadata.uid != old.uid
         if new is None:
-            return not pods.wanted(self._kube, old.namespace, old.owner.partition("/")[2], old.ordinal)
+            return not pods.needs_ordinal(self._kube, old.namespace, old.owner.partition("/")[2], old.ordinal)
         if new.metadata.uid == old.uid or not new.spec.node:
             return new.unschedulable and self._drain.allow_pending
         # A pod that was not Ready before the drain does not have to be Ready now.

@@ -88,7 +88,7 @@ def describe_missing(kube: Kube, controller: Controller) -> str:
 def last_warning(kube: Kube, pod: Leaving) -> str:
     """Return the newest Warning event about a StatefulSet's pod, or about the StatefulSet if the pod does not exist."""
     with suppress(ScalerError):
-        exists = pods.named(kube, pod.namespace, pod.name)
+        exists = pods.find_pod(kube, pod.namespace, pod.name)
         return _warning(kube, pod.namespace, pod.name if exists else pod.owner.partition("/")[2])
     return ""
 

@@ -81,17 +81,17 @@ def client_url(host: Host) -> str:
     return f"https://{join_host_port(host.address, 2379)}"
 
 
-def seen(state: EtcdState, ours: Collection[int]) -> list[quorum.Seen]:
+def quorum_members(state: EtcdState, ours: Collection[int]) -> list[quorum.MemberHealth]:
     """Return the members in the form that the quorum calculation needs."""
     return [
-        quorum.Seen(m.called, voter=not m.learner, healthy=m.id in state.healthy, ours=m.id in ours)
+        quorum.MemberHealth(m.called, voter=not m.learner, healthy=m.id in state.healthy, ours=m.id in ours)
         for m in state.members
     ]
 
 
 def refuse_add(state: EtcdState, ours: Collection[int]) -> EtcdRefusal | None:
     """Return why no member may be added now, with the quorum calculation; None if one may be added."""
-    members = seen(state, ours)
+    members = quorum_members(state, ours)
     why = quorum.refusal(members, quorum.MemberChange("add", "new"))
     refused = _quorum_refusal(members, why) or _health_refusal(state, state.voting_members)
     if refused:
@@ -118,7 +118,7 @@ def is_full(size: int, quota: int) -> bool:
     return quota > 0 and size > MAX_FILL * quota
 
 
-def largest(quotas: Iterable[int]) -> int:
+def largest_quota(quotas: Iterable[int]) -> int:
     """Return the quota that allows the most."""
     return max(quotas, key=lambda quota: (quota < 0, quota), default=QUOTA_BYTES)
 
@@ -130,7 +130,7 @@ def with_quotas(etcd: Etcd, state: EtcdState) -> EtcdState:
     return state.model_copy(update={"status": state.status | read})
 
 
-def quotas(etcd: Etcd) -> dict[str, int]:
+def read_quotas(etcd: Etcd) -> dict[str, int]:
     """Return the quota of each voting member that answers, by its name."""
     state = with_quotas(etcd, etcd.inspect())
     return {m.called: quota_of(state, m) for m in state.voting_members if m.id in state.status}
@@ -141,14 +141,14 @@ def refuse_removal(state: EtcdState, ours: Collection[int], going: Collection[st
 
     Errors of these members alone do not count.
     """
-    members = seen(state, ours)
+    members = quorum_members(state, ours)
     leaving = [m.called for m in state.members if set(going) & set(m.peer_urls)]
-    refusal = quorum.leaving(members, leaving)[1] if leaving else quorum.why_lost(members)
+    refusal = quorum.order_removals(members, leaving)[1] if leaving else quorum.why_lost(members)
     staying = [m for m in state.voting_members if m.called not in leaving and m.id in state.healthy]
     return _quorum_refusal(members, refusal) or _health_refusal(state, staying)
 
 
-def _quorum_refusal(members: Collection[quorum.Seen], text: str) -> EtcdRefusal | None:
+def _quorum_refusal(members: Collection[quorum.MemberHealth], text: str) -> EtcdRefusal | None:
     if not text:
         return None
     if quorum.why_lost(members):
@@ -264,7 +264,7 @@ def client_urls(members: Sequence[Member], first: Host | None = None) -> list[st
     return [url for url in urls if url == mine] + [url for url in urls if url != mine]
 
 
-def same_data(etcd: Etcd, state: EtcdState) -> str:
+def data_difference(etcd: Etcd, state: EtcdState) -> str:
     """Return how the data of the healthy voting members differs at one revision; empty if it does not."""
     healthy = [m for m in state.voting_members if m.id in state.healthy]
     revision = min(state.status[m.id].header.revision for m in healthy)
@@ -291,7 +291,7 @@ class WaitForEtcd(Irreversible):
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Wait until etcd is stable; one second is enough if this was checked just before the plan."""
-        fresh = context.clock.monotonic() - context.steady_at < FRESH_SECONDS
+        fresh = context.clock.monotonic() - context.stable_at < FRESH_SECONDS
         leaving = context.plan.leaving(hosts)
         wait_until_stable(
             context.etcd,
@@ -300,7 +300,7 @@ class WaitForEtcd(Irreversible):
             hold=1.0 if fresh else HOLD_SECONDS,
             going=[peer_url(host) for host in leaving] if leaving else None,
         )
-        context.steady_at = float("-inf")
+        context.stable_at = float("-inf")
         return {}
 
 

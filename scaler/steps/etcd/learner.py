@@ -13,9 +13,9 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import GuardError, ScalerError, StepError
 from scaler.steps.base import Irreversible
-from scaler.steps.control_plane.place_files import ETCD_UNIT, place
+from scaler.steps.control_plane.place_files import ETCD_UNIT, install_host
 from scaler.steps.etcd.health import converge, peer_url
-from scaler.steps.units import log
+from scaler.steps.units import log_excerpt
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -73,11 +73,11 @@ class AddLearner:
             member = _find_member(context, url)
             if member is None:
                 context.note({"intent": "member add --learner", "peer_url": url})
-                context.asked_for.add(url)
+                context.requested_peer_urls.add(url)
                 member = _add_learner(context, url)
             elif member.learner and member.id not in context.own_members:
                 raise GuardError(f"{host.name}: etcd has a learner that scaler did not add: {member.hex} at {url}")
-            context.asked_for.add(url)
+            context.requested_peer_urls.add(url)
             context.own_members.add(member.id)
             context.note({"member": member.hex, "peer_url": url})
             name = context.installer.masters.member_name(host)
@@ -87,7 +87,7 @@ class AddLearner:
     def undo(self, context: StepContext, host: Host) -> None:
         """Stop etcd on the host, if it is reachable, and remove the learner; a voting member is not removed."""
         url = peer_url(host)
-        if url not in context.asked_for:
+        if url not in context.requested_peer_urls:
             return
         _must_not_vote(_find_member(context, url))
         try:
@@ -166,11 +166,11 @@ class StartLearner(Irreversible):
         """Write etcd's configuration, start the unit, and wait for the member's name."""
         for host in hosts:
             _set_start_timeout(context, host, _UNLIMITED)
-            place(context, host, [ETCD_UNIT], start_seconds=UNIT_SECONDS)
+            install_host(context, host, [ETCD_UNIT], start_seconds=UNIT_SECONDS)
             if why := converge(context.clock, partial(_why_unstarted, context, host), timeout=START_SECONDS, every=0.5):
                 raise StepError(
                     f"{host.name}: its etcd member has not started after {START_SECONDS:g} s: {why}"
-                    + log(context, host, ETCD_UNIT)
+                    + log_excerpt(context, host, ETCD_UNIT)
                 )
         return {}
 

@@ -18,7 +18,7 @@ from scaler.steps.control_plane import inherited
 from scaler.steps.control_plane.place_files import ETCD_UNIT
 from scaler.steps.etcd import health
 from scaler.steps.etcd.learner import restore_start_timeout
-from scaler.steps.units import log
+from scaler.steps.units import log_excerpt
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -93,7 +93,7 @@ class _CatchUp:
         if self._context.clock.monotonic() - self._progress_at > stall:
             raise StepError(
                 f"{self._host.name}: its learner makes no progress for {stall} s: {why}"
-                + log(self._context, self._host, ETCD_UNIT)
+                + log_excerpt(self._context, self._host, ETCD_UNIT)
             )
         return self._close_samples < SAMPLES
 

@@ -12,7 +12,7 @@ from scaler.errors import StepError
 from scaler.plan import quorum
 from scaler.steps.base import Irreversible
 from scaler.steps.control_plane.place_files import ETCD_UNIT
-from scaler.steps.etcd.health import converge, peer_url, report_quorum, seen
+from scaler.steps.etcd.health import converge, peer_url, quorum_members, report_quorum
 from scaler.steps.units import stop
 
 if TYPE_CHECKING:
@@ -78,7 +78,7 @@ def _remove(context: StepContext, host: Host) -> str:
 def _must_be_removable(context: StepContext, state: EtcdState, member: Member, *, dead: bool) -> None:
     if dead and member.id in state.healthy:
         raise StepError(f"{member.called} is not lost: its etcd member is healthy again", hint="leave --dead out")
-    if why := quorum.refusal(seen(state, context.own_members), quorum.MemberChange("remove", member.called)):
+    if why := quorum.refusal(quorum_members(state, context.own_members), quorum.MemberChange("remove", member.called)):
         raise StepError(f"{member.called} cannot leave etcd now: {why}")
     if state.leader is not None and state.leader.id == member.id:
         raise StepError(f"{member.called} leads etcd again", hint="run the same command again: it moves the leader")

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from scaler.steps.base import Failures, StepContext
 
 
-class EtcdSnapshot(Irreversible):
+class SnapshotSaved(Irreversible):
     """Ensure that this machine has a complete snapshot that is not older than the last known revision."""
 
     title = "Take a snapshot of etcd"
@@ -42,4 +42,4 @@ class EtcdSnapshot(Irreversible):
         return {}
 
 
-SNAPSHOT_ETCD = EtcdSnapshot()
+SNAPSHOT_ETCD = SnapshotSaved()

@@ -11,13 +11,13 @@ from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import kubeconfig
 from scaler.gateways.parallel import run_each
 from scaler.gateways.ssh.addresses import interfaces
-from scaler.steps.base import played
+from scaler.steps.base import run_playbook
 from scaler.steps.control_plane.api_servers import is_ready
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
 
-    from scaler.drivers.lb import Backend, Balancer, Clients, LoadBalancer, Play
+    from scaler.drivers.lb import Backend, Balancer, BalancerClients, LoadBalancer, Play
     from scaler.model.inventory import Cluster, Host, Settings
     from scaler.plan.plan import Plan
     from scaler.steps.base import StepContext
@@ -33,21 +33,21 @@ def ca_of(context: StepContext) -> str:
 
 def driver_of(context: StepContext) -> LoadBalancer:
     """Return the driver of the cluster's load balancers."""
-    return lb.of(context.cluster.settings.loadbalancer)
+    return lb.driver_for(context.cluster.settings.loadbalancer)
 
 
-def clients(context: StepContext) -> Clients:
+def clients(context: StepContext) -> BalancerClients:
     """Return the clients that a load balancer driver may use."""
-    return lb.Clients(_with_new_masters(context), context.ssh, player(context), ca_of(context))
+    return lb.BalancerClients(_with_new_masters(context), context.ssh, playbook_runner(context), ca_of(context))
 
 
-def player(context: StepContext) -> Play:
+def playbook_runner(context: StepContext) -> Play:
     """Return the function with which a driver runs playbooks."""
 
     def play(
         playbook: str, group: str, hosts: Sequence[Host], variables: dict[str, dict[str, Any]], *, check: bool
     ) -> dict[str, str]:
-        return played(context, playbook, group, hosts, variables, check=check)
+        return run_playbook(context, playbook, group, hosts, variables, check=check)
 
     return play
 
@@ -58,7 +58,7 @@ def _with_new_masters(context: StepContext) -> Cluster:
     return context.cluster.model_copy(update={"masters": tuple(masters.values())})
 
 
-def reachable(context: StepContext, away: Collection[str] = ()) -> list[Balancer]:
+def reachable_balancers(context: StepContext, away: Collection[str] = ()) -> list[Balancer]:
     """Return the load balancers that may be contacted: not those on hosts in ``away`` or on permanently lost hosts."""
     excluded = {*away, *context.plan.dead}
     return [
@@ -68,10 +68,10 @@ def reachable(context: StepContext, away: Collection[str] = ()) -> list[Balancer
     ]
 
 
-def backends_of(context: StepContext, away: Collection[str] = ()) -> dict[str, tuple[Backend, ...]]:
+def read_backends(context: StepContext, away: Collection[str] = ()) -> dict[str, tuple[Backend, ...]]:
     """Return the backends of each load balancer; if every worker has one, unreachable ones are reported for later."""
     driver, lb_clients = driver_of(context), clients(context)
-    queried = {balancer.name: balancer for balancer in reachable(context, {*context.later, *away})}
+    queried = {balancer.name: balancer for balancer in reachable_balancers(context, {*context.later, *away})}
     found = {}
     for name, result in run_each(queried, lambda name: driver.serving(lb_clients, queried[name])).items():
         if not isinstance(result, ScalerError):
@@ -90,7 +90,7 @@ def describe_update(plan: Plan, settings: Settings, masters_up: str) -> list[str
     if settings.balancer_on_each_node:
         masters = " and each master" if settings.loadbalancer == "existing-local" and settings.masters_are_nodes else ""
         where = f"the load balancer on each worker{masters}, one first and then in batches"
-    files = ", ".join(plan.balancer_files) or lb.of(settings.loadbalancer).configuration
+    files = ", ".join(plan.balancer_files) or lb.driver_for(settings.loadbalancer).configuration
     edit = [f"Change only the lines that name masters in {files}; changes made by hand are kept."] if files else []
     return [f"Validate and reload {where}.", f"Wait until {masters_up} and the API answers through it.", *edit]
 
@@ -123,7 +123,7 @@ def must_serve(context: StepContext, balancer: Balancer, masters: Sequence[Host]
         raise StepError(f"{balancer.name} does not serve {', '.join(m.name for m in masters)}: {why}")
 
 
-def set_aside(context: StepContext, master: Host) -> list[Balancer]:
+def disable(context: StepContext, master: Host) -> list[Balancer]:
     """Disable ``master`` in each load balancer that has it as a backend; return these, for ``enable``.
 
     A disabled master gets no new connections. The result is empty if no load balancer has another backend. If only some
@@ -132,7 +132,7 @@ def set_aside(context: StepContext, master: Host) -> list[Balancer]:
     notice when the master is down.
     """
     driver = driver_of(context)
-    balancers = {balancer.name: balancer for balancer in reachable(context)}
+    balancers = {balancer.name: balancer for balancer in reachable_balancers(context)}
     results = run_each(balancers, lambda name: _disable(context, balancers[name], master), at_once=_at_once(driver))
     disabled = [balancers[name] for name, result in results.items() if result is True]
     if driver.everywhere:
@@ -208,7 +208,7 @@ def enable_if_ready(context: StepContext, leaving: Sequence[Host]) -> None:
     driver, lb_clients = driver_of(context), clients(context)
     away = {host.name for host in leaving}
     ready = [m for m in context.masters if m.name not in away and is_ready(context, m)]
-    balancers = {balancer.name: balancer for balancer in reachable(context, away)}
+    balancers = {balancer.name: balancer for balancer in reachable_balancers(context, away)}
 
     def enable_in(name: str) -> None:
         backends = driver.serving(lb_clients, balancers[name])
@@ -227,7 +227,7 @@ def forget_removed(context: StepContext, leaving: Sequence[Host]) -> None:
     """Remove the ``leaving`` masters from ``context.masters`` that an earlier run removed from all load balancers."""
     driver, lb_clients = driver_of(context), clients(context)
     away = {host.name for host in leaving}
-    balancers = {balancer.name: balancer for balancer in reachable(context, away)}
+    balancers = {balancer.name: balancer for balancer in reachable_balancers(context, away)}
     if not away or not balancers:
         return
     results = run_each(balancers, lambda name: driver.serving(lb_clients, balancers[name]))

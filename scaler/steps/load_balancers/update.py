@@ -9,17 +9,17 @@ from typing import TYPE_CHECKING
 
 from scaler.drivers.lb import must_put
 from scaler.errors import ScalerError, StepError
-from scaler.gateways.ansible.playbooks import lost
+from scaler.gateways.ansible.playbooks import is_lost
 from scaler.gateways.parallel import run_each
 from scaler.steps.base import Irreversible
 from scaler.steps.load_balancers.backends import (
-    backends_of,
     clients,
     describe_update,
     driver_of,
     must_answer,
     must_serve,
-    reachable,
+    reachable_balancers,
+    read_backends,
     vip_holder_last,
 )
 
@@ -49,13 +49,13 @@ class ValidateLoadBalancers(Irreversible):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Validate on each one; if every worker has one, only on the first reachable, since all get the same."""
         driver = driver_of(context)
-        balancers = reachable(context)
+        balancers = reachable_balancers(context)
         failures: Failures = {}
         for batch in [[one] for one in balancers] if driver.everywhere else [balancers]:
             failures = driver.validate(clients(context), batch, [*context.masters, *hosts])
-            if not any(lost(why) for why in failures.values()) or not driver.everywhere:
+            if not any(is_lost(why) for why in failures.values()) or not driver.everywhere:
                 break
-        if failures and not (driver.everywhere and all(lost(why) for why in failures.values())):
+        if failures and not (driver.everywhere and all(is_lost(why) for why in failures.values())):
             raise StepError("\n".join(f"{name}: {why}" for name, why in failures.items()))
         return {}
 
@@ -80,15 +80,15 @@ class UpdateLoadBalancers(Irreversible):
             set_backends(context, _outdated(context), context.masters, [])
             return {}
         former = [master for master in context.masters if master.name not in {host.name for host in hosts}]
-        set_backends(context, reachable(context), context.masters, former)
+        set_backends(context, reachable_balancers(context), context.masters, former)
         return {}
 
 
 def _outdated(context: StepContext) -> list[Balancer]:
     """Return the load balancers that do not send to exactly the masters."""
     wanted = {(master.address, True) for master in context.masters}
-    names = {name for name, found in backends_of(context).items() if {(b.address, b.up) for b in found} != wanted}
-    return [balancer for balancer in reachable(context) if balancer.name in names]
+    names = {name for name, found in read_backends(context).items() if {(b.address, b.up) for b in found} != wanted}
+    return [balancer for balancer in reachable_balancers(context) if balancer.name in names]
 
 
 def set_backends(
@@ -133,7 +133,7 @@ def _set_in_batches(
     for batch in batches:
         context.say(f"{', '.join(b.name for b in batch)}: setting the backends to {', '.join(m.name for m in masters)}")
         failures = driver.put(clients(context), batch, masters)
-        away = {name: f"{LATER}: {why}" for name, why in failures.items() if lost(why)}
+        away = {name: f"{LATER}: {why}" for name, why in failures.items() if is_lost(why)}
         for name, why in away.items():
             context.postpone(name, why)
         reloaded = {balancer.name: balancer for balancer in batch if balancer.name not in failures}
@@ -168,7 +168,7 @@ class RemoveFromLoadBalancers:
         """Update each load balancer; if one fails, restore the backends of those that were already updated."""
         away = {host.name for host in hosts}
         staying = [master for master in context.masters if master.name not in away]
-        set_backends(context, reachable(context, away), staying, context.masters)
+        set_backends(context, reachable_balancers(context, away), staying, context.masters)
         return {}
 
     def undo(self, context: StepContext, host: Host) -> None:
@@ -176,7 +176,7 @@ class RemoveFromLoadBalancers:
         if host.name in context.plan.dead:
             return
         masters = [*(master for master in context.masters if master.name != host.name), host]
-        set_backends(context, reachable(context, {host.name}), masters, [])
+        set_backends(context, reachable_balancers(context, {host.name}), masters, [])
 
 
 REMOVE_FROM_LOAD_BALANCERS = RemoveFromLoadBalancers()

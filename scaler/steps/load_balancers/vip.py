@@ -152,7 +152,9 @@ class MoveVip:
 
 def shares_vip(cluster: Cluster, host: Host) -> bool:
     """Return whether ``host`` is one of the load balancers between which Keepalived moves a VIP."""
-    balancers = {balancer.name for balancer in lb.of(cluster.settings.loadbalancer).balancers(cluster) if balancer.host}
+    balancers = {
+        balancer.name for balancer in lb.driver_for(cluster.settings.loadbalancer).balancers(cluster) if balancer.host
+    }
     return bool(cluster.settings.vip) and host.name in balancers & {each.name for each in cluster.loadbalancers}
 
 

@@ -31,7 +31,9 @@ class DeleteNodes:
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
-        kinds = ", ".join(("the Node", "its pending certificate requests", *map(str, cni.of(settings.cni).node_kinds)))
+        kinds = ", ".join(
+            ("the Node", "its pending certificate requests", *map(str, cni.driver_for(settings.cni).node_kinds))
+        )
         kept = [f"Keep for the return of {name}: {', '.join(marks.words)}." for name, marks in plan.marks.items()]
         return [*kept, f"Delete {kinds}."]
 
@@ -80,7 +82,7 @@ def _delete_related(context: StepContext, names: Sequence[str]) -> None:
     users = {f"system:node:{name}" for name in names}
     requests = [csr.metadata.name for csr in csrs(context.kube) if csr.pending and csr.spec.username in users]
     context.kube.delete(resources.CSRS, requests)
-    for kind in cni.of(context.cluster.settings.cni).node_kinds:
+    for kind in cni.driver_for(context.cluster.settings.cni).node_kinds:
         context.kube.delete(kind, names)
     # A ReplicaSet's pod that came to the cordoned node is replaced now, not when Kubernetes collects it.
     for name in names if any(pod.tolerates_cordon for pod in context.plan.pods) else ():

@@ -14,17 +14,17 @@ from scaler.preflight import probe
 from scaler.preflight.leftovers import OF_WORKERS
 from scaler.preflight.routes import overlapping
 from scaler.steps import units
-from scaler.steps.host_identity import seen
+from scaler.steps.host_identity import recorded_identity
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
-    from scaler.facts.credentials import Credentials
+    from scaler.facts.credentials import HostCredentials
     from scaler.facts.node_parts import Parts
     from scaler.gateways.ansible.playbooks import HostRun
     from scaler.gateways.ssh import Ssh
     from scaler.model.inventory import Cluster, Host
-    from scaler.plan.plan import Plan, Seen
+    from scaler.plan.plan import Plan, RecordedIdentity
     from scaler.steps.base import StepContext
 
 # Prints those of its arguments that are files, or directories with something in them.
@@ -38,7 +38,7 @@ class Detached(NamedTuple):
     """
 
     parts: Parts
-    credentials: Credentials
+    credentials: HostCredentials
     leftovers: tuple[str, ...] = ()
     services: tuple[str, ...] = ()
 
@@ -55,8 +55,8 @@ class Detached(NamedTuple):
 
 
 def with_credentials(
-    ssh: Ssh, cluster: Cluster, hosts: Sequence[Host], known: Mapping[str, Seen], group: str
-) -> dict[str, Seen]:
+    ssh: Ssh, cluster: Cluster, hosts: Sequence[Host], known: Mapping[str, RecordedIdentity], group: str
+) -> dict[str, RecordedIdentity]:
     """Return ``known`` with the credentials that will be deleted on each of ``hosts``, which leave ``group``."""
     stopping = node_parts.CONTROL_PLANE - ({"etcd"} if not cluster.own_etcd else set()) if group == "masters" else ()
     foreign = [host for host in hosts if not known[host.name].receipt]
@@ -74,14 +74,14 @@ def describe(plan: Plan, names: Sequence[str]) -> Iterator[str]:
     yield "Verify that it is the same machine, stop Kubernetes' containers, and unmount the kubelet's volumes."
     yield "Delete kube-proxy's rules. Stop and disable its local load balancer, unless that serves something else."
     for name in names:
-        if paths := seen(plan, name).credentials:
+        if paths := recorded_identity(plan, name).credentials:
             yield f"On {name}, delete these kubeconfigs and keys: {', '.join(paths)}."
     yield "Keep its other files. Report what is left of the node, and what to remove before it can join again."
 
 
 def prepare(context: StepContext, host: Host) -> Detached | None:
     """Stop the local load balancer of ``host``, and return what else it has; None if it may not be the cluster's."""
-    known = seen(context.plan, host.name)
+    known = recorded_identity(context.plan, host.name)
     found = _inspect(context.ssh, context.cluster, host, known)
     if found is None:
         return None
@@ -98,11 +98,13 @@ def prepare(context: StepContext, host: Host) -> Detached | None:
     ]
     if found.parts.control_plane:
         leftovers = [path for path in leftovers if path not in probe.OF_MEMBERS]
-    active = units.active(context, host, *dict.fromkeys(services))
+    active = units.active_units(context, host, *dict.fromkeys(services))
     return found._replace(leftovers=_outermost(leftovers), services=tuple(active))
 
 
-def _inspect(ssh: Ssh, cluster: Cluster, host: Host, known: Seen, stopping: Collection[str] = ()) -> Detached | None:
+def _inspect(
+    ssh: Ssh, cluster: Cluster, host: Host, known: RecordedIdentity, stopping: Collection[str] = ()
+) -> Detached | None:
     """Read the node's parts on ``host``; return None if neither a Node nor a kubeconfig shows that it is ours.
 
     The components in ``stopping`` will not run any more when its credentials are deleted.
@@ -116,7 +118,7 @@ def _inspect(ssh: Ssh, cluster: Cluster, host: Host, known: Seen, stopping: Coll
     return Detached(parts, found) if known.uid or found.proven else None
 
 
-def _is_here(known: Seen) -> bool:
+def _is_here(known: RecordedIdentity) -> bool:
     """Return whether scaler runs on that host, where it needs its own kubeconfig and the way to the API to finish."""
     return Path("/etc/machine-id").is_file() and Path("/etc/machine-id").read_text().strip() == known.machine_id
 

@@ -9,8 +9,8 @@ from scaler.gateways.parallel import run_each
 from scaler.gateways.ssh import host_files
 from scaler.model import entry_lines
 from scaler.model.entry_lines import node_line
-from scaler.model.worker_model import NodeValues, filled
-from scaler.plan.plan import Entries
+from scaler.model.worker_model import NodeValues, fill_placeholders
+from scaler.plan.plan import NodeEntries
 from scaler.steps.base import Irreversible
 
 if TYPE_CHECKING:
@@ -26,7 +26,7 @@ _HOSTS = "/etc/hosts"
 
 def _remove_entries(context: StepContext, hosts: Sequence[Host]) -> Failures:
     """Delete the entries of ``hosts`` everywhere; return the hosts on which that failed."""
-    plan, entries = context.plan, context.plan.entries or Entries()
+    plan, entries = context.plan, context.plan.entries or NodeEntries()
     # The other hosts of the plan are nodes too, already or still.
     planned, blocks = [host.name for host in plan.reachable(plan.hosts)], {host.name: "" for host in hosts}
     routes_on = {*entries.routes_on, *planned} - blocks.keys() if entries.file else ()
@@ -54,15 +54,15 @@ def _write_names(context: StepContext, host: Host, blocks: Mapping[str, str]) ->
     for node, block in blocks.items():
         new = entry_lines.with_block(new, node, block)
     if new != old:
-        host_files.replace(context.ssh, host, host_files.Change(_HOSTS, old, new), then="true")
+        host_files.replace(context.ssh, host, host_files.FileChange(_HOSTS, old, new), then="true")
 
 
 def _write_routes(context: StepContext, host: Host, routes: Mapping[str, str]) -> None:
-    entries, pods = context.plan.entries or Entries(), context.cluster.settings.pod_cidr
+    entries, pods = context.plan.entries or NodeEntries(), context.cluster.settings.pod_cidr
     old = new = host_files.read(context.ssh, host, entries.file)
     template = NodeValues(host.name, host.address).fill(entries.route)
     for address, cidr in routes.items():
-        line = filled(template, {"peer_ip": address, "peer_pod_cidr": cidr})
+        line = fill_placeholders(template, {"peer_ip": address, "peer_pod_cidr": cidr})
         try:
             new = entry_lines.with_route(new, pods, address, cidr and line, entries.after)
         except ValueError:
@@ -73,7 +73,9 @@ def _write_routes(context: StepContext, host: Host, routes: Mapping[str, str]) -
         if result.status != 0:
             raise StepError(f"the route via {address} cannot be changed: {result.err.strip()}")
     if new != old:
-        host_files.replace(context.ssh, host, host_files.Change(entries.file, old, new), then="systemctl daemon-reload")
+        host_files.replace(
+            context.ssh, host, host_files.FileChange(entries.file, old, new), then="systemctl daemon-reload"
+        )
 
 
 class AddEntries:
@@ -85,7 +87,7 @@ class AddEntries:
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
         del settings
-        entries = plan.entries or Entries()
+        entries = plan.entries or NodeEntries()
         lines = ["Add its own name, the existing nodes and the reference node's entries to its /etc/hosts."]
         if entries.names_on:
             lines.append(f"Add its name to /etc/hosts on {', '.join(entries.names_on)}.")
@@ -95,7 +97,7 @@ class AddEntries:
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Change all hosts in parallel; if an existing one fails, no new node would work."""
-        entries, known = context.plan.entries or Entries(), context.cluster.hosts()
+        entries, known = context.plan.entries or NodeEntries(), context.cluster.hosts()
         # Masters join one after the other, so the earlier ones of this run are existing hosts by now.
         earlier = [each.name for each in context.masters if each in context.plan.hosts and each not in hosts]
         shared = dict.fromkeys([*entries.hosts, *(node_line(name, known[name].address) for name in earlier)])
@@ -128,7 +130,7 @@ class RemoveEntries(Irreversible):
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
         del settings
-        entries = plan.entries or Entries()
+        entries = plan.entries or NodeEntries()
         lines = [f"Delete scaler's lines for it from /etc/hosts on {', '.join(('the host', *entries.names_on))}."]
         if entries.routes_on:
             lines.append(f"Delete the route to its pods, also in {entries.file}, on {', '.join(entries.routes_on)}.")

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from scaler.errors import StepError
 from scaler.gateways.local.files import sha256
 from scaler.install.installer import node_installer
-from scaler.steps.base import played
+from scaler.steps.base import run_playbook
 from scaler.steps.workers.issue_credentials import delete_used_token
 from scaler.steps.workers.network import pod_networks
 
@@ -39,7 +39,7 @@ class InstallNode:
         variables = {
             h.name: installer.variables(context, h, hosts) | {"scaler_claim": _claim(context, h)} for h in hosts
         }
-        failures = played(context, installer.playbook, "workers", hosts, variables)
+        failures = run_playbook(context, installer.playbook, "workers", hosts, variables)
         for name in failures:
             # If the host cannot be reset later, it must not keep a valid token for the cluster.
             delete_used_token(context, name)
@@ -48,7 +48,7 @@ class InstallNode:
     def undo(self, context: StepContext, host: Host) -> None:
         """Stop the units and restore the host's previous state."""
         variables = {host.name: {"scaler_pod_networks": pod_networks(context)}}
-        if failures := played(context, REMOVAL, "workers", [host], variables):
+        if failures := run_playbook(context, REMOVAL, "workers", [host], variables):
             raise StepError(f"{host.name} could not be cleaned: {failures[host.name]}")
 
 

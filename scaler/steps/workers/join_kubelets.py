@@ -12,7 +12,7 @@ from scaler.gateways.parallel import Threads
 from scaler.install.installer import node_installer
 from scaler.install.workers import TOKEN_GROUP, NoCertificateError
 from scaler.pki.approval import SERVING_SIGNER, Expected, refusal
-from scaler.steps.units import failing_units, log
+from scaler.steps.units import failing_units, log_excerpt
 from scaler.steps.workers.issue_credentials import delete_used_token
 
 if TYPE_CHECKING:
@@ -55,7 +55,9 @@ class JoinKubelets:
             for join in joins:
                 delete_used_token(context, join.host.name)
                 if join.failure:
-                    join.failure += failing_units(context, join.host) or log(context, join.host, "kubelet.service")
+                    join.failure += failing_units(context, join.host) or log_excerpt(
+                        context, join.host, "kubelet.service"
+                    )
         return {join.host.name: join.failure for join in joins if join.failure}
 
     def undo(self, context: StepContext, host: Host) -> None:

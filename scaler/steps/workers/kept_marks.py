@@ -31,7 +31,7 @@ def to_keep(cluster: Cluster, state: ClusterState, hosts: Iterable[Host]) -> dic
     kept = {}
     for host in hosts:
         if node := state.node(host.name):
-            has, given = node_marks.of(node), cluster.carried_by(host)
+            has, given = node_marks.marks_of(node), cluster.carried_by(host)
             labels = {key: value for key, value in has.labels.items() if key not in given.labels}
             taints = tuple(each for each in has.taints if all(each.key != other.key for other in given.taints))
             kept[host.name] = Marks(labels=labels, taints=taints, annotations=has.annotations)

@@ -7,7 +7,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from scaler.drivers import cni
-from scaler.drivers.cni import Clients, Lacking
+from scaler.drivers.cni import CniClients, Lacking
 from scaler.errors import ScalerError, UnreachableError
 from scaler.gateways.clock import retry, wait_while
 from scaler.steps.base import Irreversible
@@ -20,9 +20,9 @@ if TYPE_CHECKING:
     from scaler.steps.base import Failures, StepContext
 
 
-def _clients(context: StepContext) -> Clients:
+def _clients(context: StepContext) -> CniClients:
     """Return the clients that a CNI driver may use in this run."""
-    return Clients(context.cluster, context.kube, context.ssh, context.etcd)
+    return CniClients(context.cluster, context.kube, context.ssh, context.etcd)
 
 
 def pod_networks(context: StepContext) -> list[str]:
@@ -31,7 +31,7 @@ def pod_networks(context: StepContext) -> list[str]:
     found = {settings.pod_cidr}
     # A host is also reset while the API is unreachable.
     with suppress(ScalerError):
-        found.update(cni.of(settings.cni).read(_clients(context)).cidrs)
+        found.update(cni.driver_for(settings.cni).read(_clients(context)).cidrs)
     return sorted(found)
 
 
@@ -53,7 +53,7 @@ class JoinNetwork:
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Create missing objects, then wait until the CNI is ready on every node."""
-        clock, driver, clients = context.clock, cni.of(context.cluster.settings.cni), _clients(context)
+        clock, driver, clients = context.clock, cni.driver_for(context.cluster.settings.cni), _clients(context)
         # The API may be unreachable for a moment, for example because the VIP moves.
         join = partial(driver.join, clients, hosts)
         failures = retry(clock, join, when=lambda e: isinstance(e, UnreachableError), seconds=OTHERS_SECONDS)
@@ -79,7 +79,7 @@ class JoinNetwork:
 
     def undo(self, context: StepContext, host: Host) -> None:
         """Delete the objects that were created for the host; what is stored on its Node is deleted with the Node."""
-        cni.of(context.cluster.settings.cni).unjoin(_clients(context), host)
+        cni.driver_for(context.cluster.settings.cni).unjoin(_clients(context), host)
 
 
 JOIN_NETWORK = JoinNetwork()
@@ -97,7 +97,7 @@ class LeaveNetwork(Irreversible):
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Delete the objects; those that cannot be deleted safely stay, and are reported at the end."""
-        left = cni.of(context.cluster.settings.cni).leave(_clients(context), hosts)
+        left = cni.driver_for(context.cluster.settings.cni).leave(_clients(context), hosts)
         for name, why in left.items():
             context.postpone(name, why)
         return {}

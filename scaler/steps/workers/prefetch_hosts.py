@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.install import installer
-from scaler.steps.base import Irreversible, played
+from scaler.steps.base import Irreversible, run_playbook
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -35,7 +35,7 @@ def prefetch(context: StepContext, group: str, hosts: Sequence[Host]) -> Failure
     if not hosts:
         return {}
     playbook, variables = context.installer.workers.prefetch_playbook()
-    return played(context, playbook, group, hosts, {host.name: variables for host in hosts})
+    return run_playbook(context, playbook, group, hosts, {host.name: variables for host in hosts})
 
 
 PREFETCH_HOSTS = PrefetchHosts()

@@ -8,7 +8,7 @@ from scaler.drivers import cni
 from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import csrs, nodes, resources
 from scaler.install.installer import node_installer
-from scaler.model.machine_pools import carried
+from scaler.model.machine_pools import labels_and_taints
 from scaler.model.node_marks import Marks
 from scaler.pki.approval import is_from
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
@@ -83,12 +83,12 @@ def _read_cidrs(context: StepContext, names: Sequence[str]) -> list[str]:
 
 
 def _needs_cidr(plan: Plan, settings: Settings) -> bool:
-    return cni.of(settings.cni).needs_pod_cidr or node_installer(plan).uses_pod_cidr
+    return cni.driver_for(settings.cni).needs_pod_cidr or node_installer(plan).uses_pod_cidr
 
 
 def _marks(plan: Plan, settings: Settings, host: Host) -> Marks:
     """Return what the Node carries: the installer's, what it had before standby, and the inventory's; the last wins."""
-    own = carried(settings.pools, host.pool if plan.makes == "workers" else None, host.failure_domain)
+    own = labels_and_taints(settings.pools, host.pool if plan.makes == "workers" else None, host.failure_domain)
     given = {"labels": own.labels, "taints": [taint.model_dump() for taint in own.taints]}
     return node_installer(plan).marks | plan.marks.get(host.name, Marks()) | Marks.model_validate(given)
 

@@ -11,8 +11,8 @@ from scaler.errors import ScalerError
 from scaler.gateways.ssh import on_each
 from scaler.install import installer
 from scaler.install.workers import CACHE
-from scaler.steps.base import Irreversible, played
-from scaler.steps.host_identity import is_detached, other_owner, read_identity, seen
+from scaler.steps.base import Irreversible, run_playbook
+from scaler.steps.host_identity import is_detached, other_owner, read_identity, recorded_identity
 from scaler.steps.workers import detach_host
 from scaler.steps.workers.network import pod_networks
 from scaler.steps.workers.prefetch_hosts import prefetch
@@ -84,11 +84,13 @@ class ResetHosts(Irreversible):
         for group in _RESET_AS[plan.leaves or "workers"]:
             left = [host for host in existing if host.name not in failures]
             results: dict[str, HostRun] = {}
-            failures |= played(context, _PLAYBOOKS[group], group, left, variables, results=results) if left else {}
+            failures |= (
+                run_playbook(context, _PLAYBOOKS[group], group, left, variables, results=results) if left else {}
+            )
             for name in detached.keys() - failures.keys() if group == "workers" else ():
                 detach_host.report_leftovers(context, name, detached[name], results[name])
         for host in existing:
-            if (data := _data_left(context)) and not seen(plan, host.name).receipt:
+            if (data := _data_left(context)) and not recorded_identity(plan, host.name).receipt:
                 context.postpone(host.name, data)
                 if plan.leaves == "etcd" and host.name not in failures:
                     detach_host.report_member(context, host)
@@ -112,7 +114,7 @@ def _refusal(context: StepContext, host: Host) -> str:
     """Return why ``host`` must not be reset; empty if it may be."""
     group = context.plan.leaves or "workers"
     found = read_identity(context.ssh, host, group)
-    known = seen(context.plan, host.name).machine_id
+    known = recorded_identity(context.plan, host.name).machine_id
     if found.machine_id != known:
         return f"it is another machine than was planned for (machine-id {found.machine_id}, not {known})"
     wrong = other_owner(found, host, context.cluster.name)

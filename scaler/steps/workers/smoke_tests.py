@@ -8,9 +8,9 @@ from scaler.errors import ScalerError
 from scaler.gateways.kube import nodes
 from scaler.steps.units import failing_units
 from scaler.verify import checks
-from scaler.verify.checks import Facts
+from scaler.verify.checks import ClusterFeatures
 from scaler.verify.namespace import ScratchNamespace
-from scaler.verify.peers import peers_of
+from scaler.verify.peers import choose_peers
 from scaler.verify.verification import Verification, reasons
 
 if TYPE_CHECKING:
@@ -29,16 +29,16 @@ def describe_namespace(site: VerifyPods) -> str:
     return f"in namespace {site.namespace}" if site.namespace else "in a temporary namespace"
 
 
-def described(image: str, site: VerifyPods) -> str:
+def describe_smoke_tests(image: str, site: VerifyPods) -> str:
     """Describe what the smoke tests will do on each node."""
-    names = ", ".join(check.name for check in checks.checks() if isinstance(check, checks.JoinCheck))
+    names = ", ".join(check.name for check in checks.checks() if isinstance(check, checks.ShellCheck))
     return f"Start a pod of {image} on it {describe_namespace(site)}; check logs, {names}."
 
 
 def run_smoke_tests(context: RunContext, names: Sequence[str], peers: Sequence[str], image: str) -> Failures:
     """Start one pod on each of ``names`` and ``peers``, run all checks, and always clean up."""
     where = ScratchNamespace(context.kube, context.clock, context.run, context.verify_pods)
-    verification = Verification(where, Facts(), checks.checks(), image=image, quick=True)
+    verification = Verification(where, ClusterFeatures(), checks.checks(), image=image, quick=True)
     try:
         verification.begin()
         results = verification.verify(names, peers, lambda _: None)
@@ -57,7 +57,7 @@ def peers_for(
     context: RunContext, names: Sequence[str], existing: Iterable[Node], last: Iterable[str], hosts: Mapping[str, Host]
 ) -> list[str]:
     """Return existing nodes to test ``names`` with; warn about those that cannot be used."""
-    peers = peers_of(context.kube, names, existing, last, hosts)
+    peers = choose_peers(context.kube, names, existing, last, hosts)
     for fault in peers.faulty.values():
         context.warn(fault)
     if peers.faulty and not peers.names:
@@ -77,7 +77,7 @@ class RunSmokeTests:
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
         del plan
-        return [described(settings.verify_image, settings.verify_pods)]
+        return [describe_smoke_tests(settings.verify_image, settings.verify_pods)]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Start one pod on each node and some on existing nodes, workers before masters, and run all checks."""

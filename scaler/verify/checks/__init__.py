@@ -13,7 +13,7 @@ from itertools import chain
 from typing import Any, Literal, NamedTuple, Protocol
 
 from scaler import assets
-from scaler.discovery import found
+from scaler.discovery import find_modules
 from scaler.errors import InputError
 from scaler.gateways.kube import Kube
 from scaler.model.verification import Outcome, Result
@@ -60,7 +60,7 @@ OTHER_NODE = Absent("no other Ready node to connect to")
 NO_DNS = Absent("no DNS Service in this cluster")
 
 
-class Facts(NamedTuple):
+class ClusterFeatures(NamedTuple):
     """What checks depend on in the cluster; a field is empty if the cluster does not have it."""
 
     version: str = ""
@@ -95,7 +95,7 @@ class CheckTarget(NamedTuple):
     service_ip: str
     peers: tuple[Peer, ...] = ()
     affine_ip: str = ""
-    facts: Facts = Facts()
+    facts: ClusterFeatures = ClusterFeatures()
     number: int = 0
     prefix: str = ""
     resources: Mapping[str, Mapping[str, str]] = MAIN_SIZE
@@ -109,7 +109,7 @@ class CheckTarget(NamedTuple):
         return f"{self.prefix}{service}.{self.facts.namespace}.svc.{self.facts.domain}"
 
 
-class JoinCheck(NamedTuple):
+class ShellCheck(NamedTuple):
     """A check that is a shell line, which runs in the node's pods or in those of its peers.
 
     The line exits with status 0 if the check passes, and with NOT_THERE if there is nothing to check; its output is the
@@ -169,7 +169,7 @@ class ApiCheck(NamedTuple):
     last: bool = False
 
 
-Check = JoinCheck | ApiCheck
+Check = ShellCheck | ApiCheck
 # Scripts may still name this one, which tests nothing. It is not listed, and is reported only if it is named.
 _GRPC = ApiCheck("probe-grpc", "probes", lambda _: Absent("gRPC probes are not tested"))
 
@@ -220,11 +220,11 @@ def each_peer(target: CheckTarget, line: Callable[[Peer], str]) -> str | Absent:
 
 def checks(*, full: bool = False) -> tuple[Check, ...]:
     """Return the smoke tests of a join; with ``full``, all checks."""
-    every = sorted(chain.from_iterable(found(__name__, "CHECKS").values()), key=lambda check: check.name)
+    every = sorted(chain.from_iterable(find_modules(__name__, "CHECKS").values()), key=lambda check: check.name)
     return tuple(check for check in every if full or not check.full)
 
 
-def chosen(only: Sequence[str] = (), skip: Sequence[str] = ()) -> tuple[Check, ...]:
+def choose_checks(only: Sequence[str] = (), skip: Sequence[str] = ()) -> tuple[Check, ...]:
     """Return the checks with these names or groups, without those to skip; raises InputError if a name is unknown."""
     everything = checks(full=True)
     known = {each.name for each in everything} | {each.group for each in everything} | {JOIN}
@@ -242,12 +242,12 @@ def chosen(only: Sequence[str] = (), skip: Sequence[str] = ()) -> tuple[Check, .
     return tuple(each for each in everything if (not only or named(each, only)) and not named(each, skip))
 
 
-def lines(selected: Iterable[Check], side: Side, *, first: bool = False) -> tuple[JoinCheck, ...]:
+def lines(selected: Iterable[Check], side: Side, *, first: bool = False) -> tuple[ShellCheck, ...]:
     """Return those of the checks that are shell lines for ``side``."""
-    return tuple(each for each in selected if isinstance(each, JoinCheck) and (each.side, each.first) == (side, first))
+    return tuple(each for each in selected if isinstance(each, ShellCheck) and (each.side, each.first) == (side, first))
 
 
-def script(selected: Iterable[JoinCheck], target: CheckTarget) -> str:
+def script(selected: Iterable[ShellCheck], target: CheckTarget) -> str:
     """Return one script that runs all lines at once; each prints ``name<TAB>status<TAB>reason<TAB>began<TAB>ended``."""
     parts = []
     for check in selected:
@@ -264,13 +264,13 @@ _OUTCOMES: Mapping[str, Outcome] = {"0": "passed", str(NOT_THERE): "not there"}
 _TIME = re.compile(r"[0-9.]+")
 
 
-def results(selected: Iterable[JoinCheck], output: str, target: CheckTarget) -> list[Result]:
+def results(selected: Iterable[ShellCheck], output: str, target: CheckTarget) -> list[Result]:
     """Return the result of each line from the output of a script; a check without output has failed."""
     fields_by_check = {line.partition("\t")[0]: line.split("\t")[1:] for line in output.splitlines()}
     return [_result(check, fields_by_check.get(check.name), check.line(target)) for check in selected]
 
 
-def _result(check: JoinCheck, fields: list[str] | None, line: str | Absent) -> Result:
+def _result(check: ShellCheck, fields: list[str] | None, line: str | Absent) -> Result:
     if isinstance(line, Absent):
         return Result(check=check.name, group=check.group, outcome="not there", reason=line.what)
     if fields is None:

@@ -6,7 +6,7 @@ import re
 from typing import Any
 
 from scaler.model.resources import ONE, amount
-from scaler.verify.checks import MAIN_SIZE, Absent, ApiCheck, CheckContext, CheckTarget, JoinCheck
+from scaler.verify.checks import MAIN_SIZE, Absent, ApiCheck, CheckContext, CheckTarget, ShellCheck
 
 
 def misplaced(path: str, pod_uid: str) -> str:
@@ -116,7 +116,7 @@ CHECKS = (
     # The kubelet and the runtime use the same cgroup driver, so that a container is inside of its pod's control group.
     ApiCheck("cgroup-driver", "cgroup", _cgroup_driver, needs=("main", "host")),
     # The files of a container's control group, of version 1 or 2, have its requests and limits.
-    JoinCheck("cgroup-limits", "node", _cgroup_limits, group="cgroup"),
+    ShellCheck("cgroup-limits", "node", _cgroup_limits, group="cgroup"),
     # A container that needs more CPU than its limit is throttled.
     ApiCheck("cpu-throttled", "cgroup", _cpu_throttled, needs=("main", "limits")),
     # A container that exceeds its memory limit is killed, and the other container in the pod is not.

@@ -6,7 +6,7 @@ import ipaddress
 import shlex
 
 from scaler.model import versions
-from scaler.verify.checks import DELETION_SECONDS, PORT, Absent, ApiCheck, CheckContext, CheckTarget, JoinCheck
+from scaler.verify.checks import DELETION_SECONDS, PORT, Absent, ApiCheck, CheckContext, CheckTarget, ShellCheck
 from scaler.verify.manifests import CONFIG, LOG_LINE, SECRET
 
 
@@ -102,9 +102,9 @@ CHECKS = (
     # A volume that is claimed from the default StorageClass is created, attached, mounted and written to.
     ApiCheck("volume-claim", "pod", _volume_claim, needs=("main", "claimed")),
     # Volumes have the right content: emptyDir, ConfigMap, Secret, a projected token and the downward API.
-    JoinCheck("volumes", "node", _volumes, group="pod"),
+    ShellCheck("volumes", "node", _volumes, group="pod"),
     # A command can be run in a pod on the new node.
-    JoinCheck("exec-answers", "node", lambda _: "true", group="access", full=False),
+    ShellCheck("exec-answers", "node", lambda _: "true", group="access", full=False),
     # What a pod on the node printed can be read through the API.
     ApiCheck("logs-answer", "access", _logs_answer, full=False),
     # A port of a pod on the node answers through port-forward.

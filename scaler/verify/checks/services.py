@@ -11,7 +11,7 @@ from scaler.verify.checks import (
     ApiCheck,
     CheckContext,
     CheckTarget,
-    JoinCheck,
+    ShellCheck,
     each_peer,
     fetch,
     fetch_pod_name,
@@ -81,7 +81,7 @@ def _dns_statefulset(context: CheckContext) -> str | Absent:
 
 CHECKS = (
     # The name of a Service of type ExternalName resolves like its external name.
-    JoinCheck(
+    ShellCheck(
         "external-name",
         "node",
         lambda t: resolves(t.domain_name("elsewhere"), t.service_ip) if t.facts.dns else NO_DNS,
@@ -93,7 +93,7 @@ CHECKS = (
     # A Service of type LoadBalancer gets an address, which answers from this node.
     ApiCheck("load-balancer", "services", _load_balancer, needs=("main", "balanced")),
     # A NodePort on other nodes leads to the pod on this one.
-    JoinCheck(
+    ShellCheck(
         "node-port",
         "node",
         lambda t: each_peer(
@@ -108,7 +108,7 @@ CHECKS = (
         needs=("port",),
     ),
     # A NodePort on this node leads to pods on other nodes.
-    JoinCheck(
+    ShellCheck(
         "node-port-here",
         "peer",
         lambda t: each_peer(
@@ -123,7 +123,7 @@ CHECKS = (
         needs=("port",),
     ),
     # A Service's ClusterIP answers from the new node.
-    JoinCheck(
+    ShellCheck(
         "service-answers",
         "node",
         lambda t: fetch(t.service_ip, f"the Service at {t.service_ip}"),
@@ -131,7 +131,7 @@ CHECKS = (
         full=False,
     ),
     # A Service's ClusterIP answers from the host's own network, which kubelets and pods with hostNetwork use.
-    JoinCheck(
+    ShellCheck(
         "service-from-host",
         "host",
         lambda t: fetch(t.service_ip, f"the Service at {t.service_ip}"),
@@ -139,14 +139,14 @@ CHECKS = (
     ),
     # A Service leads from one pod to another on the same node, which requires that bridged packets pass kube-proxy's
     # rules.
-    JoinCheck(
+    ShellCheck(
         "service-on-same-node",
         "ready",
         lambda t: fetch(t.own.service_ip, f"the Service at {t.own.service_ip}, whose pod is on the same node,"),
         group="services",
     ),
     # A Service's ClusterIP leads from another node to the pod on this one.
-    JoinCheck(
+    ShellCheck(
         "service-reaches-node",
         "peer",
         lambda t: (
@@ -157,9 +157,9 @@ CHECKS = (
         group="services",
     ),
     # A Service with session affinity leads one client to one pod, each time.
-    JoinCheck("session-affinity", "node", _session_affinity, group="services", needs=("affine",)),
+    ShellCheck("session-affinity", "node", _session_affinity, group="services", needs=("affine",)),
     # The name of a headless Service resolves to the addresses of its pods.
-    JoinCheck(
+    ShellCheck(
         "dns-headless",
         "node",
         lambda t: resolves(t.domain_name("headless"), t.own.pod_ip) if t.facts.dns else NO_DNS,
@@ -167,7 +167,7 @@ CHECKS = (
         needs=("headless",),
     ),
     # Names outside of the cluster resolve, if the operator gave any.
-    JoinCheck(
+    ShellCheck(
         "dns-outside",
         "node",
         lambda t: (
@@ -179,7 +179,7 @@ CHECKS = (
         group="dns",
     ),
     # The name of a Service resolves to its ClusterIP, with the DNS server that pods on this node use.
-    JoinCheck(
+    ShellCheck(
         "dns-service",
         "node",
         lambda t: resolves(t.domain_name("verify"), t.service_ip) if t.facts.dns else NO_DNS,

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from scaler.adopt.model import ClusterReading, HostFacts, HostReading
+from scaler.adopt.model import AdoptionFacts, ClusterReading, HostReading
 from scaler.app.inventory.existing import ApiReading, parse_api
 from scaler.facts.components.collect import ApiServer, SetUp, Unit
-from scaler.facts.components.model import Machine
+from scaler.facts.components.model import HostProperties
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -53,9 +53,9 @@ def host(name: str, number: int, *commands: str, server: str = "", **facts: Any)
     binaries = {unit.component: {"path": unit.argv[0], "sha256": "0" * 64} for unit in units} | facts.pop(
         "binaries", {}
     )
-    own = HostFacts.model_validate({"hostname": name, "machine_id": name * 3, "binaries": binaries, **facts})
+    own = AdoptionFacts.model_validate({"hostname": name, "machine_id": name * 3, "binaries": binaries, **facts})
     return HostReading(
-        name=name, address=f"10.0.0.{number}", set_up=SetUp(units=tuple(units), machine=Machine()), facts=own
+        name=name, address=f"10.0.0.{number}", set_up=SetUp(units=tuple(units), machine=HostProperties()), facts=own
     )
 
 

@@ -10,11 +10,11 @@ import yaml
 
 from scaler.adopt import files, hosts
 from scaler.adopt.hosts import Login
-from scaler.adopt.model import Binary, ClusterReading, HostFacts, HostReading
+from scaler.adopt.model import AdoptionFacts, ClusterReading, HostBinary, HostReading
 from scaler.app.inventory.existing import ApiReading
 from scaler.errors import InputError, PreflightError
 from scaler.facts.components.collect import SetUp
-from scaler.facts.components.model import Machine
+from scaler.facts.components.model import HostProperties
 from tests.servers.sshd import sshd
 from tests.unit import examples
 
@@ -27,9 +27,9 @@ NODE = examples.node("w1", WORKER, machine="w1")
 
 
 def reading(name: str, address: str, architecture: str = "x86_64") -> HostReading:
-    binaries = {"kubelet": Binary(path="/opt/kubelet", sha256=f"of-{name}")}
-    facts = HostFacts(hostname=name, machine_id=name, architecture=architecture, binaries=binaries)
-    return HostReading(name=name, address=address, set_up=SetUp(units=(), machine=Machine()), facts=facts)
+    binaries = {"kubelet": HostBinary(path="/opt/kubelet", sha256=f"of-{name}")}
+    facts = AdoptionFacts(hostname=name, machine_id=name, architecture=architecture, binaries=binaries)
+    return HostReading(name=name, address=address, set_up=SetUp(units=(), machine=HostProperties()), facts=facts)
 
 
 @pytest.mark.parametrize(
@@ -64,7 +64,7 @@ def test_a_name_that_leads_to_another_machine_is_refused() -> None:
 @pytest.mark.parametrize("option", ["w1", "=w1.example", "w1=", "w1=-oProxyCommand"])
 def test_a_wrong_ssh_address_is_refused(option: str) -> None:
     with pytest.raises(InputError, match="--ssh-address"):
-        hosts.targets([option])
+        hosts.parse_ssh_addresses([option])
 
 
 def test_the_inventory_has_both_addresses_and_each_architecture() -> None:

@@ -14,7 +14,7 @@ from scaler.adopt import kubeconfigs
 from scaler.adopt.model import Administrator
 from scaler.errors import InputError
 from scaler.pki import certificates
-from scaler.pki.certificates import Subject
+from scaler.pki.certificates import CertificateSubject
 from tests.unit.adopt.readings import error_of
 
 CONFIG = """\
@@ -41,7 +41,7 @@ def administrator(
 ) -> Administrator:
     now = datetime.now(UTC)
     ca = certificates.new_ca("kubernetes", now)
-    pair = certificates.issue(ca, Subject("admin", organization), [certificates.CLIENT], now)
+    pair = certificates.issue(ca, CertificateSubject("admin", organization), [certificates.CLIENT], now)
     files = {"ssl/ca.pem": ca.certificate, "/ssl/admin.pem": pair.certificate, "/ssl/admin-key.pem": key}
     return Administrator.model_validate(
         {"path": "/root/.kube/config", "text": text, "files": {name: encoded(data) for name, data in files.items()}}

@@ -10,7 +10,7 @@ from typer.testing import CliRunner
 
 from scaler.adopt import kubeconfigs
 from scaler.cli.main import app
-from scaler.gateways.kube.kubeconfig import written
+from scaler.gateways.kube.kubeconfig import render
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -18,8 +18,8 @@ if TYPE_CHECKING:
 
 def test_its_files_are_embedded_and_its_server_is_replaced(tmp_path: Path) -> None:
     (tmp_path / "admin.key").write_text("key")
-    (tmp_path / "config").write_bytes(written("https://removed:6443", "Y2E=", {"client-key": "admin.key"}))
-    config = yaml.safe_load(kubeconfigs.portable(kubeconfigs.of_this_machine(tmp_path / "config"), "m2:6443"))
+    (tmp_path / "config").write_bytes(render("https://removed:6443", "Y2E=", {"client-key": "admin.key"}))
+    config = yaml.safe_load(kubeconfigs.portable(kubeconfigs.read_local(tmp_path / "config"), "m2:6443"))
     assert config["clusters"][0]["cluster"]["server"] == "https://m2:6443"
     assert config["users"][0]["user"] == {"client-key-data": "a2V5"}
 

@@ -14,7 +14,7 @@ from scaler.install.binaries import kubectl_binary, needed_binaries
 from scaler.install.reference import binaries
 from scaler.install.reference.workers import source_hosts
 from scaler.model.worker_model import Program
-from scaler.steps.base import played
+from scaler.steps.base import run_playbook
 from tests.fakes import context
 from tests.fakes.session import session
 from tests.fakes.ssh import FakeMachine, FakeSsh
@@ -58,7 +58,7 @@ def test_hosts_of_both_architectures_pass_preflight_together(tmp_path: Path, mon
 def test_a_playbook_gets_the_architecture_of_each_host(tmp_path: Path) -> None:
     hosts = (context.host("n1", 11), context.host("n2", 12).model_copy(update=ARM))
     fakes = context.Fakes(tmp_path, hosts)
-    played(fakes.context, "worker_install.yml", "workers", hosts, {})
+    run_playbook(fakes.context, "worker_install.yml", "workers", hosts, {})
     assert [fakes.playbooks.hosts[host.name].variables["kubernetes_arch"] for host in hosts] == ["amd64", "arm64"]
 
 

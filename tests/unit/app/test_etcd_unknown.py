@@ -14,7 +14,7 @@ from scaler.gateways.ssh import HostKeyError
 from scaler.jobs import guards
 from scaler.lint import service
 from scaler.plan.health import problems
-from scaler.plan.membership import Kind, Table, backends, etcd_list, voting_members
+from scaler.plan.membership import MembershipTable, RowKind, backends, etcd_list, voting_members
 from scaler.plan.plan import Drain
 from scaler.steps.etcd import health as steps_voters
 from tests.fakes import kube
@@ -125,9 +125,11 @@ def test_an_unknown_host_key_is_reported_at_once_with_how_to_trust_it(monkeypatc
 
 
 def test_a_master_called_backends_is_no_backend() -> None:
-    table = Table(rows=(voting_members(["m1"]), etcd_list("backends-1", ["m1", "m2"]), backends("lb1", ["m3"])))
-    assert table.hosts_of(Kind.BACKENDS) == {"m3"}
-    assert table.hosts_of(Kind.VOTERS) == {"m1"}
+    table = MembershipTable(
+        rows=(voting_members(["m1"]), etcd_list("backends-1", ["m1", "m2"]), backends("lb1", ["m3"]))
+    )
+    assert table.hosts_of(RowKind.BACKENDS) == {"m3"}
+    assert table.hosts_of(RowKind.VOTERS) == {"m1"}
 
 
 def messages(seen: Status) -> str:

@@ -80,7 +80,7 @@ def test_workers_with_load_balancers_are_contacted_only_for_a_change_of_masters(
     steps = [StepSpec(step="any", hosts=("n1",))]
     plan = Plan.model_validate({"change": "add", "cluster": "prod", "hosts": [N1], "steps": steps, "makes": makes})
     own = cluster(settings=settings(loadbalancer="local"), loadbalancers=())
-    assert {host.name for host in host_checks.touched(own, plan)} == names
+    assert {host.name for host in host_checks.affected_hosts(own, plan)} == names
 
 
 def test_init_needs_the_port_of_the_api_open_on_load_balancers(tmp_path: Path) -> None:

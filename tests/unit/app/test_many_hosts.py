@@ -93,7 +93,7 @@ def test_three_hosts_that_fail_during_the_join_do_not_stop_the_others(live: Fake
     live.fakes.playbooks.fail = dies
     run = ran(live)
     assert set(run.failed) == AWAY
-    assert set(run.made) == others(live, *AWAY)
+    assert set(run.succeeded) == others(live, *AWAY)
     assert opened(live) >= others(live, *AWAY)
     assert not opened(live) & AWAY
 
@@ -101,7 +101,7 @@ def test_three_hosts_that_fail_during_the_join_do_not_stop_the_others(live: Fake
 def test_a_host_that_is_ready_too_late_is_reported_and_the_others_join(live: FakeSession) -> None:
     live.kubelets.ready = lambda name, _: name != "n9"
     run = ran(live)
-    assert set(run.made) == others(live, "n9")
+    assert set(run.succeeded) == others(live, "n9")
     assert set(run.failed) == {"n9"}
     assert run.failed["n9"].startswith(f"not Ready after {JOIN_SECONDS:g} s")
     assert opened(live) == {"m1", "w1", *others(live, "n9")}
@@ -111,7 +111,7 @@ def test_a_host_that_is_ready_too_late_is_reported_and_the_others_join(live: Fak
 def test_a_slow_host_that_is_ready_in_time_joins(live: FakeSession) -> None:
     live.kubelets.ready = lambda name, seconds: name != "n9" or seconds > 60
     run = ran(live)
-    assert (len(run.made), run.failed) == (12, {})
+    assert (len(run.succeeded), run.failed) == (12, {})
 
 
 def test_results_that_were_lost_for_some_are_read_from_those_hosts(live: FakeSession) -> None:
@@ -125,5 +125,5 @@ def test_results_that_were_lost_for_some_are_read_from_those_hosts(live: FakeSes
 
     live.fakes.playbooks.fail = lost
     run = ran(live)
-    assert (len(run.made), run.failed) == (12, {})
+    assert (len(run.succeeded), run.failed) == (12, {})
     assert {name for name in tries if tries.count(name) == 2} == AWAY

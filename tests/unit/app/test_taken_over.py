@@ -28,7 +28,7 @@ from tests.unit.engine.test_resume import KilledError
 from tests.unit.engine.test_rollback import break_step
 
 if TYPE_CHECKING:
-    from scaler.app.runs.rollback import Prepared
+    from scaler.app.runs.rollback import PreparedRollback
     from scaler.engine.events import Event
     from scaler.engine.history import Run
     from scaler.engine.run import Outcome
@@ -46,7 +46,7 @@ class KilledAt:
     def __init__(self, step: str, host: str) -> None:
         self._at = (step, host)
 
-    def hear(self, event: Event) -> None:
+    def on_event(self, event: Event) -> None:
         if event.kind == "step-intent" and (event.step, event.hosts[0]) == self._at:
             raise KilledError(event.step)
 
@@ -91,7 +91,7 @@ def workers(live: FakeSession, *names: str) -> Plan:
 
 def resuming(live: FakeSession) -> Plan:
     all_runs = history.runs("prod")
-    return runs.resumed(live, runs.to_resume(all_runs, ""), all_runs, progress=lambda _: None)
+    return runs.plan_resume(live, runs.find_resumable(all_runs, ""), all_runs, progress=lambda _: None)
 
 
 def killed(live: FakeSession, plan: Plan, step: str, host: str) -> Run:
@@ -108,7 +108,7 @@ def failed(live: FakeSession, plan: Plan, monkeypatch: pytest.MonkeyPatch, step:
         return live.run(plan, [])
 
 
-def prepared(live: FakeSession, run: Run) -> Prepared:
+def prepared(live: FakeSession, run: Run) -> PreparedRollback:
     live.clock.sleep(1)
     return rollback.prepare(live, run, history.runs("prod"), progress=lambda _: None)
 
@@ -219,7 +219,7 @@ def test_a_resume_that_could_undo_nothing_is_unfinished_like_the_earlier_run(
     second = history.runs("prod")[-1]
     assert (second.status, second.begun) == ("failed", {})
     assert unfinished() == [second.name]
-    assert rolled_back(there.session(), second).made == (OLD,)
+    assert rolled_back(there.session(), second).succeeded == (OLD,)
     assert serving(there)["control plane"] == {APISERVER, *CONTROLLERS}
     assert unfinished() == []
 
@@ -233,7 +233,7 @@ def test_a_rollback_of_the_last_run_undoes_a_removal_that_the_first_began(there:
     for earlier in (first, second):
         assert f"run {third.name} has taken it over" in prepared(there.session(), earlier).keeps[OLD]
     outcome = rolled_back(there.session(), third)
-    assert (outcome.made, outcome.left) == ((OLD,), {})
+    assert (outcome.succeeded, outcome.left) == ((OLD,), {})
     assert serving(there) == before
     assert unfinished() == []
     assert there.outages == []
@@ -257,7 +257,7 @@ def test_the_last_run_removes_the_files_that_the_first_run_placed(live: FakeSess
     plan = resuming(live) if again == "resume" else workers(live, "n1")
     second = killed(live, plan, step, "n1")
     outcome = rolled_back(live, second)
-    assert (outcome.made, outcome.left) == (("n1",), {})
+    assert (outcome.succeeded, outcome.left) == (("n1",), {})
     assert live.fakes.kube.of("Node").keys() == {"m1", "w1"}
     assert live.fakes.playbooks.hosts == {}
     assert unfinished() == []

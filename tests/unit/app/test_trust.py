@@ -75,7 +75,7 @@ def test_keys_are_taken_from_another_known_hosts(cluster: Cluster, tmp_path: Pat
     name = paramiko.HostKeys.hash_host("192.0.2.11") if hashed else "192.0.2.11"
     source = tmp_path / "mine"
     source.write_text(f"{line(name, M1)}\n@cert-authority *.x ssh-rsa AAAA\n{line('else', N1)}\n")
-    keys = trust.take(cluster, trust.targets(cluster, ["m1", "w1"], None), source)
+    keys = trust.import_keys(cluster, trust.targets(cluster, ["m1", "w1"], None), source)
     assert line("192.0.2.11,m1", M1) in written(cluster)
     assert line("w1,192.0.2.21", N1) in written(cluster)
     assert keys.missing == {"w1": f"{source} has no key of w1 (192.0.2.21, w1)"}
@@ -89,5 +89,5 @@ def test_a_file_without_keys_is_refused_and_nothing_is_written(
     if content is not None:
         source.write_bytes(content)
     with pytest.raises(InputError, match=str(source)):
-        trust.take(cluster, trust.targets(cluster, ["m1"], None), source)
+        trust.import_keys(cluster, trust.targets(cluster, ["m1"], None), source)
     assert written(cluster) == before

@@ -9,8 +9,8 @@ import yaml
 
 from scaler.autoscaler import certificates, install
 from scaler.autoscaler.externalgrpc.server import Certificates
-from scaler.autoscaler.server import Endpoint, How
-from scaler.autoscaler.worker import Drain
+from scaler.autoscaler.server import Endpoint, ServerOptions
+from scaler.autoscaler.worker import DrainOptions
 from scaler.errors import InputError
 from scaler.gateways.local import units
 from scaler.gateways.local.process import run
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from scaler.autoscaler.install import ServiceUnit
 
 CLUSTER = examples.cluster(settings=examples.settings(pools={"web": {}}))
-PLAIN = How(Endpoint("127.0.0.1", 8086), None)
+PLAIN = ServerOptions(Endpoint("127.0.0.1", 8086), None)
 
 
 @pytest.fixture(autouse=True)
@@ -31,16 +31,18 @@ def _places(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("SCALER_CACHE_DIR", str(tmp_path / "cache"))
 
 
-def service_unit(tmp_path: Path, how: How = PLAIN, user: str = "root") -> ServiceUnit:
+def service_unit(tmp_path: Path, how: ServerOptions = PLAIN, user: str = "root") -> ServiceUnit:
     return install.unit(CLUSTER, how, user=user, directory=tmp_path / "units")
 
 
 @pytest.fixture
 def written(tmp_path: Path) -> Path:
     pki = tmp_path / "pki"
-    certificates.make(pki, ["10.0.0.5"], datetime.now(UTC))
+    certificates.create_certificates(pki, ["10.0.0.5"], datetime.now(UTC))
     files = Certificates(pki / "server.crt", pki / "server.key", pki / "ca.crt")
-    how = How(Endpoint("10.0.0.5", 8086), files, Endpoint("127.0.0.1", 8087), Drain("10m", delete_emptydir_data=True))
+    how = ServerOptions(
+        Endpoint("10.0.0.5", 8086), files, Endpoint("127.0.0.1", 8087), DrainOptions("10m", delete_emptydir_data=True)
+    )
     unit = service_unit(tmp_path, how)
     install.install(unit, now=False)
     return unit.path
@@ -116,9 +118,9 @@ def test_the_cloud_config_is_what_the_autoscaler_reads(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("host", ["0.0.0.0", "::"])
 def test_a_server_on_all_addresses_is_called_by_a_name_of_its_certificate(tmp_path: Path, host: str) -> None:
-    certificates.make(tmp_path, ["127.0.0.1", "10.0.0.5"], datetime.now(UTC))
+    certificates.create_certificates(tmp_path, ["127.0.0.1", "10.0.0.5"], datetime.now(UTC))
     files = Certificates(tmp_path / "server.crt", tmp_path / "server.key", tmp_path / "ca.crt")
-    config = yaml.safe_load(install.cloud_config(How(Endpoint(host, 8086), files)))
+    config = yaml.safe_load(install.cloud_config(ServerOptions(Endpoint(host, 8086), files)))
     assert config["address"] == "10.0.0.5:8086"
 
 

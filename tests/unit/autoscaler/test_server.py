@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler.autoscaler import certificates, node_groups, server
-from scaler.autoscaler.server import Endpoint, How
+from scaler.autoscaler.server import Endpoint, ServerOptions
 from scaler.autoscaler.state_file import StateFile
 from scaler.engine.journal import STATE_VARIABLE
 from scaler.errors import InputError
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
     from pathlib import Path
 
-    from scaler.autoscaler.model import Snapshot
+    from scaler.autoscaler.model import GroupSnapshot
 
 NO_FILES: dict[str, Path | None] = {"--cert": None, "--key": None, "--client-ca": None}
 LOOPBACK = Endpoint("127.0.0.1", 0)
@@ -33,13 +33,13 @@ LOOPBACK = Endpoint("127.0.0.1", 0)
     [("127.0.0.1:8086", "127.0.0.1:8086"), ("[::1]:8086", "[::1]:8086"), ("ca.example:1", "ca.example:1")],
 )
 def test_an_endpoint_is_an_address_and_a_port(text: str, expected: str) -> None:
-    assert str(server.endpoint(text, "--listen")) == expected
+    assert str(server.parse_endpoint(text, "--listen")) == expected
 
 
 @pytest.mark.parametrize("text", ["127.0.0.1", "8086", ":8086", "127.0.0.1:http", "127.0.0.1:70000", ""])
 def test_an_invalid_endpoint_is_refused(text: str) -> None:
     with pytest.raises(InputError, match="--listen"):
-        server.endpoint(text, "--listen")
+        server.parse_endpoint(text, "--listen")
 
 
 def test_certificates_are_required() -> None:
@@ -67,7 +67,7 @@ def test_a_missing_certificate_is_reported_before_the_start(tmp_path: Path) -> N
 
 def test_a_cluster_without_pools_is_not_served() -> None:
     with pytest.raises(InputError, match="has no pools"):
-        server.serve("prod", examples.cluster(), How(LOOPBACK, None), lambda _: None)
+        server.serve("prod", examples.cluster(), ServerOptions(LOOPBACK, None), lambda _: None)
 
 
 class FakePoller:
@@ -82,7 +82,7 @@ class FakePoller:
     def untaint(self, hosts: Sequence[str]) -> None:
         """Do nothing: no test of this file lets a removal fail."""
 
-    def inspect(self) -> Snapshot:
+    def inspect(self) -> GroupSnapshot:
         self._fleet.now = datetime.now(UTC)
         return self._fleet.inspect()
 
@@ -113,7 +113,7 @@ def test_the_server_notifies_systemd_serves_its_pages_and_stops_cleanly(
         client.bind(str(tmp_path / "notify"))
         thread = threading.Thread(target=outside, args=(client,))
         thread.start()
-        how = How(LOOPBACK, None, metrics=LOOPBACK)
+        how = ServerOptions(LOOPBACK, None, metrics=LOOPBACK)
         server.serve("prod", fleet.inspect().cluster, how, output.append)
         thread.join()
         assert client.recv(200).startswith(b"STOPPING=1")
@@ -132,14 +132,14 @@ def test_an_address_in_use_is_reported_and_no_run_starts(tmp_path: Path, monkeyp
     monkeypatch.setattr(server, "ScalerProcess", processes.start)
     StateFile("prod").change(lambda state: node_groups.increase(fleet.inspect(), state, "web", 1, fleet.now))
     with socket.create_server(("127.0.0.1", 0)) as taken:
-        how = How(Endpoint("127.0.0.1", taken.getsockname()[1]), None)
+        how = ServerOptions(Endpoint("127.0.0.1", taken.getsockname()[1]), None)
         with pytest.raises(InputError, match="cannot listen on"):
             server.serve("prod", fleet.inspect().cluster, how, lambda _: None)
     assert processes.started == []
 
 
 def test_new_certificates_use_the_existing_ca(tmp_path: Path) -> None:
-    first = certificates.make(tmp_path, ["127.0.0.1", "ca.example"], datetime.now(UTC))
+    first = certificates.create_certificates(tmp_path, ["127.0.0.1", "ca.example"], datetime.now(UTC))
     assert [path.name for path in first] == [
         "ca.crt",
         "ca.key",
@@ -149,7 +149,7 @@ def test_new_certificates_use_the_existing_ca(tmp_path: Path) -> None:
         "client.key",
     ]
     before = (tmp_path / "ca.crt").read_bytes()
-    again = certificates.make(tmp_path, ["127.0.0.1"], datetime.now(UTC))
+    again = certificates.create_certificates(tmp_path, ["127.0.0.1"], datetime.now(UTC))
     assert len(again) == 4
     assert (tmp_path / "ca.crt").read_bytes() == before
     assert {path.stat().st_mode & 0o777 for path in tmp_path.glob("*.key")} == {0o600}
@@ -158,4 +158,4 @@ def test_new_certificates_use_the_existing_ca(tmp_path: Path) -> None:
 def test_a_ca_without_its_key_is_refused(tmp_path: Path) -> None:
     (tmp_path / "ca.crt").touch()
     with pytest.raises(InputError, match=r"ca\.key is missing"):
-        certificates.make(tmp_path, ["127.0.0.1"], datetime.now(UTC))
+        certificates.create_certificates(tmp_path, ["127.0.0.1"], datetime.now(UTC))

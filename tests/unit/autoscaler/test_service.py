@@ -12,7 +12,7 @@ import pytest
 
 from scaler.autoscaler import certificates
 from scaler.autoscaler.externalgrpc.messages import message
-from scaler.autoscaler.externalgrpc.server import Certificates, listening
+from scaler.autoscaler.externalgrpc.server import Certificates, listen
 from scaler.autoscaler.groups import Groups
 from scaler.autoscaler.metrics import Counters
 from scaler.autoscaler.service import ProviderService
@@ -37,7 +37,7 @@ class Served:
         self.counters = Counters()
         self.woken = 0
         self.pki = state / "pki"
-        certificates.make(self.pki, ["127.0.0.1"], datetime.now(UTC))
+        certificates.create_certificates(self.pki, ["127.0.0.1"], datetime.now(UTC))
 
     def wake(self) -> None:
         self.woken += 1
@@ -46,7 +46,7 @@ class Served:
     def at(self, *, tls: bool = True) -> Iterator[int]:
         files = Certificates(*(self.pki / name for name in ("server.crt", "server.key", "ca.crt")))
         answers = ProviderService(self.groups, SystemClock(), self.wake)
-        with listening("127.0.0.1:0", files if tls else None, answers, self.counters.call) as port:
+        with listen("127.0.0.1:0", files if tls else None, answers, self.counters.call) as port:
             yield port
 
     @contextmanager
@@ -235,7 +235,7 @@ def test_a_request_is_refused_if_the_state_cannot_be_written(served: Served, tmp
 
 
 def test_refuses_clients_without_a_valid_certificate(served: Served, tmp_path: Path) -> None:
-    certificates.make(tmp_path / "strangers", ["127.0.0.1"], datetime.now(UTC))
+    certificates.create_certificates(tmp_path / "strangers", ["127.0.0.1"], datetime.now(UTC))
     with served.at() as port:
         ours = served.pki / "ca.crt"
         strangers = channel(port, served.pki, client=tmp_path / "strangers")
@@ -255,7 +255,7 @@ def test_renewed_certificates_apply_to_the_next_connection(served: Served) -> No
             Client(before)("NodeGroups")
         (served.pki / "ca.crt").unlink()
         (served.pki / "ca.key").unlink()
-        certificates.make(served.pki, ["127.0.0.1"], datetime.now(UTC))
+        certificates.create_certificates(served.pki, ["127.0.0.1"], datetime.now(UTC))
         with channel(port, served.pki) as after:
             assert Client(after)("NodeGroups").nodeGroups
 

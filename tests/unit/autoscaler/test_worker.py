@@ -10,7 +10,7 @@ from scaler.autoscaler import node_groups, worker
 from scaler.autoscaler.groups import Groups
 from scaler.autoscaler.model import NodeReference
 from scaler.autoscaler.state_file import StateFile
-from scaler.autoscaler.worker import Drain, RequestWorker, WorkerClients
+from scaler.autoscaler.worker import DrainOptions, RequestWorker, WorkerClients
 from scaler.engine.journal import STATE_VARIABLE
 from scaler.engine.lock import locked
 from scaler.errors import UnreachableError
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
     from pathlib import Path
 
-    from scaler.autoscaler.model import Snapshot
+    from scaler.autoscaler.model import GroupSnapshot
 
 
 class Server:
@@ -41,12 +41,12 @@ class Server:
             "prod",
             self.groups,
             clients,
-            Drain("60", delete_emptydir_data=True),
+            DrainOptions("60", delete_emptydir_data=True),
             say=self.output.append,
             count_run=lambda verb, code, _: self.ran.append((verb, code)),
         )
 
-    def inspect(self) -> Snapshot:
+    def inspect(self) -> GroupSnapshot:
         if self.down:
             raise UnreachableError(self.down)
         self.fleet.now = datetime.now(UTC)
@@ -278,7 +278,7 @@ def test_a_thread_that_ends_is_noticed(start: Callable[[Fleet], Server], monkeyp
     server = start(Fleet())
     server.worker.inspect()
 
-    def defect() -> Snapshot:
+    def defect() -> GroupSnapshot:
         raise RuntimeError("a defect")
 
     server.worker._clients = server.worker._clients._replace(inspect=defect)

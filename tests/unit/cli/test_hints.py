@@ -89,7 +89,7 @@ def parsed(words: list[str]) -> Context:
 
 @contextmanager
 def during(line: str) -> Iterator[None]:
-    with hints.running(parsed(shlex.split(line))):
+    with hints.complete_for(parsed(shlex.split(line))):
         yield
 
 

@@ -43,7 +43,7 @@ if TYPE_CHECKING:
     from typer.testing import Result
 
     from scaler.engine.events import Event
-    from scaler.gateways.local.scaler_process import Commands, Process
+    from scaler.gateways.local.scaler_process import ChildProcess, Commands
     from scaler.model.inventory import Cluster
     from tests.fakes.session import FakeSession
 
@@ -135,7 +135,7 @@ class KillAfter:
     def __init__(self, step: str) -> None:
         self._step = step
 
-    def hear(self, event: Event) -> None:
+    def on_event(self, event: Event) -> None:
         if (event.kind, event.step) == ("step-done", self._step):
             raise KilledError
 
@@ -291,7 +291,7 @@ def test_a_job_records_and_sends_the_lines(tmp_path: Path) -> None:
             return CommandResult(result.exit_code, envelope(result.stdout))
 
     found = Jobs.model_validate({"jobs": {"up": {"schedule": "0 8 * * *", "action": {"do": "scale", "workers": 2}}}})
-    known, commands = service.Known("prod", tmp_path, found), cast("Commands", InProcess())
+    known, commands = service.ClusterJobs("prod", tmp_path, found), cast("Commands", InProcess())
     record = service.run(known, "up", FakeClock(), commands, lambda _: None, scheduled=False)
     assert record.added == ("n1",)
     assert f"add to [kube_node]: {N1}" in messages.text(record)
@@ -302,7 +302,7 @@ def test_a_job_records_and_sends_the_lines(tmp_path: Path) -> None:
 def test_the_autoscaler_logs_the_lines() -> None:
     result = CommandResult(0, envelope(invoked("add-node", "n1", "--yes", "--output", "json").stdout))
     server = Server(Fleet())
-    process = cast("Process", SimpleNamespace(wait=lambda: result))
+    process = cast("ChildProcess", SimpleNamespace(wait=lambda: result))
     server.worker._clients = server.worker._clients._replace(start=lambda _: process)
     server.worker.inspect()
     server.groups.increase("web", 1)

@@ -34,7 +34,7 @@ def test_several_masters_without_a_shared_endpoint_get_a_warning(tmp_path: Path)
 @pytest.mark.parametrize(("endpoint", "warns"), [("192.0.2.11:6443", True), ("192.0.2.10:6443", False)])
 def test_the_plan_of_add_master_warns_if_the_endpoint_is_one_master(endpoint: str, *, warns: bool) -> None:
     cluster = examples.cluster(settings=examples.settings(api_endpoint=endpoint))
-    states = dict.fromkeys(("n1", "n2"), add_master.HostState.NEW)
+    states = dict.fromkeys(("n1", "n2"), add_master.MasterState.NEW)
     plan = add_master.plan(cluster, examples.state(), cluster.standby, states, voters=["m1"], allow_even=False)
     assert any(SINGLE in each for each in plan.warnings) is warns
 

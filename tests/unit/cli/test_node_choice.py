@@ -193,7 +193,7 @@ def test_a_job_shrinks_as_far_as_is_safe_and_reports_the_rest(
     jobs = Jobs.model_validate({"jobs": {"down": job}, "notify": [{"mail": ["ops"]}]})
     sent: list[str] = []
     record = service.run(
-        service.Known("prod", tmp_path, jobs),
+        service.ClusterJobs("prod", tmp_path, jobs),
         "down",
         live.fakes.clock,
         cast("Commands", InProcess()),

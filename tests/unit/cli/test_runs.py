@@ -244,7 +244,7 @@ def test_where_there_are_no_runs_the_place_of_the_journals_is_named(live: FakeSe
 
 def test_a_stopped_init_offers_no_rollback_and_its_refusal_names_the_resume(live: FakeSession) -> None:
     class FullDisk:
-        def hear(self, event: Event) -> None:
+        def on_event(self, event: Event) -> None:
             if event.kind == "step-done":
                 raise ScalerError("no space left")
 

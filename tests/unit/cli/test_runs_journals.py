@@ -14,7 +14,7 @@ from typer.testing import CliRunner
 
 from scaler import assets
 from scaler.app import session as sessions
-from scaler.app.runs.resume import warning
+from scaler.app.runs.resume import unfinished_warning
 from scaler.cli.main import app
 from scaler.engine import history, journal, lock
 from scaler.engine.events import Event
@@ -141,7 +141,7 @@ def test_a_plan_that_could_not_be_read_again_is_refused_before_the_run(monkeypat
     monkeypatch.setattr(journal, "MAX_BYTES", 200)
     new = Journal(CLUSTER, "a")
     with pytest.raises(InputError, match="too large for a journal"):
-        new.hear(Event(kind="run-started", at=datetime.now(UTC), run="a", data=plan("n1").to_json()))
+        new.on_event(Event(kind="run-started", at=datetime.now(UTC), run="a", data=plan("n1").to_json()))
     new.close()
     assert listed() == []
 
@@ -169,7 +169,7 @@ def test_a_damaged_journal_hides_no_unfinished_run_and_invents_none(damage: str)
     shown = data("show", "damaged")
     assert "damaged.jsonl" in shown["problem"]
     assert f"mv {runs_dir(CLUSTER)}/damaged.jsonl" in shown["next"]
-    assert list(journal.facts(CLUSTER)) == []
+    assert list(journal.read_facts(CLUSTER)) == []
     assert "damaged" not in data("prune", "--keep", "0", "--plan")["waiting"]
 
 
@@ -203,7 +203,7 @@ REMOVAL: dict[str, Any] = {
 )
 def test_a_rollback_is_offered_only_if_it_is_possible(more: dict[str, Any], step: str, *, offered: bool) -> None:
     write("a", 1, plan("n1", **more), ("step-intent", {"step": step, "hosts": ("n1",)}))
-    for hint in (data("show", "a")["next"], warning(CLUSTER), history.summaries(CLUSTER)[0].next):
+    for hint in (data("show", "a")["next"], unfinished_warning(CLUSTER), history.summaries(CLUSTER)[0].next):
         assert "scaler runs resume a" in hint
         assert ("runs rollback" in hint) == offered
 

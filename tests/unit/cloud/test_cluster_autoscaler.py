@@ -12,7 +12,7 @@ from scaler.errors import GuardError, InputError, NotOfferedError
 from scaler.gateways.kube import KubeError, resources
 from scaler.model.pools import Pool
 from scaler.plan.plan import Drain
-from scaler.plan.pool_plan import Machine
+from scaler.plan.pool_plan import NodeMachine
 from tests.fakes.clock import BEGIN, FakeClock
 
 if TYPE_CHECKING:
@@ -84,7 +84,7 @@ def warnings(session: Session, *, size: int = 5, autoscaler: Autoscaler = "") ->
 
 
 def removal(autoscaler: Autoscaler = "", *, pool: str = WEB.id, instance: str = "i-1") -> PoolPlan:
-    machines = recipes.Removal({"n1": Machine(pool=pool, instance=instance)}, {WEB.id: WEB}, {}, ())
+    machines = recipes.MachineRemoval({"n1": NodeMachine(pool=pool, instance=instance)}, {WEB.id: WEB}, {}, ())
     return recipes.shrink("prod", machines, Drain(), max_unavailable=1, autoscaler=autoscaler)
 
 

@@ -10,7 +10,7 @@ from scaler.cloud import remove_nodes, scale
 from scaler.errors import GuardError, InputError
 from scaler.gateways.kube import resources
 from scaler.plan.plan import Drain
-from scaler.plan.pool_plan import Machine
+from scaler.plan.pool_plan import NodeMachine
 from tests.fakes.clock import FakeClock
 from tests.fakes.cloud import WEB, FakeCloud
 from tests.fakes.kube import FakeKube
@@ -41,7 +41,7 @@ class FakeSession:
     def must_offer(self, offer: str, what: str) -> None:
         assert offer in self.cloud.offers, what
 
-    def removal(self, *names: str, known: Mapping[str, Machine] | None = None) -> PoolPlan:
+    def removal(self, *names: str, known: Mapping[str, NodeMachine] | None = None) -> PoolPlan:
         session = cast("CloudSession", self)
         return remove_nodes.prepare(session, names, Drain(), max_unavailable=1, progress=lambda _: None, known=known)
 
@@ -62,12 +62,12 @@ def test_refuses_a_node_whose_machine_cannot_be_identified(session: FakeSession)
     with pytest.raises(GuardError, match=r"machine of node shop-2.* i-2 has no node"):
         session.removal("shop-2")
     with pytest.raises(GuardError, match="shop-2"):
-        scale.prepare(cast("CloudSession", session), WEB.name, "2", scale.How(), progress=lambda _: None)
+        scale.prepare(cast("CloudSession", session), WEB.name, "2", scale.ScaleOptions(), progress=lambda _: None)
 
 
 def test_a_node_whose_machine_no_longer_exists_is_only_deleted(session: FakeSession) -> None:
     session.cloud.machines.remove("web-2")
-    assert session.removal("web-2").wants.machines == {"web-2": Machine(pool=WEB.id, instance="")}
+    assert session.removal("web-2").wants.machines == {"web-2": NodeMachine(pool=WEB.id, instance="")}
 
 
 def test_the_machine_of_a_deleted_node_is_still_removed(session: FakeSession) -> None:
@@ -75,7 +75,7 @@ def test_the_machine_of_a_deleted_node_is_still_removed(session: FakeSession) ->
     # By the name of its Node where the cloud knows that, and by its ID.
     for name in ("web-2", "i-2"):
         plan = session.removal(name)
-        assert plan.wants.machines == {name: Machine(pool=WEB.id, instance="i-2")}
+        assert plan.wants.machines == {name: NodeMachine(pool=WEB.id, instance="i-2")}
         assert [spec.step for spec in plan.steps] == ["pool_instances_removed"]
 
 
@@ -93,7 +93,7 @@ def test_the_machine_of_a_node_is_removed_by_the_name_of_the_node(session: FakeS
 
 
 def test_a_resumed_run_knows_its_machines(session: FakeSession) -> None:
-    known = {f"web-{at}": Machine(pool=WEB.id, instance=f"i-{at}") for at in (1, 2)}
+    known = {f"web-{at}": NodeMachine(pool=WEB.id, instance=f"i-{at}") for at in (1, 2)}
     # One has gone with its Node, and another one has come in its place.
     session.cloud.machines[0] = "web-4"
     session.kube.delete(resources.NODES, ["web-1", "web-2"])

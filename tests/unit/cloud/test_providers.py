@@ -17,7 +17,7 @@ def test_there_is_a_driver_for_every_kind() -> None:
 
 def test_an_unknown_kind_lists_the_known_ones() -> None:
     with pytest.raises(InputError) as refused:
-        providers.of("doks")
+        providers.driver_for("doks")
     assert refused.value.hint == f"binary, or one of {', '.join(providers.kinds())}"
 
 

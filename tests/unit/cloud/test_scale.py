@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING, cast
 import pytest
 
 from scaler.cli.output import pool_outcome
-from scaler.cloud.scale import How, prepare
+from scaler.cloud.scale import ScaleOptions, prepare
 from scaler.errors import InputError, NotOfferedError, PreflightError
 from scaler.plan.plan import Drain
-from scaler.plan.pool_plan import Verify
+from scaler.plan.pool_plan import NodesToVerify
 from tests.fakes.clock import FakeClock
 from tests.fakes.cloud import WEB, FakeCloud
 from tests.fakes.kube import FakeKube
@@ -36,7 +36,7 @@ class FakeSession:
         return self.cloud.web
 
 
-def planned(session: FakeSession, wanted: str, how: How) -> PoolPlan:
+def planned(session: FakeSession, wanted: str, how: ScaleOptions) -> PoolPlan:
     return prepare(cast("CloudSession", session), WEB.name, wanted, how, progress=lambda _: None)
 
 
@@ -51,43 +51,43 @@ def session() -> FakeSession:
 
 def test_only_new_nodes_are_tested_and_in_the_last_step(session: FakeSession) -> None:
     session.kube.add_node("web-3", ready=False, labels={WEB.label: WEB.value})
-    plan = planned(session, "+1", How(verify=True))
+    plan = planned(session, "+1", ScaleOptions(verify=True))
     assert steps(plan) == ["pool_sized", "pool_nodes_ready", "pool_nodes_verified"]
     ready = [session.kube.of("Node")[name]["metadata"]["uid"] for name in ("web-1", "web-2")]
-    assert plan.wants.verify == Verify(which="new", before=tuple(sorted(ready)))
+    assert plan.wants.verify == NodesToVerify(which="new", before=tuple(sorted(ready)))
 
 
 def test_all_nodes_are_tested_if_the_size_stays(session: FakeSession) -> None:
-    plan = planned(session, "3", How(verify=True))
-    assert (steps(plan), plan.wants.verify) == (["pool_nodes_verified"], Verify(which="all"))
-    assert planned(session, "3", How()).empty
+    plan = planned(session, "3", ScaleOptions(verify=True))
+    assert (steps(plan), plan.wants.verify) == (["pool_nodes_verified"], NodesToVerify(which="all"))
+    assert planned(session, "3", ScaleOptions()).empty
 
 
 def test_a_resumed_run_tests_the_nodes_of_the_first_run(session: FakeSession) -> None:
-    known = Verify(which="new", before=("uid-1",))
-    plan = planned(session, "3", How(verify=True, earlier_verify=known))
+    known = NodesToVerify(which="new", before=("uid-1",))
+    plan = planned(session, "3", ScaleOptions(verify=True, earlier_verify=known))
     assert (steps(plan), plan.wants.verify) == (["pool_nodes_verified"], known)
 
 
 def test_a_rollback_of_failed_nodes_has_the_drain_options(session: FakeSession) -> None:
     drain = Drain(timeout=7)
-    assert planned(session, "4", How(verify=True, rollback=True, drain=drain)).drain == drain
-    assert planned(session, "4", How(verify=True, drain=drain)).drain is None
+    assert planned(session, "4", ScaleOptions(verify=True, rollback=True, drain=drain)).drain == drain
+    assert planned(session, "4", ScaleOptions(verify=True, drain=drain)).drain is None
 
 
 def test_nodes_that_joined_between_two_runs_are_still_reported(session: FakeSession) -> None:
-    there = planned(session, "+1", How()).wants.there
+    there = planned(session, "+1", ScaleOptions()).wants.there
     assert there == {name: node["metadata"]["uid"] for name, node in session.kube.of("Node").items()}
     first = {"web-1": there["web-1"]}
-    plan = planned(session, "3", How(earlier_nodes=first))
+    plan = planned(session, "3", ScaleOptions(earlier_nodes=first))
     assert (steps(plan), plan.wants.there) == (["pool_sized", "pool_nodes_ready"], first)
-    assert planned(session, "3", How(earlier_nodes=there)).empty
+    assert planned(session, "3", ScaleOptions(earlier_nodes=there)).empty
 
 
 @pytest.mark.parametrize("picks", [False, True])
 def test_verify_is_refused_when_shrinking(session: FakeSession, *, picks: bool) -> None:
     with pytest.raises(InputError, match="--verify"):
-        planned(session, "2", How(verify=True, provider_picks=picks))
+        planned(session, "2", ScaleOptions(verify=True, provider_picks=picks))
 
 
 @pytest.mark.parametrize("wanted", ["3", "+1", "-1"])
@@ -96,10 +96,10 @@ def test_pin_and_disable_need_a_cloud_with_an_autoscaler(
     session: FakeSession, wanted: str, autoscaler: Autoscaler
 ) -> None:
     with pytest.raises(NotOfferedError, match="--autoscaler"):
-        planned(session, wanted, How(autoscaler=autoscaler))
+        planned(session, wanted, ScaleOptions(autoscaler=autoscaler))
 
 
-def leaving(session: FakeSession, wanted: str, how: How) -> list[str]:
+def leaving(session: FakeSession, wanted: str, how: ScaleOptions) -> list[str]:
     return [host.name for host in planned(session, wanted, how).hosts]
 
 
@@ -110,7 +110,7 @@ def test_the_fullest_zone_loses_a_node_first(session: FakeSession, zones: str, e
         each.model_copy(update={"zone": zone}) for each, zone in zip(session.cloud.instances(WEB), zones, strict=True)
     ]
     session.cloud.instances = lambda _: there  # type: ignore[assignment,method-assign]
-    names = leaving(session, "3", How())
+    names = leaving(session, "3", ScaleOptions())
     assert "".join(sorted(each.zone for each in there if each.node in names)) == expected
 
 
@@ -118,13 +118,13 @@ def test_the_cheapest_node_that_no_annotation_protects_leaves(session: FakeSessi
     session.kube.of("Node")["web-1"]["metadata"]["annotations"]["karpenter.sh/do-not-disrupt"] = "true"
     for name, node in (("a", "web-2"), ("b", "web-2"), ("c", "web-3")):
         session.kube.add_pod(name, node, "ReplicaSet/web")
-    assert leaving(session, "2", How()) == ["web-3"]
+    assert leaving(session, "2", ScaleOptions()) == ["web-3"]
     with pytest.raises(PreflightError, match="only 2 of the requested 3 workers can be removed"):
-        planned(session, "0", How())
-    data = pool_outcome.data(planned(session, "0", How(partial_shrink=True)), None)
+        planned(session, "0", ScaleOptions())
+    data = pool_outcome.data(planned(session, "0", ScaleOptions(partial_shrink=True)), None)
     assert (list(data["chosen"]), data["short"], list(data["passed_over"])) == (["web-3", "web-2"], 1, ["web-1"])
 
 
 def test_a_pool_of_5000_machines_is_shrunk(session: FakeSession) -> None:
     session.cloud.set_size(WEB, 5000)
-    assert len(leaving(session, "-50", How())) == 50
+    assert len(leaving(session, "-50", ScaleOptions())) == 50

@@ -81,7 +81,7 @@ def test_a_run_without_a_last_event_was_killed() -> None:
 
 def test_a_run_whose_process_exists_is_running_and_not_unfinished() -> None:
     journal = Journal("prod", "1")
-    journal.hear(Event(kind="run-started", at=BEGIN, run="1", hosts=("n1",), data=plan("n1").to_json()))
+    journal.on_event(Event(kind="run-started", at=BEGIN, run="1", hosts=("n1",), data=plan("n1").to_json()))
     assert (only().status, history.unfinished([only()])) == ("running", [])
     journal.close()
     assert (only().status, history.unfinished([only()])) == ("interrupted", [only()])

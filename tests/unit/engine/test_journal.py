@@ -11,7 +11,7 @@ import pytest
 
 from scaler import steps
 from scaler.engine.events import Event
-from scaler.engine.journal import RESERVED_BYTES, Journal, facts
+from scaler.engine.journal import RESERVED_BYTES, Journal, read_facts
 from scaler.engine.run import Engine
 from scaler.errors import ScalerError
 from scaler.steps.base import Irreversible
@@ -116,14 +116,14 @@ def test_a_run_never_writes_into_another_runs_journal(journal: Journal) -> None:
 
 
 def test_a_message_of_many_lines_is_one_line_of_the_journal(journal: Journal) -> None:
-    journal.hear(an_event("first\nsecond \u2028 third"))
+    journal.on_event(an_event("first\nsecond \u2028 third"))
     assert lines(journal.path)[0]["message"] == "first\nsecond \u2028 third"
 
 
 def test_a_line_is_complete_after_partial_writes(journal: Journal, monkeypatch: pytest.MonkeyPatch) -> None:
     write = os.write
     monkeypatch.setattr(os, "write", lambda descriptor, text: write(descriptor, text[:7]))
-    journal.hear(an_event("a longer message"))
+    journal.on_event(an_event("a longer message"))
     assert lines(journal.path)[0]["message"] == "a longer message"
 
 
@@ -131,7 +131,7 @@ def test_a_full_disk_stops_the_run_before_its_next_step(journal: Journal, noting
     class Filling:
         """An observer after which the disk is full, from the end of the first step on."""
 
-        def hear(self, event: Event) -> None:
+        def on_event(self, event: Event) -> None:
             if event.kind == "step-done":
                 full = os.open("/dev/full", os.O_WRONLY)
                 os.dup2(full, journal._descriptor)
@@ -147,7 +147,7 @@ def test_a_closed_journal_refuses_events(journal: Journal) -> None:
     spare = os.dup(journal._descriptor)
     journal.close()
     with pytest.raises(ScalerError, match="cannot be written"):
-        journal.hear(an_event())
+        journal.on_event(an_event())
     os.dup2(spare, journal._descriptor)
     os.close(spare)
 
@@ -158,28 +158,28 @@ def test_the_facts_of_all_runs_are_returned_oldest_run_first(state: Path) -> Non
     fact = '{{"kind": "step-fact", "at": "2026-03-01T00:00:00Z", "run": "1", "data": {{"member": "{}"}}}}\n'
     (runs / "20260302-000000-aaaa.jsonl").write_text(fact.format("3"))
     (runs / "20260301-000000-bbbb.jsonl").write_text(fact.format("1") + '{"kind": "step-done"}\n' + fact.format("2"))
-    assert [each["member"] for each in facts("prod")] == ["1", "2", "3"]
+    assert [each["member"] for each in read_facts("prod")] == ["1", "2", "3"]
 
 
 def test_a_line_truncated_by_a_crash_is_skipped(state: Path) -> None:
     runs = state / "prod" / "runs"
     runs.mkdir(parents=True)
     (runs / "1.jsonl").write_bytes(FACT + b'{"kind": "step-fact", "da\xff')
-    assert list(facts("prod")) == [{"member": "1"}]
+    assert list(read_facts("prod")) == [{"member": "1"}]
 
 
 def test_a_cluster_without_runs_has_no_facts(state: Path) -> None:
     del state
-    assert list(facts("prod")) == []
+    assert list(read_facts("prod")) == []
 
 
 def test_the_fact_of_a_step_is_in_the_journal_and_its_progress_is_not(state: Path) -> None:
     del state
     journal = Journal("prod", "1")
     for kind in ("step-progress", "step-fact"):
-        journal.hear(Event(kind=kind, at=BEGIN, run="1", step="a", data={"member": kind}))
+        journal.on_event(Event(kind=kind, at=BEGIN, run="1", step="a", data={"member": kind}))
     journal.close()
-    assert list(facts("prod")) == [{"member": "step-fact"}]
+    assert list(read_facts("prod")) == [{"member": "step-fact"}]
 
 
 def test_a_full_disk_is_noticed_before_the_next_step_and_the_events_until_then_fit(
@@ -205,7 +205,7 @@ def test_a_full_disk_is_noticed_before_the_next_step_and_the_events_until_then_f
 def test_space_for_the_events_of_a_step_is_reserved_before_it_begins(state: Path) -> None:
     del state
     journal = Journal("prod", "1")
-    journal.hear(Event(kind="step-intent", at=BEGIN, run=RUN, step="a"))
+    journal.on_event(Event(kind="step-intent", at=BEGIN, run=RUN, step="a"))
     assert journal.path.stat().st_blocks * 512 >= RESERVED_BYTES
     written = len(journal.path.read_bytes().rstrip(b"\0"))
     journal.close()
@@ -219,7 +219,7 @@ def test_a_filesystem_that_cannot_reserve_is_no_reason_to_stop(
         raise OSError(errno.EOPNOTSUPP, "not supported")
 
     monkeypatch.setattr(os, "posix_fallocate", cannot)
-    journal.hear(Event(kind="step-intent", at=BEGIN, run=RUN, step="a"))
+    journal.on_event(Event(kind="step-intent", at=BEGIN, run=RUN, step="a"))
     assert [line["kind"] for line in lines(journal.path)] == ["step-intent"]
 
 
@@ -227,7 +227,7 @@ def test_facts_are_read_although_reserved_space_follows_them(state: Path) -> Non
     runs = state / "prod" / "runs"
     runs.mkdir(parents=True)
     (runs / "1.jsonl").write_bytes(FACT + b"\0" * 4096)
-    assert list(facts("prod")) == [{"member": "1"}]
+    assert list(read_facts("prod")) == [{"member": "1"}]
 
 
 def test_half_a_line_on_a_full_disk_does_not_spoil_the_next_one(
@@ -243,10 +243,10 @@ def test_half_a_line_on_a_full_disk_does_not_spoil_the_next_one(
         raise OSError(errno.ENOSPC, "No space left on device")
 
     event = Event(kind="step-fact", at=BEGIN, run=RUN, data={"a": 1})
-    journal.hear(event)
+    journal.on_event(event)
     monkeypatch.setattr(os, "write", full)
     with pytest.raises(ScalerError, match="No space left"):
-        journal.hear(event)
+        journal.on_event(event)
     monkeypatch.setattr(os, "write", write)
-    journal.hear(event)
+    journal.on_event(event)
     assert [line["data"] for line in lines(journal.path)] == [{"a": 1}] * 2

@@ -44,7 +44,7 @@ def conclusions(run: Run, runs: list[Run]) -> tuple[object, ...]:
     assert run.plan
     before = history.earlier_runs(run.plan, [each for each in runs if each.order < run.order])
     undone_with_it = [each.name for each in before.all_runs()]
-    return known.left_half_way(run), known.changed_later(run), known.next_step(run), undone_with_it
+    return known.incomplete_hosts(run), known.changed_later(run), known.next_step(run), undone_with_it
 
 
 @settings(max_examples=150, deadline=None)

@@ -40,7 +40,7 @@ class Killer:
         self.kind, self._left = kind, number
         self.killed = False
 
-    def hear(self, event: Event) -> None:
+    def on_event(self, event: Event) -> None:
         if event.kind == self.kind:
             self._count()
 
@@ -72,9 +72,9 @@ def resume(there: FakeControlPlane, killer: Killer | None = None) -> Outcome | N
     all_runs = history.runs("prod")
     if not history.unfinished(all_runs):
         return run(there, killer)
-    old = runs.to_resume(all_runs, "")
+    old = runs.find_resumable(all_runs, "")
     session = there.session()
-    plan = runs.resumed(session, old, all_runs, progress=lambda _: None)
+    plan = runs.plan_resume(session, old, all_runs, progress=lambda _: None)
     assert plan.resumes == old.name
     return run_plan(there, session, plan, killer)
 
@@ -138,7 +138,7 @@ def uninterrupted(make: Callable[[Path], FakeControlPlane], place: Callable[[], 
         there = make(place())
         outcome = run(there)
         assert outcome
-        assert outcome.made == tuple(host.name for host in there.new)
+        assert outcome.succeeded == tuple(host.name for host in there.new)
         assert (outcome.failed, outcome.left, outcome.later) == ({}, {}, {})
         assert there.outages == []
         assert there.etcd.quorate_ever_since
@@ -198,7 +198,7 @@ def test_masters_grow_to_three_without_an_outage_behind_every_kind_of_load_balan
     there = FakeControlPlane(place(), "m2", "m3", **kind)
     outcome = run(there)
     assert outcome
-    assert (outcome.made, outcome.failed, outcome.later) == (("m2", "m3"), {}, {})
+    assert (outcome.succeeded, outcome.failed, outcome.later) == (("m2", "m3"), {}, {})
     assert there.outages == []
     assert there.etcd.quorate_ever_since
     three = {"m1": "10.0.0.1", "m2": "10.0.0.2", "m3": "10.0.0.3"}

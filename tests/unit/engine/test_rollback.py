@@ -8,7 +8,7 @@ import pytest
 
 from scaler import steps
 from scaler.app.control_plane import add as add_master
-from scaler.engine.journal import facts
+from scaler.engine.journal import read_facts
 from scaler.errors import StepError
 from scaler.plan.recipes.add_node import STEPS
 from tests.fakes.control_plane import END, MEMBER, REHEARSAL, SERVICE, FakeControlPlane
@@ -72,7 +72,7 @@ def test_before_the_promotion_the_first_host_is_rolled_back(
     break_step(monkeypatch, name, "m2", done=done)
     outcome = add_masters(there)
     assert outcome.failed == {"m2": f"{name} broke"}
-    assert (outcome.made, outcome.left) == ((), {})
+    assert (outcome.succeeded, outcome.left) == ((), {})
     assert cluster(there) == before
     machine = there.machines["m2"]
     assert (machine.files, machine.units, machine.claim) == ({}, set(), {})
@@ -86,7 +86,7 @@ def test_the_second_host_is_rolled_back_and_the_first_stays(
 ) -> None:
     break_step(monkeypatch, name, "m3", done=True)
     outcome = add_masters(there)
-    assert outcome.made == ("m2",)
+    assert outcome.succeeded == ("m2",)
     assert (outcome.failed, outcome.left) == ({"m3": f"{name} broke"}, {})
     assert (there.etcd.voters, there.etcd.learners) == (["m1", "m2"], [])
     assert there.groups()["masters"] == ["m1", "m2"]
@@ -142,7 +142,7 @@ def test_a_lost_learner_is_removed_from_etcd_and_reported_as_not_reset(
 
 def test_what_a_run_did_to_etcd_is_in_its_journal(there: FakeControlPlane) -> None:
     add_masters(there)
-    keys = [next(iter(fact)) for fact in facts("prod")]
+    keys = [next(iter(fact)) for fact in read_facts("prod")]
     assert keys.count("member") == 2
     assert keys.count("voter") == 2
     assert keys.count("snapshot") == 2

@@ -107,7 +107,7 @@ class Recorder:
     def __init__(self) -> None:
         self.events: list[Event] = []
 
-    def hear(self, event: Event) -> None:
+    def on_event(self, event: Event) -> None:
         self.events.append(event)
 
     def kinds(self) -> list[str]:
@@ -120,7 +120,7 @@ class Deaf:
     def __init__(self, kind: str, step: str) -> None:
         self._kind, self._step = kind, step
 
-    def hear(self, event: Event) -> None:
+    def on_event(self, event: Event) -> None:
         if (event.kind, event.step) == (self._kind, self._step):
             raise ScalerError("the journal cannot be written: No space left on device")
 
@@ -150,7 +150,7 @@ def test_a_failing_host_is_undone_last_step_first_and_the_others_continue(set_up
     trail = Trail()
     verbs = {"a": Small("a", trail), "b": Small("b", trail, fails=["n2"]), "c": Small("c", trail)}
     outcome = set_up(["n1", "n2"], trail, verbs).run()
-    assert outcome.made == ("n1",)
+    assert outcome.succeeded == ("n1",)
     assert outcome.failed == {"n2": "b broke"}
     assert outcome.left == {}
     assert trail.lines == ["a n1", "a n2", "b n1", "b n2", "undo b n2", "undo a n2", "c n1"]
@@ -179,7 +179,7 @@ def test_an_undo_that_fails_leaves_the_host_named_in_left(set_up: Callable[..., 
     verbs = {"a": Small("a", trail), "b": Small("b", trail, stuck=["n1"]), "c": Small("c", trail, fails=["n1"])}
     setup = set_up(["n1", "n2"], trail, verbs)
     outcome = setup.run()
-    assert outcome.made == ("n2",)
+    assert outcome.succeeded == ("n2",)
     assert outcome.left["n1"].startswith("n1 cannot be cleaned")
     assert "undo a n1" not in trail.lines
     assert "host-left" in setup.recorder.kinds()
@@ -190,7 +190,7 @@ def test_after_a_committing_step_nothing_is_undone(set_up: Callable[..., Setup])
     trail = Trail()
     verbs = {"a": Small("a", trail), "b": Small("b", trail, commits="it stays"), "c": Small("c", trail, fails=["n1"])}
     outcome = set_up(["n1"], trail, verbs).run()
-    assert outcome.made == ()
+    assert outcome.succeeded == ()
     assert outcome.left == {"n1": "it stays"}
     assert trail.has["n1"] == ["a", "b", "c"]
 
@@ -227,7 +227,7 @@ def test_on_failure_stop_ends_the_run_and_undoes_nothing(set_up: Callable[..., S
     trail = Trail()
     verbs = {"a": Small("a", trail, fails=["n1"]), "b": Small("b", trail)}
     outcome = set_up(["n1", "n2"], trail, verbs, "stop").run()
-    assert outcome.made == ()
+    assert outcome.succeeded == ()
     assert outcome.failed == {"n1": "a broke"}
     assert trail.lines == ["a n1", "a n2"]
 
@@ -255,7 +255,7 @@ def test_a_clock_that_jumps_with_those_of_the_hosts_stops_nothing(set_up: Callab
     verbs["a"].meanwhile = lambda _: setup.fakes.clock.jump(seconds)
     setup = set_up(["n1"], trail, verbs)
     hosts_show(setup, seconds)
-    assert setup.run().made == ("n1",)
+    assert setup.run().succeeded == ("n1",)
     assert [event.message for event in setup.recorder.events if "clock" in event.message] == [
         f"this machine's clock jumped by {seconds:+} s during the run and agrees with the cluster's: the run continues"
     ]
@@ -281,7 +281,7 @@ def test_a_clock_that_is_slewed_a_little_stops_nothing(set_up: Callable[..., Set
     verbs = {"a": Small("a", trail), "b": Small("b", trail)}
     verbs["a"].meanwhile = lambda _: setup.fakes.clock.jump(1.5)
     setup = set_up(["n1"], trail, verbs)
-    assert setup.run().made == ("n1",)
+    assert setup.run().succeeded == ("n1",)
 
 
 def test_the_first_interruption_stops_after_the_current_step(set_up: Callable[..., Setup]) -> None:
@@ -306,7 +306,7 @@ def test_an_interruption_in_the_last_step_leaves_a_finished_run(set_up: Callable
     verbs = {"a": Small("a", trail)}
     verbs["a"].meanwhile = lambda _: setup.engine.interrupts.on_signal()
     setup = set_up(["n1"], trail, verbs)
-    assert setup.run().made == ("n1",)
+    assert setup.run().succeeded == ("n1",)
 
 
 def test_the_second_interruption_aborts_at_once_and_undoes_nothing(set_up: Callable[..., Setup]) -> None:
@@ -339,7 +339,7 @@ def test_an_interruption_during_an_event_is_reported_after_it(set_up: Callable[.
         def __init__(self) -> None:
             self.engine: Engine | None = None
 
-        def hear(self, event: Event) -> None:
+        def on_event(self, event: Event) -> None:
             engine, self.engine = self.engine, None if event.kind == kind else self.engine
             if event.kind == kind and engine:
                 engine.interrupts.on_signal()
@@ -398,10 +398,10 @@ def test_every_host_succeeds_or_fails_and_is_then_undone_or_left(
         recorder = Recorder()
         fakes = Fakes(Path(directory), hosts(*_HOSTS), *_STEPS)
         outcome = Engine(fakes.context, [recorder]).run()
-    assert {*outcome.made} | {*outcome.failed} == set(_HOSTS)
-    assert not {*outcome.made} & {*outcome.failed}
+    assert {*outcome.succeeded} | {*outcome.failed} == set(_HOSTS)
+    assert not {*outcome.succeeded} & {*outcome.failed}
     assert {*outcome.failed} == {host for _, host in failing}
-    for host in outcome.made:
+    for host in outcome.succeeded:
         assert trail.has[host] == list(_STEPS)
     for host in outcome.failed:
         assert (trail.has[host] == []) != (host in outcome.left)
@@ -414,7 +414,7 @@ def test_on_failure_undo_rolls_the_host_back_and_ends_the_run(set_up: Callable[.
     trail = Trail()
     verbs = {"a": Small("a", trail), "b": Small("b", trail, fails=["n1"]), "c": Small("c", trail)}
     outcome = set_up(["n1", "n2"], trail, verbs, "undo").run()
-    assert (outcome.made, outcome.failed, outcome.left) == ((), {"n1": "b broke"}, {})
+    assert (outcome.succeeded, outcome.failed, outcome.left) == ((), {"n1": "b broke"}, {})
     assert trail.lines == ["a n1", "a n2", "b n1", "b n2", "undo b n1", "undo a n1"]
 
 
@@ -428,7 +428,7 @@ def test_hosts_that_finish_before_another_fails_have_succeeded(
     plan = setup.fakes.context.plan.model_copy(update={"steps": tuple(one_by_one)})
     monkeypatch.setattr(setup.fakes.context, "plan", plan)
     outcome = setup.run()
-    assert (outcome.made, outcome.failed) == (("n1",), {"n2": "b broke"})
+    assert (outcome.succeeded, outcome.failed) == (("n1",), {"n2": "b broke"})
     assert trail.has == {"n1": ["a", "b"], "n2": []}
 
 
@@ -437,7 +437,7 @@ def test_what_is_left_for_later_is_in_the_outcome(set_up: Callable[..., Setup]) 
     verbs = {"a": Small("a", trail)}
     verbs["a"].meanwhile = lambda context: context.later.update({"w1": "not reached"})
     outcome = set_up(["n1"], trail, verbs).run()
-    assert (outcome.made, outcome.later) == (("n1",), {"w1": "not reached"})
+    assert (outcome.succeeded, outcome.later) == (("n1",), {"w1": "not reached"})
 
 
 def test_the_fact_of_a_step_is_sent_between_its_intent_and_its_outcome(set_up: Callable[..., Setup]) -> None:
@@ -501,13 +501,13 @@ def test_a_failing_observer_gets_no_more_events_and_the_run_continues(
     messages: list[str] = []
 
     class Breaking:
-        def hear(self, event: Event) -> None:
+        def on_event(self, event: Event) -> None:
             messages.append(event.kind)
             if event.kind == "step-intent":
                 raise error
 
     outcome = Engine(setup.fakes.context, [Breaking(), setup.recorder]).run()
-    assert outcome.made == ("n1",)
+    assert outcome.succeeded == ("n1",)
     assert messages == ["run-started", "step-intent"]
     assert setup.recorder.kinds()[-1] == "run-ended"
     assert len(setup.recorder.kinds()) == 6

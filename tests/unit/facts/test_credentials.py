@@ -14,7 +14,7 @@ from scaler.facts import credentials
 from scaler.facts.credentials import ClusterIdentity
 from scaler.facts.node_parts import Parts
 from scaler.pki import certificates
-from scaler.pki.certificates import Subject
+from scaler.pki.certificates import CertificateSubject
 from tests.fakes.context import host
 from tests.fakes.ssh import ThisMachine
 
@@ -38,7 +38,7 @@ def other() -> Pair:
 
 
 def user(ca: Pair, name: str, group: str) -> Pair:
-    return certificates.issue(ca, Subject(name, group), [ExtendedKeyUsageOID.CLIENT_AUTH], NOW)
+    return certificates.issue(ca, CertificateSubject(name, group), [ExtendedKeyUsageOID.CLIENT_AUTH], NOW)
 
 
 def kubeconfig(*clusters: dict[str, str], **who: str) -> str:

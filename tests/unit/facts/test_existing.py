@@ -14,7 +14,7 @@ import pytest
 
 from scaler.facts import existing
 from scaler.gateways.local.files import sha256
-from scaler.pki.certificates import SERVER, Subject, issue, new_ca
+from scaler.pki.certificates import SERVER, CertificateSubject, issue, new_ca
 from tests.fakes import context
 from tests.fakes.ssh import ThisMachine
 
@@ -48,7 +48,7 @@ class ApiServer(BaseHTTPRequestHandler):
 
 
 def served(ca: Pair, directory: Path) -> Iterator[int]:
-    leaf = issue(ca, Subject("kube-apiserver", addresses=("127.0.0.1",)), [SERVER], datetime.now(UTC))
+    leaf = issue(ca, CertificateSubject("kube-apiserver", addresses=("127.0.0.1",)), [SERVER], datetime.now(UTC))
     file = directory / "server.pem"
     file.write_bytes(leaf.certificate + leaf.key)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)

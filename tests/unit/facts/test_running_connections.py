@@ -93,7 +93,7 @@ def test_status_and_add_master_do_not_count_an_api_server_in_a_container() -> No
         other = f"lambda at: 'pid:[1]' if at == '/proc/{pid}/ns/pid' else readlink(at)"
         ssh = ThisMachine([pid], first=f"readlink = os.readlink; os.readlink = {other}")
         status, master = running.inspect(ssh, M1, etcd=False), running.read_flags(ssh, M1)
-    assert status.components == master.components == {}
+    assert (status.components, master.components) == ({}, {})
     assert master.pods["kube-apiserver"]["etcd-servers"] == "https://a:2379"
 
 

@@ -14,7 +14,7 @@ from scaler.gateways.etcd import Etcdctl
 from scaler.model.etcd import Member
 from scaler.model.inventory import EtcdClient
 from tests.fakes.context import host
-from tests.unit.preflight.test_parity import Local
+from tests.fakes.ssh import ThisMachine
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -39,5 +39,5 @@ def test_reads_the_quota_from_the_metrics_with_the_client_certificate(tmp_path: 
         server.socket = tls.wrap_socket(server.socket, server_side=True)
         threading.Thread(target=server.handle_request, daemon=True).start()
         member = Member.model_validate({"ID": 1, "clientURLs": [f"https://127.0.0.1:{server.server_port}"]})
-        etcd = Etcdctl(cast("Any", Local()), [host("m1", 1)], "/bin", "3.4.23", client=client)
+        etcd = Etcdctl(cast("Any", ThisMachine()), [host("m1", 1)], "/bin", "3.4.23", client=client)
         assert etcd.quota(member) == quota

@@ -13,7 +13,7 @@ from cryptography import x509
 
 from scaler.errors import UnreachableError
 from scaler.gateways import tls
-from scaler.pki.certificates import SERVER, Subject, issue, new_ca
+from scaler.pki.certificates import SERVER, CertificateSubject, issue, new_ca
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -22,7 +22,7 @@ NOW = datetime.now(UTC)
 
 
 def test_a_certificate_of_an_unknown_ca_is_returned(tmp_path: Path) -> None:
-    pair = issue(new_ca("kubernetes", NOW), Subject("kube-apiserver"), [SERVER], NOW)
+    pair = issue(new_ca("kubernetes", NOW), CertificateSubject("kube-apiserver"), [SERVER], NOW)
     (tmp_path / "both.pem").write_bytes(pair.certificate + pair.key)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(tmp_path / "both.pem")
@@ -35,7 +35,7 @@ def test_a_certificate_of_an_unknown_ca_is_returned(tmp_path: Path) -> None:
 
         server = threading.Thread(target=serve)
         server.start()
-        shown = tls.shown("127.0.0.1", listener.getsockname()[1])
+        shown = tls.fetch_certificate("127.0.0.1", listener.getsockname()[1])
         server.join()
     assert x509.load_pem_x509_certificate(shown.encode()) == x509.load_pem_x509_certificate(pair.certificate)
 
@@ -44,4 +44,4 @@ def test_where_nobody_listens_there_is_none() -> None:
     with socket.create_server(("127.0.0.1", 0)) as listener:
         port = listener.getsockname()[1]
     with pytest.raises(UnreachableError, match="shows no certificate"):
-        tls.shown("127.0.0.1", port)
+        tls.fetch_certificate("127.0.0.1", port)

@@ -10,7 +10,7 @@ from scaler.jobs import guards as job_guards
 from scaler.jobs.guards import NodeChange
 from scaler.jobs.history import CertificateExpiry, Health
 from scaler.jobs.model import Guards
-from scaler.model.status import CertificateSeen, EtcdSeen, MemberSeen, NodeSeen, Status
+from scaler.model.status import CertificateSnapshot, EtcdSnapshot, MemberSnapshot, NodeSnapshot, Status
 
 NOW = datetime(2026, 7, 1, tzinfo=UTC)
 
@@ -73,15 +73,15 @@ def test_only_unfinished_runs_of_others_block_a_job() -> None:
 
 
 def status(**etcd: Any) -> dict[str, Any]:
-    members = tuple(MemberSeen(name=f"m{n}", healthy=n != etcd.get("sick")) for n in range(3))
+    members = tuple(MemberSnapshot(name=f"m{n}", healthy=n != etcd.get("sick")) for n in range(3))
     seen = Status(
         cluster="prod",
         at=NOW,
         endpoint="192.0.2.1:6443",
         api=True,
-        nodes=(NodeSeen(name="n1", ready=True), NodeSeen(name="n2", ready=False)),
-        etcd=EtcdSeen(members=members, leader=etcd.get("leader", "m0")),
-        certificates=(CertificateSeen(host="m1", what="ca.crt", ends=NOW + timedelta(days=12, hours=12)),),
+        nodes=(NodeSnapshot(name="n1", ready=True), NodeSnapshot(name="n2", ready=False)),
+        etcd=EtcdSnapshot(members=members, leader=etcd.get("leader", "m0")),
+        certificates=(CertificateSnapshot(host="m1", what="ca.crt", ends=NOW + timedelta(days=12, hours=12)),),
     )
     problems = [{"message": "bad", "next": "", "warning": False}, {"message": "meh", "next": "", "warning": True}]
     return {**seen.model_dump(mode="json"), "problems": problems}
@@ -136,5 +136,5 @@ def test_lists_expiring_certificates_earliest_first() -> None:
         CertificateExpiry(host="m3", what="c", days=-1),
     )
     seen = Health(certificates=ends)
-    assert job_guards.expiring(seen, 30) == ["c of m3 has expired", "b of m2 expires in 20 days"]
-    assert job_guards.expiring(None, 30) == []
+    assert job_guards.expiry_warnings(seen, 30) == ["c of m3 has expired", "b of m2 expires in 20 days"]
+    assert job_guards.expiry_warnings(None, 30) == []

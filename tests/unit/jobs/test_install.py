@@ -10,13 +10,13 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from scaler import assets
-from scaler.app.service_user import who
+from scaler.app.service_user import find_user
 from scaler.errors import InputError
 from scaler.gateways.local import units
 from scaler.jobs import config_file
 from scaler.jobs import install as job_install
 from scaler.jobs.model import Jobs
-from scaler.jobs.service import Known
+from scaler.jobs.service import ClusterJobs
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -33,7 +33,7 @@ SNAPSHOT: dict[str, Any] = {
 }
 
 
-class Manager(units.Manager):
+class Manager(units.SystemdManager):
     """A systemd that records its calls."""
 
     calls: list[tuple[str, ...]] = []  # noqa: RUF012 - cleared by the fixture
@@ -58,13 +58,13 @@ def place(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return tmp_path / "units"
 
 
-def known(place: Path, cluster: str = "prod", **jobs: Any) -> Known:
+def known(place: Path, cluster: str = "prod", **jobs: Any) -> ClusterJobs:
     content = {"jobs": jobs, "metrics": str(place.parent / "metrics"), "notify": []}
-    return Known(cluster, place.parent / "inventory of prod", Jobs.model_validate(content))
+    return ClusterJobs(cluster, place.parent / "inventory of prod", Jobs.model_validate(content))
 
 
-def install(place: Path, jobs: Known, *, own_manager: bool = False) -> list[tuple[str, str]]:
-    service_user = who("", own_manager=own_manager)
+def install(place: Path, jobs: ClusterJobs, *, own_manager: bool = False) -> list[tuple[str, str]]:
+    service_user = find_user("", own_manager=own_manager)
     todo = job_install.changes(jobs, service_user, place, NOW)
     done = job_install.apply(jobs, service_user, todo, Manager(own_manager))
     return [(change.what, change.path.name) for change in done]
@@ -181,9 +181,9 @@ def test_what_install_did_not_write_is_left_alone(place: Path) -> None:
     install(place, known(place, "prod", down=DOWN))
     install(place, known(place, "prod.b", down=DOWN))
     (place / "scaler-job-prod_own.service").write_text("[Service]\nExecStart=true\n")
-    mine = units.of("prod", place)
+    mine = units.files_of("prod", place)
     assert [path.name for path in mine] == ["scaler-job-prod_down.service", "scaler-job-prod_down.timer"]
-    job_install.take_out(job_install.removals(mine), Manager(user=False))
+    job_install.uninstall(job_install.removals(mine), Manager(user=False))
     assert {path.name for path in place.iterdir()} == {
         "scaler-job-prod.b_down.service",
         "scaler-job-prod.b_down.timer",
@@ -195,7 +195,7 @@ def test_what_install_did_not_write_is_left_alone(place: Path) -> None:
 
 def test_a_change_has_a_diff(place: Path) -> None:
     jobs = known(place, down=DOWN)
-    service_user = who("", own_manager=False)
+    service_user = find_user("", own_manager=False)
     install(place, jobs)
     todo = job_install.changes(known(place, down={**DOWN, "missed": "skip"}), service_user, place, NOW)
     (timer,) = [change for change in todo if change.what == "change"]
@@ -210,7 +210,7 @@ def test_an_invalid_schedule_is_reported_with_its_job(place: Path) -> None:
 
 def test_an_unknown_user_is_refused() -> None:
     with pytest.raises(InputError, match="there is no user nobody-of-that-name"):
-        who("nobody-of-that-name", own_manager=False)
+        find_user("nobody-of-that-name", own_manager=False)
 
 
 def test_a_crontab_has_a_line_for_each_job_and_says_what_cron_cannot_do(
@@ -218,7 +218,7 @@ def test_a_crontab_has_a_line_for_each_job_and_says_what_cron_cannot_do(
 ) -> None:
     monkeypatch.setattr(units, "own_zone", lambda: "Etc/UTC")
     jobs = known(place, down={**DOWN, "time_zone": "UTC"}, off={**DOWN, "enabled": False})
-    _, comment, line = job_install.crontab(jobs, who("", own_manager=False)).splitlines()
+    _, comment, line = job_install.crontab(jobs, find_user("", own_manager=False)).splitlines()
     assert comment == "# down (cron has no missed: catch-up)"
     assert line.startswith(f"30 2 * * * env SCALER_STATE_DIR={place.parent}/state SCALER_CACHE_DIR=")
     assert line.endswith(f" job run down --cluster '{place.parent}/inventory of prod' --scheduled")
@@ -226,7 +226,7 @@ def test_a_crontab_has_a_line_for_each_job_and_says_what_cron_cannot_do(
 
 def test_a_crontab_is_refused_if_its_times_would_differ(place: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(units, "own_zone", lambda: "Etc/UTC")
-    service_user = who("", own_manager=False)
+    service_user = find_user("", own_manager=False)
     with pytest.raises(InputError, match="time zone is Europe/Berlin, but cron here uses Etc/UTC"):
         job_install.crontab(known(place, down=DOWN), service_user)
     with pytest.raises(InputError, match="cron cannot express"):
@@ -235,8 +235,8 @@ def test_a_crontab_is_refused_if_its_times_would_differ(place: Path, monkeypatch
 
 def test_cron_runs_the_jobs_of_the_example_at_their_times(place: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(units, "own_zone", lambda: "Europe/Berlin")
-    jobs = Known("prod", place, config_file.read(assets.INVENTORIES / "example", "example"))
-    lines = job_install.crontab(jobs, who("", own_manager=False)).splitlines()
+    jobs = ClusterJobs("prod", place, config_file.read(assets.INVENTORIES / "example", "example"))
+    lines = job_install.crontab(jobs, find_user("", own_manager=False)).splitlines()
     assert [line.partition(" env ")[0] for line in lines if not line.startswith("#")] == [
         "0 20 * * 1-5",
         "0 6 * * 1-5",
@@ -258,5 +258,5 @@ def test_a_drop_in_of_the_operator_s_is_read_for_all_jobs_and_left_as_it_is(plac
     errors = analysed("verify", "--man=no", "--recursive-errors=no", unit).stderr
     # That systemd complains of the key shows that it reads the file.
     assert all(f"{path}:3: Unknown key" in errors for path in (drop_in, own)), errors
-    left = job_install.take_out(job_install.removals(units.of("prod", place)), Manager(False))
+    left = job_install.uninstall(job_install.removals(units.files_of("prod", place)), Manager(False))
     assert (len(left), sorted(place.iterdir())) == (2, [drop_in.parent, own.parent])

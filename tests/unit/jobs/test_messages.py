@@ -10,15 +10,15 @@ from urllib.parse import parse_qs
 import pytest
 
 from scaler.jobs import messages
-from scaler.jobs.history import Health, Record
+from scaler.jobs.history import Health, JobRecord
 from scaler.jobs.targets import Mail, Webhook
 
 NOW = datetime(2026, 7, 1, 2, 0, tzinfo=UTC)
 
 
-def record(**fields: Any) -> Record:
+def record(**fields: Any) -> JobRecord:
     base: dict[str, Any] = {"id": "1", "job": "down", "cluster": "prod", "action": "scale --workers 2", "began": NOW}
-    return Record(**{**base, "ended": NOW + timedelta(seconds=90), "result": "done", **fields})
+    return JobRecord(**{**base, "ended": NOW + timedelta(seconds=90), "result": "done", **fields})
 
 
 def webhook(kind: str, **fields: Any) -> Webhook:
@@ -119,6 +119,6 @@ def test_finds_a_rejection_in_a_response_with_status_200(kind: str, answer: dict
         (record(result="skipped"), ["always"]),
     ],
 )
-def test_notifies_the_targets_that_want_the_result(result: Record, notified: list[str]) -> None:
+def test_notifies_the_targets_that_want_the_result(result: JobRecord, notified: list[str]) -> None:
     targets = tuple(Mail.model_validate({"mail": [when], "when": [when]}) for when in ("failure", "change", "always"))
     assert [target.mail[0] for target in messages.recipients(targets, result) if isinstance(target, Mail)] == notified

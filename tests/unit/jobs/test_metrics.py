@@ -8,15 +8,15 @@ from typing import Any
 from prometheus_client.parser import text_string_to_metric_families
 
 from scaler import assets
-from scaler.jobs.history import CertificateExpiry, Health, Record, Totals
+from scaler.jobs.history import CertificateExpiry, Health, JobRecord, Totals
 from scaler.jobs.metrics import text
 
 BEGAN = datetime(2026, 7, 1, 2, 0, tzinfo=UTC)
 
 
-def record(job: str, **fields: Any) -> Record:
+def record(job: str, **fields: Any) -> JobRecord:
     base: dict[str, Any] = {"id": "1", "job": job, "cluster": "prod", "action": "scale", "began": BEGAN}
-    return Record(**{**base, "ended": BEGAN + timedelta(seconds=90), "result": "done", **fields})
+    return JobRecord(**{**base, "ended": BEGAN + timedelta(seconds=90), "result": "done", **fields})
 
 
 def parsed(exposition: str) -> dict[tuple[str, tuple[tuple[str, str], ...]], float]:

@@ -14,7 +14,7 @@ from werkzeug import Response
 
 from scaler.errors import InputError, ScalerError, UnreachableError
 from scaler.jobs import notify
-from scaler.jobs.history import Record
+from scaler.jobs.history import JobRecord
 from scaler.jobs.targets import Mail, Webhook
 from tests.fakes.clock import BEGIN, FakeClock
 from tests.servers.autoscaler import free_port
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from pytest_httpserver import HTTPServer
     from werkzeug import Request
 
-RECORD = Record(
+RECORD = JobRecord(
     id="1",
     job="down",
     cluster="prod",

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.app.service_user import Who, who
+from scaler.app.service_user import ServiceUser, find_user
 from scaler.errors import InputError
 from scaler.gateways.local import units
 from scaler.jobs import install, service
@@ -42,9 +42,9 @@ def downgrade(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Calla
     units.systemd_version.cache_clear()
 
 
-def known(directory: Path, schedule: str = "daily", **more: Any) -> service.Known:
+def known(directory: Path, schedule: str = "daily", **more: Any) -> service.ClusterJobs:
     job = {"schedule": schedule, "action": {"do": "status"}, "time_zone": "Europe/Berlin", **more}
-    return service.Known("prod", directory, Jobs.model_validate({"jobs": {"status": job}}))
+    return service.ClusterJobs("prod", directory, Jobs.model_validate({"jobs": {"status": job}}))
 
 
 @pytest.mark.parametrize(
@@ -65,7 +65,7 @@ def test_systemd_239_has_the_same_times(tmp_path: Path, downgrade: Callable[[int
     def times() -> list[list[datetime]]:
         # Before the clock skips an hour, and before it repeats one.
         starts = (datetime(2026, 3, 27, 12, tzinfo=UTC), datetime(2026, 10, 23, 12, tzinfo=UTC))
-        return [service.following(jobs, jobs.find("status"), now, 6) for now in starts]
+        return [service.next_times(jobs, jobs.find("status"), now, 6) for now in starts]
 
     expected = times()
     downgrade(239)
@@ -76,12 +76,12 @@ def test_systemd_239_has_the_same_times(tmp_path: Path, downgrade: Callable[[int
 def test_an_older_systemd_is_refused_with_its_version(tmp_path: Path, downgrade: Callable[[int], None]) -> None:
     downgrade(219)
     with pytest.raises(InputError, match="has systemd 219; scaler's units need 239"):
-        install.changes(known(tmp_path), who(""), tmp_path, datetime.now(UTC))
+        install.changes(known(tmp_path), find_user(""), tmp_path, datetime.now(UTC))
 
 
 def test_a_credential_needs_a_readable_file_before_247(tmp_path: Path, downgrade: Callable[[int], None]) -> None:
     def check(user: str = "", **url: str) -> None:
-        install.check_credentials(known(tmp_path, notify=[{"webhook": "slack", "url": url}]), who(user))
+        install.check_credentials(known(tmp_path, notify=[{"webhook": "slack", "url": url}]), find_user(user))
 
     file = tmp_path / "url"
     file.touch(mode=0o600)
@@ -96,5 +96,5 @@ def test_a_credential_needs_a_readable_file_before_247(tmp_path: Path, downgrade
 
 def test_a_user_name_with_a_dot_is_written_as_its_number(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(pwd, "getpwnam", lambda name: pwd.struct_passwd((name, "x", 4711, 4711, "", "/", "/bin/sh")))
-    doer = Who("jane.doe", tmp_path, tmp_path, own_manager=False)
+    doer = ServiceUser("jane.doe", tmp_path, tmp_path, own_manager=False)
     assert "\nUser=4711\n" in install.changes(known(tmp_path), doer, tmp_path, datetime.now(UTC))[0].text

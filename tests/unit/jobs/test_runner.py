@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from scaler.gateways.clock import Clock
-    from scaler.jobs.history import Record
+    from scaler.jobs.history import JobRecord
     from scaler.jobs.targets import Target
 
 STATUS = {
@@ -82,10 +82,10 @@ class Bench:
     notified: list[tuple[str, str]] = field(default_factory=list)
     unreachable: bool = False
 
-    def run(self, *, scheduled: bool = False, metrics: Path | None = None, **job: Any) -> Record:
+    def run(self, *, scheduled: bool = False, metrics: Path | None = None, **job: Any) -> JobRecord:
         whole = {"schedule": "0 20 * * *", "action": {"do": "scale", "workers": 2}, **job}
         found = Jobs.model_validate({"jobs": {"down": whole}, "metrics": metrics, "notify": [{"mail": ["ops"]}]})
-        known = service.Known("prod", self.directory, found)
+        known = service.ClusterJobs("prod", self.directory, found)
         return service.run(
             known,
             "down",
@@ -96,14 +96,14 @@ class Bench:
             send=self._notify,
         )
 
-    def _notify(self, target: Target, record: Record, clock: Clock) -> None:
+    def _notify(self, target: Target, record: JobRecord, clock: Clock) -> None:
         assert clock.now() >= record.began
         if self.unreachable:
             raise UnreachableError("nobody listens")
         self.notified.append((target.display_name, record.result))
 
     @property
-    def last(self) -> Record:
+    def last(self) -> JobRecord:
         return history.records("prod", "down")[-1]
 
 

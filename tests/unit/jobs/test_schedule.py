@@ -20,14 +20,14 @@ def utc(text: str) -> datetime:
 
 
 def following(expression: str, after: datetime) -> datetime | None:
-    return next(iter(job_schedule.following(expression, after)), None)
+    return next(iter(job_schedule.next_elapses(expression, after)), None)
 
 
 def times(schedule: str, zone: str, after: datetime, count: int, *, catch_up: bool = False) -> list[datetime]:
     plain = job_schedule.calendar(schedule)
     every = [*job_schedule.in_zone(plain, zone)]
     every += job_schedule.caught_up(plain, zone, after, following) if catch_up else []
-    return sorted({time for each in every for time in job_schedule.following(each, after, count)})[:count]
+    return sorted({time for each in every for time in job_schedule.next_elapses(each, after, count)})[:count]
 
 
 FIELDS = st.tuples(
@@ -68,7 +68,7 @@ def test_a_schedule_that_systemd_rejects_is_refused() -> None:
 
 
 def test_a_past_date_has_no_next_time() -> None:
-    assert job_schedule.following("2020-01-01 00:00:00 UTC", NEW_YEAR) == []
+    assert job_schedule.next_elapses("2020-01-01 00:00:00 UTC", NEW_YEAR) == []
 
 
 @pytest.mark.parametrize("schedule", ["30 2 * * *", "*-*-* 02:30"])
@@ -154,11 +154,11 @@ def test_the_first_run_is_never_a_repeat() -> None:
     ],
 )
 def test_cron_runs_a_schedule_of_systemd_at_the_same_times(expression: str) -> None:
-    in_cron = job_schedule.cron(job_schedule.normalized(expression))
-    assert list(islice(CronSim(in_cron, NEW_YEAR), 20)) == job_schedule.following(f"{expression} UTC", NEW_YEAR, 20)
+    in_cron = job_schedule.cron(job_schedule.normalize(expression))
+    assert list(islice(CronSim(in_cron, NEW_YEAR), 20)) == job_schedule.next_elapses(f"{expression} UTC", NEW_YEAR, 20)
 
 
 @pytest.mark.parametrize("expression", ["*:*:30", "2027-*-* 00:00", "*-*~1 00:00", "Mon *-*-1..7 00:00"])
 def test_a_schedule_that_cron_cannot_express_is_refused(expression: str) -> None:
     with pytest.raises(InputError, match="cron cannot express"):
-        job_schedule.cron(job_schedule.normalized(expression))
+        job_schedule.cron(job_schedule.normalize(expression))

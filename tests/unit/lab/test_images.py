@@ -5,9 +5,9 @@ import io
 import json
 import tarfile
 
-from scaler.lab.images import BUSYBOX_TAG, PAUSE_TAG, Entry, busybox_layer, docker_archive, tarred
+from scaler.lab.images import BUSYBOX_TAG, PAUSE_TAG, TarEntry, build_tar, busybox_layer, docker_archive
 
-PAUSE = [Entry("pause", data=b"a program")]
+PAUSE = [TarEntry("pause", data=b"a program")]
 
 
 def opened(data: bytes) -> tarfile.TarFile:
@@ -21,8 +21,8 @@ def read(tar: tarfile.TarFile, name: str) -> bytes:
 
 
 def test_equal_entries_are_equal_bytes_in_any_order() -> None:
-    entries = [Entry("bin"), Entry("bin/sh", target="busybox"), Entry("bin/busybox", data=b"x")]
-    assert tarred(entries) == tarred(entries[::-1])
+    entries = [TarEntry("bin"), TarEntry("bin/sh", target="busybox"), TarEntry("bin/busybox", data=b"x")]
+    assert build_tar(entries) == build_tar(entries[::-1])
 
 
 def test_no_member_has_a_time_or_an_owner() -> None:
@@ -43,13 +43,13 @@ def test_the_manifest_names_the_tag_the_config_and_the_layer() -> None:
 
 
 def test_a_program_in_an_image_can_be_executed() -> None:
-    layer = opened(tarred(PAUSE))
+    layer = opened(build_tar(PAUSE))
     assert layer.getmember("pause").mode == 0o755
     assert read(layer, "pause") == b"a program"
 
 
 def test_busybox_has_its_applets_as_links_and_the_scripts_as_files() -> None:
-    layer = opened(tarred(busybox_layer(b"busybox", ["busybox", "sh", "nc"])))
+    layer = opened(build_tar(busybox_layer(b"busybox", ["busybox", "sh", "nc"])))
     assert layer.getmember("bin/sh").linkname == "busybox"
     assert layer.getmember("bin/busybox").isfile()
     for script in ("get", "serve", "answer"):

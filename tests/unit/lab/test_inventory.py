@@ -13,9 +13,9 @@ from scaler.gateways import inventory as gateway
 from scaler.lab import inventory
 from scaler.lab.components.store import IMAGES_VERSION
 from scaler.lab.disk import Disk
-from scaler.lab.host import Host
+from scaler.lab.host import NspawnHost
 from scaler.lab.layout import Lab, place
-from scaler.lab.roles import Balancer, Shape
+from scaler.lab.roles import LabBalancer, Shape
 from scaler.model.component_versions import choose
 
 if TYPE_CHECKING:
@@ -34,7 +34,7 @@ class LabInventory:
 
     def write(self, shape: Shape, **given: str) -> None:
         hosts = [
-            Host(self.lab, place(name, SUBNET, number), SUBNET, Disk(self.store, 1 << 30, self.store))
+            NspawnHost(self.lab, place(name, SUBNET, number), SUBNET, Disk(self.store, 1 << 30, self.store))
             for number, name in enumerate(shape.names())
         ]
         inventory.write(self.lab, hosts, self.store, VERSIONS, shape, given)
@@ -91,7 +91,7 @@ def test_with_a_vip_and_no_hosts_for_them_the_masters_are_the_load_balancers(wri
 
 
 def test_a_vip_is_the_apis_address_and_no_hosts(written: LabInventory) -> None:
-    written.write(Shape(loadbalancers=2, balancer=Balancer.nginx, vip=True))
+    written.write(Shape(loadbalancers=2, balancer=LabBalancer.nginx, vip=True))
     assert written.variables["vip"] == "10.213.4.254"
     assert written.variables["api_endpoint"] == "10.213.4.254:6443"
     assert written.variables["loadbalancer"] == "nginx"
@@ -99,7 +99,7 @@ def test_a_vip_is_the_apis_address_and_no_hosts(written: LabInventory) -> None:
 
 @pytest.mark.parametrize("loadbalancers", [0, 1])
 def test_with_local_balancers_the_apis_address_is_the_masters(written: LabInventory, loadbalancers: int) -> None:
-    written.write(Shape(loadbalancers=loadbalancers, balancer=Balancer.local))
+    written.write(Shape(loadbalancers=loadbalancers, balancer=LabBalancer.local))
     assert written.variables["api_endpoint"] == f"10.213.4.{2 + loadbalancers}:6443"
 
 
@@ -108,8 +108,8 @@ def test_with_local_balancers_the_apis_address_is_the_masters(written: LabInvent
     "shape",
     [
         Shape(),
-        Shape(loadbalancers=2, balancer=Balancer.nginx, vip=True),
-        Shape(loadbalancers=0, balancer=Balancer.local, etcd=1),
+        Shape(loadbalancers=2, balancer=LabBalancer.nginx, vip=True),
+        Shape(loadbalancers=0, balancer=LabBalancer.local, etcd=1),
         Shape(masters=2, loadbalancers=0, vip=True),
     ],
 )
@@ -132,16 +132,16 @@ def test_hosts_that_come_later_wait_on_standby(written: LabInventory) -> None:
     ("balancer", "vip", "agrees"),
     [
         (None, False, True),
-        (Balancer.nginx, False, True),
-        (Balancer.haproxy, False, False),
+        (LabBalancer.nginx, False, True),
+        (LabBalancer.haproxy, False, False),
         (None, True, False),
     ],
 )
 def test_an_inventory_may_lack_optional_parts(
-    written: LabInventory, *, balancer: Balancer | None, vip: bool, agrees: bool
+    written: LabInventory, *, balancer: LabBalancer | None, vip: bool, agrees: bool
 ) -> None:
     inventory.must_agree(written.lab, balancer=balancer, vip=vip)
-    written.write(Shape(balancer=Balancer.nginx))
+    written.write(Shape(balancer=LabBalancer.nginx))
     if agrees:
         inventory.must_agree(written.lab, balancer=balancer, vip=vip)
     else:

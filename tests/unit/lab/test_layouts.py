@@ -34,14 +34,14 @@ def test_every_certificate_that_a_file_names_is_written(name: LabLayout) -> None
 
 def test_a_lab_keeps_its_layout(tmp_path: Path) -> None:
     lab = Lab("x", tmp_path)
-    assert build.chosen(lab, None, {"--vip": True}) is None
-    assert build.chosen(lab, LabLayout.kubeasz, {"--vip": False}) is LabLayout.kubeasz
+    assert build.choose_layout(lab, None, {"--vip": True}) is None
+    assert build.choose_layout(lab, LabLayout.kubeasz, {"--vip": False}) is LabLayout.kubeasz
     with pytest.raises(InputError, match="--vip cannot be used with the layout kubeasz"):
-        build.chosen(lab, LabLayout.kubeasz, {"--vip": True, "--etcd": 0})
+        build.choose_layout(lab, LabLayout.kubeasz, {"--vip": True, "--etcd": 0})
     (lab.inventory).mkdir(parents=True)
     (lab.inventory / "hosts.yml").touch()
     with pytest.raises(InputError, match="is there already, with an inventory of its own"):
-        build.chosen(lab, LabLayout.kubeasz, {})
+        build.choose_layout(lab, LabLayout.kubeasz, {})
     (lab.inventory / "hosts.yml").unlink()
     (lab.root / "layout").write_text("kubeasz\n")
-    assert build.chosen(lab, None, {}) is LabLayout.kubeasz
+    assert build.choose_layout(lab, None, {}) is LabLayout.kubeasz

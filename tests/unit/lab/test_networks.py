@@ -10,7 +10,7 @@ import yaml
 from scaler.gateways.kube import manifests
 from scaler.lab.layout import place
 from scaler.lab.networks import LabNetwork, manifest
-from scaler.lab.record import Record
+from scaler.lab.record import LabRecord
 from scaler.model.component_versions import choose
 
 if TYPE_CHECKING:
@@ -124,7 +124,9 @@ def test_only_a_lab_with_such_a_network_takes_its_component() -> None:
 
 
 def test_with_two_subnets_workers_with_even_numbers_are_in_the_second(tmp_path: Path) -> None:
-    record = Record(subnet="10.213.4.0/24", base=tmp_path, disk_bytes=1, subnets=2).with_hosts(["m1", "n1", "n2", "m2"])
+    record = LabRecord(subnet="10.213.4.0/24", base=tmp_path, disk_bytes=1, subnets=2).with_hosts(
+        ["m1", "n1", "n2", "m2"]
+    )
     assert [str(part) for part in record.parts] == ["10.213.4.0/25", "10.213.4.128/25"]
     assert [str(host.address) for host in record.hosts] == ["10.213.4.2", "10.213.4.3", "10.213.4.132", "10.213.4.5"]
     assert place("n9", record.parts[1], 0).address in record.parts[1]

@@ -7,7 +7,7 @@ import pytest
 
 from scaler.errors import InputError, LabError
 from scaler.lab import pythons
-from scaler.lab.record import Record
+from scaler.lab.record import LabRecord
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -51,7 +51,7 @@ def test_refuses_what_is_no_release_or_no_host(word: str) -> None:
 
 def test_an_existing_host_keeps_its_python(tmp_path: Path) -> None:
     old = pythons.requested(["3.6"], ["n1"])
-    record = Record(subnet=IPv4Network("10.213.0.0/24"), base=tmp_path, disk_bytes=1).with_hosts(["m1", "n1"], old)
+    record = LabRecord(subnet=IPv4Network("10.213.0.0/24"), base=tmp_path, disk_bytes=1).with_hosts(["m1", "n1"], old)
     assert [host.python for host in record.with_hosts(["m1", "n1", "n2"]).hosts] == [None, old["n1"], None]
     with pytest.raises(InputError, match="m1: created with another Python"):
         record.with_hosts(["m1"], pythons.requested(["3.6"], ["m1"]))

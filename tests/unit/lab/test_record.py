@@ -8,14 +8,14 @@ import pytest
 from scaler.errors import LabError
 from scaler.lab import record
 from scaler.lab.layout import Lab
-from scaler.lab.record import Record
+from scaler.lab.record import LabRecord
 
 if TYPE_CHECKING:
     from pathlib import Path
 
 
-def make(tmp_path: Path) -> Record:
-    return Record(subnet=IPv4Network("10.213.0.0/24"), base=tmp_path, disk_bytes=1 << 30)
+def make(tmp_path: Path) -> LabRecord:
+    return LabRecord(subnet=IPv4Network("10.213.0.0/24"), base=tmp_path, disk_bytes=1 << 30)
 
 
 def test_a_host_keeps_its_address_when_others_come(tmp_path: Path) -> None:

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from scaler.errors import InputError
-from scaler.lab.roles import ETCD, LOADBALANCER, MASTER, WORKER, Balancer, Shape, role_of
+from scaler.lab.roles import ETCD, LOADBALANCER, MASTER, WORKER, LabBalancer, Shape, role_of
 
 
 def test_every_role_has_hosts_of_its_own_name() -> None:
@@ -19,16 +19,16 @@ def test_a_host_of_another_name_is_a_worker(name: str) -> None:
     assert role_of(name) == WORKER
 
 
-@pytest.mark.parametrize("balancer", [Balancer.haproxy, Balancer.local])
-def test_a_lab_may_have_no_load_balancer(balancer: Balancer) -> None:
+@pytest.mark.parametrize("balancer", [LabBalancer.haproxy, LabBalancer.local])
+def test_a_lab_may_have_no_load_balancer(balancer: LabBalancer) -> None:
     assert Shape(loadbalancers=0, workers=1, balancer=balancer).names() == ["m1", "n1"]
 
 
 @pytest.mark.parametrize(
     ("shape", "why"),
     [
-        ({"balancer": Balancer.nginx, "loadbalancers": 0}, "--loadbalancer nginx needs a host for it"),
-        ({"vip": True, "balancer": Balancer.local}, "--vip and --loadbalancer local do not go together"),
+        ({"balancer": LabBalancer.nginx, "loadbalancers": 0}, "--loadbalancer nginx needs a host for it"),
+        ({"vip": True, "balancer": LabBalancer.local}, "--vip and --loadbalancer local do not go together"),
         ({"vip": True, "workers": 251}, "with --vip a lab has at most 252 hosts"),
     ],
 )

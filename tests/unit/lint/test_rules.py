@@ -7,10 +7,10 @@ from typing import Any, NamedTuple
 import pytest
 
 from scaler.facts.components import read
-from scaler.facts.components.model import Machine, Text
+from scaler.facts.components.model import HostProperties, Text
 from scaler.lint import rules
 
-HOST = Machine(cgroup=2, kernel="6.1.0", containerd="1.7.28", runc="1.1.5")
+HOST = HostProperties(cgroup=2, kernel="6.1.0", containerd="1.7.28", runc="1.1.5")
 REQUIRED = (
     "--service-account-issuer=i",
     "--service-account-signing-key-file=k",
@@ -30,12 +30,19 @@ def unit(name: str, *flags: str) -> str:
 
 
 def lint(
-    name: str, text: str, at: str, *, now: str = "", config: str = "", machine: Machine | None = HOST, etc: str = ""
+    name: str,
+    text: str,
+    at: str,
+    *,
+    now: str = "",
+    config: str = "",
+    machine: HostProperties | None = HOST,
+    etc: str = "",
 ) -> list[rules.LintFinding]:
     """Return what is found in a unit, or in a configuration beside it, at version ``at``."""
     configs = {"/config": config} if config else {}
     component = read.of_unit(name, [Text(path="/unit", text=text)], environment={}, configs=configs)
-    return rules.examine("n1", rules.Subject(component, at, now or at, etc or at, machine))
+    return rules.examine("n1", rules.LintSubject(component, at, now or at, etc or at, machine))
 
 
 class Row(NamedTuple):
@@ -216,7 +223,7 @@ def test_an_old_runc_does_not_know_cgroup_v2() -> None:
 def test_containerds_file_is_checked_for_its_version(text: str, at: str, expected: list[str]) -> None:
     component = read.of_unit("containerd", [], environment={}, configs={"/c": text})
     assert [
-        f.message.partition(" is ")[0] for f in rules.examine("n1", rules.Subject(component, at, at, "1.30"))
+        f.message.partition(" is ")[0] for f in rules.examine("n1", rules.LintSubject(component, at, at, "1.30"))
     ] == expected
 
 

@@ -100,18 +100,18 @@ def test_version_skew_between_components_is_checked(
     assert all(any(words in message for message in messages) for words in expected)
 
 
-def runs_with(issuer: str, key: str) -> setups.Found:
+def runs_with(issuer: str, key: str) -> setups.ControlPlaneSettings:
     flags = (f"--service-account-issuer={issuer}", "--service-account-key-file=/k", f"--advertise-address={key}")
-    return setups.Found(
-        processes={"kube-apiserver": setups.Process(argv=("kube-apiserver", *flags))},
-        files={"/k": setups.File(digests=(key, key))},
+    return setups.ControlPlaneSettings(
+        processes={"kube-apiserver": setups.Invocation(argv=("kube-apiserver", *flags))},
+        files={"/k": setups.FileDigests(digests=(key, key))},
     )
 
 
 def test_masters_with_another_issuer_or_key_and_unreachable_ones_are_reported(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    by_host: dict[str, setups.Found | UnreachableError] = {
+    by_host: dict[str, setups.ControlPlaneSettings | UnreachableError] = {
         "m1": runs_with("i", "a"),
         "m2": runs_with("i", "a").model_copy(update={"processes": {}}),
         "m3": runs_with("other", "b"),

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given, seed, settings
 
 from scaler.model.backend_lines import backends
-from scaler.model.edited_files import difference, etcd_servers, kept, peers
+from scaler.model.edited_files import difference, etcd_servers, keep_edits, peers
 from tests.unit.model.configurations import Configuration, configurations, some_masters
 
 GOLDEN = Path(__file__).parents[2] / "golden" / "1.20"
@@ -31,11 +31,11 @@ def rendered(masters: dict[str, str]) -> str:
 @given(configurations(), some_masters())
 def test_an_edited_load_balancer_gets_the_new_masters(edited: Configuration, wanted: dict[str, str]) -> None:
     last = rendered(edited.masters)
-    text = kept(edited.text, last, rendered(wanted), "backends")
+    text = keep_edits(edited.text, last, rendered(wanted), "backends")
     assert text is not None
     assert sorted(backends(text, wanted)) == sorted(wanted.values())
     assert [line for line in text.split("\n") if line in edited.others] == edited.others
-    assert kept(edited.text, last, last, "backends") == edited.text
+    assert keep_edits(edited.text, last, last, "backends") == edited.text
 
 
 @pytest.mark.parametrize("file", ["haproxy/haproxy.cfg", "nginx/nginx.conf", "kube-lb/haproxy.cfg"])
@@ -43,19 +43,19 @@ def test_the_masters_are_found_in_each_template(file: str) -> None:
     last = (GOLDEN / file).read_text()
     line = next(line for line in last.splitlines(keepends=True) if "server" in line and "10.0.0.1:6443" in line)
     new = last.replace(line, line + line.replace("m1", "m2").replace("0.1:", "0.2:"))
-    text = kept(last + "# mine\n", last, new, "backends") or ""
+    text = keep_edits(last + "# mine\n", last, new, "backends") or ""
     assert (backends(text, {}, "masters"), text.endswith("# mine\n")) == (["10.0.0.1", "10.0.0.2"], True)
 
 
 def test_a_sites_section_for_one_master_is_not_changed() -> None:
     two, site = {"m1": "10.0.0.1", "m2": "10.0.0.2"}, "listen first-only\n  server m1 10.0.0.1:6443\n"
     three = rendered({**two, "m3": "10.0.0.3"})
-    assert kept(rendered(two) + site, rendered(two), three, "backends") == three + site
+    assert keep_edits(rendered(two) + site, rendered(two), three, "backends") == three + site
 
 
 def test_a_file_without_the_masters_section_cannot_be_kept() -> None:
     last = rendered({"m1": "10.0.0.1"})
-    assert kept(last.replace("masters", "api"), last, last, "backends") is None
+    assert keep_edits(last.replace("masters", "api"), last, last, "backends") is None
 
 
 @pytest.mark.parametrize(
@@ -70,7 +70,7 @@ def test_a_file_without_the_masters_section_cannot_be_kept() -> None:
     ],
 )
 def test_an_edit_is_kept_if_it_has_every_change_of_scaler(edited: str, new: str, *, is_kept: bool) -> None:
-    assert kept(edited, "a: 1\nb: 1\n", new) == (edited if is_kept else None)
+    assert keep_edits(edited, "a: 1\nb: 1\n", new) == (edited if is_kept else None)
 
 
 @pytest.mark.parametrize(
@@ -83,7 +83,7 @@ def test_an_edit_is_kept_if_it_has_every_change_of_scaler(edited: str, new: str,
     ],
 )
 def test_the_api_servers_environment_keeps_its_other_lines(edited: str, expected: str) -> None:
-    assert kept(edited, "ETCD_SERVERS=a\n", "ETCD_SERVERS=a,b\n", "etcd_servers") == expected
+    assert keep_edits(edited, "ETCD_SERVERS=a\n", "ETCD_SERVERS=a,b\n", "etcd_servers") == expected
     assert etcd_servers(expected) == ["a", "b"]
 
 
@@ -92,14 +92,14 @@ def test_keepalived_gets_peers_and_priority_only_in_scalers_instance(end: str) -
     new = KEEPALIVED.replace("0.21", "0.24").replace("149", "150")
     own = KEEPALIVED.replace("        10.0.0.23\n", "\t10.0.0.23 # rack 2\n\t10.0.0.99\n")
     expected = own.replace("        10.0.0.21\n", "").replace("99\n", "99\n        10.0.0.24\n").replace("149", "150")
-    text = kept((SITE_INSTANCE + own).replace("\n", end), KEEPALIVED, new, "peers")
+    text = keep_edits((SITE_INSTANCE + own).replace("\n", end), KEEPALIVED, new, "peers")
     assert text == (SITE_INSTANCE + expected).replace("\n", end)
     assert peers(text) == ["10.0.0.23", "10.0.0.99", "10.0.0.24"]
 
 
 def test_a_priority_that_was_set_by_hand_stays() -> None:
     edited = KEEPALIVED.replace("149", "200")
-    assert kept(edited, KEEPALIVED, KEEPALIVED.replace("149", "150"), "peers") == edited
+    assert keep_edits(edited, KEEPALIVED, KEEPALIVED.replace("149", "150"), "peers") == edited
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,7 @@ import pytest
 from pydantic import ValidationError
 
 from scaler.model.inventory import Host
-from scaler.model.machine_pools import MachinePool, PoolTaint, carried
+from scaler.model.machine_pools import MachinePool, PoolTaint, labels_and_taints
 from scaler.model.state import Node
 from tests.fakes import context
 
@@ -74,15 +74,15 @@ def test_a_pool_and_a_failure_domain_are_also_values_of_labels(name: str) -> Non
 
 
 def test_a_node_carries_its_pool_and_its_failure_domain() -> None:
-    both = carried({"web": pool()}, "web", "rack-2")
+    both = labels_and_taints({"web": pool()}, "web", "rack-2")
     assert both.labels == {"scaler.dev/pool": "web", "disk": "ssd", "topology.kubernetes.io/zone": "rack-2"}
     assert [taint.text for taint in both.taints] == ["dedicated=web:NoSchedule"]
-    assert carried({}, None, None).labels == {}
+    assert labels_and_taints({}, None, None).labels == {}
 
 
 def test_missing_labels_and_taints_are_written_as_kubectl_does() -> None:
     document: dict[str, Any] = {"metadata": {"name": "n1", "labels": {"scaler.dev/pool": "web", "disk": "hdd"}}}
-    both = carried({"web": pool()}, "web", None)
+    both = labels_and_taints({"web": pool()}, "web", None)
     assert both.missing(Node.model_validate(document)) == ["label disk=ssd", "taint dedicated=web:NoSchedule"]
     document["metadata"]["labels"]["disk"] = "ssd"
     document["spec"] = {"taints": [{"key": "dedicated", "value": "web", "effect": "NoSchedule"}]}

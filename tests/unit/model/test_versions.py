@@ -3,7 +3,7 @@ from __future__ import annotations
 import pytest
 
 from scaler.model import versions
-from scaler.model.versions import Row, facts
+from scaler.model.versions import VersionRow, facts
 
 
 @pytest.mark.parametrize(
@@ -125,7 +125,7 @@ def test_each_field_is_unknown_just_before_and_known_from_then_on(kind: str, fie
 
 
 @pytest.mark.parametrize("row", ROWS)
-def test_a_row_says_its_versions_in_the_order_in_which_they_come(row: Row) -> None:
+def test_a_row_says_its_versions_in_the_order_in_which_they_come(row: VersionRow) -> None:
     numbers = [versions.parts(v) for v in (row.since, row.changed, row.deprecated, row.removed) if v]
     assert numbers == sorted(numbers)
     assert numbers
@@ -206,5 +206,5 @@ def test_containerd_reads_bin_dir_until_2_4() -> None:
 )
 def test_gates_that_1_37_does_not_know_are_in_the_table(gate: str) -> None:
     row = facts().gates[gate]
-    assert versions.there("1.36.0", row)
-    assert not versions.there("1.37.0", row)
+    assert versions.exists_in("1.36.0", row)
+    assert not versions.exists_in("1.37.0", row)

@@ -10,11 +10,20 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from scaler.errors import InputError
-from scaler.pki.certificates import CLIENT, SERVER, Pair, Subject, check_ca, issue, new_ca, new_service_account_key
+from scaler.pki.certificates import (
+    CLIENT,
+    SERVER,
+    CertificateSubject,
+    Pair,
+    check_ca,
+    issue,
+    new_ca,
+    new_service_account_key,
+)
 
 NOW = datetime(2026, 11, 24, 8, tzinfo=UTC)
 CA = new_ca("prod-ca", NOW)
-SUBJECT = Subject("kube-apiserver", dns=("m1", "localhost"), addresses=("192.0.2.11", "10.96.0.1"))
+SUBJECT = CertificateSubject("kube-apiserver", dns=("m1", "localhost"), addresses=("192.0.2.11", "10.96.0.1"))
 
 
 def read(pair: Pair) -> x509.Certificate:
@@ -30,7 +39,7 @@ def test_a_certificate_has_exactly_the_requested_names() -> None:
 
 
 def test_a_client_certificate_has_no_alternative_names_and_one_usage() -> None:
-    certificate = read(issue(CA, Subject("system:kube-scheduler"), [CLIENT], NOW))
+    certificate = read(issue(CA, CertificateSubject("system:kube-scheduler"), [CLIENT], NOW))
     usages = certificate.extensions.get_extension_for_class(x509.ExtendedKeyUsage).value
     assert list(usages) == [ExtendedKeyUsageOID.CLIENT_AUTH]
     with pytest.raises(x509.ExtensionNotFound):
@@ -109,7 +118,7 @@ def test_no_certificate_lasts_longer_than_a_year_or_than_its_ca(hours: int) -> N
 
 @given(st.sets(st.ip_addresses().filter(lambda a: not getattr(a, "scope_id", None)).map(str), max_size=4))
 def test_a_certificate_has_only_the_requested_addresses(addresses: set[str]) -> None:
-    subject = Subject("m1", dns=("m1",), addresses=tuple(sorted(addresses)))
+    subject = CertificateSubject("m1", dns=("m1",), addresses=tuple(sorted(addresses)))
     extension = read(issue(CA, subject, [SERVER], NOW)).extensions.get_extension_for_class(x509.SubjectAlternativeName)
     assert {str(a) for a in extension.value.get_values_for_type(x509.IPAddress)} == addresses
 

@@ -17,7 +17,7 @@ from hypothesis import strategies as st
 from scaler import assets
 from scaler.app.control_plane import addition
 from scaler.app.status import collect
-from scaler.autoscaler.externalgrpc.server import Certificates, listening
+from scaler.autoscaler.externalgrpc.server import Certificates, listen
 from scaler.errors import InputError
 from scaler.facts.credentials import ClusterIdentity
 from scaler.facts.scripts import existing, probe
@@ -25,7 +25,7 @@ from scaler.gateways.kube import kubeconfig
 from scaler.gateways.ssh import https
 from scaler.install import credentials
 from scaler.pki import alike
-from scaler.pki.certificates import CLIENT, SERVER, Pair, Subject, check_ca, issue
+from scaler.pki.certificates import CLIENT, SERVER, CertificateSubject, Pair, check_ca, issue
 from scaler.pki.names import check_leaf
 from scaler.steps.cluster import pki as create_pki
 from scaler.steps.workers import issue_credentials
@@ -48,7 +48,7 @@ FORMS = {
     "renewed": EXPIRED.certificate + CA.certificate,
     "saved on Windows": saved_on_windows(OTHER, CA).removeprefix(BOM_UTF8),
 }
-LEAF = issue(CA, Subject("peer", addresses=("127.0.0.1",)), [SERVER, CLIENT], NOW)
+LEAF = issue(CA, CertificateSubject("peer", addresses=("127.0.0.1",)), [SERVER, CLIENT], NOW)
 every_form = pytest.mark.parametrize("bundle", FORMS.values(), ids=list(FORMS))
 BETWEEN = st.sampled_from([b"", b"\n", b"subject=CN = x\n", "# Zürich\n".encode(), b"# \xfc\n", LEAF.key])
 
@@ -58,7 +58,7 @@ BETWEEN = st.sampled_from([b"", b"\n", b"subject=CN = x\n", "# Zürich\n".encode
 def test_the_valid_certificate_of_the_key_signs_wherever_it_is(cas: list[Pair], between: bytes, end: bytes) -> None:
     ca = Pair(between.join(each.certificate for each in cas).replace(b"\n", end), CA.key)
     check_ca("ca", ca, NOW)
-    check_leaf("leaf", issue(ca, Subject("leaf"), [CLIENT], NOW), CA.certificate, (), NOW)
+    check_leaf("leaf", issue(ca, CertificateSubject("leaf"), [CLIENT], NOW), CA.certificate, (), NOW)
 
 
 def test_a_bundle_without_the_certificate_of_the_key_is_refused() -> None:
@@ -95,8 +95,8 @@ def test_the_scripts_on_hosts_trust_what_kubernetes_trusts(tmp_path: Path, bundl
     routes = of_script((assets.TEMPLATES / "routed" / "pod-routes.py").read_text(encoding="utf-8"))
     with serving(pki) as port:
         server = f"127.0.0.1:{port}"
-        user = kubeconfig.embedded(*LEAF)
-        path.write_bytes(kubeconfig.written(f"https://{server}", base64.b64encode(bundle).decode(), user))
+        user = kubeconfig.embedded_user(*LEAF)
+        path.write_bytes(kubeconfig.render(f"https://{server}", base64.b64encode(bundle).decode(), user))
         ca = kubeconfig.read(path).ca.decode()
         requests = [
             https.Request(address="127.0.0.1", port=port, path="/", ca=ca),
@@ -126,7 +126,7 @@ def test_the_autoscalers_server_accepts_clients_of_its_ca(tmp_path: Path, bundle
         path.write_bytes(content)
     credentials = grpc.ssl_channel_credentials(ROOT.certificate, LEAF.key, LEAF.certificate)
     with (
-        listening(answers=Answers(), address="127.0.0.1:0", certificates=paths, heard=lambda _: None) as port,
+        listen("127.0.0.1:0", paths, Answers(), lambda _: None) as port,
         grpc.secure_channel(f"127.0.0.1:{port}", credentials, [("grpc.enable_http_proxy", 0)]) as channel,
     ):
         call: Any = channel.unary_unary("/no/method")

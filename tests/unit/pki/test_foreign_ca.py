@@ -22,7 +22,7 @@ from scaler.gateways.local.process import run
 from scaler.gateways.parallel import Threads
 from scaler.gateways.ssh import host_script, https
 from scaler.model.inventory import Connection, Host
-from scaler.pki.certificates import CLIENT, SERVER, Pair, Subject, issue, new_key, pem
+from scaler.pki.certificates import CLIENT, SERVER, CertificateSubject, Pair, issue, new_key, pem
 from tests.fakes.ssh import ThisMachine
 from tests.pythons import HOST_PYTHON
 from tests.servers.autoscaler import free_port
@@ -64,7 +64,7 @@ def test_openssl_takes_a_certificate_of_a_ca_that_names_its_key_in_its_own_way(
 ) -> None:
     ca = foreign_ca(identifier)
     (tmp_path / "ca.crt").write_bytes(ca.certificate)
-    (tmp_path / "server.crt").write_bytes(issue(ca, Subject("m2"), [SERVER], NOW).certificate)
+    (tmp_path / "server.crt").write_bytes(issue(ca, CertificateSubject("m2"), [SERVER], NOW).certificate)
     assert run(["openssl", "verify", "-CAfile", "ca.crt", "server.crt"], cwd=tmp_path).out == "server.crt: OK\n"
 
 
@@ -74,7 +74,7 @@ class Pki:
     def __init__(self, directory: Path) -> None:
         ca = foreign_ca()
         self.directory, self.ca = directory, ca.certificate.decode()
-        pair = issue(ca, Subject("peer", addresses=("127.0.0.1",)), [SERVER, CLIENT], NOW)
+        pair = issue(ca, CertificateSubject("peer", addresses=("127.0.0.1",)), [SERVER, CLIENT], NOW)
         (directory / "ca.crt").write_bytes(ca.certificate)
         (directory / "peer.crt").write_bytes(pair.certificate)
         (directory / "peer.key").write_bytes(pair.key)

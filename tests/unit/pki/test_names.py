@@ -5,8 +5,8 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from scaler.errors import InputError
-from scaler.pki.certificates import CLIENT, SERVER, Pair, Subject, issue, new_ca
-from scaler.pki.names import carried, check_leaf, missing
+from scaler.pki.certificates import CLIENT, SERVER, CertificateSubject, Pair, issue, new_ca
+from scaler.pki.names import check_leaf, missing, names_in
 
 NOW = datetime(2026, 3, 1, tzinfo=UTC)
 CA = new_ca("prod-ca", NOW)
@@ -16,7 +16,9 @@ WANTED = ("m2", "api.example.org", "10.0.0.2", "fd00::2")
 
 def leaf(*names: str, authority: Pair = CA) -> Pair:
     dns = tuple(name for name in names if ":" not in name and not name[0].isdigit())
-    return issue(authority, Subject("m2", dns=dns, addresses=tuple(set(names) - set(dns))), [SERVER, CLIENT], NOW)
+    return issue(
+        authority, CertificateSubject("m2", dns=dns, addresses=tuple(set(names) - set(dns))), [SERVER, CLIENT], NOW
+    )
 
 
 def refused(pair: Pair, *, days: float = 1, authority: bytes = CA.certificate) -> str:
@@ -27,11 +29,11 @@ def refused(pair: Pair, *, days: float = 1, authority: bytes = CA.certificate) -
 
 
 def test_names_and_addresses_of_both_versions_are_read() -> None:
-    assert carried(leaf(*WANTED).certificate) == set(WANTED)
+    assert names_in(leaf(*WANTED).certificate) == set(WANTED)
 
 
 def test_a_certificate_without_alternative_names_carries_nothing() -> None:
-    assert carried(leaf().certificate) == set()
+    assert names_in(leaf().certificate) == set()
     assert missing(leaf().certificate, WANTED) == list(WANTED)
 
 
@@ -45,7 +47,7 @@ def test_an_address_is_the_same_however_it_is_written(written: str) -> None:
 
 
 def test_an_address_that_stands_as_a_name_is_not_carried() -> None:
-    pair = issue(CA, Subject("m2", dns=("m2",)), [SERVER], NOW)
+    pair = issue(CA, CertificateSubject("m2", dns=("m2",)), [SERVER], NOW)
     assert missing(pair.certificate, ["10.0.0.2"]) == ["10.0.0.2"]
 
 

@@ -8,7 +8,7 @@ import pytest
 
 from scaler.app.status import collect
 from scaler.gateways.kube import resources
-from scaler.model.status import RunSeen
+from scaler.model.status import RunSnapshot
 from scaler.plan.health import problems
 from tests.fakes.control_plane import FakeControlPlane
 from tests.fakes.kubelets import serving_spec
@@ -53,7 +53,7 @@ def test_a_node_that_has_not_passed_its_smoke_tests_stays_cordoned(
 
 @pytest.mark.parametrize(("running", "then"), [(False, "scaler runs resume r1"), (True, "wait until it ends")])
 def test_a_node_of_an_unfinished_run_stays_cordoned(tmp_path: Path, then: str, *, running: bool) -> None:
-    run = RunSeen(run="r1", hosts=("w1",), running=running, next="scaler runs resume r1")
+    run = RunSnapshot(run="r1", hosts=("w1",), running=running, next="scaler runs resume r1")
     status = with_cordoned(FakeControlPlane(tmp_path), "w1", {LEAVING: "r1"}).model_copy(update={"runs": (run,)})
     assert advice(status) == f"leave it cordoned, run r1 has not finished with it; {then}"
 

@@ -5,11 +5,11 @@ from typing import TYPE_CHECKING, Any, cast
 import pytest
 
 from scaler.cloud import recipes
-from scaler.cloud.recipes import Removal
+from scaler.cloud.recipes import MachineRemoval
 from scaler.errors import ConflictError, GuardError, InputError
 from scaler.model.pools import Autoscaling, Instance, Pool, PoolSpec
-from scaler.plan.plan import Drain, Seen, StepSpec
-from scaler.plan.pool_plan import Machine
+from scaler.plan.plan import Drain, RecordedIdentity, StepSpec
+from scaler.plan.pool_plan import NodeMachine
 
 if TYPE_CHECKING:
     from scaler.plan.pool_plan import Autoscaler, PoolPlan
@@ -44,29 +44,29 @@ def test_what_is_no_size_is_refused(wanted: str) -> None:
 @pytest.mark.parametrize(("size", "bound"), [(10, "max 9"), (0, "min 1")])
 def test_a_bound_is_named(size: int, bound: str) -> None:
     with pytest.raises(GuardError, match=bound):
-        recipes.may_have(pool(), size, "")
+        recipes.must_allow_size(pool(), size, "")
 
 
 def test_a_pool_without_bounds_may_have_any_size() -> None:
-    recipes.may_have(pool(min=None, max=None), 500, "")
+    recipes.must_allow_size(pool(min=None, max=None), 500, "")
 
 
 def test_an_autoscaled_pool_needs_an_explicit_choice() -> None:
     with pytest.raises(GuardError, match="autoscaler"):
-        recipes.may_have(pool(autoscaled=True), 5, "")
-    recipes.may_have(pool(autoscaled=True), 5, "keep")
+        recipes.must_allow_size(pool(autoscaled=True), 5, "")
+    recipes.must_allow_size(pool(autoscaled=True), 5, "keep")
 
 
 def test_a_pinned_pool_may_go_beyond_the_bounds_that_move_with_it() -> None:
     plan = recipes.grow("prod", pool(autoscaled=True), 12, autoscaler="pin")
-    recipes.may_have(pool(autoscaled=True), 12, "pin")
+    recipes.must_allow_size(pool(autoscaled=True), 12, "pin")
     assert [spec.step for spec in plan.steps] == ["pool_autoscaling_set", "pool_sized", "pool_nodes_ready"]
     assert plan.wants.autoscaling == Autoscaling(on=True, min=12, max=12)
 
 
 def test_bounds_that_do_not_move_hold_for_a_pinned_size_too() -> None:
     with pytest.raises(GuardError, match="max 9"):
-        recipes.may_have(pool(), 12, "pin")
+        recipes.must_allow_size(pool(), 12, "pin")
 
 
 def test_an_autoscaler_that_is_off_is_not_disabled_in_silence() -> None:
@@ -79,28 +79,28 @@ def test_an_autoscaler_that_is_off_is_not_disabled_in_silence() -> None:
 
 def test_a_pool_that_is_changing_takes_no_other_size() -> None:
     with pytest.raises(ConflictError):
-        recipes.may_have(pool(state="changing"), 5, "")
-    recipes.may_have(pool(state="changing"), 5, "", going=True)
+        recipes.must_allow_size(pool(state="changing"), 5, "")
+    recipes.must_allow_size(pool(state="changing"), 5, "", going=True)
 
 
 def test_a_pool_that_is_being_deleted_takes_no_size() -> None:
     with pytest.raises(ConflictError):
-        recipes.may_have(pool(state="deleting"), 5, "", going=True)
+        recipes.must_allow_size(pool(state="deleting"), 5, "", going=True)
 
 
 def test_zones_get_equal_sizes_and_the_two_nearest_are_suggested() -> None:
     zonal = pool(per_zone=True, zones=("a", "b", "c"), target=3, actual=3)
     with pytest.raises(GuardError) as refused:
-        recipes.may_have(zonal, 5, "")
+        recipes.must_allow_size(zonal, 5, "")
     assert refused.value.hint == "ask for 3 or 6"
-    recipes.may_have(zonal, 6, "")
+    recipes.must_allow_size(zonal, 6, "")
 
 
 def test_of_zones_with_as_many_nodes_each_any_node_may_go() -> None:
     zonal = pool(per_zone=True, zones=("a", "b", "c"), target=6, actual=6)
-    recipes.may_lose(zonal, 5, "")
+    recipes.must_allow_removal(zonal, 5, "")
     # What is there is no new size.
-    recipes.may_have(zonal.model_copy(update={"target": 5}), 5, "")
+    recipes.must_allow_size(zonal.model_copy(update={"target": 5}), 5, "")
     with pytest.raises(GuardError, match="not a multiple of 3"):
         recipes.create("prod", zonal, PoolSpec(name="batch", size=4), there=None)
 
@@ -108,13 +108,13 @@ def test_of_zones_with_as_many_nodes_each_any_node_may_go() -> None:
 @pytest.mark.parametrize("autoscaler", ["", "keep", "pin", "disable"])
 def test_no_node_is_removed_below_the_minimum(autoscaler: Any) -> None:
     with pytest.raises(GuardError):
-        recipes.may_lose(pool(autoscaled=True), 0, autoscaler)
+        recipes.must_allow_removal(pool(autoscaled=True), 0, autoscaler)
 
 
 def test_nodes_leave_in_batches_and_the_size_is_what_is_left() -> None:
-    machines = {name: Machine(pool="np-1", instance=f"i-{name}") for name in ("n1", "n2", "n3")}
-    seen = {name: Seen(uid=name) for name in ("n1", "n2")}
-    going = Removal(machines, {"np-1": pool()}, seen, ())
+    machines = {name: NodeMachine(pool="np-1", instance=f"i-{name}") for name in ("n1", "n2", "n3")}
+    seen = {name: RecordedIdentity(uid=name) for name in ("n1", "n2")}
+    going = MachineRemoval(machines, {"np-1": pool()}, seen, ())
     plan = recipes.shrink("prod", going, Drain(), max_unavailable=2)
     assert [(spec.step, spec.hosts) for spec in plan.steps] == [
         ("nodes_cordoned", ("n1", "n2")),
@@ -125,10 +125,10 @@ def test_nodes_leave_in_batches_and_the_size_is_what_is_left() -> None:
     assert plan.wants.sizes == {"np-1": 1}
 
 
-def leaving(pools: int = 1, *, autoscaled: bool = True) -> Removal:
-    machines = {f"n{at}": Machine(pool=f"np-{at % pools}", instance=f"i-{at}") for at in range(2)}
+def leaving(pools: int = 1, *, autoscaled: bool = True) -> MachineRemoval:
+    machines = {f"n{at}": NodeMachine(pool=f"np-{at % pools}", instance=f"i-{at}") for at in range(2)}
     there = {f"np-{at}": pool(id=f"np-{at}", autoscaled=autoscaled) for at in range(pools)}
-    return Removal(machines, there, {name: Seen(uid=name) for name in machines}, ())
+    return MachineRemoval(machines, there, {name: RecordedIdentity(uid=name) for name in machines}, ())
 
 
 def steps(plan: PoolPlan) -> list[str]:
@@ -156,12 +156,14 @@ def test_the_autoscalers_of_several_pools_are_not_one_plans() -> None:
 
 
 def test_a_node_without_a_machine_does_not_reduce_the_size() -> None:
-    machines = {"n1": Machine(pool="np-1", instance=""), "n2": Machine(pool="np-1", instance="i-2")}
-    assert Removal(machines, {"np-1": pool()}, {}, ()).sizes() == {"np-1": 3}
+    machines = {"n1": NodeMachine(pool="np-1", instance=""), "n2": NodeMachine(pool="np-1", instance="i-2")}
+    assert MachineRemoval(machines, {"np-1": pool()}, {}, ()).sizes() == {"np-1": 3}
 
 
 def test_the_nodes_of_a_pool_that_is_deleted_share_its_fate() -> None:
-    plan = recipes.delete("prod", pool(), seen={"n1": Seen(uid="1"), "n2": Seen(uid="2")}, pods=(), drain=Drain())
+    plan = recipes.delete(
+        "prod", pool(), seen={"n1": RecordedIdentity(uid="1"), "n2": RecordedIdentity(uid="2")}, pods=(), drain=Drain()
+    )
     assert plan.steps[-1] == StepSpec(step="pool_deleted", hosts=("n1", "n2", "web"))
 
 
@@ -209,4 +211,4 @@ def test_a_machine_without_a_provider_id_is_its_node_by_name() -> None:
 
 def test_an_unfinished_run_on_pools_can_only_be_resumed() -> None:
     plan = recipes.grow("prod", pool(target=3), 5)
-    assert plan.next_moves("R") == "scaler runs resume R"
+    assert plan.next_commands("R") == "scaler runs resume R"

@@ -4,21 +4,25 @@ import itertools
 
 import pytest
 
-from scaler.plan.quorum import MemberChange, Seen, even, leaving, quorum, refusal, tolerance
+from scaler.plan.quorum import MemberChange, MemberHealth, order_removals, quorum, refusal, tolerance, why_even
 
 
-def states(largest: int) -> list[tuple[Seen, ...]]:
+def states(largest: int) -> list[tuple[MemberHealth, ...]]:
     """Return every cluster of up to ``largest`` voters, each healthy or not, with no learner, ours or a foreign one."""
     found = []
     for size in range(1, largest + 1):
         for healths in itertools.product((True, False), repeat=size):
-            voters = tuple(Seen(f"m{n}", healthy=health) for n, health in enumerate(healths))
-            learners = [(), (Seen("l", voter=False, ours=True),), (Seen("x", voter=False, healthy=False),)]
+            voters = tuple(MemberHealth(f"m{n}", healthy=health) for n, health in enumerate(healths))
+            learners = [
+                (),
+                (MemberHealth("l", voter=False, ours=True),),
+                (MemberHealth("x", voter=False, healthy=False),),
+            ]
             found += [(*voters, *learner) for learner in learners]
     return found
 
 
-def requests(members: tuple[Seen, ...]) -> list[MemberChange]:
+def requests(members: tuple[MemberHealth, ...]) -> list[MemberChange]:
     names = [m.name for m in members]
     return [
         MemberChange("add", "new"),
@@ -30,11 +34,11 @@ def requests(members: tuple[Seen, ...]) -> list[MemberChange]:
 CASES = [(members, request) for members in states(7) for request in requests(members)]
 
 
-def healthy(members: list[Seen]) -> int:
+def healthy(members: list[MemberHealth]) -> int:
     return sum(m.healthy for m in members)
 
 
-def has_quorum(voters: list[Seen]) -> bool:
+def has_quorum(voters: list[MemberHealth]) -> bool:
     return bool(voters) and healthy(voters) >= quorum(len(voters))
 
 
@@ -47,7 +51,7 @@ def test_no_allowed_change_loses_quorum() -> None:
         assert has_quorum(voters), (members, request)
         assert has_quorum(after), (members, request)
         if request.verb != "remove":
-            assert has_quorum([*after, Seen("new")]), (members, request)
+            assert has_quorum([*after, MemberHealth("new")]), (members, request)
 
 
 def test_an_add_is_allowed_only_with_healthy_members_and_no_foreign_learner() -> None:
@@ -85,28 +89,42 @@ def test_a_lost_member_may_be_removed_while_another_is_down_if_quorum_holds() ->
 
 
 def test_of_several_the_broken_one_leaves_first() -> None:
-    five = [Seen("a"), Seen("b"), Seen("c"), Seen("d", healthy=False), Seen("e", healthy=False)]
-    assert leaving(five, ["a", "e", "d"]) == (("e", "d", "a"), "")
+    five = [
+        MemberHealth("a"),
+        MemberHealth("b"),
+        MemberHealth("c"),
+        MemberHealth("d", healthy=False),
+        MemberHealth("e", healthy=False),
+    ]
+    assert order_removals(five, ["a", "e", "d"]) == (("e", "d", "a"), "")
 
 
 def test_several_do_not_leave_where_one_of_them_may_not() -> None:
-    _, reason = leaving([Seen("a"), Seen("b"), Seen("c", healthy=False)], ["a", "b", "c"])
+    _, reason = order_removals(
+        [MemberHealth("a"), MemberHealth("b"), MemberHealth("c", healthy=False)], ["a", "b", "c"]
+    )
     assert reason == "b is the last voting member"
-    five = [Seen("a"), Seen("b"), Seen("c"), Seen("d"), Seen("e", healthy=False)]
-    assert leaving(five, ["a"])[1] == "e is down: remove it first"
+    five = [
+        MemberHealth("a"),
+        MemberHealth("b"),
+        MemberHealth("c"),
+        MemberHealth("d"),
+        MemberHealth("e", healthy=False),
+    ]
+    assert order_removals(five, ["a"])[1] == "e is down: remove it first"
 
 
 def test_the_last_voting_member_stays() -> None:
-    assert refusal([Seen("m1")], MemberChange("remove", "m1")) == "m1 is the last voting member"
+    assert refusal([MemberHealth("m1")], MemberChange("remove", "m1")) == "m1 is the last voting member"
 
 
 def test_every_refusal_of_a_lost_quorum_has_its_arithmetic() -> None:
-    reason = refusal([Seen("a"), Seen("b", healthy=False)], MemberChange("add", "c"))
+    reason = refusal([MemberHealth("a"), MemberHealth("b", healthy=False)], MemberChange("add", "c"))
     assert reason == "1 of 2 voting members are healthy, quorum is 2: no quorum, nothing can be changed"
 
 
 def test_an_add_with_a_member_down_is_refused_with_the_arithmetic() -> None:
-    reason = refusal([Seen("a"), Seen("b"), Seen("c", healthy=False)], MemberChange("add", "d"))
+    reason = refusal([MemberHealth("a"), MemberHealth("b"), MemberHealth("c", healthy=False)], MemberChange("add", "d"))
     assert reason == (
         "2 of 3 voting members are healthy, quorum is 2 (c is not): with one more it would be 4 "
         "voting members, quorum 3, "
@@ -122,5 +140,5 @@ def test_quorum_and_tolerance(voters: int, needed: int, may_fail: int) -> None:
 
 
 def test_only_an_even_number_gets_a_warning_with_the_arithmetic() -> None:
-    assert "4 voting members tolerate no more failures than 3" in even(4)
-    assert even(3) == ""
+    assert "4 voting members tolerate no more failures than 3" in why_even(4)
+    assert why_even(3) == ""

@@ -9,7 +9,7 @@ from scaler.errors import InputError, PreflightError
 from scaler.install.reference import workers
 from scaler.plan.plan import Plan
 from scaler.plan.recipes import add_etcd, add_master, add_node, init
-from scaler.plan.recipes.add_node import RUN_ANNOTATION, HostState
+from scaler.plan.recipes.add_node import RUN_ANNOTATION, NodeState
 from tests.fakes.control_plane import END, MEMBER, REHEARSAL, SERVICE
 from tests.unit.examples import M1, N1, N2, W1, cluster, host, node, settings, state
 
@@ -23,21 +23,21 @@ MARK = {RUN_ANNOTATION: "earlier"}
 @pytest.mark.parametrize(
     ("listed", "existing", "expected"),
     [
-        (False, None, HostState.NEW),
-        (True, None, HostState.NEW),
-        (False, node("n1", "192.0.2.31"), HostState.ADOPTED),
-        (True, node("n1", "192.0.2.31"), HostState.PRESENT),
-        (True, node("n1", "192.0.2.31", annotations=MARK), HostState.UNFINISHED),
-        (False, node("n1", "192.0.2.31", annotations=MARK), HostState.UNFINISHED),
-        (False, node("n1", "", ready=False, annotations=MARK), HostState.UNFINISHED),
+        (False, None, NodeState.NEW),
+        (True, None, NodeState.NEW),
+        (False, node("n1", "192.0.2.31"), NodeState.UNLISTED),
+        (True, node("n1", "192.0.2.31"), NodeState.PRESENT),
+        (True, node("n1", "192.0.2.31", annotations=MARK), NodeState.UNFINISHED),
+        (False, node("n1", "192.0.2.31", annotations=MARK), NodeState.UNFINISHED),
+        (False, node("n1", "", ready=False, annotations=MARK), NodeState.UNFINISHED),
     ],
 )
 def test_the_state_of_a_host_follows_from_inventory_and_cluster(
-    *, listed: bool, existing: object, expected: HostState
+    *, listed: bool, existing: object, expected: NodeState
 ) -> None:
     known = cluster(workers=(W1, N1), standby=()) if listed else cluster()
     nodes = OLD if existing is None else (*OLD, existing)
-    assert add_node.standing(N1, known, state(*nodes)) is expected
+    assert add_node.node_state(N1, known, state(*nodes)) is expected
 
 
 @pytest.mark.parametrize(
@@ -49,12 +49,12 @@ def test_the_state_of_a_host_follows_from_inventory_and_cluster(
 )
 def test_a_listed_worker_that_contradicts_the_cluster_is_refused(existing: object, reason: str) -> None:
     with pytest.raises(PreflightError, match=reason):
-        add_node.standing(N1, cluster(workers=(W1, N1), standby=()), state(*OLD, existing))  # type: ignore[arg-type]
+        add_node.node_state(N1, cluster(workers=(W1, N1), standby=()), state(*OLD, existing))  # type: ignore[arg-type]
 
 
 def test_a_foreign_node_that_is_not_ready_is_refused() -> None:
     with pytest.raises(PreflightError, match="n1 is a node already, not Ready, and was not created by scaler: why"):
-        add_node.standing(N1, cluster(), state(*OLD, node("n1", "192.0.2.31", ready=False)))
+        add_node.node_state(N1, cluster(), state(*OLD, node("n1", "192.0.2.31", ready=False)))
 
 
 def test_new_hosts_get_every_step_in_one_batch() -> None:
@@ -121,7 +121,7 @@ def test_every_step_a_recipe_names_exists() -> None:
 
 
 def add_one_master(build: add_master.MasterBuild, *nodes: Node) -> Plan:
-    states = {"n1": add_master.HostState.NEW}
+    states = {"n1": add_master.MasterState.NEW}
     return add_master.plan(cluster(), state(*OLD, *nodes), [N1], states, voters=["m1"], allow_even=True, build=build)
 
 

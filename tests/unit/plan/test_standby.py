@@ -7,15 +7,15 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from scaler.app.workers.scale import leavers
+from scaler.app.workers.scale import removal_candidates
 from scaler.errors import GuardError, InputError
 from scaler.model.machine_pools import MachinePool
 from scaler.model.state import ClusterState
 from scaler.model.workload import Workload
 from scaler.plan import standby
-from scaler.plan.node_choice.choose import Rules, choose
+from scaler.plan.node_choice.choose import ChoiceRules, choose
 from scaler.plan.plan import Drain
-from scaler.plan.standby import Candidate, pick
+from scaler.plan.standby import StandbyCandidate, pick
 from tests.unit.examples import M1, cluster, host, settings
 
 if TYPE_CHECKING:
@@ -42,8 +42,8 @@ def leave(
 ) -> standby.Picked:
     """Choose among workers without pods."""
     workload = Workload(now.nodes, {node.name: [] for node in now.nodes})
-    rules = Rules(Drain(), {name: each.min for name, each in pools.items()})
-    choice = choose(workload, leavers(known, now, pool), count, rules)
+    rules = ChoiceRules(Drain(), {name: each.min for name, each in pools.items()})
+    choice = choose(workload, removal_candidates(known, now, pool), count, rules)
     return standby.Picked(tuple(known.hosts()[name] for name in choice.chosen), choice.passed_over)
 
 
@@ -60,15 +60,15 @@ def state(*nodes: tuple[str, bool, bool, int]) -> ClusterState:
 
 @pytest.mark.parametrize(("wanted", "size"), [("10", 10), ("+3", 7), ("-2", 2), ("0", 0), ("-4", 0)])
 def test_a_size_is_absolute_more_or_fewer(wanted: str, size: int) -> None:
-    assert standby.size_of(wanted, 4, None) == size
+    assert standby.parse_size(wanted, 4, None) == size
 
 
 @pytest.mark.parametrize("wanted", ["", "ten", "++3", "+-3", "1.5", "-5", "٣", "9999999"])
 def test_what_is_no_size_is_refused_with_its_option(wanted: str) -> None:
     with pytest.raises(InputError, match="--workers"):
-        standby.size_of(wanted, 4, None)
+        standby.parse_size(wanted, 4, None)
     with pytest.raises(InputError, match="--to"):
-        standby.size_of(wanted, 4, "web")
+        standby.parse_size(wanted, 4, "web")
 
 
 @pytest.mark.parametrize(
@@ -76,33 +76,37 @@ def test_what_is_no_size_is_refused_with_its_option(wanted: str) -> None:
 )
 def test_a_bound_is_named(size: int, before: int, expected: str) -> None:
     with pytest.raises(GuardError, match=expected):
-        standby.may_have({"web": MachinePool(min=2, max=9)}, "web", size, before)
+        standby.check_limits({"web": MachinePool(min=2, max=9)}, "web", size, before)
 
 
 @pytest.mark.parametrize(("size", "before"), [(9, 4), (2, 4), (10, 12), (1, 0)])
 def test_a_pool_may_have_what_is_within_its_bounds_or_nearer_to_them(size: int, before: int) -> None:
-    standby.may_have({"web": MachinePool(min=2, max=9)}, "web", size, before)
+    standby.check_limits({"web": MachinePool(min=2, max=9)}, "web", size, before)
 
 
 def test_failure_domains_are_filled_up_evenly_and_names_decide_the_rest() -> None:
-    waiting = [Candidate(placed(n, rack)) for n, rack in ((10, "a"), (2, "a"), (3, "b"), (4, "b"), (5, "c"))]
+    waiting = [StandbyCandidate(placed(n, rack)) for n, rack in ((10, "a"), (2, "a"), (3, "b"), (4, "b"), (5, "c"))]
     assert names(pick(waiting, [placed(20, "a")], {}, 4)) == ["n3", "n5", "n2", "n4"]
 
 
 def test_within_a_domain_the_fewest_warnings_win_and_a_failing_host_is_never_picked() -> None:
-    waiting = [Candidate(placed(1), doubts=1), Candidate(placed(2), refusal="swap is on"), Candidate(placed(3))]
+    waiting = [
+        StandbyCandidate(placed(1), warning_count=1),
+        StandbyCandidate(placed(2), refusal="swap is on"),
+        StandbyCandidate(placed(3)),
+    ]
     picked = pick(waiting, [], {}, 3)
     assert names(picked) == ["n3", "n1"]
     assert picked.passed_over == {"n2": "swap is on"}
 
 
 def test_what_an_earlier_run_has_begun_is_finished_first() -> None:
-    waiting = [Candidate(placed(1, "b")), Candidate(placed(2, "a"), begun=True)]
+    waiting = [StandbyCandidate(placed(1, "b")), StandbyCandidate(placed(2, "a"), begun=True)]
     assert names(pick(waiting, [placed(20, "a")], {}, 1)) == ["n2"]
 
 
 def test_a_pool_gets_no_more_than_its_max_also_where_all_workers_are_meant() -> None:
-    waiting = [Candidate(placed(n, pool="web")) for n in (1, 2)] + [Candidate(placed(3))]
+    waiting = [StandbyCandidate(placed(n, pool="web")) for n in (1, 2)] + [StandbyCandidate(placed(3))]
     picked = pick(waiting, [placed(20, pool="web")], {"web": MachinePool(max=2)}, 3)
     assert names(picked) == ["n1", "n3"]
     assert picked.passed_over == {"n2": "pool web has max 2"}
@@ -131,7 +135,7 @@ def test_a_pool_keeps_its_min_and_a_load_balancer_its_place() -> None:
 
 def test_a_worker_without_a_node_is_in_no_size() -> None:
     known = of([placed(1), placed(2)])
-    assert standby.present(known, state(("n2", True, True, 1)), None) == (placed(2),)
+    assert standby.present_workers(known, state(("n2", True, True, 1)), None) == (placed(2),)
 
 
 hosts = st.lists(st.tuples(st.sampled_from(RACKS), st.booleans(), st.integers(0, 2)), min_size=0, max_size=9)
@@ -142,7 +146,7 @@ def test_a_pick_is_complete_passes_preflight_is_spread_and_ignores_the_order(
     waiting: list[tuple[str | None, bool, int]], there: list[str | None], count: int, random: Any
 ) -> None:
     candidates = [
-        Candidate(placed(n, rack), "broken" if unfit else "", doubts)
+        StandbyCandidate(placed(n, rack), "broken" if unfit else "", doubts)
         for n, (rack, unfit, doubts) in enumerate(waiting, 1)
     ]
     workers = [placed(100 + n, rack) for n, rack in enumerate(there)]

@@ -9,7 +9,7 @@ import pytest
 from scaler.model.facts import Link, Listener
 from scaler.model.network import Needs, Network
 from scaler.model.proxy import ExistingProxy
-from scaler.preflight import Subject, examine
+from scaler.preflight import NewHost, examine
 from tests.unit.examples import N1, cluster, facts, node, settings, state
 
 OLD = (node("m1", "192.0.2.11"), node("w1", "192.0.2.21"))
@@ -21,7 +21,7 @@ def messages(
     """Return what the checks network and proxy say, warnings marked; ``more`` are facts and settings."""
     wanted = more.pop("settings", {})
     seen = facts(**more)
-    subject = Subject(
+    subject = NewHost(
         N1,
         seen,
         (0.0, 0.1),

@@ -43,8 +43,8 @@ def test_reads_a_process_and_follows_its_files_without_sending_their_content(tmp
 
 
 def member(number: int, *argv: str, config: str = "", **environment: str) -> setups.Setup:
-    process = setups.Process(argv=("etcd", *argv), environment=environment, config=config)
-    return setups.Setup(host(f"m{number}", number), setups.Found(processes={"etcd": process}))
+    process = setups.Invocation(argv=("etcd", *argv), environment=environment, config=config)
+    return setups.Setup(host(f"m{number}", number), setups.ControlPlaneSettings(processes={"etcd": process}))
 
 
 def test_flags_variables_and_fields_of_etcd_are_the_same_settings() -> None:

@@ -4,11 +4,11 @@ from typing import Any
 
 import pytest
 
-from scaler.discovery import found
+from scaler.discovery import find_modules
 from scaler.drivers import cni
 from scaler.model.facts import HostFacts, Listener, Reach, Space
 from scaler.model.network import Network
-from scaler.preflight import Subject, examine
+from scaler.preflight import NewHost, examine
 from scaler.preflight.kernel import CONTROLLERS
 from tests.unit.examples import MACHINE, N1, N2, cluster, facts, node, settings, state
 from tests.unit.install.reference.workers import model_of, worker
@@ -16,9 +16,9 @@ from tests.unit.install.reference.workers import model_of, worker
 OURS = {"cluster": "prod", "node": "n1", "run": "earlier", "ca": "digest"}
 
 
-def subject(*, clock: float = 0.0, **changes: Any) -> Subject:
+def subject(*, clock: float = 0.0, **changes: Any) -> NewHost:
     seen = facts(**{name: value for name, value in changes.items() if name in HostFacts.model_fields})
-    return Subject(
+    return NewHost(
         host=changes.get("host", N1),
         facts=seen,
         clock=(clock, 0.1),
@@ -169,7 +169,7 @@ def test_a_fault_is_found_by_its_check_with_its_reason(check: str, fault: dict[s
 
 
 def test_every_check_has_a_fault_that_it_finds() -> None:
-    names = [check.name for checks in found("scaler.preflight", "CHECKS").values() for check in checks]
+    names = [check.name for checks in find_modules("scaler.preflight", "CHECKS").values() for check in checks]
     assert sorted(names) == sorted({check for check, _, _ in FAULTS})
 
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from scaler.verify import checks
-from scaler.verify.checks import Absent, ApiCheck, Facts, JoinCheck
+from scaler.verify.checks import Absent, ApiCheck, ClusterFeatures, ShellCheck
 from scaler.verify.checks.cgroup import misplaced
 from scaler.verify.manifests import LOG_LINE, PodPlace
 from scaler.verify.objects import optional_services
@@ -26,7 +26,7 @@ ID = "0f1e2d3c"
 
 
 def inspect(name: str, context: FakeCheckContext) -> str | Absent:
-    (check,) = checks.chosen([name])
+    (check,) = checks.choose_checks([name])
     assert isinstance(check, ApiCheck)
     return check.inspect(context)
 
@@ -55,9 +55,9 @@ def test_port_forward_expects_the_pods_own_name(monkeypatch: pytest.MonkeyPatch)
 
 
 def test_pod_life_fails_if_the_address_is_outside_the_nodes_network() -> None:
-    context = FakeCheckContext(facts=Facts(pod_networks={"n1": ("10.8.0.0/16", "10.244.1.0/24")}))
+    context = FakeCheckContext(facts=ClusterFeatures(pod_networks={"n1": ("10.8.0.0/16", "10.244.1.0/24")}))
     assert inspect("pod-life", context) == ""
-    context = FakeCheckContext(facts=Facts(pod_networks={"n1": ("10.244.7.0/24",)}))
+    context = FakeCheckContext(facts=ClusterFeatures(pod_networks={"n1": ("10.244.7.0/24",)}))
     assert "10.244.1.2 is not in 10.244.7.0/24" in str(inspect("pod-life", context))
 
 
@@ -159,12 +159,12 @@ def test_user_namespace_needs_1_33_and_support_in_the_runtime() -> None:
     assert inspect("user-namespace", FakeCheckContext()) == Absent(
         "Kubernetes 1.20.2 has user namespaces off by default (on from 1.33)"
     )
-    context = FakeCheckContext(facts=Facts(version="1.34.1"))
+    context = FakeCheckContext(facts=ClusterFeatures(version="1.34.1"))
     assert inspect("user-namespace", context) == Absent("the node's runtime does not support user namespaces")
 
 
 def test_root_in_a_user_namespace_is_not_root_on_the_host() -> None:
-    context = FakeCheckContext(facts=Facts(version="1.34.1", user_namespaces=frozenset({"n1"})))
+    context = FakeCheckContext(facts=ClusterFeatures(version="1.34.1", user_namespaces=frozenset({"n1"})))
     context.add("mapped")
     context.answers = lambda *_: "         0   65536   65536\n"
     assert inspect("user-namespace", context) == ""
@@ -226,7 +226,7 @@ def test_a_pod_leaves_its_services_endpoints_and_comes_back() -> None:
 
 
 def guarded(*, engine: str, lets_in: bool = True, keeps_out: bool) -> FakeCheckContext:
-    context = FakeCheckContext(facts=Facts(policy_engine=engine))
+    context = FakeCheckContext(facts=ClusterFeatures(policy_engine=engine))
     for part in ("guarded", "ready"):
         context.add(part)
     open_to = {"main": lets_in, "ready": not keeps_out}
@@ -322,7 +322,7 @@ def test_a_headless_service_lists_the_nodes_own_pod() -> None:
 
 def test_volume_claim_needs_a_default_storage_class() -> None:
     assert inspect("volume-claim", FakeCheckContext()) == Absent("no default StorageClass in this cluster")
-    context = FakeCheckContext(facts=Facts(storage_class="fast"))
+    context = FakeCheckContext(facts=ClusterFeatures(storage_class="fast"))
     assert "a pod with a claim of StorageClass fast: the pod claimed-0 is not Ready" in str(
         inspect("volume-claim", context)
     )
@@ -334,7 +334,7 @@ def test_volume_claim_needs_a_default_storage_class() -> None:
 def test_a_load_balancer_is_probed_once_it_has_an_address() -> None:
     absent = Absent("no Service of this cluster has the address of a load balancer")
     assert inspect("load-balancer", FakeCheckContext()) == absent
-    context = FakeCheckContext(facts=Facts(balancer="web"))
+    context = FakeCheckContext(facts=ClusterFeatures(balancer="web"))
     service = context.kube.add("Service", "balanced", "default", spec={}, status={"loadBalancer": {}})
     assert inspect("load-balancer", context) == "the Service of type LoadBalancer has no address after 60 s"
     service["status"]["loadBalancer"] = {"ingress": [{"ip": "192.0.2.1"}]}
@@ -344,9 +344,9 @@ def test_a_load_balancer_is_probed_once_it_has_an_address() -> None:
 
 def test_parts_are_created_only_if_the_cluster_supports_them() -> None:
     claimed, mapped = PARTS["claimed"], PARTS["mapped"]
-    assert not claimed.supported(Facts(), "n1")
-    assert claimed.supported(Facts(storage_class="fast"), "n1")
-    assert not mapped.supported(Facts(user_namespaces=frozenset({"n2"})), "n1")
+    assert not claimed.supported(ClusterFeatures(), "n1")
+    assert claimed.supported(ClusterFeatures(storage_class="fast"), "n1")
+    assert not mapped.supported(ClusterFeatures(user_namespaces=frozenset({"n2"})), "n1")
 
 
 @pytest.mark.parametrize("name", sorted(PARTS))
@@ -412,8 +412,8 @@ def test_a_volume_with_wrong_content_is_reported(tmp_path: Path, wrong: str, rea
         (tmp_path / name).write_text("" if name == wrong else text)
     (tmp_path / "scratch").mkdir()
     (tmp_path / "secret" / "content").chmod(0o440)
-    (check,) = checks.chosen(["volumes"])
-    assert isinstance(check, JoinCheck)
+    (check,) = checks.choose_checks(["volumes"])
+    assert isinstance(check, ShellCheck)
     line = str(check.line(TARGET)).replace("/verify/", f"{tmp_path}/")
     done = subprocess.run(["sh", "-c", line], capture_output=True, text=True, check=False)
     assert (done.stdout.strip(), done.returncode) == (reason, int(bool(reason)))
@@ -451,8 +451,8 @@ def test_limits_are_read_from_the_cgroup_files(tmp_path: Path, files: dict[str, 
     for name, text in files.items():
         (tmp_path / name).parent.mkdir(exist_ok=True)
         (tmp_path / name).write_text(f"{text}\n")
-    (check,) = checks.chosen(["cgroup-limits"])
-    assert isinstance(check, JoinCheck)
+    (check,) = checks.choose_checks(["cgroup-limits"])
+    assert isinstance(check, ShellCheck)
     line = str(check.line(TARGET)).replace("/sys/fs/cgroup", str(tmp_path))
     done = subprocess.run(["sh", "-c", line], capture_output=True, text=True, check=False)
     assert done.stdout.startswith(reason)
@@ -482,8 +482,8 @@ awk() {{ echo {fragments}; }}
 def test_an_mtu_problem_is_distinguished_from_random_packet_loss(
     tmp_path: Path, small: int, lost: int, fragments: str, status: int
 ) -> None:
-    (check,) = checks.chosen(["full-mtu"])
-    assert isinstance(check, JoinCheck)
+    (check,) = checks.choose_checks(["full-mtu"])
+    assert isinstance(check, ShellCheck)
     log = tmp_path / "log"
     log.touch()
     functions = PINGS.format(small=small, lost=lost, log=log, fragments=fragments.replace("LOG", str(log)))

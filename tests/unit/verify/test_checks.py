@@ -6,7 +6,7 @@ import pytest
 
 from scaler.errors import InputError
 from scaler.verify import checks
-from scaler.verify.checks import CheckTarget, Facts, JoinCheck, Peer
+from scaler.verify.checks import CheckTarget, ClusterFeatures, Peer, ShellCheck
 
 OWN, PEER = Peer("n1", "10.244.1.2"), Peer("w1", "10.244.0.2")
 TARGET = CheckTarget(OWN, "10.96.0.99", (PEER,))
@@ -14,7 +14,7 @@ ALONE = CheckTarget(OWN, "10.96.0.99")
 NODE, ITS_PEER = checks.lines(checks.checks(), "node"), checks.lines(checks.checks(), "peer")
 
 
-def failures(of: tuple[JoinCheck, ...], printed: str, target: CheckTarget = TARGET) -> list[str]:
+def failures(of: tuple[ShellCheck, ...], printed: str, target: CheckTarget = TARGET) -> list[str]:
     return [f"{r.check}: {r.reason}" for r in checks.results(of, printed, target) if r.outcome == "failed"]
 
 
@@ -77,10 +77,10 @@ def test_smoke_tests_are_a_subset_of_all_checks() -> None:
 
 
 def test_checks_are_chosen_by_name_by_group_and_as_those_of_a_join() -> None:
-    assert [check.name for check in checks.chosen(["volumes"])] == ["volumes"]
-    assert {check.group for check in checks.chosen(["services", "dns"])} == {"services", "dns"}
-    assert checks.chosen(["join"]) == checks.checks()
-    assert {check.name for check in checks.chosen(["join"], ["access"])} == {
+    assert [check.name for check in checks.choose_checks(["volumes"])] == ["volumes"]
+    assert {check.group for check in checks.choose_checks(["services", "dns"])} == {"services", "dns"}
+    assert checks.choose_checks(["join"]) == checks.checks()
+    assert {check.name for check in checks.choose_checks(["join"], ["access"])} == {
         "reached-from-old-node",
         "reaches-old-node",
         "service-answers",
@@ -88,14 +88,14 @@ def test_checks_are_chosen_by_name_by_group_and_as_those_of_a_join() -> None:
 
 
 def test_probe_grpc_is_accepted_by_name_but_not_listed() -> None:
-    assert [check.name for check in checks.chosen(["probe-grpc"])] == ["probe-grpc"]
-    assert checks.chosen(skip=["probe-grpc"]) == checks.checks(full=True)
-    assert "probe-grpc" not in {check.name for check in checks.chosen(["probes"])}
+    assert [check.name for check in checks.choose_checks(["probe-grpc"])] == ["probe-grpc"]
+    assert checks.choose_checks(skip=["probe-grpc"]) == checks.checks(full=True)
+    assert "probe-grpc" not in {check.name for check in checks.choose_checks(["probes"])}
 
 
 def test_a_check_that_does_not_exist_is_refused_with_those_that_do() -> None:
     with pytest.raises(InputError, match="there is no check full-moon") as refused:
-        checks.chosen(["volumes"], ["full-moon"])
+        checks.choose_checks(["volumes"], ["full-moon"])
     assert "full-mtu" in refused.value.hint
 
 
@@ -116,15 +116,15 @@ def test_a_name_is_queried_until_it_resolves_or_times_out() -> None:
 
 
 def test_dns_checks_do_not_apply_without_dns() -> None:
-    for check in checks.chosen(["dns", "external-name"]):
-        if isinstance(check, JoinCheck):
-            line = check.line(TARGET._replace(facts=Facts(version="1.20.2")))
+    for check in checks.choose_checks(["dns", "external-name"]):
+        if isinstance(check, ShellCheck):
+            line = check.line(TARGET._replace(facts=ClusterFeatures(version="1.20.2")))
             assert line == checks.NO_DNS
 
 
 def test_session_affinity_fails_if_one_client_reaches_two_pods() -> None:
-    (check,) = checks.chosen(["session-affinity"])
-    assert isinstance(check, JoinCheck)
+    (check,) = checks.choose_checks(["session-affinity"])
+    assert isinstance(check, ShellCheck)
     line = check.line(TARGET._replace(affine_ip="10.96.0.7"))
     same = "nc() { echo main-0; }\n"
     other = "nc() { echo x >> $F; echo main-$(($(wc -l < $F) % 2)); }\nF=$(mktemp)\n"

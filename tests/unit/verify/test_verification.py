@@ -10,7 +10,7 @@ from scaler.errors import ScalerError
 from scaler.gateways.kube import KubeError
 from scaler.model.verify_pods import VerifyPods
 from scaler.verify import checks as join
-from scaler.verify.checks import Facts
+from scaler.verify.checks import ClusterFeatures
 from scaler.verify.namespace import ScratchNamespace
 from scaler.verify.verification import Verification
 from tests.fakes.clock import FakeClock
@@ -48,11 +48,11 @@ class Rig:
         names: Sequence[str],
         peers: Sequence[str],
         *checks: str,
-        facts: Facts | None = None,
+        facts: ClusterFeatures | None = None,
         all_peers: bool = False,
     ) -> dict[str, NodeResult]:
-        facts = facts or Facts(version="1.20.2", namespace=SPACE)
-        chosen = join.chosen(checks or QUICK)
+        facts = facts or ClusterFeatures(version="1.20.2", namespace=SPACE)
+        chosen = join.choose_checks(checks or QUICK)
         where = ScratchNamespace(self.kube, self.clock, "r", VerifyPods())
         verification = Verification(where, facts, chosen, image="busybox", seconds=180, all_peers=all_peers)
         verification.begin("")
@@ -174,7 +174,9 @@ def test_a_pod_that_is_not_deleted_fails_pod_life() -> None:
 def test_the_objects_of_a_batch_are_deleted_and_numbers_are_not_reused() -> None:
     rig = Rig("n1", "n2", "m1")
     where = ScratchNamespace(rig.kube, rig.clock, "r", VerifyPods())
-    verification = Verification(where, Facts(namespace=SPACE), join.chosen(QUICK), image="busybox", seconds=180)
+    verification = Verification(
+        where, ClusterFeatures(namespace=SPACE), join.choose_checks(QUICK), image="busybox", seconds=180
+    )
     verification.begin("")
     verification.verify(["n1"], ["m1"], lambda _: None)
     verification.end(["n1"])
@@ -191,6 +193,6 @@ def test_a_load_balancer_is_requested_only_if_the_cluster_has_one() -> None:
     ]
     assert "balanced" not in rig.kube.of("Service")
     rig = Rig("n1", "m1")
-    facts = Facts(namespace=SPACE, balancer="front")
+    facts = ClusterFeatures(namespace=SPACE, balancer="front")
     result = rig.verify(["n1"], ["m1"], "load-balancer", facts=facts)["n1"]
     assert "balanced" in rig.kube.of("Service")

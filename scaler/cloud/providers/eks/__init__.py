@@ -162,7 +162,7 @@ class EksCloud:
         if operation.change == "remove-instances":
             return self._removal_progress(operation, nodegroup)
         if nodegroup is None:
-            return progress.failed((), f"there is no nodegroup {operation.pool}")
+            return progress.failed_progress((), f"there is no nodegroup {operation.pool}")
         if pending := progress.of_status(nodegroup):
             return pending
         return (
@@ -222,7 +222,7 @@ def _deletion_progress(nodegroup: responses.Nodegroup | None) -> Progress:
     if nodegroup is None:
         return Progress(state="done", message="deleted")
     if nodegroup.status == "DELETE_FAILED":
-        return progress.failed(nodegroup.issues, "EKS: DELETE_FAILED")
+        return progress.failed_progress(nodegroup.issues, "EKS: DELETE_FAILED")
     return Progress(state="running", message=f"EKS: {nodegroup.status}")
 
 

@@ -10,7 +10,7 @@ import boto3
 from botocore.config import Config
 
 from scaler.cloud.providers.eks import responses
-from scaler.cloud.providers.eks.errors import missing, translate
+from scaler.cloud.providers.eks.errors import is_missing, translate
 from scaler.errors import CloudError
 from scaler.model.clouds import Eks
 
@@ -69,7 +69,7 @@ class EksApi:
                 lambda: self.eks.describe_nodegroup(clusterName=self.cluster, nodegroupName=name)
             )
         except CloudError as e:
-            if missing(e):
+            if is_missing(e):
                 return None
             raise
         return response["nodegroup"]
@@ -127,7 +127,7 @@ class EksApi:
                 lambda: self.eks.describe_update(name=self.cluster, updateId=update, nodegroupName=name)
             )
         except CloudError as e:
-            if missing(e):
+            if is_missing(e):
                 return None
             raise
         return response["update"]
@@ -156,7 +156,7 @@ class EksApi:
         try:
             return self.calls.absolute(lambda: self.eks.delete_nodegroup(clusterName=self.cluster, nodegroupName=name))
         except CloudError as e:
-            if missing(e):
+            if is_missing(e):
                 return None
             raise
 

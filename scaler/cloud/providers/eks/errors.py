@@ -70,7 +70,7 @@ def cause_of(code: str) -> Cause:
     return retry.cause_of(_kind(code))
 
 
-def missing(error: CloudError) -> bool:
+def is_missing(error: CloudError) -> bool:
     """Return whether the error means that a nodegroup does not exist; a missing cluster is another error."""
     return error.code == "ResourceNotFoundException" and "No cluster" not in error.message
 

@@ -37,7 +37,7 @@ def since(operation: Operation) -> datetime:
     return began.replace(microsecond=0)
 
 
-def failed(pool_errors: Sequence[PoolError], message: str) -> Progress:
+def failed_progress(pool_errors: Sequence[PoolError], message: str) -> Progress:
     """Return the progress of a change that failed; its cause is that of the first error that has one."""
     codes = [code for error in pool_errors for code in (error.code, code_in(error.message))]
     cause = next((cause for code in codes if (cause := cause_of(code)) != "cloud"), "cloud")
@@ -51,7 +51,7 @@ def of_update(update: Mapping[str, Any]) -> Progress | None:
         return None
     if status == "InProgress":
         return Progress(state="running", message="EKS: the update is in progress")
-    return failed(responses.read_errors(update.get("errors", [])), f"EKS: the update is {status}")
+    return failed_progress(responses.read_errors(update.get("errors", [])), f"EKS: the update is {status}")
 
 
 def of_status(nodegroup: Nodegroup) -> Progress | None:
@@ -59,7 +59,7 @@ def of_status(nodegroup: Nodegroup) -> Progress | None:
     if nodegroup.status in {"CREATING", "UPDATING"}:
         return Progress(state="running", message=f"EKS: {nodegroup.status}")
     if nodegroup.status in {"CREATE_FAILED", "DELETE_FAILED", "DELETING"}:
-        return failed(nodegroup.issues, f"EKS: {nodegroup.status}")
+        return failed_progress(nodegroup.issues, f"EKS: {nodegroup.status}")
     return None
 
 
@@ -97,7 +97,7 @@ def of_shortage(
     issues = [issue for issue in nodegroup.issues if issue.code not in {*before, _SAME}]
     pool_errors = responses.distinct([*failures, *issues])
     partly = count > int(operation.more.get("had", "0"))
-    end = failed(pool_errors, message)
+    end = failed_progress(pool_errors, message)
     return end.model_copy(update={"state": "partial"}) if partly else end
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Literal
 
 from scaler import assets
-from scaler.drivers.cni import Clients, Cni, Lacking, Plain, Violation, daemonset
+from scaler.drivers.cni import Cni, CniClients, Lacking, NetworkViolation, Plain, daemonset
 from scaler.drivers.cni import reflectors as cni_reflectors
 from scaler.drivers.cni.calico import objects, peering, release, site
 from scaler.drivers.cni.calico.objects import ApiDatastore, Calico, EtcdDatastore
@@ -41,7 +41,7 @@ class CalicoDriver(Plain):
     calico-node writes a node's address to its Node, or into etcd. BGP peers and address blocks are objects of Calico.
     """
 
-    def read(self, clients: Clients) -> Network:
+    def read(self, clients: CniClients) -> Network:
         """Return how Calico is set up, by calico-node, IPPools, BGPConfiguration, FelixConfiguration and BGPPeers."""
         found = daemonset.find(clients.kube, _DAEMONSET, NAMESPACES, _DAEMONSET)
         backend = found.environment.get("CALICO_NETWORKING_BACKEND") or "bird"
@@ -90,7 +90,7 @@ class CalicoDriver(Plain):
         way = f"calico {found.version}, datastore {datastore}: {description}"
         return network.model_copy(update={"reflectors": reflectors, "way": way})
 
-    def examine(self, clients: Clients, network: Network) -> Network:
+    def examine(self, clients: CniClients, network: Network) -> Network:
         """Add the site's policies and full pools that would make the join of a node fail."""
         if not isinstance(network, Calico) or network.datastore != "kubernetes":
             return network
@@ -108,7 +108,9 @@ class CalicoDriver(Plain):
         full = site.full_pools(ApiDatastore(clients.kube), network.pools)
         return network.model_copy(update={"refusals": (*network.refusals, *refusals), "full": full})
 
-    def violations(self, network: Network, host: Host, facts: HostFacts, nodes: Sequence[Node]) -> Iterator[Violation]:
+    def violations(
+        self, network: Network, host: Host, facts: HostFacts, nodes: Sequence[Node]
+    ) -> Iterator[NetworkViolation]:
         """Refuse a node whose pods get no address or that has no BGP peer, and a reflector that no BGPPeer selects."""
         if not isinstance(network, Calico):
             return
@@ -122,13 +124,13 @@ class CalicoDriver(Plain):
             yield from _reflector_violations(network)
         lacks = network.routed and not network.mesh and not wanted and not peering.has_peer(network, host)
         if lacks and not peering.usual_peers(network):
-            yield Violation(
+            yield NetworkViolation(
                 "the mesh is off, and no BGPPeer would give it a peer: it would get no route",
                 "let a BGPPeer's nodeSelector select it, for example nodeSelector: all()",
             )
         elif lacks and network.datastore == "etcd":
             usual = ", ".join(peering.usual_peers(network))
-            yield Violation(
+            yield NetworkViolation(
                 f"each node has BGPPeers of its own, and this one has none to {usual}",
                 "create them with calicoctl first: scaler does not write into Calico's etcd",
             )
@@ -143,7 +145,7 @@ class CalicoDriver(Plain):
             )
         return cni_reflectors.last_reflectors_error(network.reflectors or (), names, nodes)
 
-    def join(self, clients: Clients, hosts: Sequence[Host]) -> dict[str, str]:
+    def join(self, clients: CniClients, hosts: Sequence[Host]) -> dict[str, str]:
         """Set up hosts with ``cni_reflector`` as reflectors, and create BGPPeers if similar nodes have their own."""
         network = self.read(clients)
         if not isinstance(network, Calico) or not network.bgp or network.mesh or network.datastore != "kubernetes":
@@ -156,7 +158,7 @@ class CalicoDriver(Plain):
                 failures[host.name] = e.message
         return failures
 
-    def lacking(self, clients: Clients, hosts: Sequence[Host]) -> Mapping[str, Lacking]:
+    def lacking(self, clients: CniClients, hosts: Sequence[Host]) -> Mapping[str, Lacking]:
         """Check that calico-node is Ready on each node, and has published the addresses of the node and its tunnel."""
         found = daemonset.find(clients.kube, _DAEMONSET, NAMESPACES, _DAEMONSET)
         network = self.read(clients)
@@ -170,13 +172,13 @@ class CalicoDriver(Plain):
                 lacking[host.name] = Lacking(f"calico: {why}")
         return lacking
 
-    def unjoin(self, clients: Clients, host: Host) -> None:
+    def unjoin(self, clients: CniClients, host: Host) -> None:
         """Delete the BGPPeers that the join created; labels and annotations are deleted with the Node."""
         found = daemonset.find(clients.kube, _DAEMONSET, NAMESPACES, _DAEMONSET)
         if isinstance(_store(clients, found.environment), ApiDatastore):
             clients.kube.delete(release.BGP_PEERS, release.created_peers(clients.kube, host.name))
 
-    def leave(self, clients: Clients, hosts: Sequence[Host]) -> dict[str, str]:
+    def leave(self, clients: CniClients, hosts: Sequence[Host]) -> dict[str, str]:
         """Delete BGPPeers and address blocks; if the datastore is etcd, return what to delete with calicoctl."""
         found = daemonset.find(clients.kube, _DAEMONSET, NAMESPACES, _DAEMONSET)
         store = _store(clients, found.environment)
@@ -188,14 +190,14 @@ class CalicoDriver(Plain):
         return {name: f"Calico's etcd may still have its node: calicoctl delete node {name}" for name in left}
 
 
-def _store(clients: Clients, environment: Mapping[str, str]) -> Datastore | None:
+def _store(clients: CniClients, environment: Mapping[str, str]) -> Datastore | None:
     """Return the datastore of Calico's objects; None if that is an etcd which is not the cluster's."""
     if environment.get("DATASTORE_TYPE", "") == "kubernetes":
         return ApiDatastore(clients.kube)
     return EtcdDatastore(clients.etcd) if _own_endpoints(clients, environment) else None
 
 
-def _own_endpoints(clients: Clients, environment: Mapping[str, str]) -> set[str]:
+def _own_endpoints(clients: CniClients, environment: Mapping[str, str]) -> set[str]:
     """Return the addresses of the cluster's etcd members in Calico's endpoints, which may also have removed members."""
     endpoints = environment.get("ETCD_ENDPOINTS", "")
     configured = {part.partition("://")[2].rpartition(":")[0].strip("[]") for part in endpoints.split(",") if part}
@@ -215,7 +217,7 @@ def _labels(cluster: Cluster) -> dict[str, dict[str, str]]:
     }
 
 
-def _join(clients: Clients, network: Calico, host: Host) -> None:
+def _join(clients: CniClients, network: Calico, host: Host) -> None:
     """Make the node of ``host`` a reflector, or create BGPPeers for it if similar nodes have their own."""
     if host.variables.get("cni_reflector"):
         clients.kube.annotate([host.name], {objects.CLUSTER_ID: peering.cluster_id(network)})
@@ -263,7 +265,7 @@ def _needs(pools: Sequence[IpPool], felix: Felix, *, uses_bgp: bool) -> Needs:
     )
 
 
-def _mtu(clients: Clients, namespace: str, pools: Sequence[IpPool], felix: Felix) -> int:
+def _mtu(clients: CniClients, namespace: str, pools: Sequence[IpPool], felix: Felix) -> int:
     """Return the MTU of pods if it is fixed; 0 if each node finds its own."""
     given = daemonset.read_config_map(clients.kube, "calico-config", namespace).get("veth_mtu", "0")
     own = {"ipip": felix.ipip_mtu, "vxlan": felix.vxlan_mtu}.get(_tunnel(pools), 0)
@@ -293,48 +295,48 @@ def _description(
     return ", ".join([*parts, f"pool {', '.join(pool.cidr for pool in pools) or 'none'}"])
 
 
-def _address_violations(network: Calico, host: Host) -> Iterator[Violation]:
+def _address_violations(network: Calico, host: Host) -> Iterator[NetworkViolation]:
     """Refuse a node that no IPPool selects, or only full ones."""
     labels = peering.labels_of(network, host)
     cidrs = [pool.cidr for pool in network.pools if matches(pool.selector, labels)]
     if network.pools and not cidrs:
         pools = "; ".join(f"{pool.cidr}: {pool.selector}" for pool in network.pools)
-        yield Violation(
+        yield NetworkViolation(
             f"no IPPool selects this node, so its pods would get no address ({pools})",
             "give it such a label (labels of its pool in the inventory), or create an IPPool for it",
         )
     elif cidrs and set(cidrs) <= set(network.full):
-        yield Violation(
+        yield NetworkViolation(
             f"IPPool {', '.join(cidrs)} has no address left for a new node",
             "create another IPPool, or enlarge this one",
         )
 
 
-def _subnet_warnings(host: Host, facts: HostFacts, nodes: Sequence[Node]) -> Iterator[Violation]:
+def _subnet_warnings(host: Host, facts: HostFacts, nodes: Sequence[Node]) -> Iterator[NetworkViolation]:
     """Warn if there are no tunnels and nodes are in another subnet: routers between them need the routes to pods."""
     own = facts.with_prefix(host.address)
     _, outside = on_one_subnet(own, {n.name: n.internal_ip for n in nodes if n.name != host.name})
     if "/" in own and outside:
-        yield Violation(
+        yield NetworkViolation(
             f"{len(outside)} nodes are not in its subnet {own}, and Calico's pools do not tunnel",
             "set ipipMode or vxlanMode to CrossSubnet, or let the routers learn the pods' routes",
             warning=True,
         )
 
 
-def _reflector_violations(network: Calico) -> Iterator[Violation]:
+def _reflector_violations(network: Calico) -> Iterator[NetworkViolation]:
     if network.mesh:
-        yield Violation(
+        yield NetworkViolation(
             "cni_reflector is true while Calico's full mesh is on",
             "create BGPPeers for reflectors and switch nodeToNodeMeshEnabled off first "
             f"({assets.page('reference/cni.md')})",
         )
     elif network.datastore != "kubernetes":
-        yield Violation(
+        yield NetworkViolation(
             "cni_reflector is true, and scaler does not write into Calico's etcd", "use calicoctl, and drop it"
         )
     elif peering.reflector_labels(network) is None:
-        yield Violation(
+        yield NetworkViolation(
             "cni_reflector is true, and no BGPPeer's peerSelector has the label of the reflectors",
             "create a BGPPeer with peerSelector: has(route-reflector)",
         )

@@ -17,7 +17,7 @@ class SelectorError(PreflightError):
     """A selector that cannot be read."""
 
 
-def compiled(text: str) -> Predicate:
+def compile_selector(text: str) -> Predicate:
     """Return a function that decides whether labels are selected; an empty selector selects all."""
     parser = _Parser(text)
     if not text.strip():
@@ -29,7 +29,7 @@ def compiled(text: str) -> Predicate:
 
 def matches(text: str, labels: Labels) -> bool:
     """Return whether ``labels`` are selected by ``text``."""
-    return compiled(text)(labels)
+    return compile_selector(text)(labels)
 
 
 def labels_for(text: str) -> dict[str, str] | None:

@@ -9,7 +9,7 @@ import pytest
 from scaler.app import status as use_case
 from scaler.app.control_plane import remove as remove_master
 from scaler.errors import GuardError
-from scaler.facts.components.model import Component, Place, Setting
+from scaler.facts.components.model import Component, Location, Setting
 from scaler.lint import service
 from scaler.plan.departure import own_servers
 from scaler.plan.health import problems
@@ -114,9 +114,9 @@ def test_a_cluster_whose_endpoint_is_its_master_has_no_finding(tmp_path: Path) -
 @pytest.mark.parametrize(("server", "found"), [("https://10.0.0.3:6443", 1), ("https://10.0.0.100:6443", 0)])
 def test_lint_names_the_line(tmp_path: Path, server: str, found: int) -> None:
     cluster = plane_with_clients(tmp_path).session().cluster
-    place = Place(file=KUBELET, line=6)
+    place = Location(file=KUBELET, line=6)
     api = Setting(name="server", value=server, source="field", place=place)
-    kubelet = Component(name="kubelet", version="1.30.0", place=Place(file="/u"), api=api)
+    kubelet = Component(name="kubelet", version="1.30.0", place=Location(file="/u"), api=api)
     findings = service.judge("w1", kubelet, target="", kubernetes="1.30.0", masters=own_servers(cluster, "w1"))
     mine = [finding for finding in findings if finding.check == "endpoint"]
     assert [(each.file, each.line, each.error) for each in mine] == [(KUBELET, 6, False)] * found

@@ -10,7 +10,7 @@ from scaler.app.control_plane import add
 from scaler.errors import GuardError, InputError, IntegrityError, PreflightError, UnreachableError
 from scaler.install.credentials import apiserver_subject, check_extra_files, read_pair
 from scaler.model.etcd import Alarm, HashKv
-from scaler.pki.certificates import SERVER, Subject, issue, new_ca
+from scaler.pki.certificates import SERVER, CertificateSubject, issue, new_ca
 from tests.fakes.clock import BEGIN
 from tests.fakes.control_plane import APISERVER, MEMBER, REHEARSAL, SERVICE, FakeControlPlane
 from tests.fakes.etcd import FakeMember
@@ -56,7 +56,9 @@ def refused(plane: FakeControlPlane, kind: type[Exception] = PreflightError) -> 
     return caught.value
 
 
-def prepare_certificate(plane: FakeControlPlane, ca_name: str, subject: Subject, name: str = "apiserver") -> None:
+def prepare_certificate(
+    plane: FakeControlPlane, ca_name: str, subject: CertificateSubject, name: str = "apiserver"
+) -> None:
     pki = plane.settings.pki_dir
     directory = pki / "hosts" / "m2"
     directory.mkdir(parents=True)

@@ -16,8 +16,8 @@ from scaler.app.control_plane import add
 from scaler.errors import GuardError, PreflightError, StepError
 from scaler.install.credentials import apiserver_subject, read_pair
 from scaler.model.inventory import Settings
-from scaler.pki.certificates import CLIENT, SERVER, Subject, issue, new_ca
-from scaler.pki.names import carried
+from scaler.pki.certificates import CLIENT, SERVER, CertificateSubject, issue, new_ca
+from scaler.pki.names import names_in
 from scaler.steps.control_plane import stage_master, start_control_plane, validate_apiserver
 from scaler.steps.etcd import learner, promote
 from tests.fakes.clock import BEGIN
@@ -85,7 +85,9 @@ def follow(plane: FakeControlPlane, error: PreflightError) -> dict[str, Any]:
 
 def certificate(plane: FakeControlPlane, host: str, path: str, *names: str, ca: str = "ca") -> None:
     machine = plane.machines[host]
-    subject = Subject(host, dns=(host, f"{host}.corp.test", "localhost", *names), addresses=(machine.host.address,))
+    subject = CertificateSubject(
+        host, dns=(host, f"{host}.corp.test", "localhost", *names), addresses=(machine.host.address,)
+    )
     pair = issue(read_pair(plane.settings.pki_dir, ca), subject, [SERVER], BEGIN)
     machine.files |= {path: pair.certificate.decode(), path.replace(".crt", ".key"): pair.key.decode()}
 
@@ -212,7 +214,7 @@ def test_a_webhook_on_each_master_may_have_that_masters_address_and_certificate(
     variables, ca = {"kube_apiserver_extra_args": {"audit-webhook-config-file": "/etc/hook"}}, new_ca("hook", BEGIN)
 
     def configure(name: str, user: str) -> None:
-        pair = [base64.b64encode(each).decode() for each in issue(ca, Subject(user), [CLIENT], BEGIN)]
+        pair = [base64.b64encode(each).decode() for each in issue(ca, CertificateSubject(user), [CLIENT], BEGIN)]
         credentials = f"{{client-certificate-data: {pair[0]}, client-key-data: {pair[1]}}}"
         plane.machines[name].files["/etc/hook"] = WEBHOOK.format(plane.host(name).address, credentials)
         plane.machines[name].variables = variables
@@ -245,10 +247,10 @@ def test_a_new_master_gets_the_names_of_all_running_ones_and_of_the_inventory(tm
     assert any(each.startswith("m2: ") and "api.example.test" in each for each in plan(plane).warnings)
     assert stage_master.STAGE_MASTER.apply(plane.context, plane.new) == {}
     files = plane.machines["m3"].files
-    names = carried(files[CERTIFICATE].encode())
+    names = names_in(files[CERTIFICATE].encode())
     assert {"api.example.test", "other.example.test", "192.0.2.7", "*.wild.test"} <= names
     assert not {"m1", "m1.corp.test", "10.0.0.1", "m2"} & names
-    assert "etcd.example.test" in carried(files["/etc/etcd/pki/server.crt"].encode())
+    assert "etcd.example.test" in names_in(files["/etc/etcd/pki/server.crt"].encode())
 
 
 def test_a_prepared_certificate_without_a_name_of_the_running_ones_is_refused(plane: FakeControlPlane) -> None:

@@ -22,7 +22,7 @@ from tests.unit.engine.test_resume import KilledError, Killer
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from scaler.app.runs.rollback import Prepared
+    from scaler.app.runs.rollback import PreparedRollback
     from scaler.engine.history import Run
     from scaler.engine.run import Outcome
 
@@ -50,7 +50,7 @@ def killed(live: FakeSession, number: int, *names: str, kind: str = "step-intent
     return history.runs("prod")[-1]
 
 
-def prepared(live: FakeSession, run: Run) -> Prepared:
+def prepared(live: FakeSession, run: Run) -> PreparedRollback:
     live.clock.sleep(1)
     return rollback.prepare(live, run, history.runs("prod"), progress=lambda _: None)
 
@@ -79,7 +79,7 @@ def test_a_rollback_is_a_run_of_its_own_that_can_be_repeated(live: FakeSession) 
     run = killed(live, 3, "n1")
     first = rolled_back(live, run)
     again = rolled_back(live, run)
-    assert (first.made, again.made) == (("n1",), ("n1",))
+    assert (first.succeeded, again.succeeded) == (("n1",), ("n1",))
     summary = [(each.change, each.status, each.plan.rolls_back) for each in history.runs("prod")[1:] if each.plan]
     assert summary == [("rollback", "done", run.name)] * 2
     assert history.changed_later(run, history.runs("prod")) == {"n1": again.run}
@@ -127,7 +127,7 @@ def test_a_host_whose_files_belong_to_another_run_stays(live: FakeSession) -> No
     placed_by(live, "n2", run.name)
     outcome = rolled_back(live, run)
     assert outcome.left == {"n1": "its files belong to run 20260302-000000-ffff"}
-    assert (outcome.made, set(live.fakes.playbooks.hosts)) == (("n2",), {"n1"})
+    assert (outcome.succeeded, set(live.fakes.playbooks.hosts)) == (("n2",), {"n1"})
 
 
 def test_a_host_that_a_later_run_changed_belongs_to_that_run(live: FakeSession) -> None:
@@ -135,8 +135,8 @@ def test_a_host_that_a_later_run_changed_belongs_to_that_run(live: FakeSession) 
     second = killed(live, 1, "n1")
     assert second.name in prepared(live, first).keeps["n1"]
     outcome = rolled_back(live, first)
-    assert (set(outcome.left), outcome.made) == ({"n1"}, ("n2",))
-    assert rolled_back(live, second).made == ("n1",)
+    assert (set(outcome.left), outcome.succeeded) == ({"n1"}, ("n2",))
+    assert rolled_back(live, second).succeeded == ("n1",)
 
 
 def test_a_host_that_cannot_be_reset_stays_and_is_reported(live: FakeSession) -> None:

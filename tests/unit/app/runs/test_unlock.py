@@ -105,7 +105,7 @@ class Recorder:
     def __init__(self) -> None:
         self.kinds: list[str] = []
 
-    def hear(self, event: Event) -> None:
+    def on_event(self, event: Event) -> None:
         self.kinds.append(event.kind)
 
 

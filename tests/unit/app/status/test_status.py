@@ -22,7 +22,7 @@ from scaler.gateways.clock import SystemClock
 from scaler.gateways.ssh import LostError, SshResult
 from scaler.model.etcd import Alarm
 from scaler.model.inventory import Connection, Host
-from scaler.pki.certificates import SERVER, Pair, Subject, issue
+from scaler.pki.certificates import SERVER, CertificateSubject, Pair, issue
 from scaler.plan.health import problems
 from scaler.plan.plan import Plan, StepSpec
 from tests.fakes.control_plane import APISERVER, ETCD, FakeControlPlane
@@ -281,7 +281,7 @@ def test_reports_a_certificate_that_expires_soon(tmp_path: Path, days: int, expe
     pki, now = cluster.settings.pki_dir, cluster.fakes.clock.now()
     ca = Pair((pki / "ca.crt").read_bytes(), (pki / "ca.key").read_bytes())
     then = now + timedelta(days=days) - timedelta(days=365) + timedelta(minutes=1)
-    cluster.certificate = issue(ca, Subject("kube-apiserver"), [SERVER], then).certificate.decode()
+    cluster.certificate = issue(ca, CertificateSubject("kube-apiserver"), [SERVER], then).certificate.decode()
     found = problems(collect(cluster))
     assert [(problem.message, problem.warning) for problem in found] == expected
 
@@ -293,15 +293,15 @@ def test_an_unfinished_run_is_a_problem_and_an_active_one_is_not(plane: FakeCont
         new = Host(name=host, connection=Connection(address="10.0.0.99"))
         steps = (StepSpec(step="master_staged", hosts=(host,)),)
         plan = Plan(change="add-master", cluster="prod", hosts=(new,), steps=steps)
-        journal.hear(Event(kind="run-started", at=at, run=run, hosts=(host,), data=plan.to_json(), version=VERSION))
+        journal.on_event(Event(kind="run-started", at=at, run=run, hosts=(host,), data=plan.to_json(), version=VERSION))
 
     with closing(Journal("prod", "a")) as journal:
         begin(journal, "a", "m4")
     with closing(Journal("prod", "b")) as journal:
         begin(journal, "b", "m5")
-        journal.hear(Event(kind="step-intent", at=at, run="b", step="master_staged", hosts=("m5",)))
-        journal.hear(Event(kind="step-done", at=at, run="b", step="master_staged", hosts=("m5",)))
-        journal.hear(Event(kind="run-ended", at=at, run="b", data={"status": "done"}))
+        journal.on_event(Event(kind="step-intent", at=at, run="b", step="master_staged", hosts=("m5",)))
+        journal.on_event(Event(kind="step-done", at=at, run="b", step="master_staged", hosts=("m5",)))
+        journal.on_event(Event(kind="run-ended", at=at, run="b", data={"status": "done"}))
     with closing(Journal("prod", "c")) as journal:
         begin(journal, "c", "m6")
         with locked("prod", "add-node w3"):

@@ -10,7 +10,7 @@ from scaler.errors import InputError, PreflightError, UnreachableError
 from scaler.gateways import kube
 from scaler.gateways.kube import resources
 from scaler.gateways.ssh import HostKeyError, LoginError
-from scaler.plan.plan import Drain, Seen
+from scaler.plan.plan import Drain, RecordedIdentity
 from scaler.plan.pods import Fate
 from tests.fakes import context
 from tests.fakes.leaving import inhabit
@@ -60,7 +60,7 @@ def test_max_unavailable_nodes_are_drained_at_once(live: FakeSession) -> None:
 
 def test_the_plan_records_the_ids_of_each_node_and_machine(live: FakeSession) -> None:
     uid = live.fakes.kube.of("Node")["n1"]["metadata"]["uid"]
-    assert prepared(live, "n1").seen == {"n1": Seen(uid=uid, machine_id="machine-n1")}
+    assert prepared(live, "n1").seen == {"n1": RecordedIdentity(uid=uid, machine_id="machine-n1")}
 
 
 def test_an_unknown_name_counts_as_removed(live: FakeSession) -> None:
@@ -72,7 +72,7 @@ def test_the_removal_of_a_worker_without_a_node_is_finished(live: FakeSession) -
     live.fakes.kube.delete(resources.NODES, ["n1"])
     plan = prepared(live, "n1")
     assert [host.name for host in plan.hosts] == ["n1"]
-    assert plan.seen["n1"] == Seen(machine_id="machine-n1")
+    assert plan.seen["n1"] == RecordedIdentity(machine_id="machine-n1")
 
 
 @pytest.mark.parametrize(

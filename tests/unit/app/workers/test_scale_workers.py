@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from scaler.app.workers import scale as scale_workers
-from scaler.app.workers.scale import How, prepare
+from scaler.app.workers.scale import WorkerScaleOptions, prepare
 from scaler.errors import GuardError, InputError, PreflightError
 from scaler.gateways.kube import resources
 from scaler.plan.recipes.add_node import RUN_ANNOTATION, STEPS
@@ -45,7 +45,7 @@ def live(tmp_path: Path) -> FakeSession:
 
 
 def planned(live: FakeSession, pool: str | None, wanted: str, **how: Any) -> Plan:
-    return prepare(live, pool, wanted, How(**how), progress=lambda _: None)
+    return prepare(live, pool, wanted, WorkerScaleOptions(**how), progress=lambda _: None)
 
 
 def names(plan: Plan) -> list[str]:
@@ -175,7 +175,7 @@ def test_an_unknown_pool_is_refused_with_the_existing_ones(live: FakeSession) ->
 
 
 def test_a_pool_is_found_by_its_name(live: FakeSession) -> None:
-    assert scale_workers.of_pool(live.cluster, None) is None
-    web = scale_workers.of_pool(live.cluster, "web")
+    assert scale_workers.find_pool(live.cluster, None) is None
+    web = scale_workers.find_pool(live.cluster, "web")
     assert web
     assert web.max == 3

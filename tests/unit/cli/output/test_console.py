@@ -74,7 +74,7 @@ def test_the_spinner_shows_the_elapsed_time(monkeypatch: pytest.MonkeyPatch) -> 
     report, now = Report("init", Output.text), 1000.0
     report.err.get_time = lambda: now
     progress, at = ProgressPrinter(report), datetime.now(UTC)
-    progress.hear(Event(kind="step-intent", at=at, run="r", step="nodes_drained", hosts=("n1",)))
+    progress.on_event(Event(kind="step-intent", at=at, run="r", step="nodes_drained", hosts=("n1",)))
     now += 89
-    progress.hear(Event(kind="run-ended", at=at, run="r"))
+    progress.on_event(Event(kind="run-ended", at=at, run="r"))
     assert " 89 s" in terminal.getvalue()

@@ -21,9 +21,9 @@ from scaler.model.base import Detail
 from scaler.model.clouds import MANAGED, CloudCluster
 from scaler.model.pools import Autoscaling, Pool, PoolSpec
 from scaler.model.worker_model import WorkerModel
-from scaler.plan.plan import Drain, Entries, FromModel, Plan, StepSpec
+from scaler.plan.plan import Drain, FromModel, NodeEntries, Plan, StepSpec
 from scaler.plan.pods import Fate, Leaving
-from scaler.plan.pool_plan import Machine
+from scaler.plan.pool_plan import NodeMachine
 from tests.fakes.control_plane import FakeControlPlane
 from tests.unit.cli.test_add_master import invoked, opened
 from tests.unit.cli.test_usage import walk
@@ -144,7 +144,7 @@ def test_two_hundred_hosts_fit_on_one_screen_and_no_lost_pod_is_left_out(shown: 
 
 
 def test_names_routes_and_deleted_credentials_are_changes_on_existing_hosts(shown: Show) -> None:
-    entries = Entries(names_on=("m1",), routes_on=("m1", "w1"), file="/etc/routes")
+    entries = NodeEntries(names_on=("m1",), routes_on=("m1", "w1"), file="/etc/routes")
     plan, known = removal(1, entries=entries, seen={"n1": {"receipt": False, "credentials": ["/root/.kube/config"]}})
     output = shown(plan, known)
     assert "/etc/hosts" in line_with(output, "m1:")
@@ -160,7 +160,7 @@ def test_a_worker_of_an_adopted_cluster_has_the_expiry_of_its_certificates(shown
         cluster="prod",
         hosts=(host("n3", 33),),
         steps=tuple(StepSpec(step=s, hosts=("n3",)) for s in (*names.split(), "nodes_opened", "inventory_written")),
-        entries=Entries(names_on=("m1",), routes_on=("m1", "w1"), file="/etc/systemd/system/node-routes.service"),
+        entries=NodeEntries(names_on=("m1",), routes_on=("m1", "w1"), file="/etc/systemd/system/node-routes.service"),
     ).model_copy(update={"from_model": FromModel.model_construct(model=model, expires=date(2027, 12, 25))})
     output = shown(plan, cluster())
     assert "2027-12-25" in line_with(output, "note:")
@@ -206,7 +206,7 @@ def test_plans_for_pools_have_their_sizes(shown: Show, tmp_path: Path) -> None:
     assert "3 → 0" in shown(recipes.delete("prod", pool, seen={}, pods=(), drain=Drain()), known)
     assert "2 to 9" in shown(recipes.autoscale("prod", pool, Autoscaling(on=True, min=2, max=9)), known)
     assert "masters 1 → 3" in shown(recipes.add_masters("prod", ["a"], ["b", "c"]), known)
-    going = recipes.Removal({"n1": Machine(pool="web", instance="i-1")}, {"web": pool}, {}, ())
+    going = recipes.MachineRemoval({"n1": NodeMachine(pool="web", instance="i-1")}, {"web": pool}, {}, ())
     shrunk = shown(recipes.shrink("prod", going, Drain(), max_unavailable=1), known)
     assert "nodes of pool web 3 → 2" in shrunk
     assert "node n1 (i-1)" in shrunk

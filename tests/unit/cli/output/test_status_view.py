@@ -9,14 +9,14 @@ from rich.console import Console
 from scaler.cli.output.console import text
 from scaler.cli.output.status_view import view
 from scaler.model.status import (
-    BackendSeen,
-    BalancerSeen,
-    CertificateSeen,
-    EtcdSeen,
-    MasterSeen,
-    MemberSeen,
-    NodeSeen,
-    RunSeen,
+    BackendSnapshot,
+    BalancerSnapshot,
+    CertificateSnapshot,
+    EtcdSnapshot,
+    MasterSnapshot,
+    MemberSnapshot,
+    NodeSnapshot,
+    RunSnapshot,
     Status,
     Unknown,
 )
@@ -26,20 +26,20 @@ NOW = datetime(2026, 3, 1, tzinfo=UTC)
 SCREEN = 50
 
 
-def node(name: str, **more: Any) -> NodeSeen:
+def node(name: str, **more: Any) -> NodeSnapshot:
     fields = {"name": name, "ready": True, "version": "1.20.2", "runtime": "containerd://1.6.20", **more}
-    return NodeSeen.model_validate({"created": NOW - timedelta(days=3), "pod_cidr": "10.244.1.0/24", **fields})
+    return NodeSnapshot.model_validate({"created": NOW - timedelta(days=3), "pod_cidr": "10.244.1.0/24", **fields})
 
 
 def status(**more: Any) -> Status:
     masters = tuple(
-        MasterSeen(
+        MasterSnapshot(
             name=f"m{n}", address=f"10.0.0.{n}", ready=True, version="1.20.2", etcd_servers=("https://10.0.0.1:2379",)
         )
         for n in (1, 2, 3)
     )
     members = tuple(
-        MemberSeen(
+        MemberSnapshot(
             name=f"m{n}", healthy=True, leader=n == 2, version="3.4.23", db_bytes=5 << 20, quota_bytes=2 << 30, term=4
         )
         for n in (1, 2, 3)
@@ -54,9 +54,9 @@ def status(**more: Any) -> Status:
         hosts={"m1": ""},
         nodes=tuple(node(name) for name in names),
         masters=masters,
-        etcd=EtcdSeen(members=members, leader="m2"),
-        balancers=(BalancerSeen(name="lb1", backends=(BackendSeen(name="m1", up=True),)),),
-        certificates=(CertificateSeen(host="m1", what="10.0.0.1:6443", ends=NOW + timedelta(days=300)),),
+        etcd=EtcdSnapshot(members=members, leader="m2"),
+        balancers=(BalancerSnapshot(name="lb1", backends=(BackendSnapshot(name="m1", up=True),)),),
+        certificates=(CertificateSnapshot(host="m1", what="10.0.0.1:6443", ends=NOW + timedelta(days=300)),),
     )
     return base.model_copy(update=more)
 
@@ -97,7 +97,7 @@ def test_of_a_thousand_nodes_the_unhealthy_ones_are_shown() -> None:
 
 
 def test_what_is_unknown_is_shown_and_never_healthy() -> None:
-    away = BalancerSeen(name="lb1", why="lb1: SSH does not answer: no answer")
+    away = BalancerSnapshot(name="lb1", why="lb1: SSH does not answer: no answer")
     unknown = (Unknown(what="host lb1", why=away.why, next="check address, port and sshd"),)
     output = shown(status(nodes=None, balancers=(away,), certificates=(), unknown=unknown))
     assert "healthy" not in map(str.strip, output.splitlines())
@@ -108,7 +108,9 @@ def test_what_is_unknown_is_shown_and_never_healthy() -> None:
 def test_a_problem_comes_with_what_to_do_next() -> None:
     output = shown(
         status(
-            runs=(RunSeen(run="20260301-1", change="add-master", hosts=("m4",), next="scaler runs resume 20260301-1"),)
+            runs=(
+                RunSnapshot(run="20260301-1", change="add-master", hosts=("m4",), next="scaler runs resume 20260301-1"),
+            )
         )
     )
     assert "✗ run 20260301-1 (add-master m4) is unfinished" in output
@@ -121,8 +123,8 @@ def test_markup_in_what_hosts_say_is_text() -> None:
 
 
 def test_a_backend_that_does_not_answer_the_probe_is_not_called_down() -> None:
-    backends = (BackendSeen(name="m1", up=True), BackendSeen(name="m2", up=False, no_answer=True))
-    output = shown(status(balancers=(BalancerSeen(name="lb1", backends=backends),)))
+    backends = (BackendSnapshot(name="m1", up=True), BackendSnapshot(name="m2", up=False, no_answer=True))
+    output = shown(status(balancers=(BalancerSnapshot(name="lb1", backends=backends),)))
     assert "m2 no answer" in output
     assert "m2 gives no answer" in output
     assert "down" not in output

@@ -12,7 +12,7 @@ from scaler.gateways import kube
 from scaler.gateways.kube import resources
 from scaler.model.pools import PoolSpec
 from scaler.plan.plan import StepSpec
-from scaler.plan.pool_plan import PoolPlan, Unit, Wants
+from scaler.plan.pool_plan import PoolPlan, PoolUnit, Wants
 from tests.fakes.clock import FakeClock
 from tests.fakes.cloud import WEB, FakeCloud, context
 from tests.fakes.kube import FakeKube
@@ -31,7 +31,7 @@ class Rig:
         self.cloud = cloud(self.kube, 2)
         self.noted: list[dict[str, Any]] = []
 
-    def hear(self, event: Event) -> None:
+    def on_event(self, event: Event) -> None:
         if "there" in event.data:
             self.noted.append(event.data["there"])
 
@@ -109,12 +109,12 @@ def test_a_rolled_back_node_is_not_added() -> None:
 
 
 def test_deleting_a_pool_reports_only_its_nodes() -> None:
-    units = (Unit(name="web-1", what="node"), Unit(name="web", what="pool", id="np-1"))
+    units = (PoolUnit(name="web-1", what="node"), PoolUnit(name="web", what="pool", id="np-1"))
     steps = (StepSpec(step="pool_nodes_ready", hosts=("web",)),)
     plan = PoolPlan(change="pool-delete", cluster="prod", hosts=units, steps=steps, leaves="workers", wants=Wants())
     rig = Rig()
     outcome = Engine(rig.context(rig.plan(2, None)), []).run()
-    outcome.made = ("web-1", "web")
+    outcome.succeeded = ("web-1", "web")
     assert pool_outcome.data(plan, outcome)["removed"] == ["web-1"]
 
 

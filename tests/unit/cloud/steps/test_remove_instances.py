@@ -13,8 +13,8 @@ from scaler.engine.run import Engine
 from scaler.errors import AmbiguousError, ConflictError, ScalerError
 from scaler.model.clouds import MANAGED, CloudCluster
 from scaler.model.pools import Instance, Operation, Pool, PoolError, Progress
-from scaler.plan.plan import Drain, Seen
-from scaler.plan.pool_plan import Machine
+from scaler.plan.plan import Drain, RecordedIdentity
+from scaler.plan.pool_plan import NodeMachine
 from tests.fakes.clock import BEGIN, FakeClock
 from tests.fakes.cloud import WEB, FakeCloud, context
 from tests.fakes.kube import FakeKube
@@ -67,8 +67,8 @@ class Rig:
         self.cloud = TrickyCloud(self.kube)
 
     def removal(self, *names: str, autoscaler: Autoscaler = "") -> PoolPlan:
-        machines = {name: Machine(pool=WEB.id, instance=name.replace("web", "i")) for name in names}
-        going = recipes.Removal(machines, {WEB.id: self.cloud.web}, self.seen(*names), ())
+        machines = {name: NodeMachine(pool=WEB.id, instance=name.replace("web", "i")) for name in names}
+        going = recipes.MachineRemoval(machines, {WEB.id: self.cloud.web}, self.seen(*names), ())
         drain = Drain(ignore_daemonsets=True, timeout=30)
         return recipes.shrink("prod", going, drain, max_unavailable=9, autoscaler=autoscaler)
 
@@ -76,8 +76,8 @@ class Rig:
         seen = self.seen("web-1", "web-2", "web-3")
         return recipes.delete("prod", self.cloud.web, seen=seen, pods=(), drain=Drain(timeout=30))
 
-    def seen(self, *names: str) -> dict[str, Seen]:
-        return {name: Seen(uid=self.kube.of("Node")[name]["metadata"]["uid"]) for name in names}
+    def seen(self, *names: str) -> dict[str, RecordedIdentity]:
+        return {name: RecordedIdentity(uid=self.kube.of("Node")[name]["metadata"]["uid"]) for name in names}
 
     def run(self, plan: PoolPlan) -> Outcome:
         cluster = CloudCluster(directory=Path(), settings=SETTINGS)
@@ -150,7 +150,7 @@ def test_lowers_the_size_only_if_that_terminates_no_machine(
         return operation()
 
     rig.cloud.answers = ended
-    assert rig.run(rig.removal("web-1")).made == ("web-1",)
+    assert rig.run(rig.removal("web-1")).succeeded == ("web-1",)
     assert rig.cloud.sizes == requested
 
 
@@ -164,7 +164,7 @@ def test_does_not_lower_the_size_after_replacements_have_started(rig: Rig, autos
     outcome = rig.run(rig.removal("web-1", autoscaler=autoscaler))
     assert rig.cloud.sizes == []
     if autoscaler:
-        assert outcome.made == ("web-1",)
+        assert outcome.succeeded == ("web-1",)
     else:
         assert isinstance(outcome.causes["web-1"], ConflictError)
         assert "scaler scale --pool web --to 2" in outcome.failed["web-1"]
@@ -173,7 +173,7 @@ def test_does_not_lower_the_size_after_replacements_have_started(rig: Rig, autos
 def test_uncordons_the_nodes_if_the_cloud_refuses_to_delete_their_pool(rig: Rig) -> None:
     rig.cloud.deletion = ConflictError("it is being changed")
     outcome = rig.run(rig.deletion())
-    assert (outcome.made, outcome.left, rig.cordoned()) == ((), {}, set())
+    assert (outcome.succeeded, outcome.left, rig.cordoned()) == ((), {}, set())
     assert {type(cause) for cause in outcome.causes.values()} == {ConflictError}
 
 
@@ -191,7 +191,7 @@ def test_a_failed_drain_uncordons_all_nodes_and_keeps_the_pool(rig: Rig) -> None
     rig.kube.pod_ends = lambda _: False
     rig.cloud.deletion = ConflictError("nobody asks")
     outcome = rig.run(rig.deletion())
-    assert (outcome.made, set(outcome.failed), outcome.left) == ((), {"web-2"}, {})
+    assert (outcome.succeeded, set(outcome.failed), outcome.left) == ((), {"web-2"}, {})
     assert rig.cordoned() == set()
     error = pool_outcome.error(outcome)
     assert error

@@ -15,7 +15,7 @@ from scaler.errors import PartialError
 from scaler.model.clouds import MANAGED, CloudCluster
 from scaler.model.pools import PoolSpec
 from scaler.plan.plan import Drain
-from scaler.plan.pool_plan import Verify
+from scaler.plan.pool_plan import NodesToVerify
 from scaler.verify.objects import verification_namespace
 from tests.fakes.clock import FakeClock
 from tests.fakes.cloud import WEB, FakeCloud, context
@@ -51,7 +51,7 @@ class Rig:
         return tuple(self.kube.of("Node")[name]["metadata"]["uid"] for name in self.cloud.machines)
 
     def plan(self, size: int, *, rollback: bool = False) -> PoolPlan:
-        verify = Verify(which="new", before=self.uids())
+        verify = NodesToVerify(which="new", before=self.uids())
         plan = recipes.grow("prod", self.cloud.web, size, rollback=rollback, verify=verify)
         return plan.model_copy(update={"drain": Drain(ignore_daemonsets=True, timeout=30)})
 
@@ -82,7 +82,7 @@ def error(outcome: Outcome) -> PartialError:
 
 def test_tests_new_nodes_against_old_ones_and_cleans_up() -> None:
     rig = Rig()
-    assert rig.run(rig.plan(4)).made == ("web",)
+    assert rig.run(rig.plan(4)).succeeded == ("web",)
     pods = [created for created in rig.kube.ever if created["kind"] == "Pod"]
     # Those of the pool that were there before are old ones too.
     assert {pod["spec"]["nodeName"] for pod in pods} == {"old-1", "web-1", "web-2", "web-3", "web-4"}
@@ -161,7 +161,7 @@ def test_a_node_that_cannot_be_drained_stays_cordoned_and_is_reported() -> None:
 def test_without_new_nodes_all_are_tested_and_none_is_terminated() -> None:
     rig = Rig()
     rig.fails("web-2")
-    plan = recipes.grow("prod", rig.cloud.web, 2, rollback=True, settled=True, verify=Verify(which="all"))
+    plan = recipes.grow("prod", rig.cloud.web, 2, rollback=True, settled=True, verify=NodesToVerify(which="all"))
     outcome = rig.run(plan)
     assert "1 of 2 nodes failed" in error(outcome).message
     assert "the nodes stay" in error(outcome).hint
@@ -190,13 +190,13 @@ def test_all_nodes_of_a_new_pool_are_new() -> None:
     rig = Rig(2)
     plan = recipes.create("prod", WEB, PoolSpec(name="web", size=2), there=rig.cloud.web, verify=True)
     assert [spec.step for spec in plan.steps] == ["pool_nodes_ready", "pool_nodes_verified"]
-    assert rig.run(plan).made == ("web",)
+    assert rig.run(plan).succeeded == ("web",)
     assert rig.tested_nodes() == {"web-1", "web-2"}
 
 
 @pytest.mark.parametrize(("which", "phrase"), [("new", "each new node"), ("all", "each node of the pool")])
 def test_the_description_names_the_image_the_nodes_and_every_check(which: str, phrase: str) -> None:
-    plan = recipes.grow("prod", WEB, 3, verify=Verify.model_validate({"which": which}))
+    plan = recipes.grow("prod", WEB, 3, verify=NodesToVerify.model_validate({"which": which}))
     description = " ".join(STEP.describe(plan, SETTINGS))
     for word in (IMAGE, phrase, "exec-answers", "service-answers", "reaches-old-node", "reached-from-old-node"):
         assert word in description

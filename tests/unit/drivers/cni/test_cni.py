@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.discovery import found
+from scaler.discovery import find_modules
 from scaler.drivers import cni
 from scaler.drivers.cni import cilium, flannel, routed
 from scaler.drivers.cni import daemonset as cni_daemonset
@@ -36,7 +36,7 @@ def config(name: str, namespace: str, data: dict[str, str]) -> JsonObject:
 
 
 def test_every_driver_implements_the_interface() -> None:
-    for name, driver in found("scaler.drivers.cni", "DRIVER").items():
+    for name, driver in find_modules("scaler.drivers.cni", "DRIVER").items():
         wanted = {each for each in dir(cni.Cni) if not each.startswith("_")}
         assert {each for each in wanted if not hasattr(driver, each)} == set(), name
 
@@ -286,4 +286,4 @@ def test_the_last_reflectors_stay() -> None:
 def test_an_unknown_driver_is_refused_with_the_known_ones() -> None:
     assert cluster().settings.cni == "routed"
     with pytest.raises(Exception, match="no driver 'weave'"):
-        cni.of("weave")
+        cni.driver_for("weave")

@@ -106,8 +106,8 @@ class Setup:
         groups = {"loadbalancers": (LB1, LB2), "workers": (W1,), "masters": (M1, M2)}
         self.cluster: Cluster = context.cluster(directory, loadbalancer=kind, **{**groups, **more})
         self.ssh, self.plays = Hosts(), Plays()
-        self.clients = lb.Clients(self.cluster, self.ssh, self.plays, context.CA)
-        self.driver = lb.of(kind)
+        self.clients = lb.BalancerClients(self.cluster, self.ssh, self.plays, context.CA)
+        self.driver = lb.driver_for(kind)
         self.balancers = self.driver.balancers(self.cluster)
 
 
@@ -312,7 +312,7 @@ def test_a_master_that_is_a_worker_too_has_no_balancer_of_its_own(tmp_path: Path
 
 def test_an_unknown_kind_is_refused_with_the_known_ones() -> None:
     with pytest.raises(InputError) as caught:
-        lb.of("f5")
+        lb.driver_for("f5")
     assert caught.value.hint == "one of existing, existing-local, external, haproxy, local, nginx"
 
 

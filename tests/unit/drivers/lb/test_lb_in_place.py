@@ -33,8 +33,8 @@ class Node:
         self.reload = f"echo >> {self.reloads}"
         self.edit_after_reading = b""
         cluster = context.cluster(directory, loadbalancer="existing-local", masters=(M1, M2), workers=(W1,))
-        self.clients = lb.Clients(cluster, cast("Any", self), cast("Any", None), context.CA)
-        self.driver, self.balancer = lb.of("existing-local"), lb.Balancer("w1", W1)
+        self.clients = lb.BalancerClients(cluster, cast("Any", self), cast("Any", None), context.CA)
+        self.driver, self.balancer = lb.driver_for("existing-local"), lb.Balancer("w1", W1)
 
     def run(self, host: Host, argv: Sequence[str], *, stdin: str = "", timeout: float = 60) -> SshResult:
         del host

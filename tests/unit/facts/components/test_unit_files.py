@@ -3,7 +3,7 @@ from __future__ import annotations
 import pytest
 
 from scaler.facts.components import unit_files
-from scaler.facts.components.model import Place, Text
+from scaler.facts.components.model import Location, Text
 
 UNIT = Text(
     path="/etc/systemd/system/kubelet.service",
@@ -22,7 +22,7 @@ ExecStart=/usr/bin/kubelet \\
 Restart=always
 """,
 )
-UNIT_PLACE = Place(file="/u", line=1)
+UNIT_PLACE = Location(file="/u", line=1)
 DEFAULTS = {"/etc/default/kubelet": "# ARGS=--no\nIP=10.0.0.1\nARGS='--port=0 --cgroup-driver=systemd'\n"}
 
 
@@ -31,7 +31,7 @@ def drop_in(text: str, name: str = "10-x") -> Text:
 
 
 def flags_of(*files: Text, environment: dict[str, str] = DEFAULTS) -> dict[str, tuple[str, str]]:
-    started = unit_files.started(files, environment)
+    started = unit_files.resolve_command(files, environment)
     flags = unit_files.flags(unit_files.program(started.words)[1])
     return {flag.name: (flag.value, str(flag.place).removeprefix("/etc/systemd/system/")) for flag in flags}
 
@@ -81,7 +81,7 @@ def test_other_sections_start_nothing() -> None:
     ],
 )
 def test_prefixes_shells_and_quotes_are_removed(command: str) -> None:
-    started = unit_files.started([Text(path="/u", text=f"[Service]\nExecStart={command}\n")], {})
+    started = unit_files.resolve_command([Text(path="/u", text=f"[Service]\nExecStart={command}\n")], {})
     path, rest = unit_files.program(started.words)
     assert path == "/usr/bin/kubelet"
     assert [(flag.name, flag.value) for flag in unit_files.flags(rest)] == [("port", "0")]

@@ -10,7 +10,7 @@ import pytest
 from scaler.errors import ScalerError
 from scaler.facts import running
 from scaler.gateways.ssh import SshResult
-from scaler.pki.certificates import CLIENT, Subject, issue, new_ca
+from scaler.pki.certificates import CLIENT, CertificateSubject, issue, new_ca
 from tests.fakes.context import host
 from tests.fakes.ssh import ThisMachine
 from tests.pythons import HOST_PYTHON
@@ -29,7 +29,7 @@ M1 = host("m1", 1)
 def scheduler(tmp_path: Path) -> Iterator[Path]:
     """A process called kube-scheduler whose configuration names a kubeconfig, whose certificate is inline."""
     ca = new_ca("kubernetes", NOW)
-    pair = issue(ca, Subject("system:kube-scheduler"), [CLIENT], NOW)
+    pair = issue(ca, CertificateSubject("system:kube-scheduler"), [CLIENT], NOW)
     (tmp_path / "ca.crt").write_bytes(ca.certificate)
     (tmp_path / "own.pem").write_bytes(pair.certificate + pair.key)
     data = base64.b64encode(pair.certificate).decode()

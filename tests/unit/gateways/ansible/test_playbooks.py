@@ -83,10 +83,10 @@ def end(*well: str, failed: tuple[str, ...] = ()) -> dict[str, Any]:
 
 def test_each_host_has_its_own_result() -> None:
     results = _Results(None)
-    results.hear(event("runner_on_ok", "n1", "place the files", changed=True, payload_bytes=10))
-    results.hear(event("runner_on_ok", "n2", "place the files", changed=False))
-    results.hear(event("runner_on_failed", "n3", "place the files", msg="no room", stderr="df says so"))
-    results.hear(end("n1", "n2", failed=("n3",)))
+    results.on_event(event("runner_on_ok", "n1", "place the files", changed=True, payload_bytes=10))
+    results.on_event(event("runner_on_ok", "n2", "place the files", changed=False))
+    results.on_event(event("runner_on_failed", "n3", "place the files", msg="no room", stderr="df says so"))
+    results.on_event(end("n1", "n2", failed=("n3",)))
     assert results.of("n1").changed
     assert results.of("n1").results["place the files"]["payload_bytes"] == 10
     assert (results.of("n2").changed, results.of("n2").failure) == (False, "")
@@ -95,8 +95,8 @@ def test_each_host_has_its_own_result() -> None:
 
 def test_a_lost_host_is_reported_as_lost() -> None:
     results = _Results(None)
-    results.hear(event("runner_on_ok", "n1", "first", changed=True))
-    results.hear(event("runner_on_unreachable", "n1", "second", msg="Failed to connect"))
+    results.on_event(event("runner_on_ok", "n1", "first", changed=True))
+    results.on_event(event("runner_on_unreachable", "n1", "second", msg="Failed to connect"))
     assert results.of("n1").failure == f"{UNREACHABLE}: second: Failed to connect"
     assert results.of("n1").changed
 
@@ -104,39 +104,39 @@ def test_a_lost_host_is_reported_as_lost() -> None:
 def test_a_host_without_any_result_has_failed() -> None:
     results = _Results(None)
     assert not results.heard
-    results.hear(event("runner_on_ok", "n1", "first"))
-    results.hear(end("n1"))
+    results.on_event(event("runner_on_ok", "n1", "first"))
+    results.on_event(end("n1"))
     assert (results.of("n1").failure, results.of("n2").failure) == ("", NO_RESULT)
     assert results.heard
 
 
 def test_a_failure_whose_event_was_lost_is_no_success() -> None:
     results = _Results(None)
-    results.hear(event("runner_on_ok", "n1", "first", changed=True))
-    results.hear(end("n2", failed=("n1",)))
+    results.on_event(event("runner_on_ok", "n1", "first", changed=True))
+    results.on_event(end("n2", failed=("n1",)))
     assert results.of("n1").failure == NO_RESULT
     assert results.of("n1").changed
 
 
 def test_without_the_last_event_only_failures_count() -> None:
     results = _Results(None)
-    results.hear(event("runner_on_ok", "n1", "first"))
-    results.hear(event("runner_on_failed", "n2", "first", msg="no room"))
+    results.on_event(event("runner_on_ok", "n1", "first"))
+    results.on_event(event("runner_on_failed", "n2", "first", msg="no room"))
     assert results.of("n1").failure == NO_RESULT
     assert results.of("n2").failure == "first: no room"
 
 
 def test_a_failure_that_the_playbook_ignores_is_none() -> None:
     results = _Results(None)
-    results.hear(event("runner_on_ok", "n1", "first"))
-    results.hear(event("runner_on_failed", "n1", "second", msg="never mind", ignore_errors=True))
-    results.hear(end("n1"))
+    results.on_event(event("runner_on_ok", "n1", "first"))
+    results.on_event(event("runner_on_failed", "n1", "second", msg="never mind", ignore_errors=True))
+    results.on_event(end("n1"))
     assert results.of("n1").failure == ""
 
 
 def test_a_failure_without_a_message_is_reported_with_its_result() -> None:
     results = _Results(None)
-    results.hear(event("runner_on_failed", "n1", "first", rc=137))
+    results.on_event(event("runner_on_failed", "n1", "first", rc=137))
     assert results.of("n1").failure == 'first: {"rc": 137}'
 
 
@@ -151,13 +151,13 @@ def test_a_failure_without_a_message_is_reported_with_its_result() -> None:
 )
 def test_events_that_are_no_result_count_for_nothing(odd: dict[str, Any]) -> None:
     results = _Results(None)
-    assert results.hear(odd) is False
+    assert results.on_event(odd) is False
     assert not results.heard
 
 
 def test_progress_names_host_and_task() -> None:
     messages: list[str] = []
-    _Results(messages.append).hear(event("runner_on_ok", "n1", "place the files"))
+    _Results(messages.append).on_event(event("runner_on_ok", "n1", "place the files"))
     assert messages == ["n1: place the files"]
 
 

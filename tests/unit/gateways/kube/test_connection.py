@@ -111,7 +111,7 @@ def connect(server: Server, tmp_path: Path) -> Callable[..., Kube]:
         }
         (tmp_path / "ca.pem").write_bytes("# \u00e4\n".encode() + authority().cert_pem.bytes())
         (tmp_path / "config").write_text(json.dumps(config))
-        return Kube(connection.Connection(tmp_path / "config", **how), FakeClock())
+        return Kube(connection.ApiConnection(tmp_path / "config", **how), FakeClock())
 
     return write
 
@@ -137,7 +137,7 @@ def test_presents_a_client_certificate_of_the_kubeconfig_or_a_plugin(
 ) -> None:
     issued = authority().issue_cert("admin")
     certificate, key = issued.cert_chain_pems[0].bytes(), issued.private_key_pem.bytes()
-    connect(kubeconfig.embedded(certificate, key)).version()
+    connect(kubeconfig.embedded_user(certificate, key)).version()
     connect(plugin(tmp_path, clientCertificateData=certificate.decode(), clientKeyData=key.decode())).version()
     assert server.requests == [("/version", None, True)] * 2
 
@@ -168,7 +168,7 @@ def test_follows_a_changed_kubeconfig_and_reaches_single_servers(connect: Any, s
 
 
 def test_an_unusable_kubeconfig_is_wrong_input(connect: Any, tmp_path: Path) -> None:
-    for kube in (Kube.connect(tmp_path / "absent"), connect(kubeconfig.embedded(b"no certificate", b"no key"))):
+    for kube in (Kube.connect(tmp_path / "absent"), connect(kubeconfig.embedded_user(b"no certificate", b"no key"))):
         with pytest.raises(InputError, match=str(tmp_path)):
             kube.version()
 

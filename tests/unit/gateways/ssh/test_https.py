@@ -16,7 +16,7 @@ from scaler.errors import ScalerError
 from scaler.gateways.local.process import run
 from scaler.gateways.ssh import SshResult, https
 from scaler.model.inventory import Connection, Host
-from scaler.pki.certificates import CLIENT, SERVER, Pair, Subject, issue, new_ca
+from scaler.pki.certificates import CLIENT, SERVER, CertificateSubject, Pair, issue, new_ca
 from tests.pythons import HOST_PYTHON
 
 if TYPE_CHECKING:
@@ -58,7 +58,7 @@ def put(directory: Path, name: str, pair: Pair) -> None:
 
 def peer(authority: Pair = CA, **more: tuple[str, ...]) -> Pair:
     names = {"dns": ("m1",), "addresses": ("127.0.0.1",), **more}
-    return issue(authority, Subject("m1", **names), [SERVER, CLIENT], NOW)  # type: ignore[arg-type]
+    return issue(authority, CertificateSubject("m1", **names), [SERVER, CLIENT], NOW)  # type: ignore[arg-type]
 
 
 @pytest.fixture
@@ -105,7 +105,7 @@ def free(count: int) -> list[int]:
     return ports
 
 
-def send(*requests: https.Request, seconds: float = 5.0) -> list[https.Answer]:
+def send(*requests: https.Request, seconds: float = 5.0) -> list[https.HttpResponse]:
     return https.send(Here(), HERE, requests, seconds=seconds)
 
 
@@ -114,7 +114,7 @@ def to(port: int, path: str = "/readyz", **more: str) -> https.Request:
 
 
 def test_a_server_of_the_cluster_answers_by_its_address_and_by_its_name(port: int) -> None:
-    assert send(to(port), to(port, name="m1")) == [https.Answer(status=200), https.Answer(status=200)]
+    assert send(to(port), to(port, name="m1")) == [https.HttpResponse(status=200), https.HttpResponse(status=200)]
 
 
 def test_a_name_that_the_certificate_does_not_carry_is_the_reason(port: int) -> None:
@@ -129,11 +129,11 @@ def test_a_server_of_another_ca_is_not_trusted(port: int) -> None:
 
 
 def test_without_a_ca_the_certificate_is_not_verified(port: int) -> None:
-    assert send(https.Request(address="127.0.0.1", port=port)) == [https.Answer(status=200)]
+    assert send(https.Request(address="127.0.0.1", port=port)) == [https.HttpResponse(status=200)]
 
 
 def test_an_error_response_is_reported_with_its_status(port: int) -> None:
-    assert send(to(port, "/healthz")) == [https.Answer(status=404, error="HTTP 404")]
+    assert send(to(port, "/healthz")) == [https.HttpResponse(status=404, error="HTTP 404")]
 
 
 def test_a_refused_connection_differs_from_a_timeout(port: int) -> None:
@@ -153,7 +153,7 @@ def test_a_server_that_wants_a_certificate_takes_the_clusters_and_no_other(pki: 
             for own in (mine, foreign, dict[str, str]())
         ]
         responses = send(*requests)
-    assert responses[0] == https.Answer(status=200)
+    assert responses[0] == https.HttpResponse(status=200)
     assert responses[1].error
     assert responses[2].error
 

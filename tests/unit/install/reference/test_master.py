@@ -7,11 +7,11 @@ import trustme
 from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric import rsa
 
-from scaler.install.reference.found import Found, FoundFile
+from scaler.install.reference.found import ComponentFiles, FoundFile
 from scaler.install.reference.master import Part
 from scaler.install.reference.master_bundle import master_files, member_files
 from scaler.model import setting_lines
-from scaler.model.etcd import EtcdState, Member, Status
+from scaler.model.etcd import EtcdState, Member, MemberStatus
 from scaler.pki import alike
 from scaler.pki.certificates import Pair, alternative_names
 from scaler.steps.etcd.health import refuse_add
@@ -20,7 +20,7 @@ from tests.unit.examples import N1, N2
 
 def part(command: str, text: str) -> Part:
     commands = {command.split(maxsplit=1)[0]: tuple(command.split())}
-    return Part(N1, Found(units=(), commands=commands, files={"/f": FoundFile(text=text)}, kubeconfigs={}))
+    return Part(N1, ComponentFiles(units=(), commands=commands, files={"/f": FoundFile(text=text)}, kubeconfigs={}))
 
 
 @pytest.mark.parametrize(
@@ -34,7 +34,7 @@ def part(command: str, text: str) -> Part:
 )
 def test_etcd_servers_are_changed_where_they_stand(text: str) -> None:
     old = {"/f": text.replace("LIST", "https://a:2379,https://b:2379"), "/other": "--v=2"}
-    assert setting_lines.changed(old, "etcd-servers", "https://c:2379") == {
+    assert setting_lines.with_changes(old, "etcd-servers", "https://c:2379") == {
         "/f": text.replace("LIST", "https://c:2379")
     }
 
@@ -56,13 +56,15 @@ def test_a_member_never_founds_a_cluster_and_keeps_the_tuning(command: str, text
 
 @pytest.mark.parametrize(("quota", "refused"), [(0, True), (8 << 30, False)])
 def test_the_size_of_the_database_is_compared_with_the_members_quota(quota: int, *, refused: bool) -> None:
-    status = Status.model_validate({"header": {"member_id": 1}, "version": "3.5.9", "dbSize": 3 << 30, "leader": 1})
+    status = MemberStatus.model_validate(
+        {"header": {"member_id": 1}, "version": "3.5.9", "dbSize": 3 << 30, "leader": 1}
+    )
     state = EtcdState(members=(Member(id=1, name="a"),), status={1: status}, healthy=frozenset({1}), quota=quota)
     assert bool(refuse_add(state, ())) is refused
 
 
 def test_the_quota_that_a_member_reports_counts_before_the_inventorys() -> None:
-    status = Status.model_validate({"dbSize": 1800 << 20, "dbSizeQuota": 8 << 30, "leader": 1})
+    status = MemberStatus.model_validate({"dbSize": 1800 << 20, "dbSizeQuota": 8 << 30, "leader": 1})
     state = EtcdState(members=(Member(id=1, name="a"),), status={1: status}, healthy=frozenset({1}))
     assert refuse_add(state, ()) is None
     small = {1: status.model_copy(update={"quota": 2 << 30})}

@@ -7,13 +7,13 @@ from pathlib import Path
 import pytest
 
 from scaler.errors import StepError
-from scaler.gateways.ssh.https import Answer
+from scaler.gateways.ssh.https import HttpResponse
 from scaler.install.masters import TemplateMasters
-from scaler.install.reference.found import Found, FoundFile
+from scaler.install.reference.found import ComponentFiles, FoundFile
 from scaler.install.reference.master import Part
 from scaler.install.reference.master_bundle import Reference
 from scaler.install.reference.master_installer import ReferenceMasters
-from scaler.steps.control_plane.place_files import place
+from scaler.steps.control_plane.place_files import install_host
 from tests.fakes.context import CA, Fakes, host
 
 M1, M2 = host("m1", 1), host("m2", 2)
@@ -23,7 +23,7 @@ def part(*commands: str) -> Part:
     by_name = {command.split()[0]: tuple(command.split()) for command in commands}
     files = {f"/etc/{name}.conf": FoundFile(text=" ".join(argv)) for name, argv in by_name.items()}
     units = tuple(f"{name}.service" for name in by_name)
-    return Part(M1, Found(units=units, commands=by_name, files=files, kubeconfigs={}))
+    return Part(M1, ComponentFiles(units=units, commands=by_name, files=files, kubeconfigs={}))
 
 
 @pytest.fixture
@@ -43,7 +43,7 @@ def fakes(tmp_path: Path) -> Fakes:
 
 def test_installs_the_references_files_with_the_new_address_and_members(fakes: Fakes) -> None:
     fakes.context.initial_cluster["m2"] = "etcd-m1=a,etcd-m2=b"
-    place(fakes.context, M2, ["etcd.service"], etcd_servers=["https://10.0.0.9:2379"])
+    install_host(fakes.context, M2, ["etcd.service"], etcd_servers=["https://10.0.0.9:2379"])
     variables = fakes.playbooks.hosts["m2"].variables
     texts = {file["dest"]: Path(file["src"]).read_text() for file in variables["scaler_model"]["files"]}
     assert variables["scaler_receipt"] == "master"
@@ -66,9 +66,9 @@ def test_a_member_is_named_like_the_references_or_else_like_its_host(fakes: Fake
 def test_installs_nothing_if_the_reference_was_not_read(tmp_path: Path) -> None:
     fakes = Fakes(tmp_path, [M2], masters_from_reference=True)
     with pytest.raises(StepError):
-        place(fakes.context, M2, [])
+        install_host(fakes.context, M2, [])
 
 
 def test_only_an_adopted_api_server_may_refuse_anonymous_probes() -> None:
-    refusal = Answer(status=401, error="HTTP 401")
+    refusal = HttpResponse(status=401, error="HTTP 401")
     assert (ReferenceMasters().readyz_error(refusal), TemplateMasters().readyz_error(refusal)) == ("", "HTTP 401")

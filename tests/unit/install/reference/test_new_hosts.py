@@ -54,13 +54,13 @@ def test_a_secret_is_copied_once_and_only_its_owner_may_read_it(tmp_path: Path) 
     found = {"units": [], "commands": {}, "kubeconfigs": {}, "files": files}
     ssh.programs.append(lambda *_: SshResult(0, json.dumps(found), ""))
     with pytest.raises(PreflightError, match=f"n1: {OTHER} is missing"):
-        list(stored.provide(ssh, cluster))
+        list(stored.copy_secrets(ssh, cluster))
     files[OTHER] = {"text": "password = s3cr3t"}
-    (message,) = stored.provide(ssh, cluster)
+    (message,) = stored.copy_secrets(ssh, cluster)
     assert "s3cr3t" not in message
     assert stored.place_of(tmp_path, OTHER).stat().st_mode & 0o077 == 0
     files[OTHER] = {"text": "password = other"}
-    assert list(stored.provide(ssh, cluster)) == []
+    assert list(stored.copy_secrets(ssh, cluster)) == []
     model = ModelWorkers(tmp_path).usable_model()
     assert model.texts[OTHER] == "password = s3cr3t"
 

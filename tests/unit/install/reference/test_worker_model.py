@@ -118,7 +118,7 @@ def test_a_mistake_in_the_model_is_named(tmp_path: Path, file: str, old: str, ne
     ],
 )
 def test_a_file_with_a_secret_does_not_leave_its_host(tmp_path: Path, text: str, *, secret: bool) -> None:
-    found = files_script.Found(secrets=False)
+    found = files_script.Collector(secrets=False)
     (tmp_path / "f").touch()
     found.add_text(str(tmp_path / "f"), text, follow=False)
     assert found.files[str(tmp_path / "f")]["text"] == (None if secret else text)
@@ -137,4 +137,4 @@ def test_what_programs_put_on_a_node_is_not_kept() -> None:
     metadata = {"name": "a", "labels": labels, "annotations": dict.fromkeys(keys, "1")}
     taints = [{"key": "node.kubernetes.io/unreachable", "effect": "NoExecute"}]
     node = Node.model_validate({"metadata": metadata, "spec": {"taints": taints}})
-    assert node_marks.of(node).words == ["node-role.kubernetes.io/edge=", "annotation projectcalico.org/ASNumber"]
+    assert node_marks.marks_of(node).words == ["node-role.kubernetes.io/edge=", "annotation projectcalico.org/ASNumber"]

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.install.reference.build import build
-from scaler.install.reference.found import Found, FoundFile, FoundKubeconfig
-from scaler.install.reference.worker import Worker
+from scaler.install.reference.found import ComponentFiles, FoundFile, FoundKubeconfig
+from scaler.install.reference.worker import RunningWorker
 from scaler.model.worker_model import ControlPlane
 from tests.unit.examples import node
 
@@ -23,20 +23,20 @@ def worker(
     name: str = "",
     flags: str = "--hostname-override=NAME",
     config: str = "kind: K\n",
-) -> Worker:
+) -> RunningWorker:
     name, address = name or f"n{number}", f"10.0.0.{number}"
     command = f"kubelet --kubeconfig=/k/kubeconfig {flags.replace('NAME', name)} --node-ip={address}"
     command += f" --config={CONFIG}" if config else ""
     texts = {UNIT: f"ExecStart={command}\n", CONFIG: config, OTHER: other, "/k/kubeconfig": None}
-    found = Found(
+    found = ComponentFiles(
         units=("kubelet.service",),
         commands={"kubelet": tuple(command.split())},
         files={path: FoundFile(text=text) for path, text in texts.items()},
         kubeconfigs={"/k/kubeconfig": FoundKubeconfig(server="https://127.0.0.1:6443")},
         packages={"/usr/sbin/nginx": "nginx"},
     )
-    return Worker(node(name, address, cidr=f"10.244.{number}.0/24"), found, "10.244.0.0/16")
+    return RunningWorker(node(name, address, cidr=f"10.244.{number}.0/24"), found, "10.244.0.0/16")
 
 
-def model_of(*workers: Worker, reference: str = "") -> WorkerModel:
+def model_of(*workers: RunningWorker, reference: str = "") -> WorkerModel:
     return build(workers, ControlPlane(), reference)

@@ -12,7 +12,7 @@ from scaler.model.state import Node
 from scaler.model.workload import Budget, Workload
 from scaler.plan.drain.forecast import forecast
 from scaler.plan.node_choice import choose as search
-from scaler.plan.node_choice.choose import Candidate, Rules, choose
+from scaler.plan.node_choice.choose import Candidate, ChoiceRules, choose
 from scaler.plan.plan import Drain
 from tests.fakes.kube import node
 
@@ -43,7 +43,7 @@ def candidates(cluster: Workload, domains: int = 1) -> list[Candidate]:
 
 def test_the_fullest_domain_comes_before_the_cost_and_is_named() -> None:
     cluster = workload([[1, 1, 1], [], [1, 1]])
-    assert choose(cluster, candidates(cluster, 2), 1, Rules(DRAIN)).chosen == {
+    assert choose(cluster, candidates(cluster, 2), 1, ChoiceRules(DRAIN)).chosen == {
         "n2": "failure domain zone-0 has the most nodes; cheapest to drain: 2 pods to evict (2m CPU)"
     }
 
@@ -54,14 +54,14 @@ def test_a_node_with_a_pod_that_its_budget_holds_at_the_moment_comes_later() -> 
     cluster = workload(
         [[1], [1, 1]], budgets=[Budget.model_validate({"metadata": {"name": "b"}, "spec": spec, "status": status})]
     )
-    assert list(choose(cluster, candidates(cluster), 1, Rules(DRAIN)).chosen) == ["n1"]
+    assert list(choose(cluster, candidates(cluster), 1, ChoiceRules(DRAIN)).chosen) == ["n1"]
 
 
 @pytest.mark.parametrize(("cautious", "expected"), [(True, []), (False, ["n0"])])
 def test_a_cautious_choice_does_not_depend_on_the_schedulers_luck(*, cautious: bool, expected: list[str]) -> None:
     cluster = workload([[600, 300], [400], [700]])
     only = [each._replace(stays="" if each.name == "n0" else "needed") for each in candidates(cluster)]
-    assert list(choose(cluster, only, 1, Rules(DRAIN, cautious=cautious)).chosen) == expected
+    assert list(choose(cluster, only, 1, ChoiceRules(DRAIN, cautious=cautious)).chosen) == expected
 
 
 @seed(1)
@@ -71,7 +71,7 @@ def test_the_chosen_nodes_can_be_drained_together_and_no_other_could_leave_with_
     requests: list[list[int]], data: st.DataObject
 ) -> None:
     cluster, count = workload(requests), data.draw(st.integers(1, len(requests) - 1))
-    choice = choose(cluster, candidates(cluster, 2), count, Rules(DRAIN))
+    choice = choose(cluster, candidates(cluster, 2), count, ChoiceRules(DRAIN))
     assert not forecast(cluster, set(choice.chosen), DRAIN).obstacles
     if len(choice.chosen) < count:
         assert choice.passed_over.keys() == cluster.by_name.keys() - choice.chosen.keys()
@@ -81,7 +81,7 @@ def test_the_chosen_nodes_can_be_drained_together_and_no_other_could_leave_with_
 def test_the_choice_among_5000_nodes_needs_few_forecasts(monkeypatch: pytest.MonkeyPatch) -> None:
     cluster, counted = workload([[100]] * 5000), Mock(wraps=forecast)
     monkeypatch.setattr(search, "forecast", counted)
-    assert len(choose(cluster, candidates(cluster, 3), 1000, Rules(DRAIN)).chosen) == 1000
+    assert len(choose(cluster, candidates(cluster, 3), 1000, ChoiceRules(DRAIN)).chosen) == 1000
     assert counted.call_count < 100
 
 
@@ -90,10 +90,10 @@ def test_a_search_among_5000_full_nodes_ends_at_the_limit_of_its_effort(monkeypa
     monkeypatch.setattr(search, "forecast", counted)
     # The whole effort takes seconds by design; an eighth of it allows an eighth of the forecasts.
     monkeypatch.setattr(search, "_EFFORT", search._EFFORT // 8)
-    assert not choose(cluster, candidates(cluster, 3), 10, Rules(DRAIN)).chosen
+    assert not choose(cluster, candidates(cluster, 3), 10, ChoiceRules(DRAIN)).chosen
     assert counted.call_count < 100 / 8
 
 
 def test_the_search_finds_how_many_of_many_nodes_can_leave() -> None:
     cluster = workload([[400]] * 100)
-    assert len(choose(cluster, candidates(cluster, 3), 90, Rules(DRAIN)).chosen) == 50
+    assert len(choose(cluster, candidates(cluster, 3), 90, ChoiceRules(DRAIN)).chosen) == 50

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.app.init import planned
+from scaler.app.init import build_plan
 from scaler.errors import InputError
 from scaler.gateways.kube import JsonObject, Kube, KubeError, manifests
 from scaler.steps.cluster import objects as install_network
@@ -55,7 +55,7 @@ def test_a_permanent_refusal_of_the_api_is_reported(applying: tuple[Fakes, list[
 
 def test_the_plan_of_init_applies_the_network_and_waits_for_it(tmp_path: Path) -> None:
     (tmp_path / "a.yaml").write_text(OBJECT % "a")
-    plan = planned(cluster(tmp_path, cni="calico", network_manifests=(tmp_path / "a.yaml",), coredns_image="dns:1"))
+    plan = build_plan(cluster(tmp_path, cni="calico", network_manifests=(tmp_path / "a.yaml",), coredns_image="dns:1"))
     names = [spec.step for spec in plan.steps]
     assert names[names.index("cluster_objects") + 1] == "network_applied"
     assert "network_joined" in names
@@ -64,10 +64,10 @@ def test_the_plan_of_init_applies_the_network_and_waits_for_it(tmp_path: Path) -
 
 def test_a_manifest_that_cannot_be_read_is_refused_before_anything_starts(tmp_path: Path) -> None:
     with pytest.raises(InputError, match="gone"):
-        planned(cluster(tmp_path, cni="calico", network_manifests=(tmp_path / "gone.yaml",)))
+        build_plan(cluster(tmp_path, cni="calico", network_manifests=(tmp_path / "gone.yaml",)))
 
 
 def test_init_says_first_when_the_network_must_be_applied_by_hand(tmp_path: Path) -> None:
-    (warning,) = planned(cluster(tmp_path, cni="flannel", coredns_image="dns:1")).warnings
+    (warning,) = build_plan(cluster(tmp_path, cni="flannel", coredns_image="dns:1")).warnings
     assert "once the step 'Wait for the API' is done" in warning
-    assert planned(cluster(tmp_path, coredns_image="dns:1")).warnings == ()
+    assert build_plan(cluster(tmp_path, coredns_image="dns:1")).warnings == ()

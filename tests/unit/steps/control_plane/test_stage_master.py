@@ -6,7 +6,7 @@ import pytest
 
 from scaler.errors import StepError
 from scaler.install.credentials import etcd_subject, read_pair
-from scaler.pki.certificates import SERVER, Subject, issue
+from scaler.pki.certificates import SERVER, CertificateSubject, issue
 from scaler.steps.control_plane.stage_master import STAGE_MASTER as STEP
 from scaler.steps.etcd import learner as add_learner
 from scaler.steps.etcd import snapshot as snapshot_etcd
@@ -29,7 +29,7 @@ def members(tmp_path: Path) -> FakeControlPlane:
     return FakeControlPlane(tmp_path, "e2", etcd=1)
 
 
-def prepare_certificate(plane: FakeControlPlane, name: str, subject: Subject) -> None:
+def prepare_certificate(plane: FakeControlPlane, name: str, subject: CertificateSubject) -> None:
     """Put a certificate of the cluster's own CA for m2 where the operator prepares one."""
     pki = plane.settings.pki_dir
     authority = read_pair(pki, "ca" if name == "apiserver" else "etcd-ca")
@@ -67,7 +67,7 @@ def test_a_master_of_an_etcd_elsewhere_gets_nothing_of_etcd(tmp_path: Path) -> N
 
 
 def test_a_prepared_certificate_without_the_balancers_name_is_refused_with_that_name(plane: FakeControlPlane) -> None:
-    prepare_certificate(plane, "apiserver", Subject("kube-apiserver", dns=("m2",), addresses=("10.0.0.2",)))
+    prepare_certificate(plane, "apiserver", CertificateSubject("kube-apiserver", dns=("m2",), addresses=("10.0.0.2",)))
     failure = STEP.apply(plane.context, [M2])["m2"]
     assert "/etc/kubernetes/pki/apiserver.crt does not carry" in failure
     assert "10.0.0.100" in failure

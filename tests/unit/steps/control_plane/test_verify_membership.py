@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from pathlib import Path
 
-    from scaler.plan.membership import Table
+    from scaler.plan.membership import MembershipTable
 
 M2 = FakeControlPlane.host("m2")
 
@@ -31,7 +31,7 @@ def local(tmp_path: Path) -> FakeControlPlane:
     return FakeControlPlane(tmp_path, masters=3, balancers=0, workers=3, loadbalancer="local")
 
 
-def rows(table: Table) -> dict[str, tuple[str, ...]]:
+def rows(table: MembershipTable) -> dict[str, tuple[str, ...]]:
     return {row.title: row.hosts for row in table.rows}
 
 

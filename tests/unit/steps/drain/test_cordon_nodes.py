@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 from scaler.gateways.kube import resources
 from scaler.plan.plan import Drain
 from scaler.steps.drain.cordon import CORDON_NODES as STEP
-from scaler.steps.host_identity import MARK
+from scaler.steps.host_identity import LEAVING_ANNOTATION
 from tests.fakes.context import RUN
 from tests.fakes.leaving import leaving
 
@@ -23,7 +23,7 @@ def test_only_the_leaving_nodes_are_cordoned(tmp_path: Path) -> None:
     fakes = leaving(tmp_path, "n1", "n2")
     assert STEP.apply(fakes.context, fakes.hosts) == {}
     assert closed(fakes) == {"n1": True, "n2": True, "w1": False}
-    assert fakes.kube.of("Node")["n1"]["metadata"]["annotations"] == {MARK: RUN}
+    assert fakes.kube.of("Node")["n1"]["metadata"]["annotations"] == {LEAVING_ANNOTATION: RUN}
 
 
 def test_undo_uncordons_a_node_that_this_run_cordoned(tmp_path: Path) -> None:
@@ -45,7 +45,7 @@ def test_undo_keeps_the_operators_cordon(tmp_path: Path) -> None:
 def test_undo_uncordons_a_node_that_a_killed_run_cordoned(tmp_path: Path) -> None:
     fakes = leaving(tmp_path, "n1")
     node = fakes.kube.of("Node")["n1"]
-    node["spec"]["unschedulable"], node["metadata"]["annotations"] = True, {MARK: "another"}
+    node["spec"]["unschedulable"], node["metadata"]["annotations"] = True, {LEAVING_ANNOTATION: "another"}
     STEP.apply(fakes.context, fakes.hosts)
     STEP.undo(fakes.context, fakes.hosts[0])
     assert not closed(fakes)["n1"]
@@ -77,7 +77,7 @@ def test_undo_uncordons_for_the_resumed_run_and_no_other(tmp_path: Path) -> None
     for name, run in (("n1", "20260301-000000-aaaa"), ("n2", "20260301-000000-bbbb")):
         node = fakes.kube.of("Node")[name]
         node["spec"]["unschedulable"] = True
-        node["metadata"]["annotations"] = {MARK: run}
+        node["metadata"]["annotations"] = {LEAVING_ANNOTATION: run}
     fakes.context.earlier = {"n1": ("20260301-000000-aaaa",), "n2": ("20260301-000000-aaaa",)}
     for host in fakes.hosts:
         STEP.undo(fakes.context, host)

@@ -6,7 +6,7 @@ import pytest
 
 from scaler.errors import GuardError
 from scaler.gateways.etcd import EtcdError
-from scaler.model.etcd import Alarm, EtcdState, HashKv, Status
+from scaler.model.etcd import Alarm, EtcdState, HashKv, MemberStatus
 from scaler.steps.etcd import health as etcd_health
 from scaler.steps.etcd.health import WAIT_FOR_ETCD as STEP
 from tests.fakes.clock import FakeClock
@@ -185,7 +185,7 @@ def test_an_unanswered_request_for_alarms_is_no_alarm(etcd: FakeEtcd, monkeypatc
 
 def test_members_that_name_different_leaders_are_refused(etcd: FakeEtcd) -> None:
     seen = etcd.inspect()
-    status = {**seen.status, 2: Status.model_validate({**seen.status[2].model_dump(by_alias=True), "leader": 2})}
+    status = {**seen.status, 2: MemberStatus.model_validate({**seen.status[2].model_dump(by_alias=True), "leader": 2})}
     refusal = etcd_health.refuse_add(seen.model_copy(update={"status": status}), ())
     assert refusal is not None
     assert refusal.text == "the voting members do not agree on a leader"
@@ -216,15 +216,18 @@ def test_an_ipv6_address_is_in_brackets() -> None:
 
 
 def test_members_with_the_same_data_have_no_difference(etcd: FakeEtcd) -> None:
-    assert etcd_health.same_data(etcd, etcd.inspect()) == ""
+    assert etcd_health.data_difference(etcd, etcd.inspect()) == ""
 
 
 def test_a_member_with_other_data_is_reported_with_every_digest(etcd: FakeEtcd) -> None:
     etcd.digests = {2: HashKv(hash=255, compact_revision=10), 1: HashKv(hash=7, compact_revision=10)}
     etcd.digests[3] = etcd.digests[1]
-    assert etcd_health.same_data(etcd, etcd.inspect()) == "the members' data differs at revision 50: m1 7, m2 ff, m3 7"
+    assert (
+        etcd_health.data_difference(etcd, etcd.inspect())
+        == "the members' data differs at revision 50: m1 7, m2 ff, m3 7"
+    )
 
 
 def test_digests_at_different_compactions_are_not_compared(etcd: FakeEtcd) -> None:
     etcd.digests = {2: HashKv(hash=255, compact_revision=11)}
-    assert etcd_health.same_data(etcd, etcd.inspect()) == ""
+    assert etcd_health.data_difference(etcd, etcd.inspect()) == ""

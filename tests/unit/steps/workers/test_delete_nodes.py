@@ -70,7 +70,7 @@ def test_an_api_that_stays_unreachable_fails_the_host(tmp_path: Path) -> None:
 
 def test_the_cnis_objects_for_the_node_are_deleted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     fakes = leaving(tmp_path, "n1")
-    monkeypatch.setattr(cni, "of", lambda _: _Keeping())
+    monkeypatch.setattr(cni, "driver_for", lambda _: _Keeping())
     fakes.kube.add("CiliumNode", "n1", apiVersion="cilium.io/v2")
     fakes.kube.add("CiliumNode", "n2", apiVersion="cilium.io/v2")
     STEP.apply(fakes.context, fakes.hosts)

@@ -15,7 +15,7 @@ from scaler.gateways.ansible.playbooks import HostRun
 from scaler.gateways.ssh import SshResult
 from scaler.install.installer import choose
 from scaler.install.reference import stored
-from scaler.plan.plan import Entries
+from scaler.plan.plan import NodeEntries
 from scaler.steps.workers import reset_hosts, stop_kubelets
 from tests.fakes.leaving import leaving
 from tests.unit.install.reference.workers import model_of, worker
@@ -175,7 +175,7 @@ def test_all_paths_that_keep_a_master_from_joining_again_are_searched(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     fakes = foreign(tmp_path, etcd=())
-    adopted(fakes, tmp_path, leaves="masters", entries=Entries())
+    adopted(fakes, tmp_path, leaves="masters", entries=NodeEntries())
     given = played(fakes, monkeypatch)
     assert reset_hosts.RESET_HOSTS.apply(fakes.context, fakes.hosts) == {}
     searched = set(given[0]["scaler_detach"]["leftovers"])
@@ -190,7 +190,7 @@ def test_the_plan_names_the_credentials_that_are_deleted(
     tmp_path: Path, group: str, etcd: tuple[str, ...] | None, *, named: bool
 ) -> None:
     fakes = foreign(tmp_path, etcd=etcd)
-    adopted(fakes, tmp_path, leaves=group, entries=Entries())
+    adopted(fakes, tmp_path, leaves=group, entries=NodeEntries())
     cluster = fakes.context.cluster.model_copy(update={"etcd": fakes.context.cluster.masters})
     session = cast("Any", SimpleNamespace(ssh=fakes.ssh, cluster=cluster, installer=fakes.context.installer))
     seen = leaving_hosts.must_be_same(session, kube.inspect(fakes.kube), fakes.hosts, group=group)

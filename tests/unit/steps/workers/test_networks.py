@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from scaler.drivers import cni
-from scaler.drivers.cni import Clients, Lacking
+from scaler.drivers.cni import CniClients, Lacking
 from scaler.errors import UnreachableError
-from scaler.plan.plan import Entries, ExistingNodes
+from scaler.plan.plan import ExistingNodes, NodeEntries
 from scaler.plan.recipes import add_master, add_node, init, remove_master, remove_node
 from scaler.steps.workers import network as join_network
 from tests.fakes.context import Fakes, hosts
@@ -31,20 +31,20 @@ class Own(cni.Plain):
         self.refused: dict[str, str] = {}
         self.kept: dict[str, str] = {}
 
-    def join(self, clients: Clients, hosts: Sequence[Host]) -> dict[str, str]:
+    def join(self, clients: CniClients, hosts: Sequence[Host]) -> dict[str, str]:
         del clients
         self.joined += [host.name for host in hosts]
         return self.refused
 
-    def lacking(self, clients: Clients, hosts: Sequence[Host]) -> Mapping[str, Lacking]:
+    def lacking(self, clients: CniClients, hosts: Sequence[Host]) -> Mapping[str, Lacking]:
         del clients, hosts
         return self.looks.pop(0) if len(self.looks) > 1 else self.looks[0]
 
-    def unjoin(self, clients: Clients, host: Host) -> None:
+    def unjoin(self, clients: CniClients, host: Host) -> None:
         del clients
         self.joined.remove(host.name)
 
-    def leave(self, clients: Clients, hosts: Sequence[Host]) -> dict[str, str]:
+    def leave(self, clients: CniClients, hosts: Sequence[Host]) -> dict[str, str]:
         del clients, hosts
         return self.kept
 
@@ -52,7 +52,7 @@ class Own(cni.Plain):
 @pytest.fixture
 def own(monkeypatch: pytest.MonkeyPatch) -> Own:
     driver = Own()
-    monkeypatch.setattr(cni, "of", lambda _: driver)
+    monkeypatch.setattr(cni, "driver_for", lambda _: driver)
     return driver
 
 
@@ -95,7 +95,7 @@ def test_an_api_that_is_unreachable_for_a_moment_fails_no_host(
         verb, silent = getattr(own, name), [UnreachableError("the API does not answer")] * 3
 
         def unreachable_at_first(
-            clients: Clients, hosts: Sequence[Host], verb: Any = verb, silent: list[Any] = silent
+            clients: CniClients, hosts: Sequence[Host], verb: Any = verb, silent: list[Any] = silent
         ) -> Any:
             if silent:
                 raise silent.pop()
@@ -109,7 +109,7 @@ def test_an_api_that_is_unreachable_for_a_moment_fails_no_host(
 def test_an_api_that_stays_unreachable_is_reported(tmp_path: Path, own: Own, monkeypatch: pytest.MonkeyPatch) -> None:
     fakes = Fakes(tmp_path, hosts("n1"))
 
-    def silent(clients: Clients, hosts: Sequence[Host]) -> Any:
+    def silent(clients: CniClients, hosts: Sequence[Host]) -> Any:
         del clients, hosts
         raise UnreachableError("the API does not answer")
 
@@ -149,7 +149,7 @@ def test_the_cnis_step_precedes_the_smoke_tests_if_it_has_work() -> None:
 
 
 def test_a_masters_node_joins_the_network_too() -> None:
-    host_states = {"n1": add_master.HostState.NEW}
+    host_states = {"n1": add_master.MasterState.NEW}
     more = {"voters": ["m1", "m2", "m3"], "allow_even": True}
     plan = add_master.plan(cluster(), state(), [N1], host_states, existing=WORKING, **more)  # type: ignore[arg-type]
     assert "network_joined" in [spec.step for spec in plan.steps]
@@ -159,7 +159,7 @@ def test_a_masters_node_joins_the_network_too() -> None:
 def test_the_network_forgets_a_node_once_nothing_of_it_runs() -> None:
     assert remove_node.reset_steps(None, network=True) == ("hosts_wiped", "network_left")
     assert remove_node.reset_steps(None, network=False) == ("hosts_wiped",)
-    assert remove_node.reset_steps(Entries(), network=True) == ("hosts_wiped", "entries_removed", "network_left")
+    assert remove_node.reset_steps(NodeEntries(), network=True) == ("hosts_wiped", "entries_removed", "network_left")
     for dead in (True, False):
         going = remove_master.Removal((M1,), frozenset({"m1"}), 3, dead=dead, network=True)
         names = [spec.step for spec in remove_master.steps(cluster(), going)]

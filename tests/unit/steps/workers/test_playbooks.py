@@ -7,7 +7,7 @@ import pytest
 from scaler.errors import ScalerError, UnreachableError
 from scaler.gateways.ansible.playbooks import NO_RESULT, UNREACHABLE, Lost
 from scaler.gateways.ssh import HostKeyError, SshResult, SudoError
-from scaler.steps.base import PLAYS, played
+from scaler.steps.base import PLAYS, run_playbook
 from tests.fakes.context import Fakes, hosts
 
 if TYPE_CHECKING:
@@ -44,7 +44,9 @@ class Playing(Fakes):
         return None
 
     def play(self) -> dict[str, str]:
-        return played(self.context, PLAYBOOK, "workers", self.hosts, {each.name: self.fresh for each in self.hosts})
+        return run_playbook(
+            self.context, PLAYBOOK, "workers", self.hosts, {each.name: self.fresh for each in self.hosts}
+        )
 
     @property
     def fresh(self) -> dict[str, Any]:
