@@ -53,7 +53,7 @@ def asked(
         # As the end of its process does.
         while begun:
             os.close(begun.pop().lock)
-        told: dict[str, Any] = json.loads(capsys.readouterr().out)
-        return told
+        reply: dict[str, Any] = json.loads(capsys.readouterr().out)
+        return reply
 
     return run

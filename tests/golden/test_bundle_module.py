@@ -45,7 +45,7 @@ def entry(dest: Path, text: str, **more: Any) -> dict[str, Any]:
 
 
 @pytest.fixture
-def told(tmp_path: Path, module: ModuleType, capsys: pytest.CaptureFixture[str]) -> Any:
+def run_checked(tmp_path: Path, module: ModuleType, capsys: pytest.CaptureFixture[str]) -> Any:
     """Return a function that runs the module in check mode and returns what it tells Ansible."""
 
     def run(*files: dict[str, Any]) -> dict[str, Any]:
@@ -62,32 +62,32 @@ def everything(path: Path) -> dict[str, str]:
     return {str(p.relative_to(path)): p.read_text() for p in path.rglob("*") if p.is_file()}
 
 
-def test_check_mode_lets_a_files_program_look_and_leaves_nothing(tmp_path: Path, told: Any) -> None:
+def test_check_mode_validates_a_file_and_leaves_nothing(tmp_path: Path, run_checked: Any) -> None:
     (tmp_path / "x.conf").write_text("old")
-    answer = told(entry(tmp_path / "x.conf", "new", check=CHECK))
+    answer = run_checked(entry(tmp_path / "x.conf", "new", check=CHECK))
     assert answer["changed"] is True
     assert answer["changed_files"] == [str(tmp_path / "x.conf")]
     assert everything(tmp_path) == {"x.conf": "old"}
 
 
 @pytest.mark.parametrize("place", ["x.conf", "no/such/directory/x.conf"])
-def test_check_mode_fails_where_the_program_refuses(tmp_path: Path, told: Any, place: str) -> None:
-    answer = told(entry(tmp_path / place, "nonsense", check=CHECK))
+def test_check_mode_fails_where_the_program_refuses(tmp_path: Path, run_checked: Any, place: str) -> None:
+    answer = run_checked(entry(tmp_path / place, "nonsense", check=CHECK))
     assert answer["failed"] is True
     assert answer["msg"] == f"{tmp_path / place} is refused by /bin/sh, the old one stays: nonsense"
     assert everything(tmp_path) == {}
     assert not (tmp_path / "no").exists()
 
 
-def test_a_file_that_is_as_it_should_be_is_not_looked_at(tmp_path: Path, told: Any) -> None:
+def test_an_unchanged_file_is_not_validated(tmp_path: Path, run_checked: Any) -> None:
     (tmp_path / "x.conf").write_text("nonsense")
     (tmp_path / "x.conf").chmod(0o644)
     owner = {"owner": (tmp_path / "x.conf").owner(), "group": (tmp_path / "x.conf").group()}
-    assert told(entry(tmp_path / "x.conf", "nonsense", check=CHECK, **owner))["changed"] is False
+    assert run_checked(entry(tmp_path / "x.conf", "nonsense", check=CHECK, **owner))["changed"] is False
 
 
-def test_a_program_that_is_missing_is_reported(tmp_path: Path, told: Any) -> None:
-    answer = told(entry(tmp_path / "x.conf", "new", check=["/no/such/program"]))
+def test_a_program_that_is_missing_is_reported(tmp_path: Path, run_checked: Any) -> None:
+    answer = run_checked(entry(tmp_path / "x.conf", "new", check=["/no/such/program"]))
     assert answer["msg"].startswith(f"{tmp_path / 'x.conf'} cannot be checked, the old one stays: ")
     assert "/no/such/program" in answer["msg"]
 
@@ -163,7 +163,7 @@ def test_no_content_of_a_file_is_in_a_result(
     assert base64.b64encode(secret.encode()).decode() not in capsys.readouterr().out
 
 
-def test_a_change_goes_on_when_whoever_asked_for_it_is_killed_and_its_result_is_collected(
+def test_a_change_continues_when_its_caller_is_killed_and_its_result_is_collected(
     tmp_path: Path, module: ModuleType, capsys: pytest.CaptureFixture[str]
 ) -> None:
     file = mine(tmp_path / "x.conf", "new", check=counting(tmp_path, tmp_path / "gate"))
@@ -206,7 +206,7 @@ def test_another_operation_waits_for_the_one_that_runs_and_looks_for_itself(
     assert count(tmp_path) == 1
 
 
-def test_an_operation_that_another_one_keeps_waiting_too_long_says_so(
+def test_an_operation_that_waits_too_long_for_another_reports_it(
     tmp_path: Path, module: ModuleType, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(module, "WAIT_SECONDS", 1)
@@ -284,11 +284,11 @@ def test_another_file_system_is_not_entered(tmp_path: Path, module: Any) -> None
 
 
 def test_a_mount_points_name_is_read_whole(module: Any, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    told = tmp_path / "mountinfo"
-    told.write_text(
+    mounts = tmp_path / "mountinfo"
+    mounts.write_text(
         f"36 35 98:0 / {tmp_path}/a\\040b rw - ext4 /dev/x rw\n37 35 98:0 / /elsewhere rw - ext4 /dev/x rw\n"
     )
-    monkeypatch.setattr("scaler_pods.MOUNTS", told)
+    monkeypatch.setattr("scaler_pods.MOUNTS", mounts)
     assert module.mounts_below(tmp_path) == [f"{tmp_path}/a b"]
 
 
@@ -301,16 +301,16 @@ def test_a_host_that_is_anothers_is_not_cleaned(
     claim = {"cluster": "prod", "node": "n1"}
     args = {"state": "absent", "receipt": str(receipt), "claim": claim, "pods": False, "operation": OPERATION}
     call(module, args)
-    told = json.loads(capsys.readouterr().out)
-    assert told["failed"]
-    assert told["msg"] == "this host is node x of cluster other; nothing was changed"
+    result = json.loads(capsys.readouterr().out)
+    assert result["failed"]
+    assert result["msg"] == "this host is node x of cluster other; nothing was changed"
     assert receipt.exists()
 
 
 def binary(dest: Path, text: str) -> dict[str, Any]:
-    told = entry(dest, text)
-    del told["content"]
-    return told
+    described = entry(dest, text)
+    del described["content"]
+    return described
 
 
 def packed(tmp_path: Path, *texts: str) -> str:
@@ -336,7 +336,7 @@ def cache(tmp_path: Path, module: ModuleType, monkeypatch: pytest.MonkeyPatch) -
     return tmp_path / "cache"
 
 
-def test_what_the_cache_lacks_is_asked_for_and_kept_by_its_digest(tmp_path: Path, cache: Path, asked: Any) -> None:
+def test_what_the_cache_lacks_is_requested_and_kept_by_its_digest(tmp_path: Path, cache: Path, asked: Any) -> None:
     files = [binary(tmp_path / "bin" / "kubelet", "k"), binary(tmp_path / "bin" / "proxy", "p")]
     first = asked(*files)
     assert (first["changed"], set(first["missing"])) == (False, {sha256("k"), sha256("p")})
@@ -350,10 +350,10 @@ def test_what_the_cache_lacks_is_asked_for_and_kept_by_its_digest(tmp_path: Path
     assert (again["changed"], again["missing"], again["payload_bytes"]) == (False, [], 0)
 
 
-def test_what_is_in_its_place_is_kept_and_not_asked_for(tmp_path: Path, cache: Path, asked: Any) -> None:
+def test_an_installed_binary_is_kept_and_not_requested(tmp_path: Path, cache: Path, asked: Any) -> None:
     (tmp_path / "kubelet").write_text("k")
-    told = asked(binary(tmp_path / "kubelet", "k"))
-    assert (told["changed"], told["missing"], told["payload_bytes"]) == (True, [], 0)
+    reply = asked(binary(tmp_path / "kubelet", "k"))
+    assert (reply["changed"], reply["missing"], reply["payload_bytes"]) == (True, [], 0)
     assert everything(cache) == {sha256("k"): "k"}
 
 
@@ -375,8 +375,8 @@ def test_a_wrong_byte_on_the_way_leaves_the_cache_as_it_was(tmp_path: Path, cach
     path = packed(tmp_path, "x")
     with tarfile.open(path, "w") as archive:
         archive.add(tmp_path / "member", arcname=sha256("k"))
-    told = asked(binary(tmp_path / "kubelet", "k"), payload=path)
-    assert told["failed"] is True
+    reply = asked(binary(tmp_path / "kubelet", "k"), payload=path)
+    assert reply["failed"] is True
     assert not cache.exists()
 
 

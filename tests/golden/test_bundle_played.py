@@ -26,10 +26,15 @@ def play(
     directory: Path, task: dict[str, Any], *more: str, module: str = "scaler_bundle", python: object = "auto"
 ) -> dict[str, Any]:
     """Run one task of scaler's on this machine; return its result."""
-    playbook, told = directory / "play.yml", directory / "told.json"
+    playbook, registered = directory / "play.yml", directory / "registered.json"
     tasks = [
-        {module: task, "register": "told", "ignore_errors": True, "vars": {"ansible_python_interpreter": str(python)}},
-        {"copy": {"dest": str(told), "content": "{{ told | to_json }}"}, "check_mode": False},
+        {
+            module: task,
+            "register": "registered",
+            "ignore_errors": True,
+            "vars": {"ansible_python_interpreter": str(python)},
+        },
+        {"copy": {"dest": str(registered), "content": "{{ registered | to_json }}"}, "check_mode": False},
     ]
     playbook.write_text(
         json.dumps([{"hosts": "localhost", "connection": "local", "gather_facts": False, "tasks": tasks}])
@@ -48,14 +53,14 @@ def play(
         check=False,
     )
     assert done.returncode == 0, done.stdout + done.stderr
-    answer: dict[str, Any] = json.loads(told.read_text())
+    answer: dict[str, Any] = json.loads(registered.read_text())
     return answer
 
 
 def test_a_change_is_reported_and_its_result_is_deleted_on_the_host(tmp_path: Path) -> None:
     task = {"receipt": str(tmp_path / "r.json"), "files": [{"dest": str(tmp_path / "x"), "content": "new"}]}
-    told = play(tmp_path, task)
-    assert (told["changed"], told["changed_files"]) == (True, [str(tmp_path / "x")])
+    registered = play(tmp_path, task)
+    assert (registered["changed"], registered["changed_files"]) == (True, [str(tmp_path / "x")])
     assert (tmp_path / "x").read_text() == "new"
     assert list(RESULTS.iterdir()) == []
     assert play(tmp_path, task)["changed"] is False
@@ -66,21 +71,21 @@ def test_a_result_that_waits_on_the_host_is_collected_and_nothing_is_done(tmp_pa
     RESULTS.mkdir(exist_ok=True)
     waits = RESULTS / "op-1-r-present.json"
     waits.write_text(json.dumps({"changed": True, "units": ["x.service"]}))
-    told = play(tmp_path, task, "-e", "scaler_operation=op-1")
-    assert (told["changed"], told["units"]) == (True, ["x.service"])
+    registered = play(tmp_path, task, "-e", "scaler_operation=op-1")
+    assert (registered["changed"], registered["units"]) == (True, ["x.service"])
     assert not (tmp_path / "x").exists()
     assert list(RESULTS.iterdir()) == []
 
 
 def test_a_failure_is_reported_and_its_result_is_deleted_on_the_host(tmp_path: Path) -> None:
     refused = {"dest": str(tmp_path / "x"), "content": "new", "check": ["/bin/false"]}
-    told = play(tmp_path, {"receipt": str(tmp_path / "r.json"), "files": [refused]})
-    assert told["failed"] is True
-    assert "is refused by /bin/false, the old one stays" in told["msg"]
+    registered = play(tmp_path, {"receipt": str(tmp_path / "r.json"), "files": [refused]})
+    assert registered["failed"] is True
+    assert "is refused by /bin/false, the old one stays" in registered["msg"]
     assert list(RESULTS.iterdir()) == []
 
 
-def test_check_mode_waits_for_nobody_and_leaves_nothing(tmp_path: Path) -> None:
+def test_check_mode_does_not_wait_and_leaves_nothing(tmp_path: Path) -> None:
     task = {"receipt": str(tmp_path / "r.json"), "files": [{"dest": str(tmp_path / "x"), "content": "new"}]}
     assert play(tmp_path, task, "--check")["changed"] is True
     assert not (tmp_path / "x").exists()

@@ -43,8 +43,8 @@ def detach(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.Captu
     def run(*, check_mode: bool = False, **more: Any) -> dict[str, Any]:
         args = {"programs": [str(tmp_path / "bin")], "directory": str(tmp_path / "kubelet"), **more}
         call(module, args, check_mode=check_mode)
-        told: dict[str, Any] = json.loads(capsys.readouterr().out)
-        return told
+        reply: dict[str, Any] = json.loads(capsys.readouterr().out)
+        return reply
 
     return run
 
@@ -61,8 +61,8 @@ def test_credentials_go_and_leftovers_are_reported(tmp_path: Path, detach: Any) 
     wanted = [str(tmp_path / "kubelet.key"), str(tmp_path / "link")]
     assert detach(**asked, check_mode=True)["changed_files"] == wanted
     assert (tmp_path / "kubelet.key").exists()
-    told = detach(**asked)
-    assert (told["changed_files"], told["leftovers"]) == (wanted, [str(tmp_path / "kept"), str(tmp_path / "bin")])
+    reply = detach(**asked)
+    assert (reply["changed_files"], reply["leftovers"]) == (wanted, [str(tmp_path / "kept"), str(tmp_path / "bin")])
     assert not (tmp_path / "kubelet.key").exists()
     assert not (tmp_path / "link").is_symlink()
     assert detach(**asked)["changed_files"] == []

@@ -38,9 +38,9 @@ def tree(path: Path) -> dict[str, Any]:
     """Return everything below ``path``: type, mode and owner, and the target or the content."""
     found = {}
     for each in sorted(path.rglob("*")):
-        told = each.lstat()
+        state = each.lstat()
         what = str(each.readlink()) if each.is_symlink() else each.read_text() if each.is_file() else ""
-        found[str(each.relative_to(path))] = (oct(told.st_mode), told.st_uid, told.st_gid, what)
+        found[str(each.relative_to(path))] = (oct(state.st_mode), state.st_uid, state.st_gid, what)
     return found
 
 
@@ -81,7 +81,7 @@ def test_a_link_to_another_disk_stays_with_its_target_and_the_next_join_works(
         assert tree(host) == before
 
 
-def test_a_directory_that_was_there_keeps_its_mode_and_what_scaler_made_goes(host: Path, asked: Any) -> None:
+def test_an_existing_directory_keeps_its_mode_and_one_of_scalers_is_removed(host: Path, asked: Any) -> None:
     for name in ("kubelet", "log"):
         (host / name).mkdir()
         (host / name).chmod(0o2750)
@@ -146,9 +146,9 @@ def test_a_link_to_nothing_is_named_and_nothing_changes(host: Path, asked: Any, 
     (host / place).symlink_to("disk")
     before = tree(host)
     wipe = [str(host / "kubelet"), str(host / "cni")]
-    told = asked(file(host / "kubelet" / "x"), state="present", wipe=wipe)
-    assert told["failed"] is True
-    assert f"{host / place} is a link to disk, which does not exist" in told["msg"]
+    state = asked(file(host / "kubelet" / "x"), state="present", wipe=wipe)
+    assert state["failed"] is True
+    assert f"{host / place} is a link to disk, which does not exist" in state["msg"]
     assert tree(host) == before
 
 

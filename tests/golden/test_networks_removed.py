@@ -43,7 +43,7 @@ NETWORKS = """
 SHOW = "ip -brief link; ip -brief -4 address; ip -4 route show table all; ipset list -name; nft list tables"
 
 
-def test_only_what_networks_made_goes(namespace: Namespace) -> None:
+def test_only_what_networks_created_is_removed(namespace: Namespace) -> None:
     namespace.run("sh", "-ec", SITES)
     before = namespace.run("sh", "-c", SHOW)
     namespace.run("sh", "-ec", NETWORKS)

@@ -151,7 +151,7 @@ def golden(file: str, minor: str) -> Path | None:
 
 @pytest.fixture(scope="session", autouse=True)
 def updated() -> None:
-    """Write the golden files anew where asked to; a minor has a file only where it differs from the one before."""
+    """Write the golden files again on request; a minor has a file only where it differs from the one before."""
     if not os.environ.get(UPDATE):
         return
     for file in FILES:
@@ -172,7 +172,7 @@ def test_a_file_is_rendered_as_it_always_was(file: str, minor: str) -> None:
     assert rendered(file, minor) == path.read_text(encoding="utf-8"), f"{path}: look at the change, then {UPDATE}=1"
 
 
-def test_there_is_no_golden_file_that_nobody_renders() -> None:
+def test_every_golden_file_is_rendered() -> None:
     found = {path.relative_to(path.parents[1]).as_posix() for path in GOLDEN.glob("*[0-9]/*/*")}
     assert found == set(FILES)
 
@@ -208,7 +208,7 @@ def test_every_field_of_a_configuration_is_one_that_its_version_knows(file: str,
 
 @pytest.mark.parametrize("minor", MINORS)
 @pytest.mark.parametrize("name", UNITS)
-def test_lint_has_nothing_to_say_of_what_is_rendered_for_a_version(name: str, minor: str) -> None:
+def test_lint_has_no_finding_in_what_is_rendered_for_a_version(name: str, minor: str) -> None:
     configs = {
         "/var/lib/kubelet/config.yaml": "kubelet/config.yaml",
         "/var/lib/kube-proxy/config.yaml": "kube-proxy/config.yaml",
@@ -231,11 +231,11 @@ def test_lint_has_nothing_to_say_of_what_is_rendered_for_a_version(name: str, mi
 @pytest.mark.parametrize("mode", ["", "iptables", "ipvs", "nftables"])
 def test_kube_proxy_gets_its_mode_and_the_settings_that_it_needs(mode: str, minor: str) -> None:
     text = rendered("kube-proxy/config.yaml", minor, kube_proxy_mode=mode)
-    told = YAML(typ="safe", pure=True).load(text)
-    assert told["mode"] == (mode or "iptables")
-    assert told.get("ipvs") == ({"scheduler": "rr"} if mode == "ipvs" else None)
+    document = YAML(typ="safe", pure=True).load(text)
+    assert document["mode"] == (mode or "iptables")
+    assert document.get("ipvs") == ({"scheduler": "rr"} if mode == "ipvs" else None)
     gated = mode == "nftables" and minor in {"1.29", "1.30"}
-    assert told.get("featureGates") == ({"NFTablesProxyMode": True} if gated else None)
+    assert document.get("featureGates") == ({"NFTablesProxyMode": True} if gated else None)
 
 
 @pytest.mark.parametrize("routing", ["bgp-mesh", "bgp-reflector"])
@@ -254,16 +254,16 @@ def test_the_kubelet_gets_its_runtimes_endpoint_once(minor: str) -> None:
 
 @pytest.mark.parametrize("minor", AXES["etcd/etcd.yaml"][1])
 def test_no_option_of_etcd_is_one_that_its_version_removed(minor: str) -> None:
-    told = YAML(typ="safe", pure=True).load(rendered("etcd/etcd.yaml", minor))
-    assert [option for option in told if not versions.has_flag(f"{minor}.0", "etcd", option)] == []
+    document = YAML(typ="safe", pure=True).load(rendered("etcd/etcd.yaml", minor))
+    assert [option for option in document if not versions.has_flag(f"{minor}.0", "etcd", option)] == []
 
 
 @pytest.mark.parametrize("minor", AXES["containerd/config.toml"][1])
 def test_containerds_file_is_toml_that_its_version_reads_without_a_word(minor: str) -> None:
     text = rendered("containerd/config.toml", minor)
-    told = tomllib.loads(text)
-    assert told["version"] == (3 if minor.startswith("2") else 2)
-    (plugin,) = [p for name, p in told["plugins"].items() if "runtimes" in p.get("containerd", {})]
+    document = tomllib.loads(text)
+    assert document["version"] == (3 if minor.startswith("2") else 2)
+    (plugin,) = [p for name, p in document["plugins"].items() if "runtimes" in p.get("containerd", {})]
     assert plugin["containerd"]["runtimes"]["runc"]["options"] == {"SystemdCgroup": True}
     component = read.of_unit("containerd", [], environment={}, configs={"/etc/containerd/config.toml": text})
     assert rules.examine("n1", rules.LintSubject(component, f"{minor}.0", f"{minor}.0", "1.30.0")) == []
@@ -296,13 +296,13 @@ def test_pods_never_get_the_hosts_stub_resolver(tmp_path: Path, nameserver: str,
 
 
 def test_coredns_forwards_only_if_it_has_upstream_servers() -> None:
-    told = {
+    document = {
         "coredns_image": "registry.example/coredns:v1",
         "cluster_dns": "10.96.0.10",
         "cluster_domain": "cluster.local",
     }
     for forward, lines in (("/etc/resolv.conf", 1), ("", 0)):
-        text = render("coredns/coredns.yaml.j2", **told, coredns_forward=forward)
+        text = render("coredns/coredns.yaml.j2", **document, coredns_forward=forward)
         objects = {each["kind"]: each for each in YAML(typ="safe", pure=True).load_all(text)}
         assert objects["ConfigMap"]["data"]["Corefile"].count("forward . ") == lines
         assert objects["Service"]["spec"]["clusterIP"] == "10.96.0.10"

@@ -32,8 +32,8 @@ CONNECTION = {
 
 
 def _load(text: str) -> dict[str, Any]:
-    told: dict[str, Any] = YAML(typ="safe", pure=True).load(text)
-    return told
+    document: dict[str, Any] = YAML(typ="safe", pure=True).load(text)
+    return document
 
 
 SET = _load(TEXT)

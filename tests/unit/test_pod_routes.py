@@ -36,14 +36,14 @@ def nodes(script: dict[str, Any], *reflectors: str) -> dict[str, Any]:
     return found
 
 
-def told(script: dict[str, Any], own: str, routing: str, *reflectors: str) -> str:
+def bird_config(script: dict[str, Any], own: str, routing: str, *reflectors: str) -> str:
     arguments = argparse.Namespace(routing=routing, as_number=64512)
     text: str = script["neighbours"](nodes(script, *reflectors), own, arguments)
     return text
 
 
 def test_in_a_mesh_each_node_is_a_neighbour_that_tells_its_own_route_only(script: dict[str, Any]) -> None:
-    text = told(script, "n1", "bgp-mesh")
+    text = bird_config(script, "n1", "bgp-mesh")
     assert "route 10.244.1.0/24 blackhole;" in text
     assert "neighbor 10.0.0.1 as 64512;\n  ipv4 { import where net = 10.244.0.0/24; };" in text
     assert text.count("protocol bgp") == 2
@@ -51,12 +51,12 @@ def test_in_a_mesh_each_node_is_a_neighbour_that_tells_its_own_route_only(script
 
 
 def test_a_client_talks_to_reflectors_alone_and_takes_all_from_them(script: dict[str, Any]) -> None:
-    text = told(script, "n2", "bgp-reflector", "m1")
+    text = bird_config(script, "n2", "bgp-reflector", "m1")
     assert (text.count("protocol bgp"), "node_10_0_0_1" in text, "import where" in text) == (1, True, False)
 
 
 def test_a_reflector_talks_to_all_and_passes_its_clients_routes_on(script: dict[str, Any]) -> None:
-    text = told(script, "m1", "bgp-reflector", "m1", "n1")
+    text = bird_config(script, "m1", "bgp-reflector", "m1", "n1")
     assert text.count("protocol bgp") == 2
     assert text.count("rr client;") == 1
     client = text[text.index("# n2") :]
@@ -65,11 +65,11 @@ def test_a_reflector_talks_to_all_and_passes_its_clients_routes_on(script: dict[
 
 
 def test_a_node_whose_own_range_is_not_known_yet_has_nothing_to_tell(script: dict[str, Any]) -> None:
-    assert told(script, "n9", "bgp-mesh") == ""
+    assert bird_config(script, "n9", "bgp-mesh") == ""
 
 
-def test_a_node_whose_label_says_that_it_reflects_may_tell_all_in_a_mesh_too(script: dict[str, Any]) -> None:
-    text = told(script, "n1", "bgp-mesh", "m1")
+def test_a_node_labelled_as_reflector_announces_all_routes_in_a_mesh_too(script: dict[str, Any]) -> None:
+    text = bird_config(script, "n1", "bgp-mesh", "m1")
     assert text.count("import where") == 1
 
 

@@ -12,9 +12,9 @@ from scaler.gateways.ssh import SshResult
 from scaler.plan.plan import Plan, StepSpec
 from scaler.plan.recipes import init
 from tests.fakes.control_plane import FakeControlPlane
-from tests.unit.cli.test_add_master import opened, told
-from tests.unit.cli.test_remove_master import gone
-from tests.unit.cli.test_remove_node import invoked, live  # noqa: F401 - a fixture
+from tests.unit.cli.test_add_master import opened, run_json
+from tests.unit.cli.test_remove_master import power_off
+from tests.unit.cli.test_remove_node import invoke_cli, live  # noqa: F401 - a fixture
 from tests.unit.examples import N1, W1, cluster, settings
 
 if TYPE_CHECKING:
@@ -46,7 +46,7 @@ def there(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeControlPlane:
 @pytest.mark.parametrize("version", [MISSING, SshResult(0, "", "Python 2.7.5\n")])
 def test_a_worker_without_python_keeps_its_node(live: FakeSession, version: SshResult) -> None:  # noqa: F811
     without_python(live.fakes.ssh, "n1", version)
-    done = invoked("n1", "n2", "--yes")
+    done = invoke_cli("n1", "n2", "--yes")
     assert done.exit_code == 4
     assert "dnf install --assumeyes python3" in " ".join(done.stderr.split())
     assert [node["spec"].get("unschedulable", False) for node in live.fakes.kube.of("Node").values()] == [False] * 4
@@ -58,20 +58,20 @@ def test_masters_and_load_balancers_that_stay_are_checked(
     there: FakeControlPlane, change: tuple[str, str], name: str
 ) -> None:
     there.fakes.ssh.machines[name].facts["python"] = "3.5.3"
-    result = told(*change, "--allow-even", "--yes")
+    result = run_json(*change, "--allow-even", "--yes")
     assert result["exit_code"] == 4
     assert f"{name}: refused: system: has Python 3.5.3" in result["error"]["message"]
     assert there.etcd.voters == ["m1", "m2", "m3"]
 
 
 def test_a_permanently_lost_host_is_not_checked(there: FakeControlPlane) -> None:
-    gone(there, "m3")
-    assert told("remove-master", "m3", "--dead", "--allow-even", "--yes")["exit_code"] == 0
+    power_off(there, "m3")
+    assert run_json("remove-master", "m3", "--dead", "--allow-even", "--yes")["exit_code"] == 0
 
 
 def test_an_old_haproxy_refuses_a_change_of_masters(there: FakeControlPlane) -> None:
     there.fakes.ssh.machines["lb1"].facts["balancers"] = {"haproxy": "1.5.18"}
-    result = told("remove-master", "m3", "--allow-even", "--plan")
+    result = run_json("remove-master", "m3", "--allow-even", "--plan")
     assert "lb1: refused: balancer: has haproxy 1.5.18, 1.8 or newer is needed" in result["error"]["message"]
 
 

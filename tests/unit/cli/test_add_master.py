@@ -42,17 +42,17 @@ def members(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeControlPlane
     return opened(FakeControlPlane(tmp_path, "e2", "e3", etcd=1), monkeypatch, tmp_path)
 
 
-def invoked(*argv: str) -> Result:
+def invoke_cli(*argv: str) -> Result:
     return CliRunner().invoke(app, [*argv, "--cluster", "prod"])
 
 
-def told(*argv: str) -> dict[str, Any]:
-    found: dict[str, Any] = json.loads(invoked(*argv, "--output", "json").stdout)
+def run_json(*argv: str) -> dict[str, Any]:
+    found: dict[str, Any] = json.loads(invoke_cli(*argv, "--output", "json").stdout)
     return found
 
 
 def test_two_masters_are_added_and_the_membership_is_shown(plane: FakeControlPlane) -> None:
-    result = invoked("add-master", "m2", "m3", "--yes")
+    result = invoke_cli("add-master", "m2", "m3", "--yes")
     assert result.exit_code == 0, result.output
     assert "done: m2, m3" in result.output
     assert "backends of lb2" in result.output
@@ -60,15 +60,15 @@ def test_two_masters_are_added_and_the_membership_is_shown(plane: FakeControlPla
 
 
 def test_the_same_command_again_changes_nothing(plane: FakeControlPlane) -> None:
-    invoked("add-master", "m2", "m3", "--yes")
+    invoke_cli("add-master", "m2", "m3", "--yes")
     events = list(plane.events)
-    data = told("add-master", "m2", "m3", "--yes")["data"]
+    data = run_json("add-master", "m2", "m3", "--yes")["data"]
     assert (data["changed"], data["present"], data["added"]) == (False, ["m2", "m3"], [])
     assert plane.events == events
 
 
 def test_a_plan_is_shown_and_nothing_is_changed(plane: FakeControlPlane) -> None:
-    data = told("add-master", "m2", "m3", "--plan")["data"]
+    data = run_json("add-master", "m2", "m3", "--plan")["data"]
     assert data["plan"]["makes"] == "masters"
     assert data["run"] is None
     assert plane.events == []
@@ -76,9 +76,9 @@ def test_a_plan_is_shown_and_nothing_is_changed(plane: FakeControlPlane) -> None
 
 
 def test_an_even_number_is_unsafe_unless_it_is_wanted(plane: FakeControlPlane) -> None:
-    refused = told("add-master", "m2", "--yes")
+    refused = run_json("add-master", "m2", "--yes")
     assert (refused["exit_code"], refused["error"]["kind"]) == (5, "guard")
-    assert told("add-master", "m2", "--allow-even", "--yes")["exit_code"] == 0
+    assert run_json("add-master", "m2", "--allow-even", "--yes")["exit_code"] == 0
     assert plane.etcd.voters == ["m1", "m2"]
 
 
@@ -95,7 +95,7 @@ def test_an_even_number_is_unsafe_unless_it_is_wanted(plane: FakeControlPlane) -
 def test_a_host_that_cannot_become_a_master_is_an_input_error(
     plane: FakeControlPlane, argv: list[str], why: str
 ) -> None:
-    refused = told("add-master", *argv, "--yes")
+    refused = run_json("add-master", *argv, "--yes")
     assert refused["exit_code"] == 3
     assert why in refused["error"]["message"]
     assert plane.events == []
@@ -103,13 +103,13 @@ def test_a_host_that_cannot_become_a_master_is_an_input_error(
 
 def test_a_host_given_by_its_address_becomes_a_master(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     plane = opened(FakeControlPlane(tmp_path, "m2", "m3"), monkeypatch, tmp_path)
-    assert told("add-master", "10.0.0.2", "--name", "m2", "--allow-even", "--yes")["data"]["added"] == ["m2"]
+    assert run_json("add-master", "10.0.0.2", "--name", "m2", "--allow-even", "--yes")["data"]["added"] == ["m2"]
     assert plane.groups()["masters"] == ["m1", "m2"]
 
 
 def test_a_failed_step_is_rolled_back_with_exit_code_nine(plane: FakeControlPlane) -> None:
     plane.blocked.add(("m1", "m2", 2380))
-    refused = told("add-master", "m2", "m3", "--yes")
+    refused = run_json("add-master", "m2", "m3", "--yes")
     assert (refused["exit_code"], refused["error"]["kind"]) == (9, "step")
     assert refused["data"]["left"] == {}
     assert "m1 does not reach etcd's ports of m2" in refused["data"]["failed"]["m2"]
@@ -117,20 +117,20 @@ def test_a_failed_step_is_rolled_back_with_exit_code_nine(plane: FakeControlPlan
 
 
 def test_members_of_an_etcd_of_its_own_are_added(members: FakeControlPlane) -> None:
-    result = told("add-etcd", "e2", "e3", "--yes")
+    result = run_json("add-etcd", "e2", "e3", "--yes")
     assert result["exit_code"] == 0
     assert result["data"]["added"] == ["e2", "e3"]
     assert members.groups()["etcd"] == ["e1", "e2", "e3"]
 
 
 def test_what_is_left_for_later_is_reported(members: FakeControlPlane) -> None:
-    assert set(told("add-etcd", "e2", "e3", "--yes")["data"]["later"]) == {"m1"}
+    assert set(run_json("add-etcd", "e2", "e3", "--yes")["data"]["later"]) == {"m1"}
     assert members.etcd.voters == ["e1", "e2", "e3"]
     assert members.outages == []
 
 
 @pytest.mark.usefixtures("plane")
 def test_add_etcd_is_refused_where_masters_have_their_own_members() -> None:
-    refused = told("add-etcd", "m2", "--yes")
+    refused = run_json("add-etcd", "m2", "--yes")
     assert refused["exit_code"] == 3
     assert "add-master" in refused["error"]["hint"]

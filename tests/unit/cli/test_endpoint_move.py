@@ -10,8 +10,8 @@ import pytest
 from scaler.gateways.kube import kubeconfig
 from scaler.steps.drain.cordon import CORDON_NODES as CORDON
 from tests.fakes.control_plane import APISERVER, FakeControlPlane
-from tests.unit.cli.test_add_master import invoked, opened, told
-from tests.unit.cli.test_remove_master import gone, removed
+from tests.unit.cli.test_add_master import invoke_cli, opened, run_json
+from tests.unit.cli.test_remove_master import power_off, removed
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -79,7 +79,7 @@ def interrupt(*_: object) -> None:
 def test_both_move_in_a_step_of_the_plan_and_nothing_else_changes_in_their_files(start: Callable[..., Site]) -> None:
     site = start()
     before = site.files()
-    shown = invoked(*REMOVE, "--plan")
+    shown = invoke_cli(*REMOVE, "--plan")
     assert f"change api_endpoint from {M1}" in shown.output
     assert site.files() == before
     removed(*REMOVE)
@@ -97,11 +97,11 @@ def test_the_new_master_is_one_that_stays_and_answers(start: Callable[..., Site]
 def test_a_master_that_this_machine_cannot_reach_is_not_chosen(start: Callable[..., Site]) -> None:
     site = start()
     site.firewalled = {M2, M3}
-    refused = told(*REMOVE, "--yes")
+    refused = run_json(*REMOVE, "--yes")
     assert (refused["exit_code"], site.servers(), site.events) == (5, (M1, M1), [])
     assert f"{M3}: " in refused["error"]["message"]
     site.firewalled = {M2}
-    assert {move["new"] for move in told(*REMOVE, "--plan")["data"]["plan"]["endpoint_moves"]} == {M3}
+    assert {move["new"] for move in run_json(*REMOVE, "--plan")["data"]["plan"]["endpoint_moves"]} == {M3}
 
 
 def test_a_kubeconfig_moves_to_the_shared_load_balancer(start: Callable[..., Site]) -> None:
@@ -118,14 +118,14 @@ def test_an_endpoint_that_nodes_use_is_not_moved_under_any_name(
     dns["first.example"] = ["10.0.0.1"]
     site = start(loadbalancer="haproxy", api_endpoint=endpoint)
     site.use(M2)
-    refused = told(*REMOVE, "--yes")
+    refused = run_json(*REMOVE, "--yes")
     assert (refused["exit_code"], site.servers(), site.events) == (5, (endpoint, M2), [])
 
 
 def test_a_kubelet_that_uses_the_endpoint_in_place_of_its_load_balancer_is_refused(start: Callable[..., Site]) -> None:
     site = start()
     site.machines["w1"].kubeconfigs = {"kubelet": ("/etc/kubernetes/kubelet.conf", f"https://{M1}")}
-    refused = told(*REMOVE, "--yes")
+    refused = run_json(*REMOVE, "--yes")
     assert (refused["exit_code"], "kubelet of w1" in refused["error"]["message"], site.servers()) == (5, True, (M1, M1))
 
 
@@ -134,14 +134,14 @@ def test_a_lost_master_is_removed_under_a_lease_through_another_one(
     start: Callable[..., Site], command: tuple[str, ...]
 ) -> None:
     site = start()
-    gone(site, "m1")
+    power_off(site, "m1")
     removed(*command, "--dead")
     assert (site.servers(), site.lease_is_free(), "m1" in site.etcd.voters) == ((M2, M2), True, False)
 
 
 def test_a_lost_endpoint_that_nodes_use_stays_with_a_warning(start: Callable[..., Site]) -> None:
     site = start(loadbalancer="haproxy")
-    gone(site, "m1")
+    power_off(site, "m1")
     warnings = removed(*REMOVE, "--dead")["plan"]["warnings"]
     assert site.servers() == (M1, M2)
     assert any(each.startswith(f"api_endpoint {M1} is lost with m1") for each in warnings)
@@ -168,12 +168,12 @@ def test_an_interrupted_run_is_resumed_or_rolled_back(
     before = site.files()
     with monkeypatch.context() as patch:
         patch.setattr(CORDON, "apply", interrupt)
-        told(*REMOVE, "--yes")
+        run_json(*REMOVE, "--yes")
     assert site.servers() == (M2, M2)
     (run,) = (path.stem for path in (site.directory / "state").rglob("runs/*.jsonl"))
     if then == "fail":
         monkeypatch.setattr(CORDON, "apply", lambda *_: {"m1": "refused"})
-    result = told("runs", then.replace("fail", "resume"), run, "--yes")
+    result = run_json("runs", then.replace("fail", "resume"), run, "--yes")
     assert result["exit_code"] == (9 if then == "fail" else 0), result
     assert site.servers() == (M2, M2) if then == "resume" else site.files() == before
     assert site.lease_is_free()
@@ -186,13 +186,13 @@ def test_an_edit_during_the_run_is_not_overwritten(start: Callable[..., Site]) -
         site.variables.write_text(f"api_endpoint: {M3}\n")
 
     site.heard.append(edit)
-    assert told(*REMOVE, "--yes")["exit_code"] == 9
+    assert run_json(*REMOVE, "--yes")["exit_code"] == 9
     assert site.servers() == (M3, M1)
 
 
 def test_an_endpoint_that_scaler_cannot_edit_is_refused_before_any_change(start: Callable[..., Site]) -> None:
     site = start()
     site.variables.write_text(f"# api_endpoint: {M1}\nx_first: &first {M1}\n'api_endpoint': *first\n")
-    refused = told(*REMOVE, "--yes")
+    refused = run_json(*REMOVE, "--yes")
     assert (refused["exit_code"], site.events) == (5, [])
     assert refused["error"]["hint"].startswith(f"set api_endpoint to {M2}")

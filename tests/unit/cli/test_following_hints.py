@@ -19,8 +19,8 @@ from scaler.gateways.ssh import LoginError, SshResult
 from scaler.model.inventory import Connection
 from scaler.plan.plan import Drain
 from tests.fakes.control_plane import FakeControlPlane
-from tests.unit.cli.test_add_master import opened, told
-from tests.unit.cli.test_remove_master import gone
+from tests.unit.cli.test_add_master import opened, run_json
+from tests.unit.cli.test_remove_master import power_off
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -51,7 +51,7 @@ class Operator:
         bundle = "worker" if name.startswith("w") else "master"
         plane.machines[name].files[f"/var/lib/scaler/{bundle}.json"] = self.receipt(name)
         if host in LOST or (host.startswith("moved") and bundle == "master"):
-            gone(plane, name)
+            power_off(plane, name)
             plane.fakes.ssh.machines[name].unreachable = False
         if host == "moved and listed":
             self.write(NEW)
@@ -173,20 +173,20 @@ def test_a_worker_with_a_masters_label_is_not_passed_between_the_commands(plane:
     Operator(plane, "w1", "unchanged", "Ready")
     labels = plane.fakes.kube.of("Node")["w1"]["metadata"]["labels"]
     labels[label] = "master"
-    assert "scaler remove-node w1" in told("remove-master", "w1", "--plan")["error"]["hint"]
-    assert told("remove-node", "w1", "--plan")["error"]["hint"].endswith(f"-- label node w1 {label}-")
+    assert "scaler remove-node w1" in run_json("remove-master", "w1", "--plan")["error"]["hint"]
+    assert run_json("remove-node", "w1", "--plan")["error"]["hint"].endswith(f"-- label node w1 {label}-")
     del labels[label]
-    assert told("remove-node", "w1", "--plan")["exit_code"] == 0
+    assert run_json("remove-node", "w1", "--plan")["exit_code"] == 0
 
 
 def test_dead_is_not_suggested_for_an_unlisted_node_without_an_address(plane: FakeControlPlane) -> None:
     plane.fakes.kube.add_node("x1", ready=False)
-    assert told("remove-node", "x1", "--dead", "--plan")["error"]["hint"].endswith("-- delete node x1")
+    assert run_json("remove-node", "x1", "--dead", "--plan")["error"]["hint"].endswith("-- delete node x1")
 
 
 def test_a_node_that_is_being_deleted_is_not_reported_as_a_worker(plane: FakeControlPlane) -> None:
     Operator(plane, "w1", "unchanged", "being deleted")
-    error = told("add-node", "w1", "--plan").get("error")
+    error = run_json("add-node", "w1", "--plan").get("error")
     assert error
     assert "example.test/node" in error["hint"]
     assert "-- patch node w1" in error["hint"]

@@ -9,7 +9,7 @@ import pytest
 from scaler.app import init
 from scaler.plan.plan import Plan
 from tests.fakes.control_plane import FakeControlPlane
-from tests.unit.cli.test_add_master import invoked, opened, told
+from tests.unit.cli.test_add_master import invoke_cli, opened, run_json
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -25,15 +25,15 @@ def kubeconfig(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 def test_it_ends_with_the_kubeconfig_and_the_next_commands(kubeconfig: Path) -> None:
-    assert invoked("init", "--yes").stdout.splitlines()[-3:] == [
+    assert invoke_cli("init", "--yes").stdout.splitlines()[-3:] == [
         f"kubeconfig: {kubeconfig}",
         "next:  scaler status --cluster prod",
         "       scaler add-node w1 --cluster prod",
     ]
-    data = told("init", "--yes")["data"]
+    data = run_json("init", "--yes")["data"]
     assert (data["kubeconfig"], data["next"][0]) == (str(kubeconfig), "scaler status --cluster prod")
 
 
 @pytest.mark.usefixtures("kubeconfig")
 def test_a_plan_has_no_next_commands() -> None:
-    assert told("init", "--plan")["data"]["next"] == []
+    assert run_json("init", "--plan")["data"]["next"] == []

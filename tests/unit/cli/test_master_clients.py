@@ -13,8 +13,8 @@ from scaler.gateways.ssh import SshResult
 from tests.fakes.api_clients import report
 from tests.fakes.control_plane import FakeControlPlane
 from tests.fakes.ssh import request_of
-from tests.unit.cli.test_add_master import invoked, opened, told
-from tests.unit.cli.test_remove_master import gone
+from tests.unit.cli.test_add_master import invoke_cli, opened, run_json
+from tests.unit.cli.test_remove_master import power_off
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -66,7 +66,7 @@ def start(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[..., Site
 
 def lines(*argv: str) -> list[str]:
     """Return the lines of the plan's warnings, without those about quorum."""
-    result = told(*(argv or REMOVE))
+    result = run_json(*(argv or REMOVE))
     assert result["exit_code"] == 0, result
     found = [line.strip() for each in result["data"]["plan"]["warnings"] for line in each.splitlines()]
     return [line for line in found if "voting member" not in line and "still holds" not in line]
@@ -127,13 +127,13 @@ def test_kubeconfigs_are_named_by_any_name_of_the_master_also_on_hosts_without_a
         f"lb1, m1, w1, w3: {ADMIN} has server: https://{M3}:6443",
         "w2: /srv/ci.yaml has server: https://first.example:6443, used by runner",
     ]
-    assert f"\n  lb1, m1, w1, w3: {ADMIN}" in invoked(*REMOVE).stdout
+    assert f"\n  lb1, m1, w1, w3: {ADMIN}" in invoke_cli(*REMOVE).stdout
 
 
 def test_kubeconfigs_that_name_a_lost_master_are_named(start: Callable[..., Site]) -> None:
     site = start()
     site.write("w1", ADMIN, f"https://{M3}:6443")
-    gone(site, "m3")
+    power_off(site, "m3")
     assert f"w1: {ADMIN} has server: https://{M3}:6443" in lines(*REMOVE, "--dead")
 
 
@@ -141,7 +141,7 @@ def test_a_kubelet_that_uses_another_name_of_the_master_is_refused(start: Callab
     site = start(loadbalancer="local", balancers=0)
     site.write("w1", "/etc/kubernetes/kubelet.conf", "https://first.example:6443", used_by="kubelet")
     site.more["w1"]["resolved"] = {"first.example": [M3]}
-    refused = told(*REMOVE)
+    refused = run_json(*REMOVE)
     assert (refused["exit_code"], "kubelet of w1" in refused["error"]["message"]) == (5, True)
     assert "server: https://127.0.0.1:6443#" in refused["error"]["hint"]
     site.more["w1"]["resolved"] = {"first.example": [M3, "10.0.0.2"]}

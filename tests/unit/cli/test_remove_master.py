@@ -10,7 +10,7 @@ from scaler.plan.quorum import quorum
 from scaler.steps.etcd.snapshot import EtcdSnapshot
 from tests.fakes.control_plane import APISERVER, ETCD, KEEPALIVED, FakeControlPlane
 from tests.fakes.etcd import FakeEtcd, FakeMember
-from tests.unit.cli.test_add_master import invoked, opened, told
+from tests.unit.cli.test_add_master import invoke_cli, opened, run_json
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from scaler.steps.base import Failures, StepContext
 
 
-def gone(plane: FakeControlPlane, *names: str) -> None:
+def power_off(plane: FakeControlPlane, *names: str) -> None:
     """Power hosts off."""
     for name in names:
         machine = plane.machines[name]
@@ -50,7 +50,7 @@ def members(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeControlPlane
 
 
 def removed(*argv: str) -> dict[str, Any]:
-    result = told(*argv, "--yes")
+    result = run_json(*argv, "--yes")
     assert result["exit_code"] == 0, result
     found: dict[str, Any] = result["data"]
     return found
@@ -140,7 +140,7 @@ def test_a_name_that_only_the_cluster_has_is_not_absent(plane: FakeControlPlane,
     else:
         plane.etcd.add_learner("https://10.0.0.4:2380")
         plane.etcd.start(name, "10.0.0.4")
-    refused = told("remove-master", name, "--allow-even", "--yes")
+    refused = run_json("remove-master", name, "--allow-even", "--yes")
     assert (refused["exit_code"], refused["error"]["kind"]) == (4, "preflight"), refused
     assert f"but {also}" in refused["error"]["message"]
     assert plane.events == []
@@ -150,7 +150,7 @@ def test_a_master_that_cannot_be_drained_is_rolled_back(plane: FakeControlPlane)
     plane.fakes.kube.add_pod("db-0", "m1", "StatefulSet/db", labels={"app": "db"})
     budget = {"selector": {"matchLabels": {"app": "db"}}, "minAvailable": 1}
     plane.fakes.kube.add("PodDisruptionBudget", "db", "default", spec=budget)
-    ended = told("remove-master", "m1", "--allow-even", "--yes", "--timeout", "5s")
+    ended = run_json("remove-master", "m1", "--allow-even", "--yes", "--timeout", "5s")
     assert (ended["exit_code"], ended["data"]["left"]) == (9, {})
     assert "PodDisruptionBudget default/db (1 healthy, 1 wanted) does not let" in ended["error"]["message"]
     assert [set(b.servers) for b in plane.balancers.values()] == [{"m1", "m2", "m3"}] * 2
@@ -158,7 +158,7 @@ def test_a_master_that_cannot_be_drained_is_rolled_back(plane: FakeControlPlane)
     assert {APISERVER, ETCD} <= plane.machines["m1"].units
     assert plane.etcd.voters == ["m1", "m2", "m3"]
     assert plane.groups()["masters"] == ["m1", "m2", "m3"]
-    assert json.loads(invoked("runs", "list", "--unfinished", "--output", "json").stdout)["data"]["runs"] == []
+    assert json.loads(invoke_cli("runs", "list", "--unfinished", "--output", "json").stdout)["data"]["runs"] == []
 
 
 def test_two_leave_one_after_the_other_and_the_survivor_leads(plane: FakeControlPlane) -> None:
@@ -169,14 +169,14 @@ def test_two_leave_one_after_the_other_and_the_survivor_leads(plane: FakeControl
 
 
 def test_the_last_master_stays(plane: FakeControlPlane) -> None:
-    refused = told("remove-master", "m1", "m2", "m3", "--yes")
+    refused = run_json("remove-master", "m1", "m2", "m3", "--yes")
     assert (refused["exit_code"], refused["error"]["kind"]) == (5, "guard")
     assert "is the last master" in refused["error"]["message"]
     assert plane.events == []
 
 
 def test_an_even_number_of_remaining_members_is_reported(plane: FakeControlPlane) -> None:
-    refused = told("remove-master", "m1", "--yes")
+    refused = run_json("remove-master", "m1", "--yes")
     assert refused["exit_code"] == 5
     assert "--allow-even" in refused["error"]["hint"]
     assert plane.events == []
@@ -184,7 +184,7 @@ def test_an_even_number_of_remaining_members_is_reported(plane: FakeControlPlane
 
 def test_a_healthy_master_does_not_leave_while_another_is_down(plane: FakeControlPlane) -> None:
     plane.etcd.stop("10.0.0.3")
-    refused = told("remove-master", "m1", "--allow-even", "--yes")
+    refused = run_json("remove-master", "m1", "--allow-even", "--yes")
     assert refused["exit_code"] == 5
     assert "1 of 2 voting members are healthy, quorum is 2: no quorum" in refused["error"]["message"]
     assert plane.events == []
@@ -198,15 +198,15 @@ def test_an_unhealthy_member_is_removed_although_its_etcd_does_not_answer(plane:
 
 
 def test_an_unreachable_master_is_not_assumed_to_be_lost(plane: FakeControlPlane) -> None:
-    gone(plane, "m3")
-    refused = told("remove-master", "m3", "--allow-even", "--yes")
+    power_off(plane, "m3")
+    refused = run_json("remove-master", "m3", "--allow-even", "--yes")
     assert refused["exit_code"] != 0
     assert plane.etcd.voters == ["m1", "m2", "m3"]
     assert plane.events == []
 
 
 def test_a_dead_master_is_never_contacted(plane: FakeControlPlane) -> None:
-    gone(plane, "m1")
+    power_off(plane, "m1")
     plane.holder = "lb2"
     data = removed("remove-master", "m1", "--dead", "--allow-even")
     assert plane.etcd.voters == ["m2", "m3"]
@@ -220,36 +220,36 @@ def test_a_dead_master_is_never_contacted(plane: FakeControlPlane) -> None:
 def test_a_dead_master_leaves_etcd_though_the_api_is_down_and_the_rest_follows_once_it_answers(
     plane: FakeControlPlane,
 ) -> None:
-    gone(plane, "m1")
+    power_off(plane, "m1")
     plane.fakes.kube.down = "connection refused"
     plane.events.clear()
-    ended = told("remove-master", "m1", "--dead", "--allow-even", "--yes")
+    ended = run_json("remove-master", "m1", "--dead", "--allow-even", "--yes")
     assert (ended["exit_code"], ended["data"]["removed"]) == (9, [])
     assert "the remaining steps wait until the API answers" in ended["error"]["message"]
     assert plane.etcd.voters == ["m2", "m3"]
     assert plane.groups()["masters"] == ["m1", "m2", "m3"]
     assert plane.events == []
-    refused = told("remove-master", "m1", "--dead", "--allow-even", "--yes")
+    refused = run_json("remove-master", "m1", "--dead", "--allow-even", "--yes")
     assert (refused["exit_code"], refused["error"]["kind"]) == (7, "unreachable")
 
     plane.fakes.kube.down = ""
-    assert invoked("runs", "resume", "--yes").exit_code == 0
+    assert invoke_cli("runs", "resume", "--yes").exit_code == 0
     assert plane.groups()["masters"] == ["m2", "m3"]
     assert "m1" not in plane.fakes.kube.of("Node")
 
 
 def test_an_api_that_answers_within_half_a_minute_is_not_down(plane: FakeControlPlane) -> None:
-    gone(plane, "m1")
+    power_off(plane, "m1")
     plane.fakes.kube.unreached = lambda _: "no route to host" if plane.fakes.clock.monotonic() < 20 else ""
-    refused = told("remove-master", "m1", "--dead", "--allow-even", "--yes")
+    refused = run_json("remove-master", "m1", "--dead", "--allow-even", "--yes")
     assert (refused["exit_code"], refused["error"]["kind"]) == (7, "unreachable")
     assert plane.etcd.voters == ["m1", "m2", "m3"]
 
 
 def test_an_api_that_answers_at_a_master_and_not_through_its_endpoint_is_not_down(plane: FakeControlPlane) -> None:
-    gone(plane, "m1")
+    power_off(plane, "m1")
     plane.fakes.kube.unreached = lambda server: "" if server else "no route to host"
-    refused = told("remove-master", "m1", "--dead", "--allow-even", "--yes")
+    refused = run_json("remove-master", "m1", "--dead", "--allow-even", "--yes")
     assert (refused["exit_code"], refused["error"]["kind"]) == (7, "unreachable")
     assert plane.etcd.voters == ["m1", "m2", "m3"]
 
@@ -257,20 +257,20 @@ def test_an_api_that_answers_at_a_master_and_not_through_its_endpoint_is_not_dow
 def test_a_running_master_is_not_changed_while_the_api_is_down(plane: FakeControlPlane) -> None:
     plane.fakes.kube.down = "connection refused"
     for dead in ((), ("--dead",)):
-        assert told("remove-master", "m1", "--allow-even", "--yes", *dead)["exit_code"] != 0
+        assert run_json("remove-master", "m1", "--allow-even", "--yes", *dead)["exit_code"] != 0
         assert plane.etcd.voters == ["m1", "m2", "m3"]
 
 
 def test_a_master_that_answers_is_not_dead(plane: FakeControlPlane) -> None:
-    refused = told("remove-master", "m3", "--dead", "--allow-even", "--yes")
+    refused = run_json("remove-master", "m3", "--dead", "--allow-even", "--yes")
     assert refused["exit_code"] == 4
     assert "m3 is not dead: SSH answers there" in refused["error"]["message"]
     assert plane.events == []
 
 
 def test_without_quorum_the_hint_explains_the_restore(plane: FakeControlPlane) -> None:
-    gone(plane, "m2", "m3")
-    refused = told("remove-master", "m2", "m3", "--dead", "--yes")
+    power_off(plane, "m2", "m3")
+    refused = run_json("remove-master", "m2", "m3", "--dead", "--yes")
     assert refused["exit_code"] == 5
     assert "0 of 3 voting members are healthy, quorum is 2: no quorum" in refused["error"]["message"]
     assert "--force-new-cluster" in refused["error"]["hint"]
@@ -278,7 +278,7 @@ def test_without_quorum_the_hint_explains_the_restore(plane: FakeControlPlane) -
 
 def test_two_of_five_dead_leave_together(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     plane = opened(FakeControlPlane(tmp_path, masters=5), monkeypatch, tmp_path)
-    gone(plane, "m4", "m5")
+    power_off(plane, "m4", "m5")
     removed("remove-master", "m4", "m5", "--dead")
     assert plane.etcd.voters == ["m1", "m2", "m3"]
     assert plane.groups()["masters"] == ["m1", "m2", "m3"]
@@ -286,7 +286,7 @@ def test_two_of_five_dead_leave_together(tmp_path: Path, monkeypatch: pytest.Mon
 
 def test_a_foreign_member_is_named(plane: FakeControlPlane) -> None:
     plane.etcd.all.append(FakeMember(9, "https://10.9.9.9:2380", "stranger"))
-    refused = told("remove-master", "m1", "--allow-even", "--yes")
+    refused = run_json("remove-master", "m1", "--allow-even", "--yes")
     assert refused["exit_code"] == 4
     assert "etcd's voters: stranger is not in the inventory" in refused["error"]["message"]
 
@@ -304,7 +304,7 @@ HANDOVER = ("hold", "send", "let", "stop Keepalived")
 
 
 def test_a_lost_master_that_was_a_load_balancer_is_never_queried(balancing_masters: FakeControlPlane) -> None:
-    gone(balancing_masters, "m1")
+    power_off(balancing_masters, "m1")
     balancing_masters.holder = "m2"
     removed("remove-master", "m1", "--dead", "--allow-even")
     assert balancing_masters.groups()["masters"] == balancing_masters.groups()["loadbalancers"] == ["m2", "m3"]
@@ -328,7 +328,7 @@ def test_the_vip_moves_with_a_warning_if_connections_cannot_be_kept(balancing_ma
 
 def test_where_the_vip_does_not_move_nothing_else_is_begun(balancing_masters: FakeControlPlane) -> None:
     balancing_masters.vip_moves = False
-    refused = told("remove-master", "m1", "--allow-even", "--yes")
+    refused = run_json("remove-master", "m1", "--allow-even", "--yes")
     assert refused["exit_code"] == 9
     assert "the VIP 10.0.0.100 did not move from m1: m1 still has it" in refused["data"]["failed"]["m1"]
     assert [event for event in balancing_masters.events if event.startswith("put")] == []
@@ -361,17 +361,17 @@ def test_a_removed_member_is_not_rolled_back_although_the_response_was_lost(plan
             plane.etcd.deaf = 1000
 
     plane.etcd.changed.append(out)
-    ended = told("replace-master", "m1", "m4", "--yes")
+    ended = run_json("replace-master", "m1", "m4", "--yes")
     assert ended["exit_code"] != 0
     assert "m1" in ended["data"]["left"], ended
     assert APISERVER not in plane.machines["m1"].units
     plane.etcd.deaf = 0
-    assert invoked("runs", "resume", "--yes").exit_code == 0
+    assert invoke_cli("runs", "resume", "--yes").exit_code == 0
     assert plane.groups()["masters"] == ["m2", "m3", "m4"]
 
 
 def test_a_lost_member_that_is_healthy_again_stays(plane: FakeControlPlane, monkeypatch: pytest.MonkeyPatch) -> None:
-    gone(plane, "m1")
+    power_off(plane, "m1")
     snapshot = EtcdSnapshot.apply
 
     def comes_back(step: EtcdSnapshot, context: StepContext, hosts: Sequence[Host]) -> Failures:
@@ -379,7 +379,7 @@ def test_a_lost_member_that_is_healthy_again_stays(plane: FakeControlPlane, monk
         return snapshot(step, context, hosts)
 
     monkeypatch.setattr(EtcdSnapshot, "apply", comes_back)
-    ended = told("remove-master", "m1", "--dead", "--allow-even", "--yes")
+    ended = run_json("remove-master", "m1", "--dead", "--allow-even", "--yes")
     assert ended["exit_code"] == 9
     assert "m1 is not lost: its etcd member is healthy again" in ended["error"]["message"]
     assert plane.etcd.voters == ["m1", "m2", "m3"]
@@ -387,7 +387,7 @@ def test_a_lost_member_that_is_healthy_again_stays(plane: FakeControlPlane, monk
 
 def test_a_master_whose_member_was_removed_by_hand_is_drained_too(plane: FakeControlPlane) -> None:
     plane.etcd.remove(plane.etcd.all[0].listed)
-    plan = told("remove-master", "m1", "--allow-even", "--plan")["data"]["plan"]
+    plan = run_json("remove-master", "m1", "--allow-even", "--plan")["data"]["plan"]
     steps = [spec["step"] for spec in plan["steps"]]
     assert steps.index("nodes_drained") < steps.index("kubelet_stopped")
 
@@ -397,7 +397,7 @@ def test_a_master_whose_member_was_removed_by_hand_is_never_rolled_back(plane: F
     plane.fakes.kube.add_pod("db-0", "m1", "StatefulSet/db", labels={"app": "db"})
     budget = {"selector": {"matchLabels": {"app": "db"}}, "minAvailable": 1}
     plane.fakes.kube.add("PodDisruptionBudget", "db", "default", spec=budget)
-    ended = told("remove-master", "m1", "--allow-even", "--yes", "--timeout", "5s")
+    ended = run_json("remove-master", "m1", "--allow-even", "--yes", "--timeout", "5s")
     assert (ended["exit_code"], list(ended["data"]["left"])) == (9, ["m1"]), ended
     assert [set(b.servers) for b in plane.balancers.values()] == [{"m2", "m3"}] * 2
 
@@ -406,7 +406,7 @@ def test_a_replacement_whose_old_master_did_not_leave_is_finished_by_the_same_co
     plane.fakes.kube.add_pod("db-0", "m1", "StatefulSet/db", labels={"app": "db"})
     budget = {"selector": {"matchLabels": {"app": "db"}}, "minAvailable": 1}
     plane.fakes.kube.add("PodDisruptionBudget", "db", "default", spec=budget)
-    assert told("replace-master", "m1", "m4", "--yes", "--timeout", "5s")["exit_code"] != 0
+    assert run_json("replace-master", "m1", "m4", "--yes", "--timeout", "5s")["exit_code"] != 0
     assert plane.etcd.voters == ["m1", "m2", "m3", "m4"]
     plane.fakes.kube.objects.pop(("PodDisruptionBudget", "default", "db"))
     removed("replace-master", "m1", "m4")
@@ -415,7 +415,7 @@ def test_a_replacement_whose_old_master_did_not_leave_is_finished_by_the_same_co
 
 def test_a_run_that_ended_after_the_removal_is_finished(plane: FakeControlPlane) -> None:
     plane.fakes.playbooks.fails["master_remove.yml", "m1"] = "disk full"
-    failed = told("remove-master", "m1", "--allow-even", "--yes")
+    failed = run_json("remove-master", "m1", "--allow-even", "--yes")
     assert failed["exit_code"] == 9
     assert plane.etcd.voters == ["m2", "m3"]
     plane.fakes.playbooks.fails.clear()
@@ -434,7 +434,7 @@ def test_a_member_of_an_etcd_of_its_own_leaves(members: FakeControlPlane) -> Non
 
 
 def test_a_dead_member_of_an_etcd_of_its_own_leaves(members: FakeControlPlane) -> None:
-    gone(members, "e1")
+    power_off(members, "e1")
     removed("remove-etcd", "e1", "--dead", "--allow-even")
     assert members.etcd.voters == ["e2", "e3"]
     assert members.groups()["etcd"] == ["e2", "e3"]
@@ -442,7 +442,7 @@ def test_a_dead_member_of_an_etcd_of_its_own_leaves(members: FakeControlPlane) -
 
 @pytest.mark.usefixtures("members")
 def test_the_last_member_stays() -> None:
-    refused = told("remove-etcd", "e1", "e2", "e3", "--yes")
+    refused = run_json("remove-etcd", "e1", "e2", "e3", "--yes")
     assert refused["exit_code"] == 5
     assert "is the last member of etcd" in refused["error"]["message"]
 
@@ -455,7 +455,7 @@ def test_masters_of_an_etcd_elsewhere_leave_without_a_change_of_etcd(members: Fa
 
 
 def test_a_dead_master_is_replaced_by_one_plan(plane: FakeControlPlane) -> None:
-    gone(plane, "m1")
+    power_off(plane, "m1")
     data = removed("replace-master", "m1", "m4", "--dead")
     assert (data["removed"], data["added"]) == (["m1"], ["m4"])
     assert plane.etcd.voters == ["m2", "m3", "m4"]
@@ -474,9 +474,9 @@ def test_a_running_master_is_replaced_and_there_are_never_fewer(plane: FakeContr
 
 
 def test_a_dead_member_of_an_etcd_of_its_own_leaves_though_the_api_is_down(members: FakeControlPlane) -> None:
-    gone(members, "e1")
+    power_off(members, "e1")
     members.fakes.kube.down = "connection refused"
-    assert told("remove-etcd", "e1", "--dead", "--allow-even", "--yes")["exit_code"] == 9
+    assert run_json("remove-etcd", "e1", "--dead", "--allow-even", "--yes")["exit_code"] == 9
     assert members.etcd.voters == ["e2", "e3"]
     members.fakes.kube.down = ""
     removed("remove-etcd", "e1", "--dead", "--allow-even")
@@ -484,7 +484,7 @@ def test_a_dead_member_of_an_etcd_of_its_own_leaves_though_the_api_is_down(membe
 
 
 def test_an_existing_master_is_refused_as_a_replacement(plane: FakeControlPlane) -> None:
-    refused = told("replace-master", "m1", "m2", "--yes")
+    refused = run_json("replace-master", "m1", "m2", "--yes")
     assert (refused["exit_code"], refused["error"]["kind"]) == (3, "input")
     assert "m2 is a master already" in refused["error"]["message"]
     assert plane.events == []
@@ -494,7 +494,7 @@ def test_the_master_whose_address_is_the_api_endpoint_is_not_removed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     plane = opened(FakeControlPlane(tmp_path, masters=3, api_endpoint="10.0.0.1:6443"), monkeypatch, tmp_path)
-    refused = told("remove-master", "m1", "--allow-even", "--yes")
+    refused = run_json("remove-master", "m1", "--allow-even", "--yes")
     assert (refused["exit_code"], refused["error"]["kind"]) == (5, "guard")
     assert "api_endpoint 10.0.0.1:6443 is m1's own: the API would be unreachable" in refused["error"]["message"]
     assert plane.events == []

@@ -15,7 +15,7 @@ from scaler.plan.departure import own_servers
 from scaler.plan.health import problems
 from scaler.plan.plan import Drain
 from tests.fakes.control_plane import APISERVER, FakeControlPlane
-from tests.unit.cli.test_remove_master import gone
+from tests.unit.cli.test_remove_master import power_off
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -87,7 +87,7 @@ def test_a_masters_own_components_use_their_own_api_server(tmp_path: Path) -> No
 
 def test_nodes_that_were_lost_with_a_dead_master_are_a_warning(tmp_path: Path) -> None:
     plane = plane_with_clients(tmp_path)
-    gone(plane, "m3")
+    power_off(plane, "m3")
     plane.fakes.kube.objects["Node", "", "w1"]["status"]["conditions"][0]["status"] = "False"
     (warning,) = [line for line in planned(plane, dead=True).warnings if KUBELET in line]
     assert "kubelet of w1: " in warning

@@ -25,7 +25,7 @@ from scaler.plan.plan import Drain, FromModel, NodeEntries, Plan, StepSpec
 from scaler.plan.pods import Fate, Leaving
 from scaler.plan.pool_plan import NodeMachine
 from tests.fakes.control_plane import FakeControlPlane
-from tests.unit.cli.test_add_master import invoked, opened
+from tests.unit.cli.test_add_master import invoke_cli, opened
 from tests.unit.cli.test_usage import walk
 from tests.unit.examples import cluster, host
 
@@ -44,7 +44,7 @@ def planned(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Show:
 
     def run(command: str, *standby: str, **shape: Any) -> str:
         opened(FakeControlPlane(tmp_path, *standby, **shape), monkeypatch, tmp_path)
-        result = invoked(*command.split(), "--plan")
+        result = invoke_cli(*command.split(), "--plan")
         assert result.exit_code == 0, result.output
         sys.stdout.write(result.stdout)
         return result.stdout
@@ -82,7 +82,7 @@ def test_add_master_fits_on_one_screen(planned: Show) -> None:
 
 def test_verbose_has_every_step_and_its_description(planned: Show) -> None:
     output = planned("add-master m2 m3 --verbose", "m2", "m3")
-    plan = json.loads(invoked("add-master", "m2", "m3", "--plan", "--verbose", "-o", "json").stdout)["data"]["plan"]
+    plan = json.loads(invoke_cli("add-master", "m2", "m3", "--plan", "--verbose", "-o", "json").stdout)["data"]["plan"]
     for number, spec in enumerate(plan["steps"], 1):
         assert f"{number}. {steps.find(spec['step']).title}: {spec['hosts'][0]}\n" in output
     assert "learner" in output

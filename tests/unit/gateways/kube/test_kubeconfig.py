@@ -30,8 +30,8 @@ def written(path: Path, authority: str) -> Path:
 
 def test_the_current_contexts_cluster_counts(tmp_path: Path) -> None:
     data = base64.b64encode(CA).decode()
-    told = kubeconfig.read(written(tmp_path / "admin", f"certificate-authority-data: {data}"))
-    assert (told.server, told.ca) == ("https://b:6443", CA)
+    config = kubeconfig.read(written(tmp_path / "admin", f"certificate-authority-data: {data}"))
+    assert (config.server, config.ca) == ("https://b:6443", CA)
 
 
 def test_an_authority_in_a_file_is_looked_for_beside_the_kubeconfig(tmp_path: Path) -> None:

@@ -159,7 +159,7 @@ class Failing(paramiko.SSHClient):
 
 
 @pytest.mark.parametrize(
-    ("error", "kind", "told"),
+    ("error", "kind", "phrase"),
     [
         (paramiko.BadHostKeyException("n1", KEY, OTHER), HostKeyError, "the host's key changed: it shows"),
         (paramiko.AuthenticationException("no"), LoginError, "the key is not accepted"),
@@ -171,14 +171,14 @@ class Failing(paramiko.SSHClient):
     ],
 )
 def test_a_failed_connection_is_reported_with_its_reason(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, error: Exception, kind: type[ScalerError], told: str
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, error: Exception, kind: type[ScalerError], phrase: str
 ) -> None:
     Failing.error = error
     monkeypatch.setattr(ssh, "_new_client", lambda *_: Failing())
     with pytest.raises(UnreachableError, match="n1") as failed:
         ParamikoSsh(tmp_path / "known_hosts").run(host("n1", 11), ["true"])
     assert type(failed.value) is kind
-    assert told in failed.value.message
+    assert phrase in failed.value.message
 
 
 @pytest.mark.parametrize(
