@@ -45,7 +45,7 @@ def apply(kubectl: Path, kube: Kube, objects: Sequence[JsonObject]) -> None:
     argv = [str(kubectl), "apply", *where, *how, "-f", "-"]
     done = run(argv, stdin=document, timeout=120, env=WITHOUT_PROXY, check=False)
     if done.status:
-        raise KubeError(f"kubectl apply: {done.err.strip() or f'exit status {done.status}'}")
+        raise KubeError(f"the manifests could not be applied: {done.err.strip() or f'exit status {done.status}'}")
 
 
 def _objects(document: Any) -> Iterator[Any]:  # noqa: ANN401 - any content of a file

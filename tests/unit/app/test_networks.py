@@ -50,7 +50,7 @@ def test_a_node_that_hangs_is_not_waited_for(tmp_path: Path, monkeypatch: pytest
     hanging = Event()
 
     def hangs(machine: Host, argv: list[str], _: str) -> SshResult | None:
-        if machine.name == "m1" and any("proxyMode" in word for word in argv):
+        if machine.name == "m1" and "running.read" in argv:
             hanging.wait()
         return None
 
@@ -97,9 +97,7 @@ def test_a_kube_proxy_that_keeps_exiting_is_reported_and_not_taken_for_none(
 ) -> None:
     session = sessions.session(tmp_path, hosts("n1"))
     answer = json.dumps({"components": {}, "certificates": {}, "proxy_mode": configured, "proxy_fails": True})
-    session.fakes.ssh.programs.append(
-        lambda _, argv, __: SshResult(0, answer, "") if "proxyMode" in str(argv) else None
-    )
+    session.fakes.ssh.programs.append(lambda _, argv, __: SshResult(0, answer, "") if "running.read" in argv else None)
     assert inspect(session).existing_nodes.follows == follows
     assert [
         text for text in (*inspect(session).warnings, inspect(session).proxy.why) if "kube-proxy.service fails" in text

@@ -38,7 +38,7 @@ def test_a_missing_sdk_has_the_install_command_as_its_hint(kind: str, package: s
         "from scaler.cloud import providers\n"
         "from scaler.errors import InputError\n"
         "try:\n"
-        f"    providers.of({kind!r})\n"
+        f"    providers.driver_for({kind!r})\n"
         "except InputError as e:\n"
         "    print(e.hint)\n"
     )

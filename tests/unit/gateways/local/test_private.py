@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 KILLED = """
 import os, signal
-from scaler.gateways.private import private_directory
+from scaler.gateways.local.files import private_directory
 with private_directory() as path:
     (path / "secret").write_text("PRIVATE")
     os.kill(os.getpid(), signal.SIGKILL)
