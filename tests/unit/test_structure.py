@@ -36,6 +36,8 @@ def test_a_public_class_name_is_defined_once() -> None:
 
 
 def test_no_step_and_no_recipe_checks_whether_the_cluster_is_adopted() -> None:
-    question = re.compile(r"\.(masters_from_reference|from_model|from_master|worker_model)\b(?! import)")
+    # A recipe may fill the plan's fields of these names.
+    names = "masters_from_reference|from_model|from_master|worker_model"
+    question = re.compile(rf"^(?! *(from |({names})=)).*\.({names})\b", re.MULTILINE)
     steps = {path: text for path, text in SOURCES.items() if path.parts[0] == "steps" or "recipes" in path.parts}
     assert [str(path) for path, text in steps.items() if question.search(text)] == []
