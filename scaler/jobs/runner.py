@@ -61,7 +61,7 @@ class ForwardedInterrupts(Interrupts):
         super().__init__()
         self._commands = commands
 
-    def come(self) -> None:
+    def on_signal(self) -> None:
         """Handle one signal."""
         self.count += 1
         self._commands.stop()

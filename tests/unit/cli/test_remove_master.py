@@ -7,7 +7,7 @@ import pytest
 from ruamel.yaml import YAML
 
 from scaler.plan.quorum import quorum
-from scaler.steps.etcd.snapshot import EtcdSnapshot
+from scaler.steps.etcd.snapshot import SnapshotSaved
 from tests.fakes.control_plane import APISERVER, ETCD, KEEPALIVED, FakeControlPlane
 from tests.fakes.etcd import FakeEtcd, FakeMember
 from tests.unit.cli.test_add_master import invoke_cli, opened, run_json
@@ -372,13 +372,13 @@ def test_a_removed_member_is_not_rolled_back_although_the_response_was_lost(plan
 
 def test_a_lost_member_that_is_healthy_again_stays(plane: FakeControlPlane, monkeypatch: pytest.MonkeyPatch) -> None:
     power_off(plane, "m1")
-    snapshot = EtcdSnapshot.apply
+    snapshot = SnapshotSaved.apply
 
-    def comes_back(step: EtcdSnapshot, context: StepContext, hosts: Sequence[Host]) -> Failures:
+    def comes_back(step: SnapshotSaved, context: StepContext, hosts: Sequence[Host]) -> Failures:
         plane.etcd.start("m1", "10.0.0.1")
         return snapshot(step, context, hosts)
 
-    monkeypatch.setattr(EtcdSnapshot, "apply", comes_back)
+    monkeypatch.setattr(SnapshotSaved, "apply", comes_back)
     ended = run_json("remove-master", "m1", "--dead", "--allow-even", "--yes")
     assert ended["exit_code"] == 9
     assert "m1 is not lost: its etcd member is healthy again" in ended["error"]["message"]
