@@ -13,7 +13,7 @@ from scaler.model.base import Value
 from scaler.model.machine_pools import MachinePool
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping, Sequence
+    from collections.abc import Iterable, Mapping
 
     from scaler.model.inventory import Cluster, Host
     from scaler.model.state import ClusterState
@@ -144,8 +144,3 @@ def pick(
 def natural_key(name: str) -> list[tuple[bool, int, str]]:
     """Return a sort key that puts n2 before n10."""
     return [(part.isdigit(), int(part) if part.isdigit() else 0, part) for part in re.findall(r"\d+|\D+", name)]
-
-
-def describe_count(names: Sequence[str], of: int) -> str:
-    """Return how many of the ``of`` requested ones are there, with their ``names``, for the output."""
-    return f"{len(names)} of {of}" + (f" ({', '.join(names)})" if names else "")

@@ -63,7 +63,7 @@ def creates_pod(request: Request) -> bool:
     return request[:2] == ("create", "Pod")
 
 
-def invoked(*argv: str) -> Invoked:
+def invoke_cli(*argv: str) -> Invoked:
     return CliRunner().invoke(app, ["verify", *argv, "--cluster", "prod"])
 
 
@@ -234,7 +234,7 @@ def test_a_pods_address_is_its_nodes_or_out_of_the_networks_own_pools(
 
 @pytest.mark.usefixtures("live")
 def test_the_envelope_has_every_check_of_every_node() -> None:
-    done = invoked("--checks", "join,pod-life", "--output", "json")
+    done = invoke_cli("--checks", "join,pod-life", "--output", "json")
     envelope = json.loads(done.stdout)
     assert (done.exit_code, envelope["ok"], envelope["data"]["passed"]) == (0, True, ["w1", "w2"])
     first = envelope["data"]["nodes"][0]
@@ -256,14 +256,14 @@ def test_a_failure_ends_with_4_and_its_reason(live: FakeSession) -> None:
         if node == "w2"
         else all_well(node, script)
     )
-    done = invoked("--checks", "join", "--output", "json")
+    done = invoke_cli("--checks", "join", "--output", "json")
     envelope = json.loads(done.stdout)
     assert (done.exit_code, envelope["data"]["failed"]) == (4, ["w2"])
     assert "w2: service-answers: no bytes came" in envelope["error"]["message"]
 
 
 def test_an_unknown_check_exits_with_3_before_anything_is_created(live: FakeSession) -> None:
-    done = invoked("--checks", "full-moon", "--output", "json")
+    done = invoke_cli("--checks", "full-moon", "--output", "json")
     assert (done.exit_code, json.loads(done.stdout)["error"]["kind"]) == (3, "input")
     assert not [each for each in live.fakes.kube.ever if each["kind"] == "Pod"]
 

@@ -35,7 +35,7 @@ def live(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeSession:
     return live
 
 
-def invoked(*argv: str) -> Result:
+def invoke_cli(*argv: str) -> Result:
     return CliRunner().invoke(app, ["add-node", *argv, "--cluster", "prod"])
 
 
@@ -72,7 +72,7 @@ def untouched(live: FakeSession) -> bool:
     ],
 )
 def test_a_wrong_host_is_refused_and_nothing_is_touched(live: FakeSession, argv: list[str], expected: str) -> None:
-    result = invoked(*argv, "--yes")
+    result = invoke_cli(*argv, "--yes")
     assert result.exit_code == 3, result.output
     assert expected in result.stderr
     assert "Traceback" not in result.stderr
@@ -88,7 +88,7 @@ def test_a_name_that_is_not_a_host_name_is_refused_and_never_run(
     live: FakeSession, name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
-    result = invoked("10.0.0.17", f"--name={name}", "--yes")
+    result = invoke_cli("10.0.0.17", f"--name={name}", "--yes")
     assert result.exit_code == 3
     assert "name:" in result.stderr
     assert untouched(live)
@@ -118,7 +118,7 @@ def test_an_ipv6_address_is_an_address() -> None:
 
 
 def test_without_a_terminal_only_the_option_yes_confirms(live: FakeSession) -> None:
-    result = invoked("n1")
+    result = invoke_cli("n1")
     assert result.exit_code == 3
     assert "cannot prompt for confirmation: not a terminal (use --yes)" in result.stderr
     assert "--yes" in result.stderr
@@ -148,20 +148,20 @@ def test_at_a_terminal_the_operator_decides(
 
 
 def test_output_for_programs_never_prompts(live: FakeSession) -> None:
-    result = invoked("n1", "--output", "json")
+    result = invoke_cli("n1", "--output", "json")
     assert result.exit_code == 3
     assert untouched(live)
 
 
 def test_a_cluster_that_has_all_its_workers_is_not_changed(live: FakeSession) -> None:
-    result = invoked("w1", "--yes")
+    result = invoke_cli("w1", "--yes")
     assert result.exit_code == 0, result.output
     assert untouched(live)
 
 
 def test_keep_going_adds_the_hosts_that_pass_and_ends_as_partial(live: FakeSession) -> None:
     live.fakes.ssh.machines["n1"].facts = facts(live.fakes.hosts[0], swaps=["/dev/sda2"])
-    result = invoked("n1", "n2", "--yes", "--keep-going")
+    result = invoke_cli("n1", "n2", "--yes", "--keep-going")
     assert result.exit_code == 2, result.output
     assert "n1: swap: swap is on" in result.stderr
     assert live.fakes.kube.of("Node").keys() == {"m1", "w1", "n2"}
@@ -169,7 +169,7 @@ def test_keep_going_adds_the_hosts_that_pass_and_ends_as_partial(live: FakeSessi
 
 def test_a_second_operator_is_refused_while_the_first_one_works(live: FakeSession) -> None:
     with locked("prod", "add-node n2"):
-        result = invoked("n1", "--yes")
+        result = invoke_cli("n1", "--yes")
     assert result.exit_code == 6
     assert "add-node n2" in result.stderr
     assert untouched(live)
@@ -183,8 +183,8 @@ def test_without_a_writable_state_directory_there_is_a_plan_but_no_change(
     live: FakeSession, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("SCALER_STATE_DIR", "/proc/nope")
-    assert invoked("n1", "--plan").exit_code == 0
-    result = invoked("n1", "--yes")
+    assert invoke_cli("n1", "--plan").exit_code == 0
+    result = invoke_cli("n1", "--yes")
     assert result.exit_code == 3
     assert "cannot write to the state directory /proc/nope" in result.stderr
     assert untouched(live)
@@ -194,7 +194,7 @@ def test_a_user_without_an_entry_in_passwd_is_refused_before_ssh_refuses_them(
     live: FakeSession, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("os.getuid", lambda: 4_000_000_000)
-    result = invoked("n1", "--yes")
+    result = invoke_cli("n1", "--yes")
     assert result.exit_code == 3
     assert "ssh does not work for user 4000000000" in result.stderr
     assert untouched(live)
@@ -203,8 +203,8 @@ def test_a_user_without_an_entry_in_passwd_is_refused_before_ssh_refuses_them(
 def test_a_plan_mentions_the_run_that_changes_the_cluster_now(live: FakeSession) -> None:
     holder = Holder(user="ops", host="ctl2", pid=7, since=live.clock.now(), doing="add-node n2", run="run-2")
     Lease(live.fakes.kube, live.fakes.clock, "prod", holder, 60).take(lambda _: False)
-    result = invoked("n1", "--plan")
+    result = invoke_cli("n1", "--plan")
     assert result.exit_code == 0
     assert "warning: another run is changing cluster prod: ops on ctl2" in result.stderr
-    [warning] = json.loads(invoked("n1", "--plan", "--output", "json").stdout)["data"]["warnings"]
+    [warning] = json.loads(invoke_cli("n1", "--plan", "--output", "json").stdout)["data"]["warnings"]
     assert "add-node n2" in warning

@@ -109,12 +109,12 @@ def file(tmp_path: Path) -> Path:
     return path
 
 
-def invoked(*argv: str) -> Result:
+def invoke_cli(*argv: str) -> Result:
     return CliRunner().invoke(app, [*argv, "--cluster", "prod"])
 
 
 def data(*argv: str, exit_code: int = 0) -> dict[str, Any]:
-    result = invoked(*argv, "--output", "json")
+    result = invoke_cli(*argv, "--output", "json")
     assert result.exit_code == exit_code, result.output[-2000:]
     found: dict[str, Any] = json.loads(result.stdout)["data"]
     return found
@@ -150,7 +150,7 @@ def killed(live: FakeSession, step: str) -> str:
 @pytest.mark.usefixtures("live")
 def test_the_plan_and_the_result_have_the_lines_and_what_not_to_run() -> None:
     for option, label in (("--plan", "warning: kubeasz: "), ("--yes", "later: kubeasz: ")):
-        text = invoked("add-node", "n1", option).stdout.rpartition(label)[2]
+        text = invoke_cli("add-node", "n1", option).stdout.rpartition(label)[2]
         assert "Do not run ezctl" in text
         assert f"\n  add to [kube_node]: {N1}\n" in text
         assert "removes rotateCertificates on n1" in text
@@ -201,7 +201,7 @@ def test_a_removal_keeps_the_comment_and_prints_no_password(live: FakeSession, f
     inhabit(live.fakes, tmp_path, "w1")
     live.fakes.playbooks.hosts["w1"] = Placed()
     use(live, "kubeasz", file)
-    result = invoked("remove-node", "w1", "--yes")
+    result = invoke_cli("remove-node", "w1", "--yes")
     assert "deleted from [kube_node]: 10.0.0.2 k8s_nodename='w1'\n" in result.stdout, result.output
     assert "hunter2" not in result.output
     assert "[kube_node]\n# rack 1\n\n[harbor]" in file.read_text()
@@ -221,8 +221,8 @@ def test_a_removal_keeps_the_comment_and_prints_no_password(live: FakeSession, f
 def test_a_wrong_file_is_refused_before_any_change(live: FakeSession, file: Path, text: str | None, why: str) -> None:
     use(live, "kubeasz", file)
     file.write_text(text) if text else file.unlink()
-    assert why in invoked("add-node", "n1", "--plan").stderr
-    result = invoked("add-node", "n1", "--yes")
+    assert why in invoke_cli("add-node", "n1", "--plan").stderr
+    result = invoke_cli("add-node", "n1", "--yes")
     assert (result.exit_code, why in result.stderr) == (3, True), result.output
     assert "n1" not in live.fakes.kube.of("Node")
 
@@ -300,7 +300,7 @@ def test_a_job_records_and_sends_the_lines(tmp_path: Path) -> None:
 
 @pytest.mark.usefixtures("live")
 def test_the_autoscaler_logs_the_lines() -> None:
-    result = CommandResult(0, envelope(invoked("add-node", "n1", "--yes", "--output", "json").stdout))
+    result = CommandResult(0, envelope(invoke_cli("add-node", "n1", "--yes", "--output", "json").stdout))
     server = Server(Fleet())
     process = cast("ChildProcess", SimpleNamespace(wait=lambda: result))
     server.worker._clients = server.worker._clients._replace(start=lambda _: process)
@@ -428,7 +428,7 @@ def test_a_master_that_stays_after_an_error_is_reported(
         restart_api_servers.RESTART_API_SERVERS,
         (lambda: os.kill(os.getpid(), signal.SIGINT)) if interrupted else fail,
     )
-    result = invoked("add-master", "m2", "m3", "--yes", "--output", "json")
+    result = invoke_cli("add-master", "m2", "m3", "--yes", "--output", "json")
     assert result.exit_code != 0
     assert lines(json.loads(result.stdout)["data"]) == master("add", 2)
 

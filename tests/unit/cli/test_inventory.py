@@ -32,7 +32,7 @@ ETCD = "/etcd-io/etcd/releases/download/v3.4.23"
 KUBERNETES = ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubectl", "kubelet", "kube-proxy")
 
 
-def invoked(*argv: str) -> Result:
+def invoke_cli(*argv: str) -> Result:
     return CliRunner().invoke(app, ["inventory", *argv])
 
 
@@ -65,7 +65,7 @@ def sha(text: str) -> str:
 def test_published_digests_are_added_and_etcd_is_in_the_store(mirror: HTTPServer, manifest: Path) -> None:
     manifest.parent.mkdir()
     manifest.write_text(f"# ours\n{sha('own')}  kubernetes/v1.20.2/linux-amd64/kubectl")
-    done = invoked("digests", "--cluster", "prod", "--yes", "--output", "json")
+    done = invoke_cli("digests", "--cluster", "prod", "--yes", "--output", "json")
     assert done.exit_code == 0, done.output
     lines = manifest.read_text().splitlines()
     assert lines[:2] == ["# ours", f"{sha('own')}  kubernetes/v1.20.2/linux-amd64/kubectl"]
@@ -74,12 +74,12 @@ def test_published_digests_are_added_and_etcd_is_in_the_store(mirror: HTTPServer
     assert len(lines) == 9
     assert (store.cache_dir() / "store" / "etcd" / "v3.4.23" / "linux-amd64" / "etcd").stat().st_mode & 0o111
     mirror.clear()
-    again = invoked("digests", "--cluster", "prod", "--yes")
+    again = invoke_cli("digests", "--cluster", "prod", "--yes")
     assert (again.exit_code, "8 digests present, 0 missing" in again.stdout) == (0, True)
 
 
 def test_without_a_terminal_nothing_is_downloaded_until_yes(mirror: HTTPServer, manifest: Path) -> None:
-    done = invoked("digests", "--cluster", "prod")
+    done = invoke_cli("digests", "--cluster", "prod")
     assert (done.exit_code, "use --yes" in done.stderr) == (3, True)
     assert f"etcd 3.4.23: etcd, etcdctl, from {mirror.url_for(ETCD)}/etcd-v3.4.23-linux-amd64.tar.gz" in done.stdout
     assert not mirror.log
@@ -88,7 +88,7 @@ def test_without_a_terminal_nothing_is_downloaded_until_yes(mirror: HTTPServer, 
 
 def test_offline_the_error_names_the_next_step(manifest: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv(OFFLINE, "1")
-    done = invoked("digests", "--cluster", "prod", "--yes")
+    done = invoke_cli("digests", "--cluster", "prod", "--yes")
     assert done.exit_code == 3
     assert "SCALER_OFFLINE is set: nothing is downloaded" in done.stderr
     assert "on a machine with internet access" in done.stderr
@@ -100,7 +100,7 @@ def test_a_component_that_is_not_published_does_not_stop_the_others(mirror: HTTP
     members = [f"etcd-v3.4.23-linux-amd64/{name}" for name in ("etcd", "etcdctl")]
     serve(mirror, f"{ETCD}/etcd-v3.4.23-linux-amd64.tar.gz", archive(*members), f"{ETCD}/SHA256SUMS")
     mirror.expect_request("/v1.20.2/bin/linux/amd64/kubelet.sha256").respond_with_data("<html>log in</html>")
-    done = invoked("digests", "--cluster", "prod", "--yes", "--output", "json")
+    done = invoke_cli("digests", "--cluster", "prod", "--yes", "--output", "json")
     envelope: dict[str, Any] = json.loads(done.stdout)
     assert (done.exit_code, envelope["error"]["kind"]) == (2, "partial")
     assert set(envelope["data"]["failed"]) == {"kubernetes 1.20.2"}
@@ -115,7 +115,7 @@ def test_a_program_in_the_store_that_is_not_the_published_one_is_kept_and_refuse
     own = store.cache_dir() / "store" / "etcd" / "v3.4.23" / "linux-amd64" / "etcd"
     own.parent.mkdir(parents=True)
     own.write_text("built here")
-    done = invoked("digests", "--cluster", "prod", "--yes")
+    done = invoke_cli("digests", "--cluster", "prod", "--yes")
     assert (done.exit_code, f"{own} is not the published etcd 3.4.23" in done.stderr) == (8, True)
     assert own.read_text() == "built here"
     assert "etcd" not in manifest.read_text()
@@ -143,11 +143,11 @@ NEW = (
 
 @pytest.mark.ansible
 def test_a_new_inventory_passes_its_check_and_explains_every_variable(here: Path) -> None:
-    done = invoked(*NEW, "--set", "ansible_user=ops", "--set", "kubernetes_version=1.30")
+    done = invoke_cli(*NEW, "--set", "ansible_user=ops", "--set", "kubernetes_version=1.30")
     assert done.exit_code == 0, done.output
     steps = ["trust", "inventory digests", "init", "add-master m2", "add-node w7"]
     assert [line.strip() for line in done.stdout.splitlines()[-5:]] == [f"scaler {s} --cluster prod" for s in steps]
-    checked = invoked("check", "--cluster", "prod", "--output", "json")
+    checked = invoke_cli("check", "--cluster", "prod", "--output", "json")
     assert (checked.exit_code, json.loads(checked.stdout)["data"]["mistakes"]) == (0, [])
     assert [
         todo["next"].rpartition(": ")[2].split(" --")[0] for todo in json.loads(checked.stdout)["data"]["todo"]
@@ -156,7 +156,7 @@ def test_a_new_inventory_passes_its_check_and_explains_every_variable(here: Path
         "scaler inventory digests",
         "scaler init",
     ]
-    shown: dict[str, Any] = json.loads(invoked("show", "--cluster", "prod", "--output", "json").stdout)["data"]
+    shown: dict[str, Any] = json.loads(invoke_cli("show", "--cluster", "prod", "--output", "json").stdout)["data"]
     assert shown["groups"] == {
         "masters": ["m1"],
         "etcd": ["m1"],
@@ -174,16 +174,16 @@ def test_a_new_inventory_passes_its_check_and_explains_every_variable(here: Path
 
 @pytest.mark.ansible
 def test_one_of_two_inventories_in_a_directory_is_checked_by_its_path(here: Path) -> None:
-    assert invoked("new", "prod", "--masters", "192.0.2.11").exit_code == 0
+    assert invoke_cli("new", "prod", "--masters", "192.0.2.11").exit_code == 0
     hosts = here / "inventories" / "prod" / "hosts.yml"
     hosts.with_name("staging.yml").write_text(hosts.read_text())
-    done = invoked("check", "--cluster", "inventories/prod/staging.yml")
+    done = invoke_cli("check", "--cluster", "inventories/prod/staging.yml")
     assert (done.exit_code, "no mistakes" in done.output) == (0, True), done.output
 
 
 @pytest.mark.ansible
 def test_nothing_is_written_if_a_value_is_wrong(here: Path) -> None:
-    done = invoked("new", "prod", "--masters", "m1=192.0.2.999")
+    done = invoke_cli("new", "prod", "--masters", "m1=192.0.2.999")
     assert (done.exit_code, "error: hosts.yml: host m1: ansible_host: is not an IP address" in done.stderr) == (3, True)
     assert list((here / "inventories").iterdir()) == []
 
@@ -198,7 +198,7 @@ def test_nothing_is_written_if_a_value_is_wrong(here: Path) -> None:
     ],
 )
 def test_a_mistake_is_reported_and_nothing_is_written(here: Path, argv: tuple[str, ...], error: str) -> None:
-    done = invoked(*argv)
+    done = invoke_cli(*argv)
     assert (done.exit_code, error in done.stderr) == (3, True), done.stderr
     assert not list(here.glob("inventories/*"))
 
@@ -208,7 +208,7 @@ def test_an_existing_inventory_is_never_overwritten(here: Path, where: str) -> N
     file = here / where / "hosts.yml"
     file.parent.mkdir(parents=True)
     file.write_text("ours")
-    done = invoked(*NEW)
+    done = invoke_cli(*NEW)
     assert (done.exit_code, f"{file.parent} exists already" in done.stderr) == (3, True)
     assert [path for path in here.rglob("*") if path.is_file()] == [file]
 
@@ -242,9 +242,9 @@ def existing(here: Path, monkeypatch: pytest.MonkeyPatch) -> FakeKube:
 @pytest.mark.ansible
 @pytest.mark.usefixtures("existing")
 def test_an_existing_cluster_reports_its_hosts_versions_and_networks(here: Path) -> None:
-    done = invoked("new", "prod", "--from-kubeconfig", "admin", "--output", "json")
+    done = invoke_cli("new", "prod", "--from-kubeconfig", "admin", "--output", "json")
     assert done.exit_code == 0, done.output
-    shown: dict[str, Any] = json.loads(invoked("show", "--cluster", "prod", "--output", "json").stdout)["data"]
+    shown: dict[str, Any] = json.loads(invoke_cli("show", "--cluster", "prod", "--output", "json").stdout)["data"]
     assert (shown["groups"]["masters"], shown["groups"]["etcd"], shown["groups"]["workers"]) == (["a"], ["a"], ["b"])
     wanted = {
         "kubernetes_version": "1.30.4",
@@ -262,7 +262,7 @@ def test_an_existing_cluster_reports_its_hosts_versions_and_networks(here: Path)
 
 def test_what_the_api_does_not_report_has_to_be_given(here: Path, existing: FakeKube) -> None:
     del existing.objects["ConfigMap", "kube-system", "kubeadm-config"]
-    done = invoked("new", "prod", "--from-kubeconfig", "admin")
+    done = invoke_cli("new", "prod", "--from-kubeconfig", "admin")
     assert (done.exit_code, "add --set pod_cidr=… --set service_cidr=…" in done.stderr) == (3, True), done.stderr
     assert not (here / "inventories").exists()
 

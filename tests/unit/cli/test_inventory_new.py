@@ -15,7 +15,7 @@ from scaler.cli.main import app
 from scaler.gateways import inventory
 from scaler.plan.recipes import add_master, init
 from tests.unit import examples
-from tests.unit.cli.test_inventory import invoked
+from tests.unit.cli.test_inventory import invoke_cli
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -26,9 +26,9 @@ SINGLE = "api_endpoint 192.0.2.11:6443 is m1's own address: while m1 is down"
 
 @pytest.mark.ansible
 def test_several_masters_without_a_shared_endpoint_get_a_warning(tmp_path: Path) -> None:
-    done = invoked("new", str(tmp_path / "prod"), *THREE)
+    done = invoke_cli("new", str(tmp_path / "prod"), *THREE)
     assert (done.exit_code, f"warning: {SINGLE}" in done.stdout, "--vip" in done.stdout) == (0, True, True)
-    assert f"warning: {SINGLE}" in invoked("check", "--cluster", str(tmp_path / "prod")).stdout
+    assert f"warning: {SINGLE}" in invoke_cli("check", "--cluster", str(tmp_path / "prod")).stdout
 
 
 @pytest.mark.parametrize(("endpoint", "warns"), [("192.0.2.11:6443", True), ("192.0.2.10:6443", False)])
@@ -52,7 +52,7 @@ def test_the_plan_of_add_master_warns_if_the_endpoint_is_one_master(endpoint: st
 def test_masters_get_a_shared_endpoint(
     tmp_path: Path, options: tuple[str, ...], endpoint: str, balancers: list[str]
 ) -> None:
-    done = invoked("new", str(tmp_path / "prod"), *THREE, *options, "--output", "json")
+    done = invoke_cli("new", str(tmp_path / "prod"), *THREE, *options, "--output", "json")
     assert json.loads(done.stdout)["data"]["warnings"] == []
     cluster = inventory.read(tmp_path / "prod")
     assert (cluster.settings.api_endpoint, [host.name for host in cluster.loadbalancers]) == (endpoint, balancers)
@@ -69,7 +69,9 @@ def test_on_a_terminal_several_masters_are_prompted_for_a_vip(tmp_path: Path, mo
 @pytest.mark.ansible
 @pytest.mark.parametrize(("version", "coredns"), [("1.20", "v1.10.1"), ("1.34", "v1.12.1")])
 def test_a_new_cluster_gets_a_coredns_for_its_version(tmp_path: Path, version: str, coredns: str) -> None:
-    done = invoked("new", str(tmp_path / "prod"), "--masters", "192.0.2.11", "--set", f"kubernetes_version={version}")
+    done = invoke_cli(
+        "new", str(tmp_path / "prod"), "--masters", "192.0.2.11", "--set", f"kubernetes_version={version}"
+    )
     cluster = inventory.read(tmp_path / "prod")
     assert cluster.settings.coredns_image == f"registry.k8s.io/coredns/coredns:{coredns}"
     assert f"defaults for Kubernetes {cluster.settings.kubernetes_version}, in group_vars/all.yml:" in done.stdout
@@ -91,7 +93,7 @@ def test_hosts_can_have_dns_names_and_another_address_in_the_cluster(tmp_path: P
         "--node-ip",
         "m1=192.0.2.11",
     )
-    done = invoked("new", str(tmp_path / "prod"), *hosts, "--set", "ansible_password=0123")
+    done = invoke_cli("new", str(tmp_path / "prod"), *hosts, "--set", "ansible_password=0123")
     assert done.exit_code == 0, done.output
     cluster = inventory.read(tmp_path / "prod")
     assert {name: (host.connection.address, host.address) for name, host in cluster.hosts().items()} == {
@@ -104,5 +106,5 @@ def test_hosts_can_have_dns_names_and_another_address_in_the_cluster(tmp_path: P
 
 
 def test_a_node_ip_of_an_unknown_host_is_refused(tmp_path: Path) -> None:
-    done = invoked("new", str(tmp_path / "prod"), *THREE, "--node-ip", "m4=192.0.2.14")
+    done = invoke_cli("new", str(tmp_path / "prod"), *THREE, "--node-ip", "m4=192.0.2.14")
     assert (done.exit_code, "there is no host m4" in done.stderr, list(tmp_path.iterdir())) == (3, True, [])

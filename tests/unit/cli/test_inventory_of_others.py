@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from tests.unit.cli.test_inventory import invoked
+from tests.unit.cli.test_inventory import invoke_cli
 from tests.unit.gateways.inventory.test_reading import HOSTS, VARIABLES
 
 if TYPE_CHECKING:
@@ -46,7 +46,7 @@ def written(directory: Path, files: Mapping[str, str]) -> str:
 
 
 def result(command: str, cluster: str) -> dict[str, Any]:
-    return dict(json.loads(invoked(command, "--cluster", cluster, "--output", "json").stdout))
+    return dict(json.loads(invoke_cli(command, "--cluster", cluster, "--output", "json").stdout))
 
 
 @pytest.mark.parametrize("tool", OTHERS)
@@ -86,7 +86,7 @@ def test_a_typo_among_variables_of_another_tool_is_refused_with_its_line(
     tmp_path: Path, typo: str, right: str, *, own_file: bool
 ) -> None:
     files = {"hosts": f"{OTHERS['kubeasz']['hosts']}{typo}=1\n"} | ({"scaler.yml": VARIABLES} if own_file else {})
-    done = invoked("show", "--cluster", written(tmp_path, files))
+    done = invoke_cli("show", "--cluster", written(tmp_path, files))
     assert done.exit_code == 3
     assert done.stderr == f"error: {tmp_path}/hosts:10: unknown variable {typo}\nnext:  did you mean {right}?\n"
     assert "192.0.2.21" in done.stdout
@@ -100,7 +100,7 @@ def test_a_mistake_in_a_groups_variable_is_reported_once_with_its_line(tmp_path:
 
 
 def test_a_host_of_another_tool_that_scaler_cannot_use_is_shown_too(tmp_path: Path) -> None:
-    done = invoked("show", "--cluster", written(tmp_path, {"hosts": "[master]\nnode_1 ansible_host=192.0.2.11\n"}))
+    done = invoke_cli("show", "--cluster", written(tmp_path, {"hosts": "[master]\nnode_1 ansible_host=192.0.2.11\n"}))
     assert done.exit_code == 0
     assert "node_1  master (ignored)  192.0.2.11" in done.stdout
     assert "host node_1: name: is not a host name" in done.stdout
@@ -117,7 +117,7 @@ def test_hosts_in_no_known_group_are_named_with_the_near_group(tmp_path: Path, c
     data = result(command, cluster)["data"]
     assert sorted(data["warnings"]) == sorted(warnings)
     assert {"name": "w1", "address": "192.0.2.21", "groups": ["worker"]} in data["ignored_hosts"]
-    done = invoked(command, "--cluster", cluster)
+    done = invoke_cli(command, "--cluster", cluster)
     assert all(f"warning: {each}" in done.stdout for each in warnings)
     assert (done.exit_code, "no mistakes" in done.stdout) == (0, False)
 
@@ -133,7 +133,7 @@ def test_hosts_without_a_group_and_names_of_other_tools_beside_masters_are_named
 
 
 def test_without_masters_the_hosts_are_shown_with_the_group_to_rename(tmp_path: Path) -> None:
-    done = invoked("show", "--cluster", written(tmp_path, {"hosts": "[k8s_masters]\na ansible_host=192.0.2.11\n"}))
+    done = invoke_cli("show", "--cluster", written(tmp_path, {"hosts": "[k8s_masters]\na ansible_host=192.0.2.11\n"}))
     assert (done.exit_code, "a     k8s_masters (ignored)  192.0.2.11" in done.stdout) == (3, True)
     assert "if 'k8s_masters' has the masters, rename it to 'masters'" in done.stderr
 

@@ -41,7 +41,7 @@ def inventory(tmp_path: Path, example: str = "example-cloud", user: str = BY_FIL
     return place
 
 
-def invoked(place: Path, *argv: str) -> Result:
+def invoke_cli(place: Path, *argv: str) -> Result:
     return CliRunner().invoke(app, ["kubeconfig", "--cluster", str(place), *argv])
 
 
@@ -53,7 +53,7 @@ def encoded(name: str) -> str:
 def test_it_has_only_the_current_context_and_refers_to_no_file(tmp_path: Path, example: str) -> None:
     place = inventory(tmp_path, example)
     name = yaml.safe_load((place / "group_vars" / "all.yml").read_text())["cluster_name"]
-    done = invoked(place)
+    done = invoke_cli(place)
     assert (done.exit_code, done.stderr) == (0, "")
     server = {"server": "https://127.0.0.1:6443", "tls-server-name": "api"}
     user = {"client-certificate-data": encoded("admin.crt"), "client-key-data": encoded("admin.key")}
@@ -65,7 +65,7 @@ def test_it_has_only_the_current_context_and_refers_to_no_file(tmp_path: Path, e
         "contexts": [{"name": name, "context": {"cluster": name, "user": name, "namespace": "ops"}}],
         "current-context": name,
     }
-    assert json.loads(invoked(place, "-o", "json").stdout)["data"]["kubeconfig"] == yaml.safe_load(done.stdout)
+    assert json.loads(invoke_cli(place, "-o", "json").stdout)["data"]["kubeconfig"] == yaml.safe_load(done.stdout)
 
 
 @pytest.mark.parametrize(
@@ -77,21 +77,21 @@ def test_it_has_only_the_current_context_and_refers_to_no_file(tmp_path: Path, e
     ],
 )
 def test_other_credentials_are_kept(tmp_path: Path, user: str, exported: object) -> None:
-    data = json.loads(invoked(inventory(tmp_path, user=user), "-o", "json").stdout)["data"]
+    data = json.loads(invoke_cli(inventory(tmp_path, user=user), "-o", "json").stdout)["data"]
     assert data["kubeconfig"]["users"][0]["user"] == exported
 
 
 def test_a_credential_plugin_is_named_on_standard_error(tmp_path: Path) -> None:
-    done = invoked(inventory(tmp_path, user="{exec: {command: ./login}}"))
+    done = invoke_cli(inventory(tmp_path, user="{exec: {command: ./login}}"))
     assert yaml.safe_load(done.stdout)["users"][0]["user"] == {"exec": {"command": f"{tmp_path}/prod/login"}}
     assert f"warning: this kubeconfig gets its credentials from {tmp_path}/prod/login" in done.stderr
 
 
 def test_a_file_is_private_and_may_be_written_again(tmp_path: Path) -> None:
     place, file = inventory(tmp_path), tmp_path / "my kube" / "prod"
-    assert invoked(place, "--file", str(file)).stdout == f"{file}: written\nnext:  export KUBECONFIG='{file}'\n"
-    assert (file.read_text(), file.stat().st_mode & 0o777) == (invoked(place).stdout, 0o600)
-    data = json.loads(invoked(place, "--file", str(file), "-o", "json").stdout)["data"]
+    assert invoke_cli(place, "--file", str(file)).stdout == f"{file}: written\nnext:  export KUBECONFIG='{file}'\n"
+    assert (file.read_text(), file.stat().st_mode & 0o777) == (invoke_cli(place).stdout, 0o600)
+    data = json.loads(invoke_cli(place, "--file", str(file), "-o", "json").stdout)["data"]
     assert (data["file"], data["changed"], data["kubeconfig"]) == (str(file), False, None)
 
 
@@ -99,7 +99,7 @@ def test_a_file_is_private_and_may_be_written_again(tmp_path: Path) -> None:
 def test_nothing_is_overwritten(tmp_path: Path, name: str) -> None:
     (tmp_path / "config").write_text("other clusters")
     (tmp_path / "link").symlink_to("nowhere")
-    assert invoked(inventory(tmp_path), "--file", str(tmp_path / name)).exit_code == 3
+    assert invoke_cli(inventory(tmp_path), "--file", str(tmp_path / name)).exit_code == 3
     assert (tmp_path / "config").read_text() == "other clusters"
     assert not (tmp_path / "nowhere").exists()
 
@@ -110,7 +110,7 @@ def test_nothing_is_overwritten(tmp_path: Path, name: str) -> None:
 def test_a_missing_file_is_named(tmp_path: Path, missing: str, advice: str) -> None:
     place = inventory(tmp_path)
     (place / missing).unlink()
-    done = invoked(place)
+    done = invoke_cli(place)
     assert (done.exit_code, done.stdout) == (3, "")
     assert done.stderr.startswith(f"error: {place / missing}: ")
     assert advice in done.stderr
@@ -122,5 +122,5 @@ def test_a_missing_file_is_named(tmp_path: Path, missing: str, advice: str) -> N
 def test_a_file_that_is_no_kubeconfig_is_refused_without_its_content(tmp_path: Path, content: str) -> None:
     place = inventory(tmp_path)
     (place / "admin.kubeconfig").write_text(content)
-    done = invoked(place)
+    done = invoke_cli(place)
     assert (done.exit_code, done.stdout, "secret" in done.stderr) == (3, "", False)

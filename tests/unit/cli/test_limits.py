@@ -13,7 +13,7 @@ from scaler.gateways.kube import kubeconfig, manifests
 from scaler.gateways.local import text
 from scaler.install.reference import stored
 from scaler.lint.service import inspect_file
-from tests.unit.cli.test_inventory import invoked
+from tests.unit.cli.test_inventory import invoke_cli
 from tests.unit.cli.test_inventory_of_others import written
 from tests.unit.gateways.inventory.test_reading import HOSTS, VARIABLES
 from tests.unit.gateways.local.test_safe_yaml import aliases
@@ -68,7 +68,7 @@ def test_an_inventory_over_a_limit_is_refused_before_ansible_reads_it(
 ) -> None:
     monkeypatch.setattr(ansible, "run", lambda *_, **__: pytest.fail("Ansible was started"))
     files, message = TOO_MUCH[case]
-    done = invoked("show", "--cluster", written(tmp_path, files))
+    done = invoke_cli("show", "--cluster", written(tmp_path, files))
     assert (done.exit_code, message in done.stderr) == (3, True), done.stderr
 
 
@@ -88,7 +88,7 @@ def test_other_files_have_the_same_limits(tmp_path: Path, read: Callable[[Path],
 
 
 def test_a_value_of_set_has_the_same_limits(tmp_path: Path) -> None:
-    done = invoked("new", str(tmp_path / "a"), "--masters", "192.0.2.11", "--set", f"images={'[' * 200}{']' * 200}")
+    done = invoke_cli("new", str(tmp_path / "a"), "--masters", "192.0.2.11", "--set", f"images={'[' * 200}{']' * 200}")
     assert (done.exit_code, "--set images:1: is nested more than 100 levels" in done.stderr) == (3, True)
 
 
@@ -97,7 +97,7 @@ def test_a_file_of_variables_that_is_too_large_is_refused(tmp_path: Path) -> Non
     with (tmp_path / "group_vars" / "all.yml").open("w") as file:
         file.write("# Large.\n")
         file.truncate(text.MAX_BYTES + 1)
-    done = invoked("show", "--cluster", str(tmp_path))
+    done = invoke_cli("show", "--cluster", str(tmp_path))
     assert (done.exit_code, "all.yml: is larger than 32 MB" in done.stderr) == (3, True)
 
 

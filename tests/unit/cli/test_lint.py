@@ -78,7 +78,7 @@ def hosts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Hosts:
     return fake_hosts
 
 
-def invoked(*argv: str) -> Result:
+def invoke_cli(*argv: str) -> Result:
     return CliRunner().invoke(app, ["lint", *argv])
 
 
@@ -89,7 +89,7 @@ def findings(done: Result) -> list[tuple[str, str, int, bool, bool]]:
 
 
 def test_what_scaler_set_up_is_clean(hosts: Hosts) -> None:
-    done = invoked("--cluster", "prod", "--output", "json")
+    done = invoke_cli("--cluster", "prod", "--output", "json")
     assert (done.exit_code, findings(done)) == (0, [])
     assert "m1" in {c["host"] for c in json.loads(done.stdout)["data"]["components"]}
     assert hosts.version == "1.20.2"
@@ -101,13 +101,13 @@ def test_three_planted_errors_are_found_with_host_and_line(hosts: Hosts) -> None
     planted += "  --container-runtime-endpoint=unix:///x \\\n  --seccomp-default \\\n  --feature-gates=NodeSwap=true\n"
     hosts.drop_ins["m1"] = [{"path": path, "text": planted}]
     hosts.more_config["m1"] = "clusterDns: [10.96.0.10]\n"
-    done = invoked("m1", "--cluster", "prod", "--output", "json")
+    done = invoke_cli("m1", "--cluster", "prod", "--output", "json")
     errors = {(host, file, line) for host, file, line, error, now in findings(done) if error and now}
     length = len(render("kubelet/config.yaml.j2", **VALUES, kubernetes_version="1.20.2").splitlines())
     assert errors == {("m1", path, 5), ("m1", path, 6)}, done.stdout
     # The planted command names no configuration any more, so that file counts for nothing.
     hosts.drop_ins["m1"] = []
-    done = invoked("m1", "--cluster", "prod", "--output", "json")
+    done = invoke_cli("m1", "--cluster", "prod", "--output", "json")
     assert done.exit_code == 4
     assert findings(done) == [("m1", CONFIG, length + 1, True, True)]
 
@@ -117,27 +117,27 @@ def test_errors_at_the_next_minor_are_reported_and_fail_only_with_for(hosts: Hos
     hosts.drop_ins["m1"] = [
         {"path": f"{KUBELET}.d/x.conf", "text": "[Service]\nExecStart=\nExecStart=/usr/bin/kubelet --logtostderr\n"}
     ]
-    done = invoked("m1", "--cluster", "prod")
+    done = invoke_cli("m1", "--cluster", "prod")
     assert done.exit_code == 4  # the endpoint is missing now
     hosts.drop_ins["m1"][0]["text"] += (
         "ExecStart=\nExecStart=/usr/bin/kubelet --logtostderr --container-runtime-endpoint=unix:///x\n"
     )
-    done = invoked("m1", "--cluster", "prod")
+    done = invoke_cli("m1", "--cluster", "prod")
     assert (done.exit_code, "at 1.26: --logtostderr was removed in 1.26" in done.stdout) == (0, True)
-    done = invoked("m1", "--cluster", "prod", "--for", "1.26")
+    done = invoke_cli("m1", "--cluster", "prod", "--for", "1.26")
     assert (done.exit_code, "✗" in done.stdout) == (4, True)
 
 
 def test_an_unreadable_host_is_reported_beside_the_others(hosts: Hosts) -> None:
     hosts.away.add("m1")
-    done = invoked("--cluster", "prod")
+    done = invoke_cli("--cluster", "prod")
     assert done.exit_code in {2, 7}
     assert "m1 not read: m1: its units could not be read" in done.stdout
 
 
 def test_version_skew_is_reported(hosts: Hosts) -> None:
     hosts.versions = {"kubelet": "1.21.0", "kube-scheduler": "1.20.2"}
-    done = invoked("m1", "--cluster", "prod", "--output", "json")
+    done = invoke_cli("m1", "--cluster", "prod", "--output", "json")
     messages = [f["message"] for f in json.loads(done.stdout)["data"]["findings"] if f["check"] == "skew"]
     assert messages == ["kubelet 1.21.0 is newer than API server 1.20.2: upgrade the API servers first"]
     assert done.exit_code == 4
@@ -160,7 +160,7 @@ def test_invalid_options_are_refused(
     hosts: Hosts, argv: list[str], message: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.delenv("SCALER_CLUSTER", raising=False)
-    done = invoked(*argv)
+    done = invoke_cli(*argv)
     assert done.exit_code == 3, hosts
     assert message in done.stderr.replace("\n", " ")
 
@@ -171,15 +171,15 @@ def test_the_component_of_a_file_is_detected_or_given(tmp_path: Path) -> None:
     config.write_text("apiVersion: kubescheduler.config.k8s.io/v1beta1\nkind: KubeSchedulerConfiguration\n")
     environment.write_text('# --port=0\nARGS="--network-plugin=cni"\n')
     for path, more, line in ((unit, [], 2), (config, [], 1), (environment, ["--component", "kubelet"], 2)):
-        done = invoked("--file", str(path), "--for", "1.30", "--output", "json", *more)
+        done = invoke_cli("--file", str(path), "--for", "1.30", "--output", "json", *more)
         assert done.exit_code == 4
         assert (("", str(path), line, True, True)) in findings(done)
 
 
 def test_only_components_with_findings_are_printed_and_all_are_counted(hosts: Hosts) -> None:
-    done = invoked("m1", "--cluster", "prod", "--for", "1.20")
+    done = invoke_cli("m1", "--cluster", "prod", "--for", "1.20")
     assert re.fullmatch(r"\d+ components, no findings\n", done.stdout)
     hosts.more_config["m1"] = "noSuchKey: 1\n"
-    done = invoked("m1", "--cluster", "prod", "--for", "1.20")
+    done = invoke_cli("m1", "--cluster", "prod", "--for", "1.20")
     assert done.stdout.startswith("m1 kubelet 1.20.2\n")
     assert re.search(r"\n\d+ components, 1 finding\n$", done.stdout)

@@ -41,13 +41,13 @@ def live(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeSession:
     return live
 
 
-def invoked(*argv: str) -> Result:
+def invoke_cli(*argv: str) -> Result:
     return CliRunner().invoke(app, ["remove-node", *argv, "--cluster", "prod"])
 
 
 def test_a_worker_is_removed_from_the_cluster_and_the_inventory_and_reset(live: FakeSession, tmp_path: Path) -> None:
     live.fakes.kube.add_pod("web-1", "n1", "ReplicaSet/web")
-    result = invoked("n1", "--yes", "--output", "json")
+    result = invoke_cli("n1", "--yes", "--output", "json")
     output = json.loads(result.stdout)
     assert (result.exit_code, output["data"]["removed"], output["data"]["added"]) == (0, ["n1"], []), result.output
     assert live.fakes.kube.of("Node").keys() == {"m1", "n2", "w1"}
@@ -59,8 +59,8 @@ def test_a_worker_is_removed_from_the_cluster_and_the_inventory_and_reset(live: 
 def test_the_plan_names_the_pods_and_changes_nothing(live: FakeSession, tmp_path: Path) -> None:
     before = (tmp_path / "hosts.yml").read_text()
     live.fakes.kube.add_pod("web-1", "n1", "ReplicaSet/web")
-    assert "evict 1 pod" in invoked("n1", "--plan").stdout
-    result = invoked("n1", "--plan", "--verbose")
+    assert "evict 1 pod" in invoke_cli("n1", "--plan").stdout
+    result = invoke_cli("n1", "--plan", "--verbose")
     assert result.exit_code == 0, result.output
     assert "n1: started again on another node: default/web-1" in result.stdout
     assert live.fakes.kube.of("Node").keys() == {"m1", "n1", "n2", "w1"}
@@ -72,7 +72,7 @@ def test_a_node_that_cannot_be_drained_is_uncordoned_and_the_others_are_removed(
     live.fakes.kube.add_pod("db-0", "n1", "StatefulSet/db", labels={"app": "db"})
     budget = {"selector": {"matchLabels": {"app": "db"}}, "minAvailable": 1}
     live.fakes.kube.add("PodDisruptionBudget", "db", "default", spec=budget)
-    result = invoked("n1", "n2", "--yes", "--timeout", "5s")
+    result = invoke_cli("n1", "n2", "--yes", "--timeout", "5s")
     assert result.exit_code == 2, result.output
     assert "PodDisruptionBudget default/db (1 healthy, 1 wanted) does not let default/db-0 go" in result.stderr
     assert live.fakes.kube.of("Node").keys() == {"m1", "n1", "w1"}
@@ -83,20 +83,20 @@ def test_a_node_that_cannot_be_drained_is_uncordoned_and_the_others_are_removed(
 def test_with_keep_cordon_it_stays_cordoned(live: FakeSession) -> None:
     live.fakes.kube.add_pod("db-0", "n1", "StatefulSet/db")
     live.fakes.kube.pod_ends = lambda _: False
-    assert invoked("n1", "--yes", "--timeout", "5", "--keep-cordon").exit_code == 9
+    assert invoke_cli("n1", "--yes", "--timeout", "5", "--keep-cordon").exit_code == 9
     assert live.fakes.kube.of("Node")["n1"]["spec"]["unschedulable"] is True
 
 
 def test_a_missing_option_ends_before_anything_is_touched(live: FakeSession) -> None:
     live.fakes.kube.add_pod("bare", "n1")
-    result = invoked("n1", "--yes")
+    result = invoke_cli("n1", "--yes")
     assert result.exit_code == 4, result.output
     assert "--force" in result.stderr
     assert not live.fakes.kube.of("Node")["n1"]["spec"].get("unschedulable")
 
 
 def test_a_node_that_is_removed_already_is_reported(live: FakeSession) -> None:
-    result = invoked("n9", "--yes")
+    result = invoke_cli("n9", "--yes")
     assert result.exit_code == 0, result.output
     assert "n9 is absent already: nothing to do" in result.stdout
     assert len(live.fakes.kube.of("Node")) == 4
@@ -107,26 +107,26 @@ def test_an_unknown_name_gets_the_closest_name_and_the_workers() -> None:
         "n22 is unknown: it is not in the cluster, its inventory or this machine's journals. Did you mean n2? "
         "The workers are: n1, n2, w1"
     )
-    result = invoked("n22", "--yes")
+    result = invoke_cli("n22", "--yes")
     assert (result.exit_code, result.stdout.splitlines()[-1]) == (0, f"warning: {warning}")
-    assert json.loads(invoked("n22", "--yes", "-o", "json").stdout)["data"]["plan"]["warnings"] == [warning]
+    assert json.loads(invoke_cli("n22", "--yes", "-o", "json").stdout)["data"]["plan"]["warnings"] == [warning]
 
 
 def test_a_node_that_a_run_removed_is_not_unknown(live: FakeSession) -> None:
-    assert invoked("n1", "--yes").exit_code == 0
+    assert invoke_cli("n1", "--yes").exit_code == 0
     others = {"workers": WORKERS[1:], "standby": ()}
     live.cluster = live.cluster.model_copy(update={**others, "hosts_digest": digest(live.cluster.hosts_file)})
-    assert invoked("n1", "--yes").stdout == "n1 is absent already: nothing to do\n"
+    assert invoke_cli("n1", "--yes").stdout == "n1 is absent already: nothing to do\n"
 
 
 def test_the_same_command_finishes_what_failed_after_the_node_was_deleted(live: FakeSession) -> None:
     live.fakes.playbooks.fails["worker_remove.yml", "n1"] = "no space"
-    result = invoked("n1", "--yes")
+    result = invoke_cli("n1", "--yes")
     assert result.exit_code == 9, result.output
     assert "its node is deleted; the removal can only be finished" in result.stderr
     assert live.fakes.ssh.machines["n1"].running == set()
     live.fakes.playbooks.fails.clear()
-    assert invoked("n1", "--yes").exit_code == 0
+    assert invoke_cli("n1", "--yes").exit_code == 0
     assert live.fakes.playbooks.hosts.keys() == {"n2", "w1"}
 
 

@@ -58,12 +58,12 @@ def killed(live: FakeSession, number: int, *names: str) -> Run:
     return history.runs("prod")[-1]
 
 
-def invoked(*argv: str) -> Result:
+def invoke_cli(*argv: str) -> Result:
     return CliRunner().invoke(app, [*argv, "--cluster", "prod"])
 
 
 def envelope_of(*argv: str) -> dict[str, Any]:
-    found: dict[str, Any] = json.loads(invoked(*argv, "--output", "json").stdout)
+    found: dict[str, Any] = json.loads(invoke_cli(*argv, "--output", "json").stdout)
     return found
 
 
@@ -84,7 +84,7 @@ def test_a_killed_run_is_listed_resumed_and_finished(live: FakeSession) -> None:
     newest, oldest = envelope_of("runs", "list")["data"]["runs"]
     assert (newest["status"], newest["resumes"]) == ("done", run.name)
     assert oldest["taken_over"] == dict.fromkeys(["n1", "n2"], newest["run"])
-    assert f"resumed by {newest['run']}" in invoked("runs", "list").output
+    assert f"resumed by {newest['run']}" in invoke_cli("runs", "list").output
 
 
 def test_the_list_is_of_the_newest_first(live: FakeSession) -> None:
@@ -94,7 +94,7 @@ def test_the_list_is_of_the_newest_first(live: FakeSession) -> None:
 
 def test_a_run_is_shown_with_its_plan_events_and_what_to_do_next(live: FakeSession) -> None:
     run = killed(live, 3, "n1")
-    shown = invoked("runs", "show", run.name[:12]).output
+    shown = invoke_cli("runs", "show", run.name[:12]).output
     for part in ("add-node n1: interrupted", "Join kubelets", "step-intent", f"scaler runs resume {run.name}"):
         assert part in shown
     data = envelope_of("runs", "show", run.name)["data"]
@@ -129,7 +129,7 @@ def test_without_an_unfinished_run_there_is_nothing_to_resume(live: FakeSession)
 
 
 def test_a_run_that_is_done_is_not_done_again(live: FakeSession) -> None:
-    invoked("add-node", "n1", "--yes")
+    invoke_cli("add-node", "n1", "--yes")
     del live.fakes.kube.objects["Node", "", "n1"]
     refused = envelope_of("runs", "resume", history.runs("prod")[-1].name, "--yes")
     assert (refused["exit_code"], "n1" in live.fakes.kube.of("Node")) == (3, False)
@@ -198,14 +198,14 @@ def test_a_run_is_rolled_back_after_confirmation(live: FakeSession) -> None:
     run = killed(live, 4, "n1", "n2")
     assert envelope_of("runs", "rollback", run.name)["exit_code"] == 3
     assert "n1" in live.fakes.kube.of("Node")
-    shown = invoked("runs", "rollback", run.name, "--plan").output
+    shown = invoke_cli("runs", "rollback", run.name, "--plan").output
     assert "host n1 (10.0.0.11), host n2 (10.0.0.12): roll back" in shown
     result = envelope_of("runs", "rollback", run.name, "--yes")
     assert (result["exit_code"], result["data"]["taken_back"]) == (0, ["n1", "n2"])
     assert "n1" not in live.fakes.kube.of("Node")
     newest, oldest = envelope_of("runs", "list")["data"]["runs"]
     assert (newest["change"], newest["rolls_back"], oldest["half_way"]) == ("rollback", run.name, [])
-    assert f"rolled back by {newest['run']}" in invoked("runs", "list").output
+    assert f"rolled back by {newest['run']}" in invoke_cli("runs", "list").output
 
 
 def test_a_rollback_that_leaves_some_hosts_is_partial_and_one_that_leaves_all_failed(live: FakeSession) -> None:
@@ -219,16 +219,16 @@ def test_a_rollback_that_leaves_some_hosts_is_partial_and_one_that_leaves_all_fa
 
 def test_a_change_warns_of_an_unfinished_run_and_continues(live: FakeSession) -> None:
     run = killed(live, 3, "n2")
-    result = invoked("add-node", "n1", "--yes")
+    result = invoke_cli("add-node", "n1", "--yes")
     assert result.exit_code == 0, result.output
     assert f"run {run.name} (add-node n2) is unfinished" in result.output
-    assert "unfinished" not in invoked("add-node", "n2", "--yes", "--output", "json").output
-    assert "unfinished" not in invoked("add-node", "n2", "--yes").output
+    assert "unfinished" not in invoke_cli("add-node", "n2", "--yes", "--output", "json").output
+    assert "unfinished" not in invoke_cli("add-node", "n2", "--yes").output
 
 
 def test_a_rollback_names_the_earlier_runs_that_it_includes(live: FakeSession) -> None:
     first, last = killed(live, 3, "n1"), killed(live, 1, "n1")
-    shown = invoked("runs", "rollback", last.name, "--plan").output
+    shown = invoke_cli("runs", "rollback", last.name, "--plan").output
     assert f"also roll back run {first.name}" in shown
     assert "roll back Join kubelets" in shown
     assert envelope_of("runs", "rollback", last.name, "--yes")["data"]["taken_back"] == ["n1"]
@@ -236,10 +236,10 @@ def test_a_rollback_names_the_earlier_runs_that_it_includes(live: FakeSession) -
 
 
 def test_where_there_are_no_runs_the_place_of_the_journals_is_named(live: FakeSession, tmp_path: Path) -> None:
-    assert invoked("runs", "list").stdout == f"no runs in {tmp_path}/state/prod/runs\n"
+    assert invoke_cli("runs", "list").stdout == f"no runs in {tmp_path}/state/prod/runs\n"
     killed(live, 6, "n1")
     assert envelope_of("runs", "resume", "--yes")["exit_code"] == 0
-    assert invoked("runs", "list", "--unfinished").stdout == f"no unfinished runs in {tmp_path}/state/prod/runs\n"
+    assert invoke_cli("runs", "list", "--unfinished").stdout == f"no unfinished runs in {tmp_path}/state/prod/runs\n"
 
 
 def test_a_stopped_init_offers_no_rollback_and_its_refusal_names_the_resume(live: FakeSession) -> None:

@@ -47,12 +47,12 @@ def plane(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeControlPlane:
     return fake
 
 
-def invoked(*argv: str) -> Result:
+def invoke_cli(*argv: str) -> Result:
     return CliRunner().invoke(app, ["status", "--cluster", "prod", *argv])
 
 
 def test_a_healthy_cluster_exits_with_0_and_has_every_section(plane: FakeControlPlane) -> None:
-    done = invoked("--output", "json")
+    done = invoke_cli("--output", "json")
     envelope = json.loads(done.stdout)
     assert (done.exit_code, envelope["ok"]) == (0, True)
     assert set(envelope["data"]) >= _SECTIONS
@@ -62,7 +62,7 @@ def test_a_healthy_cluster_exits_with_0_and_has_every_section(plane: FakeControl
 
 def test_an_unhealthy_cluster_exits_with_4_and_its_problems(plane: FakeControlPlane) -> None:
     plane._stop(plane.machines["m1"], APISERVER)
-    done = invoked("--output", "json")
+    done = invoke_cli("--output", "json")
     envelope = json.loads(done.stdout)
     assert (done.exit_code, envelope["error"]["kind"]) == (4, "preflight")
     messages = [problem["message"] for problem in envelope["data"]["problems"]]
@@ -71,7 +71,7 @@ def test_an_unhealthy_cluster_exits_with_4_and_its_problems(plane: FakeControlPl
 
 def test_a_person_sees_problems_and_what_to_do_next(plane: FakeControlPlane) -> None:
     plane._stop(plane.machines["m1"], APISERVER)
-    done = invoked()
+    done = invoke_cli()
     assert done.exit_code == 4
     assert "✗ master m1: its API server is not ready" in done.stdout
     assert "next: systemctl status kube-apiserver" in done.stdout
@@ -88,7 +88,7 @@ def test_wait_ends_as_soon_as_the_api_is_up(plane: FakeControlPlane, monkeypatch
             plane._start(plane.machines["m1"], APISERVER, changed=False)
 
     monkeypatch.setattr(clock, "sleep", sleep_until_it_starts)
-    done = invoked("--wait", "10m")
+    done = invoke_cli("--wait", "10m")
     assert (done.exit_code, done.stdout.count("cluster prod  ")) == (0, 1)
     assert "✗" not in done.stdout
     assert done.stderr.count("waiting (0 s of 10m): ") == len(done.stderr.splitlines()) == 1
@@ -99,14 +99,14 @@ def test_wait_ends_as_soon_as_the_api_is_up(plane: FakeControlPlane, monkeypatch
 def test_wait_ends_at_its_timeout_with_the_last_status(plane: FakeControlPlane, every: str) -> None:
     plane._stop(plane.machines["m1"], APISERVER)
     began = plane.fakes.clock.monotonic()
-    done = invoked("--wait", "1m", "--every", every, "--output", "json")
+    done = invoke_cli("--wait", "1m", "--every", every, "--output", "json")
     assert (done.exit_code, json.loads(done.stdout)["error"]["kind"]) == (4, "preflight")
     assert plane.fakes.clock.monotonic() - began == 60
 
 
 @pytest.mark.parametrize("argv", [("--wait", "soon"), ("--wait", ""), ("--wait", "1m", "--watch")])
 def test_a_wrong_wait_is_refused(argv: tuple[str, ...]) -> None:
-    done = invoked(*argv)
+    done = invoke_cli(*argv)
     assert (done.exit_code, "--wait" in done.stderr) == (3, True)
 
 
@@ -126,7 +126,7 @@ class Looks:
 @pytest.mark.parametrize("output", ["text", "json", "jsonl"])
 def test_a_watch_refreshes_until_ctrl_c(plane: FakeControlPlane, monkeypatch: pytest.MonkeyPatch, output: str) -> None:
     monkeypatch.setattr(plane.fakes.clock, "sleep", Looks(plane, 3).sleep)
-    done = invoked("--watch", "--output", output)
+    done = invoke_cli("--watch", "--output", output)
     assert done.exit_code == 0
     if output == "text":
         assert done.stdout.count("cluster prod  ") == 3
@@ -167,6 +167,6 @@ def test_a_managed_cluster_is_watched_and_left_in_the_same_way(
     monkeypatch.setattr(inventories, "read_managed", lambda _: "prod")
     monkeypatch.setattr(session, "CloudSession", lambda _: plane.fakes)
     monkeypatch.setattr(status, "collect", lambda _: seen)
-    done = invoked("--watch")
+    done = invoke_cli("--watch")
     assert (done.exit_code, done.stdout.count("cluster prod  ")) == (0, 3)
-    assert "healthy" in map(str.strip, invoked().stdout.splitlines())
+    assert "healthy" in map(str.strip, invoke_cli().stdout.splitlines())

@@ -32,7 +32,7 @@ def live(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeSession:
     return fake
 
 
-def invoked(*argv: str) -> Result:
+def invoke_cli(*argv: str) -> Result:
     return CliRunner().invoke(app, ["unlock", *argv, "--cluster", "prod"])
 
 
@@ -42,7 +42,7 @@ def other(live: FakeSession) -> None:
 
 
 def test_a_free_cluster_has_no_locks_and_the_place_of_this_machines_is_named(tmp_path: Path) -> None:
-    result = invoked()
+    result = invoke_cli()
     assert result.exit_code == 0
     assert result.stdout == f"lock on this machine: none in {tmp_path}/state/prod\nlease in the cluster: none\n"
 
@@ -50,7 +50,7 @@ def test_a_free_cluster_has_no_locks_and_the_place_of_this_machines_is_named(tmp
 def test_both_holders_are_shown_and_nothing_is_released(live: FakeSession) -> None:
     other(live)
     with locked("prod", "add-node n8"):
-        result = invoked()
+        result = invoke_cli()
     assert result.exit_code == 0
     assert ": add-node n8\n" in result.stdout
     assert (
@@ -61,7 +61,7 @@ def test_both_holders_are_shown_and_nothing_is_released(live: FakeSession) -> No
 
 def test_a_lease_that_lives_is_never_taken_out(live: FakeSession) -> None:
     other(live)
-    result = invoked("--i-checked", "--output", "json")
+    result = invoke_cli("--i-checked", "--output", "json")
     envelope = json.loads(result.stdout)
     assert (result.exit_code, envelope["error"]["kind"]) == (6, "locked")
     assert live.fakes.kube.of("Lease")["scaler"]["spec"]["holderIdentity"]
@@ -70,7 +70,7 @@ def test_a_lease_that_lives_is_never_taken_out(live: FakeSession) -> None:
 def test_the_lease_of_a_killed_run_is_released_with_i_checked(live: FakeSession) -> None:
     other(live)
     live.fakes.clock.sleep(61)
-    envelope = json.loads(invoked("--i-checked", "--output", "json").stdout)
+    envelope = json.loads(invoke_cli("--i-checked", "--output", "json").stdout)
     assert envelope["ok"]
     assert envelope["data"]["removed"]
     assert envelope["data"]["lease"]["holder"]["host"] == "ctl2"
@@ -81,11 +81,11 @@ def test_nothing_is_taken_out_while_a_command_of_this_machine_works(live: FakeSe
     other(live)
     live.fakes.clock.sleep(61)
     with locked("prod", "add-node n8"):
-        result = invoked("--i-checked")
+        result = invoke_cli("--i-checked")
     assert result.exit_code == 6
     assert live.fakes.kube.of("Lease")["scaler"]["spec"]["holderIdentity"]
 
 
 def test_a_free_lease_is_not_released() -> None:
-    envelope = json.loads(invoked("--i-checked", "--output", "json").stdout)
+    envelope = json.loads(invoke_cli("--i-checked", "--output", "json").stdout)
     assert (envelope["ok"], envelope["data"]) == (True, {"lock": None, "lease": None, "removed": False})
