@@ -35,6 +35,8 @@ vars(typer.testing)["_get_command"] = cache(typer.main.get_command)
 _PROVIDER = re.compile(rf"(?:/test_|\[)({'|'.join(kinds())})(?=[]_.-])")
 # These run scaler_bundle on this machine, where each operation deletes the results of the others.
 _ON_THIS_MACHINE = ("tests/golden/test_bundle_played.py", "tests/golden/test_edited_files.py")
+# It starts first, or the other process would be idle at the end.
+_LONGEST = "tests/lab/test_adopt.py"
 
 
 class OneProviderEach(LoadScopeScheduling):  # type: ignore[misc]
@@ -45,6 +47,11 @@ class OneProviderEach(LoadScopeScheduling):  # type: ignore[misc]
             return "this machine"
         found = _PROVIDER.search(nodeid)
         return found[1] if found else nodeid.partition("::")[0]
+
+    def _assign_work_unit(self, node: Any) -> None:
+        if _LONGEST in self.workqueue:
+            self.workqueue.move_to_end(_LONGEST, last=False)
+        super()._assign_work_unit(node)
 
 
 def pytest_xdist_make_scheduler(config: pytest.Config, log: Any) -> LoadScopeScheduling | None:
