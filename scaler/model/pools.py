@@ -54,7 +54,8 @@ class Pool(Value):
     for the state. ``id`` identifies the pool in the API, ``name`` is for people; they are equal if the cloud has no
     IDs. Nodes of the pool have the label ``label`` with ``value``. ``etag`` is the version that a write must match, if
     the cloud has one. ``per_zone`` means that ``target`` is a multiple of the number of ``zones``. ``troubles`` are the
-    current errors.
+    current errors. ``machine``, ``version`` and ``image`` are what new machines get, in the form that ``PoolSpec``
+    takes; each is empty if the cloud does not report it. ``protected`` means that the cloud refuses to delete the pool.
     """
 
     id: CloudId
@@ -69,6 +70,9 @@ class Pool(Value):
     zones: tuple[str, ...] = ()
     per_zone: bool = False
     machine: str = ""
+    version: str = ""
+    image: str = ""
+    protected: bool = False
     label: str
     value: str
     etag: str = ""
@@ -144,13 +148,32 @@ class Progress(Value):
 
 
 class PoolSpec(Value):
-    """A pool to create as a copy of another one, apart from these settings."""
+    """A pool to create as a copy of another one, apart from these settings.
+
+    ``machine`` is the machine type, ``version`` that of Kubernetes, and ``image`` the operating system of the nodes,
+    each as the cloud names it. One that is empty is copied, if the cloud accepts that.
+    """
 
     name: CloudId
     size: int = Field(ge=0)
     autoscaling: Autoscaling | None = None
+    machine: str = Field(default="", exclude_if=lambda text: not text)
+    version: str = Field(default="", exclude_if=lambda text: not text)
+    image: str = Field(default="", exclude_if=lambda text: not text)
 
     def bounds_like(self, like: Pool) -> Autoscaling:
         """Return the new pool's autoscaling: its own, or that of ``like`` with bounds that include the size."""
         least, most = min(like.min or 0, self.size), max(like.max or 0, self.size)
         return self.autoscaling or Autoscaling(on=like.autoscaled, min=least, max=most)
+
+
+class Permission(Value):
+    """A permission in the cloud's own spelling, and the changes that need it; ``read`` is needed by every command.
+
+    ``granted`` is None if the cloud cannot test it without a change. ``reason`` says why it is denied or not tested.
+    """
+
+    name: str
+    needed_for: tuple[Change | Literal["read"], ...]
+    granted: bool | None = None
+    reason: str = ""

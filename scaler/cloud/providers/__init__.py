@@ -71,7 +71,7 @@ if TYPE_CHECKING:
     from scaler.cloud.retry import Calls, Translate
     from scaler.gateways.clock import Clock
     from scaler.model.clouds import ManagedCluster
-    from scaler.model.pools import Autoscaling, Instance, Operation, Pool, PoolSpec, Progress
+    from scaler.model.pools import Autoscaling, Instance, Operation, Permission, Pool, PoolSpec, Progress
 
 Offer = Literal["autoscaler", "create", "delete", "remove-instances", "add-masters", "remove-masters"]
 """The features that not every cloud has. ``autoscaler``: the cloud runs an autoscaler that can be switched on and off
@@ -126,10 +126,18 @@ class Cloud(Protocol):
         alone.
         """
 
-    def create_like(self, like: Pool, spec: PoolSpec) -> Operation:
-        """Create a pool with all writable fields of ``like``, and the name, size and autoscaling of ``spec``.
+    def check_copy(self, like: Pool, spec: PoolSpec) -> None:
+        """Raise the error of ``create_like`` if it is known beforehand; only read. Every plan for a copy calls this.
 
-        If a field cannot be copied because the cloud does not return it, refuse before anything is sent.
+        InputError is for a name or version that the cloud does not accept. NotOfferedError is for a setting of ``spec``
+        that the cloud cannot apply, and for a field of ``like`` that it does not return. No setting is ever ignored.
+        """
+
+    def create_like(self, like: Pool, spec: PoolSpec) -> Operation:
+        """Create a pool with all writable fields of ``like``, labels, taints and zones too, and those set in ``spec``.
+
+        Leave out what belongs to a replaced setting, such as the release of the old image, and labels that the cloud
+        sets for each pool.
         """
 
     def delete(self, pool: Pool) -> Operation:
@@ -151,6 +159,13 @@ class Cloud(Protocol):
         """Add these machines as masters, by their IDs; raises NotOfferedError if the cloud cannot do that.
 
         This is a relative request, so it is sent once. The Operation's ``target`` is the final number of masters.
+        """
+
+    def permissions(self, pools: Sequence[Pool]) -> tuple[Permission, ...]:
+        """Return every permission that this driver needs for ``pools``, which were read just now; only read.
+
+        Test them if the cloud has a request that does nothing else; a write with a dry-run flag is not such a request.
+        If the test itself is refused or fails, return them as not tested, with the reason.
         """
 
     def poll(self, operation: Operation) -> Progress:
