@@ -15,7 +15,7 @@ from scaler.install.binaries import binaries_for, etcd_binaries, kubectl_binary,
 from scaler.install.credentials import check_extra_files
 from scaler.model.state import NO_CLUSTER
 from scaler.plan.recipes import init
-from scaler.steps.cluster import pki as cluster_ca
+from scaler.steps.cluster import pki
 from scaler.steps.workers.join_kubelets import JOIN_SECONDS
 
 if TYPE_CHECKING:
@@ -61,7 +61,7 @@ def prepare(session: Session, *, progress: Callable[[str], None]) -> Plan:
     session.check(plan)
     own = must_be_new(session, plan, progress=progress)
     progress("checking the hosts")
-    warnings = [*plan.warnings, *cluster_ca.warnings(cluster.settings), *_run_preflight(session, own)]
+    warnings = [*plan.warnings, *pki.warnings(cluster.settings), *_run_preflight(session, own)]
     return plan.model_copy(update={"warnings": tuple(warnings)})
 
 

@@ -47,7 +47,7 @@ class NetworkSnapshot(NamedTuple):
         """Return the warnings about the network."""
         host = self.proxy.host
         fails = f"kube-proxy.service fails on {host}; for the reason run there: journalctl -u kube-proxy.service -n 20"
-        return (*self.network.told, *([fails] if self.proxy.fails else []))
+        return (*self.network.warnings, *([fails] if self.proxy.fails else []))
 
 
 def inspect(session: Session, state: ClusterState, *, without: Collection[str] = ()) -> NetworkSnapshot:

@@ -353,7 +353,7 @@ def init(
     with reporting("init", output, plan=plan, yes=yes, verbose=verbose) as report:
         from scaler.app import init as use_case
         from scaler.app.session import opened, read_cluster
-        from scaler.cli.output import outcome as ending
+        from scaler.cli.output import outcome as outcome_view
         from scaler.cli.output.progress import ProgressPrinter
         from scaler.engine.lock import locked
 
@@ -369,9 +369,13 @@ def init(
                     # No Lease shows whether someone else built a cluster before the user confirmed the plan.
                     use_case.must_be_new(session, wanted, progress=report.say)
                 run = session.run(wanted, [ProgressPrinter(report)])
-            error = ending.error(run, {})
+            error = outcome_view.error(run, {})
             steps = _next_steps(known) if run and not error else []
-            data = {**ending.data(wanted, run, {}), "kubeconfig": str(known.settings.admin_kubeconfig), "next": steps}
+            data = {
+                **outcome_view.data(wanted, run, {}),
+                "kubeconfig": str(known.settings.admin_kubeconfig),
+                "next": steps,
+            }
             report.result(data, lambda: _show_init(run, known.settings.admin_kubeconfig, steps), error)
 
 

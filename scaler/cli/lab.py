@@ -139,7 +139,7 @@ def up(
         from scaler.errors import InputError
         from scaler.gateways.local.store import cache_dir
         from scaler.lab import inventory, lab, pythons, roles
-        from scaler.lab.components import store as filled
+        from scaler.lab.components import store as component_store
         from scaler.lab.layout import Lab
         from scaler.lab.layouts import build
 
@@ -164,7 +164,7 @@ def up(
         if installer is LabLayout.kubeadm:
             versions["kubeadm"] = versions["kubernetes"]
         lab.require_tools()
-        filled.fill(store, versions, progress=report.say)
+        component_store.fill(store, versions, progress=report.say)
         hosts = lab.up(
             name,
             wanted,

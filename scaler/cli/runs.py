@@ -116,7 +116,7 @@ def resume(
     with reporting("runs resume", output, plan=plan, yes=yes, verbose=verbose) as report:
         from scaler.app.runs import resume as use_case
         from scaler.app.session import changing, read_any
-        from scaler.cli.output import outcome as ending
+        from scaler.cli.output import outcome as outcome_view
         from scaler.model.clouds import CloudCluster
 
         def change() -> None:
@@ -128,14 +128,14 @@ def resume(
                 warn_of_other(report, session)
                 inspect = partial(use_case.plan_resume, session, progress=report.say)
                 wanted, outcome = _resume_run(report, session, run, inspect)
-                error = ending.error(outcome, {})
-                report.result(ending.data(wanted, outcome, {}), partial(ending.show, outcome), error)
+                error = outcome_view.error(outcome, {})
+                report.result(outcome_view.data(wanted, outcome, {}), partial(outcome_view.show, outcome), error)
 
         repeat_if_stale(report, change)
 
 
 def _resume_pools(report: Report, known: CloudCluster, name: str) -> None:
-    from scaler.cli.output import outcome as ending
+    from scaler.cli.output import outcome as outcome_view
     from scaler.cli.output import pool_outcome
     from scaler.cloud import resume as cloud_runs
 
@@ -143,7 +143,7 @@ def _resume_pools(report: Report, known: CloudCluster, name: str) -> None:
         inspect = partial(cloud_runs.plan_resume, session, progress=report.say)
         wanted, outcome = _resume_run(report, session, name, inspect)
         error = pool_outcome.error(outcome)
-        report.result(pool_outcome.data(wanted, outcome), partial(ending.show, outcome), error)
+        report.result(pool_outcome.data(wanted, outcome), partial(outcome_view.show, outcome), error)
 
 
 def _resume_run(
@@ -237,7 +237,7 @@ def prune(
         from scaler.app.session import read_any
         from scaler.cli.output import runs_view
         from scaler.engine import history, lock
-        from scaler.engine import prune as journals
+        from scaler.engine import prune as engine_prune
         from scaler.model import durations
 
         if older_than is None and keep is None:
@@ -252,13 +252,13 @@ def prune(
             before = now - timedelta(seconds=min(durations.of_option("--older-than", older_than), now.timestamp()))
         name = read_any(cluster).name
         with nullcontext() if plan else lock.locked(name, "runs prune"):
-            pruning = journals.choose(history.runs(name), ended_before=before, keep=keep or 0)
+            pruning = engine_prune.choose(history.runs(name), ended_before=before, keep=keep or 0)
             if output is Output.text:
                 runs_view.show_pruning(name, pruning)
             deleted = bool(pruning.delete) and not plan
             if deleted:
                 confirm(report, yes=yes)
-                journals.delete(pruning.delete)
+                engine_prune.delete(pruning.delete)
         data = runs_view.pruning_data(pruning, deleted=deleted)
         report.result(data, partial(runs_view.show_pruned, pruning, deleted=deleted))
 

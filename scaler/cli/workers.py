@@ -127,19 +127,19 @@ def add_node(
 
         found = read_managed(cluster)
         if found is not None:
-            from scaler.cloud import scale as of_clouds
+            from scaler.cloud import scale as cloud_scale
 
             if hosts or not pool:
                 raise InputError(
                     f"cluster {found.name} is of kind {found.settings.kind}: the cloud creates its machines",
                     hint="use --pool POOL --count N; list the pools: scaler pool list",
                 )
-            how = of_clouds.ScaleOptions(autoscaler or "", rollback, verify=verify)
+            how = cloud_scale.ScaleOptions(autoscaler or "", rollback, verify=verify)
             change_pools(
                 report,
                 found,
                 f"add-node --pool {pool} --count {count}",
-                lambda session: of_clouds.prepare(session, pool, f"+{count}", how, progress=report.say),
+                lambda session: cloud_scale.prepare(session, pool, f"+{count}", how, progress=report.say),
             )
             return
         if pool or not hosts:
@@ -299,7 +299,7 @@ def scale(
     with reporting("scale", output, plan=plan, yes=yes, verbose=verbose) as report:
         from scaler.app.inventories import read_managed
         from scaler.app.workers import scale as use_case
-        from scaler.cloud import scale as of_clouds
+        from scaler.cloud import scale as cloud_scale
 
         drain = drain_of(
             timeout,
@@ -322,14 +322,14 @@ def scale(
         )
         if not pool or not to:
             raise InputError("no pool or no size given", hint="use --pool POOL --to SIZE")
-        of_pool = of_clouds.ScaleOptions(
+        of_pool = cloud_scale.ScaleOptions(
             autoscaler or "", rollback, provider_picks, drain, max_unavailable, verify, partial_shrink=partial_shrink
         )
         change_pools(
             report,
             known,
             f"scale {pool} {to}",
-            lambda session: of_clouds.prepare(session, pool, to, of_pool, progress=report.say),
+            lambda session: cloud_scale.prepare(session, pool, to, of_pool, progress=report.say),
         )
 
 
@@ -385,7 +385,7 @@ def prefetch(
     """
     with reporting("prefetch", output, plan=plan, yes=yes, verbose=verbose) as report:
         from scaler.app.workers import prefetch as use_case
-        from scaler.cli.output import outcome as ending
+        from scaler.cli.output import outcome as outcome_view
 
         def change() -> None:
             known = read_inventory(report, cluster)
@@ -393,11 +393,11 @@ def prefetch(
             with on_hosts(report, known, " ".join(["prefetch", *hosts])) as session:
                 ready = use_case.prepare(session, chosen, progress=report.say)
                 run = perform(report, session, ready.plan)
-                error = None if plan else ending.error(run, ready.refused)
+                error = None if plan else outcome_view.error(run, ready.refused)
                 if error is not None and ready.plan.present:
                     # Some hosts have everything already.
                     error = PartialError(error.message, hint=error.hint)
-                report.result(ending.data(ready.plan, run, ready.refused), partial(ending.show, run), error)
+                report.result(outcome_view.data(ready.plan, run, ready.refused), partial(outcome_view.show, run), error)
 
         repeat_if_stale(report, change)
 

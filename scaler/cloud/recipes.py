@@ -49,7 +49,7 @@ def must_be_idle(pool: Pool) -> None:
         raise ConflictError(
             f"the cloud is changing pool {pool.name} already",
             hint="wait until it is done: scaler status --watch",
-            code=pool.told,
+            code=pool.cloud_state,
         )
 
 
@@ -85,7 +85,7 @@ def must_divide_evenly(pool: Pool, size: int) -> None:
 
 def _must_accept_change(pool: Pool, autoscaler: Autoscaler, *, going: bool) -> None:
     if pool.state == "deleting":
-        raise ConflictError(f"pool {pool.name} is being deleted", code=pool.told)
+        raise ConflictError(f"pool {pool.name} is being deleted", code=pool.cloud_state)
     if not going:
         must_be_idle(pool)
     if pool.autoscaled and not autoscaler:

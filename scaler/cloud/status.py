@@ -44,7 +44,9 @@ def _pool_problems(pool: PoolSnapshot, *, nodes_read: bool) -> Iterator[Problem]
     if nodes_read and pool.ready != pool.target:
         yield Problem(
             message=f"pool {pool.name}: {pool.ready} of {pool.target} nodes are Ready",
-            next=f"wait, the cloud is changing it ({pool.told})" if busy else f"see scaler pool show {pool.name}",
+            next=f"wait, the cloud is changing it ({pool.cloud_state})"
+            if busy
+            else f"see scaler pool show {pool.name}",
             warning=busy,
         )
     for reason in pool.not_ready:
@@ -52,7 +54,7 @@ def _pool_problems(pool: PoolSnapshot, *, nodes_read: bool) -> Iterator[Problem]
     for error in pool.troubles:
         yield Problem(message=f"pool {pool.name}: {error.sentence}", next="see the cloud's console")
     if pool.state in {"failed", "degraded"}:
-        yield Problem(message=f"pool {pool.name} is {pool.told or pool.state}", next="see the cloud's console")
+        yield Problem(message=f"pool {pool.name} is {pool.cloud_state or pool.state}", next="see the cloud's console")
 
 
 def collect(session: CloudSession) -> CloudStatus:

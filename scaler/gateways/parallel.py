@@ -113,14 +113,12 @@ def run_each(
     """
 
     def one(name: str) -> T | ScalerError:
+        if seconds is not None:
+            return catch_error(partial(work, name))
         try:
             return work(name)
         except ScalerError as e:
             return e
-        except Exception as e:
-            if seconds is None:
-                raise
-            return ScalerError(f"{type(e).__name__}: {e}")
 
     names = list(names)
     with Threads(at_once if seconds is None else len(names), leaves=seconds is not None) as pool:

@@ -13,7 +13,7 @@ from scaler.engine import lock
 from scaler.engine.journal import make_writable_dir, state_dir
 from scaler.errors import BusyError
 from scaler.gateways.local.files import write_atomically
-from scaler.model.base import Value
+from scaler.model.base import AliasedValue, Value
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -63,11 +63,11 @@ class Totals(Value):
     failures: int = 0
 
 
-class JobRecord(Value):
+class JobRecord(AliasedValue):
     """One run of a job; ``result`` is interrupted if its process ended before the run did.
 
     ``ran`` has the commands in order. ``resumed`` and ``rolled_back`` are the runs of scaler that the job last resumed
-    and rolled back. ``told`` has each notified target, with the error if the notification failed. ``later`` is what
+    and rolled back. ``notified`` has each notified target, with the error if the notification failed. ``later`` is what
     the commands left for the operator to do.
     """
 
@@ -95,7 +95,7 @@ class JobRecord(Value):
     health: Health | None = None
     last_success: datetime | None = None
     totals: Totals = Totals()
-    told: dict[str, str] = Field(default={})
+    notified: dict[str, str] = Field(default={}, validation_alias="told", serialization_alias="told")
 
     @property
     def needs_attention(self) -> bool:

@@ -138,7 +138,7 @@ def _notify(
         except ScalerError as e:
             errors_by_target[target.display_name] = e.message
             say(f"warning: {target.display_name} was not notified: {e.message}")
-    return record.model_copy(update={"told": errors_by_target})
+    return record.model_copy(update={"notified": errors_by_target})
 
 
 def metrics(known: ClusterJobs) -> str:

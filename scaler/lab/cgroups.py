@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from scaler.gateways.local import process as signals
+from scaler.gateways.local import process
 from scaler.lab.tools import wait_until
 
 if TYPE_CHECKING:
@@ -121,7 +121,7 @@ def holds(cgroup: str, pid: int) -> bool:
 def send(cgroup: str, pid: int, number: int) -> None:
     """Send a signal to ``pid`` if that process is still in ``cgroup``."""
     with contextlib.suppress(ProcessLookupError):
-        signals.send_if(pid, number, lambda: holds(cgroup, pid))
+        process.send_if(pid, number, lambda: holds(cgroup, pid))
 
 
 def kill(cgroup: str, *, timeout: float = 30) -> None:

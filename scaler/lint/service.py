@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from cryptography import x509
 
 from scaler.errors import InputError, PartialError, PreflightError, ScalerError, UnreachableError
-from scaler.facts import running as masters
+from scaler.facts import running as running_facts
 from scaler.facts.components import collect, read
 from scaler.facts.components.model import Component, HostProperties, Location, Setting, Text
 from scaler.gateways import kube as api
@@ -237,14 +237,16 @@ def _compare_masters(
 
     A master that cannot be queried is added to ``away``; one whose API server does not run is skipped.
     """
-    servers = [host for host in hosts if any(each.name == masters.APISERVER for each in components.get(host.name, ()))]
+    servers = [
+        host for host in hosts if any(each.name == running_facts.APISERVER for each in components.get(host.name, ()))
+    ]
     running = dict[str, setups.Setup]()
     for name, setup in (
         on_each(servers, lambda host: setups.read(ssh, host, CONTROL_PLANE)) if servers[1:] else {}
     ).items():
         if isinstance(setup, ScalerError):
             unreadable[name] = setup.message
-        elif masters.APISERVER in setup.found.processes:
+        elif running_facts.APISERVER in setup.found.processes:
             running[name] = setup
     names = list(running)
     for name in names[1:]:

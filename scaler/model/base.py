@@ -28,6 +28,12 @@ class Value(BaseModel):
     model_config = ConfigDict(frozen=True, extra="forbid", defer_build=True)
 
 
+class AliasedValue(Value):
+    """A value with a field whose key in JSON is not its name."""
+
+    model_config = ConfigDict(validate_by_name=True, serialize_by_alias=True)
+
+
 class Detail(str):
     """A progress message that text output has only with ``--verbose``."""
 

@@ -59,9 +59,9 @@ class Network(Value):
     ``way`` describes it for people. ``mtu`` is the MTU of pods if it is fixed, ``overhead`` the bytes that a tunnel
     adds. ``subnets`` maps nodes to the addresses with prefix length that they report. If ``tunnels`` is "across
     subnets", only nodes in different subnets use a tunnel. ``one_link`` means that all nodes must be in one subnet.
-    ``reflectors`` are the BGP route reflectors, None if the nodes do not use any. ``told`` are warnings, ``refusals``
-    the reasons to refuse any join. ``works`` means that a join changes or verifies something in the network's own API,
-    ``leaves_work`` that the removal of a node does.
+    ``reflectors`` are the BGP route reflectors, None if the nodes do not use any. ``refusals`` are the reasons to
+    refuse any join. ``works`` means that a join changes or verifies something in the network's own API, ``leaves_work``
+    that the removal of a node does.
     """
 
     way: str = ""
@@ -74,7 +74,7 @@ class Network(Value):
     one_link: bool = False
     replaces_proxy: bool = False
     reflectors: tuple[str, ...] | None = None
-    told: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
     refusals: tuple[str, ...] = ()
     works: bool = False
     leaves_work: bool = False

@@ -7,7 +7,7 @@ from typing import Literal
 
 from pydantic import Field, model_validator
 
-from scaler.model.base import Value
+from scaler.model.base import AliasedValue, Value
 from scaler.model.clouds import CloudId
 
 State = Literal["ready", "changing", "degraded", "failed", "deleting"]
@@ -43,18 +43,18 @@ class Autoscaling(Value):
         return self
 
 
-class Pool(Value):
+class Pool(AliasedValue):
     """A snapshot of a node pool, as read from the cloud's API.
 
     All numbers count the nodes of the whole pool, over all zones. ``target`` is the requested size. ``actual`` is the
     number of instances that the cloud counts for the pool, including those that start or leave, without those that
     failed. ``min`` and ``max`` are the bounds of ``target``, None if the cloud has none. ``autoscaled`` means that an
     autoscaler changes the target by itself. ``state`` is ``ready`` if the cloud accepts a change now, ``changing``
-    while it makes one, and ``degraded`` if it accepts changes in spite of an error; ``told`` is the cloud's own name
-    for the state. ``id`` identifies the pool in the API, ``name`` is for people; they are equal if the cloud has no
-    IDs. Nodes of the pool have the label ``label`` with ``value``. ``etag`` is the version that a write must match, if
-    the cloud has one. ``per_zone`` means that ``target`` is a multiple of the number of ``zones``. ``troubles`` are the
-    current errors. ``machine``, ``version`` and ``image`` are what new machines get, in the form that ``PoolSpec``
+    while it makes one, and ``degraded`` if it accepts changes in spite of an error; ``cloud_state`` is the cloud's own
+    name for the state. ``id`` identifies the pool in the API, ``name`` is for people; they are equal if the cloud has
+    no IDs. Nodes of the pool have the label ``label`` with ``value``. ``etag`` is the version that a write must match,
+    if the cloud has one. ``per_zone`` means that ``target`` is a multiple of the number of ``zones``. ``troubles`` are
+    the current errors. ``machine``, ``version`` and ``image`` are what new machines get, in the form that ``PoolSpec``
     takes; each is empty if the cloud does not report it. ``protected`` means that the cloud refuses to delete the pool.
     """
 
@@ -66,7 +66,7 @@ class Pool(Value):
     max: int | None = None
     autoscaled: bool = False
     state: State
-    told: str = ""
+    cloud_state: str = Field(default="", validation_alias="told", serialization_alias="told")
     zones: tuple[str, ...] = ()
     per_zone: bool = False
     machine: str = ""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Literal
 
-from scaler.model import versions as version_facts
+from scaler.model import versions
 from scaler.model.base import Value
 from scaler.model.network import Needs
 
@@ -44,7 +44,7 @@ def needs(mode: str, scheduler: str = "") -> Needs:
             return _needs(mode, modules, programs)
         case "nftables":
             found = _needs(mode, ("nf_tables", "nf_conntrack"), ("nft",))
-            kernel = next(row.below for row in version_facts.facts().kernels if row.mode == mode)
+            kernel = next(row.below for row in versions.facts().kernels if row.mode == mode)
             return found.model_copy(update={"kernel": kernel, "kernel_for": "kube-proxy's mode nftables"})
         case "none":
             return Needs()
@@ -60,17 +60,17 @@ def _needs(mode: str, modules: tuple[str, ...], programs: tuple[str, ...]) -> Ne
 def refusal(mode: str, version: str) -> str:
     """Return why kube-proxy ``version`` does not have ``mode``, empty if it does."""
     row = _row(mode)
-    if row and not version_facts.exists_in(version, row):
+    if row and not versions.exists_in(version, row):
         return f"kube-proxy {version} has no mode {mode}, which was added in {row.since}"
     return ""
 
 
 def misreads(mode: str, version: str, nft: str) -> str:
     """Return why kube-proxy ``version`` does not work with the host's ``nft``, empty if it does."""
-    facts = version_facts.facts()
-    reads = version_facts.newest_row(facts.kube_proxy_reading_nft, version)
-    old = reads and version_facts.parts(version) < version_facts.parts(reads)
-    if mode != "nftables" or not old or version_facts.parts(nft) < version_facts.parts(facts.nft_changed):
+    facts = versions.facts()
+    reads = versions.newest_row(facts.kube_proxy_reading_nft, version)
+    old = reads and versions.parts(version) < versions.parts(reads)
+    if mode != "nftables" or not old or versions.parts(nft) < versions.parts(facts.nft_changed):
         return ""
     return f"kube-proxy {version} does not work in mode nftables with nft {nft}; {reads} does"
 
@@ -78,9 +78,9 @@ def misreads(mode: str, version: str, nft: str) -> str:
 def warning(mode: str, version: str) -> str:
     """Return a warning if ``mode`` is alpha or deprecated in ``version``, otherwise an empty text."""
     row = _row(mode)
-    if mode == "nftables" and version_facts.needs_gate(version, "NFTablesProxyMode"):
+    if mode == "nftables" and versions.needs_gate(version, "NFTablesProxyMode"):
         return f"kube-proxy's mode nftables is alpha in {version}: its feature gate is enabled"
-    if row and version_facts.reached(version, row.deprecated):
+    if row and versions.reached(version, row.deprecated):
         return f"kube-proxy's mode {mode} is deprecated since {row.deprecated}: nftables replaces it"
     return ""
 
@@ -90,8 +90,8 @@ def wants_conntrack(mode: str, version: str) -> bool:
 
     Without that program, existing connections still go to endpoints that were removed.
     """
-    return mode != "none" and not version_facts.reached(version, _WITHOUT_CONNTRACK)
+    return mode != "none" and not versions.reached(version, _WITHOUT_CONNTRACK)
 
 
-def _row(mode: str) -> version_facts.VersionRow | None:
-    return version_facts.facts().values["kube-proxy"]["proxy-mode"].get(mode)
+def _row(mode: str) -> versions.VersionRow | None:
+    return versions.facts().values["kube-proxy"]["proxy-mode"].get(mode)

@@ -7,7 +7,7 @@ from enum import StrEnum
 
 from pydantic import Field
 
-from scaler.model.base import Value
+from scaler.model.base import AliasedValue, Value
 from scaler.model.holder import Holder
 
 
@@ -108,12 +108,12 @@ class EtcdSnapshot(Value):
         return tuple(m for m in self.members if not m.learner)
 
 
-class BackendSnapshot(Value):
+class BackendSnapshot(AliasedValue):
     """An API server as a backend of a load balancer."""
 
     name: str
     up: bool
-    told: str = ""
+    reason: str = Field(default="", validation_alias="told", serialization_alias="told")
     no_answer: bool = Field(default=False, exclude=True)
 
 
@@ -198,7 +198,7 @@ class InstallerMismatch(Value):
     next: str
 
 
-class Status(Value):
+class Status(AliasedValue):
     """The whole snapshot; ``hosts`` has the SSH error of each queried host, empty if it answered.
 
     ``unauthorized`` is the kubeconfig whose credentials the API servers reject. ``repairs`` has, for those of the
@@ -211,7 +211,7 @@ class Status(Value):
     api: bool = False
     api_why: str = ""
     unauthorized: str = ""
-    told_by: str = ""
+    answered_by: str = Field(default="", validation_alias="told_by", serialization_alias="told_by")
     version: str = ""
     cni: str = ""
     proxy: dict[str, str] = Field(default={})

@@ -159,7 +159,7 @@ def _balancer(balancer: BalancerSnapshot) -> Iterator[Problem]:
     if balancer.backends is None:
         return
     if not any(backend.up for backend in balancer.backends):
-        why = ", ".join(f"{b.name} ({b.told})" if b.told else b.name for b in balancer.backends)
+        why = ", ".join(f"{b.name} ({b.reason})" if b.reason else b.name for b in balancer.backends)
         silent = balancer.backends and all(backend.no_answer for backend in balancer.backends)
         state = "gets no answer from any master" if silent else "has no master that is up"
         yield Problem(
@@ -169,7 +169,7 @@ def _balancer(balancer: BalancerSnapshot) -> Iterator[Problem]:
         return
     for backend in balancer.backends:
         if not backend.up:
-            why = f": {backend.told}" if backend.told else ""
+            why = f": {backend.reason}" if backend.reason else ""
             state = "gives no answer" if backend.no_answer else "is down"
             yield Problem(
                 message=f"load balancer {balancer.name}: {backend.name} {state}{why}",

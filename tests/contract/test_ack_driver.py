@@ -137,7 +137,7 @@ def test_reads_size_and_label_of_a_pool(ack: Cloud, server: AckServer, web: Fake
     assert sorted(pools) == ["batch", "web"]
     assert pools["web"] == ack.pool(web.id)
     pool = pools["web"]
-    assert (pool.target, pool.actual, pool.state, pool.told) == (2, 2, "ready", "active")
+    assert (pool.target, pool.actual, pool.state, pool.cloud_state) == (2, 2, "ready", "active")
     assert (pool.label, pool.value, pool.machine) == ("alibabacloud.com/nodepool-id", web.id, "ecs.g7.xlarge")
     assert (pool.autoscaled, pool.min, pool.max) == (False, None, None)
 

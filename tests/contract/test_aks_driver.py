@@ -174,7 +174,7 @@ def test_reads_size_zones_label_and_etag_of_a_pool(server: AksServer, aks: Cloud
     server.put("web", 3)
     pool = read_pool(aks)
     assert (pool.id, pool.name, pool.target, pool.actual) == ("web", "web", 3, 3)
-    assert (pool.state, pool.told, pool.zones, pool.per_zone) == ("ready", "Succeeded", ("1", "2", "3"), False)
+    assert (pool.state, pool.cloud_state, pool.zones, pool.per_zone) == ("ready", "Succeeded", ("1", "2", "3"), False)
     assert (pool.machine, pool.label, pool.value) == ("Standard_D4lds_v5", LABEL, "web")
     assert pool.etag
     assert (pool.min, pool.max, pool.autoscaled) == (None, None, False)
@@ -250,7 +250,7 @@ def test_a_failed_pool_is_degraded_with_the_reason(server: AksServer, aks: Cloud
     pool = server.put("web", 2, status={"provisioningError": {"code": "SubnetIsFull", "message": "no address"}})
     pool.state = "Failed"
     after = read_pool(aks)
-    assert (after.state, after.told) == ("degraded", "Failed")
+    assert (after.state, after.cloud_state) == ("degraded", "Failed")
     assert [each.sentence for each in after.troubles] == ["no address (SubnetIsFull)"]
 
 
@@ -267,13 +267,13 @@ def test_a_failed_pool_is_degraded_with_the_reason(server: AksServer, aks: Cloud
 def test_maps_provisioning_states(server: AksServer, aks: Cloud, provisioning_state: str, state: str) -> None:
     server.put("web", 1).state = provisioning_state
     pool = read_pool(aks)
-    assert (pool.state, pool.told) == (state, provisioning_state)
+    assert (pool.state, pool.cloud_state) == (state, provisioning_state)
 
 
 def test_a_stopped_pool_is_degraded(server: AksServer, aks: Cloud) -> None:
     server.put("web", 0, powerState={"code": "Stopped"})
     pool = read_pool(aks)
-    assert (pool.state, pool.told) == ("degraded", "Stopped")
+    assert (pool.state, pool.cloud_state) == ("degraded", "Stopped")
     assert "start it first" in pool.troubles[0].message
 
 

@@ -112,7 +112,7 @@ def test_a_pool_has_the_numbers_of_the_nodegroup_and_of_the_group_below(aws: Eks
     aws.add_pool("db", 0)
     db, web = eks.pools()
     assert (web.id, web.target, web.actual, web.min, web.max, web.state) == ("web", 3, 3, 1, 9, "ready")
-    assert (web.label, web.value, web.machine, web.told) == (LABEL, "web", "t3.medium", "ACTIVE")
+    assert (web.label, web.value, web.machine, web.cloud_state) == (LABEL, "web", "t3.medium", "ACTIVE")
     assert web.zones == ("eu-central-1a", "eu-central-1b", "eu-central-1c")
     assert (db.id, db.target, db.actual) == ("db", 0, 0)
     assert eks.pool("web") == web
@@ -239,7 +239,7 @@ def test_reports_failed_launches_with_their_zones(aws: EksServer, eks: Cloud) ->
     assert {error.code for error in progress.troubles} == {"InsufficientInstanceCapacity"}
     assert all(error.what.startswith("eu-central-1") for error in progress.troubles)
     pool = read_pool(eks)
-    assert (pool.state, pool.told, pool.target, pool.actual) == ("degraded", "DEGRADED", 6, 4)
+    assert (pool.state, pool.cloud_state, pool.target, pool.actual) == ("degraded", "DEGRADED", 6, 4)
     assert "InsufficientInstanceCapacity" in {error.code for error in pool.troubles}
 
 

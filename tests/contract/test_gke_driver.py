@@ -163,7 +163,7 @@ def test_sizes_are_those_of_all_zones(gke: Cloud, server: GkeServer) -> None:
     assert set(pools) == {"web", "small"}
     pool = pools["web"]
     assert (pool.id, pool.target, pool.actual, pool.zones, pool.per_zone) == ("web", 6, 6, ZONES, True)
-    assert (pool.state, pool.told, pool.machine, pool.etag) == ("ready", "RUNNING", "e2-standard-4", "")
+    assert (pool.state, pool.cloud_state, pool.machine, pool.etag) == ("ready", "RUNNING", "e2-standard-4", "")
     assert (pool.label, pool.value) == (LABEL, "web")
     assert (pools["small"].target, pools["small"].per_zone) == (0, False)
     assert len(server.requests(LIST)) == 1
@@ -219,7 +219,7 @@ def test_maps_pool_statuses(gke: Cloud, server: GkeServer, state: str, status: s
     if state == "deleting":
         # One without machines is gone at once.
         pool.machines[0].state, pool.machines[0].due = "leaving", float("inf")
-    assert (web(gke).state, web(gke).told) == (state, status)
+    assert (web(gke).state, web(gke).cloud_state) == (state, status)
 
 
 def test_conditions_are_errors_of_the_pool(gke: Cloud, server: GkeServer) -> None:

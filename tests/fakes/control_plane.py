@@ -21,8 +21,8 @@ from scaler.install import credentials
 from scaler.pki.names import names_in
 from scaler.plan.quorum import quorum
 from scaler.preflight.parity import planned
-from scaler.steps.cluster.pki import CREATE_PKI as PKI_MADE
-from scaler.steps.etcd import leader as api_servers_held
+from scaler.steps.cluster.pki import CREATE_PKI
+from scaler.steps.etcd import leader
 from scaler.steps.load_balancers.vip import HOLD, LET_GO, SEND_NOTHING_ON, SEND_ON
 from tests.fakes import api_clients, context
 from tests.fakes.etcd import FakeEtcd, FakeMember
@@ -250,7 +250,7 @@ class FakeControlPlane:
         self.settings.admin_kubeconfig.unlink()
         if "pki" in _CACHE and _CACHE["pki"].exists():
             shutil.copytree(_CACHE["pki"], target)
-        PKI_MADE.apply(self.context, [])
+        CREATE_PKI.apply(self.context, [])
         if "pki" not in _CACHE:
             import tempfile  # noqa: PLC0415
 
@@ -536,13 +536,13 @@ class FakeControlPlane:
                 did = {HOLD: "hold", LET_GO: "let go", SEND_ON: "send on", SEND_NOTHING_ON: "send nothing on"}[script]
                 self._did(f"{did} {host.name}")
                 return SshResult(self.no_handover, "", "no TEE target" if self.no_handover else "")
-            case [_, "-c", script] if script == api_servers_held.HOLD:
+            case [_, "-c", script] if script == leader.HOLD:
                 return SshResult(0, "freed", "")
             case ["sh", "-c", _, "hold", name]:
                 if name == "held":
                     self._did(f"freeze {host.name}")
                 return SshResult(0, "", "")
-            case ["rm", "-f", path, _] if path.startswith(api_servers_held.PLACE):
+            case ["rm", "-f", path, _] if path.startswith(leader.PLACE):
                 self._did(f"free {host.name}")
                 return SshResult(0, "", "")
             case ["sh", "-c", script, "active", *units] if "is-enabled" in script:

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import pytest
 
 from scaler.lab.tools import wait_until
-from scaler.verify import checks as join
+from scaler.verify import checks as verify_checks
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -174,7 +174,7 @@ def healthy(workers: Workers) -> Report:
 def test_every_check_of_a_healthy_node_passes_or_does_not_apply(healthy: Report) -> None:
     assert healthy.outcomes("n1", "failed") == set(), healthy.envelope["error"]
     assert healthy.outcomes("n1", "not there") == ABSENT
-    assert healthy.outcomes("n1", "passed") == {check.name for check in join.checks(full=True)} - ABSENT
+    assert healthy.outcomes("n1", "passed") == {check.name for check in verify_checks.checks(full=True)} - ABSENT
     assert healthy.code == 0
 
 

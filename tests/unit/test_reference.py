@@ -19,7 +19,7 @@ from scaler.discovery import find_modules
 from scaler.drivers.installer import INSTALLERS
 from scaler.errors import ScalerError
 from scaler.steps.context import Irreversible
-from scaler.verify import checks as verification
+from scaler.verify import checks as verify_checks
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -48,7 +48,7 @@ COMMANDS = dict(_commands(typer.main.get_command(app), "scaler"))
 
 
 PREFLIGHT = {check.name for checks in find_modules("scaler.preflight", "CHECKS").values() for check in checks}
-VERIFICATION = {check.name for check in verification.checks(full=True)}
+VERIFICATION = {check.name for check in verify_checks.checks(full=True)}
 
 
 def _errors(kind: type[ScalerError]) -> Iterator[type[ScalerError]]:

@@ -6,7 +6,7 @@ import pytest
 from ruamel.yaml import YAML
 
 from scaler import assets
-from scaler.gateways.inventory import variables as role_variables
+from scaler.gateways.inventory import variables
 from scaler.model.inventory import Settings
 
 ROLES = sorted(path.name for path in (assets.PLAYBOOKS / "roles").iterdir())
@@ -49,7 +49,7 @@ def test_an_option_without_a_default_is_required_or_one_of_the_settings(role: st
 @pytest.mark.parametrize("role", ROLES)
 def test_every_option_says_its_type_and_what_it_is(role: str) -> None:
     for name, option in options(role).items():
-        assert option["type"] in role_variables._TYPES, name
+        assert option["type"] in variables._TYPES, name
         assert option["description"].endswith("."), name
 
 
@@ -58,7 +58,7 @@ def test_a_default_is_of_the_options_type(role: str) -> None:
     for name, value in defaults(role).items():
         # A template's type is only known once it is rendered.
         if not (isinstance(value, str) and "{{" in value):
-            assert isinstance(value, role_variables._TYPES[options(role)[name]["type"]]), name
+            assert isinstance(value, variables._TYPES[options(role)[name]["type"]]), name
 
 
 @pytest.mark.parametrize("role", ROLES)

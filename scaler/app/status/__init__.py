@@ -146,7 +146,7 @@ def _combine(
         api=not api.why,
         api_why=api.why,
         unauthorized=str(settings.admin_kubeconfig) if api.unauthorized else "",
-        told_by=api.told_by,
+        answered_by=api.answered_by,
         version=api.version,
         cni=api.network if isinstance(api.network, str) else settings.cni,
         proxy=_proxies(snapshots),
@@ -186,7 +186,7 @@ def _balancer(
         return BalancerSnapshot(name=balancer.name, why=serving.message, vip=held)
     names = {master.address: master.name for master in cluster.masters}
     seen = [
-        BackendSnapshot(name=names.get(b.address, b.address), up=b.up, told=b.told, no_answer=b.no_answer)
+        BackendSnapshot(name=names.get(b.address, b.address), up=b.up, reason=b.reason, no_answer=b.no_answer)
         for b in serving
     ]
     return BalancerSnapshot(name=balancer.name, backends=tuple(seen), vip=held)

@@ -34,7 +34,7 @@ class ApiSnapshot:
 
     why: str = "no answer yet"
     unauthorized: UnauthorizedError | None = None
-    told_by: str = ""
+    answered_by: str = ""
     masters: dict[str, MasterSnapshot] = field(default_factory=dict)
     version: str = ""
     nodes: tuple[NodeSnapshot, ...] | ScalerError | None = None
@@ -59,7 +59,7 @@ def inspect(session: Session, seen: ApiSnapshot) -> None:
         why = "no answer from a ready API server" if silent else "no API server is ready"
         seen.nodes = seen.system = seen.unauthorized or UnreachableError(why)
         return
-    seen.told_by, seen.version, kube = ready[0], str(results[ready[0]]), clients[ready[0]]
+    seen.answered_by, seen.version, kube = ready[0], str(results[ready[0]]), clients[ready[0]]
     reads: dict[str, Callable[[], Any]] = {
         "nodes": lambda: kube.get(resources.NODES),
         "requests": lambda: kube.get(resources.CSRS),

@@ -6,11 +6,11 @@ import shlex
 from typing import TYPE_CHECKING, Any
 from zoneinfo import ZoneInfo
 
-from scaler.cli.output import console as table
+from scaler.cli.output.console import lines as table_lines
 from scaler.cli.output.console import out
 from scaler.jobs import argv, history, service
 from scaler.jobs.model import DAYS
-from scaler.model.durations import as_text as in_words
+from scaler.model.durations import as_text
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
@@ -91,7 +91,7 @@ def show(job: Mapping[str, Any]) -> None:
         "window": _window(settings["window"]),
         "guards": _guards(settings["guards"]),
         "on failure": _failure(settings["on_failure"]),
-        "timeouts": f"{in_words(settings['wait_lock'])} for the lock, {in_words(settings['limit'])} for the whole run",
+        "timeouts": f"{as_text(settings['wait_lock'])} for the lock, {as_text(settings['limit'])} for the whole run",
         "notifies": ", ".join(job["told"]) or "none",
         "next (UTC)": ", ".join(_short(time) for time in job["times"][:_SHOWN]),
         "file": job["file"],
@@ -118,7 +118,7 @@ def _guards(guards: Mapping[str, Any]) -> str:
 
 
 def _failure(policy: Mapping[str, Any]) -> str:
-    again = f"{policy['retry']} retries, each after {in_words(policy['after'])}; then " if policy["retry"] else ""
+    again = f"{policy['retry']} retries, each after {as_text(policy['after'])}; then " if policy["retry"] else ""
     return again + {"leave": "the next run resumes it", "roll-back": "it is rolled back"}[policy["then"]]
 
 
@@ -189,5 +189,5 @@ def _short(time: str | None) -> str:
 
 def _table(rows: Sequence[tuple[str, ...]]) -> None:
     # Not a table of rich's, which truncates words if the terminal is narrow: users copy them.
-    for line in table.lines(rows):
+    for line in table_lines(rows):
         out().print(line)

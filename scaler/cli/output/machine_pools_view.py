@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from scaler.cli.output import console as table
-from scaler.cli.output.console import out
+from scaler.cli.output.console import lines, out
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -51,7 +50,7 @@ def show_pools(pools: Sequence[PoolStatus]) -> None:
         counted = (str(counts["workers"]), str(counts["ready"]), str(counts["standby"]))
         rows.append((pool.name or _NONE, str(pool.min), most, *counted, by_domain))
     console = out()
-    for line in table.lines(rows):
+    for line in lines(rows):
         console.print(line)
 
 

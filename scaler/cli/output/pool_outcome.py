@@ -7,9 +7,8 @@ from typing import TYPE_CHECKING, Any
 from rich.console import Group
 from rich.text import Text
 
-from scaler.cli.output import console as table
-from scaler.cli.output import outcome as ending
-from scaler.cli.output.console import out
+from scaler.cli.output import outcome as outcome_view
+from scaler.cli.output.console import lines, out
 from scaler.cli.output.hints import for_cluster
 from scaler.errors import CloudError, PartialError, ScalerError
 
@@ -35,7 +34,7 @@ def data(plan: PoolPlan, outcome: Outcome | None) -> dict[str, Any]:
         "pool": plan.wants.pool,
         "size": plan.wants.size,
         "before": plan.wants.before,
-        **ending.choice(plan.sizing),
+        **outcome_view.choice(plan.sizing),
         "added": added,
         "removed": removed,
         "present": list(plan.present),
@@ -60,12 +59,12 @@ def _moved(plan: PoolPlan, outcome: Outcome | None) -> tuple[list[str], list[str
 
 def error_of(plan: PoolPlan, outcome: Outcome | None) -> ScalerError | None:
     """Return the error that a run of ``plan`` ends with; PartialError if fewer nodes could leave than requested."""
-    return ending.with_shortfall(error(outcome), plan.sizing, outcome)
+    return outcome_view.with_shortfall(error(outcome), plan.sizing, outcome)
 
 
 def error(outcome: Outcome | None) -> ScalerError | None:
     """Return the error that a run ends with: the cloud's own error, if it is the only one and nothing succeeded."""
-    failure = ending.error(outcome, {})
+    failure = outcome_view.error(outcome, {})
     if outcome is None or failure is None:
         return None
     causes = list({id(cause): cause for cause in outcome.causes.values()}.values())
@@ -96,12 +95,12 @@ def _table(pools: Sequence[Pool]) -> Group:
     rows = [("pool", "id", "size", "there", "min", "max", "autoscaler", "state", "zones")]
     for pool in pools:
         bounds = ("-" if pool.min is None else str(pool.min), "-" if pool.max is None else str(pool.max))
-        state = pool.state if pool.told.lower() in {"", pool.state} else f"{pool.state} ({pool.told})"
+        state = pool.state if pool.cloud_state.lower() in {"", pool.state} else f"{pool.state} ({pool.cloud_state})"
         size = (str(pool.target), str(pool.actual))
         rows.append(
             (pool.name, pool.id, *size, *bounds, "on" if pool.autoscaled else "off", state, " ".join(pool.zones))
         )
-    return Group(*map(_line, table.lines(rows)))
+    return Group(*map(_line, lines(rows)))
 
 
 def _line(text: str, style: str = "") -> Text:

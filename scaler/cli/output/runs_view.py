@@ -5,8 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from scaler import steps
-from scaler.cli.output import console as table
-from scaler.cli.output.console import out, paragraph
+from scaler.cli.output.console import lines, out, paragraph
 from scaler.engine.journal import runs_dir
 from scaler.errors import PartialError, ScalerError, StepError
 
@@ -61,7 +60,7 @@ def show_list(cluster: str, listed: Sequence[Run], known: History) -> None:
         words = (run.name, began, run.change, " ".join(run.hosts), run.status, f"{run.seconds:.1f}")
         rows.append((*words, _related_runs(run, known)))
     # Not a table of rich's, which truncates names if the terminal is narrow: users copy them.
-    out().print("\n".join(table.lines(rows)))
+    out().print("\n".join(lines(rows)))
 
 
 def _related_runs(run: Run, known: History) -> str:
@@ -110,7 +109,7 @@ def show_pruning(cluster: str, pruning: Pruning) -> None:
     if pruning.delete:
         console.print(f"Plan: delete the journals of {_count(pruning)} of cluster {cluster}", style="bold")
         rows = [(f"  {run.name}", run.change, " ".join(run.hosts), run.status) for run in pruning.delete]
-        console.print("\n".join(table.lines(rows)))
+        console.print("\n".join(lines(rows)))
     for name, why in pruning.kept.items():
         console.print(f"run {name} is kept: {why}", style="yellow")
 

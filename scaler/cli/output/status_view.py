@@ -53,8 +53,8 @@ def _head(status: Status) -> Text:
     head = Text.assemble((f"cluster {status.cluster}", "bold"), f"  {status.at:%Y-%m-%d %H:%M:%S} UTC  API ")
     head.append(status.endpoint + " ")
     head.append("answers" if status.api else "does not answer", GOOD if status.api else BAD)
-    if status.told_by:
-        head.append(f" (queried {status.told_by} instead)", DOUBT)
+    if status.answered_by:
+        head.append(f" (queried {status.answered_by} instead)", DOUBT)
     if status.version:
         head.append(f"  Kubernetes {status.version}")
     return head

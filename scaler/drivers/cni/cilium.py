@@ -59,7 +59,7 @@ class Cilium(Plain):
             tunnels=tunnels,
             one_link=direct and conf.get("direct-routing-skip-unreachable", "false") != "true",
             replaces_proxy=replaces,
-            told=()
+            warnings=()
             if kernel
             else ("Cilium's version is not in its image's tag: the kernel that it needs is not known",),
             works=True,

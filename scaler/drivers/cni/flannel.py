@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from scaler.drivers.cni import PLUGINS, Cni, CniClients, Lacking, Plain, daemonset
 from scaler.errors import PreflightError
-from scaler.gateways.kube import nodes as read_nodes
+from scaler.gateways.kube import nodes as kube_nodes
 from scaler.model.base import Value
 from scaler.model.network import Needs, Network
 
@@ -66,7 +66,7 @@ class Flannel(Plain):
         """Check that flannel runs on each node, and has published the node's address and backend as annotations."""
         found = _daemonset(clients)
         conf = net_conf(clients, found.namespace)
-        nodes = read_nodes(clients.kube)
+        nodes = kube_nodes(clients.kube)
         addresses = {n.name: n.metadata.annotations.get(f"{_ANNOTATION}/public-ip", "") for n in nodes}
         backends = {n.name: n.metadata.annotations.get(f"{_ANNOTATION}/backend-type", "") for n in nodes}
         lacking = {}

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from scaler.drivers.cni import PLUGINS, Cni, CniClients, Lacking, NetworkViolation, Plain, reflectors
 from scaler.errors import ScalerError
-from scaler.gateways.kube import nodes as read_nodes
+from scaler.gateways.kube import nodes as kube_nodes
 from scaler.gateways.ssh import on_each
 from scaler.model.network import REFLECTOR_LABEL, Needs, Network
 
@@ -48,7 +48,7 @@ class Routed(Plain):
         way = _WAYS[settings.cni_routing].format(settings.cni_as_number)
         if settings.cni_routing == "static":
             return Network(way=way, cidrs=(settings.pod_cidr,))
-        nodes = read_nodes(clients.kube)
+        nodes = kube_nodes(clients.kube)
         what = f"cni_routing {settings.cni_routing}"
         return Network(
             way=way,
@@ -60,7 +60,7 @@ class Routed(Plain):
             cidrs=(settings.pod_cidr,),
             one_link=True,
             reflectors=_reflectors(nodes) if settings.cni_routing == "bgp-reflector" else None,
-            told=reflectors.mesh_warning(len(nodes)) if settings.cni_routing == "bgp-mesh" else (),
+            warnings=reflectors.mesh_warning(len(nodes)) if settings.cni_routing == "bgp-mesh" else (),
             works=True,
         )
 
@@ -100,7 +100,7 @@ class Routed(Plain):
         joining = {host.name for host in hosts}
         wanted = {
             node.name: node.spec.pod_cidr
-            for node in read_nodes(clients.kube)
+            for node in kube_nodes(clients.kube)
             if node.ready and node.spec.pod_cidr and node.name not in joining
         }
         argv = ["ip", "-json", "-4", "route", "show", "proto", _PROTOCOL]

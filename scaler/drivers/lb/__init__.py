@@ -19,7 +19,7 @@ class Backend(NamedTuple):
 
     address: str
     up: bool
-    told: str = ""
+    reason: str = ""
     # scaler's own probe got no HTTP response, for example after a timeout.
     no_answer: bool = False
 

@@ -78,7 +78,7 @@ class InPlace:
         requests = [https.Request(address=address, port=API_SERVER_PORT, ca=clients.ca) for address in addresses]
         responses = zip(addresses, https.send(clients.ssh, host, requests, seconds=3), strict=True)
         return tuple(
-            Backend(address, up=not each.anonymous_error, told=each.anonymous_error, no_answer=not each.status)
+            Backend(address, up=not each.anonymous_error, reason=each.anonymous_error, no_answer=not each.status)
             for address, each in responses
         )
 

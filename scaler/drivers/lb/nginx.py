@@ -31,7 +31,7 @@ class Nginx(OnHosts):
         requests = [https.Request(address=address, port=API_SERVER_PORT, ca=clients.ca) for address in addresses]
         responses = https.send(clients.ssh, host, requests) if requests else []
         return tuple(
-            Backend(address, up=not response.error, told=response.error, no_answer=not response.status)
+            Backend(address, up=not response.error, reason=response.error, no_answer=not response.status)
             for address, response in zip(addresses, responses, strict=True)
         )
 

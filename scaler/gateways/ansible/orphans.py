@@ -13,7 +13,7 @@ import signal
 from pathlib import Path
 
 from scaler.gateways.clock import SystemClock, wait_while
-from scaler.gateways.local import process as signals
+from scaler.gateways.local import process as processes
 
 VARIABLE = "SCALER_STARTED_BY"
 END_SECONDS = 5.0
@@ -41,7 +41,7 @@ def kill_orphans() -> list[int]:
 def _kill_if_orphan(process: int) -> bool:
     """Kill ``process`` if it is an orphan; return whether it ended."""
     started = _start_time(process)
-    killed = signals.send_if(process, signal.SIGKILL, lambda: _is_orphan(process))
+    killed = processes.send_if(process, signal.SIGKILL, lambda: _is_orphan(process))
     return killed and not wait_while(
         SystemClock(), lambda: _start_time(process) == started, timeout=END_SECONDS, every=0.01
     )

@@ -31,7 +31,7 @@ class Server(NamedTuple):
     name: str
     address: str
     up: bool
-    told: str
+    status: str
 
 
 def servers(ssh: Ssh, host: Host, socket: str) -> tuple[Server, ...]:
@@ -44,7 +44,7 @@ def servers(ssh: Ssh, host: Host, socket: str) -> tuple[Server, ...]:
             row["addr"],
             # While a check runs, HAProxy shows the result of the last one after an asterisk.
             up=row["status"].startswith("UP") and row["check_status"].removeprefix("* ") == _PASSED,
-            told=f"{row['status']} {row['check_status']} {row.get('last_chk', '')}".strip(),
+            status=f"{row['status']} {row['check_status']} {row.get('last_chk', '')}".strip(),
         )
         for row in rows
     )

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.plan.drain import annotations as protection
+from scaler.plan.drain import annotations as drain_annotations
 from scaler.plan.drain import budgets, fates, placement, scheduling
 from scaler.plan.drain.fates import describe_finalizers
 from scaler.plan.drain.obstacles import Cause, Obstacle
@@ -47,9 +47,9 @@ def forecast(workload: Workload, names: Collection[str], drain: Drain, *, joinin
     evicted = [pods[pod.key] for pod in leaving if not pod.stays and not pods[pod.key].metadata.deleted]
     used = {claim for pod in evicted for claim in pod.claims}
     idle = {claim: node for claim, node in stranded.items() if claim not in used}
-    found = [*protection.pod_obstacles(leaving, pods, drain)]
+    found = [*drain_annotations.pod_obstacles(leaving, pods, drain)]
     if drain.respect_annotations:
-        found += [each for name in sorted(names) for each in protection.of_node(workload.by_name[name])]
+        found += [each for name in sorted(names) for each in drain_annotations.of_node(workload.by_name[name])]
     warnings = [text for name in sorted(names) if (text := describe_finalizers(workload.by_name[name]))]
     for claim, node in idle.items():
         volume = f"volume {workload.by_claim[claim].metadata.name} of claim {claim}"

@@ -16,7 +16,7 @@ from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import KubeError, NotFoundError, nodes, pods
 from scaler.gateways.parallel import run_each
 from scaler.model.workload import Workload
-from scaler.plan import pods as fates
+from scaler.plan import pods as plan_pods
 from scaler.plan.drain import obstacles
 from scaler.plan.drain.annotations import pod_obstacles
 from scaler.plan.drain.fates import classify_pods, local_claims, stranded_claims
@@ -54,7 +54,7 @@ class DrainNodes(Irreversible):
         drain = plan.drain or Drain()
         lines = [
             f"Evict its pods as their budgets allow. Wait at most {drain.timeout} s until they are Ready elsewhere.",
-            *fates.as_lines([pod for pod in plan.pods if pod.node not in plan.dead]),
+            *plan_pods.as_lines([pod for pod in plan.pods if pod.node not in plan.dead]),
         ]
         for name in plan.dead:
             ended = ", ".join(pod.key for pod in plan.pods if pod.node == name) or "none"
@@ -170,8 +170,8 @@ class _Drain:
         return self._seconds_left > 0
 
     def _only_waits(self) -> bool:
-        ordered = [pod for pod in self._rest if pod.fate is fates.Fate.ordered]
-        sets = fates.by_stateful_set(ordered)
+        ordered = [pod for pod in self._rest if pod.fate is plan_pods.Fate.ordered]
+        sets = plan_pods.by_stateful_set(ordered)
         return bool(self._waiting) and len(ordered) == len(self._rest) and len(sets) == len(self._waiting)
 
     def _run_round(self) -> bool:
@@ -189,7 +189,7 @@ class _Drain:
             self._broken.terminate([self._pods[pod.uid] for pod in ending])
         turn = self._turns.next_turn(self._name, self._rest, ending, self._is_back)
         self._waiting = turn.waiting
-        others = [pod for pod in self._rest if pod.fate is not fates.Fate.ordered]
+        others = [pod for pod in self._rest if pod.fate is not plan_pods.Fate.ordered]
         self._evict([pod for pod in (*others, *turn.pods) if pod not in ending])
         awaited = self._turns.awaited(self._name)
         if self._rest or awaited:
@@ -234,7 +234,7 @@ class _Drain:
 
     def _replaced(self) -> list[Pod]:
         """Return the pods that their controllers create again on other nodes, except StatefulSet pods (see Turns)."""
-        going = [pod for pod in self._rest if pod.fate is fates.Fate.moves]
+        going = [pod for pod in self._rest if pod.fate is plan_pods.Fate.moves]
         expected = [self._pods[pod.uid] for pod in going if (pod.namespace, pod.owner) not in self._pending]
         return [pod for pod in expected if not pod.placeholder]
 

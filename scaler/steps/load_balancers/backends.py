@@ -111,7 +111,7 @@ def must_serve(context: StepContext, balancer: Balancer, masters: Sequence[Host]
     def problem() -> str:
         try:
             backends = driver.serving(lb_clients, balancer)
-            if down := [f"{b.address} ({b.told})" if b.told else b.address for b in backends if not b.up]:
+            if down := [f"{b.address} ({b.reason})" if b.reason else b.address for b in backends if not b.up]:
                 return f"down: {', '.join(down)}"
             if others := {backend.address for backend in backends} ^ wanted:
                 return f"differs in {', '.join(sorted(others))}"

@@ -16,7 +16,7 @@ from scaler.lint import service
 from scaler.plan.health import problems
 from scaler.plan.membership import MembershipTable, RowKind, backends, etcd_list, voting_members
 from scaler.plan.plan import Drain
-from scaler.steps.etcd import health as steps_voters
+from scaler.steps.etcd import health
 from tests.fakes import kube
 from tests.fakes.clock import FakeClock
 from tests.fakes.control_plane import ETCD, FakeControlPlane
@@ -109,10 +109,10 @@ def test_a_lost_quorum_comes_with_how_to_recover_and_who_is_unknown(plane: FakeC
 def test_a_member_that_is_down_is_waited_for_whatever_its_name(name: str) -> None:
     etcd, clock = FakeEtcd.of("m1", name, "m3"), FakeClock()
     etcd.stop("10.0.0.2")
-    with pytest.raises(steps_voters.UnstableError) as caught:
-        steps_voters.wait_until_stable(etcd, clock, ())
-    assert clock.monotonic() == steps_voters.TIMEOUT_SECONDS
-    assert caught.value.reason is steps_voters.Reason.UNHEALTHY
+    with pytest.raises(health.UnstableError) as caught:
+        health.wait_until_stable(etcd, clock, ())
+    assert clock.monotonic() == health.TIMEOUT_SECONDS
+    assert caught.value.reason is health.Reason.UNHEALTHY
     assert "repair or remove the unhealthy member" in caught.value.hint
 
 
@@ -120,7 +120,7 @@ def test_an_unknown_host_key_is_reported_at_once_with_how_to_trust_it(monkeypatc
     etcd, clock = FakeEtcd.of("m1"), FakeClock()
     monkeypatch.setattr(etcd, "inspect", fails_with(HostKeyError("m1: unknown host key", hint="scaler trust m1")))
     with pytest.raises(HostKeyError) as caught:
-        steps_voters.wait_until_stable(etcd, clock, ())
+        health.wait_until_stable(etcd, clock, ())
     assert (clock.monotonic(), caught.value.hint) == (0, "scaler trust m1")
 
 

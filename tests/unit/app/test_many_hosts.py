@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler.app.workers.add import CheckedPlan, prepare
-from scaler.cli.output import outcome as ending
+from scaler.cli.output import outcome
 from scaler.errors import PartialError, PreflightError
 from scaler.gateways.ansible.playbooks import NO_RESULT, UNREACHABLE, Lost
 from scaler.steps.workers.join_kubelets import JOIN_SECONDS
@@ -74,7 +74,7 @@ def test_keep_going_adds_forty_seven_hosts_if_three_are_unreachable(fifty: FakeS
     assert set(wanted.refused) == AWAY
     run = fifty.run(wanted.plan, [])
     assert opened(fifty) == {"m1", "w1", *others(fifty, *AWAY)}
-    error = ending.error(run, wanted.refused)
+    error = outcome.error(run, wanted.refused)
     assert isinstance(error, PartialError)
     assert error.exit_code == 2
     assert error.message.startswith("47 of 50 hosts succeeded\n")

@@ -14,8 +14,7 @@ from hypothesis import strategies as st
 from scaler.app.control_plane import add as add_master
 from scaler.app.control_plane import remove as remove_master
 from scaler.app.control_plane import replace as replace_master
-from scaler.app.runs import resume as runs
-from scaler.app.runs import rollback
+from scaler.app.runs import resume, rollback
 from scaler.app.workers import add as add_node
 from scaler.engine import history
 from scaler.errors import StepError
@@ -91,7 +90,7 @@ def workers(live: FakeSession, *names: str) -> Plan:
 
 def resuming(live: FakeSession) -> Plan:
     all_runs = history.runs("prod")
-    return runs.plan_resume(live, runs.find_resumable(all_runs, ""), all_runs, progress=lambda _: None)
+    return resume.plan_resume(live, resume.find_resumable(all_runs, ""), all_runs, progress=lambda _: None)
 
 
 def killed(live: FakeSession, plan: Plan, step: str, host: str) -> Run:

@@ -24,7 +24,7 @@ from scaler.gateways.local.scaler_process import CommandResult, envelope
 from scaler.jobs import history as job_history
 from scaler.jobs import messages, service
 from scaler.jobs.model import Jobs
-from scaler.steps.cluster import inventory as write_inventory
+from scaler.steps.cluster import inventory as inventory_steps
 from scaler.steps.control_plane import restart_api_servers
 from tests.fakes import context
 from tests.fakes.clock import FakeClock
@@ -231,7 +231,7 @@ def test_a_failed_edit_prints_the_lines_and_the_same_command_retries_it(
     live: FakeSession, file: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     use(live, "kubeasz", file)
-    before_step(monkeypatch, write_inventory.WRITE_INVENTORY, file.unlink)
+    before_step(monkeypatch, inventory_steps.WRITE_INVENTORY, file.unlink)
     found = data("add-node", "n1", "--yes")
     assert lines(found) == [("add", "kube_node", N1)]
     assert "was not edited" in found["later"]["kubeasz"]
@@ -264,7 +264,7 @@ def test_the_edit_of_the_plan_is_not_computed_again(
 
 def test_an_edit_during_the_run_is_kept(live: FakeSession, file: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     use(live, "kubeasz", file)
-    before_step(monkeypatch, write_inventory.WRITE_INVENTORY, lambda: file.write_text(f"# new\n{KUBEASZ}"))
+    before_step(monkeypatch, inventory_steps.WRITE_INVENTORY, lambda: file.write_text(f"# new\n{KUBEASZ}"))
     data("add-node", "n1", "--yes")
     assert file.read_text() == f"# new\n{WITH_N1}"
 

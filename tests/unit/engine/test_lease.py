@@ -9,7 +9,7 @@ import pytest
 from scaler.engine.lease import Lease, StalePlanError, hold_lease
 from scaler.errors import LockedError, UnreachableError
 from scaler.gateways.kube import ForbiddenError, NoAnswerError
-from scaler.gateways.kube import lease as client
+from scaler.gateways.kube import lease as kube_lease
 from scaler.model.holder import Holder
 from tests.fakes.clock import BEGIN, FakeClock
 from tests.fakes.kube import TIMEOUT, FakeKube, Request
@@ -54,12 +54,12 @@ def lease(kube: FakeKube, host: str, **more: Any) -> Lease:
     return Lease(kube, kube.clock, "prod", holder(host, **more), SECONDS)
 
 
-def never_follow(_: client.Held) -> bool:
+def never_follow(_: kube_lease.Held) -> bool:
     return False
 
 
 def holder_host(kube: FakeKube) -> str:
-    found = client.inspect(kube)
+    found = kube_lease.inspect(kube)
     return found.holder.host if found else ""
 
 
@@ -111,7 +111,7 @@ def test_a_refused_controller_releases_nothing(kube: LossyKube) -> None:
 def test_the_lease_of_an_ended_run_is_taken_over_at_once(kube: LossyKube) -> None:
     lease(kube, "ctl1").take(never_follow)
     lease(kube, "ctl1", run="run-2").take(lambda found: found.holder.run == "run-ctl1")
-    found = client.inspect(kube)
+    found = kube_lease.inspect(kube)
     assert found is not None
     assert found.holder.run == "run-2"
 
@@ -120,7 +120,7 @@ def test_a_released_lease_is_free(kube: LossyKube) -> None:
     first = lease(kube, "ctl1")
     first.take(never_follow)
     first.release()
-    assert client.inspect(kube) is None
+    assert kube_lease.inspect(kube) is None
     lease(kube, "ctl2").take(never_follow)
     assert holder_host(kube) == "ctl2"
 
@@ -195,7 +195,7 @@ def test_an_expired_lease_that_no_other_run_took_is_renewed(kube: LossyKube, clo
     first.take(never_follow)
     clock.sleep(10 * SECONDS)
     first.must_hold()
-    found = client.inspect(kube)
+    found = kube_lease.inspect(kube)
     assert found is not None
     assert found.renewed == BEGIN + timedelta(seconds=10 * SECONDS)
 
@@ -296,7 +296,7 @@ def test_an_api_that_refuses_leases_ends_it_before_the_first_step(kube: LossyKub
 
 
 def test_a_run_that_was_planned_before_another_one_held_the_lease_does_not_begin(kube: LossyKube) -> None:
-    planned_at = client.read(kube).version
+    planned_at = kube_lease.read(kube).version
     first = lease(kube, "ctl1")
     first.take(never_follow)
     first.release()
@@ -310,5 +310,5 @@ def test_a_run_that_was_planned_after_it_begins_although_a_response_is_lost(kube
     first.take(never_follow)
     first.release()
     kube.lose = 1
-    Lease(kube, kube.clock, "prod", holder("ctl2"), SECONDS, client.read(kube).version).take(never_follow)
+    Lease(kube, kube.clock, "prod", holder("ctl2"), SECONDS, kube_lease.read(kube).version).take(never_follow)
     assert holder_host(kube) == "ctl2"

@@ -11,7 +11,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from scaler.app.control_plane import add
-from scaler.app.runs import resume as runs
+from scaler.app.runs.resume import find_resumable, plan_resume
 from scaler.engine import history
 from tests.fakes.control_plane import FakeControlPlane
 
@@ -72,9 +72,9 @@ def resume(there: FakeControlPlane, killer: Killer | None = None) -> Outcome | N
     all_runs = history.runs("prod")
     if not history.unfinished(all_runs):
         return run(there, killer)
-    old = runs.find_resumable(all_runs, "")
+    old = find_resumable(all_runs, "")
     session = there.session()
-    plan = runs.plan_resume(session, old, all_runs, progress=lambda _: None)
+    plan = plan_resume(session, old, all_runs, progress=lambda _: None)
     assert plan.resumes == old.name
     return run_plan(there, session, plan, killer)
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler.errors import ScalerError
-from scaler.facts import running as masters
+from scaler.facts.running import read_flags
 from scaler.gateways.ssh import SshResult
 from tests.fakes.context import host
 from tests.fakes.ssh import ThisMachine
@@ -50,7 +50,7 @@ def running(tmp_path: Path) -> Iterator[int]:
 
 
 def test_reads_the_flags_of_a_running_component(running: int) -> None:
-    found = masters.read_flags(ThisMachine([running]), host("m1", 1))
+    found = read_flags(ThisMachine([running]), host("m1", 1))
     flags = found.components["kube-apiserver"]
     assert flags["allow-privileged"] == "true"
     assert flags["v"] == "2"
@@ -59,7 +59,7 @@ def test_reads_the_flags_of_a_running_component(running: int) -> None:
 
 
 def test_a_machine_without_a_control_plane_runs_nothing() -> None:
-    assert masters.read_flags(FixedOutput(SshResult(0, '{"components": {}}', "")), host("m1", 1)).etcd_servers == ()
+    assert read_flags(FixedOutput(SshResult(0, '{"components": {}}', "")), host("m1", 1)).etcd_servers == ()
 
 
 @pytest.mark.parametrize(
@@ -73,5 +73,5 @@ def test_a_machine_without_a_control_plane_runs_nothing() -> None:
 )
 def test_the_error_of_a_failed_script_names_the_host(result: SshResult, message: str) -> None:
     with pytest.raises(ScalerError) as caught:
-        masters.read_flags(FixedOutput(result), host("m1", 1))
+        read_flags(FixedOutput(result), host("m1", 1))
     assert caught.value.message.startswith(message)

@@ -9,7 +9,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 from ruamel.yaml import YAML
 
 from scaler.install import credentials
-from scaler.steps.cluster.pki import CREATE_PKI as PKI_MADE
+from scaler.steps.cluster.pki import CREATE_PKI
 from tests.fakes.clock import BEGIN
 from tests.fakes.context import Fakes, host
 
@@ -31,7 +31,7 @@ LEAVES = {
 @pytest.fixture
 def placed(tmp_path: Path) -> Path:
     fakes = Fakes(tmp_path, [M1], loadbalancers=(LB1,), api_endpoint="api.example.org:6443")
-    PKI_MADE.apply(fakes.context, fakes.hosts)
+    CREATE_PKI.apply(fakes.context, fakes.hosts)
     target = fakes.context.secrets("m1-master")
     credentials.write(fakes.context.cluster, M1, target, BEGIN)
     return target

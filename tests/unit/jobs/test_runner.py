@@ -190,7 +190,7 @@ def test_a_failed_notification_is_recorded_and_keeps_the_result(bench: Bench) ->
     bench.unreachable = True
     bench.scaler.answers["scale"] = [failed(9, "no")]
     record = bench.run()
-    assert (record.exit_code, record.told) == (9, {"mail to ops": "nobody listens"})
+    assert (record.exit_code, record.notified) == (9, {"mail to ops": "nobody listens"})
     assert "warning: mail to ops was not notified: nobody listens" in bench.output
 
 

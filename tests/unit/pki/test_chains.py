@@ -27,7 +27,7 @@ from scaler.install import credentials
 from scaler.pki import alike
 from scaler.pki.certificates import CLIENT, SERVER, CertificateSubject, Pair, check_ca, issue
 from scaler.pki.names import check_leaf
-from scaler.steps.cluster import pki as create_pki
+from scaler.steps.cluster import pki as pki_steps
 from scaler.steps.workers import issue_credentials
 from tests.certificates import create_ca, saved_on_windows
 from tests.fakes.context import Fakes, hosts
@@ -146,7 +146,7 @@ def test_a_master_gets_files_that_kubernetes_reads_and_a_single_certificate_to_s
     fakes = Fakes(tmp_path, hosts("m2"))
     cluster, target = fakes.context.cluster, fakes.context.secrets("m2")
     put(cluster.settings.pki_dir, BOM_UTF8 + ROOT.certificate.rstrip() + CA.certificate, BOM_UTF8 + CA.key)
-    create_pki.CREATE_PKI.apply(fakes.context, [])
+    pki_steps.CREATE_PKI.apply(fakes.context, [])
     credentials.write(cluster, fakes.hosts[0], target, NOW)
     written = [(target / name).read_bytes() for name in ("ca.crt", "ca-signer.crt", "ca.key")]
     assert written == [ROOT.certificate + CA.certificate, CA.certificate, CA.key]

@@ -9,7 +9,7 @@ import pytest
 from scaler.errors import ScalerError
 from scaler.gateways.kube import KubeError
 from scaler.model.verify_pods import VerifyPods
-from scaler.verify import checks as join
+from scaler.verify import checks as verify_checks
 from scaler.verify.checks import ClusterFeatures
 from scaler.verify.namespace import ScratchNamespace
 from scaler.verify.verification import Verification
@@ -52,7 +52,7 @@ class Rig:
         all_peers: bool = False,
     ) -> dict[str, NodeResult]:
         facts = facts or ClusterFeatures(version="1.20.2", namespace=SPACE)
-        chosen = join.choose_checks(checks or QUICK)
+        chosen = verify_checks.choose_checks(checks or QUICK)
         where = ScratchNamespace(self.kube, self.clock, "r", VerifyPods())
         verification = Verification(where, facts, chosen, image="busybox", seconds=180, all_peers=all_peers)
         verification.begin("")
@@ -175,7 +175,7 @@ def test_the_objects_of_a_batch_are_deleted_and_numbers_are_not_reused() -> None
     rig = Rig("n1", "n2", "m1")
     where = ScratchNamespace(rig.kube, rig.clock, "r", VerifyPods())
     verification = Verification(
-        where, ClusterFeatures(namespace=SPACE), join.choose_checks(QUICK), image="busybox", seconds=180
+        where, ClusterFeatures(namespace=SPACE), verify_checks.choose_checks(QUICK), image="busybox", seconds=180
     )
     verification.begin("")
     verification.verify(["n1"], ["m1"], lambda _: None)

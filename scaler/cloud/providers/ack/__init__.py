@@ -179,9 +179,9 @@ class AckCloud:
             missing = PoolError(message=f"there is no pool {operation.pool}")
             return Progress(state="done") if operation.change == "delete" else _failed(missing)
         if pool.state in {"changing", "deleting"} or operation.change == "delete":
-            return Progress(state="running", message=pool.told)
+            return Progress(state="running", message=pool.cloud_state)
         if operation.change == "set-autoscaling":
-            return Progress(state="done", message=pool.told)
+            return Progress(state="done", message=pool.cloud_state)
         if operation.change == "remove-instances":
             return self._removal_progress(operation, pool)
         return self._size_progress(operation, pool)
@@ -191,7 +191,7 @@ class AckCloud:
         if any(each.state == "leaving" for each in left):
             return Progress(state="running", message=f"{len(left)} machines are being terminated")
         if not left:
-            return Progress(state="done", message=pool.told)
+            return Progress(state="done", message=pool.cloud_state)
         return _failed(
             *(PoolError(what=each.id, message="it was not terminated") for each in left),
             partly=len(left) < len(operation.instances),

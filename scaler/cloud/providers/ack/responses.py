@@ -68,7 +68,7 @@ def pool_of(response: Any) -> Pool:  # noqa: ANN401 - as above
         max=(scaling.max_instances or 0) if autoscaled else None,
         autoscaled=autoscaled,
         state="degraded" if state == "ready" and failed else state,
-        told=status_name,
+        cloud_state=status_name,
         machine=", ".join((group and group.instance_types) or ()),
         label=LABEL,
         value=info.nodepool_id,

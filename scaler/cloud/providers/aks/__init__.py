@@ -180,7 +180,7 @@ class AksCloud:
             failed = Progress(state="failed", message="the pool was deleted", cause="cloud")
             return Progress(state="done") if operation.change == "delete" else failed
         if pool.state in {"changing", "deleting"}:
-            return Progress(state="running", message=f"pool {pool.name} is {pool.told}")
+            return Progress(state="running", message=f"pool {pool.name} is {pool.cloud_state}")
         if operation.change == "remove-instances":
             return self._removal_progress(operation, pool)
         as_wanted = operation.change == "set-autoscaling" or pool.target == operation.target == pool.actual

@@ -225,7 +225,7 @@ def pool_of(response: AgentPool, machines: Iterable[Machine]) -> Pool:
         max=high if autoscaled else None,
         autoscaled=autoscaled,
         state="degraded" if stopped and pool_state == "ready" else pool_state,
-        told="Stopped" if stopped else state,
+        cloud_state="Stopped" if stopped else state,
         zones=tuple(properties.availability_zones or ()),
         machine=properties.vm_size or "",
         label=LABEL,

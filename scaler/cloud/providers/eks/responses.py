@@ -143,7 +143,7 @@ def pool_of(nodegroup: Nodegroup, group: ScalingGroup, failures: tuple[PoolError
         # EKS tags every group for the Cluster Autoscaler, even if none runs, so its API does not show whether one does.
         autoscaled=False,
         state=state,
-        told=nodegroup.status,
+        cloud_state=nodegroup.status,
         zones=group.zones,
         machine=nodegroup.machine,
         label=LABEL,

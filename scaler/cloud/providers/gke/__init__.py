@@ -226,7 +226,7 @@ class GkeCloud:
     def _progress_by_pool(self, operation: Operation, pool: Pool) -> Progress:
         """Return the progress of a change that has no operation, by the state of the pool."""
         if operation.change == "delete" or pool.state in {"changing", "deleting"}:
-            return Progress(state="running", message=f"pool {pool.name} is {pool.told}")
+            return Progress(state="running", message=f"pool {pool.name} is {pool.cloud_state}")
         if pool.state == "failed":
             return failure("failed", pool.troubles)
         if operation.change == "set-autoscaling":

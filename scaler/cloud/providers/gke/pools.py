@@ -58,7 +58,7 @@ def pool_of(response: container.NodePool, sizes: Sequence[tuple[int, int]]) -> P
         max=most,
         autoscaled=response.autoscaling.enabled,
         state=_STATES.get(response.status, "changing"),
-        told=enum_name(Status, response.status),
+        cloud_state=enum_name(Status, response.status),
         zones=tuple(response.locations),
         per_zone=len(response.locations) > 1,
         machine=response.config.machine_type,

@@ -188,7 +188,7 @@ class TkeCloud:
             left = [each.id for each in instances if each.id in operation.instances]
             return Progress(state="running" if left else "done", message=f"instances not terminated yet: {len(left)}")
         if pool.state == "changing":
-            return Progress(state="running", message=f"pool {pool.name} is {pool.told}")
+            return Progress(state="running", message=f"pool {pool.name} is {pool.cloud_state}")
         return (
             Progress(state="done")
             if operation.change == "set-autoscaling"
@@ -354,7 +354,7 @@ def _pool(response: api.NodePool) -> Pool:
             if native
             else regular.autoscaling_group_status in {"enabled", "enabling"},
             "state": state,
-            "told": response.life_state,
+            "cloud_state": response.life_state,
             "machine": response.type,
             "label": LABEL,
             "value": response.node_pool_id,

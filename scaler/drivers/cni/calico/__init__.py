@@ -15,7 +15,7 @@ from scaler.drivers.cni.calico.objects import ApiDatastore, Calico, EtcdDatastor
 from scaler.drivers.cni.calico.selector import matches
 from scaler.errors import PreflightError
 from scaler.gateways.kube import KubeError, resources
-from scaler.gateways.kube import nodes as read_nodes
+from scaler.gateways.kube import nodes as kube_nodes
 from scaler.model.network import IPV4_HEADER, VXLAN_HEADERS, WIREGUARD_HEADERS, Needs, Network, on_one_subnet
 from scaler.model.pods import VERIFICATION
 
@@ -49,7 +49,7 @@ class CalicoDriver(Plain):
         if store is None:
             way = f"calico {found.version}, datastore etcd at {found.environment.get('ETCD_ENDPOINTS', '?')}"
             warning = "Calico's etcd is not this cluster's: its pools and its BGP were not read"
-            return Calico(way=f"{way}, not read", datastore="etcd", told=(warning,), works=True, leaves_work=True)
+            return Calico(way=f"{way}, not read", datastore="etcd", warnings=(warning,), works=True, leaves_work=True)
         datastore = "kubernetes" if isinstance(store, ApiDatastore) else "etcd"
         try:
             felix = objects.felix(store)
@@ -81,7 +81,7 @@ class CalicoDriver(Plain):
             mtu=_mtu(clients, found.namespace, pools, felix),
             overhead=max(_OVERHEADS.get(_tunnel(pools), 0), WIREGUARD_HEADERS if felix.wireguard else 0),
             refusals=() if pools or backend == "none" else ("Calico has no IPPool that is not disabled",),
-            told=cni_reflectors.mesh_warning(len(members)) if uses_bgp and bgp.mesh else (),
+            warnings=cni_reflectors.mesh_warning(len(members)) if uses_bgp and bgp.mesh else (),
             works=True,
             leaves_work=True,
         )
@@ -162,7 +162,7 @@ class CalicoDriver(Plain):
         """Check that calico-node is Ready on each node, and has published the addresses of the node and its tunnel."""
         found = daemonset.find(clients.kube, _DAEMONSET, NAMESPACES, _DAEMONSET)
         network = self.read(clients)
-        nodes = read_nodes(clients.kube)
+        nodes = kube_nodes(clients.kube)
         lacking = {}
         for host in hosts:
             why = daemonset.why_not_ready(clients.kube, found, host.name)

@@ -186,7 +186,7 @@ def test_one_unreachable_master_is_named_and_the_others_are_shown(plane: FakeCon
 def test_without_the_load_balancer_a_master_is_queried(plane: FakeControlPlane) -> None:
     plane.balancers["lb1"].runs = False
     seen = collect(plane)
-    assert (seen.api, seen.told_by, len(seen.nodes or ())) == (False, "m1", 5)
+    assert (seen.api, seen.answered_by, len(seen.nodes or ())) == (False, "m1", 5)
     assert any(line.startswith("the API does not answer through 10.0.0.100:6443") for line in messages(seen))
     assert any(line.startswith("load balancer lb1: not known: lb1: HAProxy does not answer") for line in messages(seen))
 

@@ -198,8 +198,8 @@ def test_a_cilium_without_a_version_is_warned_of() -> None:
     network = cilium.DRIVER.read(clients(ciliums("latest")))
     assert network.needs.kernel == ""
     assert network.way.startswith("cilium latest")
-    assert "the kernel that it needs is not known" in network.told[0]
-    assert cilium.DRIVER.read(clients(ciliums("v1.16.1"))).told == ()
+    assert "the kernel that it needs is not known" in network.warnings[0]
+    assert cilium.DRIVER.read(clients(ciliums("v1.16.1"))).warnings == ()
 
 
 def test_a_node_has_joined_when_its_ciliumnode_has_the_address() -> None:

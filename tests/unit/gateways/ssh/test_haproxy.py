@@ -104,7 +104,7 @@ def test_a_server_is_up_once_its_check_has_passed_and_it_is_not_drained(here: He
 
 
 def test_a_server_that_is_down_has_haproxys_reason(here: Here) -> None:
-    found = haproxy.servers(here, LB1, str(here.path))[2].told
+    found = haproxy.servers(here, LB1, str(here.path))[2].status
     assert found == "DOWN L4CON Connection refused, at step 1"
 
 

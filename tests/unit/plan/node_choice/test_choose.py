@@ -11,7 +11,7 @@ from scaler.model.pods import Pod
 from scaler.model.state import Node
 from scaler.model.workload import Budget, Workload
 from scaler.plan.drain.forecast import forecast
-from scaler.plan.node_choice import choose as search
+from scaler.plan.node_choice import choose as choose_module
 from scaler.plan.node_choice.choose import Candidate, ChoiceRules, choose
 from scaler.plan.plan import Drain
 from tests.fakes.kube import node
@@ -80,16 +80,16 @@ def test_the_chosen_nodes_can_be_drained_together_and_no_other_could_leave_with_
 
 def test_the_choice_among_5000_nodes_needs_few_forecasts(monkeypatch: pytest.MonkeyPatch) -> None:
     cluster, counted = workload([[100]] * 5000), Mock(wraps=forecast)
-    monkeypatch.setattr(search, "forecast", counted)
+    monkeypatch.setattr(choose_module, "forecast", counted)
     assert len(choose(cluster, candidates(cluster, 3), 1000, ChoiceRules(DRAIN)).chosen) == 1000
     assert counted.call_count < 100
 
 
 def test_a_search_among_5000_full_nodes_ends_at_the_limit_of_its_effort(monkeypatch: pytest.MonkeyPatch) -> None:
     cluster, counted = workload([[600]] * 5000), Mock(wraps=forecast)
-    monkeypatch.setattr(search, "forecast", counted)
+    monkeypatch.setattr(choose_module, "forecast", counted)
     # The whole effort takes seconds by design; an eighth of it allows an eighth of the forecasts.
-    monkeypatch.setattr(search, "_EFFORT", search._EFFORT // 8)
+    monkeypatch.setattr(choose_module, "_EFFORT", choose_module._EFFORT // 8)
     assert not choose(cluster, candidates(cluster, 3), 10, ChoiceRules(DRAIN)).chosen
     assert counted.call_count < 100 / 8
 

@@ -9,7 +9,7 @@ import pytest
 from scaler.app.init import build_plan
 from scaler.errors import InputError
 from scaler.gateways.kube import JsonObject, Kube, KubeError, manifests
-from scaler.steps.cluster import objects as install_network
+from scaler.steps.cluster import objects as object_steps
 from tests.fakes.context import Fakes, cluster, hosts
 
 if TYPE_CHECKING:
@@ -43,14 +43,14 @@ def applying(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> tuple[Fakes, li
 def test_all_files_are_applied_once_their_kinds_are_known(applying: tuple[Fakes, list[str], list[str]]) -> None:
     fakes, refusals, sent = applying
     refusals += ['no matches for kind "IPPool"'] * 2
-    assert install_network.INSTALL_NETWORK.apply(fakes.context, fakes.hosts) == {}
+    assert object_steps.INSTALL_NETWORK.apply(fakes.context, fakes.hosts) == {}
     assert sent == ["a", "b"]
 
 
 def test_a_permanent_refusal_of_the_api_is_reported(applying: tuple[Fakes, list[str], list[str]]) -> None:
     fakes, refusals, _ = applying
     refusals += ["spec.cidr: Invalid value"] * 100
-    assert install_network.INSTALL_NETWORK.apply(fakes.context, fakes.hosts) == {"m1": "spec.cidr: Invalid value"}
+    assert object_steps.INSTALL_NETWORK.apply(fakes.context, fakes.hosts) == {"m1": "spec.cidr: Invalid value"}
 
 
 def test_the_plan_of_init_applies_the_network_and_waits_for_it(tmp_path: Path) -> None:

@@ -6,7 +6,7 @@ import pytest
 
 from scaler.errors import StepError
 from scaler.steps.control_plane.restart_api_servers import RESTART_API_SERVERS as STEP
-from scaler.steps.load_balancers import backends as load_balancers
+from scaler.steps.load_balancers import backends
 from tests.fakes.control_plane import APISERVER, FakeControlPlane
 from tests.fakes.etcd import FakeMember
 
@@ -127,14 +127,14 @@ def test_a_master_is_enabled_although_the_balancer_lacks_another(plane: FakeCont
     lb1 = plane.balancers["lb1"]
     lb1.servers = {name: address for name, address in lb1.servers.items() if name != "m2"}
     lb1.drained = {"m3"}
-    load_balancers.disable(plane.context, plane.context.masters[0])
+    backends.disable(plane.context, plane.context.masters[0])
     assert lb1.drained == {"m1"}
 
 
 def test_the_last_master_that_is_up_is_never_disabled(plane: FakeControlPlane) -> None:
     plane.sick |= {("m2", APISERVER), ("m3", APISERVER)}
     with pytest.raises(StepError, match="lb1 has no master up but m1, which stays in it"):
-        load_balancers.disable(plane.context, plane.context.masters[0])
+        backends.disable(plane.context, plane.context.masters[0])
     assert plane.balancers["lb1"].drained == set()
 
 

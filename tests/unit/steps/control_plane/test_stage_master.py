@@ -8,8 +8,7 @@ from scaler.errors import StepError
 from scaler.install.credentials import etcd_subject, read_pair
 from scaler.pki.certificates import SERVER, CertificateSubject, issue
 from scaler.steps.control_plane.stage_master import STAGE_MASTER as STEP
-from scaler.steps.etcd import learner as add_learner
-from scaler.steps.etcd import snapshot as snapshot_etcd
+from scaler.steps.etcd import learner, snapshot
 from tests.fakes.clock import BEGIN
 from tests.fakes.control_plane import FakeControlPlane
 
@@ -101,7 +100,7 @@ def test_a_port_that_is_in_use_is_reported(plane: FakeControlPlane) -> None:
 
 
 def test_a_learner_that_an_earlier_run_started_answers_the_probe_itself(plane: FakeControlPlane) -> None:
-    for step in (STEP, add_learner.ADD_LEARNER, add_learner.START_LEARNER):
+    for step in (STEP, learner.ADD_LEARNER, learner.START_LEARNER):
         assert step.apply(plane.context, [M2]) == {}
     assert STEP.apply(plane.context, [M2]) == {}
     plane.blocked.add(("m1", "m2", 2380))
@@ -126,7 +125,7 @@ def snapshots(plane: FakeControlPlane) -> list[str]:
 
 
 def test_a_snapshot_is_here_under_the_runs_name(plane: FakeControlPlane) -> None:
-    assert snapshot_etcd.SNAPSHOT_ETCD.apply(plane.context, [M2]) == {}
+    assert snapshot.SNAPSHOT_ETCD.apply(plane.context, [M2]) == {}
     assert snapshots(plane) == [f"etcd-{plane.context.run}-m2.db"]
     assert plane.context.snapshots.stat().st_mode & 0o777 == 0o700
 
@@ -136,7 +135,7 @@ def test_of_snapshots_the_newest_are_kept(plane: FakeControlPlane) -> None:
     for day in ("20260101", "20260102", "20260103"):
         (plane.context.snapshots / f"etcd-{day}-000000-aaaa-m9.db").touch()
     (plane.context.snapshots / "mine.db").touch()
-    snapshot_etcd.SNAPSHOT_ETCD.apply(plane.context, [M2])
+    snapshot.SNAPSHOT_ETCD.apply(plane.context, [M2])
     assert snapshots(plane) == [
         "etcd-20260102-000000-aaaa-m9.db",
         "etcd-20260103-000000-aaaa-m9.db",
@@ -153,5 +152,5 @@ def test_a_snapshot_older_than_the_last_revision_read_is_refused_and_not_kept(
         plane.etcd, "snapshot", lambda target: save(target).model_copy(update={"revision": plane.etcd.revision - 1})
     )
     with pytest.raises(StepError, match="the snapshot has revision 49, etcd was at 50 before it"):
-        snapshot_etcd.SNAPSHOT_ETCD.apply(plane.context, [M2])
+        snapshot.SNAPSHOT_ETCD.apply(plane.context, [M2])
     assert snapshots(plane) == []

@@ -7,8 +7,7 @@ import pytest
 from scaler.errors import StepError, UnreachableError
 from scaler.steps.control_plane import start_control_plane
 from scaler.steps.control_plane.validate_apiserver import VALIDATE_APISERVER as STEP
-from scaler.steps.etcd import learner as add_learner
-from scaler.steps.etcd import promote as promote_member
+from scaler.steps.etcd import learner, promote
 from tests.fakes.control_plane import APISERVER, CONTROLLERS, ETCD, FakeControlPlane
 
 if TYPE_CHECKING:
@@ -27,7 +26,7 @@ def plane(tmp_path: Path) -> FakeControlPlane:
 @pytest.fixture
 def voting(plane: FakeControlPlane) -> FakeControlPlane:
     """Return a cluster whose m2 votes and has its API server, as it was rehearsed."""
-    for step in (STEP, add_learner.ADD_LEARNER, add_learner.START_LEARNER, promote_member.PROMOTE_MEMBER):
+    for step in (STEP, learner.ADD_LEARNER, learner.START_LEARNER, promote.PROMOTE_MEMBER):
         assert step.apply(plane.context, [M2]) == {}
     plane.events.clear()
     return plane

@@ -5,8 +5,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler.errors import StepError
-from scaler.steps.etcd import learner as add_learner
-from scaler.steps.etcd import promote as wait_for_learner
+from scaler.steps.etcd import learner, promote
 from scaler.steps.etcd.learner import START_LEARNER as STEP
 from tests.fakes.control_plane import APISERVER, ETCD, FakeControlPlane
 
@@ -19,7 +18,7 @@ M2 = FakeControlPlane.host("m2")
 @pytest.fixture
 def there(tmp_path: Path) -> FakeControlPlane:
     plane = FakeControlPlane(tmp_path, "m2")
-    add_learner.ADD_LEARNER.apply(plane.context, [M2])
+    learner.ADD_LEARNER.apply(plane.context, [M2])
     return plane
 
 
@@ -33,13 +32,13 @@ def test_etcd_alone_runs_on_the_host_and_its_member_has_its_name(there: FakeCont
 def test_its_first_start_has_no_timeout_until_it_has_caught_up(there: FakeControlPlane) -> None:
     STEP.apply(there.context, [M2])
     assert there.machines["m2"].unlimited
-    wait_for_learner.WAIT_FOR_LEARNER.apply(there.context, [M2])
+    promote.WAIT_FOR_LEARNER.apply(there.context, [M2])
     assert not there.machines["m2"].unlimited
 
 
 def test_a_rolled_back_learner_has_its_start_timeout_again(there: FakeControlPlane) -> None:
     STEP.apply(there.context, [M2])
-    add_learner.ADD_LEARNER.undo(there.context, M2)
+    learner.ADD_LEARNER.undo(there.context, M2)
     assert not there.machines["m2"].unlimited
 
 

@@ -6,7 +6,7 @@ import pytest
 
 from scaler.errors import StepError
 from scaler.gateways.ansible.playbooks import UNREACHABLE, Lost
-from scaler.steps.load_balancers import update as validate_load_balancers
+from scaler.steps.load_balancers import update
 from scaler.steps.load_balancers.update import UPDATE_LOAD_BALANCERS as STEP
 from tests.fakes.control_plane import APISERVER, FakeControlPlane
 
@@ -132,7 +132,7 @@ def test_a_worker_whose_balancer_does_not_answer_stops_the_batches(local: FakeCo
 
 def test_the_validation_changes_nothing(there: FakeControlPlane) -> None:
     there.context.masters.pop()
-    assert validate_load_balancers.VALIDATE_LOAD_BALANCERS.apply(there.context, [M2]) == {}
+    assert update.VALIDATE_LOAD_BALANCERS.apply(there.context, [M2]) == {}
     assert there.events == ["check lb1 m1,m2", "check lb2 m1,m2", "check lb3 m1,m2"]
     assert servers(there) == {"lb1": ONE, "lb2": ONE, "lb3": ONE}
 
@@ -141,13 +141,13 @@ def test_the_validation_reports_every_load_balancer_that_would_refuse(there: Fak
     for name in ("lb1", "lb3"):
         there.balancers[name].refuses = "bad line"
     with pytest.raises(StepError) as caught:
-        validate_load_balancers.VALIDATE_LOAD_BALANCERS.apply(there.context, [M2])
+        update.VALIDATE_LOAD_BALANCERS.apply(there.context, [M2])
     assert [line.partition(":")[0] for line in caught.value.message.splitlines()] == ["lb1", "lb3"]
 
 
 def test_one_local_load_balancer_is_validated_for_all(local: FakeControlPlane) -> None:
     local.context.masters.pop()
-    validate_load_balancers.VALIDATE_LOAD_BALANCERS.apply(local.context, [M2])
+    update.VALIDATE_LOAD_BALANCERS.apply(local.context, [M2])
     assert local.events == ["check w1 m1,m2"]
 
 

@@ -11,7 +11,7 @@ from scaler.drivers.cni import CniClients, Lacking
 from scaler.errors import UnreachableError
 from scaler.plan.plan import ExistingNodes, NodeEntries
 from scaler.plan.recipes import add_master, add_node, init, remove_master, remove_node
-from scaler.steps.workers import network as join_network
+from scaler.steps.workers import network
 from tests.fakes.context import Fakes, hosts
 from tests.unit.examples import M1, N1, cluster, node, state
 
@@ -59,23 +59,21 @@ def own(monkeypatch: pytest.MonkeyPatch) -> Own:
 def test_a_node_is_waited_for_until_nothing_is_lacking(tmp_path: Path, own: Own) -> None:
     fakes = Fakes(tmp_path, hosts("n1", "n2"))
     own.looks = [{"n1": Lacking("it is late")}, {"n1": Lacking("it is late")}, {}]
-    assert join_network.JOIN_NETWORK.apply(fakes.context, fakes.hosts) == {}
+    assert network.JOIN_NETWORK.apply(fakes.context, fakes.hosts) == {}
     assert own.joined == ["n1", "n2"]
 
 
 def test_a_node_that_is_never_ready_fails_alone_with_its_reason(tmp_path: Path, own: Own) -> None:
     fakes = Fakes(tmp_path, hosts("n1", "n2"))
     own.looks = [{"n1": Lacking("no pod runs there")}]
-    assert join_network.JOIN_NETWORK.apply(fakes.context, fakes.hosts) == {
-        "n1": "timed out after 60 s: no pod runs there"
-    }
+    assert network.JOIN_NETWORK.apply(fakes.context, fakes.hosts) == {"n1": "timed out after 60 s: no pod runs there"}
 
 
 def test_a_fault_of_another_node_is_reported_and_fails_no_host(tmp_path: Path, own: Own) -> None:
     fakes = Fakes(tmp_path, hosts("n1"))
     own.looks = [{"n1": Lacking("no route to w1", fatal=False)}]
     begun = fakes.clock.monotonic()
-    assert join_network.JOIN_NETWORK.apply(fakes.context, fakes.hosts) == {}
+    assert network.JOIN_NETWORK.apply(fakes.context, fakes.hosts) == {}
     assert 20 <= fakes.clock.monotonic() - begun < 25
     assert fakes.said[-1] == "n1: no route to w1"
 
@@ -83,7 +81,7 @@ def test_a_fault_of_another_node_is_reported_and_fails_no_host(tmp_path: Path, o
 def test_a_node_whose_objects_cannot_be_created_is_not_waited_for(tmp_path: Path, own: Own) -> None:
     fakes = Fakes(tmp_path, hosts("n1"))
     own.refused, own.looks = {"n1": "no such kind"}, [{}]
-    assert join_network.JOIN_NETWORK.apply(fakes.context, fakes.hosts) == {"n1": "no such kind"}
+    assert network.JOIN_NETWORK.apply(fakes.context, fakes.hosts) == {"n1": "no such kind"}
 
 
 def test_an_api_that_is_unreachable_for_a_moment_fails_no_host(
@@ -102,7 +100,7 @@ def test_an_api_that_is_unreachable_for_a_moment_fails_no_host(
             return verb(clients, hosts)
 
         monkeypatch.setattr(own, name, unreachable_at_first)
-    assert join_network.JOIN_NETWORK.apply(fakes.context, fakes.hosts) == {}
+    assert network.JOIN_NETWORK.apply(fakes.context, fakes.hosts) == {}
     assert own.joined == ["n1"]
 
 
@@ -114,7 +112,7 @@ def test_an_api_that_stays_unreachable_is_reported(tmp_path: Path, own: Own, mon
         raise UnreachableError("the API does not answer")
 
     monkeypatch.setattr(own, "lacking", silent)
-    assert join_network.JOIN_NETWORK.apply(fakes.context, fakes.hosts) == {
+    assert network.JOIN_NETWORK.apply(fakes.context, fakes.hosts) == {
         "n1": "timed out after 60 s: the API does not answer"
     }
 
@@ -122,8 +120,8 @@ def test_an_api_that_stays_unreachable_is_reported(tmp_path: Path, own: Own, mon
 def test_undo_deletes_the_created_objects(tmp_path: Path, own: Own) -> None:
     fakes = Fakes(tmp_path, hosts("n1"))
     own.looks = [{}]
-    join_network.JOIN_NETWORK.apply(fakes.context, fakes.hosts)
-    join_network.JOIN_NETWORK.undo(fakes.context, fakes.hosts[0])
+    network.JOIN_NETWORK.apply(fakes.context, fakes.hosts)
+    network.JOIN_NETWORK.undo(fakes.context, fakes.hosts[0])
     assert own.joined == []
 
 
@@ -131,7 +129,7 @@ def test_objects_that_stay_of_a_removed_node_are_reported_at_the_end(tmp_path: P
     fakes = Fakes(tmp_path, hosts("n1"))
     fakes.context.later["n1"] = "it is dead"
     own.kept = {"n1": "a block stays"}
-    assert join_network.LEAVE_NETWORK.apply(fakes.context, fakes.hosts) == {}
+    assert network.LEAVE_NETWORK.apply(fakes.context, fakes.hosts) == {}
     assert fakes.context.later["n1"] == "it is dead; a block stays"
 
 

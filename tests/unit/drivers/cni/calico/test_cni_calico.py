@@ -16,7 +16,7 @@ from tests.fakes.etcd import FakeEtcd
 from tests.fakes.networks import ObjectsApi, clients, node
 from tests.unit import calico as manifests
 from tests.unit.examples import N1, facts
-from tests.unit.examples import node as told_node
+from tests.unit.examples import node as node_state
 
 JsonObject = dict[str, Any]
 DRIVER = calico.DRIVER
@@ -83,7 +83,7 @@ def test_an_mtu_that_is_fixed_is_read_with_what_the_tunnel_adds() -> None:
 def test_a_mesh_above_a_hundred_nodes_warns() -> None:
     many = [node(f"w{number}", number) for number in range(101)]
     network = read(manifests.daemonset(), manifests.config(), manifests.pool(), *many)
-    assert "101 nodes in a full mesh keep 5050 BGP sessions" in network.told[0]
+    assert "101 nodes in a full mesh keep 5050 BGP sessions" in network.warnings[0]
 
 
 def test_a_cluster_without_calico_is_refused() -> None:
@@ -131,7 +131,7 @@ def test_a_datastore_in_the_clusters_own_etcd_is_read_from_there() -> None:
 def test_a_datastore_in_another_etcd_is_not_guessed() -> None:
     network = read(manifests.daemonset(ETCD_ENDPOINTS="https://192.0.2.99:2379"), manifests.config())
     assert network.way.endswith("not read")
-    assert "not this cluster's" in network.told[0]
+    assert "not this cluster's" in network.warnings[0]
 
 
 def test_a_node_in_calicos_etcd_is_reported_and_not_deleted() -> None:
@@ -212,7 +212,7 @@ def test_the_last_member_of_etcd_that_calico_knows_stays() -> None:
     gone = f"https://192.0.2.99:2379,{ETCD}"
     network = read(manifests.daemonset(ETCD_ENDPOINTS=gone), manifests.config(), etcd=etcd)
     assert (network.datastore, network.endpoints) == ("etcd", ("192.0.2.11",))
-    there = [told_node("m1", "192.0.2.11"), told_node("w1", "192.0.2.21")]
+    there = [node_state("m1", "192.0.2.11"), node_state("w1", "192.0.2.21")]
     assert "ETCD_ENDPOINTS name no other running etcd member" in DRIVER.may_leave(network, ["m1"], there)
     assert DRIVER.may_leave(network, ["w1"], there) == ""
 
@@ -222,7 +222,7 @@ def violations(*objects: JsonObject, reflector: bool = False, **more: Any) -> li
         name="n1", connection=Connection(address="192.0.2.31"), variables={"cni_reflector": True} if reflector else {}
     )
     network = read(manifests.daemonset(), manifests.config(), manifests.pool(), *objects, **more)
-    others = (told_node("m1", "192.0.2.11"), told_node("w1", "198.51.100.21"))
+    others = (node_state("m1", "192.0.2.11"), node_state("w1", "198.51.100.21"))
     return [each.message for each in DRIVER.violations(network, joining, facts(), others)]
 
 
