@@ -62,8 +62,10 @@ class Loopback(ApiConnection):
         return httpx.URL(f"https://{server or 'api.test:6443'}"), "api.test"
 
     @contextmanager
-    def open(self, server: str, request: httpx.Request, timeout: float) -> Iterator[httpx.Response]:
-        del timeout
+    def open(
+        self, server: str, request: httpx.Request, timeout: float, *, reuse: bool = False
+    ) -> Iterator[httpx.Response]:
+        del timeout, reuse
         try:
             response = self._handle(server, request)
         except StatusError as e:

@@ -8,6 +8,7 @@ import re
 from contextlib import contextmanager, suppress
 from functools import partial
 from http import HTTPStatus
+from itertools import islice
 from typing import TYPE_CHECKING, Any, Self, TypeVar
 
 import httpx2 as httpx
@@ -102,18 +103,20 @@ class Kube:
         labels: str = "",
         fields: str = "",
         metadata_only: bool = False,
+        limit: int | None = None,
     ) -> list[JsonObject]:
         """Return the objects called ``names`` that exist; without names, all that match the selectors.
 
-        Without ``namespace``, a list covers all namespaces.
+        Without ``namespace``, a list covers all namespaces. With ``limit``, it ends after that many objects.
         """
         wanted, objects = list(names), list[JsonObject]()
         for each in map(self._resolve, _several(resource)):
             if wanted:
                 objects += filter(None, (self.find(each, name, namespace=namespace) for name in wanted))
                 continue
-            for page in self._pages(each, namespace, labels, fields, _METADATA if metadata_only else _JSON):
-                objects += ({**item, "apiVersion": each.api_version, "kind": each.kind} for item in page["items"] or ())
+            pages = self._pages(each, namespace, labels, fields, _METADATA if metadata_only else _JSON, limit)
+            items = islice((item for page in pages for item in page["items"] or ()), limit)
+            objects += ({**item, "apiVersion": each.api_version, "kind": each.kind} for item in items)
         return objects
 
     def find(self, resource: Resource, name: str, *, namespace: str = "") -> JsonObject | None:
@@ -367,8 +370,10 @@ class Kube:
         wanted = pod["metadata"].get("annotations", {}).get("kubectl.kubernetes.io/default-container")
         return str(wanted) if wanted in names else next(iter(names), "")
 
-    def _pages(self, resource: Resource, namespace: str, labels: str, fields: str, accept: str) -> Iterator[JsonObject]:
-        query = {"limit": PAGE_SIZE, "labelSelector": labels, "fieldSelector": fields}
+    def _pages(
+        self, resource: Resource, namespace: str, labels: str, fields: str, accept: str, size: int | None = None
+    ) -> Iterator[JsonObject]:
+        query = {"limit": min(size or PAGE_SIZE, PAGE_SIZE), "labelSelector": labels, "fieldSelector": fields}
         while True:
             page = self._json("GET", resource.path(namespace), f"list {resource}", query=query, accept=accept)
             yield page
@@ -383,7 +388,7 @@ class Kube:
 
     def _json(self, method: str, path: str, action: str, body: JsonObject | None = None, **how: Any) -> JsonObject:  # noqa: ANN401
         def request() -> JsonObject:
-            with self._open(method, path, action, body, **how) as response:
+            with self._open(method, path, action, body, reuse=method == "GET", **how) as response:
                 try:
                     return dict(json.loads(response.read()))
                 except (TypeError, ValueError) as e:
@@ -393,7 +398,7 @@ class Kube:
         return retry(self._clock, request, when=lambda e: isinstance(e, repeated), attempts=self._attempts)
 
     @contextmanager
-    def _open(
+    def _open(  # noqa: PLR0913 - all but four are named
         self,
         method: str,
         path: str,
@@ -404,6 +409,7 @@ class Kube:
         accept: str = _JSON,
         media: str = _JSON,
         upgrade: bool = False,
+        reuse: bool = False,
     ) -> Iterator[httpx.Response]:
         """Send one request and yield its response if it succeeded; ``action`` names the request in errors."""
         # The API server names the manager of fields after the user agent.
@@ -412,7 +418,7 @@ class Kube:
         params = {key: value for key, value in (query or {}).items() if value not in (None, "")}
         content = None if body is None else json.dumps(body)
         request = httpx.Request(method, path, params=params, headers=headers, content=content)
-        with self.connection.open(self.server, request, self._timeout) as response:
+        with self.connection.open(self.server, request, self._timeout, reuse=reuse) as response:
             if not (response.status_code == HTTPStatus.SWITCHING_PROTOCOLS if upgrade else response.is_success):
                 text, from_kubelet = response.read().decode(errors="replace"), bool(_FROM_KUBELET.search(path))
                 raise errors.from_response(action, response.status_code, text, from_kubelet=from_kubelet)

@@ -1,7 +1,7 @@
 """Connect to the API server of a kubeconfig: TLS, credentials, credential plugins and proxies.
 
-Each request has its own connection. A pooled one would stay with its backend after a load balancer has changed, so a
-probe would not test the change; and a write that fails on a stale connection cannot safely be repeated.
+Only reads of objects share connections. A probe on an old connection would not test a load balancer's present
+backends, and a write that fails on a stale connection cannot safely be repeated.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ import tempfile
 import threading
 import time
 import urllib.request
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from datetime import datetime
 from functools import cache, lru_cache
 from http import HTTPStatus
@@ -24,7 +24,7 @@ import httpx2 as httpx
 
 from scaler import assets
 from scaler.errors import InputError
-from scaler.gateways.kube import kubeconfig
+from scaler.gateways.kube import kubeconfig, pool
 from scaler.gateways.kube.errors import ExpiredError, NoAnswerError, PluginError, SilentServerError
 from scaler.gateways.kube.kubeconfig_export import Exported, export
 from scaler.gateways.local.process import NotStartedError, ProcessError, run
@@ -38,6 +38,8 @@ if TYPE_CHECKING:
 
 PLUGIN_SECONDS = 60.0
 _CONNECT_SECONDS = 10.0
+# A read on a connection that was used before goes to a new one if the server is silent for this long.
+_STALE_SECONDS = 1.5
 # The files that a kubeconfig refers to are read again this often, since tokens and certificates are rotated.
 _REREAD_SECONDS = 60
 _EXPIRY_MARGIN_SECONDS = 10
@@ -109,25 +111,33 @@ class ApiConnection:
 
     def locate(self, server: str) -> tuple[httpx.URL, str]:
         """Return the URL of ``server`` (HOST:PORT, or the kubeconfig's), and the name that its certificate has."""
-        cluster = self._context().cluster
-        address = server or str(cluster.get("server") or "")
+        return self._locate(self._context(), server)
+
+    def _locate(self, context: Exported, server: str) -> tuple[httpx.URL, str]:
+        address = server or str(context.cluster.get("server") or "")
         try:
             url = httpx.URL(address if "://" in address else f"https://{address}")
         except httpx.InvalidURL as e:
             raise InputError(f"{self.path}: the server {address!r} is not a URL") from e
-        name = cluster.get("tls-server-name") or url.host
+        name = context.cluster.get("tls-server-name") or url.host
         return (url.copy_with(host=self._routes.to(url.host, url.port or 443)) if self._routes else url), name
 
     @contextmanager
-    def open(self, server: str, request: httpx.Request, timeout: float) -> Iterator[httpx.Response]:
-        """Send ``request``, whose URL is a path, and yield the response before its body is read."""
-        url, name = self.locate(server)
+    def open(
+        self, server: str, request: httpx.Request, timeout: float, *, reuse: bool = False
+    ) -> Iterator[httpx.Response]:
+        """Send ``request``, whose URL is a path, and yield the response before its body is read.
+
+        With ``reuse``, it may go over the connection of an earlier request, and may be sent twice.
+        """
+        context = self._context()
+        url, name = self._locate(context, server)
         request.url = url.copy_with(raw_path=url.raw_path.rstrip(b"/") + request.url.raw_path)
         request.headers["Host"] = address = url.netloc.decode()
         timeouts = httpx.Timeout(timeout, connect=min(timeout, _CONNECT_SECONDS))
         request.extensions = {"timeout": timeouts.as_dict(), "sni_hostname": name}
         try:
-            with self._send(request) as response:
+            with self._send(context, request, reuse=reuse) as response:
                 yield response
         except httpx.TimeoutException as e:
             seconds = timeouts.connect if isinstance(e, httpx.ConnectTimeout) else timeout
@@ -137,15 +147,16 @@ class ApiConnection:
             raise SilentServerError(f"{address}: {cause or 'the connection was closed'}") from e
 
     @contextmanager
-    def _send(self, request: httpx.Request) -> Iterator[httpx.Response]:
-        context, rejected = self._context(), None
-        user = context.user
+    def _send(self, context: Exported, request: httpx.Request, *, reuse: bool) -> Iterator[httpx.Response]:
+        user, rejected = context.user, None
         if user.get("as"):
             groups = [("Impersonate-Group", group) for group in user.get("as-groups") or ()]
             request.headers.update([("Impersonate-User", user["as"]), *groups])
         while True:
-            with self._transport(context, request, rejected) as (transport, credentials):
-                response = transport.handle_request(request)
+            route, credentials = self._route(context, request, rejected)
+            if credentials.token and request.url.scheme == "https":
+                request.headers["Authorization"] = f"Bearer {credentials.token}"
+            with (_send_shared if reuse else _send_alone)(route, request) as response:
                 if response.status_code == HTTPStatus.UNAUTHORIZED and context.plugin and rejected is None:
                     # The server has done nothing, so even a write is safe to repeat.
                     rejected = credentials
@@ -156,26 +167,77 @@ class ApiConnection:
                 yield response
                 return
 
-    @contextmanager
-    def _transport(
+    def _route(
         self, context: Exported, request: httpx.Request, rejected: Credentials | None
-    ) -> Iterator[tuple[httpx.BaseTransport, Credentials]]:
-        cluster = context.cluster
+    ) -> tuple[_Route, Credentials]:
+        cluster, url = context.cluster, request.url
         try:
             credentials = _credentials(context, rejected)
             ca = base64.b64decode(cluster.get("certificate-authority-data") or "")
             tls = _tls(ca, credentials.key_pair, verify=not cluster.get("insecure-skip-tls-verify"))
-            proxy = cluster.get("proxy-url") or (_proxy_for(request.url) if self._proxy_variables else None)
-            transport = httpx.HTTPTransport(verify=tls, proxy=proxy, trust_env=False)
+            proxy = cluster.get("proxy-url") or (_proxy_for(url) if self._proxy_variables else None)
+            if proxy:
+                httpx.Proxy(proxy)
         except (ssl.SSLError, ValueError, httpx.InvalidURL) as e:
             raise InputError(f"{self.path}: its CA, client certificate, key or proxy cannot be used: {e}") from e
-        if credentials.token and request.url.scheme == "https":
-            request.headers["Authorization"] = f"Bearer {credentials.token}"
-        with transport:
-            yield transport, credentials
+        return _Route(url.scheme, url.netloc, request.extensions["sni_hostname"], tls, proxy), credentials
 
     def _context(self) -> Exported:
         return _parse(self.path, kubeconfig.content(self.path), int(time.monotonic() / _REREAD_SECONDS))
+
+
+class _Route(NamedTuple):
+    """All that a connection is made with."""
+
+    scheme: str
+    address: bytes
+    server_name: str
+    tls: ssl.SSLContext
+    proxy: str | None
+
+    def transport(self) -> httpx.BaseTransport:
+        return httpx.HTTPTransport(verify=self.tls, proxy=self.proxy, trust_env=False)
+
+
+@contextmanager
+def _send_alone(route: _Route, request: httpx.Request) -> Iterator[httpx.Response]:
+    with route.transport() as transport:
+        yield transport.handle_request(request)
+
+
+@contextmanager
+def _send_shared(route: _Route, request: httpx.Request) -> Iterator[httpx.Response]:
+    """Yield the whole response from an idle connection; if that fails in any way, from a new one."""
+    if idle := pool.take(route):
+        timeouts = request.extensions["timeout"]
+        short = {phase: min(seconds, _STALE_SECONDS) for phase, seconds in timeouts.items()}
+        request.extensions["timeout"] = short
+        try:
+            response = _exchange(idle, request)
+        except httpx.RequestError:
+            response = None
+        request.extensions["timeout"] = timeouts
+        if response is not None and _is_serving(response):
+            yield response
+            return
+    yield _exchange(pool.PooledConnection(route, route.transport()), request)
+
+
+def _exchange(connection: pool.PooledConnection, request: httpx.Request) -> httpx.Response:
+    """Return the whole response; the connection stays open only if its server serves."""
+    keep = False
+    try:
+        with closing(connection.transport.handle_request(request)) as response:
+            response.read()
+        keep = _is_serving(response)
+        return response
+    finally:
+        (connection.release if keep else connection.transport.close)()
+
+
+def _is_serving(response: httpx.Response) -> bool:
+    """Return whether the response is not that of a server which shuts down, or has lost etcd."""
+    return not response.is_server_error and response.status_code != HTTPStatus.TOO_MANY_REQUESTS
 
 
 @lru_cache(maxsize=16)

@@ -6,12 +6,13 @@ import base64
 import re
 from contextlib import contextmanager
 from datetime import UTC, datetime
+from functools import lru_cache
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import yaml
 
 from scaler.errors import InputError
-from scaler.gateways.local import safe_yaml
+from scaler.gateways.local import safe_yaml, text
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -104,6 +105,14 @@ def content(path: Path) -> bytes:
         raise _missing(path, e.strerror or "cannot be read") from e
 
 
+def document(path: Path) -> Any:  # noqa: ANN401 - any YAML value
+    """Return what the kubeconfig has, which callers must not change; it is parsed only if its text is new."""
+    return _load(path, text.read(path))
+
+
+_load = lru_cache(maxsize=16)(safe_yaml.load)
+
+
 def must_exist(path: Path) -> None:
     """Raise InputError if there is no file ``path``: kubectl would query localhost instead."""
     if not path.is_file():
@@ -122,7 +131,7 @@ def _missing(path: Path | str, why: str) -> InputError:
 def _current_context(path: Path) -> Iterator[tuple[Any, Any]]:
     """Yield the file's content and its current context; raise InputError if something is missing in them."""
     try:
-        config = safe_yaml.read(path)
+        config = document(path)
         yield config, next(c["context"] for c in config["contexts"] if c["name"] == config["current-context"])
     except OSError as e:
         raise _missing(e.filename, e.strerror or "cannot be read") from e

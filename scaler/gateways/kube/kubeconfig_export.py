@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 from pydantic import ConfigDict, Field, ValidationError
 
 from scaler.errors import InputError
-from scaler.gateways.local import safe_yaml
+from scaler.gateways.kube import kubeconfig
 from scaler.model.base import Value
 
 if TYPE_CHECKING:
@@ -66,7 +66,7 @@ class Exported(Value):
 def export(path: Path, name: str) -> Exported:
     """Return the current context of the kubeconfig ``path`` as ``name``; other contexts' credentials are left out."""
     try:
-        file = _File.model_validate(safe_yaml.read(path))
+        file = _File.model_validate(kubeconfig.document(path))
         context = _named(path, "context", file.contexts, file.current).context or {}
         cluster = _named(path, "cluster", file.clusters, context.get("cluster")).cluster or {}
         user = _named(path, "user", file.users or (), context.get("user")).user or {}

@@ -121,3 +121,11 @@ def test_inspect_reads_version_and_nodes(kube: FakeKube) -> None:
     first, second = state.nodes
     assert (first.internal_ip, first.spec.pod_cidr, first.ready) == ("10.0.0.11", "10.244.1.0/24", True)
     assert (second.ready, second.why_not_ready) == (False, "cni plugin not initialized")
+
+
+@pytest.mark.parametrize(("limit", "pages"), [(3, 1), (500, 1), (501, 2), (9000, 2)])
+def test_a_list_with_a_limit_reads_only_the_pages_that_it_needs(kube: FakeKube, limit: int, pages: int) -> None:
+    for number in range(600):
+        kube.add_node(f"w{number}")
+    assert len(kube.get(resources.NODES, limit=limit)) == min(limit, 600)
+    assert len(kube.requests) == pages

@@ -27,6 +27,7 @@ from scaler.gateways.kube import (
     UnauthorizedError,
     connection,
     kubeconfig,
+    pool,
 )
 from scaler.gateways.parallel import run_each
 from tests.fakes.clock import FakeClock
@@ -37,6 +38,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 NAME = "api.example.test"
+HANG = -1
 
 
 def encoded(blob: trustme.Blob) -> str:
@@ -44,13 +46,19 @@ def encoded(blob: trustme.Blob) -> str:
 
 
 class Server(ThreadingHTTPServer):
-    """An API server for NAME, or without ``tls`` a proxy to one. ``statuses`` are its next answers; 0 is none."""
+    """An API server for NAME, or without ``tls`` a proxy to one.
+
+    ``statuses`` are its next answers: 0 closes the connection, and after HANG it is silent. ``ports`` has the client's
+    port for each request, and ``closed`` is released for each connection that has ended.
+    """
 
     def __init__(self, *, tls: bool = True) -> None:
         super().__init__(("127.0.0.1", 0), Handler)
         self.address = f"127.0.0.1:{self.server_port}"
         self.statuses: list[int] = []
         self.requests: list[tuple[str, str | None, bool]] = []
+        self.ports: list[int] = []
+        self.closed = threading.Semaphore(0)
         if tls:
             context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
             context.verify_mode = ssl.CERT_OPTIONAL
@@ -66,20 +74,31 @@ class Server(ThreadingHTTPServer):
 
 class Handler(BaseHTTPRequestHandler):
     server: Server
+    protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
+
+    def finish(self) -> None:
+        super().finish()
+        self.server.closed.release()
 
     def do_GET(self) -> None:
         self.rfile.read(int(self.headers.get("Content-Length", 0)))
         self.server.requests.append((self.path, self.headers["Authorization"], bool(self.connection.getpeercert())))
-        if status := self.server.statuses.pop(0) if self.server.statuses else 200:
+        self.server.ports.append(self.client_address[1])
+        status, body = self.server.statuses.pop(0) if self.server.statuses else 200, b'{"gitVersion": "v1.30.0"}'
+        self.close_connection = not status
+        if status > 0:
             self.send_response(status)
+            self.send_header("Content-Length", str(len(body)))
             self.end_headers()
-            self.wfile.write(b'{"gitVersion": "v1.30.0"}')
+            self.wfile.write(body)
 
     def do_PATCH(self) -> None:
         self.do_GET()
 
     def do_CONNECT(self) -> None:
         self.server.requests.append((self.path, "", False))
+        self.close_connection = True
         with socket.create_connection(("127.0.0.1", int(self.path.rpartition(":")[2]))) as far, suppress(OSError):
             self.send_response(200)
             self.end_headers()
@@ -92,7 +111,10 @@ class Handler(BaseHTTPRequestHandler):
 
 
 @pytest.fixture
-def server() -> Iterator[Server]:
+def server(monkeypatch: pytest.MonkeyPatch) -> Iterator[Server]:
+    # So that no connection expires on a busy machine, and none is left from another test.
+    monkeypatch.setattr(pool, "LIFETIME_SECONDS", 60)
+    monkeypatch.setattr(pool, "_IDLE", [])
     with Server() as running:
         yield running
 
@@ -200,6 +222,45 @@ def test_repeats_a_throttled_write_and_never_a_probe(connect: Any, server: Serve
     assert len(server.requests) == 3
 
 
+def test_reads_share_a_connection_and_each_write_and_probe_has_its_own(connect: Any, server: Server) -> None:
+    kube = connect()
+    kube.version()
+    kube.cordon(["w1", "w2"])
+    kube.why_not_ready()
+    connect().version()
+    assert server.ports[0] == server.ports[-1]
+    assert len(set(server.ports)) == 4
+
+
+@pytest.mark.parametrize("fault", [0, HANG, 429, 500, 503])
+def test_a_stale_connection_does_not_fail_a_read_that_is_tried_once(
+    connect: Any, server: Server, monkeypatch: pytest.MonkeyPatch, fault: int
+) -> None:
+    kube = connect().within(600)
+    kube.version()
+    monkeypatch.setattr(connection, "_STALE_SECONDS", 0.1 if fault == HANG else 60)
+    server.statuses = [fault]
+    assert kube.version() == "1.30.0"
+    assert server.ports[0] == server.ports[1] != server.ports[2]
+    assert server.closed.acquire(timeout=20)
+
+
+def test_closes_a_connection_after_its_lifetime_without_another_request(
+    connect: Any, server: Server, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(pool, "LIFETIME_SECONDS", 0.1)
+    kube = connect()
+    kube.version()
+    assert server.closed.acquire(timeout=20)
+
+
+def test_a_new_client_certificate_gets_a_new_connection(connect: Any, server: Server) -> None:
+    connect().version()
+    issued = authority().issue_cert("admin")
+    connect(kubeconfig.embedded_user(issued.cert_chain_pems[0].bytes(), issued.private_key_pem.bytes())).version()
+    assert [presented for _, _, presented in server.requests] == [False, True]
+
+
 def test_only_a_timeout_is_no_answer(connect: Any) -> None:
     with socket.create_server(("127.0.0.1", 0)) as silent:
         kube = connect().at(f"127.0.0.1:{silent.getsockname()[1]}").within(0.1)
@@ -257,7 +318,7 @@ def test_uses_proxy_url_always_and_proxy_variables_on_request(
         connect().version()
         assert proxy.requests == []
         connect(proxy_variables=True).version()
-        connect(cluster={"proxy-url": f"http://{proxy.address}"}).version()
+        connect(cluster={"proxy-url": f"http://user:password@{proxy.address}"}).version()
     assert [path for path, _, _ in proxy.requests] == [server.address] * 2
 
 
