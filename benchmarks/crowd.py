@@ -1,0 +1,211 @@
+"""Fill a lab's cluster with Nodes that have no host: ``python -m benchmarks.crowd LAB COUNT``; 0 removes them.
+
+Each is Ready, has 30 images, and is a worker in the inventory. Their addresses are in a part of the labs' range that no
+lab has. Smoke tests need a peer with a kubelet, so add one real worker first.
+"""
+
+from __future__ import annotations
+
+import argparse
+import hashlib
+import re
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from datetime import UTC, datetime
+from ipaddress import IPv4Network
+from typing import TYPE_CHECKING
+
+from ruamel.yaml import YAML
+from ruamel.yaml.comments import CommentedMap
+
+from scaler.app.session import read_cluster
+from scaler.errors import LabError
+from scaler.gateways.kube import Kube, resources
+from scaler.gateways.local.process import run
+from scaler.lab import lab
+from scaler.lab.layout import Lab
+from scaler.lab.network import SUBNETS, machine_networks
+from scaler.lab.tools import wait_until
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+    from scaler.gateways.kube import JsonObject
+
+ADDRESSES = list(SUBNETS.subnets(new_prefix=19))[-1]
+# After the names of real hosts, which are therefore the first peers of smoke tests.
+_PREFIX = "other-"
+_LABEL = "scaler.dev/benchmark"
+_MARK = "scaler benchmark: other hosts"
+_CONTROLLERS, _ROUTES = "kube-controller-manager.service", "pod-routes.service"
+_DROP_IN = f"/run/systemd/system/{_CONTROLLERS}.d"
+_IMAGES = [
+    {
+        "names": [f"{image}@sha256:{hashlib.sha256(image.encode()).hexdigest()}", f"{image}:1.0.0"],
+        "sizeBytes": 100_000_000,
+    }
+    for image in (f"scaler.local/benchmark/service-{number}" for number in range(30))
+]
+_CONDITIONS = {"MemoryPressure": "False", "DiskPressure": "False", "PIDPressure": "False", "Ready": "True"}
+# The annotation that kube-controller-manager wants on each Node, by the most Nodes that it is for.
+_TTL = {100: "0", 500: "15", 1000: "30", 2000: "60", ADDRESSES.num_addresses: "300"}
+
+
+class Crowd:
+    """The Nodes without hosts in a lab with one master."""
+
+    def __init__(self, name: str) -> None:
+        cluster = read_cluster(str(Lab(name).inventory))
+        self._settings, self._hosts_file = cluster.settings, cluster.hosts_file
+        self._kube = Kube.connect(cluster.settings.admin_kubeconfig)
+        self._hosts = {host.name: host for host in lab.find_hosts(name)}
+        self._master = self._hosts[cluster.masters[0].name]
+
+    def resize(self, count: int) -> None:
+        """Let the API and the inventory have exactly ``count`` of them; with 0 the cluster is as it was before."""
+        if not 0 <= count < ADDRESSES.num_addresses - 1:
+            raise LabError(f"{ADDRESSES} has no room for {count} hosts")
+        if any(ADDRESSES.overlaps(taken) for taken in machine_networks() if taken.prefixlen):
+            raise LabError(f"{ADDRESSES} is in use on this machine")
+        wanted = {f"{_PREFIX}{number:04}": str(ADDRESSES[number]) for number in range(1, count + 1)}
+        there = {
+            node["metadata"]["name"] for node in self._kube.get(resources.NODES, labels=_LABEL, metadata_only=True)
+        }
+        if there != set(wanted) or not count:
+            with self._without_watchers():
+                self._set_grace_period(long=count > 0)
+                _for_each(lambda name: self._kube.delete(resources.NODES, [name]), there - set(wanted))
+                _for_each(lambda name: self._create(name, wanted[name], count), set(wanted) - there)
+        self._write_inventory(wanted)
+
+    @contextmanager
+    def _without_watchers(self) -> Iterator[None]:
+        """Stop the programs that would react to each Node, for minutes; afterwards wait until they work again."""
+        running = (host for host in self._hosts.values() if host.running)
+        routers = [host for host in running if host.exec(["systemctl", "is-active", _ROUTES], check=False).status == 0]
+        units = [(self._master, _CONTROLLERS), *((host, _ROUTES) for host in routers)]
+        try:
+            for host, unit in units:
+                host.exec(["systemctl", "stop", unit])
+            # The next process need not wait for the Lease to expire, and shows that it works by creating the account.
+            self._kube.delete(resources.LEASES, ["kube-controller-manager"], namespace="kube-system")
+            self._kube.delete(resources.SERVICE_ACCOUNTS, ["default"], namespace="kube-node-lease")
+            yield
+        finally:
+            for host, unit in units:
+                host.exec(["systemctl", "start", unit])
+        wait_until(
+            lambda: bool(self._kube.find(resources.SERVICE_ACCOUNTS, "default", namespace="kube-node-lease")),
+            "kube-controller-manager works",
+            timeout=180,
+        )
+
+    def _set_grace_period(self, *, long: bool) -> None:
+        """Keep Nodes Ready without heartbeats: those of thousands would take a processor from what is measured."""
+        self._master.exec(["rm", "-rf", _DROP_IN])
+        if long:
+            unit = self._master.exec(["cat", f"/etc/systemd/system/{_CONTROLLERS}"]).out
+            (start,) = re.findall(r"^ExecStart=(?:.*\\\n)*.*", unit, re.MULTILINE)
+            self._master.exec(["mkdir", "-p", _DROP_IN])
+            text = f"[Service]\nExecStart=\n{start} --node-monitor-grace-period=24h\n"
+            self._master.exec(["tee", f"{_DROP_IN}/benchmark.conf"], stdin=text)
+        self._master.exec(["systemctl", "daemon-reload"])
+
+    def _create(self, name: str, address: str, count: int) -> None:
+        settings = self._settings
+        # All share the last pod CIDR: the lab's network has 256, and a Node without one would be given one.
+        pods = IPv4Network(settings.pod_cidr)
+        cidr = IPv4Network((pods[-1], settings.pod_cidr_node_mask), strict=False)
+        body = node(name, address, str(cidr), settings.kubernetes_version, count)
+        self._kube.create([body])
+        # The API server adds the taint not-ready to each new Node.
+        self._kube.patch(resources.NODES, name, {"spec": {"taints": body["spec"]["taints"]}})
+
+    def _write_inventory(self, wanted: dict[str, str]) -> None:
+        yaml = YAML()
+        lines = self._hosts_file.read_text(encoding="utf-8").splitlines(keepends=True)
+        tree = yaml.load("".join(line for line in lines if not line.lstrip().startswith(_PREFIX)))
+        workers = tree["all"]["children"]["workers"]
+        hosts = workers["hosts"] = workers["hosts"] or CommentedMap()
+        for name, address in wanted.items():
+            hosts[name] = CommentedMap(ansible_host=address)
+            hosts[name].fa.set_flow_style()
+        if hosts:
+            hosts.fa.set_block_style()
+        yaml.dump(tree, self._hosts_file)
+
+
+def node(name: str, address: str, pod_cidr: str, version: str, count: int) -> JsonObject:
+    """Return a Ready Node as its kubelet would report it, in a cluster of ``count``; no pod is scheduled on it."""
+    now = f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}"
+    times = {"lastHeartbeatTime": now, "lastTransitionTime": now}
+    identity = hashlib.sha256(name.encode()).hexdigest()[:32]
+    system = {"os": "linux", "arch": "amd64"}
+    labels = {f"{beta}kubernetes.io/{key}": value for key, value in system.items() for beta in ("", "beta.")}
+    ttl = next(seconds for most, seconds in _TTL.items() if count <= most)
+    capacity = {"cpu": "16", "memory": "64Gi", "ephemeral-storage": "200Gi", "pods": "110"}
+    return {
+        "apiVersion": "v1",
+        "kind": "Node",
+        "metadata": {
+            "name": name,
+            "labels": {**labels, "kubernetes.io/hostname": name, _LABEL: "true"},
+            "annotations": {"node.alpha.kubernetes.io/ttl": ttl},
+        },
+        "spec": {"podCIDR": pod_cidr, "podCIDRs": [pod_cidr], "taints": [{"key": _LABEL, "effect": "NoSchedule"}]},
+        "status": {
+            "addresses": [{"type": "InternalIP", "address": address}, {"type": "Hostname", "address": name}],
+            "capacity": capacity,
+            "allocatable": capacity,
+            "conditions": [
+                {"type": kind, "status": status, "reason": "Benchmark", "message": "set by the benchmark", **times}
+                for kind, status in _CONDITIONS.items()
+            ],
+            "daemonEndpoints": {"kubeletEndpoint": {"Port": 10250}},
+            "images": _IMAGES,
+            "nodeInfo": {
+                **dict.fromkeys(("machineID", "systemUUID", "bootID"), identity),
+                "architecture": system["arch"],
+                "operatingSystem": system["os"],
+                "kubeletVersion": f"v{version}",
+                "containerRuntimeVersion": "containerd://2.0.0",
+            },
+        },
+    }
+
+
+@contextmanager
+def fence() -> Iterator[Callable[[], int]]:
+    """Reject this machine's packets to the hosts that do not exist; yield a function that counts them."""
+
+    def packets() -> int:
+        lines = run(["iptables-save", "-c", "-t", "filter"]).out.splitlines()
+        return int(next(line for line in lines if _MARK in line).removeprefix("[").partition(":")[0])
+
+    rule = ["OUTPUT", "-d", str(ADDRESSES), "-m", "comment", "--comment", _MARK, "-j", "REJECT"]
+    run(["iptables", "-w", "-I", *rule])
+    try:
+        yield packets
+    finally:
+        run(["iptables", "-w", "-D", *rule])
+
+
+def _for_each(request: Callable[[str], None], names: set[str]) -> None:
+    with ThreadPoolExecutor(8) as pool:
+        list(pool.map(request, sorted(names)))
+
+
+def main() -> None:
+    """Resize the crowd of a lab."""
+    options = argparse.ArgumentParser(description=__doc__)
+    options.add_argument("lab", help="the name of a lab with one master")
+    options.add_argument("count", type=int, help="how many Nodes without hosts it has afterwards")
+    given = options.parse_args()
+    try:
+        Crowd(given.lab).resize(given.count)
+    except LabError as e:
+        raise SystemExit(e.message) from e
+
+
+if __name__ == "__main__":
+    main()
