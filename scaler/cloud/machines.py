@@ -45,7 +45,7 @@ class Machines:
         instance = next((each for each in self.in_pool(pool) if each.is_node(node.name, node.spec.provider_id)), None)
         if instance is None and not known:
             must_match_nodes(pool, self.in_pool(pool), [node], self._nodes)
-        return NodeMachine(pool=pool.id, instance=instance.id if instance else "")
+        return NodeMachine.of(pool, instance) if instance else NodeMachine(pool=pool.id, instance="")
 
     def of_deleted_node(self, name: str, known: NodeMachine | None) -> NodeMachine | None:
         """Return the machine of a deleted Node, by the Node's name or the machine's ID; None if it no longer exists.
@@ -63,7 +63,7 @@ class Machines:
                 if node and each.id == name:
                     raise InputError(f"{name} is the machine of node {node.name}", hint="name the node")
                 if not node and each.state != "leaving" and name in {each.id, each.node}:
-                    return NodeMachine(pool=pool.id, instance=each.id)
+                    return NodeMachine.of(pool, each)
                 others += [each.id] if each.state == "running" and not node else []
         if others:
             raise GuardError(
@@ -81,12 +81,12 @@ class Machines:
         return {name: leaving[name] for name in ordered}
 
     def warnings(self, leaving: Mapping[str, NodeMachine]) -> list[str]:
-        """Return a warning for each pool whose zones are uneven without the machines that are ``leaving``."""
+        """Return a warning for each pool whose zones are uneven without ``leaving``, and for its prepaid machines."""
         to_remove = {machine.instance for machine in leaving.values()}
-        warnings = [
-            zones.unevenness(pool, present, [each for each in present if each.id not in to_remove])
-            for pool, present, _ in self._pools_of(leaving)
-        ]
+        warnings = []
+        for pool, present, removed in self._pools_of(leaving):
+            warnings.append(zones.unevenness(pool, present, [each for each in present if each.id not in to_remove]))
+            warnings += prepaid_warnings(removed)
         return [warning for warning in warnings if warning]
 
     def _pools_of(self, leaving: Mapping[str, NodeMachine]) -> list[tuple[Pool, list[Instance], list[Instance]]]:
@@ -101,6 +101,20 @@ class Machines:
             to_remove = [by_id[machine.instance] for machine in leaving.values() if machine.instance in by_id]
             found.append((pool, [each for each in by_id.values() if each.state != "leaving"], to_remove))
         return found
+
+
+def counted(instances: Iterable[Instance]) -> list[Instance]:
+    """Return the machines that are part of their pool's size."""
+    return [each for each in instances if not each.attached]
+
+
+def prepaid_warnings(instances: Iterable[Instance]) -> list[str]:
+    """Return a warning for each of the machines that the cloud does not terminate."""
+    return [
+        f"instance {each.id} is prepaid: the cloud does not terminate it; cancel its subscription in the console"
+        for each in instances
+        if each.prepaid
+    ]
 
 
 def must_match_nodes(pool: Pool, instances: Sequence[Instance], named: Iterable[Node], nodes: Sequence[Node]) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.cloud import recipes
+from scaler.cloud.machines import nodes_of, prepaid_warnings
 from scaler.cloud.remove_nodes import node_uids, read_state
 from scaler.engine.pod_evictions import check_drain
 from scaler.errors import GuardError, InputError
@@ -38,10 +39,13 @@ def delete(session: CloudSession, ref: str, drain: Drain) -> PoolPlan:
     if len(session.cloud.pools()) == 1:
         raise GuardError(f"{pool.name} is the last pool: the cluster would have no nodes")
     state = read_state(session)
-    names = [node.name for node in state.nodes if node.metadata.labels.get(pool.label) == pool.value]
+    instances = session.cloud.instances(pool)
+    # A Node that lacks the pool's label loses its machine too.
+    on_machines = {node.name for node in nodes_of(instances, state.nodes).values()}
+    names = [n.name for n in state.nodes if n.name in on_machines or n.metadata.labels.get(pool.label) == pool.value]
     drained = check_drain(session, state, names, drain)
     plan = recipes.delete(session.name, pool, seen=node_uids(state, names), pods=drained.pods, drain=drain)
-    return plan.model_copy(update={"warnings": (*plan.warnings, *drained.warnings)})
+    return plan.model_copy(update={"warnings": (*plan.warnings, *prepaid_warnings(instances), *drained.warnings)})
 
 
 def autoscale(session: CloudSession, ref: str, *, low: int | None, high: int | None, off: bool) -> PoolPlan:

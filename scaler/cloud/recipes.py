@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.errors import ConflictError, GuardError, InputError
+from scaler.errors import ConflictError, GuardError, InputError, NotOfferedError
 from scaler.model.pools import Autoscaling
 from scaler.plan.plan import StepSpec
 from scaler.plan.pool_plan import NodesToVerify, PoolPlan, PoolUnit, Wants
@@ -28,6 +28,8 @@ CREATE = "pool-create"
 DELETE = "pool-delete"
 AUTOSCALE = "pool-autoscale"
 MASTERS = "add-master"
+# The limits of TKE, the only cloud that adds masters.
+MIN_MASTERS, MAX_MASTERS = 3, 7
 _UNTOUCHED = "all other pools, and all existing nodes"
 
 
@@ -89,9 +91,10 @@ def _must_accept_change(pool: Pool, autoscaler: Autoscaler, *, going: bool) -> N
     if not going:
         must_be_idle(pool)
     if pool.autoscaled and not autoscaler:
+        keep = "keep, " if pool.accepts_size or going else ""
         raise GuardError(
             f"an autoscaler resizes pool {pool.name} between {pool.min} and {pool.max}: it may change the size again",
-            hint="use --autoscaler keep, pin (set min and max to this size) or disable; or change its limits: "
+            hint=f"use --autoscaler {keep}pin (set min and max to this size) or disable; or change its limits: "
             f"scaler pool autoscale {pool.name} --min SIZE --max SIZE",
         )
 
@@ -126,6 +129,12 @@ def grow(
 
     ``settled`` means that the pool has this size and all nodes are Ready, so that no resize is requested.
     """
+    if autoscaler == "keep" and not pool.accepts_size and size != pool.target:
+        raise NotOfferedError(
+            f"--autoscaler keep: the cloud accepts no size for pool {pool.name} while its autoscaler is on",
+            hint="use --autoscaler pin or disable; or change its limits: "
+            f"scaler pool autoscale {pool.name} --min SIZE --max SIZE",
+        )
     autoscaling = _autoscaling(pool, size, autoscaler)
     steps = (
         *_step("pool_autoscaling_set", [pool.name], when=autoscaling is not None),
@@ -187,8 +196,7 @@ class MachineRemoval(NamedTuple):
 
     def sizes(self) -> dict[str, int]:
         """Return the size of each pool after the removal."""
-        # The pool's size was already lowered for a machine that no longer exists.
-        pools_of_machines = [machine.pool for machine in self.machines.values() if machine.instance]
+        pools_of_machines = [machine.pool for machine in self.machines.values() if machine.lowers_size]
         return {name: max(pool.target - pools_of_machines.count(name), 0) for name, pool in self.pools.items()}
 
 
@@ -241,6 +249,9 @@ def shrink(
 def create(cluster: str, like: Pool, spec: PoolSpec, *, there: Pool | None, verify: bool = False) -> PoolPlan:
     """Return the plan that creates a pool like another one; if it is ``there`` already, only wait for its nodes."""
     must_divide_evenly(like, spec.size)
+    # Such a pool starts with its size as its min, and gets the real min when its nodes are there.
+    limits = spec.bounds_like(like)
+    lowers_min = not like.accepts_size and limits.on and limits.min < spec.size
     return PoolPlan(
         change=CREATE,
         cluster=cluster,
@@ -249,6 +260,7 @@ def create(cluster: str, like: Pool, spec: PoolSpec, *, there: Pool | None, veri
             *_step("pool_created", [spec.name], when=there is None),
             *_step("pool_nodes_ready", [spec.name]),
             *_step("pool_nodes_verified", [spec.name], when=verify),
+            *_step("pool_autoscaling_set", [spec.name], when=lowers_min),
         ),
         untouched=_UNTOUCHED,
         on_failure="stop",
@@ -258,6 +270,7 @@ def create(cluster: str, like: Pool, spec: PoolSpec, *, there: Pool | None, veri
             size=spec.size,
             before=0,
             there={},
+            autoscaling=limits if lowers_min else None,
             verify=NodesToVerify(which="new") if verify else None,
         ),
     )
@@ -318,6 +331,11 @@ def add_masters(
     """Return the plan that adds ``machines`` as masters, without those that are masters already."""
     new = [name for name in machines if name not in existing]
     total = len(existing) + len(new)
+    if new and not MIN_MASTERS <= total <= MAX_MASTERS:
+        raise GuardError(
+            f"the cluster would have {total} masters, and the cloud allows {MIN_MASTERS} to {MAX_MASTERS}",
+            hint=f"it has {len(existing)}: name {'fewer' if total > MAX_MASTERS else 'more'} machines",
+        )
     if new and total % 2 == 0 and not allow_even:
         raise GuardError(
             f"{total} masters are an even number: they tolerate no more failures than {total - 1}",

@@ -69,7 +69,7 @@ def plan_for(
 ) -> PoolPlan:
     """Return the plan that removes machines of ``pool``; ``leaving`` has the chosen machines by Node name."""
     state = read_state(session)
-    found = {name: NodeMachine(pool=pool.id, instance=instance.id) for name, instance in leaving.items()}
+    found = {name: NodeMachine.of(pool, instance) for name, instance in leaving.items()}
     machines = Machines(session.cloud, [pool], state.nodes)
     return _plan(session, found, machines, state, drain, max_unavailable, autoscaler, ())
 

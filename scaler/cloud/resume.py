@@ -107,7 +107,7 @@ def _replacement_warnings(session: CloudSession, first: Wants, rest: Wants) -> l
     """
     warnings = []
     for pool in session.cloud.pools():
-        leaving = sum(machine.pool == pool.id and bool(machine.instance) for machine in rest.machines.values())
+        leaving = sum(machine.pool == pool.id and machine.lowers_size for machine in rest.machines.values())
         remaining = first.sizes.get(pool.id, pool.target) + leaving
         if pool.target > remaining:
             warnings.append(

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.cloud import cluster_autoscaler, recipes, remove_nodes
-from scaler.cloud.machines import must_match_nodes, nodes_of
+from scaler.cloud.machines import counted, must_match_nodes, nodes_of
 from scaler.cloud.steps import count_nodes
 from scaler.engine.pod_evictions import read_workload
 from scaler.errors import GuardError, InputError
@@ -54,13 +54,14 @@ def prepare(
     cluster_autoscaler.must_be_switchable(session, pool, options.autoscaler)
     size = recipes.size_of(pool, wanted)
     recipes.must_allow_size(pool, size, options.autoscaler, going=pool.target == size)
-    instances = session.cloud.instances(pool)
+    with_attached = session.cloud.instances(pool)
+    instances = counted(with_attached)
     nodes = nodes_with_label(session.kube, pool.label, pool.value)
     if options.verify and size < sum(each.state != "leaving" for each in instances):
         raise InputError(f"--verify is for new nodes, and pool {pool.name} shrinks", hint="leave it out")
     provider_picks = options.provider_picks and size < pool.target
     if size < pool.target and not provider_picks and "remove-instances" in session.cloud.offers:
-        must_match_nodes(pool, instances, nodes, nodes)
+        must_match_nodes(pool, with_attached, nodes, nodes)
         present = [each for each in instances if each.state != "leaving"]
         # Otherwise only the target is too high.
         if len(present) > size:
@@ -69,6 +70,7 @@ def prepare(
     if size != pool.target and not provider_picks:
         alive = [each for each in instances if each.state in {"running", "starting"}]
         zones.must_keep(pool, size, _removal_order(alive, nodes))
+        _must_keep_attached(pool, size, len(alive))
     current = count_nodes.current_uids(instances, nodes)
     earlier = current if options.earlier_nodes is None else options.earlier_nodes
     # If Nodes joined since an earlier run was killed, the pool is not settled: they are still to be reported.
@@ -86,6 +88,16 @@ def prepare(
     plan = cluster_autoscaler.with_warning(session, [pool], plan.wanting(there=earlier, provider_picks=provider_picks))
     # A rollback drains nodes that fail the smoke tests before it removes them.
     return plan.model_copy(update={"drain": options.drain}) if options.verify and options.rollback else plan
+
+
+def _must_keep_attached(pool: Pool, size: int, alive: int) -> None:
+    """Refuse to lower a target that looks as if it included the attached machines: the cloud would terminate others."""
+    if pool.attached and size < pool.target == alive + pool.attached:
+        raise GuardError(
+            f"pool {pool.name} has a target of {pool.target} instances, and has {alive} and {pool.attached} attached: "
+            "if the cloud counts those too, a smaller size terminates nodes without a drain",
+            hint="name the nodes: scaler remove-node NODE; or use --provider-picks",
+        )
 
 
 def _plan_shrink(

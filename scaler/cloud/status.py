@@ -41,9 +41,9 @@ def problems(status: CloudStatus) -> tuple[Problem, ...]:
 
 def _pool_problems(pool: PoolSnapshot, *, nodes_read: bool) -> Iterator[Problem]:
     busy = pool.state == "changing"
-    if nodes_read and pool.ready != pool.target:
+    if nodes_read and pool.ready != pool.target + pool.attached:
         yield Problem(
-            message=f"pool {pool.name}: {pool.ready} of {pool.target} nodes are Ready",
+            message=f"pool {pool.name}: {pool.ready} of {pool.target + pool.attached} nodes are Ready",
             next=f"wait, the cloud is changing it ({pool.cloud_state})"
             if busy
             else f"see scaler pool show {pool.name}",

@@ -56,6 +56,9 @@ class Pool(AliasedValue):
     if the cloud has one. ``per_zone`` means that ``target`` is a multiple of the number of ``zones``. ``troubles`` are
     the current errors. ``machine``, ``version`` and ``image`` are what new machines get, in the form that ``PoolSpec``
     takes; each is empty if the cloud does not report it. ``protected`` means that the cloud refuses to delete the pool.
+
+    ``attached`` machines are in the pool in addition to ``target``. Without ``accepts_size`` the cloud refuses a size
+    until the pool's autoscaler is off: only min and max can move the target then. Given machines can still be removed.
     """
 
     id: CloudId
@@ -73,6 +76,8 @@ class Pool(AliasedValue):
     version: str = ""
     image: str = ""
     protected: bool = False
+    attached: int = Field(default=0, ge=0)
+    accepts_size: bool = True
     label: str
     value: str
     etag: str = ""
@@ -94,6 +99,9 @@ class Instance(Value):
     ``id`` is the ID for its removal by the cloud's API. ``provider_id`` is the ``spec.providerID`` of its Node, or only
     the end of it, from a '/' or '.' on, if the API does not return the rest. ``node`` is the name of its Node, if the
     API returns it. The state ``failed`` means that it never became a Node; ``reason`` says why.
+
+    An ``attached`` machine was added to the pool by hand and is not part of its target. A ``prepaid`` one has a
+    subscription, so the cloud does not terminate it.
     """
 
     id: str
@@ -102,6 +110,8 @@ class Instance(Value):
     state: Literal["running", "starting", "leaving", "failed"]
     zone: str = ""
     reason: PoolError | None = None
+    attached: bool = False
+    prepaid: bool = False
 
     def is_node(self, name: str, provider_id: str) -> bool:
         """Return whether the Node with this name and ``spec.providerID`` is this machine."""

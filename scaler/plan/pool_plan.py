@@ -8,7 +8,7 @@ from pydantic import Field
 
 from scaler.model.base import Value
 from scaler.model.inventory import Subject
-from scaler.model.pools import Autoscaling, Operation, PoolSpec
+from scaler.model.pools import Autoscaling, Instance, Operation, Pool, PoolSpec
 from scaler.plan.plan import AnyPlan
 from scaler.plan.standby import Sizing  # noqa: TC001 - pydantic reads it
 
@@ -28,10 +28,22 @@ class PoolUnit(Subject):
 
 
 class NodeMachine(Value):
-    """The instance of a Node that is removed, and its pool."""
+    """The instance of a Node that is removed, and its pool; ``attached`` and ``prepaid`` are the instance's."""
 
     pool: str
     instance: str
+    attached: bool = Field(default=False, exclude_if=lambda value: not value)
+    prepaid: bool = Field(default=False, exclude_if=lambda value: not value)
+
+    @classmethod
+    def of(cls, pool: Pool, instance: Instance) -> NodeMachine:
+        """Return what a plan records of ``instance``."""
+        return cls(pool=pool.id, instance=instance.id, attached=instance.attached, prepaid=instance.prepaid)
+
+    @property
+    def lowers_size(self) -> bool:
+        """Return whether its removal lowers the pool's size; that was done already if the machine no longer exists."""
+        return bool(self.instance) and not self.attached
 
 
 class NodesToVerify(Value):

@@ -196,7 +196,7 @@ def _pool_result(plan: PoolPlan, arrow: str) -> Iterator[str]:
             f"nodes of pool {u.name} {wants.before} {arrow} {wants.size}" for u in plan.hosts if u.what == "pool"
         )
     for pool, size in wants.sizes.items():
-        terminated = sum(machine.pool == pool and bool(machine.instance) for machine in wants.machines.values())
+        terminated = sum(machine.pool == pool and machine.lowers_size for machine in wants.machines.values())
         yield f"nodes of pool {pool} {size + terminated} {arrow} {size}"
     if limits := wants.autoscaling:
         yield "autoscaling off" if wants.autoscaler == "disable" else f"autoscaling {limits.min} to {limits.max} nodes"

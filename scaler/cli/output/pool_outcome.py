@@ -114,7 +114,8 @@ def show_pool(pool: Pool, instances: Sequence[Instance]) -> None:
     for fault in pool.troubles:
         console.print(f"✗ {fault.sentence}", style="red")
     for each in instances:
-        words = [each.id, each.state, each.zone, each.node, each.reason.sentence if each.reason else ""]
+        notes = ["attached" if each.attached else "", "prepaid" if each.prepaid else ""]
+        words = [each.id, each.state, each.zone, each.node, *notes, each.reason.sentence if each.reason else ""]
         console.print("  " + "  ".join(filter(None, words)))
 
 
@@ -128,7 +129,7 @@ def _parts(status: CloudStatus, problems: Sequence[Problem]) -> Iterator[Rendera
     yield _line(f"API {'answers' if status.api else 'does not answer'}  Kubernetes {status.version or 'not known'}")
     yield _table(status.pools or ())
     for pool in status.pools or ():
-        yield _line(f"{pool.name}: {pool.ready if status.api else '?'} of {pool.target} Ready")
+        yield _line(f"{pool.name}: {pool.ready if status.api else '?'} of {pool.target + pool.attached} Ready")
     if status.foreign_nodes:
         yield _line(f"nodes of no pool: {', '.join(status.foreign_nodes)}")
     if status.lock is not None:

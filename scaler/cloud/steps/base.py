@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, TypedDict
 
+from scaler.cloud.machines import counted
 from scaler.cloud.retry import error_of
 from scaler.errors import AmbiguousError, CloudError, ConflictError, StillGoingError
 from scaler.gateways.clock import retry
@@ -152,8 +153,8 @@ def write_once(
 
 
 def active_instances(context: CloudContext, pool: Pool) -> list[Instance]:
-    """Read and return the machines of ``pool`` that run or start."""
-    return [each for each in context.cloud.instances(pool) if each.state in {"running", "starting"}]
+    """Read and return the machines of ``pool`` that run or start, and are part of its size."""
+    return [each for each in counted(context.cloud.instances(pool)) if each.state in {"running", "starting"}]
 
 
 def request_size(context: CloudContext, pool: Pool, size: int) -> Operation:

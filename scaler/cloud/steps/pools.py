@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.cloud.machines import prepaid_warnings
 from scaler.cloud.steps import base
 from scaler.errors import AmbiguousError, ConflictError, ScalerError, StepError
 from scaler.model.pools import Autoscaling, Operation
@@ -79,6 +80,7 @@ class PoolDeleted:
             now = context.cloud.pool(pool.id)
             return without_id if now is None or now.state == "deleting" else None
 
+        warnings = prepaid_warnings(context.cloud.instances(pool))
         base.note_intent(context, f"delete {pool.id}")
         try:
             operation = started() or base.write_once(context, lambda: context.cloud.delete(pool), started, resend=True)
@@ -86,6 +88,8 @@ class PoolDeleted:
             context.terminating |= {host.name for host in hosts}
             raise
         context.terminating |= {host.name for host in hosts}
+        for warning in warnings:
+            context.warn(warning)
         base.wait_for_success(context, operation, what)
         return {}
 
@@ -125,7 +129,7 @@ class PoolAutoscalingSet(Irreversible):
         wants = context.plan.wants
         if wants.autoscaling is None:
             raise ScalerError("the plan has no autoscaling limits")
-        pool = base.must_find(context, wants.pool)
+        pool = base.pool_of_plan(context)
         wanted, what = wants.autoscaling, f"limits of pool {pool.name}"
         if context.plan.leaves and wanted.on:
             # Some machines may have stayed, or joined. Pin the present size: a lower max would terminate machines.
@@ -140,7 +144,7 @@ class PoolAutoscalingSet(Irreversible):
             )
 
         def started() -> Operation | None:
-            now = base.must_find(context, wants.pool)
+            now = base.must_find(context, pool.id)
             without_id = Operation(change="set-autoscaling", pool=pool.id, started=context.clock.now())
             return without_id if now.has(wanted) else None
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.cloud.machines import counted, prepaid_warnings
 from scaler.cloud.steps import base
 from scaler.errors import AmbiguousError, ConflictError, StepError
 from scaler.gateways.kube import nodes, resources
@@ -15,7 +16,7 @@ if TYPE_CHECKING:
 
     from scaler.cloud.steps.base import CloudContext
     from scaler.model.pools import Instance, Pool
-    from scaler.plan.pool_plan import PoolPlan, PoolUnit
+    from scaler.plan.pool_plan import NodeMachine, PoolPlan, PoolUnit
     from scaler.steps.context import Failures
 
 
@@ -28,10 +29,7 @@ class PoolInstancesRemoved:
     def describe(self, plan: PoolPlan, settings: object) -> Sequence[str]:
         """Describe what the step will do."""
         del settings
-        machines = [
-            f"Terminate instance {machine.instance} of {name}." if machine.instance else f"Delete the Node {name}."
-            for name, machine in plan.wants.machines.items()
-        ]
+        machines = [_describe(name, machine) for name, machine in plan.wants.machines.items()]
         return [*machines, *(f"Pool {pool} then has {size} nodes." for pool, size in plan.wants.sizes.items())]
 
     def apply(self, context: CloudContext, hosts: Sequence[PoolUnit]) -> Failures:
@@ -77,7 +75,9 @@ class PoolInstancesRemoved:
             context.terminating -= {machines[instance] for instance in refused if instance not in unknown}
             if not refused:
                 base.must_succeed(progress, operation, f"pool {pool.name}")
-        terminated = sum(each.id in machines and machines[each.id] not in failures for each in to_terminate)
+        for warning in prepaid_warnings(each for each in existing if machines[each.id] not in failures):
+            context.warn(warning)
+        terminated = sum(machines[each.id] not in failures for each in counted(to_terminate))
         self._lower_size(context, pool, pool.target - terminated)
         return failures
 
@@ -113,6 +113,9 @@ class PoolInstancesRemoved:
         if not size < now.target <= pool.target:
             # The size was lowered, or someone has requested a larger one.
             return
+        if not now.accepts_size:
+            # Its autoscaler decides the size.
+            return
         if len(base.active_instances(context, now)) > size:
             if context.plan.wants.autoscaler == "keep":
                 return
@@ -123,6 +126,12 @@ class PoolInstancesRemoved:
             )
         base.note_intent(context, f"set-size {pool.id} {size}")
         base.wait_for_success(context, base.request_size(context, now, size), f"pool {pool.name} to {size}")
+
+
+def _describe(name: str, machine: NodeMachine) -> str:
+    if machine.prepaid:
+        return f"Remove instance {machine.instance} of {name} from the cluster. It is prepaid and keeps running."
+    return f"Terminate instance {machine.instance} of {name}." if machine.instance else f"Delete the Node {name}."
 
 
 REMOVE_INSTANCES = PoolInstancesRemoved()

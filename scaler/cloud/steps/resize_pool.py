@@ -5,7 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.cloud.steps import base
-from scaler.errors import CloudError, ConflictError
+from scaler.errors import CloudError, ConflictError, StillGoingError
+from scaler.gateways.clock import wait_while
+from scaler.model.pools import Autoscaling
 from scaler.plan import zones
 
 if TYPE_CHECKING:
@@ -70,7 +72,11 @@ class PoolSized:
             )
         what = f"pool {host.name} back to {size}"
         context.say(what)
-        base.wait_for_success(context, base.request_size(context, pool, size), what)
+        if pool.accepts_size:
+            base.wait_for_success(context, base.request_size(context, pool, size), what)
+        else:
+            pinned = Autoscaling(on=True, min=size, max=size)
+            base.wait_for_success(context, context.cloud.set_autoscaling(pool, pinned), what)
 
     def _resumed_operation(self, context: CloudContext) -> Operation | None:
         """Return the operation of the earlier run that this run resumes, if the pool still has the wanted target."""
@@ -82,6 +88,8 @@ class PoolSized:
     def _request(self, context: CloudContext, pool: Pool, size: int) -> Operation:
         if pool.target == size:
             return base.size_operation(context, pool, size)
+        if not pool.accepts_size:
+            return self._follow_limits(context, pool, size)
         wants = context.plan.wants
         if pool.target != wants.before and wants.autoscaler != "keep":
             raise ConflictError(
@@ -90,6 +98,27 @@ class PoolSized:
             )
         base.note_intent(context, f"set-size {pool.id} {size}")
         return base.request_size(context, pool, size)
+
+    def _follow_limits(self, context: CloudContext, pool: Pool, size: int) -> Operation:
+        """Wait until the cloud has moved the target to ``size``, to which the autoscaler is pinned."""
+        if not pool.has(Autoscaling(on=True, min=size, max=size)):
+            raise ConflictError(
+                f"an autoscaler resizes pool {pool.name} between {pool.min} and {pool.max}, and it has {pool.target} "
+                f"nodes now: the cloud accepts no size for it",
+                hint="it was changed meanwhile; check it, and run the same command again",
+            )
+
+        def pending() -> bool:
+            return base.must_find(context, pool.id).target != size
+
+        if wait_while(context.clock, pending, timeout=context.wait_seconds, every=context.poll_seconds):
+            raise StillGoingError(
+                f"pool {pool.name} has min and max {size}, and its autoscaler has not resized it after "
+                f"{context.wait_seconds:g} s",
+                hint=f"{base.RESUME}; or resize it without the autoscaler: "
+                f"scaler scale --pool {pool.name} --to {size} --autoscaler disable",
+            )
+        return base.size_operation(context, pool, size)
 
 
 RESIZE_POOL = PoolSized()
