@@ -41,10 +41,14 @@ if TYPE_CHECKING:
 
 
 class ScalerError(Exception):
-    """The base of all errors: ``message`` says what failed, where and why, ``hint`` what to do next."""
+    """The base of all errors: ``message`` says what failed, where and why, ``hint`` what to do next.
+
+    ``retry_after`` are the seconds for which a server accepts no repetition of the request.
+    """
 
     exit_code: ClassVar[int] = 1
     kind: ClassVar[str] = "error"
+    retry_after = 0.0
 
     def __init__(self, message: str, *, hint: str = "") -> None:
         super().__init__(message)

@@ -66,7 +66,8 @@ def retry(
     """Return the result of ``work``; repeat it while it fails with an error for which ``when`` is true.
 
     It raises the last error ``seconds`` after the first one, or after ``attempts``. ``pause`` returns the seconds to
-    wait after the attempt with that number.
+    wait after the attempt with that number; they are added to the error's ``retry_after``. If that ends after the
+    deadline, the error is raised at once.
     """
     deadline, attempt = math.inf, 0
     while True:
@@ -75,9 +76,9 @@ def retry(
         except ScalerError as e:
             attempt, now = attempt + 1, clock.monotonic()
             deadline = min(deadline, now + seconds)
-            if not when(e) or now >= deadline or attempt >= attempts:
+            if not when(e) or now + e.retry_after >= deadline or attempt >= attempts:
                 raise
-            clock.sleep(pause(attempt))
+            clock.sleep(e.retry_after + pause(attempt))
 
 
 def wait_while(clock: Clock, problem: Callable[[], T], *, timeout: float, every: float) -> T:

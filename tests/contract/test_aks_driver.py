@@ -618,13 +618,14 @@ def test_a_lost_removal_that_left_machines_has_failed_for_them(server: AksServer
 
 
 @every_write
-def test_a_write_that_is_throttled_is_repeated(server: AksServer, aks: Cloud, clock: FakeClock, verb: str) -> None:
+def test_a_throttled_write_is_repeated_after_retry_after(
+    server: AksServer, aks: Cloud, clock: FakeClock, verb: str
+) -> None:
     server.put("web", 3)
     server.faults.set("throttle", 2)
-    before = clock.monotonic()
+    server.faults.retry_after, server.faults.clock = 45, clock.monotonic
     write(aks, verb)
-    assert len(server.requests(WRITES[verb])) == 3
-    assert clock.monotonic() - before == 3
+    assert (len(server.requests(WRITES[verb])), server.faults.early) == (3, 0)
 
 
 @every_write

@@ -8,6 +8,8 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler.cloud import providers
+from scaler.cloud.retry import ATTEMPTS
+from tests.servers.base import AFTER_WRITE
 from tests.servers.tke import NATIVE, TkeServer
 
 if TYPE_CHECKING:
@@ -209,9 +211,19 @@ def test_a_throttled_write_is_repeated(rig: Rig) -> None:
 
 
 def test_gives_up_on_a_write_that_stays_throttled(rig: Rig) -> None:
+    rig.environment["SCALER_POLL_SECONDS"] = "0.001"
     rig.provider.faults.set("throttle", 99)
     rig.run("scale", "--pool", "web", "--to", "5", "--yes", exit_code=18)
     assert len(rig.sizes()) == 5
+
+
+@pytest.mark.parametrize("fault", ["throttle", "broken"])
+def test_a_wait_outlasts_the_retries_of_single_requests(rig: Rig, fault: str) -> None:
+    rig.environment["SCALER_POLL_SECONDS"] = "0.001"
+    rig.provider.faults.set(fault, 2 * ATTEMPTS, AFTER_WRITE)
+    assert len(rig.run("scale", "--pool", "web", "--to", "5", "--rollback", "--yes")["data"]["added"]) == 2
+    assert rig.sizes() == [5]
+    assert not rig.provider.faults.take(fault, [AFTER_WRITE])
 
 
 def test_reads_the_result_after_a_lost_response_and_does_not_repeat_the_request(rig: Rig) -> None:

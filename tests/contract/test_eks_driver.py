@@ -29,6 +29,7 @@ from scaler.errors import (
 from scaler.gateways.clock import SystemClock
 from scaler.model.clouds import Eks
 from scaler.model.pools import Autoscaling, Operation, PoolSpec
+from tests.fakes.clock import FakeClock
 from tests.fakes.cloud import wait_for_end
 from tests.servers.eks import LABEL, EksServer
 
@@ -36,6 +37,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from scaler.cloud.providers import Cloud
+    from scaler.gateways.clock import Clock
     from scaler.model.pools import Pool
     from tests.servers.base import Request
 
@@ -83,8 +85,8 @@ def eks(aws: EksServer, driver: Cloud) -> Cloud:  # noqa: ARG001 - it resets the
     return driver
 
 
-def make(cluster: Eks = CLUSTER) -> Cloud:
-    clock = SystemClock()
+def make(cluster: Eks = CLUSTER, clock: Clock | None = None) -> Cloud:
+    clock = clock or SystemClock()
     return driver_for("eks")(
         DriverContext(cluster, clock, os.environ, lambda translate: Calls(clock, translate, pause=0.001))
     )
@@ -290,6 +292,14 @@ def test_a_throttled_write_is_repeated_with_the_same_token(aws: EksServer, eks: 
     sent = aws.requests(UPDATE)
     assert len(sent) == 3
     assert len({request.json["clientRequestToken"] for request in sent}) == 1
+
+
+def test_waits_as_long_as_retry_after_says(aws: EksServer) -> None:
+    aws.add_pool("web", 1)
+    clock = FakeClock()
+    aws.faults.set("throttle", 2, "DescribeNodegroup")
+    aws.faults.retry_after, aws.faults.clock = 45, clock.monotonic
+    assert (read_pool(make(clock=clock)).target, aws.faults.early) == (1, 0)
 
 
 def test_gives_up_on_a_read_that_stays_throttled(aws: EksServer, eks: Cloud) -> None:

@@ -129,9 +129,9 @@ def hurry(server: GkeServer) -> None:
         machine.due = 0.0
 
 
-def driver(server: GkeServer, **changed: Any) -> Cloud:
+def driver(server: GkeServer, clock: FakeClock | None = None, **changed: Any) -> Cloud:
     variables = {"cluster_name": "prod", "admin_kubeconfig": "none", **server.variables(), **changed}
-    clock = FakeClock()
+    clock = clock or FakeClock()
     clients = DriverContext(
         cluster=MANAGED.validate_python(variables),
         clock=clock,
@@ -390,6 +390,15 @@ def test_a_throttled_write_is_repeated_until_it_succeeds(gke: Cloud, server: Gke
     assert act(gke).change
     assert len(server.requests(action)) == 3
     assert len({request.body for request in server.requests(action)}) == 1
+
+
+@both_ways
+@pytest.mark.parametrize("action", [GET, COMPUTE_GET])
+def test_waits_as_long_as_retry_info_or_retry_after_says(server: GkeServer, action: str) -> None:
+    clock = FakeClock()
+    server.faults.set("throttle", 2, action)
+    server.faults.retry_after, server.faults.clock = 45, clock.monotonic
+    assert (web(driver(server, clock)).target, server.faults.early) == (6, 0)
 
 
 @both_ways

@@ -63,9 +63,9 @@ _SECRET_KEY = secrets.token_bytes()
 class Refused(Exception):  # noqa: N818 - it is an answer, not a defect
     """An answer that is an error."""
 
-    def __init__(self, status: int, code: str, message: str, **headers: str) -> None:
+    def __init__(self, status: int, code: str, message: str) -> None:
         super().__init__(message)
-        self.reply = Reply(status, {"error": {"code": code, "message": message}}, headers)
+        self.reply = Reply(status, {"error": {"code": code, "message": message}})
 
 
 _USUAL: dict[str, Any] = {
@@ -240,8 +240,7 @@ class AksServer(CloudServer):
             "quota": (400, *self.limit),
             "broken": (500, "InternalServerError", "Encountered internal server error."),
         }[fault]
-        headers = {"Retry-After": "1"} if fault == "throttle" else {}
-        return self._with_id(Refused(status, code, message, **headers).reply)
+        return self._with_id(Refused(status, code, message).reply)
 
     def respond(self, request: Request) -> Reply:
         self._settle()

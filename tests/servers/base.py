@@ -25,6 +25,9 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
     from pathlib import Path
 
+AFTER_WRITE = "any read after a write"
+"""In place of an action, for a fault that hits the polls of a change."""
+
 
 @dataclass(frozen=True)
 class Request:
@@ -59,11 +62,19 @@ class Faults:
     ``throttle``, ``conflict``, ``quota``, ``broken`` (5xx): answered instead of being done. ``cut``: done, then the
     connection breaks. ``cut_before``: it breaks and nothing is done. ``sold_out`` machines are asked for and fail to
     start; ``refuse`` names machines that a removal does not take, the others go.
+
+    With ``retry_after`` a throttled response names that many seconds by ``clock``. A request that comes ``early`` is
+    throttled too, and starts that time again.
     """
 
     sold_out: int = 0
     refuse: set[str] = field(default_factory=set)
     slow_seconds: float = 0.0
+    retry_after: int = 0
+    clock: Callable[[], float] = time.monotonic
+    early: int = 0
+    written: bool = False
+    _not_before: float = 0.0
     _left: Counter[tuple[str, str]] = field(default_factory=Counter)
     _lock: threading.Lock = field(default_factory=threading.Lock)
 
@@ -81,12 +92,22 @@ class Faults:
                     return True
         return False
 
+    def throttles(self, actions: Sequence[str]) -> bool:
+        """Return whether a request for any of these is throttled now."""
+        early = self.clock() < self._not_before
+        self.early += early
+        if not (early or self.take("throttle", actions)):
+            return False
+        self._not_before = self.clock() + self.retry_after
+        return True
+
     def clear(self) -> None:
         """Clear all faults."""
         with self._lock:
             self._left.clear()
             self.refuse.clear()
-            self.sold_out, self.slow_seconds = 0, 0.0
+            self.sold_out, self.slow_seconds, self.written = 0, 0.0, False
+            self.retry_after, self.clock, self.early, self._not_before = 0, time.monotonic, 0, 0.0
 
 
 class Nodes(Protocol):
@@ -393,6 +414,11 @@ class CloudServer:
         """Return the cloud's own answer for ``throttle``, ``conflict``, ``quota`` or ``broken``."""
         raise NotImplementedError
 
+    def with_retry_after(self, reply: Reply, request: Request) -> Reply:
+        """Return a throttled ``reply`` that names ``faults.retry_after`` as the cloud does."""
+        del request
+        return reply._replace(headers={**reply.headers, "Retry-After": str(self.faults.retry_after)})
+
     def requests(self, *actions: str) -> list[Request]:
         """Return the requests of these actions, or all, in order."""
         with self._lock:
@@ -410,7 +436,10 @@ class CloudServer:
             self.record.append(request)
             if self.faults.slow_seconds:
                 time.sleep(self.faults.slow_seconds)
-            for fault in ("throttle", "conflict", "quota", "broken"):
+            if self.faults.throttles(self._actions(request)):
+                reply = self.fault("throttle", request)
+                return self.with_retry_after(reply, request) if self.faults.retry_after else reply
+            for fault in ("conflict", "quota", "broken"):
                 if self._hit(fault, request):
                     return self.fault(fault, request)
             if self._hit("cut_before", request):
@@ -419,7 +448,13 @@ class CloudServer:
             return reply._replace(cut=True) if self._hit("cut", request) else reply
 
     def _hit(self, fault: str, request: Request) -> bool:
-        return self.faults.take(fault, [request.action, *([""] if self.writes(request) else [])])
+        return self.faults.take(fault, self._actions(request))
+
+    def _actions(self, request: Request) -> list[str]:
+        if self.writes(request):
+            self.faults.written = True
+            return [request.action, ""]
+        return [request.action, *([AFTER_WRITE] if self.faults.written else [])]
 
     def _handle(self, handler: BaseHTTPRequestHandler) -> None:
         where = urlsplit(handler.path)

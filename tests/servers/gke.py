@@ -221,6 +221,13 @@ class GkeServer(CloudServer):
             }
         return self._refused(request, refusals[fault])
 
+    def with_retry_after(self, reply: Reply, request: Request) -> Reply:
+        if request.action.startswith("compute."):
+            return super().with_retry_after(reply, request)
+        info = {"@type": "type.googleapis.com/google.rpc.RetryInfo", "retryDelay": f"{self.faults.retry_after}s"}
+        reply.body["error"]["details"].append(info)
+        return reply
+
     def _refused(self, request: Request, refusal: RefusedError) -> Reply:
         answer = refusal.reply
         if request.path.startswith("/google."):

@@ -29,7 +29,8 @@ gets from ``DriverContext.make_calls``. The method takes a function that makes e
   as AmbiguousError.
 
 ``Calls`` uses the driver's ``translate`` to convert the SDK's exceptions to scaler's errors. If a successful response
-contains an error (TKE returns errors with HTTP 200), raise it inside that function too.
+contains an error (TKE returns errors with HTTP 200), raise it inside that function too. If the response names
+a time to wait, set the error's ``retry_after``; ``scaler.cloud.retry.retry_after`` reads it from HTTP headers.
 
 **Errors** (``translate`` returns them; each with ``code`` and ``request``, the cloud's own)
 

@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING
 from scaler.cloud.machines import nodes_of
 from scaler.cloud.steps import base
 from scaler.errors import StillGoingError
-from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import nodes
 from scaler.model.pools import Operation
 from scaler.steps.context import Irreversible
@@ -42,16 +41,15 @@ class CloudMastersAdded(Irreversible):
             operation = context.cloud.add_masters(missing)
         base.wait_for_success(context, operation, "masters")
 
-        def not_ready() -> bool:
+        def poll() -> None:
             ready = [node for node in nodes(context.kube) if node.ready]
             count = len(nodes_of((each for each in context.cloud.masters() if each.state == "running"), ready))
             context.say(f"{count} of {total} masters Ready")
-            return count < total
+            if count < total:
+                message = f"not all {total} masters are Ready after {context.wait_seconds:g} s"
+                raise StillGoingError(message, hint=base.RESUME)
 
-        if wait_while(context.clock, not_ready, timeout=context.wait_seconds, every=context.poll_seconds):
-            raise StillGoingError(
-                f"not all {total} masters are Ready after {context.wait_seconds:g} s", hint=base.RESUME
-            )
+        base.wait(context, poll, "masters")
         return {}
 
 

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, TypedDict
+from http import HTTPStatus
+from typing import TYPE_CHECKING, TypedDict, TypeVar
 
 from scaler.cloud.machines import counted
-from scaler.cloud.retry import error_of
-from scaler.errors import AmbiguousError, CloudError, ConflictError, StillGoingError
+from scaler.cloud.retry import error_of, is_temporary, with_jitter
+from scaler.errors import AmbiguousError, CloudError, ConflictError, ScalerError, StillGoingError
 from scaler.gateways.clock import retry
+from scaler.gateways.kube import KubeError
 from scaler.model.pools import Operation, Progress
 from scaler.plan import zones
 from scaler.steps.context import RunContext
@@ -24,6 +26,7 @@ if TYPE_CHECKING:
     from scaler.plan.pool_plan import PoolPlan
 
 RESUME = "continue to wait: scaler runs resume"
+T = TypeVar("T")
 
 
 @dataclass(kw_only=True)
@@ -91,6 +94,38 @@ def note_intent(context: CloudContext, what: str) -> None:
     context.note({"intent": what})
 
 
+def wait(context: CloudContext, poll: Callable[[], T], what: str, operation: Operation | None = None) -> T:
+    """Return the result of ``poll``; repeat it while it raises StillGoingError, for at most ``wait_seconds``.
+
+    The cloud continues its work while it or the API server throttles, fails or does not answer, so the wait continues
+    too. Raises StillGoingError if that lasts until the deadline.
+    """
+
+    def try_poll() -> T:
+        try:
+            return poll()
+        except ScalerError as e:
+            if not (is_temporary(e) or (isinstance(e, KubeError) and _is_overloaded(e))):
+                raise
+            context.say(f"{e.message}; retrying")
+            message = f"{what}: its state cannot be read within {context.wait_seconds:g} s: {e.message}"
+            unknown = StillGoingError(message, hint=RESUME, **operation_ids(operation))
+            unknown.retry_after = e.retry_after
+            raise unknown from e
+
+    return retry(
+        context.clock,
+        try_poll,
+        when=lambda e: isinstance(e, StillGoingError),
+        seconds=context.wait_seconds,
+        pause=lambda _: with_jitter(context.poll_seconds),
+    )
+
+
+def _is_overloaded(error: KubeError) -> bool:
+    return error.status == HTTPStatus.TOO_MANY_REQUESTS or error.status >= HTTPStatus.INTERNAL_SERVER_ERROR
+
+
 def wait_for_end(context: CloudContext, operation: Operation, what: str) -> Progress:
     """Write ``operation`` to the journal for a resumed run, and poll it until it ends or ``wait_seconds`` are over."""
     context.note({"operation": operation.model_dump(mode="json", exclude_defaults=True)})
@@ -105,13 +140,7 @@ def wait_for_end(context: CloudContext, operation: Operation, what: str) -> Prog
             raise StillGoingError(message, hint=RESUME, **operation_ids(operation))
         return progress
 
-    return retry(
-        context.clock,
-        poll,
-        when=lambda e: isinstance(e, StillGoingError),
-        seconds=context.wait_seconds,
-        pause=lambda _: context.poll_seconds,
-    )
+    return wait(context, poll, what, operation)
 
 
 def wait_for_success(context: CloudContext, operation: Operation, what: str) -> None:

@@ -109,7 +109,7 @@ class PoolInstancesRemoved:
 
         Raises ConflictError if replacements have started: the cloud would choose which machines to terminate.
         """
-        now = base.must_find(context, pool.id)
+        now = base.wait(context, lambda: base.must_find(context, pool.id), f"pool {pool.name}")
         if not size < now.target <= pool.target:
             # The size was lowered, or someone has requested a larger one.
             return

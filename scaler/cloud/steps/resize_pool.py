@@ -44,7 +44,7 @@ class PoolSized:
         )
         progress = base.wait_for_end(context, operation, f"pool {name} to {size}")
         context.operation, context.progress = operation, progress
-        pool = base.must_find(context, wants.pool)
+        pool = base.wait(context, lambda: base.must_find(context, wants.pool), f"pool {name}", operation)
         if pool.target != size and wants.autoscaler != "keep" and progress.state == "done":
             raise ConflictError(f"pool {name}: {size} nodes were requested, and then {pool.target} by someone else")
         return {}

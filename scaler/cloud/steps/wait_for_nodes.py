@@ -9,7 +9,6 @@ from scaler.cloud.retry import error_of
 from scaler.cloud.steps import base, count_nodes
 from scaler.errors import PartialError, StillGoingError
 from scaler.gateways import kube
-from scaler.gateways.clock import wait_while
 from scaler.steps.context import Irreversible
 
 if TYPE_CHECKING:
@@ -35,19 +34,23 @@ class PoolNodesReady(Irreversible):
     def apply(self, context: CloudContext, hosts: Sequence[PoolUnit]) -> Failures:
         """Poll until all nodes are Ready; if the cloud gives up on some machines, report which and why."""
         name, size = hosts[0].name, context.plan.wants.size or 0
-        poller = _PoolPoller(context, base.pool_of_plan(context))
+        what = f"pool {name}"
+        poller = _PoolPoller(context, base.wait(context, lambda: base.pool_of_plan(context), what, context.operation))
+
+        def poll() -> None:
+            if poller.pending():
+                raise StillGoingError(
+                    f"{what}: requested {size}, {len(poller.ready)} are Ready after {context.wait_seconds:g} s"
+                    f"{poller.why_missing()}",
+                    hint=base.RESUME,
+                    **base.operation_ids(context.operation),
+                )
+
         try:
-            late = wait_while(context.clock, poller.pending, timeout=context.wait_seconds, every=context.poll_seconds)
+            base.wait(context, poll, what, context.operation)
         finally:
             # Count the nodes that have joined by now, also after an error or a timeout.
             poller.report_nodes()
-        if late:
-            raise StillGoingError(
-                f"pool {name}: requested {size}, {len(poller.ready)} are Ready after {context.wait_seconds:g} s"
-                f"{poller.why_missing()}",
-                hint=base.RESUME,
-                **base.operation_ids(context.operation),
-            )
         if len(poller.ready) >= size:
             return {}
         message = f"pool {name}: requested {size}, got {len(poller.ready)}{poller.why_missing()}"

@@ -1,8 +1,11 @@
 from __future__ import annotations
 
+from datetime import UTC, datetime, timedelta
+from email.utils import format_datetime
+
 import pytest
 
-from scaler.cloud.retry import ATTEMPTS, Calls
+from scaler.cloud.retry import ATTEMPTS, JITTER, RETRY_SECONDS, Calls, retry_after
 from scaler.errors import AmbiguousError, CloudError, QuotaError, ScalerError, ThrottledError, UnreachableError
 from tests.fakes.clock import FakeClock
 
@@ -84,10 +87,60 @@ def test_gives_up_with_the_last_error() -> None:
     assert service.requests == ATTEMPTS
 
 
-def test_the_pause_doubles_after_each_attempt() -> None:
+def seconds_for(*failures: ScalerError) -> float:
+    """Return how long a read takes that succeeds after ``failures``."""
     clock = FakeClock()
-    assert Calls(clock, lambda _: None, pause=0.5).read(Service(*[THROTTLED] * 4)) == "done"
-    assert clock.monotonic() == 0.5 + 1 + 2 + 4
+    assert Calls(clock, lambda _: None).read(Service(*failures)) == "done"
+    return clock.monotonic()
+
+
+def after(seconds: float, error: ScalerError) -> ScalerError:
+    error.retry_after = seconds
+    return error
+
+
+@pytest.mark.parametrize(("failure", "least"), [(BROKEN, 1 + 2 + 4 + 8), (THROTTLED, 1 + 4 + 16 + 64)])
+def test_pauses_grow_and_have_jitter(failure: ScalerError, least: int) -> None:
+    taken = {seconds_for(*[failure] * 4) for _ in range(20)}
+    assert len(taken) > 1
+    assert least <= min(taken) < max(taken) <= least * (1 + JITTER)
+
+
+@pytest.mark.parametrize("failure", [ThrottledError("slower"), CloudError("503", transient=True)])
+def test_a_pause_begins_after_the_time_that_the_cloud_names(failure: ScalerError) -> None:
+    assert 41 <= seconds_for(after(40, failure)) <= 41 + JITTER
+
+
+def test_gives_up_at_once_if_the_cloud_names_too_long_a_time() -> None:
+    clock, service = FakeClock(), Service(after(RETRY_SECONDS + 1, ThrottledError("slower")))
+    with pytest.raises(ThrottledError) as raised:
+        Calls(clock, lambda _: None).read(service)
+    assert (service.requests, clock.monotonic()) == (1, 0)
+    assert str(RETRY_SECONDS + 1) in raised.value.hint
+
+
+NOON = "Sun, 01 Mar 2026 12:00:00 GMT"
+
+
+@pytest.mark.parametrize(
+    ("headers", "seconds"),
+    [
+        ({"Retry-After": "17"}, 17),
+        ({"retry-after": " 17 "}, 17),
+        ({"Retry-After": "Sun, 01 Mar 2026 12:01:30 GMT", "Date": NOON}, 90),
+        ({"Retry-After": "Sun Mar  1 12:01:30 2026", "date": NOON}, 90),
+        ({"Retry-After": "Sun, 01 Mar 2026 11:00:00 GMT", "Date": NOON}, 0),
+        *(({"Retry-After": text}, 0) for text in ("", "soon", "-5", "nan", "inf")),
+        ({}, 0),
+    ],
+)
+def test_reads_retry_after_as_seconds_or_as_a_date(headers: dict[str, str], seconds: int) -> None:
+    assert retry_after(headers) == seconds
+
+
+def test_a_date_counts_from_now_if_the_response_has_no_date() -> None:
+    tomorrow = format_datetime(datetime.now(UTC) + timedelta(days=1), usegmt=True)
+    assert round(retry_after({"Retry-After": tomorrow}) / 3600) == 24
 
 
 def test_translates_sdk_exceptions_but_not_internal_errors() -> None:

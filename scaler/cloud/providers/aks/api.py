@@ -127,7 +127,9 @@ def request_id(headers: Mapping[str, str]) -> str:
 def translate(error: Exception) -> ScalerError | None:
     """Return the error for an exception of the SDK; None if it is not from the SDK."""
     if isinstance(error, HttpResponseError):
-        return _of_response(error)
+        translated = _of_response(error)
+        translated.retry_after = retry.retry_after(_headers(error))
+        return translated
     if isinstance(error, json.JSONDecodeError):
         return AmbiguousError("AKS' response is not JSON", hint=_CHECK_STATUS)
     if not isinstance(error, AzureError):
@@ -153,10 +155,13 @@ def _line(text: str) -> str:
     return " ".join(text.split())
 
 
-def _of_response(error: HttpResponseError) -> ScalerError:
+def _headers(error: HttpResponseError) -> Mapping[str, str]:
     # The SDK's type for a response does not declare its headers.
-    status, headers = error.status_code or 0, getattr(error.response, "headers", None) or {}
-    request = request_id(headers)
+    return getattr(error.response, "headers", None) or {}
+
+
+def _of_response(error: HttpResponseError) -> ScalerError:
+    status, request = error.status_code or 0, request_id(_headers(error))
     no_credentials = isinstance(error, ClientAuthenticationError) and not status
     cut = isinstance(error, IncompleteReadError) or (not status and not no_credentials)
     if cut or (isinstance(error, DecodeError) and status < _SERVER):

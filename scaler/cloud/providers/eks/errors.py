@@ -115,7 +115,9 @@ def _of_response(error: boto.ClientError) -> CloudError:
     # unknown.
     transient = kind is CloudError and (status >= _SERVER_ERROR or code == "ResourcePropagationDelayException")
     message = f"{error.operation_name}: {fields.get('Message') or fields.get('message') or 'no message'}"
-    return kind(message, hint=hint, code=code, request=request, transient=transient)
+    translated = kind(message, hint=hint, code=code, request=request, transient=transient)
+    translated.retry_after = retry.retry_after(metadata.get("HTTPHeaders", {}))
+    return translated
 
 
 def _kind(code: str, status: int = 0) -> type[CloudError]:

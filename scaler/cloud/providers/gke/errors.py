@@ -15,6 +15,7 @@ from google.api_core import exceptions as api
 from google.auth import exceptions as auth
 from pydantic import ValidationError
 
+from scaler.cloud.retry import retry_after
 from scaler.errors import (
     AmbiguousError,
     CapacityError,
@@ -60,6 +61,7 @@ _BROKEN = re.compile(
     re.IGNORECASE,
 )
 _TLS = re.compile(r"certificate|wrong_version|handshake|hostname", re.IGNORECASE)
+_DURATION = re.compile(r"(\d+(?:\.\d+)?)s")
 _PLUGIN = "Getting metadata from plugin failed"
 _SERVER_ERRORS = 500
 
@@ -136,7 +138,19 @@ def _of_response(error: api.GoogleAPICallError) -> ScalerError:
     kind = _kind(details)
     hint = CHAIN if kind is CredentialsError else ""
     transient = kind is CloudError and details.http >= _SERVER_ERRORS
-    return kind(details.message, hint=hint, code=details.code, request=details.request, transient=transient)
+    translated = kind(details.message, hint=hint, code=details.code, request=details.request, transient=transient)
+    headers = error.response.headers if isinstance(error.response, requests.Response) else {}
+    translated.retry_after = max([retry_after(headers), *map(_retry_delay, error.details or ())])
+    return translated
+
+
+def _retry_delay(detail: object) -> float:
+    """Return the seconds in a RetryInfo, which is a message over gRPC and JSON over REST; 0 for any other detail."""
+    if isinstance(detail, Mapping):
+        found = _DURATION.fullmatch(str(detail.get("retryDelay", "")))
+        return float(found[1]) if found else 0.0
+    delay = getattr(detail, "retry_delay", None)
+    return float(delay.ToTimedelta().total_seconds()) if delay else 0.0
 
 
 def _kind(details: _Details) -> type[CloudError]:
