@@ -78,6 +78,8 @@ class _Login(paramiko.ServerInterface):
             errors.start()
             _copy(process.stdout, channel.sendall)
             errors.join()
+        # A round trip: paramiko confirms the command in another thread, and the channel must not close before that.
+        channel.get_transport().global_request("keepalive@openssh.com")
         channel.send_exit_status(process.returncode)
         channel.close()
 

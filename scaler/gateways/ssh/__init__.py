@@ -1,4 +1,4 @@
-"""Run short commands on many hosts in parallel, with one SSH connection for each host.
+"""Run short commands on many hosts in parallel, with one SSH connection for each host and jump host.
 
 Host keys come only from the inventory's known_hosts; an unknown or changed key is an error with its fingerprint.
 """
@@ -11,15 +11,17 @@ import os
 import secrets
 import shlex
 import socket
-import threading
-from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeVar
+import time
+from contextlib import contextmanager, suppress
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeVar, cast
 
 import paramiko
 
 from scaler.errors import IntegrityError, ScalerError, UnreachableError
 from scaler.gateways.clock import retry
 from scaler.gateways.parallel import run_each
+from scaler.gateways.ssh.known_hosts import keys_of
+from scaler.gateways.ssh.shared import SharedClients
 from scaler.model.endpoints import split_host_port
 from scaler.model.inventory import DEFAULT_PYTHON
 
@@ -150,6 +152,20 @@ class _Client(paramiko.SSHClient):
         return channel.makefile_stdin("wb", -1), channel.makefile("r", -1), channel.makefile_stderr("r", -1)
 
 
+class _Tunnel:
+    """A channel through a jump host as a socket, which closes without an error even if the jump host was lost."""
+
+    def __init__(self, channel: paramiko.Channel) -> None:
+        self._channel = channel
+
+    def __getattr__(self, name: str) -> object:
+        return getattr(self._channel, name)
+
+    def close(self) -> None:
+        with suppress(EOFError, OSError, paramiko.SSHException):
+            self._channel.close()
+
+
 class _Refuse(paramiko.MissingHostKeyPolicy):
     """Refuse the unknown key of the host called ``name``, which ``scaler trust`` finds as ``target``."""
 
@@ -186,8 +202,7 @@ class ParamikoSsh:
         self.answered: set[str] = set()
         self._listed = listed
         self._known_hosts = known_hosts
-        self._clients: dict[str, paramiko.SSHClient] = {}
-        self._guard = threading.Lock()
+        self._clients, self._jumps = SharedClients(), SharedClients()
 
     def run(self, host: Host, argv: Sequence[str], *, stdin: str = "", timeout: float = 60) -> SshResult:
         """Run ``argv`` as root on ``host``; ``timeout`` is the maximum number of seconds without output.
@@ -270,38 +285,23 @@ class ParamikoSsh:
 
     def close(self) -> None:
         """Close all connections."""
-        with self._guard:
-            for client in self._clients.values():
-                client.close()
-            self._clients.clear()
+        self._clients.close()
+        self._jumps.close()
 
     def _forget(self, host: Host) -> None:
-        with self._guard:
-            client = self._clients.pop(host.name, None)
-        if client:
+        if client := self._clients.retire(host.name):
             client.close()
+        # The connection to the jump host may be the broken one. If it is not, other hosts are still using it.
+        self._jumps.retire(_jump_login(host.connection))
 
     def _client(self, host: Host) -> paramiko.SSHClient:
-        with self._guard:
-            client = self._clients.get(host.name)
-        transport = client.get_transport() if client else None
-        if client and transport and transport.is_active():
-            return client
-        client = self._connect(host)
-        try:
-            _check_sudo_password(host, client)
-        except BaseException:
-            client.close()
-            raise
-        with self._guard:
-            self._clients[host.name] = client
-        return client
+        return self._clients.get(host.name, lambda: self._connect(host))
 
     def _connect(self, host: Host) -> paramiko.SSHClient:
         connection = host.connection
         by_address = connection.address + (f" --port {connection.port}" if connection.port != SSH_PORT else "")
         target = host.name if self._listed is None or host.name in self._listed else by_address
-        client = _new_client(self._known_hosts, host.name, target)
+        client = _new_client(self._known_hosts, connection.address, connection.port, host.name, target)
         where = f"{host.name} ({connection.user}@{connection.address}:{connection.port})"
         password = connection.password.get_secret_value() if connection.password else None
         with _explained(client, where, target, "password" if password else "key"):
@@ -313,36 +313,62 @@ class ParamikoSsh:
                 password=password,
                 **_login(connection),
             )
-        transport = client.get_transport()
-        if transport:
-            transport.set_keepalive(5)
-        self.answered.add(host.name)
+            _set_options(client)
+            self.answered.add(host.name)
+            _check_sudo_password(host, client)
+        return client
+
+    def _connect_to_jump(self, connection: Connection, where: str) -> paramiko.SSHClient:
+        address, port = split_host_port(connection.jump or "")
+        client = _new_client(self._known_hosts, address, port, address, address)
+        with _explained(client, where, address):
+            client.connect(address, port=port, username=connection.jump_user, **_login(connection))
+            _set_options(client)
         return client
 
     def _through(self, host: Host) -> paramiko.Channel | None:
-        """Return a channel to ``host`` through its jump host, None if it has none; both accept the same key."""
+        """Return a channel to ``host`` through its jump host, None if it has none; both accept the same key.
+
+        All hosts share one connection there: MaxSessions does not count such channels.
+        """
         connection = host.connection
         if connection.jump is None:
             return None
-        address, port = split_host_port(connection.jump)
-        jump = _new_client(self._known_hosts, address)
-        where = f"{host.name}: its jump host ({connection.jump_user}@{connection.jump})"
-        with _explained(jump, where, address):
-            jump.connect(address, port=port, username=connection.jump_user, **_login(connection))
-        with self._guard:
-            self._clients[f"jump:{host.name}"] = jump
+        where = f"its jump host ({connection.jump_user}@{connection.jump})"
+        try:
+            jump = self._jumps.get(_jump_login(connection), lambda: self._connect_to_jump(connection, where))
+        except ScalerError as e:
+            raise type(e)(f"{host.name}: {e.message}", hint=e.hint) from e
         transport = jump.get_transport()
         if transport is None:
-            raise UnreachableError(f"{where} closed the connection", hint="check sshd there")
+            raise UnreachableError(f"{host.name}: {where} closed the connection", hint="check sshd there")
+        began = time.monotonic()
         try:
-            return transport.open_channel(
+            channel = transport.open_channel(
                 "direct-tcpip", (connection.address, connection.port), ("127.0.0.1", 0), timeout=CONNECT_TIMEOUT
             )
         except (OSError, paramiko.SSHException, EOFError) as e:
+            if time.monotonic() - began >= CONNECT_TIMEOUT:
+                # Without an answer it is unknown which of the two hosts was lost.
+                self._jumps.retire(_jump_login(connection))
             raise UnreachableError(
-                f"{where} does not reach {connection.address}:{connection.port}: {e or type(e).__name__}",
+                f"{host.name}: {where} does not reach {connection.address}:{connection.port}: {e or type(e).__name__}",
                 hint="check the host's name or address there, its port and sshd",
             ) from e
+        return cast("paramiko.Channel", _Tunnel(channel))
+
+
+def _jump_login(connection: Connection) -> tuple[object, ...]:
+    """Return what hosts have in common that share a connection to a jump host."""
+    return connection.jump, connection.jump_user, connection.key
+
+
+def _set_options(client: paramiko.SSHClient) -> None:
+    if transport := client.get_transport():
+        transport.set_keepalive(5)
+        if isinstance(transport.sock, socket.socket):
+            # A command is several small packets: otherwise each waits for the acknowledgement of the one before.
+            transport.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
 
 
 def _as_root(connection: Connection, argv: Sequence[str]) -> tuple[str, str]:
@@ -450,11 +476,12 @@ def _explained(client: paramiko.SSHClient, where: str, target: str, credential: 
         raise UnreachableError(f"{where}: SSH does not answer: {why}", hint="check address, port and sshd") from e
 
 
-def _new_client(known_hosts: Path, name: str, target: str = "") -> paramiko.SSHClient:
-    client = _Client()
-    if known_hosts.exists():
-        client.load_host_keys(str(known_hosts))
-    client.set_missing_host_key_policy(_Refuse(name, target or name))
+def _new_client(known_hosts: Path, address: str, port: int, name: str, target: str) -> paramiko.SSHClient:
+    """Return a client that knows only the keys that ``known_hosts`` has for ``address`` and ``port``."""
+    client, entry = _Client(), address if port == SSH_PORT else f"[{address}]:{port}"
+    for key in keys_of(known_hosts, entry):
+        client.get_host_keys().add(entry, key.get_name(), key)
+    client.set_missing_host_key_policy(_Refuse(name, target))
     return client
 
 

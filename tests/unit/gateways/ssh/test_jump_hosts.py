@@ -1,54 +1,162 @@
-"""The arguments that Ansible gets for a jump host, run by OpenSSH against a server on loopback."""
+"""Hosts behind a jump host on loopback, reached by paramiko, and by OpenSSH with the arguments that Ansible gets."""
 
 from __future__ import annotations
 
 import shlex
 import socket
 import subprocess
+import tempfile
+import threading
+from contextlib import closing
+from pathlib import Path
 from typing import TYPE_CHECKING
 
-import paramiko
 import pytest
 
-from scaler.gateways.ansible.playbooks import _of_host
-from scaler.model.inventory import Connection, Host
+from scaler.errors import UnreachableError
+from scaler.gateways import ssh as gateway
+from scaler.gateways.ssh import HostKeyError, ParamikoSsh, SshResult, on_each, openssh
+from tests.servers.jump_host import JumpHost, jump_host
+from tests.servers.sshd import sshd
 
 if TYPE_CHECKING:
-    from pathlib import Path
+    from collections.abc import Iterator
+
+    from scaler.model.inventory import Host
+
+OK = SshResult(0, "", "")
 
 
-class _Logins(paramiko.ServerInterface):
-    """Refuses every login, and keeps the users and their keys."""
+@pytest.fixture
+def jump(tmp_path: Path) -> Iterator[JumpHost]:
+    with jump_host(tmp_path) as server:
+        yield server
 
-    def __init__(self) -> None:
-        self.seen: list[tuple[str, paramiko.PKey]] = []
 
-    def get_allowed_auths(self, username: str) -> str:
-        del username
-        return "publickey"
+@pytest.fixture
+def known_hosts(tmp_path: Path) -> Path:
+    return tmp_path / "known hosts"
 
-    def check_auth_publickey(self, username: str, key: paramiko.PKey) -> int:
-        self.seen.append((username, key))
-        return paramiko.common.AUTH_FAILED
+
+@pytest.fixture
+def target(tmp_path: Path, jump: JumpHost, known_hosts: Path) -> Iterator[Host]:
+    with sshd(tmp_path) as host:
+        known_hosts.write_text((tmp_path / "known_hosts").read_text() + jump.known_hosts_line)
+        yield like(host, "w1", jump=jump.endpoint, key=jump.key_file, sudo_password=None)
+
+
+@pytest.fixture
+def ssh(known_hosts: Path) -> Iterator[ParamikoSsh]:
+    with closing(ParamikoSsh(known_hosts)) as client:
+        yield client
+
+
+@pytest.fixture
+def control() -> Iterator[Path]:
+    """A directory whose name is short enough for sockets."""
+    with tempfile.TemporaryDirectory(dir="/tmp") as directory:
+        yield Path(directory) / "cp"
+
+
+def like(host: Host, name: str, **connection: object) -> Host:
+    return host.model_copy(update={"name": name, "connection": host.connection.model_copy(update=connection)})
+
+
+def copies(host: Host, count: int) -> list[Host]:
+    return [like(host, f"w{number}") for number in range(count)]
+
+
+def test_hosts_share_one_connection_to_their_jump_host(ssh: ParamikoSsh, jump: JumpHost, target: Host) -> None:
+    assert set(on_each(copies(target, 12), lambda host: ssh.run(host, ["true"])).values()) == {OK}
+    assert len(jump.connections) == 1
+
+
+def test_a_host_that_is_down_does_not_disturb_the_others(ssh: ParamikoSsh, jump: JumpHost, target: Host) -> None:
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        with pytest.raises(UnreachableError, match=r"^down: "):
+            ssh.run(like(target, "down", port=closed.getsockname()[1]), ["true"])
+    assert ssh.run(target, ["true"]) == OK
+    assert len(jump.connections) == 1
+
+
+def test_a_lost_connection_to_the_jump_host_is_opened_again(ssh: ParamikoSsh, jump: JumpHost, target: Host) -> None:
+    ssh.run(target, ["true"])
+    jump.disconnect()
+    assert ssh.run(target, ["true"]) == OK
+    assert len(jump.connections) == 2
+
+
+def test_a_connection_that_hangs_is_not_used_again(
+    ssh: ParamikoSsh, jump: JumpHost, target: Host, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    ssh.run(target, ["true"])
+    ended, other = threading.Event(), like(target, "w2")
+    with monkeypatch.context() as patch:
+        patch.setattr(jump.connections[0].server_object, "check_channel_direct_tcpip_request", lambda *_: ended.wait())
+        patch.setattr(gateway, "CONNECT_TIMEOUT", 0.1)
+        with pytest.raises(UnreachableError):
+            ssh.run(other, ["true"])
+    try:
+        assert ssh.run(other, ["true"]) == OK
+    finally:
+        ended.set()
+
+
+def test_each_host_gets_the_error_of_the_jump_host(ssh: ParamikoSsh, target: Host, known_hosts: Path) -> None:
+    known_hosts.write_text("")
+    for name, error in on_each(copies(target, 4), lambda host: ssh.run(host, ["true"])).items():
+        assert isinstance(error, HostKeyError)
+        assert error.message.startswith(f"{name}: ")
+        assert "scaler trust 127.0.0.1 " in error.hint
+
+
+def reaches(host: Host, logins: openssh.Logins) -> bool:
+    """Return whether OpenSSH has verified the key of ``host``, which then refuses the login without a password."""
+    arguments = shlex.split(" ".join(logins.variables[host.name].values()))
+    argv = ["ssh", "-F", "/dev/null", *arguments, "-o", "BatchMode=yes", "-p", str(host.connection.port), "127.0.0.1"]
+    return "(password)" in subprocess.run(argv, capture_output=True, text=True, check=False, timeout=60).stderr
 
 
 @pytest.mark.parametrize("user", ["jane@corp.example", "CORP\\jane"])
-def test_the_jump_host_gets_the_user_and_the_key_and_is_known_from_the_clusters_file(tmp_path: Path, user: str) -> None:
-    own, hosts_key, logins = paramiko.ECDSAKey.generate(), paramiko.ECDSAKey.generate(), _Logins()
-    key, known_hosts = tmp_path / "my key", tmp_path / "known hosts"
-    own.write_private_key_file(str(key))
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        listener.settimeout(60)
-        port = listener.getsockname()[1]
-        known_hosts.write_text(f"[127.0.0.1]:{port} {hosts_key.get_name()} {hosts_key.get_base64()}\n")
-        connection = Connection(address="127.0.0.2", key=key, jump=f"127.0.0.1:{port}", jump_user=user)
-        arguments = _of_host(Host(name="w1", connection=connection), known_hosts)["ansible_ssh_common_args"]
-        argv = ["ssh", "-F", "/dev/null", *shlex.split(arguments), "127.0.0.2", "true"]
-        with (
-            subprocess.Popen(argv, stdin=subprocess.DEVNULL) as client,
-            paramiko.Transport(listener.accept()[0]) as ssh,
-        ):
-            ssh.add_server_key(hosts_key)
-            ssh.start_server(server=logins)
-            client.wait(60)
-    assert (user, own) in logins.seen
+def test_ansibles_runs_share_one_login_with_the_user_and_the_key(
+    jump: JumpHost, target: Host, known_hosts: Path, control: Path, user: str
+) -> None:
+    hosts = copies(like(target, "w", jump_user=user), 200)
+    for host in hosts[:2]:
+        logins = openssh.prepare(hosts, known_hosts, control, {})
+        assert reaches(host, logins)
+        assert logins.forks == openssh.FORKS
+    assert (len(jump.connections), set(jump.users)) == (1, {user})
+
+
+def test_ansible_logs_in_itself_if_the_shared_connection_has_closed(
+    jump: JumpHost, target: Host, known_hosts: Path, control: Path
+) -> None:
+    logins = openssh.prepare([target], known_hosts, control, {})
+    next(control.iterdir()).unlink()
+    assert reaches(target, logins)
+    assert len(jump.connections) == 2
+
+
+def test_without_a_shared_connection_the_forks_stay_below_max_startups(target: Host, known_hosts: Path) -> None:
+    logins = openssh.prepare(copies(target, 200), known_hosts, Path("/long" * 20), {})
+    assert logins.forks < 10
+    assert reaches(target, logins)
+
+
+def test_ansible_refuses_a_jump_host_that_is_not_in_the_clusters_file(
+    jump: JumpHost, target: Host, known_hosts: Path, control: Path
+) -> None:
+    known_hosts.write_text(known_hosts.read_text().replace(jump.known_hosts_line, ""))
+    assert not reaches(target, openssh.prepare([target], known_hosts, control, {}))
+    assert jump.users == []
+
+
+@pytest.mark.parametrize(("count", "forks", "idle"), [(3, 3, "60s"), (200, openssh.FORKS, "5s")])
+def test_idle_connections_of_many_hosts_close_soon(
+    target: Host, known_hosts: Path, control: Path, count: int, forks: int, idle: str
+) -> None:
+    logins = openssh.prepare(copies(like(target, "w", jump=None), count), known_hosts, control, {})
+    assert logins.forks == forks
+    assert f"ControlPersist={idle}" in shlex.split(logins.variables["w0"]["ansible_ssh_args"])

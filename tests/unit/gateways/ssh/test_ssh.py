@@ -127,7 +127,7 @@ def test_a_command_that_fails_is_an_answer() -> None:
 
 
 def test_an_unknown_key_is_refused_with_its_fingerprint_and_how_to_trust_it(tmp_path: Path) -> None:
-    client = ssh._new_client(tmp_path / "known_hosts", "n1")
+    client = ssh._new_client(tmp_path / "known_hosts", "10.0.0.11", 22, "n1", "n1")
     with pytest.raises(HostKeyError) as refused:
         client._policy.missing_host_key(client, "10.0.0.11", KEY)  # type: ignore[attr-defined]
     assert fingerprint(KEY) in refused.value.message
@@ -144,7 +144,7 @@ def test_a_fingerprint_is_written_as_ssh_keygen_writes_it() -> None:
 def test_keys_come_from_the_inventorys_known_hosts_alone(tmp_path: Path) -> None:
     file = tmp_path / "known_hosts"
     file.write_text(f"10.0.0.11 {KEY.get_name()} {KEY.get_base64()}\n", encoding="utf-8")
-    client = ssh._new_client(file, "n1")
+    client = ssh._new_client(file, "10.0.0.11", 22, "n1", "n1")
     assert list(client.get_host_keys()) == ["10.0.0.11"]
     assert list(client._system_host_keys) == []  # type: ignore[attr-defined]
 

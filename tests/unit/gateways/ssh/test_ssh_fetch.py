@@ -85,7 +85,7 @@ def shell() -> Shell:
 @pytest.fixture
 def ssh(tmp_path: Path, shell: Shell) -> ParamikoSsh:
     gateway = ParamikoSsh(tmp_path / "known_hosts")
-    gateway._clients["m1"] = cast("paramiko.SSHClient", shell)
+    gateway._clients.get("m1", lambda: cast("paramiko.SSHClient", shell))
     return gateway
 
 
@@ -147,7 +147,7 @@ def test_a_file_arrives_whole_and_is_the_operators_alone(ssh: ParamikoSsh, remot
 
 def test_a_user_who_is_not_root_reads_by_sudo(tmp_path: Path, shell: Shell, remote: Path) -> None:
     ssh = ParamikoSsh(tmp_path / "known_hosts")
-    ssh._clients["m1"] = cast("paramiko.SSHClient", shell)
+    ssh._clients.get("m1", lambda: cast("paramiko.SSHClient", shell))
     with pytest.raises(ScalerError):
         ssh.fetch(host("m1", 1, user="ops"), str(remote) + ".no", tmp_path / "etcd.db")
     assert "; sudo -n -- sha256sum" in shell.lines[0]
@@ -182,7 +182,7 @@ def test_a_copy_that_ends_in_the_middle_leaves_nothing_and_a_new_connection_for_
         ssh.fetch(M1, str(remote), tmp_path / "etcd.db")
     assert here(tmp_path) == []
     assert not shell.active
-    assert ssh._clients == {}
+    assert ssh._clients.retire("m1") is None
 
 
 def test_an_unwritable_target_is_not_an_error_of_the_host(

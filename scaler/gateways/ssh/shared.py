@@ -1,0 +1,60 @@
+"""Share SSH connections between threads: sshd drops logins if too many arrive at once (MaxStartups)."""
+
+from __future__ import annotations
+
+import threading
+from concurrent.futures import Future
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Hashable
+
+    from paramiko import SSHClient
+
+
+class SharedClients:
+    """One open connection for each key. Threads that need it during the login get that login's result, or its error."""
+
+    def __init__(self) -> None:
+        self._guard = threading.Lock()
+        self._logins: dict[Hashable, Future[SSHClient]] = {}
+        self._opened: list[SSHClient] = []
+
+    def get(self, key: Hashable, connect: Callable[[], SSHClient]) -> SSHClient:
+        """Return the connection for ``key``; call ``connect`` if none is open or being opened."""
+        own: Future[SSHClient] = Future()
+        with self._guard:
+            attempt = self._logins.get(key)
+            if attempt is None or (attempt.done() and (attempt.exception() or not _is_open(attempt.result()))):
+                attempt = self._logins[key] = own
+        if attempt is own:
+            try:
+                client = connect()
+            except BaseException as e:
+                own.set_exception(e)
+                raise
+            with self._guard:
+                self._opened = [*filter(_is_open, self._opened), client]
+            own.set_result(client)
+        return attempt.result()
+
+    def retire(self, key: Hashable) -> SSHClient | None:
+        """Have the next ``get`` log in again; return the connection, which stays open for those that use it."""
+        with self._guard:
+            attempt = self._logins.get(key)
+            if attempt is None or not attempt.done():
+                return None
+            del self._logins[key]
+        return None if attempt.exception() else attempt.result()
+
+    def close(self) -> None:
+        """Close all connections."""
+        with self._guard:
+            opened, self._opened, self._logins = self._opened, [], {}
+        for client in opened:
+            client.close()
+
+
+def _is_open(client: SSHClient) -> bool:
+    transport = client.get_transport()
+    return bool(transport and transport.is_active())
