@@ -24,11 +24,11 @@ from uuid import uuid4
 
 from ansible.errors import AnsibleActionFail, AnsibleConnectionFailure
 from ansible.utils.display import Display
-from jinja2 import UndefinedError, meta
+from jinja2 import UndefinedError
 
 from scaler.errors import ScalerError
 from scaler.gateways.ansible.host_modules import HostModule
-from scaler.gateways.ansible.templates import environment
+from scaler.gateways.ansible.templates import environment, variables_of
 from scaler.gateways.inventory.variables import types
 from scaler.gateways.local.store import cache_dir, read_manifest
 from scaler.model import edited_files, role_values
@@ -169,16 +169,14 @@ class ActionModule(HostModule):
                 raise AnsibleActionFail(f"{value}: {e.strerror}") from e
         if kind == "content":
             return str(value).encode()
-        env = environment()
-        source = env.loader.get_source(env, str(value))[0] if env.loader else ""
-        names = meta.find_undeclared_variables(env.parse(source))
+        names = variables_of(str(value))
         values = {name: self._templar.template(variables[name]) for name in sorted(names) if name in variables}
         # scaler has checked them with the inventory; this is for a playbook that is run by hand.
         for name in sorted(values.keys() & types().keys() - {"containerd_proxy"}):
             if why := role_values.problem(name, values[name]):
                 raise AnsibleActionFail(f"{name}: {why}")
         try:
-            return env.get_template(str(value)).render(**values).encode()
+            return environment().get_template(str(value)).render(**values).encode()
         except UndefinedError as e:
             raise AnsibleActionFail(f"template {value}: {e}") from e
 

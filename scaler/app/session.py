@@ -257,8 +257,11 @@ def store_of(cluster: Cluster) -> Store:
 def opened(cluster: Cluster) -> Iterator[Session]:
     """Connect the clients of ``cluster``; the directory with private files is deleted afterwards."""
     ssh = ParamikoSsh(cluster.settings.known_hosts, cluster.hosts())
-    with closing(ssh), private_directory() as private:
-        playbooks = RunnerPlaybooks(cluster.settings.known_hosts, private)
+    with (
+        closing(ssh),
+        private_directory() as private,
+        closing(RunnerPlaybooks(cluster.settings.known_hosts, private)) as playbooks,
+    ):
         scratch = private / "credentials"
         scratch.mkdir(mode=0o700)
         session = Session(cluster, ssh, playbooks, store_of(cluster), SystemClock(), scratch)
@@ -280,5 +283,6 @@ def changing(cluster: Cluster, doing: str) -> Iterator[Session]:
     with locked(cluster.name, doing), opened(cluster) as session:
         _must_be_current(session.cluster)
         session.require_known_hosts()
+        session.playbooks.start()
         session.begin_planning()
         yield session

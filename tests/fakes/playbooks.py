@@ -42,6 +42,9 @@ class FakePlaybooks:
         self.installed: list[Callable[[str, str], None]] = []
         self.programs: dict[str, Callable[[Host, dict[str, Any], bool], str]] = {}
 
+    def start(self) -> None:
+        pass
+
     def run(
         self,
         playbook: str,

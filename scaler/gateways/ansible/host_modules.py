@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 import re
 import shlex
+from functools import cache
 from typing import Any
 
 import yaml
@@ -40,6 +41,7 @@ module.main(sys.modules["scaler_module"].Module(request))
 _ANY_PYTHON = f'"$(command -v {DEFAULT_PYTHON} || command -v /usr/libexec/platform-python || echo python3)"'
 
 
+@cache
 def options(module: str) -> dict[str, dict[str, Any]]:
     """Return the options in the documentation of ``module``."""
     (documentation,) = _DOCUMENTATION.findall(_source("library", module))

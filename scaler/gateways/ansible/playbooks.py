@@ -1,4 +1,4 @@
-"""Run scaler's playbooks with ansible-runner: one run for all hosts, with a fork and a result for each host.
+"""Run scaler's playbooks: one run for all hosts, with a fork and a result for each host.
 
 Each run has its own inventory with only the hosts of the run, written from the validated model. So its cost does not
 grow with the cluster, and Ansible never takes an operator's value for a template (all values are ``!unsafe``). Secrets
@@ -10,10 +10,11 @@ from __future__ import annotations
 import json
 import os
 import re
-import shlex
 import shutil
 import sys
 import tempfile
+from collections import deque
+from contextlib import closing
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
@@ -25,22 +26,18 @@ from ruamel.yaml.scalarstring import DoubleQuotedScalarString
 from scaler import assets
 from scaler.errors import ScalerError
 from scaler.gateways.ansible import orphans
+from scaler.gateways.ansible.launcher import Launcher
 from scaler.gateways.local.process import LOCALE
-from scaler.model.endpoints import split_host_port
+from scaler.gateways.ssh import openssh
 from scaler.model.logs import cause
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping
 
-    from scaler.model.inventory import Connection, Host
+    from scaler.model.inventory import Host
 
-_MAX_FORKS = 50
-_STRICT = "-o StrictHostKeyChecking=yes -o GlobalKnownHostsFile=/dev/null -o ConnectTimeout=8"
 # With a tag Ansible would read these as none, booleans, dates or numbers in spite of quotes. None can be a template.
 _OTHER_TYPE = re.compile(r"(?i)|~|null|yes|no|on|off|true|false|[-+]?\.(inf|nan)|[-+.]?\d[\w:+-]*(\.[\w+-]*)?")
-
-# The longest directory for SSH's control sockets: a socket's path has at most 103 bytes (macOS), and SSH adds 28.
-_LONGEST_CONTROL = 75
 
 
 class Lost(str):
@@ -63,7 +60,7 @@ class HostRun:
 
     @property
     def lost(self) -> bool:
-        """Return whether the host or its result was lost (runner#1330): it is unknown what was done there."""
+        """Return whether the host or its result was lost: it is unknown what was done there."""
         return is_lost(self.failure)
 
 
@@ -90,12 +87,21 @@ class Playbooks(Protocol):
 
 
 class RunnerPlaybooks:
-    """Run playbooks with ansible-runner, each in its own directory below ``private``, which only this user can read."""
+    """Run playbooks, also from several threads, below the directory ``private``, which only this user can read."""
 
     def __init__(self, known_hosts: Path, private: Path) -> None:
         self._known_hosts, self._private = known_hosts, private
         # SSH's control sockets. All runs share them, and they close by themselves.
         self._control = private / "cp"
+        self._launcher = Launcher(self._environment(), private)
+
+    def start(self) -> None:
+        """Load Ansible in the background, so that the first playbook does not wait for that."""
+        self._launcher.start()
+
+    def close(self) -> None:
+        """End Ansible, with the playbooks that still run."""
+        self._launcher.close()
 
     def run(
         self,
@@ -113,41 +119,28 @@ class RunnerPlaybooks:
         With ``check``, Ansible runs in check mode. Raises ScalerError if Ansible itself did not run: an internal error,
         not a failure of a host.
         """
-        import ansible_runner  # noqa: PLC0415 - takes half a second, and only runs that change something need it
-
         hosts = list(hosts)
+        logins = openssh.prepare(hosts, self._known_hosts, self._control, {orphans.VARIABLE: orphans.mark()})
+        own = {name: {**login, **(host_variables or {}).get(name, {})} for name, login in logins.variables.items()}
         private = Path(tempfile.mkdtemp(prefix=f"{Path(playbook).stem}-", dir=self._private))
         try:
             inventory = private / "inventory.yml"
             with inventory.open("w", encoding="utf-8") as file:
-                _yaml().dump(_inventory(group, hosts, variables, host_variables or {}, self._known_hosts), file)
+                _yaml().dump(_inventory(group, hosts, variables, own), file)
             seen = _Results(progress)
-            done = ansible_runner.run(
-                private_data_dir=str(private),
-                ident=Path(playbook).stem,
-                playbook=str(assets.PLAYBOOKS / playbook),
-                inventory=str(inventory),
-                cmdline="--check" if check else None,
-                forks=min(len(hosts), _MAX_FORKS),
-                envvars=self._environment(),
-                suppress_env_files=True,
-                quiet=True,
-                event_handler=seen.on_event,
-                cancel_callback=lambda: False,
-            )
-            output = Path(done.stdout.name).read_text(encoding="utf-8", errors="replace") if done.stdout else ""
+            arguments = ["--inventory", str(inventory), "--forks", str(logins.forks)]
+            arguments += [*(["--check"] if check else []), str(assets.PLAYBOOKS / playbook)]
+            with closing(self._launcher.output(arguments)) as lines:
+                status = seen.read(lines)
         finally:
             shutil.rmtree(private, ignore_errors=True)
         results = {host.name: seen.of(host.name) for host in hosts}
-        silent = not seen.heard or (done.rc != 0 and not any(result.failure for result in results.values()))
+        silent = not seen.heard or (status != 0 and not any(result.failure for result in results.values()))
         if silent:
-            raise ScalerError(f"playbook {playbook} did not run:\n" + "\n".join(output.splitlines()[-15:]))
+            raise ScalerError(f"playbook {playbook} did not run:\n" + "\n".join(seen.output))
         return results
 
     def _environment(self) -> dict[str, str]:
-        # Where TMPDIR is too long for a socket, each task makes its own connection.
-        fits = len(os.fsencode(self._control)) <= _LONGEST_CONTROL
-        shared = "-o ControlMaster=auto -o ControlPersist=60s " if fits else "-o ControlMaster=no "
         python_path = [str(assets.PLAYBOOKS.parent), os.environ.get("PYTHONPATH", "")]
         return {
             **LOCALE,
@@ -156,16 +149,17 @@ class RunnerPlaybooks:
             "PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}",
             "PYTHONPATH": os.pathsep.join(p for p in python_path if p),
             "ANSIBLE_CONFIG": str(assets.PLAYBOOKS / "ansible.cfg"),
+            "ANSIBLE_STDOUT_CALLBACK": "scaler_events",
+            "ANSIBLE_INVENTORY_ENABLED": "yaml",
+            "ANSIBLE_NOCOLOR": "1",
             # Ansible needs a writable directory.
             "ANSIBLE_LOCAL_TEMP": str(self._private),
-            "ANSIBLE_SSH_ARGS": f"-o UserKnownHostsFile={self._known_hosts} {shared}{_STRICT} "
-            "-o ServerAliveInterval=5 -o ServerAliveCountMax=3",
             "ANSIBLE_SSH_CONTROL_PATH_DIR": str(self._control),
         }
 
 
 class _Results:
-    """Collects each host's outcome from the runner's events."""
+    """Collects each host's outcome from the events that the callback ``scaler_events`` prints."""
 
     def __init__(self, progress: Callable[[str], None] | None) -> None:
         self._progress = progress
@@ -173,14 +167,27 @@ class _Results:
         self._changed: set[str] = set()
         self._failures: dict[str, str] = {}
         self._succeeded: set[str] = set()
+        # The last lines that are no events.
+        self.output: deque[str] = deque(maxlen=15)
 
-    def on_event(self, event: Mapping[str, Any]) -> bool:
+    def read(self, lines: Iterable[str]) -> int | None:
+        """Read Ansible's output to its end; return its exit status, None if it was killed."""
+        for line in lines:
+            if not (line.startswith('{"event": ') and line.endswith("}\n")):
+                self.output.extend(filter(None, [line.rstrip()]))
+            elif (event := json.loads(line))["event"] == "exit":
+                return int(event["status"] or 0)
+            else:
+                self.on_event(event)
+        return None
+
+    def on_event(self, event: Mapping[str, Any]) -> None:
         data = event.get("event_data", {})
         host, kind = data.get("host"), event["event"]
         if kind == "playbook_on_stats":
             self._succeeded = set(data.get("ok") or {}) - {*(data.get("failures") or {}), *(data.get("dark") or {})}
         if not host or not kind.startswith("runner_on_"):
-            return False
+            return
         result = data.get("res") or {}
         task = str(data.get("task"))
         if kind == "runner_on_ok":
@@ -192,7 +199,6 @@ class _Results:
         elif kind in {"runner_on_failed", "runner_on_unreachable"} and not data.get("ignore_errors"):
             why = f"{task}: {_message(result)}"
             self._failures[host] = Lost(f"{UNREACHABLE}: {why}") if kind == "runner_on_unreachable" else why
-        return False
 
     @property
     def heard(self) -> bool:
@@ -200,8 +206,7 @@ class _Results:
         return bool(self._results or self._failures)
 
     def of(self, host: str) -> HostRun:
-        # ansible-runner can lose events (runner#1330), also that of a failure. So only the stats at the end confirm
-        # that a host has succeeded.
+        # Ansible may have been killed between two tasks: only the stats at the end confirm that a host has succeeded.
         if host not in self._failures and not (host in self._results and host in self._succeeded):
             return HostRun(host in self._changed, NO_RESULT, self._results.get(host, {}))
         return HostRun(host in self._changed, self._failures.get(host, ""), self._results.get(host, {}))
@@ -225,7 +230,6 @@ def _inventory(
     hosts: Iterable[Host],
     variables: Mapping[str, Any],
     host_variables: Mapping[str, Mapping[str, Any]],
-    known_hosts: Path,
 ) -> dict[str, Any]:
     return {
         "all": {
@@ -233,8 +237,7 @@ def _inventory(
             "children": {
                 group: {
                     "hosts": {
-                        host.name: _unsafe({**_of_host(host, known_hosts), **host_variables.get(host.name, {})})
-                        for host in hosts
+                        host.name: _unsafe({**_of_host(host), **host_variables.get(host.name, {})}) for host in hosts
                     }
                 }
             },
@@ -242,7 +245,7 @@ def _inventory(
     }
 
 
-def _of_host(host: Host, known_hosts: Path) -> dict[str, Any]:
+def _of_host(host: Host) -> dict[str, Any]:
     connection = host.connection
     facts: dict[str, Any] = {
         "node_ip": host.address,
@@ -254,25 +257,11 @@ def _of_host(host: Host, known_hosts: Path) -> dict[str, Any]:
     }
     if connection.key:
         facts["ansible_ssh_private_key_file"] = str(connection.key)
-    if connection.jump:
-        facts["ansible_ssh_common_args"] = shlex.join(["-o", f"ProxyCommand={_jump(connection, known_hosts)}"])
     if connection.password:
         facts["ansible_password"] = connection.password.get_secret_value()
     if connection.sudo_password:
         facts["ansible_become_password"] = connection.sudo_password.get_secret_value()
     return facts
-
-
-def _jump(connection: Connection, known_hosts: Path) -> str:
-    """Return the command that connects through the jump host.
-
-    ProxyJump would pass on neither known_hosts nor the key, and it gives the user's name to a shell unquoted.
-    """
-    address, port = split_host_port(connection.jump or "")
-    words = ["ssh", "-o", f'UserKnownHostsFile="{known_hosts}"', *_STRICT.split(), "-o", "BatchMode=yes"]
-    words += ["-i", str(connection.key)] if connection.key else []
-    words += ["-l", connection.jump_user, "-p", str(port)]
-    return f"{shlex.join(words).replace('%', '%%')} -W '[%h]:%p' {address}"
 
 
 def _unsafe(value: Any) -> Any:  # noqa: ANN401 - any JSON value

@@ -7,6 +7,7 @@ from functools import cache
 from typing import Any
 
 import jinja2
+from jinja2 import meta
 
 from scaler import assets
 from scaler.gateways.ansible import extra_settings
@@ -35,6 +36,14 @@ def environment() -> jinja2.Environment:
     env.filters["proxy_environment"] = runtime.proxy_environment
     env.filters["as_name"] = _as_name
     return env
+
+
+@cache
+def variables_of(template: str) -> frozenset[str]:
+    """Return the names of the variables that ``templates/<template>`` uses."""
+    env = environment()
+    source = env.loader.get_source(env, template)[0] if env.loader else ""
+    return frozenset(meta.find_undeclared_variables(env.parse(source)))
 
 
 def _as_name(name: object) -> str:

@@ -19,7 +19,7 @@ def inventory_of(**arguments: Any) -> str:
     hosts = [host("n1", 11, user="ops", port=2222, key=key, jump="10.0.0.9:22", jump_user="hop"), host("n2", 12)]
     out = io.StringIO()
     variables = arguments.get("variables", {}), arguments.get("host_variables", {})
-    _yaml().dump(_inventory("workers", hosts, *variables, Path("/known_hosts")), out)
+    _yaml().dump(_inventory("workers", hosts, *variables), out)
     return out.getvalue()
 
 
@@ -66,7 +66,6 @@ def test_only_the_hosts_of_the_run_are_in_it_with_how_they_are_reached() -> None
     assert set(parsed["workers"]["hosts"]) == {"n1", "n2"}
     first = parsed["workers"]["hosts"]["n1"]
     assert (first["ansible_user"].value, first["ansible_port"], first["ansible_become"]) == ("ops", 2222, True)
-    assert first["ansible_ssh_common_args"].value.startswith("-o 'ProxyCommand=ssh ")
     assert parsed["workers"]["hosts"]["n2"]["ansible_become"] is False
 
 
@@ -151,7 +150,7 @@ def test_a_failure_without_a_message_is_reported_with_its_result() -> None:
 )
 def test_events_that_are_no_result_count_for_nothing(odd: dict[str, Any]) -> None:
     results = _Results(None)
-    assert results.on_event(odd) is False
+    results.on_event(odd)
     assert not results.heard
 
 
@@ -159,13 +158,6 @@ def test_progress_names_host_and_task() -> None:
     messages: list[str] = []
     _Results(messages.append).on_event(event("runner_on_ok", "n1", "place the files"))
     assert messages == ["n1: place the files"]
-
-
-def test_host_keys_come_from_the_inventorys_known_hosts_alone(tmp_path: Path) -> None:
-    arguments = RunnerPlaybooks(tmp_path / "known_hosts", tmp_path)._environment()["ANSIBLE_SSH_ARGS"]
-    for option in (f"UserKnownHostsFile={tmp_path}/known_hosts", "GlobalKnownHostsFile=/dev/null"):
-        assert option in arguments
-    assert "StrictHostKeyChecking=yes" in arguments
 
 
 def test_ansible_runs_in_a_locale_that_every_machine_has(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

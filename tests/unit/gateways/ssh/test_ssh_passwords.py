@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import sys
+from contextlib import closing
 from typing import TYPE_CHECKING, Any
 
 import pytest
 from pydantic import SecretStr
 
-from scaler.gateways.ansible.playbooks import NO_RESULT, RunnerPlaybooks
+from scaler.gateways.ansible.playbooks import RunnerPlaybooks
 from scaler.gateways.ssh import LoginError, ParamikoSsh, SudoError
 from tests.servers.sshd import PASSWORD, ROOT_PASSWORD, sshd
 
@@ -66,9 +67,9 @@ def test_a_playbook_logs_in_and_becomes_root_with_the_passwords_below_a_long_dir
     private = tmp_path / ("too-long-for-a-socket" * 4)
     private.mkdir()
     host = changed(host, python=sys.executable)
-    run = RunnerPlaybooks(tmp_path / "known_hosts", private).run(str(playbook), [host], {}, group="workers")["w1"]
-    # ansible-runner can lose the event with a result, but not what the task did.
-    assert run.failure in {"", NO_RESULT}
+    with closing(RunnerPlaybooks(tmp_path / "known_hosts", private)) as playbooks:
+        run = playbooks.run(str(playbook), [host], {}, group="workers")["w1"]
+    assert run.failure == ""
     assert (tmp_path / "done").exists()
     assert (tmp_path / "bin" / "attempts").read_text() == f"{ROOT_PASSWORD}\n"
     assert PASSWORD not in str(run.results)
