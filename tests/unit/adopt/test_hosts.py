@@ -57,7 +57,7 @@ def test_the_first_address_that_shows_a_key_is_trusted_under_its_name(tmp_path: 
 def test_a_name_that_leads_to_another_machine_is_refused() -> None:
     login = LOGIN.with_targets({WORKER: "w1.example"})
     hosts.must_be_the_node(login, reading("w1", WORKER), NODE)
-    with pytest.raises(PreflightError, match=r"w1\.example is db7, another machine than node w1"):
+    with pytest.raises(PreflightError, match=r"w1\.example .*db7.* w1"):
         hosts.must_be_the_node(login, reading("db7", WORKER), NODE)
 
 

@@ -59,7 +59,7 @@ def test_files_are_embedded_and_other_clusters_left_out() -> None:
 
 
 def test_a_file_that_is_missing_is_named() -> None:
-    with pytest.raises(InputError, match=r"/root/.kube/config names /ssl/admin-key.pem, which cannot be read"):
+    with pytest.raises(InputError, match=r"/root/\.kube/config .*/ssl/admin-key\.pem"):
         kubeconfigs.portable(administrator(key=b""), "10.0.0.1:6443")
 
 

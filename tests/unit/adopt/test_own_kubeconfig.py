@@ -11,6 +11,7 @@ from typer.testing import CliRunner
 from scaler.adopt import kubeconfigs
 from scaler.cli.main import app
 from scaler.gateways.kube.kubeconfig import render
+from tests.messages import naming
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -28,5 +29,5 @@ def test_a_file_that_is_no_kubeconfig_is_refused_before_a_host_is_contacted(tmp_
     (tmp_path / "config").write_text("token: s3cret\n")
     argv = ["adopt", "127.0.0.1", "--name=prod", f"--directory={tmp_path}/prod", f"--kubeconfig={tmp_path}/config"]
     result = CliRunner().invoke(app, [*argv, "--output=json"])
-    assert "not a kubeconfig" in json.loads(result.stdout)["error"]["message"]
+    assert json.loads(result.stdout)["error"]["message"] == naming(tmp_path / "config", "kubeconfig")
     assert (result.exit_code, "s3cret" in result.output, (tmp_path / "prod").exists()) == (3, False, False)

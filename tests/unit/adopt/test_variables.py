@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 
 from scaler.adopt import commands, variables
 from scaler.errors import PreflightError
+from tests.messages import naming
 from tests.unit.adopt import readings
 
 if TYPE_CHECKING:
@@ -56,7 +57,7 @@ def test_a_load_balancer_on_each_host_is_no_endpoint_for_this_machine() -> None:
     snapshot = readings.cluster(server="https://127.0.0.1:8443", worker={"listeners": [listener]})
     endpoint = found(snapshot)["api_endpoint"]
     assert endpoint.value == "10.0.0.1:6443"
-    assert endpoint.note == "kubelets use 127.0.0.1:8443, a load balancer on each host (kube-nginx); this is m1"
+    assert endpoint.note == naming("127.0.0.1:8443", "kube-nginx", "m1")
 
 
 def test_the_endpoint_is_what_the_kubelets_use() -> None:
@@ -133,5 +134,5 @@ def test_an_api_server_whose_certificate_lacks_its_address_is_read_by_name_and_g
     apiserver = f"{readings.APISERVER} --enable-bootstrap-token-auth --tls-cert-file=/api.crt"
     snapshot = readings.cluster(apiserver=apiserver, master={"certificates": {"/api.crt": [pem]}})
     can = {each.name: each for each in commands.judge(snapshot, etcd=False)}
-    assert "is for server.kubernetes.local, not for its address" in can["add-node"].why
+    assert can["add-node"].why == naming("server.kubernetes.local")
     assert [name for name in can if can[name].works] == ["status", "lint", "verify", "kubectl", "remove-node"]

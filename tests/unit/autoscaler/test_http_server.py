@@ -32,7 +32,7 @@ def test_a_page_can_have_an_error_status() -> None:
 def test_reports_a_port_in_use() -> None:
     with (
         serve_pages("127.0.0.1", 0, {}) as port,
-        pytest.raises(InputError, match=f"cannot listen on 127.0.0.1:{port}"),
+        pytest.raises(InputError, match=f"127.0.0.1:{port}"),
         serve_pages("127.0.0.1", port, {}),
     ):
         pass

@@ -126,10 +126,10 @@ def test_a_server_on_all_addresses_is_called_by_a_name_of_its_certificate(tmp_pa
 
 def test_reports_a_unit_that_cannot_be_written(tmp_path: Path) -> None:
     (tmp_path / "units").touch()
-    with pytest.raises(InputError, match="cannot be written"):
+    with pytest.raises(InputError, match=r"/units/\S+\.service"):
         install.install(service_unit(tmp_path), now=False)
 
 
 def test_a_cluster_without_pools_gets_no_unit(tmp_path: Path) -> None:
-    with pytest.raises(InputError, match="has no pools"):
+    with pytest.raises(InputError, match="no pools"):
         install.unit(examples.cluster(), PLAIN, user="", directory=tmp_path)

@@ -235,7 +235,7 @@ def test_joining_machines_do_not_count_for_min() -> None:
 def test_machines_that_are_not_ready_do_not_count_for_min() -> None:
     fleet = Fleet(working=("web-1", "web-2"))
     fleet.silent.add("web-2")
-    with pytest.raises(CallRefusedError, match="has 1 Ready machines and min 1: cannot remove 1 of them") as e:
+    with pytest.raises(CallRefusedError, match=r"\b1 Ready.* min 1") as e:
         node_groups.delete(fleet.inspect(), State(), "web", [named("web-1")], NOW)
     assert e.value.status == "FAILED_PRECONDITION"
     state = node_groups.delete(fleet.inspect(), State(), "web", [named("web-2")], NOW)

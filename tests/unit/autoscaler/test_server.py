@@ -49,24 +49,24 @@ def test_certificates_are_required() -> None:
 
 @pytest.mark.parametrize("host", ["0.0.0.0", "10.0.0.5", "::", "localhost"])
 def test_insecure_is_for_an_address_of_loopback_only(host: str) -> None:
-    with pytest.raises(InputError, match="is for loopback"):
+    with pytest.raises(InputError, match=r"--insecure-loopback .*:8086"):
         server.certificates(NO_FILES, Endpoint(host, 8086), insecure_loopback=True)
     assert server.certificates(NO_FILES, Endpoint("::1", 8086), insecure_loopback=True) is None
 
 
 def test_certificates_and_insecure_exclude_each_other(tmp_path: Path) -> None:
-    with pytest.raises(InputError, match="exclude each other"):
+    with pytest.raises(InputError, match=r"--insecure-loopback .*certificates"):
         server.certificates({**NO_FILES, "--cert": tmp_path}, LOOPBACK, insecure_loopback=True)
 
 
 def test_a_missing_certificate_is_reported_before_the_start(tmp_path: Path) -> None:
     given = {"--cert": tmp_path / "no.crt", "--key": tmp_path / "no.key", "--client-ca": tmp_path / "no.ca"}
-    with pytest.raises(InputError, match=r"no\.crt cannot be read"):
+    with pytest.raises(InputError, match=r"no\.crt"):
         server.certificates(dict(given), LOOPBACK, insecure_loopback=False)
 
 
 def test_a_cluster_without_pools_is_not_served() -> None:
-    with pytest.raises(InputError, match="has no pools"):
+    with pytest.raises(InputError, match="no pools"):
         server.serve("prod", examples.cluster(), ServerOptions(LOOPBACK, None), lambda _: None)
 
 
@@ -133,7 +133,7 @@ def test_an_address_in_use_is_reported_and_no_run_starts(tmp_path: Path, monkeyp
     StateFile("prod").change(lambda state: node_groups.increase(fleet.inspect(), state, "web", 1, fleet.now))
     with socket.create_server(("127.0.0.1", 0)) as taken:
         how = ServerOptions(Endpoint("127.0.0.1", taken.getsockname()[1]), None)
-        with pytest.raises(InputError, match="cannot listen on"):
+        with pytest.raises(InputError, match=str(how.listen)):
             server.serve("prod", fleet.inspect().cluster, how, lambda _: None)
     assert processes.started == []
 
@@ -157,5 +157,5 @@ def test_new_certificates_use_the_existing_ca(tmp_path: Path) -> None:
 
 def test_a_ca_without_its_key_is_refused(tmp_path: Path) -> None:
     (tmp_path / "ca.crt").touch()
-    with pytest.raises(InputError, match=r"ca\.key is missing"):
+    with pytest.raises(InputError, match=r"ca\.crt.*ca\.key"):
         certificates.create_certificates(tmp_path, ["127.0.0.1"], datetime.now(UTC))

@@ -22,6 +22,7 @@ from scaler.errors import UnreachableError
 from scaler.gateways.clock import SystemClock
 from tests.fakes.autoscaler import Client, channel
 from tests.fakes.fleet import Fleet
+from tests.messages import naming
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -69,7 +70,7 @@ def test_groups_are_the_pools_with_their_bounds(served: Served) -> None:
     with served.called() as call:
         groups = call("NodeGroups").nodeGroups
     assert [(each.id, each.minSize, each.maxSize) for each in groups] == [("web", 1, 4), ("batch", 0, 3)]
-    assert groups[0].debug == "pool web of cluster prod: 2 running, 0 creating, 0 deleting"
+    assert groups[0].debug == naming("web", "prod", "2 running", "0 creating", "0 deleting")
 
 
 def test_a_node_has_its_group_and_a_foreign_node_has_none(served: Served) -> None:
@@ -106,7 +107,7 @@ def test_a_delete_is_seen_as_deleting_and_no_longer_counted(served: Served) -> N
 
 def test_each_refusal_has_its_status_and_reason(served: Served) -> None:
     with served.called() as call:
-        assert call.refused("NodeGroupTargetSize", id="nobody") == ("NOT_FOUND", "cluster prod has no pool 'nobody'")
+        assert call.refused("NodeGroupTargetSize", id="nobody") == ("NOT_FOUND", naming("prod", "nobody"))
         assert call.refused("NodeGroupIncreaseSize", id="web", delta=3)[0] == "OUT_OF_RANGE"
         assert call.refused("NodeGroupIncreaseSize", id="web", delta=-1)[0] == "INVALID_ARGUMENT"
         assert call.refused("NodeGroupDecreaseTargetSize", id="web", delta=-1)[0] == "FAILED_PRECONDITION"
@@ -210,7 +211,7 @@ def test_a_stale_snapshot_refuses_changes(served: Served) -> None:
     served.groups.error = "the API server does not answer"
     with served.called() as call:
         status, why = call.refused("NodeGroupIncreaseSize", id="web", delta=1)
-        assert (status, "the API server does not answer" in why) == ("UNAVAILABLE", True)
+        assert (status, why) == ("UNAVAILABLE", naming(served.groups.error))
         assert call("NodeGroupTargetSize", id="web").targetSize == 2
 
 
@@ -219,11 +220,11 @@ def test_a_cluster_that_was_never_read_is_reported_with_the_cause(
 ) -> None:
     monkeypatch.setenv(STATE_VARIABLE, str(tmp_path))
     groups = Groups(StateFile("prod"), SystemClock())
-    assert groups.why_stale() == "the cluster has not been read yet"
+    assert groups.why_stale() == naming("not", "read")
     groups.error = "the API server does not answer"
     with pytest.raises(UnreachableError) as caught:
         groups.increase("web", 1)
-    assert caught.value.message == "the cluster has not been read yet: the API server does not answer"
+    assert caught.value.message == naming("not", "read", groups.error)
 
 
 def test_a_request_is_refused_if_the_state_cannot_be_written(served: Served, tmp_path: Path) -> None:

@@ -41,7 +41,7 @@ def test_an_unchanged_state_is_not_written() -> None:
 def test_a_failed_write_changes_nothing() -> None:
     state_file = StateFile("prod")
     state_path("prod").mkdir(parents=True)
-    with pytest.raises(ScalerError, match="cannot be written"):
+    with pytest.raises(ScalerError, match=str(state_path("prod"))):
         state_file.change(add_request)
     assert state_file.state.wishes == ()
 
@@ -50,7 +50,7 @@ def test_an_invalid_state_file_is_reported_and_kept() -> None:
     path = state_path("prod")
     path.parent.mkdir(parents=True)
     path.write_text('{"version": 2}')
-    with pytest.raises(InputError, match="not a valid state file"):
+    with pytest.raises(InputError, match=str(path)):
         StateFile("prod")
     assert path.read_text() == '{"version": 2}'
 

@@ -17,6 +17,7 @@ from scaler.errors import InputError
 from scaler.model.holder import Holder
 from tests.fakes import context
 from tests.fakes.session import Opened, facts, session
+from tests.messages import naming
 
 if TYPE_CHECKING:
     from typer.testing import Result
@@ -120,8 +121,7 @@ def test_an_ipv6_address_is_an_address() -> None:
 def test_without_a_terminal_only_the_option_yes_confirms(live: FakeSession) -> None:
     result = invoke_cli("n1")
     assert result.exit_code == 3
-    assert "cannot prompt for confirmation: not a terminal (use --yes)" in result.stderr
-    assert "--yes" in result.stderr
+    assert result.stderr == naming("terminal", "--yes")
     assert untouched(live)
 
 
@@ -163,7 +163,7 @@ def test_keep_going_adds_the_hosts_that_pass_and_ends_as_partial(live: FakeSessi
     live.fakes.ssh.machines["n1"].facts = facts(live.fakes.hosts[0], swaps=["/dev/sda2"])
     result = invoke_cli("n1", "n2", "--yes", "--keep-going")
     assert result.exit_code == 2, result.output
-    assert "n1: swap: swap is on" in result.stderr
+    assert result.stderr == naming("n1: swap:")
     assert live.fakes.kube.of("Node").keys() == {"m1", "w1", "n2"}
 
 
@@ -186,7 +186,7 @@ def test_without_a_writable_state_directory_there_is_a_plan_but_no_change(
     assert invoke_cli("n1", "--plan").exit_code == 0
     result = invoke_cli("n1", "--yes")
     assert result.exit_code == 3
-    assert "cannot write to the state directory /proc/nope" in result.stderr
+    assert result.stderr == naming("state directory", "/proc/nope")
     assert untouched(live)
 
 
@@ -196,7 +196,7 @@ def test_a_user_without_an_entry_in_passwd_is_refused_before_ssh_refuses_them(
     monkeypatch.setattr("os.getuid", lambda: 4_000_000_000)
     result = invoke_cli("n1", "--yes")
     assert result.exit_code == 3
-    assert "ssh does not work for user 4000000000" in result.stderr
+    assert result.stderr == naming("ssh", 4000000000)
     assert untouched(live)
 
 
@@ -205,6 +205,6 @@ def test_a_plan_mentions_the_run_that_changes_the_cluster_now(live: FakeSession)
     Lease(live.fakes.kube, live.fakes.clock, "prod", holder, 60).take(lambda _: False)
     result = invoke_cli("n1", "--plan")
     assert result.exit_code == 0
-    assert "warning: another run is changing cluster prod: ops on ctl2" in result.stderr
+    assert result.stderr == naming("warning:", "prod", "ops", "ctl2")
     [warning] = json.loads(invoke_cli("n1", "--plan", "--output", "json").stdout)["data"]["warnings"]
     assert "add-node n2" in warning

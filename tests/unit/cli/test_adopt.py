@@ -9,6 +9,7 @@ import pytest
 from typer.testing import CliRunner
 
 from scaler.cli.main import app
+from tests.messages import naming
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -29,7 +30,7 @@ def test_an_existing_directory_stays(home: Path) -> None:
     (home / "inventories" / "prod").mkdir(parents=True)
     code, error = adopt("127.0.0.1", "--name", "prod")
     assert (code, error["kind"]) == (3, "input")
-    assert f"{home}/inventories/prod exists already" in error["message"]
+    assert error["message"] == naming(home / "inventories" / "prod")
     assert "--refresh" in error["hint"]
 
 
@@ -42,12 +43,12 @@ def test_a_name_that_no_cluster_can_have_creates_nothing(home: Path, name: str) 
 def test_an_error_leaves_no_directory(home: Path) -> None:
     code, error = adopt("127.0.0.1", "--name", "prod", "--yes")
     assert code == 3
-    assert "is not the address of a host" in error["message"]
+    assert (error["kind"], error["message"]) == ("input", naming("127.0.0.1", "address"))
     assert list(home.iterdir()) == []
 
 
 def test_an_address_and_refresh_exclude_each_other(home: Path) -> None:
     for argv in (["10.0.0.1", "--refresh"], []):
         code, error = adopt(*argv, "--name", "prod")
-        assert (code, error["message"]) == (3, "use either ADDRESS or --refresh")
+        assert (code, error["message"]) == (3, naming("ADDRESS", "--refresh"))
     assert list(home.iterdir()) == []

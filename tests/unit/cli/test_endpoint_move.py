@@ -10,6 +10,7 @@ import pytest
 from scaler.gateways.kube import kubeconfig
 from scaler.steps.drain.cordon import CORDON_NODES as CORDON
 from tests.fakes.control_plane import APISERVER, FakeControlPlane
+from tests.messages import naming
 from tests.unit.cli.test_add_master import invoke_cli, opened, run_json
 from tests.unit.cli.test_remove_master import power_off, removed
 
@@ -126,7 +127,7 @@ def test_a_kubelet_that_uses_the_endpoint_in_place_of_its_load_balancer_is_refus
     site = start()
     site.machines["w1"].kubeconfigs = {"kubelet": ("/etc/kubernetes/kubelet.conf", f"https://{M1}")}
     refused = run_json(*REMOVE, "--yes")
-    assert (refused["exit_code"], "kubelet of w1" in refused["error"]["message"], site.servers()) == (5, True, (M1, M1))
+    assert (refused["exit_code"], refused["error"]["message"], site.servers()) == (5, naming("kubelet", "w1"), (M1, M1))
 
 
 @pytest.mark.parametrize("command", [REMOVE, ("replace-master", "m1", "m4")])
@@ -144,7 +145,7 @@ def test_a_lost_endpoint_that_nodes_use_stays_with_a_warning(start: Callable[...
     power_off(site, "m1")
     warnings = removed(*REMOVE, "--dead")["plan"]["warnings"]
     assert site.servers() == (M1, M2)
-    assert any(each.startswith(f"api_endpoint {M1} is lost with m1") for each in warnings)
+    assert naming("api_endpoint", M1, "lost", "m1") in warnings
 
 
 def test_the_only_master_is_replaced(start: Callable[..., Site]) -> None:

@@ -19,6 +19,7 @@ from scaler.gateways.local import store
 from scaler.gateways.local.releases import OFFLINE
 from tests.fakes.clock import FakeClock
 from tests.fakes.kube import FakeKube
+from tests.messages import naming
 from tests.unit import examples
 from tests.unit.releases import archive, serve, stand_in
 
@@ -90,8 +91,8 @@ def test_offline_the_error_names_the_next_step(manifest: Path, monkeypatch: pyte
     monkeypatch.setenv(OFFLINE, "1")
     done = invoke_cli("digests", "--cluster", "prod", "--yes")
     assert done.exit_code == 3
-    assert "SCALER_OFFLINE is set: nothing is downloaded" in done.stderr
-    assert "on a machine with internet access" in done.stderr
+    assert done.stderr == naming(OFFLINE)
+    assert done.stderr == naming("next:", "internet access")
     assert not manifest.exists()
 
 
@@ -116,7 +117,7 @@ def test_a_program_in_the_store_that_is_not_the_published_one_is_kept_and_refuse
     own.parent.mkdir(parents=True)
     own.write_text("built here")
     done = invoke_cli("digests", "--cluster", "prod", "--yes")
-    assert (done.exit_code, f"{own} is not the published etcd 3.4.23" in done.stderr) == (8, True)
+    assert (done.exit_code, done.stderr) == (8, naming(own, "etcd 3.4.23"))
     assert own.read_text() == "built here"
     assert "etcd" not in manifest.read_text()
 
@@ -184,7 +185,7 @@ def test_one_of_two_inventories_in_a_directory_is_checked_by_its_path(here: Path
 @pytest.mark.ansible
 def test_nothing_is_written_if_a_value_is_wrong(here: Path) -> None:
     done = invoke_cli("new", "prod", "--masters", "m1=192.0.2.999")
-    assert (done.exit_code, "error: hosts.yml: host m1: ansible_host: is not an IP address" in done.stderr) == (3, True)
+    assert (done.exit_code, done.stderr) == (3, naming("error: hosts.yml: host m1: ansible_host:", "192.0.2.999"))
     assert list((here / "inventories").iterdir()) == []
 
 

@@ -14,6 +14,7 @@ from scaler.cli import inventory as command
 from scaler.cli.main import app
 from scaler.gateways import inventory
 from scaler.plan.recipes import add_master, init
+from tests.messages import naming
 from tests.unit import examples
 from tests.unit.cli.test_inventory import invoke_cli
 
@@ -74,12 +75,12 @@ def test_a_new_cluster_gets_a_coredns_for_its_version(tmp_path: Path, version: s
     )
     cluster = inventory.read(tmp_path / "prod")
     assert cluster.settings.coredns_image == f"registry.k8s.io/coredns/coredns:{coredns}"
-    assert f"defaults for Kubernetes {cluster.settings.kubernetes_version}, in group_vars/all.yml:" in done.stdout
+    assert done.stdout == naming("defaults", cluster.settings.kubernetes_version, "group_vars/all.yml")
     assert (init.plan(cluster).warnings, "warning" in done.stdout) == ((), False)
 
 
 def test_the_plan_of_init_warns_if_the_cluster_gets_no_dns() -> None:
-    assert init.plan(examples.cluster()).warnings[0].startswith("coredns_image is not set, so the cluster gets no DNS")
+    assert init.plan(examples.cluster()).warnings[0] == naming("coredns_image", "DNS")
 
 
 @pytest.mark.ansible
@@ -107,4 +108,4 @@ def test_hosts_can_have_dns_names_and_another_address_in_the_cluster(tmp_path: P
 
 def test_a_node_ip_of_an_unknown_host_is_refused(tmp_path: Path) -> None:
     done = invoke_cli("new", str(tmp_path / "prod"), *THREE, "--node-ip", "m4=192.0.2.14")
-    assert (done.exit_code, "there is no host m4" in done.stderr, list(tmp_path.iterdir())) == (3, True, [])
+    assert (done.exit_code, done.stderr, list(tmp_path.iterdir())) == (3, naming("no host m4"), [])

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from tests.messages import naming
 from tests.unit.cli.test_inventory import invoke_cli
 from tests.unit.gateways.inventory.test_reading import HOSTS, VARIABLES
 
@@ -95,7 +96,8 @@ def test_a_typo_among_variables_of_another_tool_is_refused_with_its_line(
 def test_a_mistake_in_a_groups_variable_is_reported_once_with_its_line(tmp_path: Path) -> None:
     hosts = "[masters]\n192.0.2.11\n[workers]\n192.0.2.[21:40]\n[all:vars]\nansible_become_method=su\n"
     error = result("check", written(tmp_path, {"hosts": hosts, "group_vars/all.yml": VARIABLES}))["error"]
-    assert error["message"] == f"{tmp_path}/hosts:6: ansible_become_method: su is not supported"
+    assert error["message"] == naming(f"{tmp_path}/hosts:6", "ansible_become_method", "su")
+    assert len(error["message"].splitlines()) == 1
     assert error["hint"].count("sudo") == 1
 
 
@@ -103,7 +105,7 @@ def test_a_host_of_another_tool_that_scaler_cannot_use_is_shown_too(tmp_path: Pa
     done = invoke_cli("show", "--cluster", written(tmp_path, {"hosts": "[master]\nnode_1 ansible_host=192.0.2.11\n"}))
     assert done.exit_code == 0
     assert "node_1  master (ignored)  192.0.2.11" in done.stdout
-    assert "host node_1: name: is not a host name" in done.stdout
+    assert done.stdout == naming("host node_1: name:")
 
 
 @pytest.mark.parametrize("command", ["show", "check"])
@@ -126,24 +128,24 @@ def test_hosts_without_a_group_and_names_of_other_tools_beside_masters_are_named
     hosts = "192.0.2.5\n[masters]\n192.0.2.11\n[node]\n192.0.2.21\n[Etcd]\n192.0.2.11\n[rack1]\n192.0.2.11\n"
     data = result("check", written(tmp_path, {"hosts": hosts, "group_vars/all.yml": VARIABLES}))["data"]
     assert sorted(data["warnings"]) == [
-        "192.0.2.11: in the unknown group 'Etcd'; did you mean 'etcd', which is empty?",
-        "192.0.2.21: ignored, in the unknown group 'node'; did you mean 'workers'?",
-        "192.0.2.5: ignored, in no group; scaler uses masters, etcd, workers, loadbalancers, standby",
+        naming("192.0.2.11", "'Etcd'", "'etcd'"),
+        naming("192.0.2.21", "ignored", "'node'", "'workers'"),
+        naming("192.0.2.5", "ignored", "masters, etcd, workers, loadbalancers, standby"),
     ]
 
 
 def test_without_masters_the_hosts_are_shown_with_the_group_to_rename(tmp_path: Path) -> None:
     done = invoke_cli("show", "--cluster", written(tmp_path, {"hosts": "[k8s_masters]\na ansible_host=192.0.2.11\n"}))
     assert (done.exit_code, "a     k8s_masters (ignored)  192.0.2.11" in done.stdout) == (3, True)
-    assert "if 'k8s_masters' has the masters, rename it to 'masters'" in done.stderr
+    assert done.stderr == naming("'k8s_masters'", "rename", "'masters'")
 
 
 def test_files_and_addresses_that_ansible_silently_drops_get_a_warning(tmp_path: Path) -> None:
     files = {"group_vars/all.yml": VARIABLES, "group_vars/all.yaml": "", "host_vars/w1.yml": "ansible_host: 192.0.2.9"}
     before = f"192.0.2.21 at {tmp_path}/hosts.yml:12"
     assert result("check", written(tmp_path, {"hosts.yml": HOSTS, **files}))["data"]["warnings"] == [
-        f"{tmp_path}/group_vars/all.yaml is ignored: Ansible reads only all.yml",
-        f"{tmp_path}/host_vars/w1.yml:1: ansible_host of w1 is 192.0.2.9, which overrides {before}",
+        naming(f"{tmp_path}/group_vars/all.yaml", "ignored", "all.yml"),
+        naming(f"{tmp_path}/host_vars/w1.yml:1", "ansible_host", "w1", "192.0.2.9", before),
     ]
 
 

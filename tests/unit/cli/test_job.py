@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from scaler import assets
+from tests.messages import naming
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -69,7 +70,7 @@ def test_a_job_runs_its_command_and_its_result_is_recorded(inventory: Path, http
     code, envelope = scaler(inventory, "job", "run", "add")
     # The example has no such host, and says so before anything is contacted.
     assert (code, envelope["error"]["kind"], envelope["data"]["result"]) == (3, "input", "failed")
-    assert envelope["error"]["message"].startswith("job add: nobody is not in ")
+    assert envelope["error"]["message"] == naming("job add", "nobody")
     ((request, _),) = httpserver.log
     posted = json.loads(request.data)
     assert (posted["job"], posted["result"], posted["exit_code"]) == ("add", "failed", 3)
@@ -101,5 +102,5 @@ def test_the_error_for_an_unknown_job_lists_the_jobs(inventory: Path) -> None:
     code, envelope = scaler(inventory, "job", "run", "nightly")
     assert (code, envelope["error"]["hint"]) == (
         3,
-        "it has: night-down, morning-up, etcd-snapshot, certificates, status",
+        naming("night-down, morning-up, etcd-snapshot, certificates, status"),
     )

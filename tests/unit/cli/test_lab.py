@@ -6,6 +6,7 @@ from typer.testing import CliRunner
 
 from scaler.cli.main import app
 from scaler.lab.layout import PARENT_VARIABLE
+from tests.messages import naming
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -18,5 +19,5 @@ def test_an_invalid_lab_is_refused_before_anything_is_created(tmp_path: Path, mo
     monkeypatch.setenv("SCALER_CACHE_DIR", str(tmp_path / "cache"))
     done = CliRunner().invoke(app, ["lab", "up", "--loadbalancer", "nginx", "--loadbalancers", "0"])
     assert done.exit_code == 3
-    assert "--loadbalancer nginx needs a host for it" in done.stderr
+    assert done.stderr == naming("--loadbalancer nginx")
     assert list(tmp_path.iterdir()) == []

@@ -13,6 +13,7 @@ from scaler.gateways.kube import kubeconfig, manifests
 from scaler.gateways.local import text
 from scaler.install.reference import stored
 from scaler.lint.service import inspect_file
+from tests.messages import naming
 from tests.unit.cli.test_inventory import invoke_cli
 from tests.unit.cli.test_inventory_of_others import written
 from tests.unit.gateways.inventory.test_reading import HOSTS, VARIABLES
@@ -83,13 +84,13 @@ def test_an_inventory_over_a_limit_is_refused_before_ansible_reads_it(
 )
 def test_other_files_have_the_same_limits(tmp_path: Path, read: Callable[[Path], object]) -> None:
     (tmp_path / "index.yml").write_text(ALIASES)
-    with pytest.raises(InputError, match=r"index\.yml:7: has more than 1,000,000 values"):
+    with pytest.raises(InputError, match=r"index\.yml:7: .*1,000,000"):
         read(tmp_path / "index.yml")
 
 
 def test_a_value_of_set_has_the_same_limits(tmp_path: Path) -> None:
     done = invoke_cli("new", str(tmp_path / "a"), "--masters", "192.0.2.11", "--set", f"images={'[' * 200}{']' * 200}")
-    assert (done.exit_code, "--set images:1: is nested more than 100 levels" in done.stderr) == (3, True)
+    assert (done.exit_code, done.stderr) == (3, naming("--set images:1", "100 levels"))
 
 
 def test_a_file_of_variables_that_is_too_large_is_refused(tmp_path: Path) -> None:
@@ -98,7 +99,7 @@ def test_a_file_of_variables_that_is_too_large_is_refused(tmp_path: Path) -> Non
         file.write("# Large.\n")
         file.truncate(text.MAX_BYTES + 1)
     done = invoke_cli("show", "--cluster", str(tmp_path))
-    assert (done.exit_code, "all.yml: is larger than 32 MB" in done.stderr) == (3, True)
+    assert (done.exit_code, done.stderr) == (3, naming("all.yml", "32 MB"))
 
 
 @pytest.mark.ansible

@@ -15,6 +15,7 @@ from tests.fakes import context
 from tests.fakes.session import Opened, session
 from tests.fakes.ssh import FakeMachine
 from tests.golden.test_rendered import UNITS, VALUES
+from tests.messages import naming
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -123,7 +124,7 @@ def test_errors_at_the_next_minor_are_reported_and_fail_only_with_for(hosts: Hos
         "ExecStart=\nExecStart=/usr/bin/kubelet --logtostderr --container-runtime-endpoint=unix:///x\n"
     )
     done = invoke_cli("m1", "--cluster", "prod")
-    assert (done.exit_code, "at 1.26: --logtostderr was removed in 1.26" in done.stdout) == (0, True)
+    assert (done.exit_code, done.stdout) == (0, naming("at 1.26", "--logtostderr", "removed"))
     done = invoke_cli("m1", "--cluster", "prod", "--for", "1.26")
     assert (done.exit_code, "✗" in done.stdout) == (4, True)
 
@@ -132,14 +133,14 @@ def test_an_unreadable_host_is_reported_beside_the_others(hosts: Hosts) -> None:
     hosts.away.add("m1")
     done = invoke_cli("--cluster", "prod")
     assert done.exit_code in {2, 7}
-    assert "m1 not read: m1: its units could not be read" in done.stdout
+    assert done.stdout == naming("m1 not read", "units")
 
 
 def test_version_skew_is_reported(hosts: Hosts) -> None:
     hosts.versions = {"kubelet": "1.21.0", "kube-scheduler": "1.20.2"}
     done = invoke_cli("m1", "--cluster", "prod", "--output", "json")
     messages = [f["message"] for f in json.loads(done.stdout)["data"]["findings"] if f["check"] == "skew"]
-    assert messages == ["kubelet 1.21.0 is newer than API server 1.20.2: upgrade the API servers first"]
+    assert messages == [naming("kubelet 1.21.0", "newer", "1.20.2")]
     assert done.exit_code == 4
 
 

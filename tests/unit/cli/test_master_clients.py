@@ -13,6 +13,7 @@ from scaler.gateways.ssh import SshResult
 from tests.fakes.api_clients import report
 from tests.fakes.control_plane import FakeControlPlane
 from tests.fakes.ssh import request_of
+from tests.messages import naming
 from tests.unit.cli.test_add_master import invoke_cli, opened, run_json
 from tests.unit.cli.test_remove_master import power_off
 
@@ -142,7 +143,7 @@ def test_a_kubelet_that_uses_another_name_of_the_master_is_refused(start: Callab
     site.write("w1", "/etc/kubernetes/kubelet.conf", "https://first.example:6443", used_by="kubelet")
     site.more["w1"]["resolved"] = {"first.example": [M3]}
     refused = run_json(*REMOVE)
-    assert (refused["exit_code"], "kubelet of w1" in refused["error"]["message"]) == (5, True)
+    assert (refused["exit_code"], refused["error"]["message"]) == (5, naming("kubelet", "w1"))
     assert "server: https://127.0.0.1:6443#" in refused["error"]["hint"]
     site.more["w1"]["resolved"] = {"first.example": [M3, "10.0.0.2"]}
     assert "used by kubelet" in lines()[1]
@@ -151,7 +152,7 @@ def test_a_kubelet_that_uses_another_name_of_the_master_is_refused(start: Callab
 def test_an_endpoint_whose_name_also_leads_to_the_master_is_a_warning(start: Callable[..., Site], dns: Dns) -> None:
     dns["api.example"] = ["10.0.0.2", M3]
     start(api_endpoint="api.example:6443")
-    assert lines() == [f"api_endpoint api.example also resolves to {M3}, the address of m3: delete that DNS record"]
+    assert lines() == [naming("api.example", M3, "m3", "DNS record")]
 
 
 def test_hosts_that_cannot_be_read_are_named_as_not_checked(start: Callable[..., Site]) -> None:

@@ -17,6 +17,7 @@ from scaler.jobs.model import Jobs
 from tests.fakes import context
 from tests.fakes.leaving import inhabit
 from tests.fakes.session import FakeSession, Opened, session
+from tests.messages import naming
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -163,7 +164,7 @@ def test_a_shrink_that_cannot_be_complete_is_refused_before_any_change(live: Fak
         pod(live, f"web-{number}", f"n{1 + number}", cpu="400m")
     code, envelope = run("scale", "--workers", "1", "--yes")
     assert (code, live.fakes.kube.evicted) == (4, [])
-    assert "only 1 of the requested 2 workers can be removed" in envelope["error"]["message"]
+    assert envelope["error"]["message"] == naming("only 1", "2 workers")
     assert "ask for 2, or use --partial-shrink" in envelope["error"]["hint"]
 
 
@@ -204,4 +205,4 @@ def test_a_job_shrinks_as_far_as_is_safe_and_reports_the_rest(
     assert (record.removed, record.exit_code, record.result) == (removed, code, "failed"), record.message
     assert "n3" in live.fakes.kube.of("Node")
     (notification,) = sent
-    assert f"n3 stays: an annotation protects these: default/precious-n3 ({SAFE}=false)" in notification
+    assert notification == naming("n3", "default/precious-n3", f"{SAFE}=false")

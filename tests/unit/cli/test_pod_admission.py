@@ -19,6 +19,7 @@ from tests.fakes import context
 from tests.fakes.kube import Status
 from tests.fakes.leaving import inhabit
 from tests.fakes.session import FakeSession, Opened, session
+from tests.messages import naming
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -267,7 +268,7 @@ def test_a_check_that_needs_refused_privileges_is_not_run(site: Site) -> None:
     skipped = {each["check"]: each["reason"] for each in data["nodes"][0]["checks"] if each["outcome"] == "not run"}
     assert skipped.keys() == {"full-mtu", "host-reaches"}
     assert all("violates PodSecurity" in reason for reason in skipped.values())
-    assert data["warnings"] == ["not run, since the cluster refuses what they need: full-mtu, host-reaches"]
+    assert data["warnings"] == [naming("not run", "full-mtu, host-reaches")]
     assert "2 not run" in CliRunner().invoke(app, [*argv, "--cluster", "prod"]).stdout
 
 

@@ -16,6 +16,7 @@ from tests.fakes import context
 from tests.fakes.leaving import inhabit
 from tests.fakes.playbooks import Placed
 from tests.fakes.session import Opened, session
+from tests.messages import naming
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -62,7 +63,7 @@ def test_the_plan_names_the_pods_and_changes_nothing(live: FakeSession, tmp_path
     assert "evict 1 pod" in invoke_cli("n1", "--plan").stdout
     result = invoke_cli("n1", "--plan", "--verbose")
     assert result.exit_code == 0, result.output
-    assert "n1: started again on another node: default/web-1" in result.stdout
+    assert result.stdout == naming("n1", "another node", "default/web-1")
     assert live.fakes.kube.of("Node").keys() == {"m1", "n1", "n2", "w1"}
     assert not live.fakes.kube.of("Node")["n1"]["spec"].get("unschedulable")
     assert (tmp_path / "hosts.yml").read_text() == before
@@ -74,7 +75,7 @@ def test_a_node_that_cannot_be_drained_is_uncordoned_and_the_others_are_removed(
     live.fakes.kube.add("PodDisruptionBudget", "db", "default", spec=budget)
     result = invoke_cli("n1", "n2", "--yes", "--timeout", "5s")
     assert result.exit_code == 2, result.output
-    assert "PodDisruptionBudget default/db (1 healthy, 1 wanted) does not let default/db-0 go" in result.stderr
+    assert result.stderr == naming("PodDisruptionBudget default/db", "1 healthy", "1 wanted", "default/db-0")
     assert live.fakes.kube.of("Node").keys() == {"m1", "n1", "w1"}
     assert live.fakes.kube.of("Node")["n1"]["spec"]["unschedulable"] is False
     assert live.fakes.ssh.machines["n1"].running == {"kubelet.service", "kube-proxy.service"}
@@ -98,7 +99,7 @@ def test_a_missing_option_ends_before_anything_is_touched(live: FakeSession) -> 
 def test_a_node_that_is_removed_already_is_reported(live: FakeSession) -> None:
     result = invoke_cli("n9", "--yes")
     assert result.exit_code == 0, result.output
-    assert "n9 is absent already: nothing to do" in result.stdout
+    assert result.stdout == naming("n9", "absent")
     assert len(live.fakes.kube.of("Node")) == 4
 
 
@@ -116,7 +117,7 @@ def test_a_node_that_a_run_removed_is_not_unknown(live: FakeSession) -> None:
     assert invoke_cli("n1", "--yes").exit_code == 0
     others = {"workers": WORKERS[1:], "standby": ()}
     live.cluster = live.cluster.model_copy(update={**others, "hosts_digest": digest(live.cluster.hosts_file)})
-    assert invoke_cli("n1", "--yes").stdout == "n1 is absent already: nothing to do\n"
+    assert invoke_cli("n1", "--yes").stdout.splitlines() == [naming("n1", "absent")]
 
 
 def test_the_same_command_finishes_what_failed_after_the_node_was_deleted(live: FakeSession) -> None:

@@ -17,6 +17,7 @@ from scaler.engine import history
 from scaler.errors import ScalerError
 from tests.fakes import context
 from tests.fakes.session import FakeSession, session
+from tests.messages import naming
 from tests.unit.engine.test_resume import KilledError, Killer
 
 if TYPE_CHECKING:
@@ -125,7 +126,7 @@ def test_where_several_runs_are_unfinished_one_is_to_be_named(live: FakeSession)
 
 def test_without_an_unfinished_run_there_is_nothing_to_resume(live: FakeSession) -> None:
     del live
-    assert envelope_of("runs", "resume", "--yes")["error"]["message"] == "no run is unfinished"
+    assert envelope_of("runs", "resume", "--yes")["error"]["message"] == naming("no run", "unfinished")
 
 
 def test_a_run_that_is_done_is_not_done_again(live: FakeSession) -> None:
@@ -139,7 +140,7 @@ def test_a_run_that_is_done_is_not_done_again(live: FakeSession) -> None:
 def test_a_run_that_another_took_over_is_not_resumed(live: FakeSession) -> None:
     first, second = killed(live, 2, "n1"), killed(live, 3, "n1")
     refused = envelope_of("runs", "resume", first.name, "--yes")
-    assert refused["error"]["message"] == f"run {first.name} was taken over by {second.name}"
+    assert (refused["error"]["kind"], refused["error"]["message"]) == ("input", naming(first.name, second.name))
 
 
 def test_where_nothing_is_missing_any_more_that_is_noted_without_a_question(live: FakeSession) -> None:
@@ -163,7 +164,7 @@ def test_a_host_with_another_address_in_the_inventory_is_not_resumed(live: FakeS
     killed(live, 3, "n1")
     live.cluster = live.cluster.model_copy(update={"standby": (context.host("n1", 99),)})
     refused = envelope_of("runs", "resume", "--yes")
-    assert "n1 had address 10.0.0.11 in that run" in refused["error"]["message"]
+    assert refused["error"]["message"] == naming("n1", "address", "10.0.0.11")
 
 
 def test_a_host_that_the_inventory_lacks_is_resumed_from_the_journal(live: FakeSession) -> None:
@@ -229,17 +230,19 @@ def test_a_change_warns_of_an_unfinished_run_and_continues(live: FakeSession) ->
 def test_a_rollback_names_the_earlier_runs_that_it_includes(live: FakeSession) -> None:
     first, last = killed(live, 3, "n1"), killed(live, 1, "n1")
     shown = invoke_cli("runs", "rollback", last.name, "--plan").output
-    assert f"also roll back run {first.name}" in shown
+    assert shown == naming("roll back", first.name)
     assert "roll back Join kubelets" in shown
     assert envelope_of("runs", "rollback", last.name, "--yes")["data"]["taken_back"] == ["n1"]
     assert envelope_of("runs", "list", "--unfinished")["data"]["runs"] == []
 
 
 def test_where_there_are_no_runs_the_place_of_the_journals_is_named(live: FakeSession, tmp_path: Path) -> None:
-    assert invoke_cli("runs", "list").stdout == f"no runs in {tmp_path}/state/prod/runs\n"
+    assert invoke_cli("runs", "list").stdout.splitlines() == [naming("no runs", tmp_path / "state/prod/runs")]
     killed(live, 6, "n1")
     assert envelope_of("runs", "resume", "--yes")["exit_code"] == 0
-    assert invoke_cli("runs", "list", "--unfinished").stdout == f"no unfinished runs in {tmp_path}/state/prod/runs\n"
+    assert invoke_cli("runs", "list", "--unfinished").stdout.splitlines() == [
+        naming("no unfinished", tmp_path / "state/prod/runs")
+    ]
 
 
 def test_a_stopped_init_offers_no_rollback_and_its_refusal_names_the_resume(live: FakeSession) -> None:

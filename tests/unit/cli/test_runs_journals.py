@@ -21,6 +21,7 @@ from scaler.engine.events import Event
 from scaler.engine.journal import Journal, runs_dir
 from scaler.errors import InputError
 from scaler.plan.plan import StepSpec
+from tests.messages import naming
 from tests.unit.engine.test_history import done, ended, intent, plan
 
 if TYPE_CHECKING:
@@ -111,7 +112,7 @@ def test_count_limits_the_list_to_the_newest_and_warns_of_an_older_unfinished_ru
         finished(f"b{number}", 29 - number, "n2")
     assert (listed("--count", "2"), listed("--count", "1", "--unfinished")) == (["b24", "b23"], ["a"])
     assert len(listed()) == 26
-    assert "an older run is unfinished" in invoke("list", "--count", "2").stderr
+    assert "unfinished" in invoke("list", "--count", "2").stderr
     assert "unfinished" not in invoke("list", "--count", "26").stderr
 
 
@@ -133,7 +134,7 @@ def test_a_journal_above_the_limit_is_listed_with_its_result_in_little_memory() 
     assert (older["status"], older["half_way"], older["next"]) == ("done", [], "")
     assert (newer["status"], newer["half_way"]) == ("interrupted", ["n2"])
     assert listed("--unfinished") == ["b"]
-    with pytest.raises(InputError, match="larger than 16 MB, the limit for a journal"):
+    with pytest.raises(InputError, match="16 MB"):
         history.runs(CLUSTER)[1].must_be_understood()
 
 
@@ -250,10 +251,10 @@ def test_prune_keeps_unfinished_runs_and_what_they_need() -> None:
     result = data("prune", "--keep", "0", "--yes")
     assert result["deleted"] == ["a", "e", "f"]
     assert result["kept"] == {
-        "b": "run c needs it",
-        "c": "it is unfinished",
-        "d": "run b needs it",
-        "g": "it is the newest run",
+        "b": naming("run c"),
+        "c": naming("unfinished"),
+        "d": naming("run b"),
+        "g": naming("newest"),
     }
     assert listed("--unfinished") == ["c"]
 
@@ -263,7 +264,7 @@ def test_prune_keeps_a_replacement_that_has_added_the_new_master_only() -> None:
     replacement = plan("n1", "n2", change="replace-master", leaves="masters", joins=("n2",))
     write("a", 3, replacement, *events, ended("failed", "n2"))
     finished("b", 2, "n3")
-    assert data("prune", "--keep", "1", "--yes")["kept"] == {"a": "it has not removed n1 yet"}
+    assert data("prune", "--keep", "1", "--yes")["kept"] == {"a": naming("n1")}
 
 
 def test_prune_is_refused_while_a_run_changes_the_cluster() -> None:

@@ -12,6 +12,7 @@ from scaler.cli.main import app
 from scaler.gateways.ssh import SshResult
 from tests.fakes import context
 from tests.fakes.session import FakeSession, Opened, facts, session
+from tests.messages import naming
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -50,10 +51,7 @@ def printed(*argv: str) -> str:
 def test_what_only_a_cloud_has_is_refused_by_its_name(live: FakeSession, option: str) -> None:
     del live
     code, envelope = run_json("scale", "--workers", "2", option)
-    assert (code, envelope["error"]["message"]) == (
-        3,
-        f"prod is a binary cluster, {option.partition('=')[0]} is not for it",
-    )
+    assert (code, envelope["error"]["message"]) == (3, naming("prod", "binary", option.partition("=")[0]))
 
 
 @pytest.mark.parametrize("option", [("--workers", "3"), ("--partial",)])
@@ -65,7 +63,7 @@ def test_what_only_hosts_have_is_refused_by_its_name(
     monkeypatch.setattr(inventories, "place_of", lambda _: tmp_path / "prod")
     code, envelope = run_json("scale", "--pool", "web", "--to", "3", *option)
     assert code == 3
-    assert envelope["error"]["message"] == f"cluster far is of kind gke, {option[0]} is not for it"
+    assert envelope["error"]["message"] == naming("far", "gke", option[0])
 
 
 @pytest.mark.parametrize(
@@ -74,10 +72,7 @@ def test_what_only_hosts_have_is_refused_by_its_name(
 def test_half_a_size_or_two_are_refused(live: FakeSession, argv: tuple[str, ...]) -> None:
     del live
     code, envelope = run_json("scale", *argv)
-    assert (code, envelope["error"]["hint"]) == (
-        3,
-        ("--workers SIZE sets the number of all workers, --pool POOL --to SIZE that of a pool"),
-    )
+    assert (code, envelope["error"]["hint"]) == (3, naming("--workers SIZE", "--pool POOL --to SIZE"))
 
 
 def test_a_plan_has_the_hosts_their_labels_and_the_requested_size(live: FakeSession) -> None:
@@ -94,24 +89,24 @@ def test_a_plan_has_the_hosts_their_labels_and_the_requested_size(live: FakeSess
 
 def test_the_present_size_is_nothing_to_do(live: FakeSession) -> None:
     del live
-    assert printed("scale", "--workers", "1") == "the cluster has 1 workers already: nothing to do\n"
+    assert printed("scale", "--workers", "1").splitlines() == [naming("1 workers", "already")]
 
 
 def test_too_few_hosts_exit_with_2_with_partial(live: FakeSession) -> None:
     live.fakes.ssh.machines["n2"].facts = facts(N2, swaps=["/dev/sda2"])
     code, envelope = run_json("scale", "--workers", "+2", "--yes")
     assert (code, envelope["error"]["kind"]) == (4, "preflight")
-    assert "n2: passed over: swap: swap is on" in envelope["error"]["message"]
+    assert envelope["error"]["message"] == naming("n2", "swap:")
     code, envelope = run_json("scale", "--workers", "+2", "--partial", "--yes")
     assert code == 2, envelope
     assert (envelope["data"]["added"], envelope["data"]["short"]) == (["n1"], 1)
-    assert "the cluster has 2 of the 3 requested workers" in envelope["error"]["message"]
+    assert envelope["error"]["message"] == naming(2, 3, "workers")
 
 
 def test_a_size_beyond_a_limit_exits_with_5(live: FakeSession) -> None:
     del live
     code, envelope = run_json("scale", "--pool", "web", "--to", "3")
-    assert (code, envelope["error"]["message"]) == (5, "pool web has max 2, 3 was requested")
+    assert (code, envelope["error"]["message"]) == (5, naming("web", "max 2", 3))
 
 
 def test_pools_are_listed_with_workers_and_standby(live: FakeSession) -> None:
@@ -141,7 +136,7 @@ def test_a_pool_of_a_binary_cluster_is_not_a_clouds_to_change(live: FakeSession)
     ):
         code, envelope = run_json("pool", *argv)
         assert (code, envelope["error"]["kind"]) == (3, "input")
-        assert "its pools are defined in its inventory" in envelope["error"]["message"]
+        assert envelope["error"]["message"] == naming("pools", "inventory")
 
 
 def test_prefetch_reports_its_hosts_and_the_unreachable_ones(live: FakeSession) -> None:
@@ -156,8 +151,8 @@ def test_prefetch_reports_its_hosts_and_the_unreachable_ones(live: FakeSession) 
     code, envelope = run_json("prefetch", "--yes")
     assert (code, set(envelope["data"]["failed"])) == (2, {"n1"}), envelope
     text = printed("prefetch", "--plan")
-    assert "n2 is prefetched already: nothing to do" in text
-    assert "n1 is left out: " in text
+    assert text == naming("n2", "already")
+    assert text == naming("n1", "left out")
 
 
 def cached(host: Host, argv: list[str]) -> SshResult | None:

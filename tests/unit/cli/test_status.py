@@ -15,6 +15,7 @@ from scaler.cloud import session, status
 from scaler.model.cloud_status import CloudStatus
 from tests.fakes.control_plane import APISERVER, FakeControlPlane
 from tests.fakes.session import Opened
+from tests.messages import naming
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -66,14 +67,14 @@ def test_an_unhealthy_cluster_exits_with_4_and_its_problems(plane: FakeControlPl
     envelope = json.loads(done.stdout)
     assert (done.exit_code, envelope["error"]["kind"]) == (4, "preflight")
     messages = [problem["message"] for problem in envelope["data"]["problems"]]
-    assert any(message.startswith("master m1: its API server is not ready") for message in messages)
+    assert naming("master m1", "API server", "not ready") in messages
 
 
 def test_a_person_sees_problems_and_what_to_do_next(plane: FakeControlPlane) -> None:
     plane._stop(plane.machines["m1"], APISERVER)
     done = invoke_cli()
     assert done.exit_code == 4
-    assert "✗ master m1: its API server is not ready" in done.stdout
+    assert done.stdout == naming("✗ master m1", "API server", "not ready")
     assert "next: systemctl status kube-apiserver" in done.stdout
 
 

@@ -14,6 +14,7 @@ from scaler.model.holder import Holder
 from tests.fakes import context
 from tests.fakes.clock import BEGIN
 from tests.fakes.session import Opened, session
+from tests.messages import naming
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -44,7 +45,7 @@ def other(live: FakeSession) -> None:
 def test_a_free_cluster_has_no_locks_and_the_place_of_this_machines_is_named(tmp_path: Path) -> None:
     result = invoke_cli()
     assert result.exit_code == 0
-    assert result.stdout == f"lock on this machine: none in {tmp_path}/state/prod\nlease in the cluster: none\n"
+    assert result.stdout.splitlines() == [naming("lock", "none", tmp_path / "state/prod"), naming("lease", "none")]
 
 
 def test_both_holders_are_shown_and_nothing_is_released(live: FakeSession) -> None:
@@ -53,9 +54,7 @@ def test_both_holders_are_shown_and_nothing_is_released(live: FakeSession) -> No
         result = invoke_cli()
     assert result.exit_code == 0
     assert ": add-node n8\n" in result.stdout
-    assert (
-        "lease in the cluster: ops on ctl2 (process 7) since 2026-03-01 02:00:00 UTC: remove-node n9" in result.stdout
-    )
+    assert result.stdout == naming("lease", "ops", "ctl2", 7, "2026-03-01 02:00:00 UTC", "remove-node n9")
     assert live.fakes.kube.of("Lease")["scaler"]["spec"]["holderIdentity"]
 
 

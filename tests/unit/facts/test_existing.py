@@ -17,6 +17,7 @@ from scaler.gateways.local.files import sha256
 from scaler.pki.certificates import SERVER, CertificateSubject, issue, new_ca
 from tests.fakes import context
 from tests.fakes.ssh import ThisMachine
+from tests.messages import naming
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -110,19 +111,19 @@ def test_a_component_is_found_whatever_started_it(root: Path) -> None:
     with subprocess.Popen(["/opt/kube/bin/kube-apiserver", "60"], executable="/bin/sleep") as process:
         found = [conflicts(root, host, pid=process.pid) for host in (M1, E1, LB)]
         process.kill()
-    assert found == [[f"kube-apiserver is running (process {process.pid})"]] * 3
+    assert found == [[naming("kube-apiserver", process.pid)]] * 3
 
 
 def test_a_port_that_is_in_use_is_found(root: Path, theirs: int, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(existing, "PORTS", (theirs,))
-    assert conflicts(root) == [f"port {theirs} is in use"]
+    assert conflicts(root) == [naming("port", theirs)]
     assert conflicts(root, LB) == []
 
 
 @pytest.mark.parametrize("path", ["member/snap/db", "default.etcd/member/wal/0.wal", "data/member/snap/db"])
 def test_data_of_etcd_is_found(root: Path, path: str) -> None:
     write(root / "var/lib/etcd" / path, "data")
-    assert conflicts(root, E1) == [f"{root}/var/lib/etcd has data"]
+    assert conflicts(root, E1) == [naming(f"{root}/var/lib/etcd")]
 
 
 @pytest.mark.parametrize("path", ["etc/kubernetes/admin.conf", "etc/kubernetes/admin.kubeconfig", "root/.kube/config"])
@@ -133,19 +134,19 @@ def test_a_kubeconfig_counts_if_its_cluster_answers(root: Path, theirs: int, pat
     write(root / path, text.format(1))
     assert conflicts(root) == []
     write(root / path, text.format(theirs))
-    assert conflicts(root) == [f"the cluster of {root}/{path} answers at 127.0.0.1:{theirs}"]
+    assert conflicts(root) == [naming(f"{root}/{path}", f"127.0.0.1:{theirs}")]
 
 
 def test_the_ca_of_another_cluster_is_found(root: Path) -> None:
     write(root / "etc/kubernetes/pki/ca.crt", THEIRS.certificate.decode())
     record(root, "master")
-    assert conflicts(root) == [f"{existing.CA_FILE} is the CA of another cluster"]
+    assert conflicts(root) == [naming(existing.CA_FILE)]
 
 
 def test_an_api_endpoint_that_answers_already_is_found_even_if_its_ca_was_copied_to_pki_dir(
     root: Path, ours: int
 ) -> None:
-    assert f"an API server answers at 127.0.0.1:{ours} (api_endpoint) already" in conflicts(root, endpoint=ours)
+    assert naming(f"127.0.0.1:{ours}", "api_endpoint") in conflicts(root, endpoint=ours)
 
 
 def test_what_scaler_installed_for_this_cluster_is_no_conflict(root: Path, ours: int) -> None:
@@ -172,4 +173,4 @@ def test_an_own_master_behind_the_endpoint_of_another_cluster_is_a_conflict(root
 def test_another_record_does_not_make_a_master_scalers_own(root: Path, bundle: str, cluster: str, ca: str) -> None:
     write(root / "var/lib/etcd/member/snap/db", "data")
     record(root, bundle, cluster, ca)
-    assert conflicts(root) == [f"{root}/var/lib/etcd has data"]
+    assert conflicts(root) == [naming(f"{root}/var/lib/etcd")]

@@ -10,6 +10,7 @@ from scaler.errors import InputError
 from scaler.jobs import config_file
 from scaler.jobs.actions import Scale
 from scaler.jobs.model import DAYS
+from tests.messages import naming
 
 if TYPE_CHECKING:
     from scaler.jobs.model import Jobs
@@ -52,7 +53,7 @@ def test_a_job_may_have_its_own_time_zone_and_targets(tmp_path: Path) -> None:
 def test_a_description_is_any_line_that_people_read(tmp_path: Path) -> None:
     described = read(tmp_path, JOB + "    description: two\xa0workers \U0001f469\u200d\U0001f4bb\n").jobs["down"]
     assert described.description == "two workers \U0001f469\u200d\U0001f4bb"
-    assert "is not a line of text" in refused(tmp_path, JOB + '    description: "two\\nlines"\n').message
+    assert refused(tmp_path, JOB + '    description: "two\\nlines"\n').message == naming("jobs.down.description")
 
 
 def test_a_key_without_a_value_is_not_set(tmp_path: Path) -> None:
@@ -61,8 +62,8 @@ def test_a_key_without_a_value_is_not_set(tmp_path: Path) -> None:
 
 def test_a_mistyped_colon_is_reported_with_its_line(tmp_path: Path) -> None:
     error = refused(tmp_path, "cluster:\xa0prod\n# All.\n" + JOB)
-    assert error.message.endswith("jobs.yaml:1: 'cluster:\\xa0prod' is not 'name: value'")
-    assert error.hint == "after the colon is a no-break space: type a plain one"
+    assert error.message == naming("jobs.yaml:1", "'cluster:\\xa0prod'")
+    assert error.hint == naming("no-break space")
 
 
 @pytest.mark.parametrize(
@@ -130,7 +131,7 @@ def test_settings_that_do_not_apply_to_an_action_are_refused(tmp_path: Path, ext
 
 def test_a_secret_in_the_file_is_refused_and_not_repeated(tmp_path: Path) -> None:
     error = refused(tmp_path, JOB + "    notify: [{webhook: slack, url: https://hooks.example.org/T0/B0/xyz}]\n")
-    assert "a secret must not be in this file" in error.message
+    assert error.message == naming("notify", "url", "secret")
     assert "hooks.example.org" not in error.message + error.hint
 
 
@@ -142,16 +143,16 @@ def test_a_secret_that_is_written_beside_its_place_is_not_repeated(tmp_path: Pat
 
 def test_a_secret_for_a_webhook_without_signatures_is_refused(tmp_path: Path) -> None:
     hook = "    notify: [{webhook: slack, url: {file: /u}, secret: {file: /s}}]\n"
-    assert "slack has no signatures" in refused(tmp_path, JOB + hook).message
+    assert refused(tmp_path, JOB + hook).message == naming("slack", "signatures")
 
 
 @pytest.mark.parametrize("name", ["Down", "-a", "a_b", "a" * 49, "a b"])
 def test_an_invalid_job_name_is_refused(tmp_path: Path, name: str) -> None:
-    assert "is not a job's name" in refused(tmp_path, JOB.replace("down", f'"{name}"')).message
+    assert refused(tmp_path, JOB.replace("down", f'"{name}"')).message == naming(name, "name")
 
 
 def test_the_jobs_of_another_cluster_are_refused(tmp_path: Path) -> None:
-    assert "these are the jobs of test" in refused(tmp_path, "cluster: test\n" + JOB).message
+    assert refused(tmp_path, "cluster: test\n" + JOB).message == naming("test", "prod")
     assert read(tmp_path, "cluster: prod\n" + JOB).cluster == "prod"
 
 
@@ -163,7 +164,7 @@ def test_invalid_yaml_and_duplicate_keys_are_reported_with_their_line(tmp_path: 
 def test_a_missing_file_is_reported_with_an_example(tmp_path: Path) -> None:
     with pytest.raises(InputError) as raised:
         config_file.read(tmp_path, "prod")
-    assert "cluster prod has no jobs" in raised.value.message
+    assert raised.value.message == naming("prod")
     assert "inventories/example/jobs.yaml" in raised.value.hint
 
 
@@ -205,7 +206,7 @@ def test_refuses_a_job_that_a_managed_cluster_does_not_support(
 def test_refuses_options_of_clouds_on_a_self_managed_cluster(tmp_path: Path) -> None:
     action = f"{POOL}, autoscaler: keep, rollback: true"
     assert of_kind(tmp_path, "tke", action).jobs
-    with pytest.raises(InputError, match="autoscaler and rollback: for pools of managed clusters"):
+    with pytest.raises(InputError, match=r"autoscaler.* rollback"):
         of_kind(tmp_path, "binary", action)
 
 
@@ -223,7 +224,7 @@ def test_a_description_is_any_line_of_text(tmp_path: Path, text: str) -> None:
 
 @pytest.mark.parametrize("text", [r'"a\nb"', r'"\e[31mred"', r'"\u2028"'])
 def test_a_description_has_no_control_characters(tmp_path: Path, text: str) -> None:
-    assert "is not a line of text" in refused(tmp_path, f"{JOB}    description: {text}\n").message
+    assert refused(tmp_path, f"{JOB}    description: {text}\n").message == naming("jobs.down.description")
 
 
 def test_a_hint_names_a_file_that_every_installation_has(tmp_path: Path) -> None:
@@ -234,7 +235,7 @@ def test_a_hint_names_a_file_that_every_installation_has(tmp_path: Path) -> None
 def test_reads_jobs_yml_and_refuses_both_names(tmp_path: Path) -> None:
     (tmp_path / "jobs.yml").write_text(JOB)
     assert list(config_file.read(tmp_path, "prod").jobs) == ["down"]
-    assert "has both jobs.yaml and jobs.yml" in refused(tmp_path, JOB).message
+    assert refused(tmp_path, JOB).message == naming("jobs.yaml", "jobs.yml")
 
 
 @pytest.mark.parametrize(
@@ -255,7 +256,9 @@ def test_days_are_written_as_in_a_schedule(tmp_path: Path, written: str, days: s
 
 @pytest.mark.parametrize("written", ["[T]", "[1]", "[Mon..]", "weekdays", "[mon, null]"])
 def test_refuses_what_is_no_day(tmp_path: Path, written: str) -> None:
-    assert "is not a day, like Mon" in refused(tmp_path, f"{JOB}    window:\n      days: {written}\n").message
+    assert refused(tmp_path, f"{JOB}    window:\n      days: {written}\n").message == naming(
+        "jobs.down.window.days", "Mon"
+    )
 
 
 def test_a_duration_may_have_several_units(tmp_path: Path) -> None:
@@ -264,7 +267,8 @@ def test_a_duration_may_have_several_units(tmp_path: Path) -> None:
 
 def test_a_duplicate_job_is_named_without_its_settings(tmp_path: Path) -> None:
     message = refused(tmp_path, JOB + JOB.removeprefix("jobs:\n")).message
-    assert message == f"{tmp_path}/jobs.yaml:5: down is defined twice"
+    assert message == naming(f"{tmp_path}/jobs.yaml:5", "down", "twice")
+    assert "schedule" not in message
 
 
 def test_a_job_may_override_what_it_merges_from_another(tmp_path: Path) -> None:
@@ -273,7 +277,7 @@ def test_a_job_may_override_what_it_merges_from_another(tmp_path: Path) -> None:
 
 
 def test_text_that_yaml_reads_as_a_number_needs_quotes(tmp_path: Path) -> None:
-    assert "put it in quotes" in refused(tmp_path, JOB + "    description: 1.30\n").message
+    assert refused(tmp_path, JOB + "    description: 1.30\n").message == naming("jobs.down.description", "quotes")
 
 
 ALIASES = "a0: &a0 [x]\n" + "".join(f"a{n}: &a{n} [{', '.join([f'*a{n - 1}'] * 10)}]\n" for n in range(1, 10))

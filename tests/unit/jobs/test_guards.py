@@ -11,6 +11,7 @@ from scaler.jobs.guards import NodeChange
 from scaler.jobs.history import CertificateExpiry, Health
 from scaler.jobs.model import Guards
 from scaler.model.status import CertificateSnapshot, EtcdSnapshot, MemberSnapshot, NodeSnapshot, Status
+from tests.messages import naming
 
 NOW = datetime(2026, 7, 1, tzinfo=UTC)
 
@@ -50,12 +51,12 @@ def test_nodes_that_leave_do_not_count_as_ready() -> None:
     guards, seen = Guards(min_ready=3), Health(api=True, ready=4)
     assert job_guards.below_min_ready(guards, NodeChange(0, 1), seen) == ""
     reason = job_guards.below_min_ready(guards, NodeChange(0, 2), seen)
-    assert reason == "4 nodes are Ready, 2 of them would leave, and min_ready is 3"
+    assert reason == naming(4, 2, "min_ready", 3)
 
 
 @pytest.mark.parametrize("seen", [None, Health(), Health(api=True)])
 def test_an_unknown_number_of_ready_nodes_is_too_few(seen: Health | None) -> None:
-    assert "number of Ready nodes is unknown" in job_guards.below_min_ready(Guards(min_ready=1), NodeChange(), seen)
+    assert job_guards.below_min_ready(Guards(min_ready=1), NodeChange(), seen) == naming("Ready", "unknown")
 
 
 def runs(*owners: str) -> list[Any]:
@@ -136,5 +137,5 @@ def test_lists_expiring_certificates_earliest_first() -> None:
         CertificateExpiry(host="m3", what="c", days=-1),
     )
     seen = Health(certificates=ends)
-    assert job_guards.expiry_warnings(seen, 30) == ["c of m3 has expired", "b of m2 expires in 20 days"]
+    assert job_guards.expiry_warnings(seen, 30) == [naming("c", "m3", "expired"), naming("b", "m2", 20)]
     assert job_guards.expiry_warnings(None, 30) == []

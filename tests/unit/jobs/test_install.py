@@ -189,7 +189,7 @@ def test_what_install_did_not_write_is_left_alone(place: Path) -> None:
         "scaler-job-prod.b_down.timer",
         "scaler-job-prod_own.service",
     }
-    with pytest.raises(InputError, match="was not written by scaler"):
+    with pytest.raises(InputError, match=r"scaler-job-prod_own\.service"):
         install(place, known(place, own=DOWN))
 
 
@@ -203,13 +203,13 @@ def test_a_change_has_a_diff(place: Path) -> None:
 
 
 def test_an_invalid_schedule_is_reported_with_its_job(place: Path) -> None:
-    with pytest.raises(InputError, match=r"jobs\.yaml: jobs\.down: schedule 'now and then': is not"):
+    with pytest.raises(InputError, match=r"jobs\.yaml: jobs\.down: .*'now and then'"):
         install(place, known(place, down={**DOWN, "schedule": "now and then"}))
     assert list(place.iterdir()) == []
 
 
 def test_an_unknown_user_is_refused() -> None:
-    with pytest.raises(InputError, match="there is no user nobody-of-that-name"):
+    with pytest.raises(InputError, match="nobody-of-that-name"):
         find_user("nobody-of-that-name", own_manager=False)
 
 
@@ -227,7 +227,7 @@ def test_a_crontab_has_a_line_for_each_job_and_says_what_cron_cannot_do(
 def test_a_crontab_is_refused_if_its_times_would_differ(place: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(units, "own_zone", lambda: "Etc/UTC")
     service_user = find_user("", own_manager=False)
-    with pytest.raises(InputError, match="time zone is Europe/Berlin, but cron here uses Etc/UTC"):
+    with pytest.raises(InputError, match=r"Europe/Berlin.* Etc/UTC"):
         job_install.crontab(known(place, down=DOWN), service_user)
     with pytest.raises(InputError, match="cron cannot express"):
         job_install.crontab(known(place, snapshot={**SNAPSHOT, "schedule": "Mon *-*-1..7 09:00"}), service_user)

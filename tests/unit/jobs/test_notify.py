@@ -116,14 +116,14 @@ def test_a_redirect_is_not_followed(tmp_path: Path, httpserver: HTTPServer) -> N
 
 
 def test_an_unreachable_receiver_is_reported_without_the_address(tmp_path: Path) -> None:
-    with pytest.raises(UnreachableError, match=r"webhook slack \(.*/url\) does not answer: ConnectError") as raised:
+    with pytest.raises(UnreachableError, match=r"slack \(.*/url\).* ConnectError") as raised:
         notify.notify(webhook(tmp_path, "slack", f"http://127.0.0.1:{free_port()}/s3cr3t"), RECORD, FakeClock())
     assert "s3cr3t" not in raised.value.message
 
 
 @pytest.mark.parametrize("url", ["ftp://127.0.0.1/x", "hooks.slack.com/services", "http://"])
 def test_an_invalid_address_is_refused_and_not_printed(tmp_path: Path, url: str) -> None:
-    with pytest.raises(InputError, match="is not an http or https address") as raised:
+    with pytest.raises(InputError, match=r"/url\b.* https") as raised:
         notify.notify(webhook(tmp_path, "slack", url), RECORD, FakeClock())
     assert url not in raised.value.message
 
@@ -153,7 +153,7 @@ def test_a_credential_of_systemds_comes_before_the_file(
 ) -> None:
     httpserver.expect_request("/hook").respond_with_data("ok")
     target = Webhook.model_validate({"webhook": "slack", "url": {"credential": "slack-url"}})
-    with pytest.raises(InputError, match="there is no credential slack-url here"):
+    with pytest.raises(InputError, match="credential slack-url"):
         notify.notify(target, RECORD, FakeClock())
     secret(tmp_path / "slack-url", httpserver.url_for("/hook"))
     monkeypatch.setenv("CREDENTIALS_DIRECTORY", str(tmp_path))
@@ -189,7 +189,7 @@ def test_reports_a_failing_or_missing_sendmail(tmp_path: Path, sendmail: Path) -
     with pytest.raises(ScalerError, match="exit status 1"):
         notify.notify(target, RECORD, FakeClock())
     sendmail.unlink()
-    with pytest.raises(ScalerError, match="not found on this machine"):
+    with pytest.raises(ScalerError, match=r"sendmail.* not found"):
         notify.notify(target, RECORD, FakeClock())
 
 

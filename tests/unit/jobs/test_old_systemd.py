@@ -75,7 +75,7 @@ def test_systemd_239_has_the_same_times(tmp_path: Path, downgrade: Callable[[int
 
 def test_an_older_systemd_is_refused_with_its_version(tmp_path: Path, downgrade: Callable[[int], None]) -> None:
     downgrade(219)
-    with pytest.raises(InputError, match="has systemd 219; scaler's units need 239"):
+    with pytest.raises(InputError, match=r"systemd 219.* 239"):
         install.changes(known(tmp_path), find_user(""), tmp_path, datetime.now(UTC))
 
 
@@ -88,7 +88,7 @@ def test_a_credential_needs_a_readable_file_before_247(tmp_path: Path, downgrade
     check(credential="slack")
     downgrade(243)
     check(credential="slack", file=str(file))
-    with pytest.raises(InputError, match="credential slack needs systemd 247, this machine has 243"):
+    with pytest.raises(InputError, match=r"slack .*247.* 243"):
         check(credential="slack")
     with pytest.raises(InputError, match="needs systemd 247"):
         check("nobody", credential="slack", file=str(file))

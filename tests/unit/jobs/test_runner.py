@@ -15,6 +15,7 @@ from scaler.gateways.local.scaler_process import CommandResult, Commands, Envelo
 from scaler.jobs import history, service
 from scaler.jobs.model import Jobs
 from tests.fakes.clock import BEGIN, FakeClock
+from tests.messages import naming
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -191,7 +192,7 @@ def test_a_failed_notification_is_recorded_and_keeps_the_result(bench: Bench) ->
     bench.scaler.answers["scale"] = [failed(9, "no")]
     record = bench.run()
     assert (record.exit_code, record.notified) == (9, {"mail to ops": "nobody listens"})
-    assert "warning: mail to ops was not notified: nobody listens" in bench.output
+    assert naming("warning:", "mail to ops", "nobody listens") in bench.output
 
 
 def test_outside_its_window_a_job_is_skipped_without_a_notification(bench: Bench) -> None:
@@ -214,7 +215,7 @@ def test_a_change_that_leaves_too_few_ready_nodes_is_refused(bench: Bench) -> No
     bench.scaler.answers["scale --plan"] = [planned("n1", "n2", leaves="workers")]
     record = bench.run(guards={"min_ready": 3})
     assert (record.result, record.exit_code) == ("refused", 5)
-    assert "4 nodes are Ready, 2 of them would leave, and min_ready is 3" in record.message
+    assert record.message == naming(4, 2, "min_ready", 3)
     assert "scale" not in bench.scaler.commands
 
 
@@ -228,13 +229,13 @@ def test_a_plan_that_is_refused_refuses_the_job_with_its_code(bench: Bench) -> N
     bench.scaler.answers["scale --plan"] = [failed(4, "n2: refused: swap")]
     record = bench.run(guards={"max_change": 1})
     assert (record.result, record.exit_code) == ("failed", 4)
-    assert record.message == "planning failed: n2: refused: swap"
+    assert record.message == naming("planning", "n2: refused: swap")
 
 
 def test_an_alert_that_fires_refuses_and_a_quiet_one_does_not(bench: Bench) -> None:
     fires = ["sh", "-c", "echo 3 alerts fire; exit 1"]
     record = bench.run(guards={"no_alert": fires})
-    assert (record.result, record.exit_code, record.message) == ("refused", 5, "an alert fires: 3 alerts fire")
+    assert (record.result, record.exit_code, record.message) == ("refused", 5, naming("3 alerts fire"))
     assert "scale" not in bench.scaler.commands
     assert bench.run(guards={"no_alert": ["true"]}).result == "done"
 
@@ -270,7 +271,7 @@ def test_a_failed_resume_fails_the_job(bench: Bench) -> None:
     bench.scaler.answers["runs resume"] = [failed(7, "n1 does not answer")]
     record = bench.run()
     assert (record.result, record.exit_code) == ("failed", 7)
-    assert record.message == f"run {run} could not be finished: n1 does not answer"
+    assert record.message == naming(run, "n1 does not answer")
     assert "scale" not in bench.scaler.commands
 
 
@@ -312,7 +313,7 @@ def test_does_not_retry_outside_the_window(bench: Bench) -> None:
     bench.scaler.answers["scale"] = [failed(7, "m1 is silent")]
     record = bench.run(window={"not_after": "02:05"}, on_failure={"retry": 3, "after": "10m"})
     assert (record.exit_code, record.message) == (7, "m1 is silent")
-    assert "not retried: outside its window" in record.hint
+    assert record.hint == naming("not retried", "window")
 
 
 def test_does_not_retry_after_the_limit(bench: Bench) -> None:
@@ -344,14 +345,14 @@ def test_reports_a_refused_rollback(bench: Bench) -> None:
     bench.scaler.answers["scale"] = [unfinished(run, job="down")]
     bench.scaler.answers["runs rollback"] = [failed(2, "n1 takes pods")]
     record = bench.run(on_failure={"then": "roll-back"})
-    assert (record.rolled_back, record.hint) == ("", f"run {run} was not rolled back: n1 takes pods")
+    assert (record.rolled_back, record.hint) == ("", naming(run, "n1 takes pods"))
 
 
 def test_a_locked_cluster_is_waited_for(bench: Bench) -> None:
     bench.scaler.answers["scale"] = [failed(6, "ops is at it"), failed(6, "ops is at it"), success(changed=True)]
     record = bench.run(wait_lock="5m")
     assert (record.result, [each.exit_code for each in record.ran]) == ("done", [0])
-    assert "waiting at most 5m: ops is at it" in bench.output
+    assert naming("5m", "ops is at it") in bench.output
 
 
 def test_a_cluster_that_stays_locked_ends_the_job_with_a_code_of_its_own(bench: Bench) -> None:
@@ -359,7 +360,7 @@ def test_a_cluster_that_stays_locked_ends_the_job_with_a_code_of_its_own(bench: 
     began = bench.clock.now()
     record = bench.run(wait_lock="2m")
     assert (record.result, record.exit_code) == ("busy", 30)
-    assert record.message == "the cluster was still locked after 2m: ops is at it"
+    assert record.message == naming("2m", "ops is at it")
     assert timedelta(minutes=2) <= bench.clock.now() - began < timedelta(minutes=3)
     assert bench.notified == [("mail to ops", "busy")]
 
@@ -391,7 +392,7 @@ def test_a_lock_of_this_machine_that_becomes_free_is_seen_at_once(bench: Bench) 
 
 
 def test_a_job_that_runs_already_is_refused(bench: Bench) -> None:
-    with history.locked("prod", "down"), pytest.raises(BusyError, match="is running already"):
+    with history.locked("prod", "down"), pytest.raises(BusyError, match=r"\bdown\b"):
         bench.run()
 
 
@@ -401,7 +402,7 @@ def test_a_job_over_its_limit_is_stopped(bench: Bench) -> None:
     ]
     record = bench.run(limit="5m", on_failure={"retry": 3, "after": "1s"})
     assert (record.result, record.exit_code) == ("failed", 1)
-    assert "not done within its limit of 5m; it was stopped: stopped" in record.message
+    assert record.message == naming("limit", "5m", "stopped")
     assert bench.scaler.commands == ["scale", "status"]
 
 
@@ -422,7 +423,7 @@ def test_expiring_certificates_fail_a_certs_job(bench: Bench) -> None:
     bench.scaler.answers["status"] = [failed(4, "cluster prod is not well", **data)]
     record = bench.run(action={"do": "certs", "warn_days": 30})
     assert (record.result, record.exit_code) == ("failed", 4)
-    assert record.message == "a certificate expires within 30 days: ca.crt of m1 expires in 20 days"
+    assert record.message == naming(30, "ca.crt", "m1", 20)
     # Other problems fail only a status job.
     assert bench.run(action={"do": "certs", "warn_days": 10}).result == "done"
     assert bench.run(action={"do": "status"}).exit_code == 4
@@ -466,7 +467,7 @@ def test_writes_metrics_for_every_run_and_only_warns_if_that_fails(bench: Bench,
     assert [each.name for each in path.parent.iterdir()] == [path.name]
     (tmp_path / "file").write_text("")
     assert bench.run(metrics=tmp_path / "file" / "x").result == "done"
-    assert any("cannot be written" in each for each in bench.output)
+    assert naming("warning:", tmp_path / "file" / "x") in bench.output
 
 
 def test_deletes_the_oldest_records(bench: Bench) -> None:

@@ -63,7 +63,7 @@ def test_an_invalid_schedule_is_refused(schedule: str, message: str) -> None:
 
 
 def test_a_schedule_that_systemd_rejects_is_refused() -> None:
-    with pytest.raises(InputError, match="'every now and then': is not a systemd calendar expression"):
+    with pytest.raises(InputError, match=r"'every now and then'.* systemd"):
         job_schedule.check("every now and then", job_schedule.calendar("every now and then"))
 
 

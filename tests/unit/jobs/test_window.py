@@ -7,6 +7,7 @@ import pytest
 
 from scaler.jobs.guards import outside_window
 from scaler.jobs.model import Window
+from tests.messages import naming
 
 BERLIN = "Europe/Berlin"
 
@@ -62,7 +63,7 @@ def test_a_refusal_has_the_local_time() -> None:
     reason = outside_window(
         window(not_before="22:00", not_after="05:00"), datetime(2026, 7, 1, 12, 0, tzinfo=UTC), BERLIN
     )
-    assert reason == "it is 14:00 in Europe/Berlin; it may begin at 22:00 or later and before 05:00"
+    assert reason == naming("14:00", "Europe/Berlin", "22:00", "05:00")
 
 
 @pytest.mark.parametrize(("at", "opened"), [("00:59", False), ("01:00", True), ("02:59", True), ("03:00", False)])

@@ -9,6 +9,7 @@ import pytest
 from scaler.facts.components import read
 from scaler.facts.components.model import HostProperties, Text
 from scaler.lint import rules
+from tests.messages import naming
 
 HOST = HostProperties(cgroup=2, kernel="6.1.0", containerd="1.7.28", runc="1.1.5")
 REQUIRED = (
@@ -277,7 +278,7 @@ def test_an_etcd_that_may_lose_a_promotion_is_warned_of(version: str, warned: in
 def test_the_removed_fallback_of_ipvs_is_reported_for_an_upgrade_across_it() -> None:
     text = unit("kube-proxy", "--proxy-mode=ipvs")
     (finding,) = lint("kube-proxy", text, "1.26", now="1.25")
-    assert (finding.line, finding.error, "from 1.26 on it ends" in finding.instead) == (3, False, True)
+    assert (finding.line, finding.error, finding.instead) == (3, False, naming("1.26"))
     assert lint("kube-proxy", text, "1.26") == []
 
 

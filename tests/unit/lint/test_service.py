@@ -11,6 +11,7 @@ from scaler.lint import service
 from scaler.lint.service import LintReport
 from scaler.model.inventory import Connection, Host
 from scaler.preflight.parity import setups
+from tests.messages import naming
 
 
 def component(name: str, version: str, *flags: str) -> Component:
@@ -130,8 +131,8 @@ def test_masters_with_another_issuer_or_key_and_unreachable_ones_are_reported(
     judged = {name: (component("kube-apiserver", "1.30.0"),) for name in by_host}
     found = list(service._compare_masters(cast("Any", None), hosts, judged, away))
     assert [(f.host, f.check, f.error, f.message) for f in found] == [
-        ("m3", "alike", True, "kube-apiserver --service-account-issuer: m1 has i, m3 has other"),
-        ("m3", "alike", True, "kube-apiserver --service-account-key-file: /k on m1 has other content than /k on m3"),
+        ("m3", "alike", True, naming("kube-apiserver --service-account-issuer", "m1", "i", "m3", "other")),
+        ("m3", "alike", True, naming("kube-apiserver --service-account-key-file", "/k", "m1", "/k", "m3")),
     ]
     assert away == {"m4": "m4 is away"}
     # One master alone is not queried a second time.

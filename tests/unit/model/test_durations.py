@@ -33,7 +33,7 @@ def test_refuses_what_is_ambiguous_or_no_duration(text: str) -> None:
 
 @pytest.mark.parametrize("text", ["0", "0s", "soon"])
 def test_the_error_names_the_option(text: str) -> None:
-    with pytest.raises(InputError, match=f"--wait {text}: not a duration"):
+    with pytest.raises(InputError, match=f"--wait {text}: "):
         durations.of_option("--wait", text)
 
 

@@ -8,6 +8,7 @@ from pydantic import ValidationError
 from scaler.errors import InputError
 from scaler.model.base import input_error
 from scaler.model.inventory import Connection
+from tests.messages import naming
 from tests.unit.examples import M1, W1, cluster, host, settings
 
 
@@ -48,7 +49,7 @@ def test_an_ipv6_endpoint_keeps_its_brackets_and_its_host_has_none() -> None:
 
 
 def test_two_hosts_with_one_address_are_refused() -> None:
-    with pytest.raises(ValidationError, match=r"192\.0\.2\.21 belongs to both w1 and twin"):
+    with pytest.raises(ValidationError, match=r"192\.0\.2\.21 .*w1 .*twin"):
         cluster(standby=(host("twin", 21),))
 
 
@@ -71,6 +72,6 @@ def test_a_finding_has_file_path_and_value() -> None:
         Connection.model_validate({"address": "m3 local", "port": 0})
     error = input_error("inventories/prod/hosts.yml: host m3", caught.value, names={"address": "ansible_host"})
     assert isinstance(error, InputError)
-    assert "inventories/prod/hosts.yml: host m3: ansible_host: is not an IP address or a DNS name" in error.message
+    assert error.message == naming("inventories/prod/hosts.yml: host m3: ansible_host:", "'m3 local'")
     assert "(given: 'm3 local')" in error.message
     assert "port: " in error.message

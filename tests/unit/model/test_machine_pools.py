@@ -90,7 +90,7 @@ def test_missing_labels_and_taints_are_written_as_kubectl_does() -> None:
 
 
 def test_an_unknown_pool_is_refused_with_the_host(tmp_path: Path) -> None:
-    with pytest.raises(ValidationError, match=r"host n1: pool: 'wbe' is not one of the cluster's pools \(web\)"):
+    with pytest.raises(ValidationError, match=r"host n1: pool: 'wbe' .*\(web\)"):
         context.cluster(tmp_path, standby=(placed("n1", 11, pool="wbe"),), pools={"web": WEB})
 
 

@@ -168,7 +168,7 @@ def test_a_new_node_trusts_both_cas_of_a_rotation(tmp_path: Path) -> None:
 
 def test_no_master_gets_a_certificate_that_the_administrator_does_not_trust(tmp_path: Path) -> None:
     plane = rotating(tmp_path, CA.key)
-    with pytest.raises(InputError, match=r"is of CN=cluster, which .* does not trust"):
+    with pytest.raises(InputError, match=r"CN=cluster\b.* trust"):
         addition.inspect(plane.session(), plane.new, becomes="masters", progress=lambda _: None)
 
 

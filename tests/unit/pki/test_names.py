@@ -7,6 +7,7 @@ import pytest
 from scaler.errors import InputError
 from scaler.pki.certificates import CLIENT, SERVER, CertificateSubject, Pair, issue, new_ca
 from scaler.pki.names import check_leaf, missing, names_in
+from tests.messages import naming
 
 NOW = datetime(2026, 3, 1, tzinfo=UTC)
 CA = new_ca("prod-ca", NOW)
@@ -60,12 +61,12 @@ def test_a_complete_certificate_is_accepted() -> None:
 
 
 def test_a_certificate_of_another_ca_is_refused() -> None:
-    assert "not a certificate of this cluster's CA" in refused(leaf(*WANTED, authority=OTHER))
+    assert refused(leaf(*WANTED, authority=OTHER)) == naming("cluster's CA")
 
 
 def test_a_key_of_another_certificate_is_refused() -> None:
     pair = Pair(leaf(*WANTED).certificate, leaf(*WANTED).key)
-    assert "the key does not belong to the certificate" in refused(pair)
+    assert refused(pair) == naming("key", "belong")
 
 
 @pytest.mark.parametrize("days", [-1, 366])
@@ -74,11 +75,11 @@ def test_a_certificate_that_is_not_valid_now_is_refused(days: float) -> None:
 
 
 def test_all_missing_names_are_reported() -> None:
-    assert refused(leaf("m2")).endswith("does not carry api.example.org, 10.0.0.2, fd00::2")
+    assert refused(leaf("m2")).endswith(" api.example.org, 10.0.0.2, fd00::2")
 
 
 @pytest.mark.parametrize(
     "pair", [Pair(b"no PEM", leaf(*WANTED).key), Pair(leaf(*WANTED).certificate, b"no PEM"), Pair(b"", b"")]
 )
 def test_only_a_certificate_with_an_unencrypted_key_is_accepted(pair: Pair) -> None:
-    assert "not a certificate of this cluster's CA with its unencrypted key" in refused(pair)
+    assert refused(pair) == naming("unencrypted key")

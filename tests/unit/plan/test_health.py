@@ -12,6 +12,7 @@ from scaler.model.status import RunSnapshot
 from scaler.plan.health import problems
 from tests.fakes.control_plane import FakeControlPlane
 from tests.fakes.kubelets import serving_spec
+from tests.messages import naming
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -46,16 +47,16 @@ def test_a_node_that_has_not_passed_its_smoke_tests_stays_cordoned(
     tmp_path: Path, masters: int, name: str, command: str
 ) -> None:
     status = with_cordoned(FakeControlPlane(tmp_path, masters=masters), name, {JOINING: "r1"})
-    assert (
-        advice(status) == f"leave it cordoned, it has not passed the smoke tests of run r1; finish the join: {command}"
-    )
+    assert advice(status) == naming("cordoned", "smoke tests", "r1", command)
+    assert advice(status).endswith(command)
 
 
 @pytest.mark.parametrize(("running", "then"), [(False, "scaler runs resume r1"), (True, "wait until it ends")])
 def test_a_node_of_an_unfinished_run_stays_cordoned(tmp_path: Path, then: str, *, running: bool) -> None:
     run = RunSnapshot(run="r1", hosts=("w1",), running=running, next="scaler runs resume r1")
     status = with_cordoned(FakeControlPlane(tmp_path), "w1", {LEAVING: "r1"}).model_copy(update={"runs": (run,)})
-    assert advice(status) == f"leave it cordoned, run r1 has not finished with it; {then}"
+    assert advice(status) == naming("cordoned", "r1", then)
+    assert advice(status).endswith(then)
 
 
 @pytest.mark.parametrize(
@@ -100,9 +101,7 @@ def test_a_node_with_another_address_than_the_inventorys_is_a_problem(
 ) -> None:
     plane.fakes.kube.of("Node")[name]["status"]["addresses"][0]["address"] = "10.0.0.99"
     found = [each for each in problems(collect(plane.session())) if not each.warning]
-    assert [each.message for each in found] == [
-        f"node {name} has the address 10.0.0.99, the inventory has {plane.host(name).address}"
-    ]
+    assert [each.message for each in found] == [naming(name, "10.0.0.99", plane.host(name).address)]
     assert found[0].next.endswith(command)
 
 

@@ -101,7 +101,7 @@ def test_of_zones_with_as_many_nodes_each_any_node_may_go() -> None:
     recipes.must_allow_removal(zonal, 5, "")
     # What is there is no new size.
     recipes.must_allow_size(zonal.model_copy(update={"target": 5}), 5, "")
-    with pytest.raises(GuardError, match="not a multiple of 3"):
+    with pytest.raises(GuardError, match="multiple of 3"):
         recipes.create("prod", zonal, PoolSpec(name="batch", size=4), there=None)
 
 

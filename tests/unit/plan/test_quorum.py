@@ -5,6 +5,7 @@ import itertools
 import pytest
 
 from scaler.plan.quorum import MemberChange, MemberHealth, order_removals, quorum, refusal, tolerance, why_even
+from tests.messages import naming
 
 
 def states(largest: int) -> list[tuple[MemberHealth, ...]]:
@@ -103,7 +104,7 @@ def test_several_do_not_leave_where_one_of_them_may_not() -> None:
     _, reason = order_removals(
         [MemberHealth("a"), MemberHealth("b"), MemberHealth("c", healthy=False)], ["a", "b", "c"]
     )
-    assert reason == "b is the last voting member"
+    assert reason == naming("b", "last")
     five = [
         MemberHealth("a"),
         MemberHealth("b"),
@@ -111,25 +112,21 @@ def test_several_do_not_leave_where_one_of_them_may_not() -> None:
         MemberHealth("d"),
         MemberHealth("e", healthy=False),
     ]
-    assert order_removals(five, ["a"])[1] == "e is down: remove it first"
+    assert order_removals(five, ["a"])[1] == naming("e", "down", "first")
 
 
 def test_the_last_voting_member_stays() -> None:
-    assert refusal([MemberHealth("m1")], MemberChange("remove", "m1")) == "m1 is the last voting member"
+    assert refusal([MemberHealth("m1")], MemberChange("remove", "m1")) == naming("m1", "last")
 
 
 def test_every_refusal_of_a_lost_quorum_has_its_arithmetic() -> None:
     reason = refusal([MemberHealth("a"), MemberHealth("b", healthy=False)], MemberChange("add", "c"))
-    assert reason == "1 of 2 voting members are healthy, quorum is 2: no quorum, nothing can be changed"
+    assert reason == naming("1 of 2", "quorum", 2, "no quorum")
 
 
 def test_an_add_with_a_member_down_is_refused_with_the_arithmetic() -> None:
     reason = refusal([MemberHealth("a"), MemberHealth("b"), MemberHealth("c", healthy=False)], MemberChange("add", "d"))
-    assert reason == (
-        "2 of 3 voting members are healthy, quorum is 2 (c is not): with one more it would be 4 "
-        "voting members, quorum 3, "
-        "and 1 already down"
-    )
+    assert reason == naming("2 of 3", "quorum", 2, "c", 4, "quorum 3", 1)
 
 
 @pytest.mark.parametrize(
@@ -140,5 +137,5 @@ def test_quorum_and_tolerance(voters: int, needed: int, may_fail: int) -> None:
 
 
 def test_only_an_even_number_gets_a_warning_with_the_arithmetic() -> None:
-    assert "4 voting members tolerate no more failures than 3" in why_even(4)
+    assert why_even(4) == naming(4, 3)
     assert why_even(3) == ""

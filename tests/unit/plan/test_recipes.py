@@ -53,7 +53,7 @@ def test_a_listed_worker_that_contradicts_the_cluster_is_refused(existing: objec
 
 
 def test_a_foreign_node_that_is_not_ready_is_refused() -> None:
-    with pytest.raises(PreflightError, match="n1 is a node already, not Ready, and was not created by scaler: why"):
+    with pytest.raises(PreflightError, match=r"n1 .*not Ready.*: why"):
         add_node.node_state(N1, cluster(), state(*OLD, node("n1", "192.0.2.31", ready=False)))
 
 

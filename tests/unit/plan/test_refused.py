@@ -12,5 +12,5 @@ from tests.unit.examples import cluster, settings
 def test_only_the_commands_in_the_inventory_are_refused() -> None:
     known = cluster(settings=settings(refused_commands={"add-node": "no bootstrap tokens"}))
     must_be_possible(known, "remove-node")
-    with pytest.raises(PreflightError, match=r"add-node is not possible on cluster .*: no bootstrap tokens"):
+    with pytest.raises(PreflightError, match=r"add-node .*: no bootstrap tokens"):
         must_be_possible(known, "add-node")

@@ -16,6 +16,7 @@ from scaler.plan import standby
 from scaler.plan.node_choice.choose import ChoiceRules, choose
 from scaler.plan.plan import Drain
 from scaler.plan.standby import StandbyCandidate, pick
+from tests.messages import naming
 from tests.unit.examples import M1, cluster, host, settings
 
 if TYPE_CHECKING:
@@ -109,7 +110,7 @@ def test_a_pool_gets_no_more_than_its_max_also_where_all_workers_are_meant() -> 
     waiting = [StandbyCandidate(placed(n, pool="web")) for n in (1, 2)] + [StandbyCandidate(placed(3))]
     picked = pick(waiting, [placed(20, pool="web")], {"web": MachinePool(max=2)}, 3)
     assert names(picked) == ["n1", "n3"]
-    assert picked.passed_over == {"n2": "pool web has max 2"}
+    assert picked.passed_over == {"n2": naming("web", "max 2")}
 
 
 def test_unready_nodes_leave_first_then_cordoned_ones_then_the_newest() -> None:
@@ -130,7 +131,7 @@ def test_a_pool_keeps_its_min_and_a_load_balancer_its_place() -> None:
     nodes = state(("n1", True, True, 1), ("n2", True, True, 2), ("n3", True, True, 3))
     left = leave(known, nodes, known.settings.pools, None, 3)
     assert names(left) == ["n2"]
-    assert left.passed_over == {"n3": "it has another role in the inventory too", "n1": "pool web has min 1"}
+    assert left.passed_over == {"n3": naming("role"), "n1": naming("web", "min 1")}
 
 
 def test_a_worker_without_a_node_is_in_no_size() -> None:

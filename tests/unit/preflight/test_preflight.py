@@ -10,6 +10,7 @@ from scaler.model.facts import HostFacts, Listener, Reach, Space
 from scaler.model.network import Network
 from scaler.preflight import NewHost, examine
 from scaler.preflight.kernel import CONTROLLERS
+from tests.messages import naming
 from tests.unit.examples import MACHINE, N1, N2, cluster, facts, node, settings, state
 from tests.unit.install.reference.workers import model_of, worker
 
@@ -217,7 +218,9 @@ def test_what_a_tunnel_has_instead_of_a_mac_may_be_on_every_host(mac: str) -> No
 
 def test_two_hosts_without_a_machine_id_are_not_reported_as_clones() -> None:
     twin = facts(machine_id="", product_uuid="x", macs=())
-    assert [message for _, message in findings_of(machine_id="", others=((N2, twin),))] == ["/etc/machine-id is empty"]
+    assert [message for _, message in findings_of(machine_id="", others=((N2, twin),))] == [
+        naming("/etc/machine-id", "empty")
+    ]
 
 
 def test_cgroup_v1_passes_if_the_kubelet_is_configured_to_accept_it() -> None:
@@ -264,7 +267,7 @@ def test_mode_nftables_works_where_kube_proxy_reads_what_nft_prints(version: str
 def test_where_packages_put_the_plugins_is_named() -> None:
     there = tuple(f"/usr/lib/cni/{plugin}" for plugin in cni.PLUGINS)
     (finding,) = examine(subject(files=there))
-    assert finding.remedy == "set cni_bin_dir: /usr/lib/cni, where they are"
+    assert finding.remedy == naming("cni_bin_dir: /usr/lib/cni")
 
 
 def test_plugins_out_of_the_store_or_of_the_networks_own_installer_need_not_be_there() -> None:

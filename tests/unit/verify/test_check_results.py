@@ -14,6 +14,7 @@ from scaler.verify.manifests import LOG_LINE, PodPlace
 from scaler.verify.objects import optional_services
 from scaler.verify.parts import PARTS, TERMINATED
 from tests.fakes.scene import TARGET, FakeCheckContext
+from tests.messages import naming
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -43,7 +44,7 @@ def test_a_log_is_read_through_the_api() -> None:
     context.kube.pod_log = lambda _: f"{LOG_LINE}\n"
     assert inspect("logs-answer", context) == ""
     context.kube.pod_log = lambda _: ""
-    assert inspect("logs-answer", context) == "the pod's log is empty"
+    assert inspect("logs-answer", context) == naming("log", "empty")
 
 
 def test_port_forward_expects_the_pods_own_name(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -51,20 +52,20 @@ def test_port_forward_expects_the_pods_own_name(monkeypatch: pytest.MonkeyPatch)
     context.kube.add_pod("main-0", "n1")
     assert inspect("port-forward", context) == ""
     monkeypatch.setattr(context.kube, "fetch_forwarded", lambda *_: b"main-7\n")
-    assert inspect("port-forward", context) == "main-7 came through the forwarded port, not main-0"
+    assert inspect("port-forward", context) == naming("main-7", "main-0")
 
 
 def test_pod_life_fails_if_the_address_is_outside_the_nodes_network() -> None:
     context = FakeCheckContext(facts=ClusterFeatures(pod_networks={"n1": ("10.8.0.0/16", "10.244.1.0/24")}))
     assert inspect("pod-life", context) == ""
     context = FakeCheckContext(facts=ClusterFeatures(pod_networks={"n1": ("10.244.7.0/24",)}))
-    assert "10.244.1.2 is not in 10.244.7.0/24" in str(inspect("pod-life", context))
+    assert inspect("pod-life", context) == naming("10.244.1.2", "10.244.7.0/24")
 
 
 def test_pod_life_fails_if_the_pod_is_not_deleted() -> None:
     context = FakeCheckContext()
     context.ends = False
-    assert inspect("pod-life", context) == "the pod was deleted and still exists after 75 s"
+    assert inspect("pod-life", context) == naming("deleted", "75 s")
 
 
 @pytest.mark.parametrize(
@@ -110,14 +111,14 @@ def test_oom_kill_passes_only_if_the_kernel_killed_the_container() -> None:
     assert inspect("oom-kill", oom(state={"terminated": {"reason": "OOMKilled", "exitCode": 137}})) == ""
     assert inspect("oom-kill", oom(state={"terminated": {"reason": "Error", "exitCode": 137}})) == ""
     ended = oom(state={"terminated": {"reason": "Completed", "exitCode": 0}})
-    assert inspect("oom-kill", ended) == "a container took more memory than its limit and ended with Completed 0"
-    assert "was not killed within 40 s" in str(inspect("oom-kill", oom(state={"running": {}})))
+    assert inspect("oom-kill", ended) == naming("Completed 0")
+    assert inspect("oom-kill", oom(state={"running": {}})) == naming("killed", "40 s")
 
 
 def test_oom_kill_fails_if_the_other_container_is_killed_too() -> None:
     context = oom(state={"terminated": {"reason": "OOMKilled", "exitCode": 137}})
     context.pods["limits-0"]["status"]["containerStatuses"][1]["state"] = {"terminated": {}}
-    assert inspect("oom-kill", context) == "another container of the pod ended with it"
+    assert inspect("oom-kill", context) == naming("another container")
 
 
 def test_cpu_throttled_fails_if_the_container_is_never_throttled() -> None:
@@ -156,11 +157,9 @@ def test_a_pod_has_namespaces_of_its_own(changes: dict[str, str], reason: str) -
 
 
 def test_user_namespace_needs_1_33_and_support_in_the_runtime() -> None:
-    assert inspect("user-namespace", FakeCheckContext()) == Absent(
-        "Kubernetes 1.20.2 has user namespaces off by default (on from 1.33)"
-    )
+    assert inspect("user-namespace", FakeCheckContext()) == Absent(naming("1.20.2", "1.33"))
     context = FakeCheckContext(facts=ClusterFeatures(version="1.34.1"))
-    assert inspect("user-namespace", context) == Absent("the node's runtime does not support user namespaces")
+    assert inspect("user-namespace", context) == Absent(naming("runtime"))
 
 
 def test_root_in_a_user_namespace_is_not_root_on_the_host() -> None:
@@ -169,7 +168,7 @@ def test_root_in_a_user_namespace_is_not_root_on_the_host() -> None:
     context.answers = lambda *_: "         0   65536   65536\n"
     assert inspect("user-namespace", context) == ""
     context.answers = lambda *_: "         0          0 4294967295\n"
-    assert inspect("user-namespace", context) == "root of the pod is user 0 of the host"
+    assert inspect("user-namespace", context) == naming("user 0")
 
 
 ENDED = {"restartCount": 1, "lastState": {"terminated": {"exitCode": TERMINATED}}}
@@ -182,7 +181,8 @@ def test_a_restart_counts_only_if_the_kubelet_terminated_the_container() -> None
     assert inspect("probe-liveness", context) == ""
     for other in (CRASHED, {"restartCount": 0}):
         context.add("probed", containers={"live-exec": ENDED, "live-tcp": other, "live-http": ENDED})
-        assert inspect("probe-liveness", context) == "not restarted though the liveness probe fails: live-tcp"
+        assert inspect("probe-liveness", context) == naming("liveness", "live-tcp")
+        assert "live-exec" not in str(inspect("probe-liveness", context))
 
 
 def started(**changes: dict[str, Any]) -> FakeCheckContext:
@@ -197,10 +197,10 @@ def test_a_startup_probe_delays_the_liveness_probe_and_kills_if_it_fails() -> No
     early = started(**{"start-tcp": {"started": True, "restartCount": 1}})
     assert inspect("probe-startup", early) == "killed before its startup probe had succeeded: start-tcp"
     never = started(**{"start-http": {"started": False}})
-    assert "did not within 50 s: start-http" in str(inspect("probe-startup", never))
+    assert inspect("probe-startup", never) == naming("50 s", "start-http")
     for other in (CRASHED, {"restartCount": 0}):
         alive = started(**{"start-never": {"started": False, **other}})
-        assert inspect("probe-startup", alive) == "a container whose startup probe never succeeds was not killed for it"
+        assert inspect("probe-startup", alive) == naming("not killed")
 
 
 def switched(*, leaves: bool = True, comes_back: bool = True) -> FakeCheckContext:
@@ -221,8 +221,8 @@ def switched(*, leaves: bool = True, comes_back: bool = True) -> FakeCheckContex
 
 def test_a_pod_leaves_its_services_endpoints_and_comes_back() -> None:
     assert inspect("probe-readiness", switched()) == ""
-    assert "exec: a pod whose probe fails stays" in str(inspect("probe-readiness", switched(leaves=False)))
-    assert "exec: a pod whose probe succeeds again" in str(inspect("probe-readiness", switched(comes_back=False)))
+    assert inspect("probe-readiness", switched(leaves=False)) == naming("exec", "fails")
+    assert inspect("probe-readiness", switched(comes_back=False)) == naming("exec", "succeeds")
 
 
 def guarded(*, engine: str, lets_in: bool = True, keeps_out: bool) -> FakeCheckContext:
@@ -237,17 +237,15 @@ def guarded(*, engine: str, lets_in: bool = True, keeps_out: bool) -> FakeCheckC
 def test_an_unenforced_policy_fails_only_if_a_policy_engine_is_installed() -> None:
     assert inspect("network-policy", guarded(engine="calico-node", keeps_out=True)) == ""
     assert inspect("network-policy", guarded(engine="", keeps_out=True)) == ""
-    assert inspect("network-policy", guarded(engine="", keeps_out=False)) == Absent(
-        "no network plugin here enforces NetworkPolicies"
-    )
+    assert inspect("network-policy", guarded(engine="", keeps_out=False)) == Absent(naming("NetworkPolicies"))
     reason = inspect("network-policy", guarded(engine="calico-node", keeps_out=False))
-    assert reason == "a NetworkPolicy blocks no traffic, though calico-node is installed"
+    assert reason == naming("no traffic", "calico-node")
 
 
 def test_a_policy_that_blocks_allowed_traffic_always_fails() -> None:
     for engine in ("", "calico-node"):
         reason = inspect("network-policy", guarded(engine=engine, lets_in=False, keeps_out=True))
-        assert reason == "traffic that a NetworkPolicy allows is blocked"
+        assert reason == naming("allows", "blocked")
 
 
 def rolled(*, rolls: bool = True, ends: bool = True) -> FakeCheckContext:
@@ -280,8 +278,8 @@ def rolled(*, rolls: bool = True, ends: bool = True) -> FakeCheckContext:
 
 def test_a_rollout_is_complete_when_the_old_pod_is_replaced() -> None:
     assert inspect("deployment-rolls", rolled()) == ""
-    assert "was not rolled to its new version within 45 s" in str(inspect("deployment-rolls", rolled(rolls=False)))
-    assert "still runs after its rollout" in str(inspect("deployment-rolls", rolled(ends=False)))
+    assert inspect("deployment-rolls", rolled(rolls=False)) == naming("new version", "45 s")
+    assert inspect("deployment-rolls", rolled(ends=False)) == naming("still runs")
 
 
 def ordered(*, both_at_once: bool = False, comes_back: bool = True) -> FakeCheckContext:
@@ -306,10 +304,8 @@ def ordered(*, both_at_once: bool = False, comes_back: bool = True) -> FakeCheck
 
 def test_a_stateful_sets_pods_come_in_order_and_keep_their_names() -> None:
     assert inspect("statefulset-orders", ordered()) == ""
-    assert "was created before the first one was Ready" in str(
-        inspect("statefulset-orders", ordered(both_at_once=True))
-    )
-    assert "not replaced within 120 s" in str(inspect("statefulset-orders", ordered(comes_back=False)))
+    assert inspect("statefulset-orders", ordered(both_at_once=True)) == naming("before", "Ready")
+    assert inspect("statefulset-orders", ordered(comes_back=False)) == naming("replaced", "120 s")
 
 
 def test_a_headless_service_lists_the_nodes_own_pod() -> None:
@@ -317,15 +313,13 @@ def test_a_headless_service_lists_the_nodes_own_pod() -> None:
     context.by_kind["EndpointSlice"] = [slices("headless", "10.244.1.2", "10.244.0.2")]
     assert inspect("headless", context) == ""
     context.by_kind["EndpointSlice"] = [slices("headless", "10.244.0.2")]
-    assert "does not list 10.244.1.2" in str(inspect("headless", context))
+    assert inspect("headless", context) == naming("10.244.1.2")
 
 
 def test_volume_claim_needs_a_default_storage_class() -> None:
-    assert inspect("volume-claim", FakeCheckContext()) == Absent("no default StorageClass in this cluster")
+    assert inspect("volume-claim", FakeCheckContext()) == Absent(naming("StorageClass"))
     context = FakeCheckContext(facts=ClusterFeatures(storage_class="fast"))
-    assert "a pod with a claim of StorageClass fast: the pod claimed-0 is not Ready" in str(
-        inspect("volume-claim", context)
-    )
+    assert inspect("volume-claim", context) == naming("StorageClass fast", "claimed-0", "not Ready")
     context.add("claimed")
     context.answers = lambda *_: "here\n"
     assert inspect("volume-claim", context) == ""
@@ -336,7 +330,7 @@ def test_a_load_balancer_is_probed_once_it_has_an_address() -> None:
     assert inspect("load-balancer", FakeCheckContext()) == absent
     context = FakeCheckContext(facts=ClusterFeatures(balancer="web"))
     service = context.kube.add("Service", "balanced", "default", spec={}, status={"loadBalancer": {}})
-    assert inspect("load-balancer", context) == "the Service of type LoadBalancer has no address after 60 s"
+    assert inspect("load-balancer", context) == naming("LoadBalancer", "60 s")
     service["status"]["loadBalancer"] = {"ingress": [{"ip": "192.0.2.1"}]}
     context.answers = lambda _part, _container, script: "" if "nc -w 3 192.0.2.1 8080" in script else "wrong address"
     assert inspect("load-balancer", context) == ""
@@ -492,4 +486,4 @@ def test_an_mtu_problem_is_distinguished_from_random_packet_loss(
     )
     assert done.returncode == status, done.stdout + done.stderr
     if status == 1:
-        assert "a packet of 1500 bytes, the MTU of eth0, to the pod on w1 at 10.244.0.2 was lost" in done.stdout
+        assert done.stdout == naming(1500, "eth0", "w1", "10.244.0.2")

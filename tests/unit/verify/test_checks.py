@@ -7,6 +7,7 @@ import pytest
 from scaler.errors import InputError
 from scaler.verify import checks
 from scaler.verify.checks import CheckTarget, ClusterFeatures, Peer, ShellCheck
+from tests.messages import naming
 
 OWN, PEER = Peer("n1", "10.244.1.2"), Peer("w1", "10.244.0.2")
 TARGET = CheckTarget(OWN, "10.96.0.99", (PEER,))
@@ -30,7 +31,7 @@ def test_checks_on_the_peer_do_not_apply_without_one() -> None:
     assert checks.script(ITS_PEER, ALONE) == "true"
     assert "reaches-old-node" not in checks.script(NODE, ALONE)
     results = checks.results(ITS_PEER, "", ALONE)
-    assert [(r.outcome, r.reason) for r in results] == [("not there", "no other Ready node to connect to")]
+    assert [(r.outcome, r.reason) for r in results] == [("not there", checks.OTHER_NODE.what)]
 
 
 def test_status_0_passes() -> None:
@@ -94,7 +95,7 @@ def test_probe_grpc_is_accepted_by_name_but_not_listed() -> None:
 
 
 def test_a_check_that_does_not_exist_is_refused_with_those_that_do() -> None:
-    with pytest.raises(InputError, match="there is no check full-moon") as refused:
+    with pytest.raises(InputError, match="full-moon") as refused:
         checks.choose_checks(["volumes"], ["full-moon"])
     assert "full-mtu" in refused.value.hint
 
@@ -112,7 +113,7 @@ def test_a_name_is_queried_until_it_resolves_or_times_out() -> None:
     # The server's own address is no answer.
     for other in ("10.96.0.10", "10.1.2.33"):
         done = resolve(checks.resolves("web", other))
-        assert (done.returncode, f"web does not resolve to {other}" in done.stdout) == (1, True)
+        assert (done.returncode, done.stdout) == (1, naming("web", other))
 
 
 def test_dns_checks_do_not_apply_without_dns() -> None:

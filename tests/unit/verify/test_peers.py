@@ -8,6 +8,7 @@ from scaler.errors import ScalerError
 from scaler.steps.workers.smoke_tests import RUN_SMOKE_TESTS as STEP
 from tests.fakes.context import Fakes, hosts
 from tests.fakes.kubelets import serving_spec
+from tests.messages import naming
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -34,7 +35,7 @@ def test_a_node_whose_kubelet_does_not_answer_is_no_peer_and_is_named_with_the_n
     assert STEP.apply(fakes.context, fakes.hosts) == {}
     assert peers(fakes) == {"old2", "old3"}
     (warning,) = fakes.context.warnings
-    assert "exec and logs fail on node old1" in warning
+    assert warning == naming("exec", "logs", "old1")
     assert "scaler kubectl -- certificate approve csr-old1" in warning
 
 
@@ -42,7 +43,8 @@ def test_the_approval_of_a_request_for_another_address_is_not_advised(fakes: Fak
     fakes.kube.kubelet_fails = lambda node: TLS if node == "old1" else ""
     fakes.kube.submit("csr-old1", **serving_spec("old1", "10.0.0.99"))
     STEP.apply(fakes.context, fakes.hosts)
-    assert fakes.context.warnings[0].endswith("see journalctl -u kubelet on old1")
+    assert fakes.context.warnings[0] == naming("journalctl -u kubelet", "old1")
+    assert "approve" not in fakes.context.warnings[0]
 
 
 def test_another_node_is_found_where_the_first_three_do_not_answer(fakes: Fakes) -> None:

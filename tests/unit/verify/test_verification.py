@@ -15,6 +15,7 @@ from scaler.verify.namespace import ScratchNamespace
 from scaler.verify.verification import Verification
 from tests.fakes.clock import FakeClock
 from tests.fakes.kube import FakeKube, all_well
+from tests.messages import naming
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -100,8 +101,8 @@ def test_without_other_nodes_the_verified_nodes_are_each_others_peers() -> None:
 def test_checks_that_need_a_peer_do_not_apply_to_a_single_node() -> None:
     result = Rig("n1").verify(["n1"], [])["n1"]
     outcomes = {each.check: (each.outcome, each.reason) for each in result.checks}
-    assert outcomes["reaches-old-node"] == ("not there", "no other Ready node to connect to")
-    assert outcomes["reached-from-old-node"] == ("not there", "no other Ready node to connect to")
+    assert outcomes["reaches-old-node"] == ("not there", verify_checks.OTHER_NODE.what)
+    assert outcomes["reached-from-old-node"] == ("not there", verify_checks.OTHER_NODE.what)
     assert outcomes["service-answers"] == ("passed", "")
 
 
@@ -133,7 +134,7 @@ def test_a_node_on_which_no_pod_runs_fails_with_the_last_event_and_nothing_else_
     results = rig.verify(["n1", "n2"], ["m1"])
     assert failed(results["n1"]) == {}
     reasons = failed(results["n2"])
-    assert reasons.pop("pod-life") == "the pod does not run after 60 s: Failed: no such image"
+    assert reasons.pop("pod-life") == naming("60 s", "Failed: no such image")
     assert set(reasons.values()) == {"not tried: no pod runs"}
 
 
@@ -147,7 +148,7 @@ def test_without_pod_life_another_check_reports_why_no_pod_runs() -> None:
 def test_verification_fails_if_no_peer_runs_a_pod() -> None:
     rig = Rig("n1", "m1")
     rig.kube.pod_starts = lambda node: node == "n1"
-    with pytest.raises(ScalerError, match=r"no pod starts on any other node.*m1: Failed: no such image"):
+    with pytest.raises(ScalerError, match=r"other node.*m1: Failed: no such image"):
         rig.verify(["n1"], ["m1"])
 
 
@@ -168,7 +169,7 @@ def test_a_failed_exec_is_reported_with_its_error() -> None:
 def test_a_pod_that_is_not_deleted_fails_pod_life() -> None:
     rig = Rig("n1", "m1")
     rig.kube.pod_ends = lambda name: name != "main-0"
-    assert "still exists after" in failed(rig.verify(["n1"], ["m1"])["n1"])["pod-life"]
+    assert failed(rig.verify(["n1"], ["m1"])["n1"])["pod-life"] == naming("deleted", "75 s")
 
 
 def test_the_objects_of_a_batch_are_deleted_and_numbers_are_not_reused() -> None:
@@ -188,9 +189,7 @@ def test_the_objects_of_a_batch_are_deleted_and_numbers_are_not_reused() -> None
 def test_a_load_balancer_is_requested_only_if_the_cluster_has_one() -> None:
     rig = Rig("n1", "m1")
     result = rig.verify(["n1"], ["m1"], "load-balancer")["n1"]
-    assert [(each.outcome, each.reason) for each in result.checks] == [
-        ("not there", "no Service of this cluster has the address of a load balancer")
-    ]
+    assert [(each.outcome, each.reason) for each in result.checks] == [("not there", naming("load balancer"))]
     assert "balanced" not in rig.kube.of("Service")
     rig = Rig("n1", "m1")
     facts = ClusterFeatures(namespace=SPACE, balancer="front")

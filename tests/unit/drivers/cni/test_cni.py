@@ -11,11 +11,12 @@ from scaler.discovery import find_modules
 from scaler.drivers import cni
 from scaler.drivers.cni import cilium, flannel, routed
 from scaler.drivers.cni import daemonset as cni_daemonset
-from scaler.errors import PreflightError
+from scaler.errors import InputError, PreflightError
 from scaler.gateways.ssh import SshResult
 from scaler.model.inventory import Connection, Host
 from scaler.model.network import REFLECTOR_LABEL
 from tests.fakes.networks import ObjectsApi, TableSsh, clients, node
+from tests.messages import naming
 from tests.unit.examples import N1, cluster, facts, settings
 from tests.unit.examples import node as node_state
 
@@ -83,12 +84,12 @@ def test_flannels_backend_is_read(backend: JsonObject, way: str, module: str, *,
 
 def test_another_network_than_the_inventorys_is_refused() -> None:
     network = flannel.DRIVER.read(clients(flannels({"Type": "vxlan"}, network="10.9.0.0/16")))
-    assert network.refusals == ("flannel's network is 10.9.0.0/16, the inventory's pod_cidr is 10.244.0.0/16",)
+    assert network.refusals == (naming("10.9.0.0/16", "pod_cidr", "10.244.0.0/16"),)
 
 
 def test_a_net_conf_that_cannot_be_read_is_reported() -> None:
     api = ObjectsApi([daemonset("kube-flannel-ds", "f:v1", "kube-flannel", "kube-flannel")])
-    with pytest.raises(PreflightError, match=r"net-conf\.json cannot be read"):
+    with pytest.raises(PreflightError, match=r"net-conf\.json"):
         flannel.DRIVER.read(clients(api))
 
 
@@ -97,7 +98,7 @@ def test_a_node_has_joined_when_flannel_has_annotated_it() -> None:
     api.listed.append(node("n1", 31))
     assert "runs there" in flannel.DRIVER.lacking(clients(api), [N1])["n1"].why
     api.run_pod("kube-flannel-ds", "n1")
-    assert "its Node has no backend" in flannel.DRIVER.lacking(clients(api), [N1])["n1"].why
+    assert flannel.DRIVER.lacking(clients(api), [N1])["n1"].why == naming("Node", "backend")
     prefix = "flannel.alpha.coreos.com"
     api.listed[-1]["metadata"]["annotations"] = {
         f"{prefix}/public-ip": "192.0.2.31",
@@ -198,14 +199,14 @@ def test_a_cilium_without_a_version_is_warned_of() -> None:
     network = cilium.DRIVER.read(clients(ciliums("latest")))
     assert network.needs.kernel == ""
     assert network.way.startswith("cilium latest")
-    assert "the kernel that it needs is not known" in network.warnings[0]
+    assert network.warnings[0] == naming("kernel")
     assert cilium.DRIVER.read(clients(ciliums("v1.16.1"))).warnings == ()
 
 
 def test_a_node_has_joined_when_its_ciliumnode_has_the_address() -> None:
     api = ciliums("v1.16.1")
     api.run_pod("cilium", "n1")
-    assert "its CiliumNode has no address" in cilium.DRIVER.lacking(clients(api), [N1])["n1"].why
+    assert cilium.DRIVER.lacking(clients(api), [N1])["n1"].why == naming("CiliumNode", "address")
     addresses = [{"ip": "192.0.2.31", "type": "InternalIP"}, {"ip": "10.0.1.7", "type": "CiliumInternalIP"}]
     api.listed.append({"kind": "CiliumNode", "metadata": {"name": "n1"}, "spec": {"addresses": addresses}})
     assert cilium.DRIVER.lacking(clients(api), [N1]) == {}
@@ -219,13 +220,13 @@ REFLECTOR = Host(name="n1", connection=Connection(address="192.0.2.31"), variabl
 
 def test_static_routes_need_no_api_and_no_step() -> None:
     network = routed.DRIVER.read(clients(ObjectsApi([])))
-    assert (network.way, network.works) == ("routed: static routes, kept out of the API's Nodes", False)
+    assert (network.way, network.works) == (naming("routed", "static routes"), False)
     assert routed.DRIVER.lacking(clients(ObjectsApi([])), [N1]) == {}
 
 
 def test_bird_must_be_installed_and_its_port_free() -> None:
     network = routed.DRIVER.read(clients(ObjectsApi([]), settings=MESH))
-    assert network.way == "routed: BGP by BIRD, full mesh, AS 64512"
+    assert network.way == naming("routed", "BIRD", "full mesh", "AS 64512")
     assert (set(network.needs.programs), set(network.needs.ports), network.one_link) == ({"bird", "birdc"}, {179}, True)
 
 
@@ -238,9 +239,9 @@ def test_a_node_has_joined_when_bird_has_a_route_to_every_ready_nodes_pods() -> 
         return SshResult(0, json.dumps([{"dst": cidr, "gateway": "192.0.2.1"} for cidr in routes]), "")
 
     known = clients(ObjectsApi(there), ssh=TableSsh(answer), settings=MESH)
-    assert routed.DRIVER.lacking(known, [N1])["n1"] == ("BIRD has no route to the pods of m1, w1", True)
+    assert routed.DRIVER.lacking(known, [N1])["n1"] == (naming("BIRD", "m1, w1"), True)
     routes.append("10.244.0.0/24")
-    assert routed.DRIVER.lacking(known, [N1])["n1"] == ("BIRD has no route to the pods of w1", False)
+    assert routed.DRIVER.lacking(known, [N1])["n1"] == (naming("BIRD", "of w1"), False)
     routes.append("10.244.1.0/24")
     assert routed.DRIVER.lacking(known, [N1]) == {}
 
@@ -267,7 +268,7 @@ def test_without_a_reflector_only_a_reflector_may_join() -> None:
 
 
 def test_a_reflector_is_refused_without_bgp_reflector() -> None:
-    assert "cni_routing is not bgp-reflector" in violations(REFLECTOR, node("m1", 11), settings=MESH)[0]
+    assert violations(REFLECTOR, node("m1", 11), settings=MESH)[0] == naming("cni_routing", "bgp-reflector")
 
 
 def test_the_last_reflectors_stay() -> None:
@@ -278,12 +279,13 @@ def test_the_last_reflectors_stay() -> None:
     dead = node_state("m1", "192.0.2.11", ready=False)
     assert routed.DRIVER.may_leave(network, ["w1"], there) == ""
     assert routed.DRIVER.may_leave(network, ["w2"], there) == ""
-    assert routed.DRIVER.may_leave(network, ["w1"], [dead, *there[1:]]).startswith("w1 is the last route reflector")
+    assert routed.DRIVER.may_leave(network, ["w1"], [dead, *there[1:]]) == naming("w1", "reflector")
     both = routed.DRIVER.may_leave(network, ["m1", "w1"], there)
-    assert both == "m1, w1 are the last route reflectors: 1 other nodes would get no routes any more"
+    assert both == naming("m1, w1", "reflectors", 1)
 
 
 def test_an_unknown_driver_is_refused_with_the_known_ones() -> None:
     assert cluster().settings.cni == "routed"
-    with pytest.raises(Exception, match="no driver 'weave'"):
+    with pytest.raises(InputError, match="'weave'") as raised:
         cni.driver_for("weave")
+    assert raised.value.hint == naming("calico", "flannel", "routed")

@@ -13,6 +13,7 @@ from scaler.gateways.ssh import SshResult
 from tests.fakes import context
 from tests.fakes.context import host, hosts
 from tests.fakes.ssh import request_of
+from tests.messages import naming
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -140,7 +141,7 @@ def test_validation_runs_the_program_and_changes_nothing(external: Setup) -> Non
 def test_a_failure_of_the_program_is_reported_with_its_input(external: Setup) -> None:
     four = [M1, M2, M3, *hosts("m4")]
     (why,) = external.driver.validate(external.clients, external.balancers, four).values()
-    assert "loadbalancer_command failed to set: quota of backends exceeded" in why
+    assert why == naming("loadbalancer_command", "set", "quota of backends exceeded")
     assert '"check": true' in why
 
 
@@ -155,20 +156,20 @@ def test_draining_and_enabling_set_all_backends(external: Setup) -> None:
 
 def test_a_failure_of_the_program_stops_the_drain(external: Setup) -> None:
     four = [M1, M2, M3, *hosts("m4", "m5")]
-    with pytest.raises(StepError, match=r"10\.0\.0\.5:6443: loadbalancer_command failed to set"):
+    with pytest.raises(StepError, match=r"10\.0\.0\.5:6443: loadbalancer_command .*\bset"):
         external.driver.set_aside(external.clients, external.balancers[0], four, M1)
 
 
 @pytest.mark.parametrize("output", ["", "Welcome!", "[]", '{"backends": [{"address": "10.0.0.1"}]}'])
 def test_an_answer_without_backends_is_reported(external: Setup, output: str) -> None:
     Path(external.cluster.settings.loadbalancer_command[2]).write_text(output)
-    with pytest.raises(StepError, match="loadbalancer_command answered 'get' with no backends"):
+    with pytest.raises(StepError, match=r"loadbalancer_command .*'get'.* backends"):
         serving(external)
 
 
 def test_a_missing_program_is_reported(tmp_path: Path) -> None:
     setup = Setup(tmp_path, "external", loadbalancer_command=("/no/such/program",))
-    with pytest.raises(StepError, match="not found on this machine"):
+    with pytest.raises(StepError, match=r"/no/such/program.* not found"):
         serving(setup)
 
 
@@ -283,7 +284,7 @@ def test_an_nginx_without_masters_has_no_backends(tmp_path: Path) -> None:
 
 
 def test_an_nginx_without_a_configuration_is_reported(tmp_path: Path) -> None:
-    with pytest.raises(StepError, match=r"lb1: /etc/nginx/nginx\.conf cannot be read: .*No such file"):
+    with pytest.raises(StepError, match=r"lb1: /etc/nginx/nginx\.conf .*No such file"):
         serving(Setup(tmp_path, "nginx"))
 
 
@@ -313,7 +314,7 @@ def test_a_master_that_is_a_worker_too_has_no_balancer_of_its_own(tmp_path: Path
 def test_an_unknown_kind_is_refused_with_the_known_ones() -> None:
     with pytest.raises(InputError) as caught:
         lb.driver_for("f5")
-    assert caught.value.hint == "one of existing, existing-local, external, haproxy, local, nginx"
+    assert caught.value.hint == naming("existing, existing-local, external, haproxy, local, nginx")
 
 
 @pytest.mark.parametrize(

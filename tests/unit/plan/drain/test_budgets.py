@@ -4,6 +4,7 @@ from typing import Any
 
 import pytest
 
+from tests.messages import naming
 from tests.unit.workloads import budget, pod, predict, refused
 
 
@@ -11,7 +12,7 @@ def test_a_pod_with_two_budgets_is_refused_with_their_names() -> None:
     result = predict(pod("web-1"), budget("x", desired=1, expected=3), budget("y", desired=0, expected=3), force=True)
     ((cause, subject),) = refused(result)
     assert cause == "budget"
-    assert "PodDisruptionBudgets a/x and a/y select it" in subject
+    assert subject == naming("a/x", "a/y")
     assert result.obstacles[0].remedy.endswith("scaler kubectl -- edit poddisruptionbudget x --namespace a")
 
 
@@ -39,7 +40,7 @@ def test_a_budget_that_can_never_allow_the_eviction_is_refused(figures: dict[str
 def test_a_budget_is_refused_if_it_depends_on_replacements_that_stay_pending() -> None:
     pods, guard = [pod(f"web-{n}", cpu="3") for n in (1, 2)], budget("web", desired=1, expected=2)
     assert refused(predict(pods[0], guard, allow_pending=True)) == []
-    assert "2 will not run again" in refused(predict(*pods, guard, allow_pending=True))[0][1]
+    assert refused(predict(*pods, guard, allow_pending=True))[0] == ("budget", naming("a/web", "2 will not"))
 
 
 @pytest.mark.parametrize(
@@ -52,7 +53,7 @@ def test_a_budget_is_refused_if_it_depends_on_replacements_that_stay_pending() -
 def test_a_budget_that_may_allow_the_eviction_later_is_a_warning(figures: dict[str, Any]) -> None:
     result = predict(pod("web-1"), budget("web", **figures))
     assert refused(result) == []
-    assert result.warnings[0].startswith("n1: the drain waits for a/web-1: PodDisruptionBudget a/web")
+    assert result.warnings[0] == naming("n1", "a/web-1", "PodDisruptionBudget a/web")
 
 
 @pytest.mark.parametrize(

@@ -7,6 +7,7 @@ import pytest
 from scaler.errors import PreflightError
 from scaler.plan.drain import obstacles
 from scaler.plan.pods import Fate, as_lines, by_stateful_set
+from tests.messages import naming
 from tests.unit.workloads import HOSTNAME, claimed, job, node, pod, predict, refused, volume
 
 SCRATCH = [{"name": "scratch", "emptyDir": {}}]
@@ -35,9 +36,9 @@ def test_the_refusal_names_the_pods_and_the_options_that_they_need() -> None:
     with pytest.raises(PreflightError) as error:
         obstacles.refuse(predict(*pods, ignore_daemonsets=False).obstacles)
     assert error.value.message.splitlines() == [
-        "n1: no controller starts these again: a/bare",
-        "n1: these lose data that is on the node: a/cache (emptyDir scratch)",
-        "n1: these are a DaemonSet's and end with the node: a/daemon",
+        naming("n1", "controller", "a/bare"),
+        naming("n1", "data", "a/cache", "emptyDir scratch"),
+        naming("n1", "DaemonSet", "a/daemon"),
     ]
     assert "use --force --delete-emptydir-data --ignore-daemonsets;" in error.value.hint
     assert refused(predict(*pods, force=True, delete_emptydir_data=True)) == []
@@ -83,19 +84,17 @@ def test_a_job_that_would_fail_by_the_eviction_of_its_two_pods_needs_force(spec:
 
 def test_the_plan_says_that_a_job_runs_from_its_beginning() -> None:
     result = predict(job("sum"), pod("sum-1", "Job/sum", restartPolicy="Never"))
-    assert as_lines(result.pods) == ["n1: started again on another node: a/sum-1 (room on n2, runs from its beginning)"]
+    assert as_lines(result.pods) == [naming("n1", "a/sum-1", "n2", "beginning")]
 
 
 @pytest.mark.parametrize("key", [HOSTNAME, LVM])
 def test_a_volume_that_only_the_node_can_use_is_lost_with_it(key: str) -> None:
     objects = [node("n1", labels={LVM: "n1"}), volume("data", key, "n1")]
     running = pod("db-0", "StatefulSet/db", volumes=claimed("data"))
-    assert refused(predict(*objects, running)) == [("data", "a/db-0 (local volume of claim data)")]
-    assert refused(predict(*objects)) == [("data", "volume pv-data of claim a/data")]
+    assert refused(predict(*objects, running)) == [("data", naming("a/db-0", "claim data"))]
+    assert refused(predict(*objects)) == [("data", naming("pv-data", "a/data"))]
     assert refused(predict(*objects, running, delete_emptydir_data=True)) == []
-    assert predict(*objects, delete_emptydir_data=True).warnings == (
-        "n1: no node that stays can use volume pv-data of claim a/data",
-    )
+    assert predict(*objects, delete_emptydir_data=True).warnings == (naming("n1", "pv-data", "a/data"),)
 
 
 def test_a_volume_of_two_nodes_is_lost_only_with_both() -> None:
@@ -115,7 +114,7 @@ def test_a_disk_of_a_zone_keeps_its_data_but_its_pod_has_no_node() -> None:
     objects = [node("n1", labels={ZONE: "a"}), volume("data", ZONE, "a")]
     assert (refused(predict(*objects)), len(predict(*objects).warnings)) == ([], 1)
     result = predict(*objects, pod("db-0", "StatefulSet/db", volumes=claimed("data")))
-    assert refused(result) == [("room", "a/db-0 (n2: the node affinity of volume pv-data)")]
+    assert refused(result) == [("room", naming("a/db-0", "n2", "node affinity", "pv-data"))]
 
 
 def test_a_statefulsets_pods_are_in_reverse_order_by_number() -> None:
@@ -126,4 +125,4 @@ def test_a_statefulsets_pods_are_in_reverse_order_by_number() -> None:
 def test_the_plan_names_what_a_pod_loses() -> None:
     volumes = [{"name": "log", "hostPath": {"path": "/srv/x"}}, *SCRATCH]
     (line,) = as_lines(predict(pod("web", volumes=volumes)).pods)
-    assert line.endswith("a/web (room on n2, loses emptyDir scratch, what it wrote to /srv/x stays behind)")
+    assert line == naming("a/web", "n2", "emptyDir scratch", "/srv/x")

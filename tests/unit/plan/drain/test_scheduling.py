@@ -5,6 +5,7 @@ from typing import Any
 import pytest
 
 from scaler.plan.pods import as_lines
+from tests.messages import naming
 from tests.unit.workloads import HOSTNAME, REQUIRED, node, pod, predict, refused
 
 
@@ -47,12 +48,10 @@ def test_a_node_accepts_a_pod_by_its_taints_and_labels(
 
 def test_a_pod_that_no_other_node_accepts_is_refused_unless_it_may_stay_pending() -> None:
     picky = pod("web-1", nodeSelector={"disk": "hdd"})
-    assert refused(predict(picky)) == [("room", "a/web-1 (n2: its node selector)")]
+    assert refused(predict(picky)) == [("room", naming("a/web-1", "n2", "node selector"))]
     result = predict(picky, allow_pending=True)
     assert refused(result) == []
-    assert as_lines(result.pods) == [
-        "n1: stay Pending, since no other node accepts them: a/web-1 (n2: its node selector)"
-    ]
+    assert as_lines(result.pods) == [naming("n1", "Pending", "a/web-1", "n2", "node selector")]
 
 
 @pytest.mark.parametrize(
@@ -102,7 +101,7 @@ def test_equal_pods_that_fill_the_nodes_fit_in_any_order() -> None:
 
 def test_a_rule_that_is_not_evaluated_is_named() -> None:
     result = predict(pod("web-1", topologySpreadConstraints=[{"whenUnsatisfiable": "DoNotSchedule"}]))
-    assert result.pods[0].reason == "its topology spread constraint is not evaluated"
+    assert result.pods[0].reason == naming("topology spread")
 
 
 def test_the_last_worker_may_leave_but_not_the_last_uncordoned_one() -> None:

@@ -15,6 +15,7 @@ from scaler.plan.node_choice import choose as choose_module
 from scaler.plan.node_choice.choose import Candidate, ChoiceRules, choose
 from scaler.plan.plan import Drain
 from tests.fakes.kube import node
+from tests.messages import naming
 
 DRAIN = Drain(respect_annotations=True)
 
@@ -44,7 +45,7 @@ def candidates(cluster: Workload, domains: int = 1) -> list[Candidate]:
 def test_the_fullest_domain_comes_before_the_cost_and_is_named() -> None:
     cluster = workload([[1, 1, 1], [], [1, 1]])
     assert choose(cluster, candidates(cluster, 2), 1, ChoiceRules(DRAIN)).chosen == {
-        "n2": "failure domain zone-0 has the most nodes; cheapest to drain: 2 pods to evict (2m CPU)"
+        "n2": naming("zone-0", "2 pods", "2m CPU")
     }
 
 

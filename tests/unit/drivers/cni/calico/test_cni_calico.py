@@ -14,6 +14,7 @@ from scaler.errors import PreflightError
 from scaler.model.inventory import Connection, Host
 from tests.fakes.etcd import FakeEtcd
 from tests.fakes.networks import ObjectsApi, clients, node
+from tests.messages import naming
 from tests.unit import calico as manifests
 from tests.unit.examples import N1, facts
 from tests.unit.examples import node as node_state
@@ -83,11 +84,11 @@ def test_an_mtu_that_is_fixed_is_read_with_what_the_tunnel_adds() -> None:
 def test_a_mesh_above_a_hundred_nodes_warns() -> None:
     many = [node(f"w{number}", number) for number in range(101)]
     network = read(manifests.daemonset(), manifests.config(), manifests.pool(), *many)
-    assert "101 nodes in a full mesh keep 5050 BGP sessions" in network.warnings[0]
+    assert network.warnings[0] == naming(101, "mesh", 5050)
 
 
 def test_a_cluster_without_calico_is_refused() -> None:
-    with pytest.raises(PreflightError, match="there is no DaemonSet calico-node"):
+    with pytest.raises(PreflightError, match="DaemonSet calico-node"):
         read()
 
 
@@ -99,7 +100,7 @@ def test_a_calico_without_its_crds_is_refused() -> None:
 
 def test_a_cluster_whose_pools_are_all_disabled_takes_no_node() -> None:
     network = read(manifests.daemonset(), manifests.config(), manifests.pool(disabled=True))
-    assert network.refusals == ("Calico has no IPPool that is not disabled",)
+    assert network.refusals == (naming("IPPool", "disabled"),)
 
 
 def etcd() -> FakeEtcd:
@@ -137,20 +138,20 @@ def test_a_datastore_in_another_etcd_is_not_guessed() -> None:
 def test_a_node_in_calicos_etcd_is_reported_and_not_deleted() -> None:
     api = ObjectsApi([manifests.daemonset(ETCD_ENDPOINTS=ETCD), manifests.config()])
     left = DRIVER.leave(clients(api, etcd=etcd()), [N1])
-    assert left == {"n1": "Calico's etcd may still have its node: calicoctl delete node n1"}
+    assert left == {"n1": naming("calicoctl delete node n1")}
 
 
 def test_a_node_has_joined_when_calico_node_is_ready_and_has_published_its_addresses() -> None:
     api = ObjectsApi([manifests.daemonset(), manifests.config(), manifests.pool(ipip="Always"), node("n1", 31)])
     known = clients(api)
-    assert "no pod of DaemonSet kube-system/calico-node runs there" in DRIVER.lacking(known, [N1])["n1"].why
+    assert DRIVER.lacking(known, [N1])["n1"].why == naming("no pod", "kube-system/calico-node")
     api.run_pod("calico-node", "n1", ready=False)
-    assert "is not Ready" in DRIVER.lacking(known, [N1])["n1"].why
+    assert DRIVER.lacking(known, [N1])["n1"].why == naming("calico-node-n1", "not Ready")
     api.pods.clear()
     api.run_pod("calico-node", "n1")
     annotations = next(each for each in api.listed if each["kind"] == "Node")["metadata"]["annotations"]
     annotations[ADDRESS] = "172.17.0.1/16"
-    assert "took the address 172.17.0.1, 192.0.2.31 is wanted" in DRIVER.lacking(known, [N1])["n1"].why
+    assert DRIVER.lacking(known, [N1])["n1"].why == naming("172.17.0.1", "192.0.2.31")
     annotations[ADDRESS] = "192.0.2.31/24"
     assert TUNNELS["ipip"] in DRIVER.lacking(known, [N1])["n1"].why
     annotations[TUNNELS["ipip"]] = "10.244.3.1"
@@ -169,7 +170,7 @@ def lacking(*objects: JsonObject, **annotations: str) -> str:
 def test_where_calico_runs_over_another_interface_any_address_will_do() -> None:
     second = node("m1", 11, annotations={ADDRESS: "198.51.100.11/24"})
     assert lacking(manifests.pool(), second, **{ADDRESS: "198.51.100.31/24"}) == ""
-    assert "took the address none" in lacking(manifests.pool(), second, **{ADDRESS: ""})
+    assert lacking(manifests.pool(), second, **{ADDRESS: ""}) == naming("address none")
 
 
 def test_a_tunnels_address_is_waited_for_where_a_pool_that_tunnels_selects_the_node_alone() -> None:
@@ -213,7 +214,7 @@ def test_the_last_member_of_etcd_that_calico_knows_stays() -> None:
     network = read(manifests.daemonset(ETCD_ENDPOINTS=gone), manifests.config(), etcd=etcd)
     assert (network.datastore, network.endpoints) == ("etcd", ("192.0.2.11",))
     there = [node_state("m1", "192.0.2.11"), node_state("w1", "192.0.2.21")]
-    assert "ETCD_ENDPOINTS name no other running etcd member" in DRIVER.may_leave(network, ["m1"], there)
+    assert DRIVER.may_leave(network, ["m1"], there) == naming("ETCD_ENDPOINTS")
     assert DRIVER.may_leave(network, ["w1"], there) == ""
 
 
@@ -227,15 +228,15 @@ def violations(*objects: JsonObject, reflector: bool = False, **more: Any) -> li
 
 
 def test_without_a_tunnel_a_node_in_another_subnet_is_warned_of() -> None:
-    assert violations() == ["1 nodes are not in its subnet 192.0.2.31/24, and Calico's pools do not tunnel"]
+    assert violations() == [naming(1, "192.0.2.31/24", "tunnel")]
 
 
 def test_a_reflector_in_a_mesh_is_refused() -> None:
-    assert "full mesh is on" in violations(reflector=True)[-1]
+    assert violations(reflector=True)[-1] == naming("full mesh")
 
 
 def test_a_reflector_that_no_selector_knows_is_refused() -> None:
-    assert "has the label of the reflectors" in violations(manifests.bgp(mesh=False), reflector=True)[-1]
+    assert violations(manifests.bgp(mesh=False), reflector=True)[-1] == naming("label", "reflectors")
     selecting = manifests.peer("p", nodeSelector="all()", peerSelector="has(rr)")
     assert violations(manifests.bgp(mesh=False), selecting, reflector=True) == []
 

@@ -11,6 +11,7 @@ from scaler.drivers.cni.calico.objects import ApiDatastore
 from scaler.drivers.cni.calico.site import denying_policies
 from scaler.model.inventory import Connection, Host
 from tests.fakes.networks import ObjectsApi, clients
+from tests.messages import naming
 from tests.unit import calico as manifests
 from tests.unit.examples import facts
 
@@ -31,9 +32,7 @@ def violations(*objects: JsonObject) -> list[str]:
 
 def test_a_node_that_no_pool_selects_is_refused_with_the_pools() -> None:
     racked = manifests.pool(nodeSelector="rack == 'a'")
-    assert violations(racked) == [
-        "no IPPool selects this node, so its pods would get no address (10.244.0.0/16: rack == 'a')"
-    ]
+    assert violations(racked) == [naming("IPPool", "10.244.0.0/16", "rack == 'a'")]
     assert violations(racked, manifests.pool("10.9.0.0/16", nodeSelector="kubernetes.io/hostname == 'n1'")) == []
 
 
@@ -58,7 +57,7 @@ def test_a_pool_without_a_block_is_full_where_addresses_are_not_borrowed(
     config = manifests.custom_object("IPAMConfig", "default", {"strictAffinity": strict, "autoAllocateBlocks": True})
     taken = [each for at, cidr in enumerate(blocks) for each in manifests.block(f"w{at}", cidr, f"w{at}")]
     messages = violations(manifests.pool(SMALL), config, *taken)
-    assert messages == ([f"IPPool {SMALL} has no address left for a new node"] if full else [])
+    assert messages == ([naming("IPPool", SMALL, "no address")] if full else [])
 
 
 def policy(**spec: Any) -> JsonObject:
