@@ -78,7 +78,7 @@ def change_pools(report: Report, known: CloudCluster, doing: str, prepare: Calla
             wanted = prepare(session)
             run = perform(report, session, wanted)
             error = None if report.plan_only else pool_outcome.error_of(wanted, run)
-            report.result(pool_outcome.data(wanted, run), partial(outcome.show, run), error)
+            report.result(pool_outcome.data(wanted, run), partial(outcome.show, run, verbose=report.verbose), error)
 
     repeat_if_stale(report, change)
 
@@ -185,7 +185,7 @@ def carry_out(report: Report, session: Session, wanted: Plan, refused: Mapping[s
     run = perform(report, session, wanted)
     others = dict(refused or {})
     error = None if report.plan_only else outcome.error(run, others)
-    report.result(outcome.data(wanted, run, others), lambda: outcome.show(run), error)
+    report.result(outcome.data(wanted, run, others), partial(outcome.show, run, verbose=report.verbose), error)
 
 
 def perform(report: Report, session: Runner, wanted: AnyPlan) -> Outcome | None:

@@ -356,7 +356,8 @@ def _scale_hosts(report: Report, cluster: str, pool: str | None, size: str, how:
             wanted = use_case.prepare(session, pool, size, how, progress=report.say)
             run = perform(report, session, wanted)
             error = None if report.plan_only else outcome.sizing_error(wanted, run)
-            report.result(outcome.sizing_data(wanted, run), partial(outcome.show_sizing, wanted, run), error)
+            show = partial(outcome.show_sizing, wanted, run, verbose=report.verbose)
+            report.result(outcome.sizing_data(wanted, run), show, error)
 
     repeat_if_stale(report, change)
 
@@ -397,7 +398,8 @@ def prefetch(
                 if error is not None and ready.plan.present:
                     # Some hosts have everything already.
                     error = PartialError(error.message, hint=error.hint)
-                report.result(outcome_view.data(ready.plan, run, ready.refused), partial(outcome_view.show, run), error)
+                show = partial(outcome_view.show, run, verbose=verbose)
+                report.result(outcome_view.data(ready.plan, run, ready.refused), show, error)
 
         repeat_if_stale(report, change)
 

@@ -44,14 +44,20 @@ def shown(text: str, *, verbose: bool = False) -> str:
     return text.summary if isinstance(text, Summarized) and not verbose else str(text)
 
 
+def as_lines(parts: Iterable[str]) -> Summarized:
+    """Return the ``parts`` that are not empty, one below the other, with their summaries."""
+    parts = list(filter(None, parts))
+    return Summarized("\n".join(parts), "\n".join(map(shown, parts)))
+
+
 def host_list(names: Iterable[str]) -> Summarized:
-    """Return ``names`` with commas; the summary of many has ranges as in Ansible: ``w[001:200] (200 hosts)``."""
+    """Return ``names`` with commas; the summary of many has ranges as in Ansible: ``200 hosts w[001:200]``."""
     every = list(dict.fromkeys(names))
     if len(every) <= FEW:
         return Summarized(", ".join(every))
     ranges = list(_ranges(every))
     named = ranges if len(ranges) <= FEW else [*ranges[:_SEVERAL], "..."]
-    return Summarized(", ".join(every), f"{', '.join(named)} ({len(every)} hosts)")
+    return Summarized(", ".join(every), f"{len(every)} hosts {', '.join(named)}")
 
 
 def _ranges(names: Iterable[str]) -> Iterator[str]:
@@ -72,11 +78,11 @@ def _ranges(names: Iterable[str]) -> Iterator[str]:
             yield from (f"{before}{part}{after}" for part in parts)
 
 
-def by_host(messages: Iterable[tuple[str, str]]) -> Summarized:
+def by_host(messages: Iterable[tuple[str, str]], details: str = "--verbose shows each host") -> Summarized:
     """Return the ``messages``, each with the name of its host, as lines.
 
     Of messages that differ only in names, addresses and measured values, the summary has the first one and the hosts of
-    the others. So each exception keeps its own line.
+    the others. So each exception keeps its own line. If it leaves anything out, it ends with ``details``.
     """
     messages = list(messages)
     text, names = "\n".join(message for _, message in messages), {name for name, _ in messages}
@@ -87,14 +93,19 @@ def by_host(messages: Iterable[tuple[str, str]]) -> Summarized:
         groups.setdefault(_pattern(name, message, names), []).append((name, message))
     lines = []
     for (_, first), *others in groups.values():
-        if len(others) < _SEVERAL:
+        if len(others) < _SEVERAL or not others[0][0]:
             lines += [first, *(message for _, message in others)]
         else:
             lines += [first, f"  likewise: {shown(host_list(name for name, _ in others))}"]
-    return Summarized(text, "\n".join(lines))
+    return Summarized(text, "\n".join([*lines, details] if details and len(lines) < len(messages) else lines))
+
+
+def by_named_host(messages: Iterable[str], names: Collection[str]) -> Summarized:
+    """Return ``by_host`` of ``messages``; each is about the first of the hosts ``names`` in it, or about none."""
+    return by_host((next((word for word in _WORD.findall(each) if word in names), ""), each) for each in messages)
 
 
 def _pattern(name: str, message: str, names: Collection[str]) -> str:
     """Return what similar messages have in common; further lines are logs, which always differ."""
     first = _DETAILS.sub("*", message.partition("\n")[0])
-    return _WORD.sub(lambda word: "*" if word[0] in names else word[0].replace(name, "*"), first)
+    return _WORD.sub(lambda word: "*" if word[0] in names else word[0].replace(name or "*", "*"), first)

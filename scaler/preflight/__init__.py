@@ -12,6 +12,7 @@ from scaler.model.inventory import Cluster, Host
 from scaler.model.network import Network
 from scaler.model.proxy import ExistingProxy
 from scaler.model.state import ClusterState
+from scaler.model.summaries import by_host
 from scaler.model.worker_model import WorkerModel
 
 
@@ -100,11 +101,11 @@ def examine(subject: NewHost) -> list[Finding]:
 
 
 def as_text(findings: Iterable[Finding]) -> str:
-    """Return the findings as text, one line for each."""
+    """Return the findings as text, one line for each; its summary folds those that many hosts have."""
     lines = []
     for finding in findings:
         mark = "warning" if finding.warning else "refused"
         remedy = f" → {finding.remedy}" if finding.remedy else ""
         message = finding.message.removeprefix(f"{finding.host}: ")
-        lines.append(f"{finding.host}: {mark}: {finding.check}: {message}{remedy}")
-    return "\n".join(lines)
+        lines.append((finding.host, f"{finding.host}: {mark}: {finding.check}: {message}{remedy}"))
+    return by_host(lines)

@@ -13,6 +13,7 @@ from scaler.engine import history
 from scaler.engine.undo import commit_reason
 from scaler.errors import InputError, PreflightError, ScalerError
 from scaler.gateways.kube import nodes
+from scaler.model.summaries import host_list
 from scaler.plan.membership import RowKind
 from scaler.plan.plan import Plan
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
@@ -91,7 +92,7 @@ def prepare(
     context = _context_of(session, run, before)
     joining = [host for host in hosts if _joins(context, host) and host.name not in keeps]
     if joining:
-        progress(f"reading {', '.join(host.name for host in joining)}")
+        progress("reading " + host_list(host.name for host in joining))
         keeps |= _in_use(context, joining)
     plan = Plan(
         change=history.ROLLBACK,

@@ -11,6 +11,7 @@ from scaler.gateways import dns, kube
 from scaler.gateways.kube import kubeconfig
 from scaler.gateways.parallel import Threads
 from scaler.model import logins, versions
+from scaler.model.summaries import host_list
 from scaler.plan.recipes import add_node
 from scaler.plan.recipes.add_node import NodeBuild, NodeState
 from scaler.plan.refused import must_be_possible
@@ -56,10 +57,10 @@ def choose(
     chosen = [_resolve(cluster, logins.with_usual_login(cluster, new, OWN_GROUP[to_be]))] if new else []
     for name in names if new is None else ():
         if (host := cluster.host_named(name)) is None:
-            candidates = ", ".join(host.name for host in cluster.standby) or "none"
+            candidates = host_list(host.name for host in cluster.standby) or "none"
             raise InputError(
                 f"{name} is not in {cluster.hosts_file}",
-                hint=f"hosts on standby: {candidates}; or give an address or DNS name with --name",
+                hint="hosts on standby: " + candidates + "; or give an address or DNS name with --name",
             )
         chosen.append(host)
     _must_be_distinct(chosen)
@@ -188,7 +189,7 @@ def examine(
             build.exception()
             return network.result()
 
-        progress(f"examining {', '.join(host.name for host in candidates)}")
+        progress("examining " + host_list(host.name for host in candidates))
         endpoints = [cluster.settings.api_endpoint, *(f"{master.address}:6443" for master in cluster.masters)]
         ca = kubeconfig.read(cluster.settings.admin_kubeconfig).ca
         findings = preflight.inspect(
@@ -215,4 +216,4 @@ def check_version_skew(cluster: Cluster, state: ClusterState) -> None:
 
 def _keep_going_hint(refused: dict[str, str], candidates: Sequence[Host]) -> str:
     accepted = [host.name for host in candidates if host.name not in refused]
-    return f"; --keep-going would add the others: {', '.join(accepted)}" if accepted else ""
+    return "; --keep-going would add the others: " + host_list(accepted) if accepted else ""

@@ -16,6 +16,7 @@ from scaler.install.workers import route_warnings
 from scaler.model.inventory import Connection, Host
 from scaler.model.names import NodeName
 from scaler.model.state import MASTER_ROLES
+from scaler.model.summaries import host_list
 from scaler.plan.plan import Drain
 from scaler.plan.recipes import remove_node
 from scaler.plan.recipes.remove_node import RequestedHosts
@@ -60,7 +61,7 @@ def prepare(  # noqa: PLR0913 - all but two are named
         state = kube.inspect(session.kube)
     hosts = choose(cluster, state, names, dead=dead)
     absent = tuple(name for name in names if name not in {host.name for host in hosts})
-    progress(f"reading {', '.join(names)} and their pods")
+    progress("reading " + host_list(names) + " and their pods")
     seen = must_be_lost(session, state, hosts) if dead else must_be_same(session, state, hosts, group="workers")
     network = networks.may_leave(session, [host.name for host in hosts], state)
     forecast = check_drain(session, state, [host.name for host in hosts], drain, dead=dead, workload=workload)

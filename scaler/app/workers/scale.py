@@ -9,6 +9,7 @@ from scaler.app.workers import remove as remove_node
 from scaler.engine.pod_evictions import read_workload
 from scaler.errors import InputError, PreflightError
 from scaler.gateways import kube
+from scaler.model.summaries import host_list
 from scaler.plan import standby
 from scaler.plan.node_choice import choose
 from scaler.plan.node_choice.choose import apply_choice
@@ -135,7 +136,7 @@ def _plan_growth(
     sizing = sizing.model_copy(update={"short": count - len(chosen), "passed_over": passed_over})
     if not chosen or (sizing.short and not how.partial):
         _refuse(sizing, names, count, partial=how.partial)
-    progress(f"taking {', '.join(names)} from standby")
+    progress("taking " + host_list(names) + " from standby")
     lines = [f"{name} is passed over: {why}" for name, why in passed_over.items()]
     if sizing.short:
         lines.append(f"{sizing.short} of {count} are missing: no more hosts on standby pass preflight")

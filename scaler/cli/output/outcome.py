@@ -9,6 +9,7 @@ from rich.table import Table as RichTable
 
 from scaler.cli.output.console import out, paragraph
 from scaler.errors import PartialError, ScalerError, StepError
+from scaler.model.summaries import as_lines, by_host, by_named_host, host_list, shown
 from scaler.plan.membership import MembershipTable
 
 if TYPE_CHECKING:
@@ -44,28 +45,36 @@ def error(outcome: Outcome | None, refused: dict[str, str]) -> ScalerError | Non
     if not failed:
         return None
     left = outcome.left if outcome else {}
-    reasons = [f"{name}: {reason}" for name, reason in failed.items()]
-    reasons += [f"{name}: left as it is: {reason}" for name, reason in left.items()]
+    reasons = [(name, f"{name}: {reason}") for name, reason in failed.items()]
+    reasons += [(name, f"{name}: left as it is: {reason}") for name, reason in left.items()]
     succeeded, waiting = (outcome.succeeded, outcome.waiting) if outcome else ((), ())
-    reasons += [f"{name}: skipped: the run stopped earlier" for name in waiting]
+    reasons += [(name, f"{name}: skipped: the run stopped earlier") for name in waiting]
     count = len(succeeded) + len(failed) + len(waiting)
     again = "fix the cause, then run the same command again: it finishes what is missing"
-    if succeeded:
-        return PartialError(f"{len(succeeded)} of {count} hosts succeeded\n" + "\n".join(reasons), hint=again)
-    return StepError(f"0 of {count} hosts succeeded\n" + "\n".join(reasons), hint=again)
+    # A journal does not have the hosts that were refused.
+    lines = (
+        by_host(reasons, f"for each host: scaler runs show {outcome.run}")
+        if outcome and not refused
+        else by_host(reasons)
+    )
+    kind = PartialError if succeeded else StepError
+    return kind(f"{len(succeeded)} of {count} hosts succeeded\n" + lines, hint=again)
 
 
-def show(outcome: Outcome | None) -> None:
+def show(outcome: Outcome | None, *, verbose: bool = False) -> None:
     """Print the hosts that succeeded, control-plane membership, warnings, and what is left for later."""
-    if outcome and outcome.succeeded:
-        seconds = sum(outcome.seconds.values())
-        out().print(f"done: {', '.join(outcome.succeeded)} ({seconds:.1f} s, run {outcome.run})")
-    if outcome and "sets" in outcome.measures:
+    if outcome is None:
+        return
+    if outcome.succeeded:
+        hosts, seconds = shown(host_list(outcome.succeeded), verbose=verbose), sum(outcome.seconds.values())
+        out().print(f"done: {hosts} ({seconds:.1f} s, run {outcome.run})")
+    if "sets" in outcome.measures:
         _show_membership(MembershipTable.model_validate(outcome.measures["sets"]))
-    for warning in outcome.warnings if outcome else ():
-        paragraph(out(), f"warning: {warning}", "yellow")
-    for name, why in (outcome.later if outcome else {}).items():
-        paragraph(out(), f"later: {name}: {why}", "yellow")
+    warnings = by_named_host((f"warning: {each}" for each in outcome.warnings), {*outcome.succeeded, *outcome.failed})
+    # What is left for later is not folded: each line has work for the operator, and no later command shows it.
+    later = [f"later: {name}: {why}" for name, why in outcome.later.items()]
+    for line in filter(None, [shown(warnings, verbose=verbose), *later]):
+        paragraph(out(), line, "yellow")
 
 
 def _show_membership(table: MembershipTable) -> None:
@@ -111,19 +120,19 @@ def with_shortfall(failure: ScalerError | None, sizing: Sizing | None, outcome: 
         left = sizing.before - len(outcome.succeeded)
         size = f"{sizing.display_name} has {left} workers, {sizing.wanted} were requested"
         return PartialError(
-            "\n".join([size, *sizing.staying, *([failure.message] if failure else [])]),
+            as_lines([size, *sizing.staying, *([failure.message] if failure else [])]),
             hint="run the same command again once the nodes that stay can be drained",
         )
     lines = [
         f"{sizing.display_name} has {sizing.before + len(outcome.succeeded)} of the {sizing.wanted} requested workers"
     ]
-    lines += [f"{name}: passed over: {why}" for name, why in sizing.passed_over.items()]
+    lines += [by_host((name, f"{name}: passed over: {why}") for name, why in sizing.passed_over.items())]
     lines += [failure.message] if failure else []
-    return PartialError("\n".join(lines), hint="put more hosts on standby, then run the same command again")
+    return PartialError(as_lines(lines), hint="put more hosts on standby, then run the same command again")
 
 
-def show_sizing(plan: Plan, outcome: Outcome | None) -> None:
+def show_sizing(plan: Plan, outcome: Outcome | None, *, verbose: bool = False) -> None:
     """Print what was done."""
     if plan.empty and plan.sizing:
         out().print(f"{plan.sizing.display_name} has {plan.sizing.before} workers already: nothing to do")
-    show(outcome)
+    show(outcome, verbose=verbose)

@@ -9,6 +9,7 @@ from scaler import steps
 from scaler.cli.output.console import out, paragraph
 from scaler.engine.undo import has_undo
 from scaler.model.inventory import Cluster
+from scaler.model.summaries import FEW, by_host, by_named_host, host_list, shown
 from scaler.plan import pods
 from scaler.plan.plan import Plan
 from scaler.plan.pool_plan import PoolPlan
@@ -97,8 +98,6 @@ PHASES = {
     },
 }
 _PHASE_OF = {step: phase for phase, words in PHASES.items() for step in words}
-# How many hosts of a list are named without --verbose.
-_NAMED = 8
 
 
 def show(plan: AnyPlan, cluster: Cluster | CloudCluster, *, verbose: bool = False) -> None:
@@ -114,7 +113,8 @@ def show(plan: AnyPlan, cluster: Cluster | CloudCluster, *, verbose: bool = Fals
         result = ", ".join(_result(plan, cluster, "->" if console.options.ascii_only else "→"))
         _print([f"Result: {result}"] if result else [], "bold")
         _print(_hosts(plan, verbose=verbose))
-    _print((f"warning: {warning}" for warning in plan.warnings), "yellow")
+    warnings = by_named_host((f"warning: {warning}" for warning in plan.warnings), planned)
+    _print(shown(warnings, verbose=verbose).splitlines(), "yellow")
     if plan.empty:
         return
     _print(_notes(plan), "yellow")
@@ -136,7 +136,8 @@ def show_rollback(prepared: PreparedRollback, cluster: Cluster, *, verbose: bool
     for undone, names in hosts.items():
         titles = "; ".join(steps.find(step).title for step in undone) or "nothing: no step changed it"
         _print([f"  {_names(names, verbose=verbose)}: roll back {titles}"])
-    _print((f"  host {name} is not changed: {why}" for name, why in prepared.keeps.items()), "yellow")
+    kept = by_host((name, f"host {name} is not changed: {why}") for name, why in prepared.keeps.items())
+    _print((f"  {line}" for line in shown(kept, verbose=verbose).splitlines()), "yellow")
     if isinstance(plan := prepared.of.plan, Plan):
         changed = {step for undone in hosts for step in undone} - {"etcd_lists_rolled"}
         specs = [spec for spec in plan.steps if spec.step in changed and has_undo([spec.step])]
@@ -155,8 +156,7 @@ def _section(title: str, lines: Iterable[str]) -> None:
 
 
 def _names(names: Iterable[str], *, verbose: bool = False) -> str:
-    every = list(dict.fromkeys(names))
-    return ", ".join(every if verbose or len(every) <= _NAMED else [*every[:3], f"and {len(every) - 3} more"])
+    return shown(host_list(names), verbose=verbose)
 
 
 def _leaves(plan: AnyPlan, *names: str) -> bool:
@@ -208,12 +208,12 @@ def _hosts(plan: AnyPlan, *, verbose: bool) -> Iterator[str]:
     reasons = sizing.chosen if sizing else {}
     if plan.joins:
         reasons = {host.name: "leaves" if _leaves(plan, host.name) else "joins" for host in plan.hosts}
-    named = plan.hosts if verbose else plan.hosts[:_NAMED]
+    named = plan.hosts if verbose else plan.hosts[:FEW]
     yield from (
         f"  {host.display_name}" + (f": {reasons[host.name]}" if host.name in reasons else "") for host in named
     )
-    if more := len(plan.hosts) - len(named):
-        yield f"  and {more} more; --verbose lists them"
+    if more := plan.hosts[len(named) :]:
+        yield f"  and {_names(host.name for host in more)}; --verbose lists them"
     if sizing and reasons:
         yield from [f"  {sizing.short} more should leave, and cannot"] if sizing.short else []
         yield from (f"  {line}" for line in sizing.staying)

@@ -10,15 +10,19 @@ from scaler import steps
 from scaler.cli.output.console import paragraph
 from scaler.cli.output.hints import for_cluster
 from scaler.cli.output.report import Output
+from scaler.model.summaries import FEW, by_host, host_list, shown
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterable
     from datetime import datetime
 
     from rich.status import Status
 
     from scaler.cli.output.report import Report
     from scaler.engine.events import Event
+
+# Without a terminal, the rollback of many hosts has one line for this many.
+_UNDONE_PER_LINE = 25
 
 
 class _Elapsed:
@@ -35,13 +39,21 @@ class _Elapsed:
 
 
 class ProgressPrinter:
-    """An observer that prints the events of a run."""
+    """An observer that prints the events of a run.
+
+    With more than a few hosts, and without --verbose, it prints what happened to single hosts as a summary: failures
+    before the next other event, rollbacks when the last one has ended.
+    """
 
     def __init__(self, report: Report) -> None:
         self._report = report
         self._status: Status | None = None
         self._label: _Elapsed
         self._began: datetime | None = None
+        self._summarizes = False
+        self._failures: list[Event] = []
+        self._undone: list[str] = []
+        self._rolling_back: set[str] = set()
 
     def on_event(self, event: Event) -> None:
         """Print one event."""
@@ -52,34 +64,60 @@ class ProgressPrinter:
             self._print(event)
 
     def _print(self, event: Event) -> None:
-        who = ", ".join(event.hosts)
-        if event.kind == "step-intent":
+        if event.kind == "run-started":
+            self._summarizes = len(event.hosts) > FEW and not self._report.verbose
+        elif event.kind == "step-intent":
             self._began = event.at
-            self._spin(f"{steps.find(event.step).title} ({who})")
+            self._spin(f"{steps.find(event.step).title} ({self._names(event.hosts)})")
         elif event.kind == "undo-intent":
-            self._spin(f"rolling back: {steps.find(event.step).title} ({who})")
-        elif event.kind == "step-progress" and self._status is not None:
+            self._print_undo(event)
+        elif event.kind == "step-progress" and self._status is not None and not self._rolling_back:
             self._label.text = f"{steps.find(event.step).title}: {event.message}"
         elif event.kind == "notice":
             paragraph(self._report.err, event.message)
+        elif event.kind == "lease-left":
+            paragraph(self._report.err, f"warning: {event.message}", "yellow")
         else:
-            self._print_outcome(event, who)
+            self._print_outcome(event)
 
-    def _print_outcome(self, event: Event, who: str) -> None:
-        console = self._report.err
-        if event.kind in {"step-done", "host-failed", "host-left", "run-ended"}:
+    def _print_undo(self, event: Event) -> None:
+        if not self._summarizes:
+            self._spin(f"rolling back: {steps.find(event.step).title} ({self._names(event.hosts)})")
+        elif not self._rolling_back.issuperset(event.hosts):
+            if not self._rolling_back:
+                self._print_results()
+            done = len(self._rolling_back)
+            self._rolling_back.update(event.hosts)
+            if self._report.err.is_terminal or done % _UNDONE_PER_LINE == 0:
+                self._spin(f"rolling back {self._names(event.hosts)}" + (f" ({done} done)" if done else ""))
+
+    def _print_outcome(self, event: Event) -> None:
+        if event.kind in {"host-failed", "host-left"}:
+            self._failures.append(event)
+        elif event.kind == "host-undone":
+            self._undone += event.hosts
+        if not self._summarizes or event.kind in {"step-done", "run-ended"}:
+            self._print_results()
+        if event.kind in {"step-done", "run-ended"}:
             self._stop()
+            self._rolling_back.clear()
         if event.kind == "step-done" and event.hosts:
             seconds = (event.at - self._began).total_seconds() if self._began else 0.0
-            console.print(f"✓ {steps.find(event.step).title}: {who} ({seconds:.1f} s)")
-        elif event.kind in {"host-failed", "host-left"}:
+            self._report.err.print(f"✓ {steps.find(event.step).title}: {self._names(event.hosts)} ({seconds:.1f} s)")
+
+    def _print_results(self) -> None:
+        """Print the hosts that have failed or were rolled back since the last call."""
+        if self._failures:
+            self._stop()
             # The error at the end has the rest, such as the line of a log.
-            first, _, _ = event.message.partition("\n")
-            paragraph(console, f"✗ {who}: {first}", "red")
-        elif event.kind == "host-undone":
-            console.print(f"↩ {who}: this run's changes were rolled back")
-        elif event.kind == "lease-left":
-            paragraph(console, f"warning: {event.message}", "yellow")
+            firsts = ((", ".join(each.hosts), each.message.partition("\n")[0]) for each in self._failures)
+            paragraph(self._report.err, shown(by_host(((who, f"✗ {who}: {why}") for who, why in firsts), "")), "red")
+        if self._undone:
+            self._report.err.print(f"↩ {self._names(self._undone)}: this run's changes were rolled back")
+        self._failures, self._undone = [], []
+
+    def _names(self, hosts: Iterable[str]) -> str:
+        return shown(host_list(hosts), verbose=self._report.verbose)
 
     def _spin(self, text: str) -> None:
         self._stop()

@@ -19,6 +19,7 @@ import typer
 
 from scaler.cli.output import hints
 from scaler.errors import AbortedError, ScalerError
+from scaler.model.summaries import shown
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -68,13 +69,13 @@ class Report:
         from scaler.model.base import Detail
 
         if self.output is Output.text and (self.verbose or not isinstance(message, Detail)):
-            self.err.print(hints.for_cluster(message), style="dim")
+            self.err.print(self._text(message), style="dim")
         elif self.output is Output.jsonl:
             self.line({"kind": "progress", "message": hints.for_cluster(message)})
 
     def warn(self, message: str) -> None:
         """Report a warning at once, and for programs also in the result, if that has warnings."""
-        self.say(f"warning: {message}")
+        self.say("warning: " + message)
         self.warnings = list(dict.fromkeys([*self.warnings, message]))
 
     def line(self, value: dict[str, Any]) -> None:
@@ -140,10 +141,13 @@ class Report:
         update = self.installer
         return {update.name: update.text} if update and update.state != "planned" else {}
 
+    def _text(self, message: str) -> str:
+        return hints.for_cluster(shown(message, verbose=self.verbose))
+
     def _print_error(self, error: ScalerError) -> None:
-        self.err.print(f"error: {hints.for_cluster(error.message)}", style="red")
+        self.err.print(f"error: {self._text(error.message)}", style="red")
         if error.hint:
-            first, *others = hints.for_cluster(error.hint).split("\n")
+            first, *others = self._text(error.hint).split("\n")
             self.err.print(f"next:  {first}")
             # Further lines can be commands or lines of a file, which must not be wrapped.
             self.err.file.writelines(f"{line}\n" for line in others)

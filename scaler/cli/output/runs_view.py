@@ -8,6 +8,7 @@ from scaler import steps
 from scaler.cli.output.console import lines, out, paragraph
 from scaler.engine.journal import runs_dir
 from scaler.errors import PartialError, ScalerError, StepError
+from scaler.model.summaries import by_host, host_list, shown
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -155,13 +156,13 @@ def rollback_error(outcome: Outcome | None) -> ScalerError | None:
     if outcome is None or not outcome.left:
         return None
     count = len(outcome.succeeded) + len(outcome.left)
-    reasons = "\n".join(f"{name}: left as it is: {why}" for name, why in outcome.left.items())
+    reasons = by_host((name, f"{name}: left as it is: {why}") for name, why in outcome.left.items())
     kind = PartialError if outcome.succeeded else StepError
-    return kind(f"{len(outcome.succeeded)} of {count} hosts were reset\n{reasons}", hint="see scaler runs list")
+    return kind(f"{len(outcome.succeeded)} of {count} hosts were reset\n" + reasons, hint="see scaler runs list")
 
 
 def show_rolled_back(outcome: Outcome | None) -> None:
     """Print the hosts that were rolled back."""
     if outcome:
         console = out()
-        console.print(f"done: rolled back on {', '.join(outcome.succeeded) or 'no host'} (run {outcome.run})")
+        console.print(f"done: rolled back on {shown(host_list(outcome.succeeded)) or 'no host'} (run {outcome.run})")
