@@ -21,7 +21,7 @@ OLD := dpkg-dev golang-github-modern-go-reflect2-dev
 # Each file with long tests is a part of `make long`: verify is test_verify.py.
 LONG := $(shell grep -rl --include='test_*.py' 'mark\.long' tests | sort)
 PARTS := $(patsubst test_%.py,%,$(notdir $(LONG)))
-ifneq ($(filter-out $(PARTS),$(PART)),)
+ifneq ($(and $(filter long,$(MAKECMDGOALS)),$(filter-out $(PARTS),$(PART))),)
 $(error make long has no part $(filter-out $(PARTS),$(PART)); its parts: $(PARTS))
 endif
 
@@ -72,9 +72,9 @@ versions: $(BIN)/.installed packages
 soak: $(BIN)/.installed packages
 	$(BIN)/python -m tests.lab.soak --minutes $(MINUTES) $(if $(SEED),--seed $(SEED))
 
-## make bench   adding workers, measured against a raw ssh and a plain playbook (takes root)
+## make bench   measure and write docs/benchmarks.md; PART="start workers large masters" ROUNDS=3 (takes root)
 bench: $(BIN)/.installed packages
-	$(BIN)/python -m benchmarks.add_node
+	$(BIN)/python -m benchmarks $(PART) $(if $(ROUNDS),--rounds $(ROUNDS))
 
 ## make format  write the code as the formatter wants it
 format: $(BIN)/.installed

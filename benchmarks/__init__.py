@@ -1,1 +1,1 @@
-"""Measurements on the lab's hosts: scaler beside a floor and beside the field's usual playbook, in one run."""
+"""Measurements on the lab's hosts, each beside what it is compared with in the same run; see docs/benchmarks.md."""

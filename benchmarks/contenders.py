@@ -10,15 +10,15 @@ import subprocess
 import sys
 import tempfile
 import time
-from datetime import datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ruamel.yaml import YAML
 
-from benchmarks.bed import scaler
+from benchmarks import journals
+from benchmarks.samples import Sample
 from scaler import assets
-from scaler.engine.journal import state_dir
+from scaler.errors import LabError
 from scaler.gateways.local.process import run
 
 if TYPE_CHECKING:
@@ -32,15 +32,6 @@ _TARGET = "/var/lib/floor"
 _LETTERS = string.ascii_lowercase + string.digits
 
 
-class Sample(NamedTuple):
-    """One measurement: seconds in all, seconds without the join, bytes sent, and the load average as it began."""
-
-    seconds: float
-    before_join: float
-    payload: int
-    load: float
-
-
 class Assets(NamedTuple):
     """What a cluster that stands has at hand: a worker's files in one archive, and kube-proxy's kubeconfig."""
 
@@ -49,9 +40,9 @@ class Assets(NamedTuple):
 
 
 def collect(bed: Bed, directory: Path) -> Assets:
-    """Add a worker once, which also fills scaler's cache, and take from it the very files that a worker gets."""
+    """Add a worker once, which also fills scaler's cache, and take from it the files that a worker gets."""
     host = bed.workers[0]
-    bed.standby(bed.workers)
+    bed.standby()
     with_scaler(bed, [host])
     line = "import json; print('\\n'.join(json.load(open('/var/lib/scaler/worker.json'))['files']))"
     names = host.exec(["python3", "-c", line]).out.split()
@@ -77,40 +68,32 @@ def floor(bed: Bed, hosts: Sequence[NspawnHost], bundle: Path) -> Sample:
             running.append(subprocess.Popen([*bed.ssh(host), "tar", "xzf", "-", "-C", _TARGET], stdin=file))
     statuses = [process.wait() for process in running]
     if any(statuses):
-        raise SystemExit("ssh and tar did not succeed")
+        raise LabError("ssh and tar did not succeed")
     seconds = time.monotonic() - began
     for host in hosts:
         host.exec(["rm", "-rf", _TARGET])
-    os.sync()
-    return Sample(seconds, seconds, bundle.stat().st_size * len(hosts), load)
+    return Sample(seconds=seconds, load=load, figures={"bytes": bundle.stat().st_size * len(hosts)})
 
 
 def with_scaler(bed: Bed, hosts: Sequence[NspawnHost]) -> Sample:
-    """Add ``hosts`` by scaler, a process of its own."""
-    load, began = os.getloadavg()[0], time.monotonic()
-    data = scaler("add-node", *(host.name for host in hosts), "--cluster", str(bed.lab.inventory), "--yes")
-    seconds = time.monotonic() - began
-    join = _proven(bed, data["run"]) - max(_first_start(host) for host in hosts) if data["run"] else 0.0
-    return Sample(seconds, seconds - join, data["measures"].get("payload_bytes", 0), load)
-
-
-def _proven(bed: Bed, run_id: str) -> float:
-    """Return when the run had proven its workers, by its journal."""
-    journal = state_dir() / bed.cluster.name / "runs" / f"{run_id}.jsonl"
-    events = [json.loads(line) for line in journal.read_text(encoding="utf-8").splitlines()]
-    done = next(e for e in events if (e["kind"], e.get("step")) == ("step-done", "join_verified"))
-    return datetime.fromisoformat(done["at"]).timestamp()
+    """Add ``hosts`` by scaler; its join is from the last kubelet's start to the end of the smoke tests."""
+    bed.use(hosts)
+    sample, data, events = bed.scaler.change("add-node", *(host.name for host in hosts))
+    join = journals.done_at(events, "join_verified") - max(map(_first_start, hosts)) if data["run"] else 0.0
+    sample.figures |= {"before_join": sample.seconds - join, "bytes": data["measures"].get("payload_bytes", 0)}
+    return sample
 
 
 def _first_start(host: NspawnHost) -> float:
     """Return when the kubelet of ``host`` first started, by the clock that this machine and its hosts share."""
     argv = ["journalctl", "-u", "kubelet.service", "_PID=1", "-o", "json", "--output-fields=MESSAGE", "--no-pager"]
-    told = [json.loads(line) for line in host.exec(argv).out.splitlines()]
-    return next(int(t["__REALTIME_TIMESTAMP"]) for t in told if t["MESSAGE"].startswith("Started ")) / 1e6
+    lines = [json.loads(line) for line in host.exec(argv).out.splitlines()]
+    return next(int(t["__REALTIME_TIMESTAMP"]) for t in lines if t["MESSAGE"].startswith("Started ")) / 1e6
 
 
 def plain(bed: Bed, hosts: Sequence[NspawnHost], proxy: Path) -> Sample:
     """Add ``hosts`` by the plain playbook; its join is what comes after the last kubelet's start."""
+    bed.use(hosts)
     with tempfile.TemporaryDirectory(prefix="scaler-bench-") as name:
         work = Path(name)
         inventory = work / "inventory.yml"
@@ -128,9 +111,9 @@ def plain(bed: Bed, hosts: Sequence[NspawnHost], proxy: Path) -> Sample:
         done = run(argv, timeout=1800, check=False, env=env, cwd=_PLAIN)
         seconds = time.monotonic() - began
     if done.status != 0:
-        raise SystemExit(f"the plain playbook failed:\n{done.out[-4000:]}{done.err}")
+        raise LabError(f"the plain playbook failed:\n{done.out[-4000:]}{done.err}")
     started = max(_kubelet_started(host) for host in hosts)
-    return Sample(seconds, started - began, 0, load)
+    return Sample(seconds=seconds, load=load, figures={"before_join": started - began})
 
 
 def _kubelet_started(host: NspawnHost) -> float:

@@ -35,7 +35,7 @@ if TYPE_CHECKING:
 ADDRESSES = list(SUBNETS.subnets(new_prefix=19))[-1]
 # After the names of real hosts, which are therefore the first peers of smoke tests.
 _PREFIX = "other-"
-_LABEL = "scaler.dev/benchmark"
+LABEL = "scaler.dev/benchmark"
 _MARK = "scaler benchmark: other hosts"
 _CONTROLLERS, _ROUTES = "kube-controller-manager.service", "pod-routes.service"
 _DROP_IN = f"/run/systemd/system/{_CONTROLLERS}.d"
@@ -68,9 +68,7 @@ class Crowd:
         if any(ADDRESSES.overlaps(taken) for taken in machine_networks() if taken.prefixlen):
             raise LabError(f"{ADDRESSES} is in use on this machine")
         wanted = {f"{_PREFIX}{number:04}": str(ADDRESSES[number]) for number in range(1, count + 1)}
-        there = {
-            node["metadata"]["name"] for node in self._kube.get(resources.NODES, labels=_LABEL, metadata_only=True)
-        }
+        there = {node["metadata"]["name"] for node in self._kube.get(resources.NODES, labels=LABEL, metadata_only=True)}
         if there != set(wanted) or not count:
             with self._without_watchers():
                 self._set_grace_period(long=count > 0)
@@ -149,10 +147,10 @@ def node(name: str, address: str, pod_cidr: str, version: str, count: int) -> Js
         "kind": "Node",
         "metadata": {
             "name": name,
-            "labels": {**labels, "kubernetes.io/hostname": name, _LABEL: "true"},
+            "labels": {**labels, "kubernetes.io/hostname": name, LABEL: "true"},
             "annotations": {"node.alpha.kubernetes.io/ttl": ttl},
         },
-        "spec": {"podCIDR": pod_cidr, "podCIDRs": [pod_cidr], "taints": [{"key": _LABEL, "effect": "NoSchedule"}]},
+        "spec": {"podCIDR": pod_cidr, "podCIDRs": [pod_cidr], "taints": [{"key": LABEL, "effect": "NoSchedule"}]},
         "status": {
             "addresses": [{"type": "InternalIP", "address": address}, {"type": "Hostname", "address": name}],
             "capacity": capacity,

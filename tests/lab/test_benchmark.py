@@ -25,17 +25,14 @@ def ready(cluster: Cluster) -> set[str]:
     }
 
 
-def test_each_contender_of_the_benchmark_adds_a_worker(
-    cluster: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setenv("SCALER_STATE_DIR", str(cluster.state))
+def test_each_contender_of_the_benchmark_adds_a_worker(cluster: Cluster, tmp_path: Path) -> None:
     # Not on n2, whose Python is too old for Ansible's own modules in the plain playbook.
     bed = Bed(cluster.where.name, 3)
     try:
         assets = collect(bed, tmp_path)
         assert ready(cluster) == {"m1", "n1"}, "scaler"
-        assert floor(bed, bed.workers[2:], assets.bundle).payload
+        assert floor(bed, bed.workers[2:], assets.bundle).figures["bytes"]
         plain(bed, bed.workers[2:], assets.proxy)
         assert ready(cluster) == {"m1", "n1", "n3"}, "the plain playbook"
     finally:
-        bed.standby(bed.workers)
+        bed.standby()

@@ -1,0 +1,58 @@
+"""The part "large": status and add-node with few and with thousands of Nodes."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from benchmarks.bed import wait_until_idle
+from benchmarks.contenders import with_scaler
+from benchmarks.crowd import LABEL, Crowd, fence
+from scaler.gateways.kube import resources
+
+if TYPE_CHECKING:
+    from benchmarks.bed import Bed
+    from benchmarks.samples import Recorder, Sample
+
+FEW = 5
+# The first finds an inventory that was just edited.
+_STATUS = ("first status", "status", "status", "status")
+
+
+def measure(recorder: Recorder, rounds: int, bed: Bed, many: int, *, restore: bool) -> None:
+    """Measure with FEW and with ``many`` Nodes; with ``restore``, remove those without hosts afterwards."""
+    recorder.results.kubernetes = bed.cluster.settings.kubernetes_version
+    new, peer = bed.workers[:2]
+    crowd = Crowd(bed.lab.name)
+    bed.standby()
+    with_scaler(bed, [peer])
+    inventory = bed.cluster.hosts_file.read_bytes()
+    real = len(bed.kube.get(resources.NODES, labels=f"!{LABEL}", metadata_only=True))
+    try:
+        for count in recorder.turns(rounds, (FEW, many)):
+            bed.reset([new])
+            bed.cluster.hosts_file.write_bytes(inventory)
+            crowd.resize(count - real)
+            wait_until_idle()
+            for case in _STATUS:
+                with fence() as packets:
+                    sample = _status(bed, count)
+                    sample.figures["packets"] = packets()
+                recorder.add(case, count, sample)
+            with fence() as packets:
+                sample = with_scaler(bed, [new])
+                sample.figures["packets"] = packets()
+            recorder.add("add-node", count, sample)
+    finally:
+        if restore:
+            crowd.resize(0)
+
+
+def _status(bed: Bed, count: int) -> Sample:
+    outcome = bed.scaler.run("status", "--cluster", str(bed.lab.inventory), succeeds=False)
+    outcome.sample.figures["complete"] = is_complete(outcome.data, count)
+    return outcome.sample
+
+
+def is_complete(status: dict[str, Any], count: int) -> bool:
+    """Return whether the output of status has ``count`` Ready Nodes, and nothing that it could not read."""
+    return sum(node["ready"] for node in status.get("nodes") or ()) == count and not status["unknown"]

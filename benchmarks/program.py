@@ -1,0 +1,86 @@
+"""Run scaler as its user does, as a process of its own: from this checkout, or a release from its history."""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+import sys
+import time
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from benchmarks import journals
+from benchmarks.samples import ROOT, WORK, Sample
+from scaler.errors import LabError
+from scaler.gateways.local.process import run
+from scaler.lab.layout import Lab
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+# What the command "scaler" consists of.
+_MAIN = "from scaler.cli.main import main; main()"
+
+
+class Outcome(NamedTuple):
+    """What a command took, the data of its JSON output, and the events of its run, if it had one."""
+
+    sample: Sample
+    data: dict[str, Any]
+    events: list[journals.Event]
+
+
+@dataclass(frozen=True)
+class Scaler:
+    """The program in ``source``, for one lab. Its journals stay after the benchmark, until the next one."""
+
+    lab: str
+    source: Path = ROOT
+
+    @property
+    def state(self) -> Path:
+        """Return its state directory."""
+        return WORK / "state" / self.lab / self.source.name
+
+    def forget(self) -> None:
+        """Delete its journals, of which an unfinished one would block the next change."""
+        if self.state.exists():
+            shutil.rmtree(self.state)
+
+    def run(self, *argv: str, succeeds: bool = True) -> Outcome:
+        """Run a command; raises LabError if it prints no data, or fails although it ``succeeds``."""
+        env = {"PYTHONPATH": str(self.source), "SCALER_STATE_DIR": str(self.state)}
+        command = [sys.executable, "-c", _MAIN, *argv, "--output", "json"]
+        load, began = os.getloadavg()[0], time.monotonic()
+        # The first lab of a machine may have to build Kubernetes.
+        done = run(command, timeout=5400, check=False, env=env, cwd=self.source)
+        seconds = time.monotonic() - began
+        data = json.loads(done.out).get("data") if done.out else None
+        if data is None or (succeeds and done.status):
+            raise LabError(
+                f"scaler {' '.join(argv)} of {self.source} ended with status {done.status}: {done.out}{done.err}",
+                hint=f"its journals are in {self.state}",
+            )
+        events = [event for path in self.state.glob(f"*/runs/{data.get('run')}.jsonl") for event in journals.read(path)]
+        return Outcome(Sample(seconds=seconds, load=load, steps=journals.step_seconds(events)), data, events)
+
+    def change(self, *argv: str) -> Outcome:
+        """Run a command that changes the lab's cluster."""
+        return self.run(*argv, "--cluster", str(Lab(self.lab).inventory), "--yes")
+
+
+def check_out(release: str) -> Path:
+    """Return a directory with the files of ``release``. It runs with the packages of this environment."""
+    directory = WORK / release
+    directory.mkdir(parents=True, exist_ok=True)
+    archive = directory / "release.tar"
+    run(["git", "-C", str(ROOT), "archive", "--output", str(archive), release])
+    run(["tar", "-xf", str(archive), "-C", str(directory)])
+    archive.unlink()
+    return directory
+
+
+def compile_sources(source: Path) -> None:
+    """Write the bytecode that an installed scaler has, so that no measured command compiles it."""
+    run([sys.executable, "-m", "compileall", "-q", str(source / "scaler")], timeout=300)

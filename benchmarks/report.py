@@ -1,0 +1,208 @@
+"""The results of a part as Markdown tables and as bars, and their place in the page."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, NamedTuple
+
+from benchmarks import chart
+from benchmarks.chart import Bar, Bars
+from benchmarks.samples import CURRENT, RELEASE
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Sequence
+    from pathlib import Path
+
+    from benchmarks.samples import Results
+
+_MISSING = "not measured"
+# The writer reports no shorter gap.
+_SHORTEST_GAP = 0.1
+
+
+class Report(NamedTuple):
+    """The rows of a table, of which the first is its header, and what the chart shows of it."""
+
+    rows: Sequence[Sequence[str]]
+    bars: Sequence[Bars] = ()
+
+
+def markdown(results: Results) -> str:
+    """Return the conditions of the run, and its table."""
+    header, *rows = _REPORTS[results.part](results).rows
+    loads = [sample.load for case in results.samples.values() for samples in case.values() for sample in samples]
+    conditions = [
+        *([f"Kubernetes {results.kubernetes}"] if results.kubernetes else ()),
+        results.machine,
+        _counted(results.rounds, "round"),
+        f"load average {min(loads):.1f} to {max(loads):.1f}",
+    ]
+    table = [header, ["---", *["---:"] * (len(header) - 1)], *rows]
+    return f"{'; '.join(conditions)}.\n\n" + "".join(f"| {' | '.join(row)} |\n" for row in table)
+
+
+def publish(page: Path, results: Results) -> None:
+    """Replace the figures of this part in ``page`` and in the chart beside it; those of other parts stay."""
+    text = _replace(page.read_text(encoding="utf-8"), results.part, markdown(results))
+    if bars := _REPORTS[results.part](results).bars:
+        image = page.with_suffix(".svg")
+        shown = chart.read(image.read_text(encoding="utf-8")) if image.exists() else {}
+        shown[results.part] = list(bars)
+        image.write_text(chart.draw({part: shown[part] for part in _REPORTS if part in shown}), encoding="utf-8")
+        text = _replace(text, "chart", f"![The medians of the tables below, as bars]({image.name})\n")
+    page.write_text(text, encoding="utf-8")
+
+
+def _replace(page: str, name: str, text: str) -> str:
+    begin, end = f"<!-- {name} begin -->", f"<!-- {name} end -->"
+    return f"{page[: page.index(begin)]}{begin}\n\n{text}\n{page[page.index(end) :]}"
+
+
+def _workers(results: Results) -> Report:
+    def column(count: str) -> dict[str, str]:
+        ssh, scaler, plain, again = (results.median(case, count) for case in ("ssh", "scaler", "plain", "again"))
+        before_join, sent = (results.median("scaler", count, figure) for figure in ("before_join", "bytes"))
+        return {
+            "": _counted(int(count), "worker"),
+            "raw ssh": _seconds(ssh),
+            "`add-node`": _seconds(scaler),
+            "`add-node` without the join": _seconds(before_join),
+            "`add-node` again, nothing to change": _seconds(again),
+            "plain playbook": _seconds(plain),
+            "plain playbook without the join": _seconds(results.median("plain", count, "before_join")),
+            "sent by raw ssh": _megabytes(results.median("ssh", count, "bytes")),
+            "sent by `add-node`": _megabytes(sent),
+            "**`add-node` ÷ plain playbook**": _ratio(scaler, plain),
+            "**`add-node` without the join ÷ raw ssh**": _ratio(before_join, ssh),
+        }
+
+    counts = _sizes(results)
+    columns = [column(count) for count in counts]
+    labels = {"plain": "plain playbook", "scaler": "scaler", "ssh": "raw ssh, files only"}
+    return Report(
+        [[title, *(each[title] for each in columns)] for title in columns[0]],
+        _groups(
+            (f"Add {_counted(int(n), 'worker')}", [(labels[c], results.median(c, n), c == "scaler") for c in labels])
+            for n in counts
+        ),
+    )
+
+
+def _large(results: Results) -> Report:
+    counts = _sizes(results)
+    few, many = counts[0], counts[-1]
+
+    def times(title: str, case: str) -> list[str]:
+        small, large = results.median(case, few), results.median(case, many)
+        return [title, _seconds(small), _seconds(large), _ratio(large, small)]
+
+    def complete(count: str) -> str:
+        runs = [value for case in results.samples for value in results.values(case, count, "complete")]
+        return f"{sum(runs):.0f} of {len(runs)}"
+
+    def packets(count: str) -> str:
+        return _total([value for case in results.samples for value in results.values(case, count, "packets")])
+
+    return Report(
+        [
+            ["", f"{few} Nodes", f"{many} Nodes", "ratio"],
+            times("`add-node`", "add-node"),
+            times("`status`", "status"),
+            times("`status`, first after an edit of the inventory", "first status"),
+            ["runs of `status` that were complete", complete(few), complete(many), ""],
+            ["packets from scaler to the other hosts", packets(few), packets(many), ""],
+        ],
+        _groups(
+            (f"{case} in a large cluster", [(f"{n} Nodes", results.median(case, n), n == many) for n in counts])
+            for case in ("add-node", "status")
+        ),
+    )
+
+
+def _masters(results: Results) -> Report:
+    variants = (RELEASE, CURRENT)
+
+    def times(title: str, case: str, figure: str = "") -> list[str]:
+        old, new = (results.median(case, variant, figure) for variant in variants)
+        return [title, _seconds(old), _seconds(new), _ratio(new, old)]
+
+    def writes(case: str) -> list[list[str]]:
+        cells: list[tuple[str, str, Callable[[list[float]], str]]] = [
+            ("writes", "written", _total),
+            ("lost", "lost", _total),
+            ("not answered within 1 s", "failures", _total),
+            ("failed first tries", "retried", _total),
+            ("longest gap", "gap", _longest_gap),
+        ]
+        return [
+            [title, *(show(results.values(case, variant, figure)) for variant in variants), ""]
+            for title, figure, show in cells
+        ]
+
+    labels = {RELEASE: f"release {RELEASE}", CURRENT: "scaler"}
+    charted = {
+        "From one master to three": ("add-master", ""),
+        "Time with two voting members of etcd": ("add-master", "two_members"),
+        "Remove a master": ("remove-master", ""),
+    }
+    return Report(
+        [
+            ["", RELEASE, CURRENT, "ratio"],
+            times("**`add-master m2 m3`**", "add-master"),
+            times("time with two voting members", "add-master", "two_members"),
+            *writes("add-master"),
+            times("**`remove-master m1`**", "remove-master"),
+            *writes("remove-master"),
+        ],
+        _groups(
+            (title, [(labels[v], results.median(case, v, figure), v == CURRENT) for v in variants])
+            for title, (case, figure) in charted.items()
+        ),
+    )
+
+
+def _start(results: Results) -> Report:
+    python, scaler = results.median("python", ""), results.median("help", "")
+    times = [_MISSING if each is None else f"{each * 1000:.0f} ms" for each in (python, scaler)]
+    return Report([["", "`python -c pass`", "`scaler --help`", "ratio"], ["start", *times, _ratio(scaler, python)]])
+
+
+_REPORTS = {"workers": _workers, "large": _large, "masters": _masters, "start": _start}
+
+
+def _groups(groups: Iterable[tuple[str, list[tuple[str, float | None, bool]]]]) -> list[Bars]:
+    """Return the groups of bars without what was not measured."""
+    measured = (
+        Bars(title, [Bar(label, seconds, main) for label, seconds, main in bars if seconds is not None])
+        for title, bars in groups
+    )
+    return [group for group in measured if group.bars]
+
+
+def _sizes(results: Results) -> list[str]:
+    return sorted({variant for case in results.samples.values() for variant in case}, key=int)
+
+
+def _counted(count: int, noun: str) -> str:
+    return f"{count} {noun}{'s' * (count != 1)}"
+
+
+def _seconds(value: float | None) -> str:
+    return _MISSING if value is None else f"{value:.1f} s"
+
+
+def _megabytes(value: float | None) -> str:
+    return _MISSING if value is None else f"{value / 1e6:.1f} MB"
+
+
+def _ratio(value: float | None, base: float | None) -> str:
+    return f"**{value / base:.2f}**" if value is not None and base else ""
+
+
+def _total(values: list[float]) -> str:
+    return f"{sum(values):,.0f}" if values else _MISSING
+
+
+def _longest_gap(values: list[float]) -> str:
+    if not values:
+        return _MISSING
+    return f"{max(values):.2f} s" if max(values) else f"at most {_SHORTEST_GAP} s"

@@ -1,0 +1,131 @@
+"""Samples become the tables and the chart of the page."""
+
+from __future__ import annotations
+
+import shutil
+import xml.etree.ElementTree as ET
+from typing import TYPE_CHECKING
+
+import pytest
+
+from benchmarks import __main__ as benchmark
+from benchmarks import chart, large, report
+from benchmarks.samples import CURRENT, RELEASE, Recorder, Results, Sample
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+
+def runs(*seconds: float, **figures: float) -> list[Sample]:
+    return [Sample(seconds=each, load=each / 100, figures=figures) for each in seconds]
+
+
+def results(part: str, samples: dict[str, dict[str, list[Sample]]]) -> Results:
+    return Results(part=part, machine="2 cores", kubernetes="1.37.3", rounds=3, samples=samples)
+
+
+def rows(measured: Results) -> list[list[str]]:
+    lines = [line for line in report.markdown(measured).splitlines() if line.startswith("|")]
+    return [[cell.strip().replace("*", "").replace("`", "") for cell in line.split("|")[1:-1]] for line in lines]
+
+
+WORKERS = results(
+    "workers",
+    {
+        "ssh": {"4": runs(8, bytes=2e8), "1": runs(4, bytes=5e7)},
+        "scaler": {"1": runs(20, 90, 10, before_join=10, bytes=5e7), "4": runs(30, before_join=12, bytes=2e8)},
+        "plain": {"1": runs(80, before_join=40), "4": runs(200, before_join=90)},
+    },
+)
+WRITES = {"written": 5000, "lost": 0, "failures": 0, "retried": 2}
+MASTERS = results(
+    "masters",
+    {
+        "add-master": {
+            RELEASE: runs(300, two_members=120, gap=0, **WRITES),
+            CURRENT: [*runs(100, 120, two_members=30, gap=0.2, **WRITES), *runs(140, gap=0.9, **WRITES | {"lost": 1})],
+        },
+        "remove-master": {CURRENT: runs(90, gap=0, **WRITES)},
+    },
+)
+
+
+@pytest.fixture
+def page(tmp_path: Path) -> Path:
+    return shutil.copy(benchmark.PAGE, tmp_path / "benchmarks.md")
+
+
+def test_ratios_are_those_of_medians() -> None:
+    assert rows(WORKERS)[0] == ["", "1 worker", "4 workers"]
+    assert ["add-node", "20.0 s", "30.0 s"] in rows(WORKERS)
+    assert ["add-node ÷ plain playbook", "0.25", "0.15"] in rows(WORKERS)
+    assert ["add-node without the join ÷ raw ssh", "2.50", "1.50"] in rows(WORKERS)
+
+
+def test_the_figures_come_with_their_conditions() -> None:
+    assert report.markdown(WORKERS).startswith("Kubernetes 1.37.3; 2 cores; 3 rounds; load average 0.0 to 2.0.")
+
+
+def test_no_median_hides_a_lost_write_or_a_long_gap() -> None:
+    assert ["lost", "0", "1", ""] in rows(MASTERS)
+    assert ["longest gap", "at most 0.1 s", "0.90 s", ""] in rows(MASTERS)
+    assert ["time with two voting members", "120.0 s", "30.0 s", "0.25"] in rows(MASTERS)
+
+
+def test_what_was_not_measured_has_no_ratio() -> None:
+    assert ["remove-master m1", "not measured", "90.0 s", ""] in rows(MASTERS)
+
+
+def test_a_status_that_gave_up_is_counted() -> None:
+    status = {"5000": [*runs(6, complete=True), *runs(3, complete=False)], "5": runs(3, complete=True)}
+    table = rows(results("large", {"status": status}))
+    assert ["status", "3.0 s", "4.5 s", "1.50"] in table
+    assert ["runs of status that were complete", "1 of 1", "1 of 2", ""] in table
+
+
+@pytest.mark.parametrize(
+    ("ready", "unknown", "complete"),
+    [([True, True], [], True), ([True], [], False), ([True, False], [], False), ([True, True], [{}], False)],
+)
+def test_a_status_is_complete_with_all_nodes_ready_and_nothing_unknown(
+    ready: list[bool], unknown: list[object], *, complete: bool
+) -> None:
+    assert large.is_complete({"nodes": [{"ready": each} for each in ready], "unknown": unknown}, 2) is complete
+
+
+def test_a_part_replaces_only_its_own_figures(page: Path) -> None:
+    faster = results("workers", {"scaler": {"1": runs(7)}})
+    for each in (MASTERS, WORKERS, faster, results("start", {"help": {"": runs(0.2)}, "python": {"": runs(0.02)}})):
+        report.publish(page, each)
+    text = page.read_text()
+    assert [report.markdown(each) in text for each in (MASTERS, WORKERS, faster)] == [True, False, True]
+    assert "| 20 ms | 200 ms | **10.00** |" in text
+    assert text.count("(benchmarks.svg)") == 1
+    shown = chart.read(page.with_suffix(".svg").read_text())
+    seconds = [[bar.seconds for bar in group.bars] for groups in shown.values() for group in groups]
+    assert seconds == [[7], [300, 120], [120, 30], [90]]
+
+
+def test_bars_are_as_long_as_their_seconds() -> None:
+    bars = chart.Bars("a < b & c", [chart.Bar("slow", 100, main=False), chart.Bar("fast", 20, main=True)])
+    svg = chart.draw({"workers": [bars]})
+    _, slow, fast = (int(each.attrib["width"]) for each in ET.fromstring(svg).findall("{*}rect"))  # noqa: S314
+    assert slow == 5 * fast
+    assert chart.read(svg) == {"workers": [bars]}
+
+
+def test_variants_take_turns_at_being_first_and_each_sample_is_saved_at_once(tmp_path: Path) -> None:
+    recorder = Recorder("large", tmp_path)
+    order = []
+    for variant in recorder.turns(3, (5, 5000)):
+        order.append(variant)
+        recorder.add("status", variant, *runs(1))
+        assert Results.model_validate_json(recorder.path.read_bytes()) == recorder.results
+    assert (order, recorder.results.rounds) == ([5, 5000, 5000, 5, 5, 5000], 3)
+
+
+@pytest.mark.parametrize("argv", [["worker"], ["--rounds", "0"], ["--workers", "0"], ["--nodes", "5"]])
+def test_wrong_options_are_refused(argv: list[str]) -> None:
+    with pytest.raises(SystemExit) as raised:
+        benchmark.parse(argv)
+    assert raised.value.code == 2
