@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import base64
 import json
 import os
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -26,7 +28,7 @@ def play(
     directory: Path, task: dict[str, Any], *more: str, module: str = "scaler_bundle", python: object = "auto"
 ) -> dict[str, Any]:
     """Run one task of scaler's on this machine; return its result."""
-    playbook, registered = directory / "play.yml", directory / "registered.json"
+    playbook = directory / "play.yml"
     tasks = [
         {
             module: task,
@@ -34,7 +36,8 @@ def play(
             "ignore_errors": True,
             "vars": {"ansible_python_interpreter": str(python)},
         },
-        {"copy": {"dest": str(registered), "content": "{{ registered | to_json }}"}, "check_mode": False},
+        # Unlike a module that writes a file, this starts no process.
+        {"debug": {"msg": "registered={{ registered | to_json | b64encode }}"}},
     ]
     playbook.write_text(
         json.dumps([{"hosts": "localhost", "connection": "local", "gather_facts": False, "tasks": tasks}])
@@ -53,7 +56,8 @@ def play(
         check=False,
     )
     assert done.returncode == 0, done.stdout + done.stderr
-    answer: dict[str, Any] = json.loads(registered.read_text())
+    (registered,) = re.findall(r"registered=([\w+/=]+)", done.stdout)
+    answer: dict[str, Any] = json.loads(base64.b64decode(registered))
     return answer
 
 

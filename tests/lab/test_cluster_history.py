@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
     from tests.lab.conftest import Cluster
 
-pytestmark = pytest.mark.lab
+pytestmark = [pytest.mark.lab, pytest.mark.long]
 
 
 def test_every_command_names_the_expired_certificate(cluster: Cluster) -> None:
@@ -78,7 +78,6 @@ def node_of_pod(cluster: Cluster) -> str:
     return cluster.kubectl("get", "pods", "-l", "app=a", "-o", "jsonpath={.items[*].spec.nodeName}")
 
 
-@pytest.mark.long
 def test_a_broken_worker_leaves_and_returns_with_its_labels(cluster: Cluster) -> None:
     cluster.have_workers("n1", "n2")
     run_pod_on(cluster, "n1")
@@ -104,7 +103,6 @@ def test_a_broken_worker_leaves_and_returns_with_its_labels(cluster: Cluster) ->
         cluster.pristine()
 
 
-@pytest.mark.long
 def test_a_master_whose_kubelet_has_stopped_is_replaced(tmp_path: Path) -> None:
     cluster = create_cluster("broken", tmp_path, keep=False, up=("--masters", "2", "--workers", "0"))
     try:

@@ -64,6 +64,7 @@ def start_etcd(cluster: Cluster, name: str) -> None:
     host.exec(["systemd-run", "--unit=ledger", "/opt/kube/bin/etcd", "--data-dir=/srv/ledger"])
 
 
+@pytest.mark.long
 def test_every_sign_of_another_cluster_refuses(cluster: Cluster, n1: str, tmp_path: Path) -> None:
     other, host = inventory(cluster, tmp_path / "other", n1), cluster.hosts[n1]
     host.exec(["mkdir", "-p", "/var/lib/etcd/lost+found"])

@@ -122,6 +122,7 @@ def test_every_host_has_numbers_of_its_own(m1: NspawnHost, w1: NspawnHost) -> No
     assert not set(ssh(m1, numbers).out.split()) & set(ssh(w1, numbers).out.split())
 
 
+@pytest.mark.long
 def test_a_killed_host_comes_back_with_its_address_and_key(m1: NspawnHost) -> None:
     ssh(m1, "echo kept > /root/file; sync")
     before = ssh(m1, "cat /etc/machine-id").out
@@ -132,6 +133,7 @@ def test_a_killed_host_comes_back_with_its_address_and_key(m1: NspawnHost) -> No
     assert ssh(m1, "cat /root/file /etc/machine-id").out == "kept\n" + before
 
 
+@pytest.mark.long
 def test_a_host_powers_off_cleanly(m1: NspawnHost) -> None:
     m1.stop()
     assert not m1.running
@@ -139,6 +141,7 @@ def test_a_host_powers_off_cleanly(m1: NspawnHost) -> None:
     m1.stop()
 
 
+@pytest.mark.long
 def test_a_host_reboots_by_itself_and_from_outside(m1: NspawnHost) -> None:
     first = ssh(m1, "cut -d' ' -f1 /proc/1/stat; systemctl show -P UserspaceTimestampMonotonic").out
     m1.reboot()
@@ -162,6 +165,7 @@ def test_a_reset_host_is_pristine_and_keeps_its_key(m1: NspawnHost) -> None:
     assert ssh(m1, "cat /etc/machine-id").out == identity
 
 
+@pytest.mark.long
 def test_a_host_can_be_reset_while_another_one_made_later_runs(m1: NspawnHost, w1: NspawnHost) -> None:
     assert w1.running
     w1.reboot()
@@ -170,6 +174,7 @@ def test_a_host_can_be_reset_while_another_one_made_later_runs(m1: NspawnHost, w
     m1.power_on()
 
 
+@pytest.mark.long
 def test_a_cut_host_does_not_answer_and_a_mended_one_does(m1: NspawnHost) -> None:
     m1.cut()
     assert not m1.answers()
@@ -178,6 +183,7 @@ def test_a_cut_host_does_not_answer_and_a_mended_one_does(m1: NspawnHost) -> Non
     wait_until(m1.answers, "m1 answers", timeout=10)
 
 
+@pytest.mark.long
 def test_a_cut_port_is_silent_and_others_answer(m1: NspawnHost) -> None:
     m1.cut_port(22)
     assert not m1.answers()
@@ -185,6 +191,7 @@ def test_a_cut_port_is_silent_and_others_answer(m1: NspawnHost) -> None:
     assert m1.answers()
 
 
+@pytest.mark.long
 def test_a_full_disk_is_full_inside_and_not_outside(m1: NspawnHost) -> None:
     outside = os.statvfs(m1.directory)
     m1.fill(leave_bytes=8 * MIB)
@@ -200,6 +207,7 @@ def test_a_full_disk_is_full_inside_and_not_outside(m1: NspawnHost) -> None:
     assert ssh(m1, "head -c 20M /dev/zero > /root/big && rm /root/big").status == 0
 
 
+@pytest.mark.long
 def test_a_shifted_clock_is_seen_over_ssh(m1: NspawnHost) -> None:
     def skew(command: str, user: str) -> float:
         return float(ssh(m1, command, user=user).out) - time.time()
@@ -212,6 +220,7 @@ def test_a_shifted_clock_is_seen_over_ssh(m1: NspawnHost) -> None:
     assert skew("date +%s.%N", "root") == pytest.approx(0, abs=3)
 
 
+@pytest.mark.long
 def test_containers_run_on_a_host(m1: NspawnHost) -> None:
     script = """
         set -e
@@ -232,6 +241,7 @@ def test_containers_run_on_a_host(m1: NspawnHost) -> None:
 
 
 @pytest.mark.alone
+@pytest.mark.long
 def test_up_twice_changes_nothing(hosts: tuple[NspawnHost, ...]) -> None:
     for host in hosts:
         host.power_on()
@@ -245,6 +255,7 @@ def test_up_twice_changes_nothing(hosts: tuple[NspawnHost, ...]) -> None:
     ]
 
 
+@pytest.mark.long
 def test_a_host_that_was_destroyed_comes_back_at_its_address(w1: NspawnHost) -> None:
     w1.destroy()
     assert not w1.directory.exists()
@@ -253,6 +264,7 @@ def test_a_host_that_was_destroyed_comes_back_at_its_address(w1: NspawnHost) -> 
     assert ssh(again, "hostname").out == "w1\n"
 
 
+@pytest.mark.long
 def test_removing_a_lab_keeps_the_cgroups_of_one_that_starts(monkeypatch: pytest.MonkeyPatch) -> None:
     name, root = "labtest-first", "scaler-lab-first"
     monkeypatch.setattr(layout, "CGROUP_ROOT", root)
@@ -273,7 +285,8 @@ def test_removing_a_lab_keeps_the_cgroups_of_one_that_starts(monkeypatch: pytest
 
 
 @pytest.mark.alone
-@pytest.mark.parametrize("after", [*(pytest.param(each, marks=pytest.mark.long) for each in (0.05, 0.2, 0.8)), 0.4])
+@pytest.mark.long
+@pytest.mark.parametrize("after", [0.05, 0.2, 0.4, 0.8])
 def test_down_leaves_nothing_behind_of_an_up_that_was_killed(after: float) -> None:
     name = "labtest-cut"
     before = machine()

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
     from tests.lab.conftest import Cluster
 
-pytestmark = pytest.mark.lab
+pytestmark = [pytest.mark.lab, pytest.mark.long]
 
 
 def file(path: str, *lines: str) -> str:
@@ -123,7 +123,7 @@ def plant(cluster: Cluster, name: str, *lines: str) -> None:
     cluster.hosts[name].exec(["sh", "-ec", "\n".join(lines)])
 
 
-@pytest.mark.parametrize("faults", [REPORTED, pytest.param(MORE, marks=pytest.mark.long)])
+@pytest.mark.parametrize("faults", [REPORTED, MORE])
 def test_preflight_names_each_cause(cluster: Cluster, faults: dict[str, dict[str, str]]) -> None:
     for name, planted in faults.items():
         plant(cluster, name, *planted)
@@ -133,7 +133,6 @@ def test_preflight_names_each_cause(cluster: Cluster, faults: dict[str, dict[str
     assert not re.search("s3cret|Python", str(found))
 
 
-@pytest.mark.long
 def test_a_host_with_harmless_habits_joins_and_leaves(cluster: Cluster) -> None:
     plant(cluster, "n1", *HARMLESS)
     code, result = cluster.add("n1")
@@ -142,7 +141,6 @@ def test_a_host_with_harmless_habits_joins_and_leaves(cluster: Cluster) -> None:
     assert "10.0.0.0/8" in cluster.hosts["n1"].exec(["ip", "route"]).out
 
 
-@pytest.mark.long
 def test_a_master_is_checked_as_the_user_of_etcd(cluster: Cluster) -> None:
     plant(cluster, "n1", "mkdir -p /var/lib/etcd/lost+found", "cp -a /etc/skel/. /var/lib/etcd", SWAP_OFF_AT_BOOT)
     plant(cluster, "n2", "chmod 750 /usr/local", in_memory("/var/lib/etcd", "size=3G"))
@@ -158,7 +156,6 @@ def test_a_master_is_checked_as_the_user_of_etcd(cluster: Cluster) -> None:
     assert "n2: refused: disk: /var/lib/etcd is in memory" in volatile
 
 
-@pytest.mark.long
 def test_images_are_requested_as_containerd_would(cluster: Cluster) -> None:
     text = re.sub(r"(?m)^(images|pause_image|verify_image):.*\n(?:\s*- .*\n)*", "", cluster.variables.read_text())
     cluster.variables.write_text(f"{text}pause_image: 127.0.0.1:5000/pause:1\nverify_image: 127.0.0.1:5000/typo:1\n")

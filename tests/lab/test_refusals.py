@@ -227,6 +227,7 @@ def test_a_plan_changes_nothing(cluster: Cluster) -> None:
     assert state_of(cluster) == before
 
 
+@pytest.mark.long
 def test_without_a_terminal_yes_is_needed(cluster: Cluster) -> None:
     done = cluster.scaler("add-node", "n1", "--cluster", NAME)
     assert (done.status, "use --yes" in done.err) == (3, True)
@@ -255,6 +256,7 @@ def test_a_wrong_byte_in_a_binary_stops_everything(cluster: Cluster, release: Pa
     assert state_of(cluster) == before
 
 
+@pytest.mark.long
 def test_a_version_too_old_for_the_clusters_is_refused(cluster: Cluster, release: Path) -> None:
     has = cluster.kubernetes
     major, minor = map(int, has.split(".")[:2])
@@ -296,6 +298,7 @@ def _answers(cluster: Cluster) -> bool:
         return False
 
 
+@pytest.mark.long
 def test_a_name_that_is_another_machines_node_is_refused(cluster: Cluster) -> None:
     ghost: dict[str, Any] = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "ghost"}}
     condition = {"type": "Ready", "status": "True", "reason": "Test", "message": "another machine"}
