@@ -15,6 +15,7 @@ import pytest
 
 from scaler.errors import UnreachableError
 from scaler.gateways import ssh as gateway
+from scaler.gateways.local.process import run
 from scaler.gateways.ssh import HostKeyError, ParamikoSsh, SshResult, on_each, openssh
 from tests.servers.jump_host import JumpHost, jump_host
 from tests.servers.sshd import sshd
@@ -151,6 +152,13 @@ def test_ansible_refuses_a_jump_host_that_is_not_in_the_clusters_file(
     known_hosts.write_text(known_hosts.read_text().replace(jump.known_hosts_line, ""))
     assert not reaches(target, openssh.prepare([target], known_hosts, control, {}))
     assert jump.users == []
+
+
+def test_ansible_takes_host_keys_from_the_clusters_file_alone(target: Host, known_hosts: Path, control: Path) -> None:
+    arguments = shlex.split(openssh.prepare([target], known_hosts, control, {}).variables["w1"]["ansible_ssh_args"])
+    used = run(["ssh", "-G", "-F", "/dev/null", *arguments, "w1"]).out.splitlines()
+    wanted = {f"userknownhostsfile {known_hosts}", "globalknownhostsfile /dev/null", "stricthostkeychecking true"}
+    assert wanted <= set(used)
 
 
 @pytest.mark.parametrize(("count", "forks", "idle"), [(3, 3, "60s"), (200, openssh.FORKS, "5s")])
