@@ -216,7 +216,7 @@ def test_help_imports_nothing_heavy() -> None:
         "try:\n"
         "    app(['--help'])\n"
         "finally:\n"
-        "    heavy = {'pydantic', 'paramiko', 'ansible', 'rich.progress', 'cryptography', 'httpx2',\n"
+        "    heavy = {'pydantic', 'paramiko', 'ansible_runner', 'ansible', 'rich.progress', 'cryptography', 'httpx2',\n"
         "             'boto3', 'botocore', 'google.cloud.container_v1', 'azure.identity',\n"
         "             'alibabacloud_cs20151215', 'tencentcloud'}\n"
         "    print('heavy:', sorted(heavy & set(sys.modules)), file=sys.stderr)\n"

@@ -1,7 +1,7 @@
-"""The process that loads Ansible once, and forks an ``ansible-playbook`` for each socket that it receives.
+"""The process that loads Ansible once, and forks an ``ansible-playbook`` for each connection of a ``fork_client``.
 
-Its standard input is a socket, on which ``launcher`` sends those sockets. A fork reads its arguments from its own, as a
-line of JSON, and writes its output there. When scaler ends, for whatever reason, this process ends all forks.
+Its argument is the descriptor of the listening socket. Its standard input is a pipe from scaler: when scaler ends, for
+whatever reason, this process ends all forks.
 """
 
 from __future__ import annotations
@@ -9,6 +9,7 @@ from __future__ import annotations
 import gc
 import json
 import os
+import select
 import signal
 import socket
 import sys
@@ -24,16 +25,16 @@ from scaler.gateways.inventory.variables import types
 
 
 def main() -> None:
-    """Serve until scaler closes the socket."""
+    """Serve until scaler closes the pipe."""
     _preload()
     # The kernel reaps the forks.
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)
-    with socket.socket(fileno=os.dup(0)) as requests:
-        while received := socket.recv_fds(requests, 1, 1)[1]:
-            if os.fork() == 0:
-                requests.close()
-                _play(received[0])
-            os.close(received[0])
+    with socket.socket(fileno=int(sys.argv[1])) as listener:
+        while sys.stdin not in select.select([listener, sys.stdin], [], [])[0]:
+            with listener.accept()[0] as client:
+                if os.fork() == 0:
+                    listener.close()
+                    _play(client)
     # Ansible passes the signal on to its workers.
     os.killpg(0, signal.SIGTERM)
 
@@ -69,25 +70,27 @@ def _preload() -> None:
     gc.enable()
 
 
-def _play(descriptor: int) -> NoReturn:
-    """Become ``ansible-playbook``; the last line of the output has its exit status."""
-    status: object = 1
+def _play(client: socket.socket) -> NoReturn:
+    """Take the place of ``client`` as ``ansible-playbook``; send it one byte at the start, and then the exit status."""
     try:
         signal.signal(signal.SIGCHLD, signal.SIG_DFL)
-        os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
-        os.dup2(descriptor, 1)
-        os.dup2(descriptor, 2)
-        with os.fdopen(descriptor, "rb") as request:
-            sys.argv = json.loads(request.readline())
+        for number, descriptor in enumerate(socket.recv_fds(client, 1, 3)[1]):
+            os.dup2(descriptor, number)
+            os.close(descriptor)
+        with client.makefile("rb") as request:
+            sys.argv, environment, directory = json.loads(request.readline())
+        os.environ.update(environment)
+        os.chdir(directory)
+        # The client ends when this process does, even if it is killed and its workers are not.
+        os.register_at_fork(after_in_child=client.close)
+        client.sendall(b"\n")
         PlaybookCLI.cli_executor(sys.argv)
     except SystemExit as e:
-        status = e.code
+        sys.stdout.flush()
+        client.sendall(bytes([e.code if isinstance(e.code, int) else bool(e.code)]))
     finally:
-        try:
-            print("\n" + json.dumps({"event": "exit", "status": status}), flush=True)  # noqa: T201 - read by scaler
-        finally:
-            # Without the handlers at exit, which would delete the temporary directory that all forks share.
-            os._exit(0)
+        # Without the handlers at exit, which would delete the temporary directory that all forks share.
+        os._exit(0)
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Run scaler's playbooks: one run for all hosts, with a fork and a result for each host.
+"""Run scaler's playbooks with ansible-runner: one run for all hosts, with a fork and a result for each host.
 
 Each run has its own inventory with only the hosts of the run, written from the validated model. So its cost does not
 grow with the cluster, and Ansible never takes an operator's value for a template (all values are ``!unsafe``). Secrets
@@ -10,11 +10,10 @@ from __future__ import annotations
 import json
 import os
 import re
+import shlex
 import shutil
 import sys
 import tempfile
-from collections import deque
-from contextlib import closing
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
@@ -119,6 +118,8 @@ class RunnerPlaybooks:
         With ``check``, Ansible runs in check mode. Raises ScalerError if Ansible itself did not run: an internal error,
         not a failure of a host.
         """
+        import ansible_runner  # noqa: PLC0415 - only commands that change something need it
+
         hosts = list(hosts)
         logins = openssh.prepare(hosts, self._known_hosts, self._control, {orphans.VARIABLE: orphans.mark()})
         own = {name: {**login, **(host_variables or {}).get(name, {})} for name, login in logins.variables.items()}
@@ -128,16 +129,29 @@ class RunnerPlaybooks:
             with inventory.open("w", encoding="utf-8") as file:
                 _yaml().dump(_inventory(group, hosts, variables, own), file)
             seen = _Results(progress)
-            arguments = ["--inventory", str(inventory), "--forks", str(logins.forks)]
-            arguments += [*(["--check"] if check else []), str(assets.PLAYBOOKS / playbook)]
-            with closing(self._launcher.output(arguments)) as lines:
-                status = seen.read(lines)
+            arguments = [*(["--check"] if check else []), str(assets.PLAYBOOKS / playbook)]
+            binary, *command = self._launcher.command(arguments)
+            done = ansible_runner.run(
+                private_data_dir=str(private),
+                ident=Path(playbook).stem,
+                binary=binary,
+                cmdline=shlex.join(command),
+                inventory=str(inventory),
+                forks=logins.forks,
+                envvars=self._environment(),
+                suppress_env_files=True,
+                quiet=True,
+                event_handler=seen.on_event,
+                cancel_callback=lambda: False,
+            )
+            with done.stdout as stdout:
+                output = Path(stdout.name).read_text(encoding="utf-8", errors="replace")
         finally:
             shutil.rmtree(private, ignore_errors=True)
         results = {host.name: seen.of(host.name) for host in hosts}
-        silent = not seen.heard or (status != 0 and not any(result.failure for result in results.values()))
+        silent = not seen.heard or (done.rc != 0 and not any(result.failure for result in results.values()))
         if silent:
-            raise ScalerError(f"playbook {playbook} did not run:\n" + "\n".join(seen.output))
+            raise ScalerError(f"playbook {playbook} did not run:\n" + "\n".join(output.splitlines()[-15:]))
         return results
 
     def _environment(self) -> dict[str, str]:
@@ -149,7 +163,6 @@ class RunnerPlaybooks:
             "PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}",
             "PYTHONPATH": os.pathsep.join(p for p in python_path if p),
             "ANSIBLE_CONFIG": str(assets.PLAYBOOKS / "ansible.cfg"),
-            "ANSIBLE_STDOUT_CALLBACK": "scaler_events",
             "ANSIBLE_INVENTORY_ENABLED": "yaml",
             "ANSIBLE_NOCOLOR": "1",
             # Ansible needs a writable directory.
@@ -159,7 +172,7 @@ class RunnerPlaybooks:
 
 
 class _Results:
-    """Collects each host's outcome from the events that the callback ``scaler_events`` prints."""
+    """Collects each host's outcome from the runner's events."""
 
     def __init__(self, progress: Callable[[str], None] | None) -> None:
         self._progress = progress
@@ -167,27 +180,14 @@ class _Results:
         self._changed: set[str] = set()
         self._failures: dict[str, str] = {}
         self._succeeded: set[str] = set()
-        # The last lines that are no events.
-        self.output: deque[str] = deque(maxlen=15)
 
-    def read(self, lines: Iterable[str]) -> int | None:
-        """Read Ansible's output to its end; return its exit status, None if it was killed."""
-        for line in lines:
-            if not (line.startswith('{"event": ') and line.endswith("}\n")):
-                self.output.extend(filter(None, [line.rstrip()]))
-            elif (event := json.loads(line))["event"] == "exit":
-                return int(event["status"] or 0)
-            else:
-                self.on_event(event)
-        return None
-
-    def on_event(self, event: Mapping[str, Any]) -> None:
+    def on_event(self, event: Mapping[str, Any]) -> bool:
         data = event.get("event_data", {})
         host, kind = data.get("host"), event["event"]
         if kind == "playbook_on_stats":
             self._succeeded = set(data.get("ok") or {}) - {*(data.get("failures") or {}), *(data.get("dark") or {})}
         if not host or not kind.startswith("runner_on_"):
-            return
+            return False
         result = data.get("res") or {}
         task = str(data.get("task"))
         if kind == "runner_on_ok":
@@ -199,6 +199,7 @@ class _Results:
         elif kind in {"runner_on_failed", "runner_on_unreachable"} and not data.get("ignore_errors"):
             why = f"{task}: {_message(result)}"
             self._failures[host] = Lost(f"{UNREACHABLE}: {why}") if kind == "runner_on_unreachable" else why
+        return False
 
     @property
     def heard(self) -> bool:
@@ -206,7 +207,8 @@ class _Results:
         return bool(self._results or self._failures)
 
     def of(self, host: str) -> HostRun:
-        # Ansible may have been killed between two tasks: only the stats at the end confirm that a host has succeeded.
+        # ansible-runner can lose events (runner#1330), also that of a failure. So only the stats at the end confirm
+        # that a host has succeeded.
         if host not in self._failures and not (host in self._results and host in self._succeeded):
             return HostRun(host in self._changed, NO_RESULT, self._results.get(host, {}))
         return HostRun(host in self._changed, self._failures.get(host, ""), self._results.get(host, {}))

@@ -16,6 +16,7 @@ import pytest
 from scaler.errors import ScalerError
 from scaler.gateways.ansible.playbooks import HostRun, RunnerPlaybooks
 from scaler.gateways.clock import SystemClock, wait_while
+from scaler.gateways.local.files import private_directory
 from scaler.gateways.parallel import Threads
 from tests.fakes.context import host
 
@@ -30,9 +31,8 @@ grep -q 'ansible.fork_serve[r]' /proc/$p/cmdline && echo $p; done | tail -n 2"""
 
 
 @pytest.fixture(scope="module")
-def playbooks(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RunnerPlaybooks]:
-    private = tmp_path_factory.mktemp("private")
-    with closing(RunnerPlaybooks(private / "known_hosts", private)) as made:
+def playbooks() -> Iterator[RunnerPlaybooks]:
+    with private_directory() as private, closing(RunnerPlaybooks(private / "known_hosts", private)) as made:
         yield made
 
 
@@ -73,9 +73,10 @@ def test_a_playbook_that_does_not_load_is_an_error_with_the_cause(playbooks: Run
         run(playbooks, str(tmp_path / "missing.yml"))
 
 
-def test_a_killed_ansible_is_no_success_and_is_started_again(playbooks: RunnerPlaybooks, tmp_path: Path) -> None:
-    assert run(playbooks, playbook(tmp_path / "kill.yml", "true", f"kill -KILL $({ANCESTORS} | tac)")).lost
-    assert run(playbooks, playbook(tmp_path / "play.yml", "true")).failure == ""
+def test_a_killed_ansible_is_no_success_and_later_playbooks_run_without_the_server(tmp_path: Path) -> None:
+    with private_directory() as private, closing(RunnerPlaybooks(private, private)) as own:
+        assert run(own, playbook(tmp_path / "kill.yml", "true", f"kill -KILL $({ANCESTORS} | tac)")).lost
+        assert run(own, playbook(tmp_path / "play.yml", "true")).failure == ""
 
 
 def test_an_ansible_that_cannot_start_is_an_error_with_the_cause(
@@ -94,7 +95,7 @@ def test_a_playbook_ends_when_scaler_is_killed(tmp_path: Path) -> None:
         "from tests.fakes.context import host; at = pathlib.Path(sys.argv[1]);"
         f"RunnerPlaybooks(at, at).run(sys.argv[2], [host('n1', 11)], {{}}, group='workers', host_variables={LOCAL})"
     )
-    with subprocess.Popen([sys.executable, "-c", program, tmp_path, path]) as scaler:
+    with private_directory() as private, subprocess.Popen([sys.executable, "-c", program, private, path]) as scaler:
         processes = (tmp_path / "pipe").read_text().split()
         scaler.send_signal(signal.SIGKILL)
 

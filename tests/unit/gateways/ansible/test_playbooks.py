@@ -150,7 +150,7 @@ def test_a_failure_without_a_message_is_reported_with_its_result() -> None:
 )
 def test_events_that_are_no_result_count_for_nothing(odd: dict[str, Any]) -> None:
     results = _Results(None)
-    results.on_event(odd)
+    assert results.on_event(odd) is False
     assert not results.heard
 
 
