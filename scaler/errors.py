@@ -55,6 +55,11 @@ class ScalerError(Exception):
         self.message = message
         self.hint = hint
 
+    @property
+    def with_hint(self) -> str:
+        """Return the message and the hint as one text."""
+        return f"{self.message} ({self.hint})" if self.hint else self.message
+
 
 class PartialError(ScalerError):
     """Some hosts succeeded and some failed."""

@@ -16,7 +16,7 @@ from scaler.errors import AbortedError, ScalerError
 from scaler.plan.plan import StepSpec
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+    from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 
     from scaler.engine.events import Kind, Observer
     from scaler.model.inventory import Subject
@@ -80,6 +80,9 @@ class Engine:
         self._begun: list[StepSpec] = []
         self._before = before or EarlierRuns()
         self._committed = self._before.committed()
+        # The hosts that passed a step which cannot be undone in this run, and those that a failure of another stopped.
+        self._passed: set[str] = set()
+        self._stopped: set[str] = set()
         self._seconds: dict[str, float] = {}
         self._offset = self._clock_offset()
         self._events_in_progress = 0
@@ -166,13 +169,14 @@ class Engine:
         if self._failed and self._context.plan.on_failure == "undo-all":
             return ()
         ahead = {name for spec in self._context.plan.steps if spec not in self._begun for name in spec.hosts}
-        return tuple(host.name for host in self._context.plan.hosts if host.name in ahead - set(self._failed))
+        waiting = (ahead | self._stopped) - set(self._failed)
+        return tuple(host.name for host in self._context.plan.hosts if host.name in waiting)
 
     def _run_step(self, plan: AnyPlan, spec: StepSpec) -> bool:
         """Run one step on the hosts that have not failed; return whether the run continues."""
-        hosts = [plan.named(name) for name in spec.hosts if name not in self._failed]
+        hosts = [plan.named(name) for name in spec.hosts if name not in self._failed and name not in self._stopped]
         if not hosts:
-            return bool(not spec.hosts or set(self._failed) < {host.name for host in plan.hosts})
+            return True
         names = [host.name for host in hosts]
         self._check_clock()
         self._context.fence()
@@ -186,20 +190,27 @@ class Engine:
         for name, reason in failures.items():
             self._failed[name] = reason
             self._send("host-failed", spec.step, [name], reason)
-        for name in self._to_roll_back(plan, failures):
-            self._undo(plan.named(name))
-        why = steps.find(spec.step).commits
-        if why:
+        if why := steps.find(spec.step).commits:
             self._committed |= dict.fromkeys(set(names) - set(failures), why)
+            self._passed |= set(names) - set(failures)
+        if failures:
+            self._handle_failures(plan, failures)
         self._send("step-done", spec.step, [name for name in names if name not in failures])
-        return not failures or plan.on_failure == "isolate"
+        return not failures or plan.on_failure in {"isolate", "undo"}
 
-    def _to_roll_back(self, plan: AnyPlan, failures: Iterable[str]) -> list[str]:
-        """Return the hosts to roll back after ``failures``."""
-        failed = list(failures)
-        if plan.on_failure == "undo-all" and failed:
-            return [host.name for host in plan.hosts]
-        return [] if plan.on_failure == "stop" else failed
+    def _handle_failures(self, plan: AnyPlan, failures: Collection[str]) -> None:
+        """Roll back the hosts that failed, and as many others as ``plan.on_failure`` says."""
+        names = [] if plan.on_failure == "stop" else list(failures)
+        if plan.on_failure == "undo-all":
+            names = [host.name for host in plan.hosts]
+        elif plan.on_failure == "undo":
+            # A host that cannot be rolled back is safest when it is finished.
+            others = set(self._waiting()) - self._passed - self._stopped
+            self._stopped |= others
+            begun = {name for spec in self._begun for name in spec.hosts}
+            names += [host.name for host in plan.hosts if host.name in others & begun]
+        for name in names:
+            self._undo(plan.named(name))
 
     def _announce_stop(self) -> None:
         """Send a notice that the run stops before its next step; an event that is being sent is completed first."""
@@ -234,9 +245,8 @@ class Engine:
         try:
             return steps.find(spec.step).apply(self._context, hosts)
         except ScalerError as e:
-            reason = f"{e.message} ({e.hint})" if e.hint else e.message
             self._causes |= {host.name: e for host in hosts}
-            return {host.name: reason for host in hosts}
+            return {host.name: e.with_hint for host in hosts}
 
     def _undo(self, host: Subject) -> None:
         """Undo the steps started on ``host``, last one first; stop at a step that cannot be undone, and report it."""

@@ -162,6 +162,10 @@ class MasterInstaller(ABC):
         """Return the address and port at which ``controller`` serves /healthz on ``host``."""
 
     @abstractmethod
+    def end_test_start(self, ssh: Ssh, host: Host) -> None:
+        """Let the tested API server begin to stop, which takes seconds, if nothing needs it until its next start."""
+
+    @abstractmethod
     def prepare_restart(self, ssh: Ssh, host: Host, urls: Sequence[str]) -> None:
         """Ensure that the next run of the playbook leaves the new API server running with --etcd-servers ``urls``."""
 
@@ -305,6 +309,10 @@ class TemplateMasters(MasterInstaller):
     def health_endpoint(self, host: Host, controller: str) -> tuple[str, int]:
         """Return the default port, on loopback."""
         return "127.0.0.1", CONTROLLER_PORTS[controller]
+
+    def end_test_start(self, ssh: Ssh, host: Host) -> None:
+        """Stop it; if that fails, the playbook restarts it."""
+        ssh.run(host, ["systemctl", "stop", "--no-block", etcd_servers.UNIT])
 
     def prepare_restart(self, ssh: Ssh, host: Host, urls: Sequence[str]) -> None:
         """Do nothing: the playbook restarts a unit whose files it changes."""

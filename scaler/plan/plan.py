@@ -114,8 +114,10 @@ class AnyPlan(Value):
     """What one run will do, in order, on hosts or in a cloud: the part that the engine, the journal and the output use.
 
     ``on_failure`` is what happens when a host fails: with ``isolate`` it is rolled back and the others continue, with
-    ``undo`` it is rolled back and the run ends, with ``undo-all`` all hosts are rolled back and the run ends, with
-    ``stop`` the run ends without a rollback. ``seen`` identifies the hosts that are removed, to verify that each is
+    ``undo`` all unfinished hosts are rolled back, except that those past a step which cannot be undone are finished,
+    with ``undo-all`` all hosts are rolled back and the run ends, with ``stop`` the run ends without a rollback.
+
+    ``seen`` identifies the hosts that are removed, to verify that each is
     still the same machine; ``pods`` are the pods that are moved or deleted with them. ``dead`` are those of ``hosts``
     that were verified to be permanently lost; no step ever contacts them. ``without_api`` marks a change that is made
     while no API server answers: it cannot hold a Lease. ``resumes`` and ``rolls_back`` name the earlier run that this
@@ -228,6 +230,11 @@ class Plan(AnyPlan):
     def keeps_in_place(self, name: str) -> bool:
         """Return whether the plan neither adds nor removes the host called ``name``."""
         return not self.leaves and not self.makes and any(host.name == name for host in self.hosts)
+
+    @property
+    def joining(self) -> list[Host]:
+        """Return the hosts that this plan adds."""
+        return [host for host in self.hosts if self.makes and (not self.leaves or host.name in self.joins)]
 
     def leaving(self, hosts: Iterable[Host]) -> list[Host]:
         """Return those of ``hosts`` that this plan removes."""

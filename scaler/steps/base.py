@@ -13,7 +13,7 @@ from scaler.gateways.ssh import HostKeyError, on_each
 from scaler.steps.context import Failures, Irreversible, RunContext, Step
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Callable, Container, Iterable
     from pathlib import Path
 
     from scaler.gateways.ansible.playbooks import HostRun, Playbooks
@@ -40,7 +40,7 @@ class StepContext(RunContext):
     the etcd members that runs of scaler added, ``requested_peer_urls`` the peer URLs of the members that this run adds.
     ``answered`` are the hosts that responded in this run: if the connection to one of them is lost, scaler waits for
     it. ``ssh`` does so itself and repeats the command, so use it only for commands that may run twice. ``stopped`` are
-    the units that this run stopped, by host.
+    the units that this run stopped, by host. ``two_voters_at`` is when this run left etcd with two voting members.
     """
 
     cluster: Cluster
@@ -60,6 +60,7 @@ class StepContext(RunContext):
     requested_peer_urls: set[str] = field(default_factory=set)
     stopped: dict[str, tuple[str, ...]] = field(default_factory=dict)
     stable_at: float = float("-inf")
+    two_voters_at: float | None = None
     etcd_servers: dict[str, tuple[str, ...]] = field(default_factory=dict)
     initial_cluster: dict[str, str] = field(default_factory=dict)
     answered: set[str] = field(default_factory=set)
@@ -107,6 +108,16 @@ class StepContext(RunContext):
         """Return whether ``host`` is a master, or becomes one by this plan."""
         joins = self.plan.makes == "masters" and any(host.name == other.name for other in self.plan.hosts)
         return joins or any(host.name == master.name for master in self.cluster.masters)
+
+
+def failures_on(hosts: Iterable[Host], work: Callable[[Host], None]) -> Failures:
+    """Run ``work`` for all ``hosts`` in parallel; return the error, with its hint, of each host on which it failed."""
+    return {name: e.with_hint for name, e in on_each(hosts, work).items() if e}
+
+
+def without(hosts: Iterable[Host], names: Container[str]) -> list[Host]:
+    """Return those of ``hosts`` that are not among ``names``, such as the failures of an earlier part of a step."""
+    return [host for host in hosts if host.name not in names]
 
 
 def run_playbook(
@@ -158,7 +169,7 @@ def run_playbook(
         for host in lost:
             context.say(f"lost connection to {host.name}; retrying for {settings.reconnect_seconds} s")
         reconnected = on_each(lost, lambda host: context.ssh.run(host, ["true"], timeout=10))
-        failures |= {name: f"{e.message} ({e.hint})" for name, e in reconnected.items() if isinstance(e, HostKeyError)}
+        failures |= {name: e.with_hint for name, e in reconnected.items() if isinstance(e, HostKeyError)}
         hosts = [host for host in lost if not isinstance(reconnected[host.name], ScalerError)]
         if not hosts:
             break

@@ -553,7 +553,7 @@ class FakeControlPlane:
                     self._stop(machine, unit)
                 self._inspect(machine)
                 return SshResult(0, "".join(f"{unit}\n" for unit in stopped), "")
-            case ["systemctl", "disable", "--now", unit]:
+            case ["systemctl", "disable", "--now", unit] | ["systemctl", "stop", "--no-block", unit]:
                 self._stop(machine, unit)
                 self._inspect(machine)
                 return SshResult(0, "", "")

@@ -60,9 +60,7 @@ def prepare(session: Session, hosts: Sequence[Host], *, progress: Callable[[str]
         return workers.is_prefetched(session.ssh, session.store, settings.for_host(host), host)
 
     results = on_each(hosts, read)
-    refused = {
-        n: f"{e.message} ({e.hint})" if e.hint else e.message for n, e in results.items() if isinstance(e, ScalerError)
-    }
+    refused = {n: e.with_hint for n, e in results.items() if isinstance(e, ScalerError)}
     refused |= {name: error.message for name, error in workers.refuse_hosts(session.ssh, hosts).items()}
     if refused and len(refused) == len(hosts):
         lines = [f"{name}: {why}" for name, why in refused.items()]

@@ -138,7 +138,7 @@ def _method_handler(
         except NotImplementedError as e:
             code, why = grpc.StatusCode.UNIMPLEMENTED, str(e)
         except ScalerError as e:
-            code, why = grpc.StatusCode.UNAVAILABLE, f"{e.message} ({e.hint})" if e.hint else e.message
+            code, why = grpc.StatusCode.UNAVAILABLE, e.with_hint
         except Exception as e:  # noqa: BLE001 - report an internal error to the caller, and keep serving
             code, why = grpc.StatusCode.INTERNAL, f"internal error: {type(e).__name__}: {e}"
         count_call(Call(name, code.name, time.monotonic() - began))

@@ -84,7 +84,7 @@ def _set(
         try:
             _request(clients, "set", check=check, backends=_backends(masters))
         except StepError as e:
-            failures[balancer.name] = f"{e.message} ({e.hint})"
+            failures[balancer.name] = e.with_hint
     return failures
 
 

@@ -195,6 +195,9 @@ class ReferenceMasters(MasterInstaller):
         address = host.address if part.setting("bind-address", controller) == part.host.address else "127.0.0.1"
         return address, int(part.setting("secure-port", controller) or CONTROLLER_PORTS[controller])
 
+    def end_test_start(self, ssh: Ssh, host: Host) -> None:
+        """Leave it running: the host's kubelet, which joins first, may use it."""
+
     def prepare_restart(self, ssh: Ssh, host: Host, urls: Sequence[str]) -> None:
         """Stop an API server that runs with another list; the playbook starts it."""
         if set(running.read_flags(ssh, host).etcd_servers) != set(urls):

@@ -1,6 +1,32 @@
 """Build the plan of each change: one module for each change, which lists its steps in order."""
 
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.plan.plan import StepSpec
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
 
 def only_if(condition: object, *steps: str) -> tuple[str, ...]:
     """Return ``steps`` if ``condition`` is true, else none."""
     return steps if condition else ()
+
+
+def together(names: Sequence[str], *steps: str) -> tuple[StepSpec, ...]:
+    """Return ``steps``, each for all the hosts called ``names`` at once; none if there are no hosts."""
+    return tuple(StepSpec(step=step, hosts=tuple(names)) for step in steps if names)
+
+
+def member_by_member(names: Sequence[str], *steps: str) -> tuple[StepSpec, ...]:
+    """Return ``steps`` that change etcd's members, for one host after the other.
+
+    Between two changes etcd has to be stable, and a snapshot is taken; before the first one, the recipe does that.
+    """
+    return tuple(
+        spec
+        for number, name in enumerate(names)
+        for spec in together([name], *only_if(number, "etcd_steady", "etcd_snapshot"), *steps)
+    )

@@ -1,4 +1,7 @@
-"""Add masters, one at a time; whatever can fail is tried first, while everything can still be rolled back."""
+"""Add masters; whatever can fail is tried first on all of them, while everything can still be rolled back.
+
+Only etcd's members join one at a time, and nothing else happens between them: two voting members tolerate no failure.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +12,7 @@ from scaler.errors import GuardError, PreflightError
 from scaler.plan import quorum
 from scaler.plan.endpoint import single_master_warnings
 from scaler.plan.plan import Plan, StepSpec
-from scaler.plan.recipes import add_node, only_if
+from scaler.plan.recipes import add_node, member_by_member, only_if, together
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
@@ -39,31 +42,35 @@ class MasterBuild(NamedTuple):
 
 
 TEMPLATES = MasterBuild()
+JOIN_ETCD = ("learner_added", "learner_started", "learner_caught_up", "member_promoted")
 
 
-def _runbook(build: MasterBuild, *, new: bool, own_etcd: bool, is_node: bool, network: bool) -> tuple[str, ...]:
-    """Return the steps for one host; unless it is ``new``, it already votes in etcd or is a load balancer backend."""
+def _runbook(
+    build: MasterBuild,
+    hosts: Sequence[str],
+    new: Sequence[str],
+    no_nodes: Sequence[str],
+    *,
+    own_etcd: bool,
+    network: bool,
+) -> tuple[StepSpec, ...]:
+    """Return the steps for ``hosts``; those that are not ``new`` already vote in etcd or are load balancer backends."""
 
-    def join(node: NodeBuild | None) -> tuple[str, ...]:
-        if node is None:
-            return ()
-        return ("join_verified",) if is_node else add_node.node_steps(node, network=network)
+    def join(node: NodeBuild | None) -> tuple[StepSpec, ...]:
+        steps = add_node.node_steps(node, network=network) if node else ()
+        return tuple(spec for step in steps for spec in together(hosts if step == "join_verified" else no_nodes, step))
 
     return (
-        *only_if(new, "etcd_steady"),
-        *only_if(new and own_etcd, "etcd_snapshot"),
-        *only_if(new, "master_staged", "balancers_rehearsed", "apiserver_rehearsed"),
-        # Nothing is rolled back after the promotion.
-        *only_if(new and own_etcd, "learner_added", "learner_started", "learner_caught_up", "member_promoted"),
-        *build.before_start,
+        *together(new, "etcd_steady", *only_if(own_etcd, "etcd_snapshot")),
+        *together(new, "master_staged", "balancers_rehearsed", "apiserver_rehearsed"),
+        # Nothing is rolled back on a host after its promotion.
+        *member_by_member(new if own_etcd else (), *JOIN_ETCD),
+        *together(hosts, *build.before_start),
         *join(build.early_node),
-        "control_plane_started",
-        "balancers_updated",
+        *together(hosts, "control_plane_started", "balancers_updated"),
         *join(build.late_node),
         # The other API servers restart last: a controller manager that lost its own allocates nothing for 30 s.
-        "etcd_lists_rolled",
-        "sets_equal",
-        "inventory_written",
+        *together(hosts, "etcd_lists_rolled", "sets_equal", "inventory_written"),
     )
 
 
@@ -106,22 +113,20 @@ def plan(  # noqa: PLR0913 - all but four are named
     existing: ExistingNodes = add_node.NOTHING,
     build: MasterBuild = TEMPLATES,
 ) -> Plan:
-    """Return the plan that makes ``hosts`` masters, one after the other; empty if all of them are already."""
+    """Return the plan that makes ``hosts`` masters; empty if all of them are already."""
     changing = [host for host in hosts if host_states[host.name] is not MasterState.PRESENT]
     risks = quorum_warnings([h.name for h in changing], voters, allow_even=allow_even) if cluster.own_etcd else []
     risks += _vip_warnings(cluster, changing) + single_master_warnings(cluster)
-    steps = []
-    for host in changing:
-        new = host_states[host.name] is MasterState.NEW
-        is_node = add_node.node_state(host, cluster, state) in {add_node.NodeState.UNLISTED, add_node.NodeState.PRESENT}
-        names = _runbook(build, new=new, own_etcd=cluster.own_etcd, is_node=is_node, network=existing.works)
-        steps += [StepSpec(step=name, hosts=(host.name,)) for name in names]
+    names = [host.name for host in changing]
+    new = [name for name in names if host_states[name] is MasterState.NEW]
+    joined = {add_node.NodeState.UNLISTED, add_node.NodeState.PRESENT}
+    no_nodes = [host.name for host in changing if add_node.node_state(host, cluster, state) not in joined]
     workers = "workers, except their local load balancers" if cluster.settings.balancer_on_each_node else "workers"
     return Plan(
         change="add-master",
         cluster=cluster.name,
         hosts=tuple(changing),
-        steps=tuple(steps),
+        steps=_runbook(build, names, new, no_nodes, own_etcd=cluster.own_etcd, network=existing.works),
         present=tuple(host.name for host in hosts if host_states[host.name] is MasterState.PRESENT),
         warnings=(*warnings, *risks) if changing else tuple(warnings),
         untouched=build.untouched or f"{workers}; the existing members of etcd are never restarted",

@@ -8,11 +8,11 @@ from scaler import assets
 from scaler.errors import GuardError
 from scaler.plan import quorum
 from scaler.plan.plan import Plan, StepSpec
-from scaler.plan.recipes import only_if
+from scaler.plan.recipes import member_by_member, only_if, together
 from scaler.plan.recipes.remove_node import pod_start_steps, reset_steps
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping
+    from collections.abc import Collection, Mapping, Sequence
 
     from scaler.model.inventory import Cluster, Host
     from scaler.plan.endpoint import EndpointMove
@@ -45,31 +45,38 @@ class Removal(NamedTuple):
     endpoint_moves: tuple[EndpointMove, ...] = ()
 
 
-def _runbook(cluster: Cluster, removal: Removal, name: str) -> tuple[str, ...]:
-    """Return the steps for the running master called ``name``."""
-    own_etcd = cluster.own_etcd
-    votes = own_etcd and name in removal.voting
-    is_node = name not in removal.seen or removal.seen[name].uid
+def leave_etcd(names: Sequence[str], removal: Removal) -> tuple[StepSpec, ...]:
+    """Return the steps by which the running hosts called ``names`` leave etcd; the members go one at a time."""
+    voting = [name for name in names if name in removal.voting]
     return (
-        *only_if(votes, "etcd_steady", "etcd_snapshot"),
-        # An earlier run, or an operator, has removed its member, which is never added again.
-        *only_if(own_etcd and not votes and any(host.name == name for host in cluster.etcd), "member_removed"),
-        # While this master still serves: of two, the other could not be disabled for its restart afterwards.
-        *only_if(own_etcd, "etcd_lists_rolled"),
-        *only_if(any(move.master == name for move in removal.endpoint_moves), "endpoint_moved"),
-        "vip_moved",
-        "balancers_without",
-        *only_if(is_node, "nodes_cordoned", "nodes_drained"),
-        "kubelet_stopped",
-        "control_plane_stopped",
-        # Nothing is rolled back after the member is removed.
-        *only_if(votes, "leader_moved", "member_removed"),
-        *only_if(own_etcd, "member_stopped", "etcd_steady"),
-        "nodes_deleted",
-        *reset_steps(removal.entries, network=removal.network),
-        "vip_let_go",
-        "sets_equal",
-        "inventory_pruned",
+        *together([name for name in names if name not in voting], "member_stopped"),
+        *member_by_member(voting, "leader_moved", "member_removed", "member_stopped"),
+        *together(names, "etcd_steady"),
+    )
+
+
+def _runbook(cluster: Cluster, removal: Removal, names: Sequence[str]) -> tuple[StepSpec, ...]:
+    """Return the steps for the running masters called ``names``."""
+    own_etcd = cluster.own_etcd
+    voting = [name for name in names if own_etcd and name in removal.voting]
+    # An earlier run, or an operator, has removed their members, which are never added again.
+    former = [host.name for host in cluster.etcd if own_etcd and host.name in names and host.name not in voting]
+    nodes = [name for name in names if name not in removal.seen or removal.seen[name].uid]
+    endpoints = [name for name in names if any(move.master == name for move in removal.endpoint_moves)]
+    return (
+        *pod_start_steps(names, removal.pods),
+        *together(voting, "etcd_steady", "etcd_snapshot"),
+        *together(former, "member_removed"),
+        # While these masters still serve: the only one that stays could not be disabled for its restart afterwards.
+        *together(names, *only_if(own_etcd, "etcd_lists_rolled")),
+        *together(endpoints, "endpoint_moved"),
+        *together(names, "vip_moved", "balancers_without"),
+        *together(nodes, "nodes_cordoned", "nodes_drained"),
+        *together(names, "kubelet_stopped", "control_plane_stopped"),
+        # Nothing is rolled back on a host after its member is removed.
+        *leave_etcd(names if own_etcd else (), removal),
+        *together(names, "nodes_deleted", *reset_steps(removal.entries, network=removal.network)),
+        *together(names, "vip_let_go", "sets_equal", "inventory_pruned"),
     )
 
 
@@ -123,13 +130,11 @@ def _untouched(cluster: Cluster, removal: Removal) -> str:
 
 
 def steps(cluster: Cluster, removal: Removal) -> tuple[StepSpec, ...]:
-    """Return the steps: permanently lost hosts are removed together, running ones one after the other."""
-    names = tuple(host.name for host in removal.hosts)
+    """Return the steps for all hosts of ``removal``."""
+    names = [host.name for host in removal.hosts]
     if removal.dead:
-        runbook = _runbook_for_lost(cluster, removal) if removal.api else WITHOUT_API
-        return tuple(StepSpec(step=step, hosts=names) for step in runbook if names)
-    specs = (StepSpec(step=step, hosts=(name,)) for name in names for step in _runbook(cluster, removal, name))
-    return (*pod_start_steps(names, removal.pods), *specs)
+        return together(names, *(_runbook_for_lost(cluster, removal) if removal.api else WITHOUT_API))
+    return _runbook(cluster, removal, names)
 
 
 def quorum_warnings(removal: Removal, *, allow_even: bool) -> list[str]:

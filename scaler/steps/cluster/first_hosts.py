@@ -8,7 +8,7 @@ from scaler.gateways.clock import wait_while
 from scaler.install.binaries import etcd_binaries, master_binaries
 from scaler.install.workers import roles_of
 from scaler.steps.base import Irreversible
-from scaler.steps.control_plane.place_files import install_host
+from scaler.steps.control_plane.place_files import install_hosts
 from scaler.steps.etcd.health import client_url
 
 if TYPE_CHECKING:
@@ -35,9 +35,7 @@ class InstallEtcd(Irreversible):
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Install and start etcd."""
-        for host in hosts:
-            install_host(context, host, None, group="etcd", first=True)
-        return {}
+        return install_hosts(context, hosts, None, group="etcd", first=True)
 
 
 INSTALL_ETCD = InstallEtcd()
@@ -61,9 +59,8 @@ class InstallMaster(Irreversible):
         """Issue the credentials and run the playbook."""
         # With external etcd, the first member is already running on its own host.
         urls = [] if context.own_etcd else [client_url(member) for member in context.cluster.etcd]
-        for host in hosts:
-            install_host(context, host, None, etcd_servers=urls, group="masters", first=True)
-        return {}
+        lists = {host.name: urls for host in hosts}
+        return install_hosts(context, hosts, None, etcd_servers=lists, group="masters", first=True)
 
 
 INSTALL_MASTER = InstallMaster()

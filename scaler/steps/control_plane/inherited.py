@@ -63,7 +63,8 @@ def must_equal_the_others(context: StepContext, host: Host, components: Sequence
 
 
 def _others(context: StepContext, host: Host, components: Sequence[str]) -> list[Host]:
-    hosts = context.cluster.etcd if list(components) == [ETCD] else context.masters
+    """Return the hosts that ran ``components`` before this run, and are not lost."""
+    hosts = context.cluster.etcd if list(components) == [ETCD] else context.cluster.masters
     return [each for each in hosts if each.name != host.name and each.name not in context.plan.dead]
 
 

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from scaler.errors import ScalerError, StepError
 from scaler.facts import running
-from scaler.steps.base import run_playbook
+from scaler.steps.base import run_playbook, without
 from scaler.steps.control_plane.api_servers import must_be_ready, why_not_ready
 from scaler.steps.control_plane.place_files import APISERVER
 from scaler.steps.etcd.health import client_urls, peer_url
@@ -54,7 +54,7 @@ class ApiServersRestarted:
         enable_if_ready(context, leaving)
         leaving_urls = {peer_url(host) for host in leaving}
         members = [m for m in context.etcd.members() if not leaving_urls & set(m.peer_urls)]
-        for master in [each for each in context.masters if each.name not in {host.name for host in leaving}]:
+        for master in without(context.masters, {host.name for host in leaving}):
             urls = client_urls(members, master)
             known = running.read_flags(context.ssh, master).etcd_servers
             if set(known) == set(urls):
@@ -67,9 +67,10 @@ class ApiServersRestarted:
 
     def undo(self, context: StepContext, host: Host) -> None:
         """Keep the lists, which are valid though incomplete; raises StepError if a disabled master is not ready."""
-        enable_if_ready(context, [host])
-        for master in context.masters:
-            if master.name != host.name and (why := why_not_ready(context, master)):
+        away = [host, *context.plan.leaving(context.plan.hosts)]
+        enable_if_ready(context, away)
+        for master in without(context.masters, {each.name for each in away}):
+            if why := why_not_ready(context, master):
                 raise StepError(f"{master.name} may still be disabled in the load balancers: {why}")
 
 

@@ -1,4 +1,4 @@
-"""Install all files on a new master or etcd host without starting services, then test its certificates."""
+"""Install all files on the new masters or etcd hosts without starting services, then test their certificates."""
 
 from __future__ import annotations
 
@@ -11,7 +11,8 @@ from scaler.gateways.parallel import Threads
 from scaler.gateways.ssh import https, on_each
 from scaler.install.installer import choose
 from scaler.pki import names
-from scaler.steps.control_plane.place_files import ETCD_UNIT, install_host, reset_host
+from scaler.steps.base import failures_on, without
+from scaler.steps.control_plane.place_files import ETCD_UNIT, install_hosts, reset_host
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -36,25 +37,30 @@ class MasterStaged:
         """Describe what the step will do."""
         return [
             *choose(settings).masters.describe_files(plan, settings),
-            "Test TLS with these certificates between the host and each member of etcd, both ways, on 2379 and 2380.",
+            "Test TLS with them, both ways, on 2379 and 2380 between the host and each present or new member of etcd.",
         ]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Install the files, check the names in the certificates, and test TLS connections to and from each member."""
-        failures: Failures = {}
-        for host in hosts:
-            try:
-                install_host(context, host, [])
-                _must_have_all_names(context, host)
-                _must_reach_members(context, host)
-                _must_be_reached_by_members(context, host)
-            except ScalerError as e:
-                failures[host.name] = f"{e.message} ({e.hint})" if e.hint else e.message
-        return failures
+        failures = install_hosts(context, hosts, [])
+        # New members are tested from each other too, and from those that an earlier run promoted.
+        joining = without(context.plan.joining, failures) if _gets_member(context) else []
+        members = list({host.name: host for host in (*context.cluster.etcd, *joining)}.values())
+
+        def test(host: Host) -> None:
+            _must_have_all_names(context, host)
+            _must_reach_members(context, host, without(members, {each.name for each in hosts}))
+            _must_be_reached_by_members(context, host, without(members, {host.name}))
+
+        return failures | failures_on(without(hosts, failures), test)
 
     def undo(self, context: StepContext, host: Host) -> None:
         """Stop the units and restore the host's previous state."""
         reset_host(context, host)
+
+
+def _gets_member(context: StepContext) -> bool:
+    return context.plan.makes == "etcd" or context.own_etcd
 
 
 def _must_have_all_names(context: StepContext, host: Host) -> None:
@@ -71,13 +77,11 @@ def _must_have_all_names(context: StepContext, host: Host) -> None:
             )
 
 
-def _must_reach_members(context: StepContext, host: Host) -> None:
+def _must_reach_members(context: StepContext, host: Host, members: Sequence[Host]) -> None:
     """Connect to each member's client and peer port with the certificates that the host will use there."""
     tls, requests = context.installer.masters.etcd_tls, list[https.Request]()
-    for each in context.cluster.etcd:
-        if each.name == host.name:
-            continue
-        if context.plan.makes == "etcd" or context.own_etcd:
+    for each in members:
+        if _gets_member(context):
             requests.append(https.Request(address=each.address, port=2380, path="/members", **tls(peer=True)))
         if context.plan.makes == "masters":
             requests.append(https.Request(address=each.address, port=2379, path="/health", **tls(peer=False)))
@@ -89,12 +93,11 @@ def _must_reach_members(context: StepContext, host: Host) -> None:
             )
 
 
-def _must_be_reached_by_members(context: StepContext, host: Host) -> None:
+def _must_be_reached_by_members(context: StepContext, host: Host, others: Sequence[Host]) -> None:
     """Listen on etcd's ports of the new host and connect from each member's host, to detect one-way firewalls."""
-    if not (context.plan.makes == "etcd" or context.own_etcd):
+    if not _gets_member(context):
         return
     files = context.installer.masters.etcd_tls(peer=True)
-    others = [each for each in context.cluster.etcd if each.name != host.name]
     with Threads(1) as pool:
         # A learner that an earlier run started listens there itself; on its client port only when it has caught up.
         state = context.ssh.run(host, ["systemctl", "show", "--property=SubState", ETCD_UNIT]).out.strip()

@@ -1,4 +1,4 @@
-"""Start the new master's control plane: the API server with the local etcd member first, then the controllers."""
+"""Start the new masters' control planes: the API server with the local etcd member first, then the controllers."""
 
 from __future__ import annotations
 
@@ -8,17 +8,18 @@ from scaler.errors import StepError
 from scaler.gateways.clock import wait_while
 from scaler.gateways.ssh import https
 from scaler.install.masters import COMPONENTS
-from scaler.steps.base import Irreversible
+from scaler.steps.base import Irreversible, failures_on, without
 from scaler.steps.control_plane import inherited
 from scaler.steps.control_plane.api_servers import must_be_ready
-from scaler.steps.control_plane.place_files import APISERVER, CONTROLLERS, ETCD_UNIT, install_host
+from scaler.steps.control_plane.place_files import APISERVER, CONTROLLERS, ETCD_UNIT, install_hosts
 from scaler.steps.etcd.health import client_urls
-from scaler.steps.load_balancers.backends import disable, enable
+from scaler.steps.load_balancers.backends import disable, enable, read_backends
 from scaler.steps.units import log_excerpt
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from scaler.drivers.lb import Balancer
     from scaler.model.inventory import Host, Settings
     from scaler.plan.plan import Plan
     from scaler.steps.base import Failures, StepContext
@@ -41,22 +42,40 @@ class ControlPlaneStarted(Irreversible):
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Start the units that do not run, and wait for them; an API server that runs correctly is not restarted."""
-        for host in hosts:
-            members = context.etcd.members()
-            own = [ETCD_UNIT] if context.own_etcd else []
-            urls = client_urls(members, host)
-            # After an earlier run, the host may already be a load balancer backend when its API server needs a restart.
-            aside = disable(context, host)
-            context.installer.masters.prepare_restart(context.ssh, host, urls)
-            install_host(context, host, [*own, APISERVER, *CONTROLLERS], etcd_servers=urls)
-            must_be_ready(context, host)
-            enable(context, aside, host)
-            for unit in CONTROLLERS:
-                _must_be_healthy(context, host, unit)
-            if host.name not in {master.name for master in context.masters}:
-                inherited.must_equal_the_others(context, host, COMPONENTS)
-                context.masters.append(host)
-        return {}
+        addresses = {backend.address for backends in read_backends(context).values() for backend in backends}
+        # After an earlier run, a host may already be a load balancer backend when its API server needs a restart.
+        serving = [host for host in hosts if host.address in addresses]
+        _add_masters(context, serving)
+        failures: Failures = {}
+        for host in serving:
+            failures |= _start(context, [host], disable(context, host))
+        new = [host for host in hosts if host not in serving]
+        failures |= _start(context, new, ())
+        _add_masters(context, without(new, failures))
+        return failures
+
+
+def _add_masters(context: StepContext, hosts: Sequence[Host]) -> None:
+    context.masters += without(hosts, {master.name for master in context.masters})
+
+
+def _start(context: StepContext, hosts: Sequence[Host], disabled_in: Sequence[Balancer]) -> Failures:
+    """Start the control planes of ``hosts`` in parallel; a ready one is enabled in the load balancers again."""
+    members = context.etcd.members()
+    lists = {host.name: client_urls(members, host) for host in hosts}
+    units = [*([ETCD_UNIT] if context.own_etcd else []), APISERVER, *CONTROLLERS]
+
+    def verify(host: Host) -> None:
+        must_be_ready(context, host)
+        enable(context, disabled_in, host)
+        for unit in CONTROLLERS:
+            _must_be_healthy(context, host, unit)
+        inherited.must_equal_the_others(context, host, COMPONENTS)
+
+    installer = context.installer.masters
+    failures = failures_on(hosts, lambda host: installer.prepare_restart(context.ssh, host, lists[host.name]))
+    failures |= install_hosts(context, without(hosts, failures), units, etcd_servers=lists)
+    return failures | failures_on(without(hosts, failures), verify)
 
 
 def _must_be_healthy(context: StepContext, host: Host, unit: str) -> None:

@@ -1,4 +1,4 @@
-"""Stop the control plane of a leaving master, and wait until the Service ``kubernetes`` no longer has its address."""
+"""Stop the control plane of leaving masters, and wait until the Service ``kubernetes`` drops their addresses."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from scaler.errors import ScalerError, StepError
 from scaler.facts import running
 from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import resources
+from scaler.steps.base import failures_on, without
 from scaler.steps.control_plane.api_servers import must_be_ready
 from scaler.steps.control_plane.place_files import APISERVER, CONTROLLERS
 from scaler.steps.units import start, stop
@@ -38,15 +39,18 @@ class ControlPlaneStopped:
         ]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
-        """Stop the units; from then on the host is not one of the masters in service."""
-        for host in hosts:
-            prefix = _read_prefix(context, host)
+        """Stop the units on all hosts in parallel; from then on they are not among the masters in service."""
+        prefix = _read_prefix(context, hosts)
+
+        def stop_units(host: Host) -> None:
             stop(context, host, *CONTROLLERS)
             context.installer.masters.prepare_stop(context.ssh, host)
             stop(context, host, APISERVER)
-            context.masters[:] = [master for master in context.masters if master.name != host.name]
-            _must_leave_endpoints(context, host, prefix)
-        return {}
+
+        failures = failures_on(hosts, stop_units)
+        stopped = without(hosts, failures)
+        context.masters[:] = without(context.masters, {host.name for host in stopped})
+        return failures | failures_on(stopped, lambda host: _must_leave_endpoints(context, host, prefix))
 
     def undo(self, context: StepContext, host: Host) -> None:
         """Start the API server, and the controllers when it is ready."""
@@ -58,9 +62,9 @@ class ControlPlaneStopped:
             context.masters.append(host)
 
 
-def _read_prefix(context: StepContext, host: Host) -> str:
+def _read_prefix(context: StepContext, leaving: Sequence[Host]) -> str:
     """Return the prefix of the API servers' keys in etcd, from the flags of one that runs."""
-    for master in [each for each in context.masters if each.name != host.name] or [host]:
+    for master in without(context.masters, {host.name for host in leaving}) or leaving:
         flags = running.read_flags(context.ssh, master).components.get(running.APISERVER)
         if flags is not None:
             return flags.get("etcd-prefix", PREFIX).rstrip("/")

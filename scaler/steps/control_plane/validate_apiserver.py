@@ -13,9 +13,10 @@ from scaler.errors import ScalerError, StepError
 from scaler.facts import running
 from scaler.gateways.kube import resources
 from scaler.gateways.ssh import https
+from scaler.steps.base import failures_on, without
 from scaler.steps.control_plane import inherited
 from scaler.steps.control_plane.api_servers import client_for, must_be_ready
-from scaler.steps.control_plane.place_files import APISERVER, install_host, other_members
+from scaler.steps.control_plane.place_files import APISERVER, install_hosts, other_members
 from scaler.steps.load_balancers.backends import ca_of, reachable_balancers
 
 if TYPE_CHECKING:
@@ -45,15 +46,21 @@ class ApiserverValidated:
         ]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
-        """Start the API server and test it."""
-        for host in hosts:
-            install_host(context, host, [APISERVER], etcd_servers=other_members(context, host))
+        """Start the API servers and test them, in parallel."""
+        lists = {host.name: other_members(context, host) for host in hosts}
+        failures = install_hosts(context, hosts, [APISERVER], etcd_servers=lists)
+
+        def test(host: Host) -> None:
             must_be_ready(context, host)
             inherited.must_equal_the_others(context, host, [running.APISERVER])
             _must_answer_under_every_name(context, host)
-            _must_be_reachable(context, host)
+            _must_be_reachable(context, host, without(context.plan.joining, failures))
             _must_read_and_write(context, host)
-        return {}
+            if context.own_etcd:
+                # It starts again with its own member in --etcd-servers.
+                context.installer.masters.end_test_start(context.ssh, host)
+
+        return failures | failures_on(without(hosts, failures), test)
 
     def undo(self, context: StepContext, host: Host) -> None:
         """Stop it with SIGTERM, so that it removes its address from the Service ``kubernetes`` itself."""
@@ -71,11 +78,11 @@ def _must_answer_under_every_name(context: StepContext, host: Host) -> None:
             raise StepError(f"{host.name}: its API server does not answer as {name}: {error}")
 
 
-def _must_be_reachable(context: StepContext, host: Host) -> None:
-    """Connect to it from each master and each load balancer host; load balancers on workers are not tested."""
+def _must_be_reachable(context: StepContext, host: Host, new: Sequence[Host]) -> None:
+    """Connect to it from each present and ``new`` master and each load balancer, except those on workers."""
     driver = lb.driver_for(context.cluster.settings.loadbalancer)
     balancers = [] if driver.everywhere else [b.host for b in reachable_balancers(context) if b.host]
-    everyone = {each.name: each for each in (*context.masters, *balancers) if each.name != host.name}
+    everyone = {each.name: each for each in (*context.masters, *new, *balancers) if each.name != host.name}
     request = https.Request(address=host.address, port=lb.API_SERVER_PORT, ca=ca_of(context))
     for other in everyone.values():
         if error := context.installer.masters.readyz_error(https.send(context.ssh, other, [request])[0]):

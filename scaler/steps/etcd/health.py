@@ -250,6 +250,15 @@ def converge(clock: Clock, attempt: Callable[[], str], *, timeout: float, every:
     return wait_while(clock, reason, timeout=timeout, every=every)
 
 
+def time_two_voters(context: StepContext) -> None:
+    """After a change of members, measure for how long etcd has two voting members, and so tolerates no failure."""
+    now = context.clock.monotonic()
+    if context.two_voters_at is not None:
+        context.measures["two_voters_seconds"] = round(now - context.two_voters_at, 1)
+    voters = sum(not member.learner for member in context.etcd.members())
+    context.two_voters_at = now if voters == 2 else None  # noqa: PLR2004 - two
+
+
 def report_quorum(context: StepContext, state: EtcdState, fact: dict[str, str]) -> None:
     """Record ``fact`` in the journal with the size of etcd after a change, and report that size."""
     count = len(state.voting_members)

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import GuardError, ScalerError, StepError
 from scaler.steps.base import Irreversible
-from scaler.steps.control_plane.place_files import ETCD_UNIT, install_host
+from scaler.steps.control_plane.place_files import ETCD_UNIT, install_hosts
 from scaler.steps.etcd.health import converge, peer_url
 from scaler.steps.units import log_excerpt
 
@@ -166,7 +166,8 @@ class StartLearner(Irreversible):
         """Write etcd's configuration, start the unit, and wait for the member's name."""
         for host in hosts:
             _set_start_timeout(context, host, _UNLIMITED)
-            install_host(context, host, [ETCD_UNIT], start_seconds=UNIT_SECONDS)
+            if failures := install_hosts(context, [host], [ETCD_UNIT], start_seconds=UNIT_SECONDS):
+                raise StepError(f"{host.name}: {failures[host.name]}")
             if why := converge(context.clock, partial(_why_unstarted, context, host), timeout=START_SECONDS, every=0.5):
                 raise StepError(
                     f"{host.name}: its etcd member has not started after {START_SECONDS:g} s: {why}"

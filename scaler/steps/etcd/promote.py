@@ -161,6 +161,7 @@ class PromoteMember(Irreversible):
             url = health.peer_url(host)
             if why := health.converge(context.clock, partial(_promote, context, url), timeout=PROMOTE_SECONDS):
                 raise StepError(f"etcd does not promote the learner at {url}: {why}")
+            health.time_two_voters(context)
             state = health.wait_until_stable(context.etcd, context.clock, context.own_members, hold=HOLD_SECONDS)
             health.report_quorum(context, state, {"voter": host.name})
         return {}

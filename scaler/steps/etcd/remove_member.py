@@ -12,7 +12,7 @@ from scaler.errors import StepError
 from scaler.plan import quorum
 from scaler.steps.base import Irreversible
 from scaler.steps.control_plane.place_files import ETCD_UNIT
-from scaler.steps.etcd.health import converge, peer_url, quorum_members, report_quorum
+from scaler.steps.etcd.health import converge, peer_url, quorum_members, report_quorum, time_two_voters
 from scaler.steps.units import stop
 
 if TYPE_CHECKING:
@@ -53,6 +53,7 @@ class RemoveMember:
         for host in hosts:
             if why := converge(context.clock, partial(_remove, context, host), timeout=SECONDS):
                 raise StepError(f"the member at {peer_url(host)} is still in etcd's list after {SECONDS:g} s: {why}")
+            time_two_voters(context)
             report_quorum(context, context.etcd.inspect(), {"removed": host.name})
         return {}
 

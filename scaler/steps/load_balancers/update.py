@@ -11,7 +11,8 @@ from scaler.drivers.lb import must_put
 from scaler.errors import ScalerError, StepError
 from scaler.gateways.ansible.playbooks import is_lost
 from scaler.gateways.parallel import run_each
-from scaler.steps.base import Irreversible
+from scaler.steps.base import Irreversible, without
+from scaler.steps.control_plane.api_servers import is_ready
 from scaler.steps.load_balancers.backends import (
     clients,
     describe_update,
@@ -24,7 +25,7 @@ from scaler.steps.load_balancers.backends import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Collection, Sequence
 
     from scaler.drivers.lb import Balancer
     from scaler.model.inventory import Host, Settings
@@ -77,17 +78,17 @@ class UpdateLoadBalancers(Irreversible):
         """Update each load balancer; if one fails, restore the backends of those that were already updated."""
         if not context.plan.makes:
             # A repair adds no host, so there is nothing to restore.
-            set_backends(context, _outdated(context), context.masters, [])
+            set_backends(context, _outdated(context, context.masters), context.masters, [])
             return {}
-        former = [master for master in context.masters if master.name not in {host.name for host in hosts}]
+        former = without(context.masters, {host.name for host in hosts})
         set_backends(context, reachable_balancers(context), context.masters, former)
         return {}
 
 
-def _outdated(context: StepContext) -> list[Balancer]:
-    """Return the load balancers that do not send to exactly the masters."""
-    wanted = {(master.address, True) for master in context.masters}
-    names = {name for name, found in read_backends(context).items() if {(b.address, b.up) for b in found} != wanted}
+def _outdated(context: StepContext, masters: Sequence[Host], away: Collection[str] = ()) -> list[Balancer]:
+    """Return the load balancers that do not send to exactly ``masters``, except those on the hosts ``away``."""
+    wanted, backends = {(master.address, True) for master in masters}, read_backends(context, away)
+    names = {name for name, found in backends.items() if {(b.address, b.up) for b in found} != wanted}
     return [balancer for balancer in reachable_balancers(context) if balancer.name in names]
 
 
@@ -167,7 +168,7 @@ class RemoveFromLoadBalancers:
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Update each load balancer; if one fails, restore the backends of those that were already updated."""
         away = {host.name for host in hosts}
-        staying = [master for master in context.masters if master.name not in away]
+        staying = without(context.masters, away)
         set_backends(context, reachable_balancers(context, away), staying, context.masters)
         return {}
 
@@ -175,8 +176,15 @@ class RemoveFromLoadBalancers:
         """Add the host to the backends again, unless it is permanently lost."""
         if host.name in context.plan.dead:
             return
-        masters = [*(master for master in context.masters if master.name != host.name), host]
-        set_backends(context, reachable_balancers(context, {host.name}), masters, [])
+        leaving = context.plan.leaving(context.plan.hosts)
+        # Another leaving master that is stopped is added by its own rollback, if it has one.
+        away = {each.name for each in leaving if each.name != host.name and not is_ready(context, each)}
+        masters = [*without(context.masters, {host.name, *away}), host]
+        # The load balancer on a leaving master was not updated, so it is usually right.
+        own = {each.name for each in leaving}
+        stayers = reachable_balancers(context, own)
+        others = {balancer.name for balancer in stayers} | away
+        set_backends(context, [*stayers, *_outdated(context, masters, others)], masters, [])
 
 
 REMOVE_FROM_LOAD_BALANCERS = RemoveFromLoadBalancers()

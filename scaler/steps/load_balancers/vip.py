@@ -15,7 +15,7 @@ from scaler.errors import ScalerError, StepError
 from scaler.gateways.clock import wait_while
 from scaler.gateways.ssh import on_each
 from scaler.gateways.ssh.addresses import interface_of, interfaces
-from scaler.steps.base import Irreversible
+from scaler.steps.base import Irreversible, without
 from scaler.steps.load_balancers.backends import must_answer
 from scaler.steps.units import start, stop
 
@@ -131,10 +131,10 @@ class MoveVip:
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Stop Keepalived, and verify that another load balancer has the VIP."""
-        for host in hosts:
-            if not shares_vip(context.cluster, host):
-                continue
-            why = _start_forwarding(context, host, _other_balancers(context, host))
+        leaving = [host for host in hosts if shares_vip(context.cluster, host)]
+        # The holder is the last, so that the VIP moves once and connections are forwarded to that host.
+        for host in sorted(leaving, key=lambda each: _holds_vip(context, each)):
+            why = _start_forwarding(context, host, _staying_balancers(context))
             if why:
                 context.say(f"connections through {host.name} may break when the VIP moves: {why}")
             stop(context, host, KEEPALIVED)
@@ -146,7 +146,7 @@ class MoveVip:
         """Start Keepalived again; its priority decides whether the VIP returns to this host."""
         if shares_vip(context.cluster, host):
             start(context, host, KEEPALIVED)
-            _stop_forwarding(context, host, _other_balancers(context, host))
+            _stop_forwarding(context, host, _staying_balancers(context))
             must_answer(context)
 
 
@@ -158,20 +158,25 @@ def shares_vip(cluster: Cluster, host: Host) -> bool:
     return bool(cluster.settings.vip) and host.name in balancers & {each.name for each in cluster.loadbalancers}
 
 
-def _other_balancers(context: StepContext, host: Host) -> list[Host]:
-    """Return the load balancers that the VIP may move to from ``host``, except permanently lost ones."""
-    return [each for each in context.plan.reachable(context.cluster.loadbalancers) if each.name != host.name]
+def _staying_balancers(context: StepContext) -> list[Host]:
+    """Return the load balancers that have the VIP in the end."""
+    plan = context.plan
+    return without(plan.reachable(context.cluster.loadbalancers), {host.name for host in plan.leaving(plan.hosts)})
+
+
+def _holds_vip(context: StepContext, host: Host) -> bool:
+    return interfaces(context.ssh, host).get(context.cluster.settings.vip or "", LOOPBACK) != LOOPBACK
 
 
 def _must_have_moved(context: StepContext, host: Host) -> None:
     vip = context.cluster.settings.vip or ""
-    others = _other_balancers(context, host)
+    others = without(context.plan.reachable(context.cluster.loadbalancers), {host.name})
 
     def problem() -> str:
         try:
-            if interfaces(context.ssh, host).get(vip, LOOPBACK) != LOOPBACK:
+            if _holds_vip(context, host):
                 return f"{host.name} still has it"
-            holders = [each.name for each in others if vip in interfaces(context.ssh, each)]
+            holders = [each.name for each in others if _holds_vip(context, each)]
         except ScalerError as e:
             return e.message or e.kind
         return "" if len(holders) == 1 else f"{', '.join(holders) or 'no load balancer'} has it"
@@ -200,7 +205,7 @@ class ReleaseVip(Irreversible):
         """Undo the settings that kept open connections working."""
         for host in hosts:
             if shares_vip(context.cluster, host):
-                _stop_forwarding(context, host, _other_balancers(context, host))
+                _stop_forwarding(context, host, _staying_balancers(context))
         return {}
 
 

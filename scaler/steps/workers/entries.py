@@ -97,10 +97,11 @@ class AddEntries:
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Change all hosts in parallel; if an existing one fails, no new node would work."""
-        entries, known = context.plan.entries or NodeEntries(), context.cluster.hosts()
-        # Masters join one after the other, so the earlier ones of this run are existing hosts by now.
-        earlier = [each.name for each in context.masters if each in context.plan.hosts and each not in hosts]
-        shared = dict.fromkeys([*entries.hosts, *(node_line(name, known[name].address) for name in earlier)])
+        entries = context.plan.entries or NodeEntries()
+        # New masters get each other's names; an earlier run may have made some of them nodes.
+        masters = context.plan.joining if context.plan.makes == "masters" else []
+        earlier = [each.name for each in masters if each not in hosts]
+        shared = dict.fromkeys([*entries.hosts, *(node_line(each.name, each.address) for each in masters)])
         names_on, routes_on = (on and (*on, *earlier) for on in (entries.names_on, entries.routes_on))
         names = {name: {h.name: f"{h.address} {h.name}" for h in hosts} for name in names_on}
         for host in hosts:

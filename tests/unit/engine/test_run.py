@@ -410,12 +410,20 @@ def test_every_host_succeeds_or_fails_and_is_then_undone_or_left(
     assert undone == {*outcome.failed} - {*outcome.left}
 
 
-def test_on_failure_undo_rolls_the_host_back_and_ends_the_run(set_up: Callable[..., Setup]) -> None:
+def test_on_failure_undo_rolls_back_all_unfinished_hosts(set_up: Callable[..., Setup]) -> None:
     trail = Trail()
     verbs = {"a": Small("a", trail), "b": Small("b", trail, fails=["n1"]), "c": Small("c", trail)}
     outcome = set_up(["n1", "n2"], trail, verbs, "undo").run()
-    assert (outcome.succeeded, outcome.failed, outcome.left) == ((), {"n1": "b broke"}, {})
-    assert trail.lines == ["a n1", "a n2", "b n1", "b n2", "undo b n1", "undo a n1"]
+    assert (outcome.succeeded, outcome.failed, outcome.left, outcome.waiting) == ((), {"n1": "b broke"}, {}, ("n2",))
+    assert trail.lines == ["a n1", "a n2", "b n1", "b n2", "undo b n1", "undo a n1", "undo b n2", "undo a n2"]
+
+
+def test_on_failure_undo_finishes_a_host_that_cannot_be_rolled_back(set_up: Callable[..., Setup]) -> None:
+    trail = Trail()
+    verbs = {"a": Small("a", trail, fails=["n1"], commits="it votes"), "b": Small("b", trail)}
+    outcome = set_up(["n1", "n2"], trail, verbs, "undo").run()
+    assert (outcome.succeeded, list(outcome.failed), outcome.waiting) == (("n2",), ["n1"], ())
+    assert trail.has == {"n1": [], "n2": ["a", "b"]}
 
 
 def test_hosts_that_finish_before_another_fails_have_succeeded(

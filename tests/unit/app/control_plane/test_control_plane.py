@@ -69,11 +69,14 @@ def prepare_certificate(
     (directory / f"{name}.key").chmod(0o600)
 
 
-def test_two_new_masters_are_planned_one_after_the_other_and_nothing_is_changed(plane: FakeControlPlane) -> None:
+def test_two_new_masters_are_prepared_together_join_etcd_one_at_a_time_and_nothing_is_changed(plane: FakeControlPlane) -> None:
     plan = prepared(plane)
-    names = [spec.step for spec in plan.steps if spec.hosts == ("m2",)]
+    names = [spec.step for spec in plan.steps if "m2" in spec.hosts]
     assert names[: len(REHEARSAL) + len(MEMBER) + len(SERVICE)] == [*REHEARSAL, *MEMBER, *SERVICE]
-    assert [spec.hosts for spec in plan.steps] == sorted(spec.hosts for spec in plan.steps)
+    assert [(spec.step, *spec.hosts) for spec in plan.steps if spec.hosts != ("m2", "m3")] == [
+        *((step, "m2") for step in MEMBER),
+        *((step, "m3") for step in ("etcd_steady", "etcd_snapshot", *MEMBER)),
+    ]
     assert plan.warnings[-1].startswith("once m2 votes there are 2 voting members and quorum is 2")
     assert plane.events == []
 
@@ -290,7 +293,7 @@ def test_the_plan_for_a_voting_member_starts_after_the_promotion(plane: FakeCont
     plane.etcd.all.append(FakeMember(2, "https://10.0.0.2:2380", "m2"))
     plane.machines["m2"].units.add("etcd.service")
     plane._inspect(plane.machines["m2"])
-    names = [spec.step for spec in prepared(plane).steps if spec.hosts == ("m2",)]
+    names = [spec.step for spec in prepared(plane).steps if "m2" in spec.hosts]
     assert names[: len(SERVICE)] == list(SERVICE)
     assert not {*REHEARSAL, *MEMBER} & set(names)
 

@@ -84,7 +84,7 @@ def test_verbose_has_every_step_and_its_description(planned: Show) -> None:
     output = planned("add-master m2 m3 --verbose", "m2", "m3")
     plan = json.loads(invoke_cli("add-master", "m2", "m3", "--plan", "--verbose", "-o", "json").stdout)["data"]["plan"]
     for number, spec in enumerate(plan["steps"], 1):
-        assert f"{number}. {steps.find(spec['step']).title}: {spec['hosts'][0]}\n" in output
+        assert f"{number}. {steps.find(spec['step']).title}: {', '.join(spec['hosts'])}\n" in output
     assert "learner" in output
     assert line_with(output, "Result:")
     assert line_with(output, "Rollback:")

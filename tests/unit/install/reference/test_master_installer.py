@@ -13,7 +13,7 @@ from scaler.install.reference.found import ComponentFiles, FoundFile
 from scaler.install.reference.master import Part
 from scaler.install.reference.master_bundle import Reference
 from scaler.install.reference.master_installer import ReferenceMasters
-from scaler.steps.control_plane.place_files import install_host
+from scaler.steps.control_plane.place_files import install_hosts
 from tests.fakes.context import CA, Fakes, host
 
 M1, M2 = host("m1", 1), host("m2", 2)
@@ -43,7 +43,7 @@ def fakes(tmp_path: Path) -> Fakes:
 
 def test_installs_the_references_files_with_the_new_address_and_members(fakes: Fakes) -> None:
     fakes.context.initial_cluster["m2"] = "etcd-m1=a,etcd-m2=b"
-    install_host(fakes.context, M2, ["etcd.service"], etcd_servers=["https://10.0.0.9:2379"])
+    assert install_hosts(fakes.context, [M2], ["etcd.service"], etcd_servers={"m2": ["https://10.0.0.9:2379"]}) == {}
     variables = fakes.playbooks.hosts["m2"].variables
     texts = {file["dest"]: Path(file["src"]).read_text() for file in variables["scaler_model"]["files"]}
     assert variables["scaler_receipt"] == "master"
@@ -65,8 +65,8 @@ def test_a_member_is_named_like_the_references_or_else_like_its_host(fakes: Fake
 
 def test_installs_nothing_if_the_reference_was_not_read(tmp_path: Path) -> None:
     fakes = Fakes(tmp_path, [M2], masters_from_reference=True)
-    with pytest.raises(StepError):
-        install_host(fakes.context, M2, [])
+    assert list(install_hosts(fakes.context, [M2], [])) == ["m2"]
+    assert fakes.playbooks.hosts == {}
 
 
 def test_only_an_adopted_api_server_may_refuse_anonymous_probes() -> None:
