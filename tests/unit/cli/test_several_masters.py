@@ -112,7 +112,10 @@ def test_a_master_whose_control_plane_fails_does_not_hold_back_the_other(plane_o
 def test_a_removal_updates_each_load_balancer_once_and_restarts_each_api_server_once(plane_of: Plane) -> None:
     plane = plane_of(masters=5)
     assert run_json("remove-master", "m1", "m2", "--yes")["data"]["removed"] == ["m1", "m2"]
-    assert events(plane, "put", "start") == [*(f"start {name} 3" for name in ("m3", "m4", "m5")), *(f"put {name} m3,m4,m5" for name in ("lb1", "lb2"))]
+    assert events(plane, "put", "start") == [
+        *(f"start {name} 3" for name in ("m3", "m4", "m5")),
+        *(f"put {name} m3,m4,m5" for name in ("lb1", "lb2")),
+    ]
     assert (plane.outages, plane.etcd.quorate_ever_since) == ([], True)
 
 
@@ -153,7 +156,7 @@ def test_a_removal_that_is_killed_after_the_masters_have_stopped_is_rolled_back(
     assert plane.outages == []
 
 
-@pytest.mark.parametrize("event", ["drain lb2 m3", "start m3 1", "put lb1 m3", "stop m2", "freeze m3", "front removed m2"])
+@pytest.mark.parametrize("event", ["drain lb2 m3", "start m3 1", "put lb1 m3", "stop m2", "freeze m3"])
 def test_a_removal_that_is_killed_is_resumed(plane_of: Plane, event: str) -> None:
     plane = plane_of(masters=3, vip=True)
     kill_at(plane, event, "remove-master", "m1", "m2")

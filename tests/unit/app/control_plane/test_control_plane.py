@@ -69,7 +69,9 @@ def prepare_certificate(
     (directory / f"{name}.key").chmod(0o600)
 
 
-def test_two_new_masters_are_prepared_together_join_etcd_one_at_a_time_and_nothing_is_changed(plane: FakeControlPlane) -> None:
+def test_two_new_masters_are_prepared_together_join_etcd_one_at_a_time_and_nothing_is_changed(
+    plane: FakeControlPlane,
+) -> None:
     plan = prepared(plane)
     names = [spec.step for spec in plan.steps if "m2" in spec.hosts]
     assert names[: len(REHEARSAL) + len(MEMBER) + len(SERVICE)] == [*REHEARSAL, *MEMBER, *SERVICE]

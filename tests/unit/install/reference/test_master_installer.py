@@ -6,7 +6,6 @@ from pathlib import Path
 
 import pytest
 
-from scaler.errors import StepError
 from scaler.gateways.ssh.https import HttpResponse
 from scaler.install.masters import TemplateMasters
 from scaler.install.reference.found import ComponentFiles, FoundFile
