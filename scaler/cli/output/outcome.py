@@ -68,6 +68,8 @@ def show(outcome: Outcome | None, *, verbose: bool = False) -> None:
     if outcome.succeeded:
         hosts, seconds = shown(host_list(outcome.succeeded), verbose=verbose), sum(outcome.seconds.values())
         out().print(f"done: {hosts} ({seconds:.1f} s, run {outcome.run})")
+    if (two_voters := outcome.measures.get("two_voters_seconds")) is not None:
+        out().print(f"etcd had two voting members, and tolerated no failure, for {two_voters:.1f} s")
     if "sets" in outcome.measures:
         _show_membership(MembershipTable.model_validate(outcome.measures["sets"]))
     warnings = by_named_host((f"warning: {each}" for each in outcome.warnings), {*outcome.succeeded, *outcome.failed})

@@ -97,6 +97,7 @@ PHASES = {
         "rest_left": "end unfinished; run the command again once the API answers",
     },
 }
+_ONE_AT_A_TIME = {"Join etcd", "Leave etcd"}
 _PHASE_OF = {step: phase for phase, words in PHASES.items() for step in words}
 
 
@@ -252,12 +253,14 @@ def _steps(plan: AnyPlan, cluster: Cluster | CloudCluster) -> Iterator[str]:
 
 def _phases(plan: AnyPlan) -> Iterator[str]:
     """Yield a line for each phase; one that is repeated for other hosts appears once."""
-    phases = dict[tuple[bool, str, tuple[str, ...]], list[str]]()
+    phases, last = dict[tuple[bool, str, tuple[str, ...]], list[str]](), plan.steps[0].step
     for (leaves, phase), group in groupby(plan.steps, lambda s: (_leaves(plan, *s.hosts), _PHASE_OF[s.step])):
         specs = list(group)
         words = tuple(dict.fromkeys(filter(None, (_words(plan, phase, spec) for spec in specs))))
-        # The wait for etcd after a removal is no phase of its own.
-        if words and [spec.step for spec in specs] != ["etcd_steady"]:
+        # The wait for etcd after a change of its members is no phase of its own.
+        after_change = _PHASE_OF[last] in _ONE_AT_A_TIME and {s.step for s in specs} <= {"etcd_steady", "etcd_snapshot"}
+        last = specs[-1].step
+        if words and not after_change:
             phases.setdefault((leaves, phase, words), []).extend(name for spec in specs for name in spec.hosts)
     planned = {name for spec in plan.steps for name in spec.hosts}
     batches = {spec.hosts for spec in plan.steps if spec.step == plan.steps[-1].step}
@@ -265,7 +268,8 @@ def _phases(plan: AnyPlan) -> Iterator[str]:
     yield f"Phases, for {_count(max(map(len, batches)), 'host')} at a time:" if batched else "Phases:"
     for number, ((_, phase, words), names) in enumerate(phases.items(), 1):
         only = f" ({_names(names)})" if set(names) != planned else ""
-        yield f"{number:3}. {phase}{only}: {', '.join(words)}"
+        serial = ", one at a time" if phase in _ONE_AT_A_TIME and len(set(names)) > 1 else ""
+        yield f"{number:3}. {phase}{only}{serial}: {', '.join(words)}"
 
 
 def _words(plan: AnyPlan, phase: str, spec: StepSpec) -> str:

@@ -430,7 +430,7 @@ def test_a_master_that_stays_after_an_error_is_reported(
     )
     result = invoke_cli("add-master", "m2", "m3", "--yes", "--output", "json")
     assert result.exit_code != 0
-    assert lines(json.loads(result.stdout)["data"]) == master("add", 2)
+    assert sorted(lines(json.loads(result.stdout)["data"])) == sorted([*master("add", 2), *master("add", 3)])
 
 
 def test_status_warns_of_a_file_that_does_not_match(

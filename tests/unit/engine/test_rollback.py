@@ -42,11 +42,9 @@ def break_step(monkeypatch: pytest.MonkeyPatch, name: str, host: str, *, done: b
     real = step.apply
 
     def fails(context: StepContext, hosts: Sequence[Host]) -> Failures:
-        if hosts[0].name != host:
-            return real(context, hosts)  # type: ignore[no-any-return]
-        if done:
-            real(context, hosts)
-        raise StepError(f"{name} broke")
+        working = [each for each in hosts if done or each.name != host]
+        failures: Failures = real(context, working) if working else {}
+        return failures | {each.name: f"{name} broke" for each in hosts if each.name == host}
 
     monkeypatch.setattr(step, "apply", fails)
 
@@ -65,7 +63,7 @@ def cluster(there: FakeControlPlane) -> dict[str, Any]:
 
 @pytest.mark.parametrize("done", [False, True])
 @pytest.mark.parametrize("name", [name for name in BEFORE if name != "member_promoted"])
-def test_before_the_promotion_the_first_host_is_rolled_back(
+def test_before_the_promotion_all_hosts_are_rolled_back(
     there: FakeControlPlane, monkeypatch: pytest.MonkeyPatch, name: str, *, done: bool
 ) -> None:
     before = cluster(there)
@@ -74,13 +72,13 @@ def test_before_the_promotion_the_first_host_is_rolled_back(
     assert outcome.failed == {"m2": f"{name} broke"}
     assert (outcome.succeeded, outcome.left) == ((), {})
     assert cluster(there) == before
-    machine = there.machines["m2"]
-    assert (machine.files, machine.units, machine.claim) == ({}, set(), {})
+    for machine in (there.machines["m2"], there.machines["m3"]):
+        assert (machine.files, machine.units, machine.claim) == ({}, set(), {})
     assert there.outages == []
     assert there.etcd.quorate_ever_since
 
 
-@pytest.mark.parametrize("name", ["master_staged", "learner_started"])
+@pytest.mark.parametrize("name", ["learner_added", "learner_started"])
 def test_the_second_host_is_rolled_back_and_the_first_stays(
     there: FakeControlPlane, monkeypatch: pytest.MonkeyPatch, name: str
 ) -> None:
@@ -111,9 +109,9 @@ def test_after_the_promotion_all_stays_and_the_same_command_finishes_it(
     with monkeypatch.context() as broken:
         break_step(broken, name, "m2", done=done)
         outcome = add_masters(there)
-    assert outcome.failed == {"m2": f"{name} broke"}
-    assert set(outcome.left) == {"m2"}
-    assert there.etcd.voters == ["m1", "m2"]
+    assert outcome.failed["m2"] == f"{name} broke"
+    assert set(outcome.left) == set(outcome.failed)
+    assert there.etcd.voters == ["m1", "m2", "m3"]
     assert there.machines["m2"].units
     again = add_masters(there)
     assert (again.failed, again.left) == ({}, {})

@@ -3,10 +3,6 @@ etcd: [e1]
 voters: [e1, e2]
 request: [e2, e3]
 steps:
-  - {balancers_updated: [e2]}
-  - {etcd_lists_rolled: [e2]}
-  - {sets_equal: [e2]}
-  - {inventory_written: [e2]}
   - {etcd_steady: [e3]}
   - {etcd_snapshot: [e3]}
   - {master_staged: [e3]}
@@ -14,7 +10,7 @@ steps:
   - {learner_started: [e3]}
   - {learner_caught_up: [e3]}
   - {member_promoted: [e3]}
-  - {balancers_updated: [e3]}
-  - {etcd_lists_rolled: [e3]}
-  - {sets_equal: [e3]}
-  - {inventory_written: [e3]}
+  - {balancers_updated: [e2, e3]}
+  - {etcd_lists_rolled: [e2, e3]}
+  - {sets_equal: [e2, e3]}
+  - {inventory_written: [e2, e3]}

@@ -5,17 +5,6 @@ state:
 request: [m2, m3]
 voters: [m1, m2]
 steps:
-  - {control_plane_started: [m2]}
-  - {balancers_updated: [m2]}
-  - {nodes_registered: [m2]}
-  - {credentials_issued: [m2]}
-  - {worker_installed: [m2]}
-  - {kubelet_joined: [m2]}
-  - {join_verified: [m2]}
-  - {nodes_opened: [m2]}
-  - {etcd_lists_rolled: [m2]}
-  - {sets_equal: [m2]}
-  - {inventory_written: [m2]}
   - {etcd_steady: [m3]}
   - {etcd_snapshot: [m3]}
   - {master_staged: [m3]}
@@ -25,14 +14,14 @@ steps:
   - {learner_started: [m3]}
   - {learner_caught_up: [m3]}
   - {member_promoted: [m3]}
-  - {control_plane_started: [m3]}
-  - {balancers_updated: [m3]}
-  - {nodes_registered: [m3]}
-  - {credentials_issued: [m3]}
-  - {worker_installed: [m3]}
-  - {kubelet_joined: [m3]}
-  - {join_verified: [m3]}
-  - {nodes_opened: [m3]}
-  - {etcd_lists_rolled: [m3]}
-  - {sets_equal: [m3]}
-  - {inventory_written: [m3]}
+  - {control_plane_started: [m2, m3]}
+  - {balancers_updated: [m2, m3]}
+  - {nodes_registered: [m2, m3]}
+  - {credentials_issued: [m2, m3]}
+  - {worker_installed: [m2, m3]}
+  - {kubelet_joined: [m2, m3]}
+  - {join_verified: [m2, m3]}
+  - {nodes_opened: [m2, m3]}
+  - {etcd_lists_rolled: [m2, m3]}
+  - {sets_equal: [m2, m3]}
+  - {inventory_written: [m2, m3]}

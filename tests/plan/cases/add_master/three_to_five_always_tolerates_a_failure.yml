@@ -5,43 +5,29 @@ state:
 masters: [m1, m2, m3]
 request: [m4, m5]
 steps:
-  - {etcd_steady: [m4]}
-  - {etcd_snapshot: [m4]}
-  - {master_staged: [m4]}
-  - {balancers_rehearsed: [m4]}
-  - {apiserver_rehearsed: [m4]}
+  - {etcd_steady: [m4, m5]}
+  - {etcd_snapshot: [m4, m5]}
+  - {master_staged: [m4, m5]}
+  - {balancers_rehearsed: [m4, m5]}
+  - {apiserver_rehearsed: [m4, m5]}
   - {learner_added: [m4]}
   - {learner_started: [m4]}
   - {learner_caught_up: [m4]}
   - {member_promoted: [m4]}
-  - {control_plane_started: [m4]}
-  - {balancers_updated: [m4]}
-  - {nodes_registered: [m4]}
-  - {credentials_issued: [m4]}
-  - {worker_installed: [m4]}
-  - {kubelet_joined: [m4]}
-  - {join_verified: [m4]}
-  - {nodes_opened: [m4]}
-  - {etcd_lists_rolled: [m4]}
-  - {sets_equal: [m4]}
-  - {inventory_written: [m4]}
   - {etcd_steady: [m5]}
   - {etcd_snapshot: [m5]}
-  - {master_staged: [m5]}
-  - {balancers_rehearsed: [m5]}
-  - {apiserver_rehearsed: [m5]}
   - {learner_added: [m5]}
   - {learner_started: [m5]}
   - {learner_caught_up: [m5]}
   - {member_promoted: [m5]}
-  - {control_plane_started: [m5]}
-  - {balancers_updated: [m5]}
-  - {nodes_registered: [m5]}
-  - {credentials_issued: [m5]}
-  - {worker_installed: [m5]}
-  - {kubelet_joined: [m5]}
-  - {join_verified: [m5]}
-  - {nodes_opened: [m5]}
-  - {etcd_lists_rolled: [m5]}
-  - {sets_equal: [m5]}
-  - {inventory_written: [m5]}
+  - {control_plane_started: [m4, m5]}
+  - {balancers_updated: [m4, m5]}
+  - {nodes_registered: [m4, m5]}
+  - {credentials_issued: [m4, m5]}
+  - {worker_installed: [m4, m5]}
+  - {kubelet_joined: [m4, m5]}
+  - {join_verified: [m4, m5]}
+  - {nodes_opened: [m4, m5]}
+  - {etcd_lists_rolled: [m4, m5]}
+  - {sets_equal: [m4, m5]}
+  - {inventory_written: [m4, m5]}

@@ -75,6 +75,14 @@ def test_add_master_fits_on_one_screen(planned: Show) -> None:
     assert len(output.splitlines()) <= 20
     assert line_with(output, "Result:") == "Result: masters 1 → 3, etcd members 1 → 3"
     assert "tolerates no failure" in line_with(output, "warning: once")
+    assert [line.split(":")[0].strip() for line in output.splitlines() if line[:4].strip(" .").isdigit()] == [
+        "1. Prepare",
+        "2. Join etcd, one at a time",
+        "3. Serve",
+        "4. Join the node",
+        "5. Reconfigure",
+        "6. Finish",
+    ]
     assert "/etc/haproxy/haproxy.cfg" in line_with(output, "lb1, lb2:")
     assert "restart the API server" in line_with(output, "m1:")
     assert steps.find("member_promoted").title in line_with(output, "Rollback:")
