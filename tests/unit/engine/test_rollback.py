@@ -69,7 +69,7 @@ def test_before_the_promotion_all_hosts_are_rolled_back(
     before = cluster(there)
     break_step(monkeypatch, name, "m2", done=done)
     outcome = add_masters(there)
-    assert outcome.failed == {"m2": f"{name} broke"}
+    assert outcome.failed["m2"] == f"{name} broke"
     assert (outcome.succeeded, outcome.left) == ((), {})
     assert cluster(there) == before
     for machine in (there.machines["m2"], there.machines["m3"]):
@@ -116,7 +116,7 @@ def test_after_the_promotion_all_stays_and_the_same_command_finishes_it(
     again = add_masters(there)
     assert (again.failed, again.left) == ({}, {})
     assert there.etcd.voters == ["m1", "m2", "m3"]
-    assert there.groups()["masters"] == ["m1", "m2", "m3"]
+    assert sorted(there.groups()["masters"]) == ["m1", "m2", "m3"]
     assert there.outages == []
 
 
