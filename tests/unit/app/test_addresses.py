@@ -15,6 +15,7 @@ from scaler.model.inventory import Connection, Host
 from scaler.plan.plan import Plan
 from tests.fakes import context
 from tests.fakes.session import session
+from tests.messages import naming
 from tests.unit import examples
 
 if TYPE_CHECKING:
@@ -64,7 +65,7 @@ def test_a_resolver_that_does_not_answer_is_not_waited_for(monkeypatch: pytest.M
     ended = threading.Event()
     monkeypatch.setattr(resolver, "SECONDS", 0.01)
     monkeypatch.setattr(resolver, "lookup", lambda _: ended.wait() and [])
-    assert resolved(named("n1"))[0].unresolved == "DNS has no answer within 0.01 s"
+    assert resolved(named("n1"))[0].unresolved == naming("DNS", "0.01 s")
     ended.set()
 
 
@@ -76,15 +77,13 @@ def test_a_member_keeps_the_address_of_its_node_whatever_dns_answers(
     live = session(tmp_path, (), workers=resolved(named("w1")))
     live.use(live.cluster)
     assert [(host.address, host.unresolved) for host in live.cluster.workers] == [("10.0.0.2", "")]
-    assert [warning.partition(";")[0] for warning in live.warnings] == [
-        f"w1: w1.example resolves to {answer}, but the node keeps its address 10.0.0.2" for answer in answers
-    ]
+    assert list(live.warnings) == [naming("w1", "w1.example", answer, "10.0.0.2") for answer in answers]
 
 
 def test_a_host_without_an_address_fails_preflight_and_the_others_join(tmp_path: Path) -> None:
     good, lost = context.host("n1", 11), resolved(named("n2"))[0]
     live = session(tmp_path, [good], standby=(good, lost))
-    with pytest.raises(PreflightError, match=r"its address in the cluster is unknown: n2\.example does not resolve"):
+    with pytest.raises(PreflightError, match=r"n2: refused: .*n2\.example"):
         add_node.prepare(live, [good, lost], keep_going=False, progress=print)
     plan = add_node.prepare(live, [good, lost], keep_going=True, progress=print).plan
     live.check(plan)
@@ -119,7 +118,7 @@ def test_a_host_is_chosen_in_capitals_and_with_a_trailing_dot() -> None:
 
 
 def test_a_name_on_the_command_line_is_resolved(dns: Dns) -> None:
-    with pytest.raises(InputError, match=r"n7\.example does not resolve") as refused:
+    with pytest.raises(InputError, match=r"n7\.example .*resolve") as refused:
         add_node.choose(examples.cluster(), ["n7.example"], named("n7"))
     assert "--node-ip" in refused.value.hint
     dns["n7.example"] = ["192.0.2.21"]

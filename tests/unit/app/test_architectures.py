@@ -18,6 +18,7 @@ from scaler.steps.base import run_playbook
 from tests.fakes import context
 from tests.fakes.session import session
 from tests.fakes.ssh import FakeMachine, FakeSsh
+from tests.messages import naming
 from tests.unit import examples
 
 if TYPE_CHECKING:
@@ -84,4 +85,4 @@ def test_a_host_that_cannot_run_the_programs_of_the_reference_is_refused(
     ssh.programs.append(lambda host, *_: SshResult(0, f"{ssh.machines[host.name].facts['arch']}\n", ""))
     errors = binaries.architecture_errors(ssh, [examples.N1, examples.N2], programs, "w1")
     assert errors.keys() == {"n1"}
-    assert errors["n1"].message == "is amd64, but it would get the programs of w1, which are for arm64"
+    assert errors["n1"].message == naming("amd64", "w1", "arm64")

@@ -12,6 +12,7 @@ from scaler.gateways.ssh import SshResult
 from scaler.plan.plan import Plan, StepSpec
 from scaler.plan.recipes import init
 from tests.fakes.control_plane import FakeControlPlane
+from tests.messages import naming
 from tests.unit.cli.test_add_master import opened, run_json
 from tests.unit.cli.test_remove_master import power_off
 from tests.unit.cli.test_remove_node import invoke_cli, live  # noqa: F401 - a fixture
@@ -60,7 +61,7 @@ def test_masters_and_load_balancers_that_stay_are_checked(
     there.fakes.ssh.machines[name].facts["python"] = "3.5.3"
     result = run_json(*change, "--allow-even", "--yes")
     assert result["exit_code"] == 4
-    assert f"{name}: refused: system: has Python 3.5.3" in result["error"]["message"]
+    assert result["error"]["message"] == naming(f"{name}: refused: system:", "3.5.3")
     assert there.etcd.voters == ["m1", "m2", "m3"]
 
 
@@ -72,7 +73,7 @@ def test_a_permanently_lost_host_is_not_checked(there: FakeControlPlane) -> None
 def test_an_old_haproxy_refuses_a_change_of_masters(there: FakeControlPlane) -> None:
     there.fakes.ssh.machines["lb1"].facts["balancers"] = {"haproxy": "1.5.18"}
     result = run_json("remove-master", "m3", "--allow-even", "--plan")
-    assert "lb1: refused: balancer: has haproxy 1.5.18, 1.8 or newer is needed" in result["error"]["message"]
+    assert result["error"]["message"] == naming("lb1: refused: balancer:", "1.5.18", "1.8")
 
 
 @pytest.mark.parametrize(("makes", "names"), [("workers", {"n1"}), ("masters", {"n1", "m1", W1.name})])

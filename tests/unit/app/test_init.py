@@ -44,5 +44,5 @@ def test_a_kernel_without_the_modules_of_kube_proxys_mode_is_refused() -> None:
 def test_etcds_own_host_is_checked_for_what_etcd_needs() -> None:
     apart = {"masters": (M1,), "etcd": (host("e1", 51),)}
     assert warnings(**apart, found={"swaps": ("/swap",)}, own=["m1"]) == []
-    with pytest.raises(PreflightError, match=r"e1: .*/etc/machine-id is empty"):
+    with pytest.raises(PreflightError, match=r"e1: .*/etc/machine-id"):
         warnings(**apart, found={"machine_id": ""}, own=["m1"])

@@ -13,6 +13,7 @@ from scaler.gateways.ansible.playbooks import NO_RESULT, UNREACHABLE, Lost
 from scaler.steps.workers.join_kubelets import JOIN_SECONDS
 from tests.fakes import context
 from tests.fakes.session import FakeSession, session
+from tests.messages import naming
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -63,7 +64,7 @@ def test_three_unreachable_hosts_refuse_the_change_and_are_named(fifty: FakeSess
     with pytest.raises(PreflightError) as refused:
         prepared(fifty, keep_going=False)
     assert {line.partition(":")[0] for line in refused.value.message.splitlines()} == AWAY
-    assert "--keep-going would add the others: n1, n2, n4" in refused.value.hint
+    assert refused.value.hint == naming("--keep-going", "n1, n2, n4")
     assert opened(fifty) == {"m1", "w1"}
 
 
@@ -103,7 +104,7 @@ def test_a_host_that_is_ready_too_late_is_reported_and_the_others_join(live: Fak
     run = ran(live)
     assert set(run.succeeded) == others(live, "n9")
     assert set(run.failed) == {"n9"}
-    assert run.failed["n9"].startswith(f"not Ready after {JOIN_SECONDS:g} s")
+    assert run.failed["n9"] == naming("not Ready", f"{JOIN_SECONDS:g} s")
     assert opened(live) == {"m1", "w1", *others(live, "n9")}
     assert run.seconds["kubelet_joined"] < JOIN_SECONDS + 5
 

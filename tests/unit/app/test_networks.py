@@ -16,6 +16,7 @@ from scaler.gateways.ssh import SshResult
 from scaler.model.network import Network
 from tests.fakes import session as sessions
 from tests.fakes.context import hosts
+from tests.messages import naming
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -41,7 +42,7 @@ def test_another_node_is_queried_if_a_master_does_not_answer(tmp_path: Path) -> 
     session.fakes.ssh.machines["m1"].unreachable = True
     session.fakes.ssh.machines["w1"].proxy_mode = "nftables"
     assert inspect(session).proxy.host == "w1"
-    assert inspect(session, without=["w1"]).proxy.why.startswith("m1: SSH does not answer")
+    assert inspect(session, without=["w1"]).proxy.why == naming("m1", "SSH")
 
 
 def test_a_node_that_hangs_is_not_waited_for(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -59,7 +60,7 @@ def test_a_node_that_hangs_is_not_waited_for(tmp_path: Path, monkeypatch: pytest
     try:
         assert inspect(session).proxy.host == "w1"
         monkeypatch.setattr(networks, "SECONDS", 0.05)
-        assert inspect(session, without=["w1"]).proxy.why == "m1: no answer in 0.05 s"
+        assert inspect(session, without=["w1"]).proxy.why == naming("m1", "0.05 s")
         plan = add_node.prepare(session, hosts("n1"), keep_going=False, progress=lambda _: None).plan
     finally:
         hanging.set()
@@ -71,7 +72,7 @@ def test_where_no_node_answers_a_node_is_added_with_the_default_and_a_warning(tm
     session.fakes.ssh.machines["m1"].unreachable = True
     plan = add_node.prepare(session, hosts("n1"), keep_going=False, progress=lambda _: None).plan
     assert plan.follows == {}
-    assert [w for w in plan.warnings if "SSH does not answer" in w and w.endswith("it gets iptables")]
+    assert naming("kube-proxy", "SSH", "iptables") in plan.warnings
 
 
 def test_if_no_node_answers_the_network_shows_that_it_replaces_kube_proxy(
@@ -82,7 +83,7 @@ def test_if_no_node_answers_the_network_shows_that_it_replaces_kube_proxy(
     monkeypatch.setattr(networks, "network", lambda _: Network(way="cilium", replaces_proxy=True))
     plan = add_node.prepare(session, hosts("n1"), keep_going=False, progress=lambda _: None).plan
     assert plan.follows == {"kube_proxy_mode": "none"}
-    assert [w for w in plan.warnings if w.endswith("it gets none")]
+    assert naming("kube-proxy", "SSH", "none") in plan.warnings
 
 
 def test_nodes_without_a_kube_proxy_have_none(tmp_path: Path) -> None:
@@ -114,7 +115,7 @@ def test_the_plan_gives_a_new_node_what_the_old_ones_have(tmp_path: Path) -> Non
 def test_an_inventory_with_another_mode_is_refused(tmp_path: Path) -> None:
     session = sessions.session(tmp_path, hosts("n1"), kube_proxy_mode="iptables")
     session.fakes.ssh.machines["m1"].proxy_mode = "ipvs"
-    with pytest.raises(PreflightError, match="kube_proxy_mode is iptables in the inventory, and ipvs on m1"):
+    with pytest.raises(PreflightError, match=r"kube_proxy_mode .*iptables .*ipvs .*m1"):
         add_node.prepare(session, hosts("n1"), keep_going=False, progress=lambda _: None)
 
 

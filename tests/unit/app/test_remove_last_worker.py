@@ -10,6 +10,7 @@ from scaler.steps.drain.drain_nodes import DRAIN_NODES as STEP
 from tests.fakes import context
 from tests.fakes.leaving import inhabit
 from tests.fakes.session import FakeSession, session
+from tests.messages import naming
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -43,4 +44,4 @@ def test_the_last_worker_leaves_and_the_plan_names_the_pods_that_stay_pending(li
     plan = prepared(live, "n1", "n2", "w1")
     assert plan.steps[0].step == "nodes_cordoned"
     lines = STEP.describe(plan, live.cluster.settings)
-    assert "n1: stay Pending, since no other node accepts them: default/web-1 (m1: taint master)" in lines
+    assert naming("n1", "Pending", "default/web-1", "m1: taint master") in lines

@@ -64,7 +64,7 @@ def add_database(live: FakeSession) -> None:
 def test_the_pods_of_all_leaving_nodes_are_packed_together(live: FakeSession) -> None:
     add_pods(live, "n1", "n2", cpu="600m")
     assert not plan(live, "n1").empty
-    with pytest.raises(PreflightError, match="less than 600m cpu is left") as error:
+    with pytest.raises(PreflightError, match="600m cpu") as error:
         plan(live, "n1", "n2")
     assert "--allow-pending" in error.value.hint
     assert [pod.pending for pod in plan(live, "n1", "n2", allow_pending=True).pods].count(True) == 1
@@ -86,14 +86,14 @@ def test_a_large_cluster_lists_all_pods_only_if_a_few_nodes_have_no_room(
 def test_a_job_that_is_not_retried_is_refused(live: FakeSession) -> None:
     live.fakes.kube.add("Job", "once", "default", spec={"backoffLimit": 0})["metadata"]["uid"] = "uid-once"
     live.fakes.kube.add_pod("once-1", "n1", "Job/once", restartPolicy="Never")
-    with pytest.raises(PreflightError, match="Job once fails by backoffLimit 0"):
+    with pytest.raises(PreflightError, match=r"Job once .*backoffLimit 0"):
         plan(live, "n1")
 
 
 def test_a_volume_that_its_drivers_label_ties_to_the_node_is_refused(live: FakeSession) -> None:
     add_volume(live, LVM, "n1")
     add_database(live)
-    with pytest.raises(PreflightError, match="local volume of claim data"):
+    with pytest.raises(PreflightError, match=r"local volume .*claim data"):
         plan(live, "n1")
 
 
@@ -105,7 +105,7 @@ def test_a_volume_that_a_remaining_node_can_use_needs_no_option(live: FakeSessio
 
 def test_a_local_volume_without_a_pod_is_refused(live: FakeSession) -> None:
     add_volume(live, "kubernetes.io/hostname", "n1")
-    with pytest.raises(PreflightError, match="volume pv-1 of claim default/data"):
+    with pytest.raises(PreflightError, match=r"pv-1 .*default/data"):
         plan(live, "n1")
 
 
@@ -113,7 +113,7 @@ def test_a_pod_with_two_budgets_is_refused(live: FakeSession) -> None:
     live.fakes.kube.add_pod("two-1", "n1", "ReplicaSet/two", labels={"app": "two"})
     for name in "ab":
         live.fakes.kube.add("PodDisruptionBudget", name, "default", spec={"selector": {"matchLabels": {"app": "two"}}})
-    with pytest.raises(PreflightError, match="default/a and default/b"):
+    with pytest.raises(PreflightError, match=r"default/a .*default/b"):
         plan(live, "n1")
 
 

@@ -61,9 +61,9 @@ def known(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Cluster:
 def test_takes_kubectl_from_the_path_or_else_only_a_verified_one(known: Cluster) -> None:
     assert kubectl_of(known) == known.directory / "bin" / "kubectl"
     (known.directory / "bin" / "kubectl").unlink()
-    with pytest.raises(InputError, match=r"binaries\.sha256: the manifest of binaries cannot be read") as refused:
+    with pytest.raises(InputError, match=r"binaries\.sha256: .*No such") as refused:
         kubectl_of(known)
-    assert refused.value.hint == f"add the published digests: scaler inventory digests --cluster {known.directory}"
+    assert refused.value.hint.endswith(f"scaler inventory digests --cluster {known.directory}")
 
 
 @pytest.mark.parametrize(

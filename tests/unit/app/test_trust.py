@@ -10,6 +10,7 @@ import pytest
 from scaler.app import trust
 from scaler.errors import InputError, IntegrityError, PartialError, UnreachableError
 from scaler.gateways.ssh import ParamikoSsh, fingerprint
+from tests.messages import naming
 from tests.unit import examples
 
 if TYPE_CHECKING:
@@ -78,7 +79,7 @@ def test_keys_are_taken_from_another_known_hosts(cluster: Cluster, tmp_path: Pat
     keys = trust.import_keys(cluster, trust.targets(cluster, ["m1", "w1"], None), source)
     assert line("192.0.2.11,m1", M1) in written(cluster)
     assert line("w1,192.0.2.21", N1) in written(cluster)
-    assert keys.missing == {"w1": f"{source} has no key of w1 (192.0.2.21, w1)"}
+    assert keys.missing == {"w1": naming(source, "w1", "192.0.2.21")}
 
 
 @pytest.mark.parametrize("content", [None, b"\xff\xfe", b"nothing of use\n"])

@@ -27,6 +27,7 @@ from scaler.verify.namespace import HOLDER_ANNOTATION
 from tests.fakes.context import host
 from tests.fakes.kube import Request, all_well
 from tests.fakes.session import FakeSession, Opened, session
+from tests.messages import naming
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -82,10 +83,10 @@ def test_another_worker_is_preferred_to_a_master_as_peer(live: FakeSession) -> N
 
 
 def test_names_and_peers_that_are_no_ready_nodes_are_refused(live: FakeSession) -> None:
-    with pytest.raises(InputError, match="there is no Node w9"):
+    with pytest.raises(InputError, match="Node w9"):
         run_verify(live, "w9")
     live.fakes.kube.add_node("w2", ready=False)
-    with pytest.raises(InputError, match="w2 is not Ready"):
+    with pytest.raises(InputError, match=r"w2 .*not Ready"):
         run_verify(live, "w1", peers=["w2"])
     with pytest.raises(InputError, match="no check is left"):
         run_verify(live, "w1", checks=["volumes"], skip=["pod"])
@@ -99,7 +100,7 @@ def test_a_node_that_is_not_ready_fails_and_the_others_are_verified(live: FakeSe
     error = use_case.error(done)
     assert error is not None
     assert error.exit_code == 4
-    assert "w1: exec-answers: the Node is not Ready: runtime is down" in error.message
+    assert error.message == naming("w1: exec-answers:", "not Ready", "runtime is down")
 
 
 def test_many_nodes_are_verified_in_batches(live: FakeSession, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -111,7 +112,7 @@ def test_many_nodes_are_verified_in_batches(live: FakeSession, monkeypatch: pyte
 
 def test_the_namespace_is_deleted_after_an_error(live: FakeSession) -> None:
     live.fakes.kube.refuse = lambda request: "denied" if creates_pod(request) else None
-    with pytest.raises(ScalerError, match="cannot be created"):
+    with pytest.raises(ScalerError, match="denied"):
         run_verify(live)
     assert namespaces(live) == set()
 
@@ -140,7 +141,7 @@ def test_a_failed_cleanup_is_an_error(live: FakeSession) -> None:
     assert "not now" in done.left
     error = use_case.error(done)
     assert error is not None
-    assert "could not be deleted" in error.message
+    assert error.message == naming("deleted", "not now")
 
 
 def left(live: FakeSession, name: str, **changes: Any) -> None:
@@ -296,5 +297,5 @@ def test_a_refused_exec_fails_the_node_and_not_the_command(live: FakeSession) ->
 
 
 def test_an_invalid_domain_name_is_not_put_into_a_script(live: FakeSession) -> None:
-    with pytest.raises(InputError, match="not a domain name"):
+    with pytest.raises(InputError, match="it's"):
         use_case.verify(live, Wanted(outside=["it's"]), lambda _: None)

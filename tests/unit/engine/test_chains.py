@@ -10,6 +10,7 @@ from scaler.engine import history
 from scaler.engine.journal import runs_dir
 from scaler.plan.plan import StepSpec
 from tests.fakes.context import host
+from tests.messages import naming
 from tests.unit.engine.test_history import done, ended, intent, plan, written
 
 if TYPE_CHECKING:
@@ -141,20 +142,20 @@ def test_a_host_with_which_a_resume_had_nothing_to_do_is_settled_though_the_resu
 def test_a_host_that_may_have_passed_a_committing_step_is_not_undone_unchecked() -> None:
     written("1", plan("n1", "n2"), intent(0, "n1", "n2"), done(0, "n1", "n2"), intent(1, "n1"))
     committed = history.earlier_runs(plan("n1", "n2"), history.runs("prod")).committed()
-    assert committed == {"n1": "it may be done: Uncordon nodes; the next run finds out"}
+    assert committed == {"n1": naming("Uncordon nodes")}
 
 
 def test_an_unknown_step_is_not_undone_unchecked() -> None:
     specs = (StepSpec(step="node_polished", hosts=("n1",)),)
     written("1", plan("n1", steps=specs), *begun("node_polished"))
-    assert "no step node_polished" in history.earlier_runs(plan("n1"), history.runs("prod")).committed()["n1"]
+    assert history.earlier_runs(plan("n1"), history.runs("prod")).committed() == {"n1": naming("node_polished")}
 
 
 @pytest.mark.usefixtures("first")
 def test_a_host_that_is_ahead_of_its_runs_is_not_undone_unchecked() -> None:
     later = plan("n1", **{**MASTER, "steps": (StepSpec(step="control_plane_started", hosts=("n1",)),)})
     committed = history.earlier_runs(later, history.runs("prod")).committed()
-    assert committed == {"n1": "its state is ahead of this machine's runs; runs rollback checks it first"}
+    assert committed == {"n1": naming("ahead", "runs rollback")}
     assert history.earlier_runs(plan("n1", **MASTER), history.runs("prod")).committed() == {}
 
 

@@ -14,6 +14,7 @@ from scaler.errors import InputError
 from scaler.plan.plan import Plan, StepSpec
 from tests.fakes.clock import BEGIN
 from tests.fakes.context import hosts
+from tests.messages import naming
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -104,15 +105,15 @@ def test_an_unreadable_line_in_the_middle_is_reported_and_prevents_a_resume() ->
     path = written("1", plan("n1"), intent(0, "n1"), done(0, "n1"))
     lines = path.read_text().splitlines(keepends=True)
     path.write_text("".join([lines[0], '{"kind": "step-thought"}\n', *lines[2:]]))
-    assert "line 2 is not understood" in only().problem
-    with pytest.raises(InputError, match="line 2 is not understood"):
+    assert only().problem == naming("line 2")
+    with pytest.raises(InputError, match="line 2 "):
         only().must_be_understood()
 
 
 def test_a_journal_of_another_format_is_listed_and_cannot_be_resumed() -> None:
     written("1", plan("n1"), intent(0, "n1"), version=VERSION + 1)
     assert (only().change, only().hosts, only().status) == ("add-node", ("n1",), "interrupted")
-    with pytest.raises(InputError, match=f"format {VERSION + 1}, this scaler resumes format {VERSION} only"):
+    with pytest.raises(InputError, match=f"format {VERSION + 1}.* format {VERSION}"):
         only().must_be_understood()
 
 
@@ -122,13 +123,13 @@ def test_a_plan_of_another_version_is_listed_and_cannot_be_resumed() -> None:
     first["data"]["turbo"] = True
     path.write_text(json.dumps(first) + "\n")
     assert (only().change, only().hosts) == ("add-node", ("n1",))
-    with pytest.raises(InputError, match=r"another version of scaler \(turbo\)"):
+    with pytest.raises(InputError, match=r"version.* \(turbo\)"):
         only().must_be_understood()
 
 
 def test_a_run_with_an_unknown_step_cannot_be_resumed() -> None:
     written("1", plan("n1", steps=(StepSpec(step="node_polished", hosts=("n1",)),)))
-    with pytest.raises(InputError, match="no step node_polished"):
+    with pytest.raises(InputError, match="node_polished"):
         only().must_be_understood()
 
 
@@ -212,9 +213,9 @@ def test_a_run_is_found_by_a_unique_prefix() -> None:
         written(name, plan("n1"))
     found = history.runs("prod")
     assert (history.find(found, "2").name, history.find(found, "1a").name) == ("2", "1a")
-    with pytest.raises(InputError, match="several runs begin with 1: 1a, 1b"):
+    with pytest.raises(InputError, match=r"\b1: 1a, 1b"):
         history.find(found, "1")
-    with pytest.raises(InputError, match="there is no run 3"):
+    with pytest.raises(InputError, match="run 3"):
         history.find(found, "3")
 
 

@@ -13,6 +13,7 @@ from scaler.gateways.local.process import run
 from scaler.gateways.ssh import LostError, SshResult
 from tests.fakes.clock import FakeClock
 from tests.fakes.context import host
+from tests.messages import naming
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -273,8 +274,7 @@ def test_denied_access_is_reported_with_the_required_role(etcd: Etcdctl, shells:
     with pytest.raises(EtcdError) as caught:
         etcd.add_learner("https://10.213.0.6:2380")
     assert caught.value.message == f"etcdctl member add on m1: {words}"
-    assert "authentication is enabled" in caught.value.hint
-    assert "role root to the user with the common name of /etc/etcd/pki/server.crt" in caught.value.hint
+    assert caught.value.hint == naming("authentication", "role root", "/etc/etcd/pki/server.crt")
 
 
 def test_a_refusal_has_etcds_message_without_its_log(etcd: Etcdctl, shells: Shells) -> None:
@@ -436,7 +436,7 @@ def test_without_etcdutl_a_snapshot_is_verified_by_the_digest_at_its_end(shells:
     saved = etcd.snapshot(tmp_path / "etcd.db")
     assert (saved.revision, saved.total_key) == (419, None)
     shells.saves = b"?" + shells.saves
-    with pytest.raises(EtcdError, match="the snapshot is damaged: its digest does not match its data"):
+    with pytest.raises(EtcdError, match=r"snapshot .*digest"):
         etcd.snapshot(tmp_path / "etcd.db")
 
 

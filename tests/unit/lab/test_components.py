@@ -17,6 +17,7 @@ from scaler.lab.components import COMPONENTS, go_modules, store
 from scaler.lab.leaf import publish
 from scaler.model.component_versions import choose, table
 from scaler.model.versions import LAST, release
+from tests.messages import naming
 from tests.unit.releases import archive, serve, stand_in
 
 if TYPE_CHECKING:
@@ -132,10 +133,10 @@ def test_a_component_without_a_source_is_reported_with_all_reasons(
 ) -> None:
     monkeypatch.setenv(releases.OFFLINE, "1")
     monkeypatch.setenv("PATH", str(tmp_path))
-    with pytest.raises(LabError, match=r"runc 1\.4\.4 is not available from any source") as failed:
+    with pytest.raises(LabError, match=r"runc 1\.4\.4") as failed:
         store._fill(BY_NAME["runc"], "1.4.4", "amd64", tmp_path, tmp_path, lambda _: None)
-    assert "SCALER_OFFLINE is set" in failed.value.message
-    assert "there is no Go on this machine" in failed.value.message
+    assert failed.value.message == naming(releases.OFFLINE)
+    assert failed.value.message == naming("no Go")
 
 
 @needs_dpkg

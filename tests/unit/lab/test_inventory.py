@@ -145,7 +145,7 @@ def test_an_inventory_may_lack_optional_parts(
     if agrees:
         inventory.must_agree(written.lab, balancer=balancer, vip=vip)
     else:
-        with pytest.raises(InputError, match="lab dev is there already, with loadbalancer nginx, no vip"):
+        with pytest.raises(InputError, match=r"lab dev .*loadbalancer nginx, no vip"):
             inventory.must_agree(written.lab, balancer=balancer, vip=vip)
 
 

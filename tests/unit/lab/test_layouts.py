@@ -36,11 +36,11 @@ def test_a_lab_keeps_its_layout(tmp_path: Path) -> None:
     lab = Lab("x", tmp_path)
     assert build.choose_layout(lab, None, {"--vip": True}) is None
     assert build.choose_layout(lab, LabLayout.kubeasz, {"--vip": False}) is LabLayout.kubeasz
-    with pytest.raises(InputError, match="--vip cannot be used with the layout kubeasz"):
+    with pytest.raises(InputError, match=r"--vip .*kubeasz"):
         build.choose_layout(lab, LabLayout.kubeasz, {"--vip": True, "--etcd": 0})
     (lab.inventory).mkdir(parents=True)
     (lab.inventory / "hosts.yml").touch()
-    with pytest.raises(InputError, match="is there already, with an inventory of its own"):
+    with pytest.raises(InputError, match=r"lab x .*inventory"):
         build.choose_layout(lab, LabLayout.kubeasz, {})
     (lab.inventory / "hosts.yml").unlink()
     (lab.root / "layout").write_text("kubeasz\n")

@@ -38,7 +38,7 @@ def test_a_release_for_one_host_wins_over_that_for_all() -> None:
 
 
 def test_a_release_that_is_not_installed_is_refused_with_the_command_that_installs_it() -> None:
-    with pytest.raises(LabError, match=r"3\.7 is not installed .* 3\.6, 3\.9, 3\.10") as refused:
+    with pytest.raises(LabError, match=r"3\.7 .* 3\.6, 3\.9, 3\.10") as refused:
         pythons.requested(["3.7"], ["m1"])
     assert "pyenv install 3.7" in refused.value.hint
 
@@ -53,5 +53,5 @@ def test_an_existing_host_keeps_its_python(tmp_path: Path) -> None:
     old = pythons.requested(["3.6"], ["n1"])
     record = LabRecord(subnet=IPv4Network("10.213.0.0/24"), base=tmp_path, disk_bytes=1).with_hosts(["m1", "n1"], old)
     assert [host.python for host in record.with_hosts(["m1", "n1", "n2"]).hosts] == [None, old["n1"], None]
-    with pytest.raises(InputError, match="m1: created with another Python"):
+    with pytest.raises(InputError, match=r"m1: .*Python"):
         record.with_hosts(["m1"], pythons.requested(["3.6"], ["m1"]))

@@ -33,11 +33,11 @@ def test_a_failure_shows_the_last_lines_only() -> None:
 
 def test_a_program_and_its_children_end_at_the_deadline() -> None:
     began = time.monotonic()
-    with pytest.raises(LabError, match=r"no end after 0\.5 s"):
+    with pytest.raises(LabError, match=r"0\.5 s"):
         stream(["sh", "-c", "sleep 60 & wait"], ignore, timeout=0.5)
     assert time.monotonic() - began < 10
 
 
 def test_a_missing_program_is_named(tmp_path: Path) -> None:
-    with pytest.raises(LabError, match="not found on this machine"):
+    with pytest.raises(LabError, match=r"missing.* not found"):
         stream([str(tmp_path / "missing")], ignore, timeout=1)

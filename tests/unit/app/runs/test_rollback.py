@@ -17,6 +17,7 @@ from scaler.verify.objects import verification_namespace
 from tests.fakes import context
 from tests.fakes.control_plane import FakeControlPlane
 from tests.fakes.session import FakeSession, session
+from tests.messages import naming
 from tests.unit.engine.test_resume import KilledError, Killer
 
 if TYPE_CHECKING:
@@ -98,7 +99,7 @@ def test_a_killed_rollback_can_be_repeated_and_the_run_is_unfinished_until_then(
 def test_a_worker_that_joined_stays(live: FakeSession) -> None:
     run = killed(live, 5, "n1", kind="step-done")
     outcome = rolled_back(live, run)
-    assert outcome.left == {"n1": "it has joined and stays; only what failed is missing"}
+    assert outcome.left == {"n1": naming("joined")}
     assert "n1" in live.fakes.kube.of("Node")
     assert "n1" in live.fakes.playbooks.hosts
     assert [each.name for each in history.unfinished(history.runs("prod"))] == [run.name]
@@ -126,7 +127,7 @@ def test_a_host_whose_files_belong_to_another_run_stays(live: FakeSession) -> No
     placed_by(live, "n1", "20260302-000000-ffff")
     placed_by(live, "n2", run.name)
     outcome = rolled_back(live, run)
-    assert outcome.left == {"n1": "its files belong to run 20260302-000000-ffff"}
+    assert outcome.left == {"n1": naming("20260302-000000-ffff")}
     assert (outcome.succeeded, set(live.fakes.playbooks.hosts)) == (("n2",), {"n1"})
 
 

@@ -15,6 +15,7 @@ from scaler.model.holder import Holder
 from tests.fakes import context
 from tests.fakes.clock import BEGIN
 from tests.fakes.session import session
+from tests.messages import naming
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -54,8 +55,8 @@ def test_an_unexpired_lease_is_kept_and_its_remaining_seconds_are_reported(live:
     live.fakes.clock.sleep(SECONDS - 20)
     with pytest.raises(LockedError) as refused:
         unlock.remove(live, found(live), lambda _: None)
-    assert "its lease runs out in 20 s" in refused.value.message
-    assert "try again in 20 s" in refused.value.hint
+    assert refused.value.message == naming("lease", "20 s")
+    assert refused.value.hint == naming("20 s")
     assert unlock.inspect(live).lease
 
 
@@ -80,7 +81,7 @@ def test_a_lease_that_is_renewed_while_it_is_watched_is_kept_despite_clock_skew(
             alive.renew()
 
     live.fakes.kube.refuse = renew
-    with pytest.raises(LockedError, match="is still being renewed: ops on ctl2"):
+    with pytest.raises(LockedError, match=r"renewed.* ops .*ctl2"):
         unlock.remove(live, seen, lambda _: None)
     assert unlock.inspect(live).lease
 

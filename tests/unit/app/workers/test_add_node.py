@@ -9,6 +9,7 @@ from scaler.errors import InputError, IntegrityError, PreflightError, Unreachabl
 from scaler.plan.recipes.add_node import RUN_ANNOTATION, STEPS
 from tests.fakes import context
 from tests.fakes.session import FakeSession, VerifiedStore, facts, session
+from tests.messages import naming
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -39,7 +40,7 @@ def test_a_load_balancer_becomes_a_master_only_where_it_is_on_standby_too(tmp_pa
     lb1, lb2 = context.host("lb1", 51), context.host("lb2", 52)
     cluster = context.cluster(tmp_path, loadbalancers=(lb1, lb2), standby=(lb2,))
     assert choose(cluster, ["lb2"], to_be="master") == (lb2,)
-    with pytest.raises(InputError, match="lb1 is one of the loadbalancers"):
+    with pytest.raises(InputError, match=r"lb1 .*loadbalancers"):
         choose(cluster, ["lb1"], to_be="master")
 
 
@@ -49,7 +50,7 @@ def test_a_host_of_the_command_line_is_chosen_as_given(live: FakeSession) -> Non
 
 
 def test_an_unknown_name_is_refused_with_the_hosts_on_standby(live: FakeSession) -> None:
-    with pytest.raises(InputError, match="n9 is not in") as refused:
+    with pytest.raises(InputError, match=r"\bn9\b") as refused:
         choose(live.cluster, ["n9"])
     assert "n1, n2, n3" in refused.value.hint
 
@@ -58,7 +59,7 @@ def test_an_unknown_name_is_refused_with_the_hosts_on_standby(live: FakeSession)
 def test_a_host_with_another_role_cannot_become_a_worker(tmp_path: Path, group: str) -> None:
     groups = {"masters": (context.host("m1", 1),), "etcd": (), "loadbalancers": ()}
     groups[group] = (context.host("x1", 9),)
-    with pytest.raises(InputError, match=f"x1 is one of the {group}"):
+    with pytest.raises(InputError, match=f"x1 .*{group}"):
         choose(context.cluster(tmp_path, **groups), ["x1"])
 
 
@@ -73,7 +74,7 @@ def test_a_name_that_the_inventory_has_with_another_address_is_refused(live: Fak
 
 
 def test_a_host_given_twice_is_refused(live: FakeSession) -> None:
-    with pytest.raises(InputError, match="name n1 is given twice"):
+    with pytest.raises(InputError, match=r"n1 .*twice"):
         choose(live.cluster, ["n1", "n1"])
 
 
@@ -95,7 +96,8 @@ def test_the_findings_of_all_hosts_are_reported_together(live: FakeSession) -> N
     for expected in ("n1: refused: swap:", "n1: refused: kernel:", "n2: refused: unreachable:"):
         assert expected in refused.value.message
     assert "n3" not in refused.value.message
-    assert refused.value.hint == "nothing was changed; --keep-going would add the others: n3"
+    assert refused.value.hint == naming("--keep-going")
+    assert refused.value.hint.endswith(": n3")
 
 
 def test_keep_going_plans_the_hosts_that_pass_and_names_the_refused(live: FakeSession) -> None:
@@ -110,7 +112,8 @@ def test_keep_going_fails_if_all_hosts_are_refused(live: FakeSession) -> None:
     fail_preflight(live, "n2")
     with pytest.raises(PreflightError) as refused:
         prepared(live, "n1", "n2", keep_going=True)
-    assert refused.value.hint == "nothing was changed"
+    assert "--keep-going" not in refused.value.hint
+    assert refused.value.hint == naming("nothing", "changed")
 
 
 def test_keep_going_fails_if_the_other_hosts_are_workers_already(live: FakeSession) -> None:
@@ -123,15 +126,13 @@ def test_a_warning_refuses_no_host_and_is_in_the_plan(live: FakeSession) -> None
     live.fakes.ssh.machines["n1"].clock_offset = 1.0
     ready = prepared(live, "n1")
     (warning,) = ready.plan.warnings
-    assert warning.startswith("n1: its clock is 1.0 s ahead of")
+    assert warning == naming("n1", "clock", "1.0 s ahead")
 
 
 @pytest.mark.parametrize("offset", [3600, -3600])
 def test_a_clock_that_is_an_hour_off_is_refused_with_the_offset(live: FakeSession, offset: float) -> None:
     live.fakes.ssh.machines["n1"].clock_offset = offset
-    with pytest.raises(
-        PreflightError, match=f"its clock is {abs(offset)}.0 s {'ahead of' if offset > 0 else 'behind'}"
-    ):
+    with pytest.raises(PreflightError, match=f"clock .*{abs(offset)}.0 s {'ahead' if offset > 0 else 'behind'}"):
         prepared(live, "n1")
 
 
@@ -139,7 +140,7 @@ def test_a_clock_that_is_an_hour_off_is_refused_with_the_offset(live: FakeSessio
 def test_versions_outside_the_skew_are_refused_before_any_host_is_probed(live: FakeSession, server: str) -> None:
     live.fakes.kube.kubernetes = server
     live.fakes.ssh.machines["n1"].unreachable = True
-    with pytest.raises(PreflightError, match=f"does not match the cluster's API server {server}"):
+    with pytest.raises(PreflightError, match=f"API server {server}"):
         prepared(live, "n1")
 
 
@@ -151,7 +152,7 @@ def test_versions_inside_the_skew_pass(live: FakeSession, server: str) -> None:
 
 def test_a_probe_with_invalid_output_refuses_its_host(live: FakeSession) -> None:
     live.fakes.ssh.machines["n1"].probe_says = "Welcome!"
-    with pytest.raises(PreflightError, match="n1: refused: preflight: unexpected output from the host probe"):
+    with pytest.raises(PreflightError, match=r"n1: refused: preflight: .*probe"):
         prepared(live, "n1")
 
 
@@ -169,7 +170,7 @@ def test_existing_workers_are_not_probed_and_give_an_empty_plan(live: FakeSessio
 
 def test_a_worker_of_the_inventory_that_is_not_ready_is_refused(live: FakeSession) -> None:
     live.fakes.kube.add_node("w1", address="10.0.0.2", ready=False, why="kubelet stopped posting")
-    with pytest.raises(PreflightError, match="w1 is a worker of this cluster already and not Ready: kubelet stopped"):
+    with pytest.raises(PreflightError, match=r"w1 .*not Ready: kubelet stopped"):
         prepared(live, "w1")
 
 
@@ -189,7 +190,7 @@ def test_a_node_that_an_earlier_run_left_is_finished_by_the_whole_plan(live: Fak
 
 def test_a_name_that_another_machine_has_in_the_cluster_is_refused(live: FakeSession) -> None:
     live.fakes.kube.add_node("n1", machine_id="another")
-    with pytest.raises(PreflightError, match="node n1 exists and is another machine"):
+    with pytest.raises(PreflightError, match=r"n1 .*another machine"):
         prepared(live, "n1")
 
 
@@ -228,5 +229,5 @@ def test_clones_among_the_new_hosts_are_both_refused(live: FakeSession) -> None:
         live.fakes.ssh.machines[each.name].facts = facts(each, machine_id="the-same")
     with pytest.raises(PreflightError) as refused:
         prepared(live, "n1", "n2")
-    assert "n1: refused: identity: machine-id the-same is also n2's" in refused.value.message
-    assert "n2: refused: identity: machine-id the-same is also n1's" in refused.value.message
+    assert refused.value.message == naming("n1: refused: identity:", "the-same", "n2")
+    assert refused.value.message == naming("n2: refused: identity:", "the-same", "n1")

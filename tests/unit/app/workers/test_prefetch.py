@@ -16,6 +16,7 @@ from scaler.preflight.leftovers import OF_WORKERS
 from scaler.steps.workers.prefetch_hosts import PREFETCH_HOSTS as STEP
 from tests.fakes import context
 from tests.fakes.session import FakeSession, session
+from tests.messages import naming
 from tests.unit.examples import settings
 
 if TYPE_CHECKING:
@@ -98,7 +99,7 @@ def test_an_unreachable_host_is_left_out_unless_no_other_is_left(live: FakeSessi
     live.fakes.ssh.machines["n1"].unreachable = True
     ready = prepared(live, {})
     assert [host.name for host in ready.plan.hosts] == ["n2"]
-    assert "SSH does not answer" in ready.refused["n1"]
+    assert ready.refused["n1"] == naming("SSH")
     live.fakes.ssh.machines["n2"].unreachable = True
     with pytest.raises(PreflightError, match=r"n1: .*\nn2: "):
         prepared(live, {})

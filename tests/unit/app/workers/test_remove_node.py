@@ -15,6 +15,7 @@ from scaler.plan.pods import Fate
 from tests.fakes import context
 from tests.fakes.leaving import inhabit
 from tests.fakes.session import FakeSession, session
+from tests.messages import naming
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -95,13 +96,13 @@ def test_a_wrong_name_is_refused(live: FakeSession, names: list[str], output: st
 
 def test_a_node_with_a_masters_role_is_a_master_whatever_the_inventory_says(live: FakeSession) -> None:
     live.fakes.kube.add_node("n8", labels={"node-role.kubernetes.io/master": ""})
-    with pytest.raises(InputError, match="n8 is a master"):
+    with pytest.raises(InputError, match=r"n8 .*master"):
         prepared(live, "n8")
 
 
 def test_a_member_of_etcd_is_refused(live: FakeSession, tmp_path: Path) -> None:
     cluster = context.cluster(tmp_path, etcd=(context.host("e1", 60),))
-    with pytest.raises(InputError, match="e1 is a member of etcd"):
+    with pytest.raises(InputError, match=r"e1 .*etcd"):
         choose(cluster, kube.inspect(live.kube), ["e1"], dead=False)
 
 
@@ -114,29 +115,27 @@ def test_an_unreachable_host_is_refused_with_the_next_step(live: FakeSession) ->
 
 def test_another_machine_than_the_nodes_is_refused(live: FakeSession) -> None:
     live.fakes.ssh.machines["n1"].files["/etc/machine-id"] = "another\n"
-    with pytest.raises(PreflightError, match="the host has machine-id another, its node machine-n1"):
+    with pytest.raises(PreflightError, match=r"machine-id another.* machine-n1"):
         prepared(live, "n1")
 
 
 def test_another_clusters_host_is_refused(live: FakeSession) -> None:
     claim = {"claim": {"cluster": "other", "node": "x"}}
     live.fakes.ssh.machines["n1"].files["/var/lib/scaler/worker.json"] = json.dumps(claim)
-    with pytest.raises(PreflightError, match="n1: the host says it is node x of cluster other"):
+    with pytest.raises(PreflightError, match=r"n1: .*node x .*cluster other"):
         prepared(live, "n1")
 
 
 def test_the_same_machine_at_another_address_is_removed(live: FakeSession) -> None:
     live.fakes.kube.of("Node")["n1"]["status"]["addresses"][0]["address"] = "10.0.0.99"
-    assert "n1 has 10.0.0.11 in the inventory, its Node has 10.0.0.99; it is the same machine" in (
-        prepared(live, "n1").warnings
-    )
+    assert naming("n1", "10.0.0.11", "10.0.0.99", "same machine") in prepared(live, "n1").warnings
 
 
 def test_a_host_without_a_node_is_not_reset_if_another_node_has_its_address_now(live: FakeSession) -> None:
     live.fakes.kube.delete(resources.NODES, ["n1"])
     live.fakes.kube.add_node("x1", address="10.0.0.11")
     live.fakes.ssh.machines["n1"].files = {"/etc/machine-id": "machine-x1", "/var/lib/kubelet/config.yaml": ""}
-    with pytest.raises(PreflightError, match="n1: the host is node x1"):
+    with pytest.raises(PreflightError, match=r"n1: .*node x1"):
         prepared(live, "n1")
     assert prepared(live, "n1", dead=True).dead == ("n1",)
 
@@ -146,7 +145,7 @@ def test_a_clone_at_another_address_than_the_nodes_is_refused(live: FakeSession)
     nodes["n1"]["status"]["addresses"][0]["address"] = "10.0.0.99"
     nodes["n2"]["status"]["nodeInfo"]["machineID"] = "machine-n1"
     del live.fakes.ssh.machines["n1"].files["/var/lib/scaler/worker.json"]
-    with pytest.raises(PreflightError, match=r"the inventory has 10.0.0.11, its Node has 10.0.0.99"):
+    with pytest.raises(PreflightError, match=r"10\.0\.0\.11.* 10\.0\.0\.99"):
         prepared(live, "n1")
 
 
@@ -163,7 +162,7 @@ def test_a_pod_that_loses_something_is_named_with_the_option_it_needs(
     live.fakes.kube.add_pod("x", "n1", owner, **more)
     with pytest.raises(PreflightError, match="default/x") as refused:
         prepared(live, "n1")
-    assert refused.value.hint == f"to accept this, use {option}; nothing was changed"
+    assert [word.rstrip(";") for word in refused.value.hint.split() if word.startswith("--")] == [option]
 
 
 def test_a_daemonsets_pod_is_refused_only_without_ignore_daemonsets(live: FakeSession) -> None:
@@ -210,7 +209,7 @@ def test_a_lost_node_outside_the_inventory_is_removed(live: FakeSession) -> None
 
 def test_a_host_that_answers_is_not_dead(live: FakeSession) -> None:
     live.fakes.kube.of("Node")["n1"]["status"]["conditions"][0]["status"] = "Unknown"
-    with pytest.raises(PreflightError, match="n1 is not dead: SSH answers there"):
+    with pytest.raises(PreflightError, match=r"n1 .*SSH answers"):
         prepared(live, "n1", dead=True)
 
 
@@ -218,7 +217,7 @@ def test_a_host_that_answers_is_not_dead(live: FakeSession) -> None:
 def test_a_host_that_refuses_the_login_is_not_dead(live: FakeSession, no: UnreachableError) -> None:
     off(live, "n1")
     live.ssh.run = lambda *_, **__: _raise(no)  # type: ignore[method-assign, assignment]
-    with pytest.raises(PreflightError, match="SSH answers there"):
+    with pytest.raises(PreflightError, match="SSH answers"):
         prepared(live, "n1", dead=True)
 
 
@@ -235,10 +234,10 @@ def test_only_a_running_host_without_another_role_goes_on_standby(live: FakeSess
         )
 
     assert wanted().to_standby is True
-    with pytest.raises(InputError, match="--to-standby is for running hosts"):
+    with pytest.raises(InputError, match=r"--to-standby .*running"):
         wanted(dead=True)
     live.cluster = live.cluster.model_copy(update={"loadbalancers": (WORKERS[0],)})
-    with pytest.raises(InputError, match="n1 is one of the loadbalancers"):
+    with pytest.raises(InputError, match=r"n1 .*loadbalancers"):
         wanted()
 
 

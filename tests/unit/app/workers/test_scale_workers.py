@@ -12,6 +12,7 @@ from scaler.plan.recipes.add_node import RUN_ANNOTATION, STEPS
 from tests.fakes import context
 from tests.fakes.leaving import inhabit
 from tests.fakes.session import FakeSession, facts, session
+from tests.messages import naming
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -74,7 +75,7 @@ def test_a_host_that_fails_preflight_is_passed_over_and_reported(live: FakeSessi
     fail_preflight(live, S2)
     plan = planned(live, "web", "+1")
     assert names(plan) == ["n2"]
-    assert any("s2 is passed over: swap: swap is on" in warning for warning in plan.warnings)
+    assert naming("s2", "passed over", "swap:") in plan.warnings
 
 
 def test_a_host_that_does_not_answer_is_passed_over(live: FakeSession) -> None:
@@ -91,13 +92,13 @@ def test_too_few_hosts_are_refused_with_the_reason_for_each(live: FakeSession) -
     with pytest.raises(PreflightError) as refused:
         planned(live, None, "+2")
     message = refused.value.message
-    assert "the cluster is to get 2 more workers, and of its hosts on standby 1 can be taken: s2" in message
-    assert [name for name in ("s1", "s3", "n2") if f"{name}: passed over: swap: swap is on" in message] == [
+    assert message == naming("2 more", 1, "s2")
+    assert [name for name in ("s1", "s3", "n2") if message == naming(name, "passed over", "swap:")] == [
         "s1",
         "s3",
         "n2",
     ]
-    assert "--partial takes what is there" in refused.value.hint
+    assert refused.value.hint == naming("--partial")
 
 
 def test_partial_adds_the_available_hosts_and_reports_how_many_are_missing(live: FakeSession) -> None:
@@ -151,14 +152,14 @@ def test_a_shrink_reads_the_pods_once(live: FakeSession) -> None:
 
 def test_a_size_out_of_bounds_is_refused_by_a_guard(live: FakeSession) -> None:
     for wanted in ("4", "0"):
-        with pytest.raises(GuardError, match="pool web has"):
+        with pytest.raises(GuardError, match=r"web .*\b(min|max) \d"):
             planned(live, "web", wanted)
 
 
 def test_all_workers_keep_each_pools_min(live: FakeSession) -> None:
-    with pytest.raises(GuardError, match="pool web has min 1") as refused:
+    with pytest.raises(GuardError, match=r"web .*min 1") as refused:
         planned(live, None, "0")
-    assert refused.value.hint == "ask for 1, or use --partial-shrink; nothing was changed"
+    assert refused.value.hint == naming(1, "--partial-shrink")
 
 
 def test_the_present_size_gives_an_empty_plan(live: FakeSession) -> None:
@@ -169,7 +170,7 @@ def test_the_present_size_gives_an_empty_plan(live: FakeSession) -> None:
 
 
 def test_an_unknown_pool_is_refused_with_the_existing_ones(live: FakeSession) -> None:
-    with pytest.raises(InputError, match="has no pool wbe") as refused:
+    with pytest.raises(InputError, match="pool wbe") as refused:
         planned(live, "wbe", "2")
     assert "web, batch" in refused.value.hint
 

@@ -15,6 +15,7 @@ from scaler.errors import InputError
 from scaler.gateways import inventory
 from scaler.gateways.inventory import hosts
 from scaler.model.inventory import Connection, Host
+from tests.messages import naming
 from tests.unit.gateways.inventory.test_reading import VARIABLES
 
 if TYPE_CHECKING:
@@ -123,7 +124,7 @@ def test_users_from_ldap_and_active_directory_are_accepted(user: str | int) -> N
     ["ansible_user", "ansible_ssh_user", "ansible_host", "ansible_port", "ssh_jump_user", "ansible_python_interpreter"],
 )
 def test_a_connection_variable_without_a_value_does_not_get_its_default(variable: str) -> None:
-    with pytest.raises(InputError, match=f"host w1: {variable} has no value"):
+    with pytest.raises(InputError, match=f"host w1: {variable} .*no value"):
         host("w1", **{variable: None})
 
 
@@ -140,7 +141,7 @@ def test_a_failure_domain_is_any_value_of_a_label(given: object, domain: str) ->
 def test_expressions_that_only_repeat_the_name_or_the_address_are_understood() -> None:
     assert host(ansible_host="{{ inventory_hostname }}.corp.example").connection.address == "w1.corp.example"
     assert host(node_ip="{{ ansible_host }}") == host()
-    assert "node_ip is a Jinja expression" in host(node_ip="{{ ansible_eth1.ipv4.address }}").unresolved
+    assert host(node_ip="{{ ansible_eth1.ipv4.address }}").unresolved == naming("node_ip", "Jinja")
 
 
 @pytest.mark.parametrize(

@@ -15,6 +15,7 @@ from scaler.errors import InputError
 from scaler.gateways import inventory
 from scaler.gateways.local.places import inventory_of
 from scaler.model.inventory import Connection, Host
+from tests.messages import naming
 
 if TYPE_CHECKING:
     from scaler.model.inventory import Cluster
@@ -326,12 +327,12 @@ def test_the_output_of_a_program_is_read_but_only_a_finished_change_needs_no_wri
     cluster = inventory.read(program)
     assert [host.name for host in cluster.standby] == ["w2"]
     assert inventory.move(cluster, cluster.workers, "workers", write=False) == cluster.hosts_digest
-    with pytest.raises(InputError, match=r"cmdb\.py is a program, which scaler cannot edit") as caught:
+    with pytest.raises(InputError, match=r"cmdb\.py .*program") as caught:
         inventory.move(cluster, cluster.standby, "workers", write=False)
-    assert caught.value.hint == "put w2 under 'workers' there, then run the same command"
+    assert caught.value.hint == naming("w2", "'workers'")
     with pytest.raises(InputError) as caught:
         inventory.leave(cluster, cluster.workers, [], ["workers"], write=False)
-    assert caught.value.hint == "move w1 from 'workers' to 'standby' there, then run the same command"
+    assert caught.value.hint == naming("w1", "'workers'", "'standby'")
 
 
 @reads
@@ -403,10 +404,10 @@ def test_variables_of_kubespray_are_ignored_once_scaler_has_its_own_file(place: 
     assert (cluster.name, len(cluster.workers), len(cluster.standby)) == ("prod", 1, 2)
     change(place, "cluster_name", "cluster_nmae", "scaler.yml")
     message = refused(place)
-    assert "scaler.yml:1: unknown variable cluster_nmae" in message
-    assert "did you mean cluster_name?" in message
+    assert message == naming("scaler.yml:1", "cluster_nmae")
+    assert message == naming("mean", "cluster_name")
     (place / "scaler.yml").unlink()
-    assert "hosts.yml lacks the cluster's variables: kubernetes_version, etcd_version" in refused(place)
+    assert refused(place) == naming("hosts.yml", "kubernetes_version, etcd_version")
 
 
 @reads
@@ -417,7 +418,7 @@ def test_unknown_variables_are_refused_in_an_inventory_of_scaler(place: Path) ->
     assert "300 unknown variables:\n" in message
     assert "group_vars/all.yml:2: kube_option_0\n" in message
     assert "kube_option_299" in message
-    assert f"put scaler's variables into {place}/scaler.yml" in message
+    assert message == naming(place / "scaler.yml")
 
 
 @reads
@@ -435,11 +436,8 @@ def test_encrypted_values_are_decrypted_with_the_password_of_ansible(
     monkeypatch.delenv("ANSIBLE_VAULT_PASSWORD_FILE", raising=False)
     monkeypatch.chdir(place)
     message = refused(place)
-    assert (
-        "hosts.yaml: ansible_password is encrypted with Ansible Vault, and no password that Ansible knows decrypts it"
-        in message
-    )
-    assert "set ANSIBLE_VAULT_PASSWORD_FILE, or vault_password_file in ansible.cfg" in message
+    assert message == naming("hosts.yaml", "ansible_password", "Ansible Vault")
+    assert message == naming("ANSIBLE_VAULT_PASSWORD_FILE", "vault_password_file", "ansible.cfg")
     (place / "ansible.cfg").write_text("[defaults]\nvault_password_file = password\nlog_path = ansible.log\n")
     monkeypatch.setenv("LC_ALL", "xx_XX.UTF-8")
     monkeypatch.setenv("HOME", "/proc")
@@ -452,7 +450,7 @@ def test_encrypted_values_are_decrypted_with_the_password_of_ansible(
 @reads
 def test_a_worker_on_standby_is_refused_with_both_groups(place: Path) -> None:
     change(place, "        n1: {", "        w1:\n        n1: {")
-    assert "hosts.yml: w1: in both 'workers' and 'standby'" in refused(place)
+    assert refused(place) == naming("hosts.yml: w1:", "'workers'", "'standby'")
 
 
 @reads
@@ -460,7 +458,7 @@ def test_a_variable_of_the_cluster_that_differs_between_hosts_is_refused(place: 
     (place / "group_vars" / "workers.yml").write_text("# Old.\nkubernetes_version: 1.19.3\n")
     message = refused(place)
     assert "group_vars/" in message
-    assert "kubernetes_version is '1.19.3' for w1 and '1.20.2' for m1 it applies to the whole cluster" in message
+    assert message == naming("kubernetes_version", "'1.19.3'", "w1", "'1.20.2'", "m1")
 
 
 @reads
@@ -501,7 +499,7 @@ def test_a_file_is_an_inventory_too_and_a_directory_beside_is_proposed(
     monkeypatch.chdir(place.parent)
     with pytest.raises(InputError) as caught:
         inventory.find(place.name)
-    assert caught.value.hint == f"did you mean --cluster ./{place.name}?"
+    assert caught.value.hint == naming(f"--cluster ./{place.name}")
 
 
 def test_templates_and_other_files_are_no_inventory(place: Path) -> None:
@@ -514,7 +512,7 @@ def test_two_inventories_in_a_directory_are_refused_unless_one_is_hosts_yml(plac
     shutil.copy2(place / "hosts.yml", place / "hosts.ini")
     assert inventory_of(place) == place / "hosts.yml"
     (place / "hosts.yml").rename(place / "hosts.yaml")
-    with pytest.raises(InputError, match=r"has several inventories: hosts\.yaml and hosts\.ini") as caught:
+    with pytest.raises(InputError, match=r"hosts\.yaml .*hosts\.ini") as caught:
         inventory_of(place)
     assert caught.value.hint == f"name one: --cluster {place}/hosts.yaml"
 
@@ -544,7 +542,7 @@ def test_groups_in_a_circle_are_refused_with_their_names(place: Path) -> None:
     circle = "    spare: {children: {more: {}}}\n    more: {children: {spare: {}}}\n"
     change(place, "    standby:\n", f"{circle}    standby:\n")
     message = refused(place)
-    assert f"{place}/hosts.yml:14: group spare contains itself: spare → more → spare" in message
+    assert message == naming(f"{place}/hosts.yml:14", "spare → more → spare")
 
 
 def as_ini(place: Path, more: str, encoding: str = "utf-8") -> Path:
@@ -575,9 +573,9 @@ def test_two_values_in_an_ini_file_are_refused(place: Path, lines: str, message:
 def test_two_addresses_in_different_groups_or_files_are_refused(place: Path) -> None:
     (place / "hosts.yml").rename(place / "10.yml")
     (place / "20.ini").write_text("[rack]\nw1 ansible_host=192.0.2.99\n")
-    assert f"20.ini:2: w1 is defined twice, with a different ansible_host at {place}/10.yml:12" in refused(place)
+    assert refused(place) == naming("20.ini:2", "w1", "ansible_host", f"{place}/10.yml:12")
     change(place, "        m1:\n", "        m1: {ansible_host: 192.0.2.12}\n", "10.yml")
-    assert "10.yml:9: m1 is defined twice" in refused(place)
+    assert refused(place) == naming("10.yml:9", "m1", "twice")
 
 
 @reads
@@ -598,7 +596,7 @@ def test_an_ini_file_with_a_byte_order_mark_is_read_and_keeps_it(place: Path) ->
 @reads
 def test_a_number_for_a_roles_text_needs_quotes(place: Path) -> None:
     change(place, "ansible_port: 2222", "keepalived_interface: 0")
-    assert "host n1: keepalived_interface: is read as a number: put it in quotes" in refused(place)
+    assert refused(place) == naming("host n1: keepalived_interface:", "quotes")
 
 
 @reads

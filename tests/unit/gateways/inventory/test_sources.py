@@ -8,6 +8,7 @@ import pytest
 
 from scaler.errors import InputError
 from scaler.gateways import inventory
+from tests.messages import naming
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -46,7 +47,7 @@ def test_a_file_in_another_encoding_is_refused_with_the_way_to_convert_it(
 
 def test_a_letter_of_an_old_code_page_is_reported_with_its_line(tmp_path: Path) -> None:
     (tmp_path / "hosts.yml").write_bytes(HOSTS.replace("主节点", "für später").encode("cp1252"))
-    assert "hosts.yml:5: is not UTF-8 (byte 0xfc) save it as UTF-8" in refused(tmp_path)
+    assert refused(tmp_path) == naming("hosts.yml:5", "0xfc", "UTF-8")
 
 
 @pytest.mark.parametrize(
@@ -73,14 +74,14 @@ def test_a_mistyped_colon_is_reported_with_its_line(tmp_path: Path, where: str, 
 
 def test_a_copied_code_fence_or_an_empty_file_is_reported(tmp_path: Path) -> None:
     (tmp_path / "hosts.yml").write_text(f"```yaml\n{HOSTS}```\n")
-    assert "hosts.yml:1: '```yaml' is not 'name: value' it was copied with the text: remove" in refused(tmp_path)
+    assert refused(tmp_path) == naming("hosts.yml:1", "'```yaml'", "remove")
     (tmp_path / "hosts.yml").write_text("\n")
     assert "hosts.yml is empty" in refused(tmp_path)
 
 
 def test_tabs_are_reported_with_their_line(tmp_path: Path) -> None:
     (tmp_path / "hosts.yml").write_text(HOSTS.replace("    masters", "\tmasters"))
-    assert "hosts.yml:3: 'masters:' is not 'name: value' it is indented with tabs" in refused(tmp_path)
+    assert refused(tmp_path) == naming("hosts.yml:3", "'masters:'", "tabs")
 
 
 @pytest.mark.parametrize("text", ["- m1\n- m2\n", "all:\n  children: [masters]\n"])

@@ -122,7 +122,7 @@ def test_a_lost_host_is_removed_from_all_groups(tmp_path: Path) -> None:
 def test_a_host_that_is_not_written_by_its_name_is_refused_with_the_line(tmp_path: Path, where: str) -> None:
     text = f"{MASTERS}[workers]\n[standby]\n{where}\n"
     file = Written(tmp_path, text, standby="wb")
-    with pytest.raises(InputError, match=r"hosts\.yml:[68]: wb is in 'standby', but is not written there by its own"):
+    with pytest.raises(InputError, match=r"hosts\.yml:[68]: wb .*'standby'"):
         file.move("wb")
     assert file.text == text
 

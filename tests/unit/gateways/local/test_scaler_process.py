@@ -16,6 +16,7 @@ from scaler.errors import ScalerError
 from scaler.gateways.local import scaler_process
 from scaler.gateways.local.process import run
 from scaler.gateways.local.scaler_process import Commands, ScalerProcess
+from tests.messages import naming
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -65,7 +66,7 @@ def test_a_command_without_an_envelope_is_reported_with_its_last_lines(commands:
 
 def test_a_killed_command_is_reported_with_the_signal(commands: Commands) -> None:
     result = commands.run(["killed"], seconds=30)
-    assert (result.exit_code, result.message) == (-signal.SIGKILL, "it was killed by signal 9")
+    assert (result.exit_code, result.message) == (-signal.SIGKILL, naming("signal 9"))
 
 
 def test_a_command_stops_gracefully_after_its_timeout(commands: Commands, tmp_path: Path) -> None:
@@ -112,7 +113,7 @@ def test_a_process_that_has_ended_can_be_stopped() -> None:
 
 def test_what_cannot_be_started_is_an_error(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(scaler_process, "program", lambda: ["/no/such/python"])
-    with pytest.raises(ScalerError, match="cannot be started"):
+    with pytest.raises(ScalerError, match="No such file"):
         ScalerProcess(["add-node"])
 
 

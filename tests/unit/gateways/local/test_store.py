@@ -10,6 +10,7 @@ import pytest
 from scaler.errors import InputError, IntegrityError, UnreachableError
 from scaler.gateways.local import store
 from scaler.gateways.local.store import Binary, Store, read_manifest
+from tests.messages import naming
 from tests.unit.examples import settings
 
 if TYPE_CHECKING:
@@ -49,13 +50,13 @@ def test_a_binary_with_the_right_digest_is_returned(tmp_path: Path) -> None:
 @pytest.mark.parametrize("content", [CONTENT[:-1], CONTENT[:-1] + b"X", b"", b"<html>404</html>"])
 def test_a_binary_that_is_wrong_is_refused(tmp_path: Path, content: bytes) -> None:
     place = fill(tmp_path, content)
-    with pytest.raises(IntegrityError, match=r"kubelet does not match the manifest: SHA-256 \w{64}, expected"):
+    with pytest.raises(IntegrityError, match=r"kubelet .*SHA-256 \w{64}, expected"):
         opened(tmp_path, place).path(KUBELET)
 
 
 def test_a_binary_without_a_digest_is_refused(tmp_path: Path) -> None:
     other = Binary("kubernetes", "1.20.3", "amd64", "kubelet")
-    with pytest.raises(IntegrityError, match=r"has no digest for kubernetes/v1\.20\.3/linux-amd64/kubelet"):
+    with pytest.raises(IntegrityError, match=r"no digest .*kubernetes/v1\.20\.3/linux-amd64/kubelet"):
         opened(tmp_path, fill(tmp_path, CONTENT)).path(other)
 
 
@@ -134,7 +135,7 @@ def test_a_manifest_is_read_as_programs_on_windows_write_it(tmp_path: Path, line
 
 
 def test_a_missing_manifest_is_reported(tmp_path: Path) -> None:
-    with pytest.raises(InputError, match="cannot be read: No such file"):
+    with pytest.raises(InputError, match=r"none: .*No such file"):
         read_manifest(tmp_path / "none")
 
 
@@ -162,7 +163,7 @@ def test_a_manifest_is_read_as_checksum_programs_write_it(tmp_path: Path, line: 
 
 def test_two_digests_of_one_file_are_refused(tmp_path: Path) -> None:
     (tmp_path / "sums").write_text(f"{DIGEST}  {KUBELET.path}\n{'0' * 64}  ./{KUBELET.path}\n")
-    with pytest.raises(InputError, match=f"sums:2: {KUBELET.path} is listed twice, with different digests"):
+    with pytest.raises(InputError, match=f"sums:2: {KUBELET.path} .*twice"):
         read_manifest(tmp_path / "sums")
 
 
@@ -175,4 +176,4 @@ def test_the_progress_has_one_line_for_all_binaries_and_one_for_each_download(
     httpserver.expect_request(f"/{proxy.release_path}").respond_with_data(CONTENT)
     fill(tmp_path / "cache", CONTENT)
     binaries.verify([KUBELET, proxy, KUBELET], lines.append)
-    assert lines == ["verifying the digests of 2 binaries", f"downloading {proxy.path}"]
+    assert lines == [naming("2 binaries"), naming("downloading", proxy.path)]

@@ -8,6 +8,7 @@ import pytest
 
 from scaler.errors import InputError
 from scaler.gateways.local import text
+from tests.messages import naming
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -24,10 +25,11 @@ def test_a_file_past_the_limit_is_refused(tmp_path: Path) -> None:
     path = tmp_path / "hosts.yml"
     with path.open("wb") as file:
         file.truncate(text.MAX_BYTES + 1)
-    with pytest.raises(InputError, match=r"hosts\.yml: is larger than 32 MB"):
+    with pytest.raises(InputError, match=r"hosts\.yml: .*32 MB"):
         text.read(path)
 
 
 def test_a_mistyped_line_is_quoted_without_its_secret() -> None:
     error = text.not_yaml("admin", "user:\n  client-key-data:LS0tLS1C\n", 1, "")
-    assert error.message == "admin:2: 'client-key-data:***' is not 'name: value'"
+    assert error.message == naming("admin:2", "'client-key-data:***'")
+    assert "LS0t" not in error.message

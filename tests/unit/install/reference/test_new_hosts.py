@@ -18,6 +18,7 @@ from scaler.install.reference.found import FoundFile
 from scaler.install.reference.workers import ModelWorkers, entries_to_add
 from tests.fakes.context import host
 from tests.fakes.ssh import FakeMachine, FakeSsh, request_of
+from tests.messages import naming
 from tests.unit import examples
 from tests.unit.install.reference.workers import OTHER, model_of, worker
 
@@ -85,7 +86,7 @@ def test_a_new_model_does_not_take_a_former_plain_file_for_its_secret(tmp_path: 
 def test_a_model_without_a_file_that_no_node_needs_is_still_used(path: str) -> None:
     running = worker(2)
     running.found.files.update({path: FoundFile(text="x"), "/etc/sysctl.d/new.conf": FoundFile(text="x")})
-    assert list(differences(model_of(worker(1)), running)) == ["n2: /etc/sysctl.d/new.conf: is not in the model"]
+    assert list(differences(model_of(worker(1)), running)) == [naming("n2", "/etc/sysctl.d/new.conf", "not in")]
 
 
 def model_with(hosts: str) -> WorkerModel:
@@ -173,6 +174,6 @@ def test_the_plan_names_the_host_name_and_each_file_that_stays_different(tmp_pat
     write(tmp_path / "n1", {"etc/hostname": "n1", "etc/security/limits.conf": "a", path: "b"})
     write(tmp_path / "new", {"etc/hostname": "localhost", "etc/security/limits.conf": "a"})
     name, files = compared(tmp_path, "/opt/kube/bin/kubelet")
-    assert name == "new keeps its host name localhost; to change it: hostnamectl set-hostname new"
+    assert name == naming("new", "localhost", "hostnamectl set-hostname new")
     assert files.partition(";")[0].endswith(f"missing or differ on new: /{path}")
     assert ("scaler adopt --refresh" in files) is ("modprobe" in path)

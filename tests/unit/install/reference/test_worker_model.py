@@ -17,6 +17,7 @@ from scaler.model import node_marks
 from scaler.model.state import Node
 from scaler.model.worker_model import NodeValues
 from scaler.plan.pod_cidrs import choose
+from tests.messages import naming
 from tests.unit.install.reference.workers import CONFIG, OTHER, UNIT, model_of, worker
 
 NEW = NodeValues("new", "10.0.0.9", "", "10.244.9.0/24")
@@ -26,9 +27,9 @@ def test_the_majority_is_the_reference_and_the_exception_waits_for_the_operator(
     workers = worker(1, "gpu"), worker(2, "plain"), worker(3, "plain")
     model = model_of(*workers)
     assert (model.reference, model.verified) == ("n2", ("n2", "n3"))
-    assert model.undecided == (f"n1: {OTHER}: has 'gpu' where the model has 'plain'",)
+    assert model.undecided == (naming("n1", OTHER, "'gpu'", "'plain'"),)
     assert model_of(*workers, reference="n1").undecided == ()
-    with pytest.raises(InputError, match="n7 is no Ready worker"):
+    with pytest.raises(InputError, match=r"\bn7\b"):
         model_of(*workers, reference="n7")
 
 

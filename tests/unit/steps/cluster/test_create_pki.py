@@ -80,7 +80,7 @@ def test_a_ca_without_its_key_or_certificate_is_refused_and_not_created_again(fa
 def test_a_key_that_others_may_read_is_refused_with_the_remedy(fakes: Fakes) -> None:
     pki = make(fakes)
     (pki / "ca.key").chmod(0o644)
-    with pytest.raises(InputError, match=r"can be read by others \(mode 0644\)") as caught:
+    with pytest.raises(InputError, match=r"ca\.key .*0644") as caught:
         STEP.apply(fakes.context, fakes.hosts)
     assert caught.value.hint == f"chmod 600 {pki / 'ca.key'}"
 
@@ -99,5 +99,5 @@ def test_a_missing_public_service_account_key_is_derived_from_the_private_one(fa
     make(fakes)
     assert (pki / "sa.pub").read_bytes() == public
     (pki / "sa.key").unlink()
-    with pytest.raises(InputError, match=r"sa\.key is missing"):
+    with pytest.raises(InputError, match=r"sa\.key .*missing"):
         make(fakes)

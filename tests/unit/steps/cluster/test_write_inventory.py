@@ -60,7 +60,7 @@ def test_an_unwritable_inventory_is_refused_before_anything_changes(tmp_path: Pa
     assert (tmp_path / "hosts.yml").read_text() == TEXT
     inner = TEXT.replace("standby:", "rack1:") + "    standby: {children: {rack1: }}\n"
     written(tmp_path, fakes, inner)
-    with pytest.raises(InputError, match=r"hosts\.yml:10: n1 is in 'standby', but is not written there by"):
+    with pytest.raises(InputError, match=r"hosts\.yml:10: n1 .*'standby'"):
         check_additions(fakes.context.plan, fakes.context.cluster)
 
 

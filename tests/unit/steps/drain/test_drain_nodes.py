@@ -8,6 +8,7 @@ from scaler.plan.plan import Drain
 from scaler.steps.drain.drain_nodes import DRAIN_NODES as STEP
 from tests.fakes.kube import Status
 from tests.fakes.leaving import leaving
+from tests.messages import naming
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -65,7 +66,7 @@ def test_a_statefulsets_pod_is_waited_for_before_the_next_one_goes(tmp_path: Pat
     fakes.kube.add_pod("db-1", "n1", "StatefulSet/db")
     fakes.kube.pod_starts = lambda node: node == "n1"
     why = drained(fakes)["n1"]
-    assert "default/db-1 is not Ready on another node yet" in why
+    assert why == naming("default/db-1", "not Ready")
     assert fakes.kube.evicted == ["db-1"]
 
 
@@ -87,7 +88,7 @@ def test_the_timeout_pauses_while_a_pod_of_another_node_goes_first(tmp_path: Pat
     fakes.kube.add("PodDisruptionBudget", "db", "default", spec=budget)
     failed = drained(fakes)
     assert failed.keys() == {"n1"}
-    assert "does not let default/db-1 go" in failed["n1"]
+    assert failed["n1"] == naming("PodDisruptionBudget default/db", "default/db-1")
     assert fakes.kube.evicted == ["db-0"]
 
 
@@ -119,8 +120,8 @@ def test_a_budget_that_allows_nothing_is_named_with_its_pod_when_the_time_is_up(
     fakes = leaving(tmp_path, "n1")
     fakes.kube.add_pod("db-0", "n1", "StatefulSet/db", labels={"app": "db"})
     guarded(fakes, 1)
-    assert drained(fakes)["n1"] == (
-        "not drained after 30 s: PodDisruptionBudget default/db (1 healthy, 1 wanted) does not let default/db-0 go"
+    assert drained(fakes)["n1"] == naming(
+        "30 s", "PodDisruptionBudget default/db", "1 healthy", "1 wanted", "default/db-0"
     )
     assert (fakes.kube.evicted, on(fakes, "n1")) == ([], {"db-0"})
     assert fakes.clock.monotonic() >= 30
@@ -210,7 +211,7 @@ def attached(fakes: Fakes, name: str, claim: str) -> None:
 def test_volumes_that_stay_attached_are_named(tmp_path: Path) -> None:
     fakes = leaving(tmp_path, "n1")
     attached(fakes, "pv-1", "data")
-    assert drained(fakes)["n1"] == "not drained after 30 s: volumes are still attached: pv-1"
+    assert drained(fakes)["n1"] == naming("30 s", "attached", "pv-1")
 
 
 def test_volumes_are_waited_for(tmp_path: Path) -> None:

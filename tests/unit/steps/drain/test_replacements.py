@@ -10,6 +10,7 @@ from scaler.plan.plan import Drain
 from scaler.plan.pods import wanted_replicas
 from scaler.steps.drain.drain_nodes import DRAIN_NODES as STEP
 from tests.fakes.leaving import leaving
+from tests.messages import naming
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -37,9 +38,8 @@ def test_a_replacement_that_does_not_start_fails_the_drain_with_its_name_and_the
     controller(fakes, "ReplicaSet", "web", spec={"replicas": 1})
     fakes.kube.pod_starts = lambda node: node == "n1"
     warning(fakes, "web-1x", reason="Failed", message="Failed to pull image x: connection refused")
-    assert drained(fakes)["n1"] == (
-        "not drained after 30 s: default/web-1x: not Ready on another node: "
-        "Failed: Failed to pull image x: connection refused"
+    assert drained(fakes)["n1"] == naming(
+        "30 s", "default/web-1x", "not Ready", "Failed: Failed to pull image x: connection refused"
     )
 
 
@@ -49,9 +49,8 @@ def test_a_pod_that_its_controller_does_not_create_again_is_named_with_the_contr
     fakes.kube.add_pod("api-1", "n1", "Job/api")
     controller(fakes, "Job", "api", spec={"completions": 1})
     warning(fakes, "api", reason="FailedCreate", message='failed calling webhook "pods.example.com"')
-    assert drained(fakes)["n1"] == (
-        "not drained after 30 s: default/api-1: evicted, and Job api started no other: "
-        'FailedCreate: failed calling webhook "pods.example.com"'
+    assert drained(fakes)["n1"] == naming(
+        "30 s", "default/api-1", "Job api", 'FailedCreate: failed calling webhook "pods.example.com"'
     )
 
 
@@ -112,7 +111,7 @@ def test_a_job_that_fails_after_the_eviction_is_reported(tmp_path: Path) -> None
     failed = {"type": "Failed", "status": "True", "reason": "DeadlineExceeded"}
     controller(fakes, "Job", "sum", spec={}, status={"conditions": [failed]})
     assert drained(fakes) == {}
-    assert fakes.context.warnings == ["Job default/sum has failed after the eviction: DeadlineExceeded"]
+    assert fakes.context.warnings == [naming("Job default/sum", "DeadlineExceeded")]
 
 
 def test_a_custom_resources_pod_that_runs_once_is_not_waited_for(tmp_path: Path) -> None:

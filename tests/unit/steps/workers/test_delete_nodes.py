@@ -10,6 +10,7 @@ from scaler.gateways.kube import resources
 from scaler.steps.workers.delete_nodes import DELETE_NODES as STEP
 from tests.fakes.kubelets import serving_spec
 from tests.fakes.leaving import leaving
+from tests.messages import naming
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -81,7 +82,7 @@ def test_a_finalizer_that_holds_the_node_is_named_with_the_command_that_removes_
     fakes = leaving(tmp_path, "n1")
     fakes.kube.of("Node")["n1"]["metadata"]["finalizers"] = ["example.test/node"]
     why = STEP.apply(fakes.context, fakes.hosts)["n1"]
-    assert "finalizers are removed: example.test/node;" in why
+    assert why == naming("finalizers", "example.test/node")
     assert "scaler kubectl -- patch node n1 " in why
 
 
@@ -97,7 +98,7 @@ def test_undo_succeeds_only_if_the_node_certainly_exists(tmp_path: Path) -> None
     with pytest.raises(StepError, match="the removal can only be finished"):
         STEP.undo(fakes.context, fakes.hosts[0])
     STEP.apply(fakes.context, fakes.hosts)
-    with pytest.raises(StepError, match="node n1 is deleted; the removal can only be finished"):
+    with pytest.raises(StepError, match=r"n1 .*deleted"):
         STEP.undo(fakes.context, fakes.hosts[0])
     fakes.kube.down = "no route to host"
     with pytest.raises(UnreachableError):

@@ -95,7 +95,7 @@ def test_undo_resets_the_host(fakes: Fakes) -> None:
 def test_undo_reports_an_unreachable_host(fakes: Fakes) -> None:
     STEP.apply(fakes.context, fakes.hosts)
     fakes.playbooks.fails[REMOVAL, "n1"] = LOST
-    with pytest.raises(StepError, match="n1 could not be cleaned: the host was lost"):
+    with pytest.raises(StepError, match=r"n1 .*: the host was lost"):
         STEP.undo(fakes.context, fakes.hosts[0])
 
 

@@ -10,6 +10,7 @@ from scaler.steps.workers.join_kubelets import JOIN_KUBELETS as STEP
 from scaler.steps.workers.join_kubelets import JOIN_SECONDS
 from tests.fakes.context import Fakes, hosts
 from tests.fakes.kubelets import FakeKubelets, client_spec, serving_spec
+from tests.messages import naming
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -83,7 +84,7 @@ def test_a_client_request_that_is_not_exactly_its_own_times_out_with_the_reason(
     failures = STEP.apply(joining.context, joining.hosts)
     assert set(failures) == {"n1", "n2"}
     assert "no client certificate" in failures["n1"]
-    assert "its request csr-n1-client is not approved: its usages are server auth" in failures["n1"]
+    assert failures["n1"] == naming("csr-n1-client", "not approved", "server auth")
     assert joining.kube.approved() == set()
 
 
@@ -111,7 +112,7 @@ def test_a_request_that_somebody_decided_and_nobody_signed_times_out_with_its_st
     joining.start()
     joining.kube.of("CertificateSigningRequest")["csr-n1-client"]["status"]["conditions"] = [condition]
     failures = STEP.apply(joining.context, joining.hosts[:1])
-    assert f"it got no client certificate in 60 s: its request csr-n1-client {state}" in failures["n1"]
+    assert failures["n1"] == naming("client certificate", "60 s", "csr-n1-client", state)
 
 
 def test_an_approved_request_that_no_controller_signs_times_out_with_its_state(joining: Joining) -> None:
@@ -119,7 +120,7 @@ def test_an_approved_request_that_no_controller_signs_times_out_with_its_state(j
     joining.start()
     failures = STEP.apply(joining.context, joining.hosts)
     assert joining.kube.approved() == {"csr-n1-client", "csr-n2-client"}
-    assert "its request csr-n2-client has no certificate, its state is Approved" in failures["n2"]
+    assert failures["n2"] == naming("csr-n2-client", "no certificate", "Approved")
 
 
 def test_a_kubelet_that_sends_no_request_fails_before_the_deadline_with_its_log(joining: Joining) -> None:
@@ -149,7 +150,7 @@ def test_a_node_that_never_stops_flapping_times_out(joining: Joining) -> None:
     joining.start()
     failures = STEP.apply(joining.context, joining.hosts)
     assert set(failures) == {"n1", "n2"}
-    assert failures["n1"].startswith("not Ready after 120 s")
+    assert failures["n1"] == naming("not Ready", "120 s")
 
 
 def test_a_report_from_before_the_join_does_not_count(joining: Joining) -> None:
@@ -168,7 +169,7 @@ def test_the_timeouts_message_names_a_cni_that_is_not_ready(joining: Joining) ->
     joining.kubelets.why = "container runtime network not ready: cni plugin not initialized"
     joining.start()
     failures = STEP.apply(joining.context, joining.hosts)
-    assert failures["n1"].startswith("not Ready after 120 s: container runtime network not ready: cni plugin")
+    assert failures["n1"] == naming("not Ready", "120 s", joining.kubelets.why)
 
 
 def test_a_host_that_dies_fails_before_the_deadline_and_the_others_join(joining: Joining) -> None:

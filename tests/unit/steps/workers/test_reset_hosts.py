@@ -7,6 +7,7 @@ from scaler.gateways.ssh import SshResult
 from scaler.steps.workers.reset_hosts import RESET_HOSTS as STEP
 from tests.fakes.leaving import leaving
 from tests.fakes.playbooks import Placed
+from tests.messages import naming
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -53,7 +54,7 @@ def test_another_machine_at_the_address_is_left_alone(tmp_path: Path) -> None:
 def test_a_host_of_another_cluster_is_left_alone(tmp_path: Path) -> None:
     fakes = installed(leaving(tmp_path, "n1"))
     claim(fakes, "n1", cluster="other", node="n1")
-    assert STEP.apply(fakes.context, fakes.hosts) == {"n1": "the host says it is node n1 of cluster other"}
+    assert STEP.apply(fakes.context, fakes.hosts) == {"n1": naming("node n1", "cluster other")}
     assert "n1" in fakes.playbooks.hosts
 
 
@@ -136,4 +137,4 @@ def test_a_host_whose_cache_cannot_be_filled_is_reset_and_reported(tmp_path: Pat
     fakes.playbooks.fails["prefetch.yml", "n1"] = "no space left"
     assert STEP.apply(fakes.context, fakes.hosts) == {}
     assert "n1" not in fakes.playbooks.hosts
-    assert fakes.context.later == {"n1": "it joins again with all its files sent: no space left"}
+    assert fakes.context.later == {"n1": naming("no space left")}

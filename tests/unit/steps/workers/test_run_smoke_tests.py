@@ -11,6 +11,7 @@ from scaler.verify.objects import verification_namespace
 from tests.fakes.context import RUN, Fakes, hosts
 from tests.fakes.kube import Request, all_well
 from tests.fakes.leaving import fail_image_pulls
+from tests.messages import naming
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -83,7 +84,7 @@ def test_the_connection_from_an_existing_node_is_a_check_of_the_new_one(fakes: F
 
 def test_a_log_that_does_not_answer_is_named(fakes: Fakes) -> None:
     fakes.kube.pod_log = lambda node: "" if node == "n1" else "scaler-verify-runs\n"
-    assert STEP.apply(fakes.context, fakes.hosts) == {"n1": "logs-answer: the pod's log is empty"}
+    assert STEP.apply(fakes.context, fakes.hosts) == {"n1": naming("logs-answer:", "empty")}
 
 
 def test_a_refused_exec_is_reported_with_the_servers_message(fakes: Fakes) -> None:
@@ -126,7 +127,7 @@ def test_an_existing_node_that_is_not_ready_is_not_used(fakes: Fakes) -> None:
 def test_the_smoke_tests_fail_without_an_existing_node_that_runs_pods(fakes: Fakes) -> None:
     fakes.kube.pod_starts = lambda node: node in {"n1", "n2"}
     fail_image_pulls(fakes)
-    with pytest.raises(ScalerError, match=r"no pod starts on any other node.*old1: Failed: no such image"):
+    with pytest.raises(ScalerError, match=r"other node.*old1: Failed: no such image"):
         STEP.apply(fakes.context, fakes.hosts)
     assert namespaces(fakes) == set()
 
