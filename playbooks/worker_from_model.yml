@@ -13,6 +13,7 @@
         state: "{{ scaler_model.state | default('present') }}"
         store: "{{ scaler_model.store }}"
         receipt: /var/lib/scaler/worker.json
+        sent_ahead: true
         claim: "{{ scaler_claim | default({}) }}"
         wipe: "{{ _filled.worker + scaler_model.wipe | default([]) }}"
         # Some installers have the CNI plugins among other programs.

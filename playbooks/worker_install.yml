@@ -57,7 +57,7 @@
         filled_by_pods: "{{ _filled.network }}"
         # The kubelet's directory for volume plugins, and the directories in which network daemons install theirs.
         directories: [/usr/libexec/kubernetes/kubelet-plugins/volume/exec, /etc/cni/net.d, "{{ cni_bin_dir }}"]
-        fresh: "{{ scaler_fresh | default(false) }}"
+        sent_ahead: true
         claim: "{{ scaler_claim | default({}) }}"
         files: >-
           {{ _host_bundle.files

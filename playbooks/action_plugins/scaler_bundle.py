@@ -1,36 +1,34 @@
 """Place all files of a host by one task: render here, send only what is not there yet, apply as a whole.
 
-Round trips: one where nothing big is missing, three otherwise (ask, send one archive, apply), two on a ``fresh`` host
-without a cache; and a short one to say that the result has arrived. A play with the ``scaler_operation`` of one whose
-connection was lost gets that one's result. Files that were changed by hand cost one more: the host reports them, and
-what becomes of each is decided here.
+Round trips: one where nothing big is missing or it was sent ahead, three otherwise (ask, send one archive, apply); and
+a short one to say that the result has arrived. A play with the ``scaler_operation`` of one whose connection was lost
+gets that one's result. Files that were changed by hand cost one more: the host reports them, and what becomes of each
+is decided here.
 """
 
 from __future__ import annotations
 
 import base64
 import contextlib
-import gzip
 import hashlib
-import os
 import re
 import shlex
-import tarfile
-import tempfile
 from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import Any
 from uuid import uuid4
 
+from ansible import constants
 from ansible.errors import AnsibleActionFail, AnsibleConnectionFailure
 from ansible.utils.display import Display
 from jinja2 import UndefinedError
 
-from scaler.errors import ScalerError
+from scaler.errors import IntegrityError, ScalerError
 from scaler.gateways.ansible.host_modules import HostModule
+from scaler.gateways.ansible.payload import SENT_AHEAD, pack
 from scaler.gateways.ansible.templates import environment, variables_of
 from scaler.gateways.inventory.variables import types
-from scaler.gateways.local.store import cache_dir, read_manifest
+from scaler.gateways.local.store import read_manifest
 from scaler.model import edited_files, role_values
 
 _KINDS = ("template", "src", "content", "binary", "link")
@@ -38,6 +36,15 @@ _RECEIPT = "/var/lib/scaler/receipt.json"
 _RESULTS = "/run/scaler"
 _HEADER = "# Written by scaler"
 _CACHE = "/var/cache/scaler"
+# Prints each digest that has neither a file in the cache nor at its destination. The login's user writes the archive.
+_PREPARE = """
+sent=$1 cache=$2; shift 2; echo
+while [ $# -gt 0 ]; do
+  [ -e "$cache/$1" ] || [ -e "$2" ] || { echo "$1"; missing=1; }
+  shift 2
+done
+[ -z "$missing" ] || { rm -rf "$sent" && mkdir -m 700 "$sent" && chown "${SUDO_UID:-0}" "$sent"; }
+"""
 _DEFAULTS: dict[str, Any] = {"mode": "0644", "owner": "root", "group": "root", "secret": False, "units": []}
 
 
@@ -52,23 +59,24 @@ class ActionModule(HostModule):
         digests = read_manifest(Path(manifest)) if manifest else {}
         blobs: dict[str, Path] = {}
         wanted = [dict(entry) for entry in args.pop("files", []) if entry.get("when", True)]
-        if args.get("state") == "cached":
+        if args.get("state") in {"cached", "sent"}:
             wanted = [entry for entry in wanted if "binary" in entry]
         args["files"] = [self._file(entry, variables, store, digests, blobs) for entry in wanted]
+        if args.get("state") == "sent":
+            return {"changed": not self._task.check_mode and self._send_ahead(args["files"], blobs)}
+        if args.pop("sent_ahead", False):
+            args["sent"] = SENT_AHEAD
         args["units"] = [unit for unit in args.get("units", []) if unit.get("when", True)]
         # A play may have tasks for several bundles, and one that removes another bundle.
         bundle = f"{Path(args.get('receipt', _RECEIPT)).stem}-{args.get('state', 'present')}"
         args["operation"] = f"{variables.get('scaler_operation') or uuid4().hex}-{bundle}"
-        if args.pop("fresh", False) and blobs and not self._task.check_mode and not self._has_a_cache():
-            # The host has no files yet, so do not query which ones are missing.
-            args["payload"] = self._send(list(blobs.items()))
         answer, notices = super().act(args, variables), list[str]()
         if "edits" in answer:
             notices = self._decide(args["files"], answer["edits"], variables)
             answer = super().act(args, variables)
         missing = answer.get("missing", [])
         if missing and not answer.get("failed") and not self._task.check_mode:
-            args["payload"] = self._send([(digest, blobs[digest]) for digest in missing])
+            args["payload"] = self._send({digest: blobs[digest] for digest in missing})
             answer = super().act(args, variables)
         if not self._task.check_mode:
             self._arrived(args["operation"])
@@ -113,10 +121,6 @@ class ActionModule(HostModule):
         line = f"echo && {cmd}" if cmd.startswith("echo ~") else cmd
         result: dict[str, Any] = super()._low_level_execute_command(line, *args, **kwargs)
         return result
-
-    def _has_a_cache(self) -> bool:
-        """Tell whether something was brought to the host ahead of time."""
-        return bool(self._low_level_execute_command(f"test -d {_CACHE}")["rc"] == 0)
 
     def _arrived(self, operation: str) -> None:
         """Let the host forget the result; if it cannot be reached, the next operation there does."""
@@ -180,17 +184,34 @@ class ActionModule(HostModule):
         except UndefinedError as e:
             raise AnsibleActionFail(f"template {value}: {e}") from e
 
-    def _send(self, blobs: list[tuple[str, Path]]) -> str:
-        """Send ``blobs`` as one archive of gzip members; return where it is on the host."""
+    def _send(self, blobs: dict[str, Path]) -> str:
+        """Send ``blobs`` as one archive; return where it is on the host."""
         remote = self._connection._shell.join_path(self._make_tmp_path(), "payload.tar")  # noqa: SLF001 - ActionBase's own API
-        with tempfile.NamedTemporaryFile(prefix="scaler-", suffix=".tar") as file:
-            with tarfile.open(fileobj=file, mode="w|") as archive:
-                for digest, path in blobs:
-                    compressed = _compressed(path, digest)
-                    archive.add(compressed, arcname=digest, filter=_anonymous)
-            file.flush()
-            self._transfer_file(file.name, remote)
+        self._transfer_file(_packed(blobs), remote)
         return str(remote)
+
+    def _send_ahead(self, files: list[dict[str, Any]], blobs: dict[str, Path]) -> bool:
+        """Send the ``blobs`` that the host does not seem to have to SENT_AHEAD; return whether there are any."""
+        words = [SENT_AHEAD, _CACHE, *(word for file in files for word in (file["sha256"], file["dest"]))]
+        listed = self._shell(_PREPARE, *words)
+        missing = {digest: blobs[digest] for digest in listed.split() if digest in blobs}
+        if missing:
+            self._transfer_file(_packed(missing), f"{SENT_AHEAD}/payload.new")
+            self._shell('mv "$1/payload.new" "$1/payload.tar"', SENT_AHEAD)
+        return bool(missing)
+
+    def _shell(self, script: str, *arguments: str) -> str:
+        done = self._low_level_execute_command(shlex.join(["sh", "-c", script, "sh", *arguments]))
+        if done["rc"] != 0:
+            raise AnsibleActionFail(done["stderr"].strip() or f"exit status {done['rc']}")
+        return str(done["stdout"])
+
+
+def _packed(blobs: dict[str, Path]) -> str:
+    try:
+        return str(pack(blobs, Path(constants.DEFAULT_LOCAL_TMP)))
+    except IntegrityError as e:
+        raise AnsibleActionFail(e.message) from e
 
 
 def _keep(file: dict[str, Any], edit: dict[str, Any]) -> dict[str, Any]:
@@ -245,32 +266,3 @@ def _decoded(text: str, encoding: str) -> str:
 
 def _warn(variables: dict[str, Any], text: str) -> None:
     Display().warning(f"{variables.get('inventory_hostname')}: {text}")
-
-
-def _anonymous(member: tarfile.TarInfo) -> tarfile.TarInfo:
-    member.uid = member.gid = member.mtime = 0
-    member.uname = member.gname = ""
-    return member
-
-
-def _compressed(path: Path, digest: str) -> Path:
-    """Return ``path`` as a gzip file out of scaler's cache, made once a digest."""
-    target = cache_dir() / "packed" / f"{digest}.gz"
-    if target.exists():
-        return target
-    target.parent.mkdir(parents=True, exist_ok=True)
-    found = hashlib.sha256()
-    descriptor, temporary = tempfile.mkstemp(dir=target.parent, prefix=".new.")
-    try:
-        with os.fdopen(descriptor, "wb") as out, path.open("rb") as source:
-            with gzip.GzipFile(fileobj=out, mode="wb", compresslevel=6, mtime=0) as packed:
-                while block := source.read(1 << 20):
-                    found.update(block)
-                    packed.write(block)
-            out.flush()
-        if found.hexdigest() != digest:
-            raise AnsibleActionFail(f"{path} has SHA-256 {found.hexdigest()}, the manifest says {digest}")
-        Path(temporary).replace(target)
-    finally:
-        Path(temporary).unlink(missing_ok=True)
-    return target

@@ -16,6 +16,7 @@ description:
     without a copy and a notice, and is replaced only as its C(edit) says, which the action plugin sets.
   - With O(state=cached) nothing is put in place. The binaries among O(files) are kept in C(/var/cache/scaler), each by
     its SHA-256, for a later O(state=present) that then need not be sent them; nothing else stays there.
+  - With O(state=sent) the action plugin only sends the binaries, for a later O(state=present) with O(sent).
   - What changes the host goes on when the connection is lost. It is a unit of its own, one at a time on a host; who
     asks for the same O(operation) again gets its result.
 options:
@@ -24,6 +25,8 @@ options:
           that long at most: one that is at it then goes on by itself', type: list, elements: dict, default: []}
   users: {description: 'System users to create first ({name, home})', type: list, elements: dict, default: []}
   payload: {description: Archive on the host with what was missing, type: str}
+  sent: {description: 'Directory that may have an archive that was sent ahead; with present it is used, and removed',
+         type: str}
   receipt: {description: Where the receipt is kept, type: str, default: /var/lib/scaler/receipt.json}
   claim: {description: Whose bundle this is; with absent what is another's stays, type: dict, default: {}}
   wipe: {description: 'Directories that the units fill. With present their state is recorded, with absent what was added
@@ -71,7 +74,6 @@ import base64
 import contextlib
 import fcntl
 import grp
-import gzip
 import hashlib
 import json
 import os
@@ -85,9 +87,11 @@ import tarfile
 import tempfile
 import time
 import traceback
+import zlib
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from subprocess import CompletedProcess
-from typing import Any, Collection, Dict, List, NoReturn, Optional, Set, Tuple
+from typing import Any, Collection, Dict, Iterable, Iterator, List, NoReturn, Optional, Set, Tuple
 
 from scaler_digests import BLOCK, KNOWN, digest_of
 from scaler_edits import Written, is_plain, is_text
@@ -103,6 +107,9 @@ RUNNING = Path("/run/scaler")
 # Longer than all units of a host together need to start or to fail.
 WAIT_SECONDS = 900
 SCOPE_SECONDS = 5.0
+# zlib, SHA-256 and writes run without Python's lock.
+THREADS = 4
+PACKED_BLOCK = 1 << 16
 
 
 def in_cache(digest: str) -> bool:
@@ -324,7 +331,7 @@ class Bundle:
         changed = [file for file in (as_edited(each, written) for each in self.files) if self.differs(file)]
         binaries = {file["sha256"] for file in changed if "content" not in file}
         self.here = {digest for digest in binaries if in_cache(digest)}
-        missing = sorted(binaries - self.here) if not self.module.params["payload"] else []
+        missing = self.missing(binaries)
         names = [file["dest"] for file in changed]
         answer: Dict[str, Any] = {"changed_files": names, "missing": missing, "payload_bytes": 0}
         if self.module.diff:
@@ -335,7 +342,9 @@ class Bundle:
         if missing:
             self.module.exit_json(changed=False, **answer)
         self.operation.outlive()
-        if changed:
+        if not changed:
+            self.remove_archives()
+        else:
             for directory in self.module.params["wipe"]:
                 self.must_lead_somewhere(Path(directory))
             # Read the state now. Later the directories have files of the units.
@@ -351,6 +360,25 @@ class Bundle:
         started = self.run_units({unit for file in changed for unit in file["units"]}, names)
         answer["notices"] = self.notices
         self.module.exit_json(changed=bool(changed or started), units=started, **{**answer, "missing": []})
+
+    def archives(self) -> List[str]:
+        """Return the archives on this host that may have binaries of this bundle."""
+        sent = self.module.params["sent"]
+        paths = [self.module.params["payload"], sent and os.path.join(sent, "payload.tar")]
+        return [path for path in paths if path and os.path.exists(path)]
+
+    def remove_archives(self) -> None:
+        """Remove the archives, also one that has not arrived completely."""
+        if self.module.params["payload"]:
+            remove(Path(self.module.params["payload"]))
+        if self.module.params["sent"]:
+            shutil.rmtree(self.module.params["sent"], ignore_errors=True)
+
+    def missing(self, digests: Iterable[str]) -> List[str]:
+        """Return those of ``digests`` that the controller has to send."""
+        if self.module.params["payload"]:
+            return []
+        return sorted(set(digests) - self.here - set(members_of(self.archives())))
 
     def must_be_decided(self, written: Written) -> None:
         """End with the files that were changed by hand, unless each one's ``edit`` is about its present content."""
@@ -422,42 +450,41 @@ class Bundle:
 
     def stage(self, changed: List[Dict[str, Any]]) -> int:
         """Write every changed file beside its place, verified and flushed; return the archive's size in bytes."""
-        payload = self.module.params["payload"]
         try:
             for file in changed:
                 if "link" in file:
                     self.link(file)
                 elif "content" in file:
-                    self.write(file, [base64.b64decode(file["content"])])
-                elif file["sha256"] in self.here:
-                    with (CACHE / file["sha256"]).open("rb") as source:
-                        self.write(file, blocks_of(source))
-            if not payload:
-                return 0
-            self.unpack(payload, [file for file in changed if file["dest"] not in self.staged])
-            return os.stat(payload).st_size
+                    self.must_match(file, write_file(self.create(file), file, [base64.b64decode(file["content"])]))
+            return self.stage_binaries([file for file in changed if file["dest"] not in self.staged], {})
         except OSError as e:
             self.fail(f"cannot write to this host: {e.strerror} ({e.filename}); every old file is as it was")
-        finally:
-            if payload:
-                remove(Path(payload))
 
-    def unpack(self, payload: str, files: List[Dict[str, Any]]) -> None:
-        """Stage ``files`` out of the archive, whose members are gzip files named by the digest of their content."""
-        wanted: Dict[str, List[Dict[str, Any]]] = {}
-        for file in files:
-            wanted.setdefault(file["sha256"], []).append(file)
-        with tarfile.open(payload, mode="r|") as archive:
-            for member in archive:
-                same = wanted.pop(member.name, [])
-                for file in same[:1]:
-                    with gzip.GzipFile(fileobj=archive.extractfile(member)) as source:
-                        self.write(file, blocks_of(source))
-                for file in same[1:]:
-                    with self.staged[same[0]["dest"]].open("rb") as source:
-                        self.write(file, blocks_of(source))
-        if wanted:
-            self.fail(f"the archive lacks {', '.join(f['dest'] for fs in wanted.values() for f in fs)}")
+    def stage_binaries(self, files: List[Dict[str, Any]], installed: Dict[str, Path]) -> int:
+        """Stage ``files`` in parallel, out of the cache, the ``installed`` files or the archives; return their size."""
+        try:
+            members = members_of(self.archives())
+            lacking = [file["dest"] for file in files if file["sha256"] not in {*self.here, *members}]
+            if lacking:
+                self.fail(f"the archive lacks {', '.join(lacking)}")
+
+            def fill(file: Dict[str, Any]) -> str:
+                digest = file["sha256"]
+                here = digest in self.here
+                blocks = blocks_of(installed.get(digest, CACHE / digest)) if here else unpacked(*members[digest])
+                return write_file(self.staged[file["dest"]], file, blocks)
+
+            for file in files:
+                self.create(file)
+            # The largest first, so that all threads end at about the same time.
+            files = sorted(files, key=lambda file: -members.get(file["sha256"], ("", 0, 0))[2])
+            with ThreadPoolExecutor(THREADS) as pool:
+                digests = list(pool.map(fill, files))
+            for file, digest in zip(files, digests):
+                self.must_match(file, digest)
+            return sum(map(os.path.getsize, self.archives()))
+        finally:
+            self.remove_archives()
 
     def link(self, file: Dict[str, Any]) -> None:
         """Stage a symbolic link."""
@@ -466,22 +493,19 @@ class Bundle:
         self.staged[file["dest"]] = dest.with_name(f".{dest.name}.{os.getpid()}")
         self.staged[file["dest"]].symlink_to(file["link"])
 
-    def write(self, file: Dict[str, Any], blocks: Any) -> None:  # noqa: ANN401 - any iterable of bytes
-        """Stage one file and compare its digest with the expected one."""
-        dest, found = target_of(file), hashlib.sha256()
+    def create(self, file: Dict[str, Any]) -> Path:
+        """Create the empty file in which ``file`` is staged."""
+        dest = target_of(file)
         self.make_directories(dest.parent)
         descriptor, name = tempfile.mkstemp(dir=dest.parent, prefix=f".{dest.name}.")
+        os.close(descriptor)
         self.staged[file["dest"]] = Path(name)
-        with os.fdopen(descriptor, "wb") as out:
-            for block in blocks:
-                found.update(block)
-                out.write(block)
-            os.fchmod(out.fileno(), int(file["mode"], 8))
-            os.fchown(out.fileno(), *owner_of(file))
-            out.flush()
-            os.fsync(out.fileno())
-        if found.hexdigest() != file["sha256"]:
-            self.fail(f"{dest}: SHA-256 {found.hexdigest()} arrived, {file['sha256']} is expected; nothing was changed")
+        return Path(name)
+
+    def must_match(self, file: Dict[str, Any], digest: str) -> None:
+        """End unless ``digest``, that of what was staged, is the expected one."""
+        if digest != file["sha256"]:
+            self.fail(f"{target_of(file)}: SHA-256 {digest} arrived, {file['sha256']} is expected; nothing was changed")
 
     def validate(self, changed: List[Dict[str, Any]]) -> None:
         """Let the program in a file's ``check`` look at what is staged; a refusal leaves the old file in place."""
@@ -623,7 +647,7 @@ class Bundle:
         old = sorted(path for path in CACHE.iterdir() if path.name not in wanted) if CACHE.is_dir() else []
         # Files that a worker already has in place need not be sent for the cache.
         self.here = {digest for digest in lacking if digest_of(wanted[digest]) == digest}
-        missing = sorted(set(lacking) - self.here) if not self.module.params["payload"] else []
+        missing = self.missing(lacking)
         changed = bool(lacking or old)
         names = [str(wanted[digest]) for digest in lacking] + [str(path) for path in old]
         answer: Dict[str, Any] = {"changed_files": names, "missing": missing, "payload_bytes": 0}
@@ -641,21 +665,12 @@ class Bundle:
         """Put each of ``lacking`` into the cache, whole or not at all; return the archive's size in bytes."""
         common = {"mode": "0644", "owner": "root", "group": "root"}
         entries = [{"dest": str(CACHE / digest), "sha256": digest, **common} for digest in lacking]
-        payload = self.module.params["payload"]
         try:
-            for entry in entries:
-                if entry["sha256"] in self.here:
-                    with lacking[entry["sha256"]].open("rb") as source:
-                        self.write(entry, blocks_of(source))
-            if payload:
-                self.unpack(payload, [entry for entry in entries if entry["dest"] not in self.staged])
+            size = self.stage_binaries(entries, lacking)
             self.put(entries)
-            return os.stat(payload).st_size if payload else 0
         except OSError as e:
             self.fail(f"cannot write to this host: {e.strerror} ({e.filename}); the cache is as it was")
-        finally:
-            if payload:
-                remove(Path(payload))
+        return size
 
     # -- absent -------------------------------------------------------------------------------------------------
 
@@ -747,9 +762,43 @@ def remove_users(names: List[str]) -> None:
         run(["userdel", name])
 
 
-def blocks_of(source: Any) -> Any:  # noqa: ANN401 - any binary file, and an iterator of its blocks
-    """Return the blocks of an open file, one after another."""
-    return iter(lambda: source.read(BLOCK), b"")
+def write_file(path: Path, file: Dict[str, Any], blocks: Iterable[bytes]) -> str:
+    """Write and flush ``blocks`` to ``path``, with the mode and owner of ``file``; return their SHA-256."""
+    found = hashlib.sha256()
+    with open(os.open(path, os.O_WRONLY | os.O_NOFOLLOW), "wb") as out:
+        for block in blocks:
+            found.update(block)
+            out.write(block)
+        os.fchmod(out.fileno(), int(file["mode"], 8))
+        os.fchown(out.fileno(), *owner_of(file))
+        out.flush()
+        os.fsync(out.fileno())
+    return found.hexdigest()
+
+
+def blocks_of(path: Path) -> Iterator[bytes]:
+    """Yield the blocks of a file."""
+    with path.open("rb") as source:
+        yield from iter(lambda: source.read(BLOCK), b"")
+
+
+def members_of(archives: List[str]) -> Dict[str, Tuple[str, int, int]]:
+    """Return the archive, offset and size of each gzip file in ``archives``; one that is cut off has none."""
+    found = {}
+    for path in reversed(archives):
+        with contextlib.suppress(tarfile.TarError), tarfile.open(path, mode="r:") as archive:
+            found.update({member.name: (path, member.offset_data, member.size) for member in archive})
+    return found
+
+
+def unpacked(archive: str, offset: int, size: int) -> Iterator[bytes]:
+    """Yield the content of a gzip file in ``archive``; where it is damaged, what comes before."""
+    inflater = zlib.decompressobj(16 + zlib.MAX_WBITS)
+    with open(archive, "rb") as source, contextlib.suppress(zlib.error):
+        source.seek(offset)
+        for at in range(0, size, PACKED_BLOCK):
+            yield inflater.decompress(source.read(min(PACKED_BLOCK, size - at)))
+        yield inflater.flush()
 
 
 def put_back(files: Dict[str, Optional[str]], kept: Path, directories: List[str]) -> None:

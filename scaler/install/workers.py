@@ -13,8 +13,9 @@ from scaler import assets
 from scaler.discovery import find_modules
 from scaler.drivers import cni
 from scaler.errors import IntegrityError, PreflightError, ScalerError, StepError
-from scaler.gateways.clock import retry, wait_while
+from scaler.gateways.clock import retry
 from scaler.gateways.kube import kubeconfig, resources
+from scaler.gateways.kube.watch import Watcher
 from scaler.gateways.local import safe_yaml
 from scaler.gateways.local.files import write_atomically
 from scaler.gateways.local.process import run
@@ -46,6 +47,7 @@ CACHE = "/var/cache/scaler"
 SIGN_SECONDS = 20.0
 API_CLIENT_SIGNER = "kubernetes.io/kube-apiserver-client"
 TOKEN_MINUTES = 15
+_HOSTS_PER_MINUTE = 20
 TOKEN_GROUP = "system:bootstrappers:scaler"  # noqa: S105 - no secret
 RENEWAL_BINDING = "scaler:node-certificate-renewal"
 _UNITS = ("containerd", "kube-lb", "kubelet", "kube-proxy", "pod-routes", "pod-bird")
@@ -75,7 +77,7 @@ class JoinContext(Protocol):
     masters: list[Host]
     pod_cidrs: dict[str, str]
     tokens: dict[str, str]
-    fresh: set[str]
+    store: Store
 
     @property
     def note(self) -> Callable[[dict[str, Any]], None]:
@@ -173,6 +175,10 @@ class NodeInstaller(ABC):
     @abstractmethod
     def describe_files(self, settings: Settings) -> list[str]:
         """Describe the files and units that a node gets."""
+
+    @abstractmethod
+    def binaries(self, context: JoinContext, host: Host) -> dict[str, Any]:
+        """Return the ``store``, the ``files`` and any ``manifest`` of the binaries that ``host`` gets."""
 
     @abstractmethod
     def variables(self, context: JoinContext, host: Host, batch: Sequence[Host]) -> dict[str, Any]:
@@ -277,11 +283,14 @@ class TemplateNodes(NodeInstaller):
     def __init__(self, plan: Plan) -> None:
         # The values of the existing nodes; an inventory with other values has already been refused.
         self._follows = plan.follows
+        # No kubelet's request is approved before all hosts are installed.
+        self._token_minutes = TOKEN_MINUTES + len(plan.hosts) // _HOSTS_PER_MINUTE
 
     def describe_credentials(self) -> list[str]:
         """Describe the token and kube-proxy's certificate."""
+        minutes = self._token_minutes
         return [
-            f"Create a bootstrap token for this host; it is deleted after the join, or expires in {TOKEN_MINUTES} min.",
+            f"Create a bootstrap token for this host; it is deleted after the join, or expires in {minutes} min.",
             "Have the cluster sign a client certificate for kube-proxy.",
         ]
 
@@ -291,7 +300,7 @@ class TemplateNodes(NodeInstaller):
         keys = {host.name: new_key() for host in hosts}
         tokens = {name: (_random(6), _random(16)) for name in keys}
         requests = {name: f"scaler-{context.run}-kube-proxy-{name}-{_random(5)}" for name in keys}
-        objects = [_token(context, *tokens[name]) for name in keys]
+        objects = [_token(context, *tokens[name], self._token_minutes) for name in keys]
         for name, key in keys.items():
             content, usages = (
                 request(key, CertificateSubject("system:kube-proxy")),
@@ -337,13 +346,20 @@ class TemplateNodes(NodeInstaller):
         roles = [role for role in roles_of(self.playbook) if not idle.get(role)]
         return [f"Install {_binaries(settings)}.", f"Configure and start: {', '.join(roles)}."]
 
+    def binaries(self, context: JoinContext, host: Host) -> dict[str, Any]:
+        """Return those of the store; only the roles know their destinations."""
+        settings = context.cluster.settings.for_host(host)
+        if self._follows.get("kube_proxy_mode") == "none":
+            settings = settings.model_copy(update={"kube_proxy_mode": "none"})
+        files = [{"dest": "", "binary": binary.path} for binary in worker_binaries(settings)]
+        return {"store": context.store.root, "manifest": settings.binaries_manifest, "files": files}
+
     def variables(self, context: JoinContext, host: Host, batch: Sequence[Host]) -> dict[str, Any]:
         """Return the variables of the roles."""
         del batch
         directory = context.secrets(host.name)
         return {
             **self._follows,
-            "scaler_fresh": host.name in context.fresh,
             "node_name": host.name,
             "node_ip": host.address,
             "node_pod_cidr": context.pod_cidrs.get(host.name, ""),
@@ -430,13 +446,14 @@ def signing_request(name: str, content: bytes, signer: str, usages: Sequence[str
 def sign_requests(context: JoinContext, names: Collection[str], what: str) -> dict[str, str]:
     """Approve the requests called ``names``, and delete them at the end; return their certificates in base64."""
     csrs: list[Csr] = []
+    watcher = Watcher(context.kube, context.clock)
 
     def unsigned() -> bool:
-        csrs[:] = map(Csr.model_validate, context.kube.get(resources.CSRS, names))
+        csrs[:] = map(Csr.model_validate, watcher.get(resources.CSRS, names))
         return sum(bool(each.status.certificate) for each in csrs) != len(names)
 
     context.kube.approve(names)
-    timed_out = wait_while(context.clock, unsigned, timeout=SIGN_SECONDS, every=0.05)
+    timed_out = watcher.wait_while(unsigned, timeout=SIGN_SECONDS)
     context.kube.delete(resources.CSRS, names)
     if timed_out:
         why = {f": {c.message}" for each in csrs for c in each.status.conditions if c.type == "Failed"}
@@ -470,8 +487,8 @@ def renewal_binding() -> JsonObject:
     return role_binding(RENEWAL_BINDING, role, "Group", "system:nodes")
 
 
-def _token(context: JoinContext, identity: str, secret: str) -> JsonObject:
-    expires = context.clock.now() + timedelta(minutes=TOKEN_MINUTES)
+def _token(context: JoinContext, identity: str, secret: str, minutes: int) -> JsonObject:
+    expires = context.clock.now() + timedelta(minutes=minutes)
     return {
         "apiVersion": "v1",
         "kind": "Secret",

@@ -36,6 +36,7 @@ class Condition(ApiObject):
     reason: str = ""
     message: str = ""
     heartbeat: datetime | None = Field(default=None, alias="lastHeartbeatTime")
+    changed: datetime | None = Field(default=None, alias="lastTransitionTime")
 
 
 class NodeAddress(ApiObject):
@@ -128,6 +129,11 @@ class Node(ApiObject):
     def why_not_ready(self) -> str:
         """Return the message of the Ready condition."""
         return next((c.message for c in self.status.conditions if c.type == "Ready"), "the kubelet has not reported")
+
+    @property
+    def ready_changed(self) -> datetime | None:
+        """Return the time of the last transition of the Ready condition."""
+        return next((c.changed for c in self.status.conditions if c.type == "Ready"), None)
 
     @property
     def heartbeat(self) -> datetime | None:

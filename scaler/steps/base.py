@@ -14,7 +14,9 @@ from scaler.steps.context import Failures, Irreversible, RunContext, Step
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Container, Iterable
+    from datetime import datetime
     from pathlib import Path
+    from threading import Thread
 
     from scaler.gateways.ansible.playbooks import HostRun, Playbooks
     from scaler.gateways.etcd import Etcd
@@ -55,7 +57,10 @@ class StepContext(RunContext):
     masters: list[Host]
     pod_cidrs: dict[str, str] = field(default_factory=dict)
     tokens: dict[str, str] = field(default_factory=dict)
-    fresh: set[str] = field(default_factory=set)
+    # The threads that send binaries ahead, by host.
+    sending: dict[str, Thread] = field(default_factory=dict)
+    # When each Node was first seen to be Ready (monotonic, seconds), and the time of that transition.
+    ready_since: dict[str, tuple[float, datetime | None]] = field(default_factory=dict)
     own_members: set[int] = field(default_factory=set)
     requested_peer_urls: set[str] = field(default_factory=set)
     stopped: dict[str, tuple[str, ...]] = field(default_factory=dict)
@@ -173,8 +178,6 @@ def run_playbook(
         hosts = [host for host in lost if not isinstance(reconnected[host.name], ScalerError)]
         if not hosts:
             break
-        # The host may have files from the previous attempt: check for them before large files are sent again.
-        merged = {host.name: {**merged[host.name], "scaler_fresh": False} for host in hosts}
     return failures
 
 

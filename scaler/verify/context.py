@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 from scaler.errors import ScalerError
 from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import resources
+from scaler.gateways.kube.watch import Watcher
 from scaler.verify.checks import is_ready
 
 if TYPE_CHECKING:
@@ -17,6 +18,7 @@ if TYPE_CHECKING:
     from scaler.verify.namespace import ScratchNamespace
 
 _ALL = (resources.PODS, resources.ENDPOINT_SLICES, resources.DEPLOYMENTS)
+_EVERY_SECONDS = 1.0
 
 
 class NamespaceSnapshot:
@@ -25,29 +27,34 @@ class NamespaceSnapshot:
     def __init__(self, where: ScratchNamespace) -> None:
         self._namespace = where
         self._lock = threading.Lock()
-        self._kinds: tuple[resources.Resource, ...] = (resources.PODS,)
-        self._every = 0.3
         self._read_at = float("-inf")
         self._objects: dict[tuple[str, str], dict[str, Any]] = {}
         self._stages: dict[str, dict[str, float]] = {}
 
-    def widen(self) -> None:
-        """Read more than pods from now on, and less often."""
-        self._kinds, self._every = _ALL, 1.0
+    def watch_pods(self, holds: Callable[[], bool], seconds: float) -> None:
+        """Watch the pods until ``holds`` returns True, for at most ``seconds``; no other thread uses this meanwhile."""
+        watcher = Watcher(self._namespace.kube, self._namespace.clock)
+
+        def pending() -> bool:
+            self._keep(watcher.get(resources.PODS, namespace=self._namespace.namespace))
+            return not holds()
+
+        watcher.wait_while(pending, timeout=seconds)
 
     def refresh(self) -> None:
         """Read the state again, unless another thread has just done so."""
         with self._lock:
-            if self._namespace.clock.monotonic() - self._read_at < self._every:
-                return
-            result = self._namespace.kube.get(self._kinds, namespace=self._namespace.namespace)
-            self._read_at = self._namespace.clock.monotonic()
-            ours = [each for each in result if each["metadata"]["name"].startswith(self._namespace.prefix)]
-            self._objects = {(each["kind"], each["metadata"]["name"]): each for each in ours}
-            for pod in self.objects("Pod"):
-                stages = self._stages.setdefault(pod["metadata"]["name"], {})
-                for stage in _stages(pod):
-                    stages.setdefault(stage, self._read_at)
+            if self._namespace.clock.monotonic() - self._read_at >= _EVERY_SECONDS:
+                self._keep(self._namespace.kube.get(_ALL, namespace=self._namespace.namespace))
+
+    def _keep(self, found: list[dict[str, Any]]) -> None:
+        self._read_at = self._namespace.clock.monotonic()
+        ours = [each for each in found if each["metadata"]["name"].startswith(self._namespace.prefix)]
+        self._objects = {(each["kind"], each["metadata"]["name"]): each for each in ours}
+        for pod in self.objects("Pod"):
+            stages = self._stages.setdefault(pod["metadata"]["name"], {})
+            for stage in _stages(pod):
+                stages.setdefault(stage, self._read_at)
 
     def until(self, holds: Callable[[], bool], seconds: float) -> bool:
         """Read the state repeatedly until ``holds`` returns True; return whether it did in time."""

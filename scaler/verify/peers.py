@@ -6,8 +6,9 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import ScalerError
 from scaler.gateways import kube as api
-from scaler.gateways.kube import ForbiddenError, KubeError, NotFoundError
+from scaler.gateways.kube import ForbiddenError, KubeError, NotFoundError, resources
 from scaler.gateways.parallel import run_each
+from scaler.model.state import Node
 from scaler.pki.approval import waiting
 
 if TYPE_CHECKING:
@@ -15,7 +16,6 @@ if TYPE_CHECKING:
 
     from scaler.gateways.kube import Kube
     from scaler.model.inventory import Host
-    from scaler.model.state import Node
 
 PEERS = 3
 # These are only tried if none of the first ones is usable.
@@ -28,6 +28,14 @@ class Peers(NamedTuple):
 
     names: list[str]
     faulty: dict[str, str]
+
+
+def candidates(kube: Kube, names: Sequence[str], last: Sequence[str]) -> list[Node]:
+    """Return the Nodes to choose peers for ``names`` from: the first ones by name if enough are suitable, else all."""
+    others, limit = {*names, *last}, len(names) + len(last) + PEERS + _MORE
+    first = [Node.model_validate(each) for each in kube.get(resources.NODES, limit=limit)]
+    suitable = [node for node in first if node.name not in others and node.ready and not node.spec.unschedulable]
+    return first if len(first) < limit or len(suitable) >= _MORE // 2 else api.nodes(kube)
 
 
 def choose_peers(

@@ -123,7 +123,6 @@ class Verification:
         if peers and not self._running:
             why = "; ".join(f"{name}: {self._why_not_ready(name)}" for name in peers)
             raise ScalerError(f"no pod starts on any other node to test the network with: {why}")
-        self._snapshot.widen()
 
         def verify_node(name: str) -> NodeResult:
             partners = self._running or _others(name, [each for each in names if each in addresses])
@@ -208,7 +207,7 @@ class Verification:
             peers_running = [self._is_ready(name) and (not hosts or self._is_ready(name, "host")) for name in peers]
             return all(running) and (not peers or enough(peers_running))
 
-        self._snapshot.until(all_run, min(START_SECONDS, self._seconds))
+        self._snapshot.watch_pods(all_run, min(START_SECONDS, self._seconds))
 
     def _is_ready(self, name: str, part: str = "main") -> bool:
         pod = self._snapshot.pod(self._places[name].name(part))

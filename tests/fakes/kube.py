@@ -66,6 +66,7 @@ class FakeKube(Kube):
         self.custom: list[Resource] = []
         self.requests: list[Request] = []
         self.signs = True
+        self.watches = False
         self.objects: dict[tuple[str, str, str], JsonObject] = {}
         self.ever: list[JsonObject] = []
         self.on_approved: list[Callable[[JsonObject], None]] = []
@@ -85,6 +86,10 @@ class FakeKube(Kube):
         self._serial = 0
         for namespace in ("default", "kube-system"):
             self._store({"kind": "Namespace", "metadata": {"name": namespace}})
+
+    def watch(self, resource: Resource, **selection: Any) -> Iterator[tuple[str, JsonObject]]:
+        """End at once unless ``watches`` is set: objects change here only when they are read, and so do the hooks."""
+        return super().watch(resource, **selection) if self.watches else iter(())
 
     # What tests read and set.
 

@@ -88,6 +88,9 @@ class FakeSsh:
         match list(argv):
             case ["true"]:
                 return SshResult(0, "", "")
+            case ["rm", "-rf", "/var/cache/scaler-sent" as path]:
+                machine.files.pop(f"{path}/payload.tar", None)
+                return SshResult(0, "", "")
             case ["cat", path]:
                 there = path in machine.files
                 return SshResult(

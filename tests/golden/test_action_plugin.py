@@ -3,8 +3,11 @@ from __future__ import annotations
 import base64
 import hashlib
 import importlib.util
+import os
+import shutil
+import tarfile
 from types import SimpleNamespace
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any
 
 import pytest
 import yaml
@@ -14,6 +17,7 @@ from ansible.template import Templar, trust_as_template
 
 from scaler import assets
 from scaler.gateways.ansible.templates import render
+from scaler.gateways.local.process import run
 from tests.golden.test_rendered import OF_THE_CONTROLLER, VALUES
 
 if TYPE_CHECKING:
@@ -76,57 +80,63 @@ def test_content_and_files_are_sent_as_they_are(tmp_path: Path) -> None:
     assert made._content("src", str(tmp_path / "file"), {}) == b"\x00{{ no }}\n"
 
 
-class _Host(NamedTuple):
-    """A host that has a cache, or has none, and what was asked of it and sent to it."""
-
-    cached: bool
-    asked: list[dict[str, Any]]
-    sent: list[str]
-
-
-def ran(host: _Host, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, **args: Any) -> Any:
+def acting(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, *names: str, **args: Any) -> Any:
+    """Return the plugin with a task for binaries whose content is their name, and for a template that is missing."""
     made = plugin({})
-    (tmp_path / "kubelet").write_bytes(b"k")
-    digest = hashlib.sha256(b"k").hexdigest()
-    (tmp_path / "sums").write_text(f"{digest}  kubelet\n")
-    files = [{"dest": "/bin/kubelet", "binary": "kubelet"}, {"dest": "/etc/x", "template": "no/such.j2"}]
-    task = {"store": str(tmp_path), "manifest": str(tmp_path / "sums"), "files": files[: 2 - bool(args.get("fresh"))]}
-    made._task = SimpleNamespace(args={**task, **args}, check_mode=False)
-
-    def module(_plugin: Any, given: dict[str, Any], _: Any) -> dict[str, Any]:
-        host.asked.append(dict(given))
-        return {"missing": [] if host.cached or "payload" in given else [digest]}
-
-    monkeypatch.setattr("scaler.gateways.ansible.host_modules.HostModule.act", module)
-
-    def send(blobs: list[tuple[str, Path]]) -> str:
-        host.sent.extend(digest for digest, _ in blobs)
-        return "payload.tar"
-
-    monkeypatch.setattr(made, "_send", send)
-    monkeypatch.setattr(made, "_low_level_execute_command", lambda _: {"rc": 0 if host.cached else 1})
+    for name in names:
+        (tmp_path / name).write_text(name)
+    (tmp_path / "sums").write_text("".join(f"{sha256(name)}  {name}\n" for name in names))
+    files = [{"dest": str(tmp_path / "bin" / name), "binary": name} for name in names]
+    files.append({"dest": "/etc/x", "template": "no/such.j2"})
+    task = {"store": str(tmp_path), "manifest": str(tmp_path / "sums"), "files": files, **args}
+    made._task = SimpleNamespace(args=task, check_mode=False)
     monkeypatch.setattr("ansible.plugins.action.ActionBase.run", lambda *_: {})
-    made.run(task_vars={})
-    return digest
+    return made
 
 
-def test_a_fresh_host_is_sent_all_at_once_unless_it_has_a_cache(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+def sha256(text: str) -> str:
+    return hashlib.sha256(text.encode()).hexdigest()
+
+
+@pytest.mark.parametrize("lacking", [(), ("proxy",)])
+def test_only_what_a_host_lacks_is_sent_ahead(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, lacking: tuple[str, ...]
 ) -> None:
-    bare, cached = _Host(cached=False, asked=[], sent=[]), _Host(cached=True, asked=[], sent=[])
-    digest = ran(bare, tmp_path, monkeypatch, fresh=True)
-    ran(cached, tmp_path, monkeypatch, fresh=True)
-    assert (bare.sent, len(bare.asked)) == ([digest], 1)
-    assert (cached.sent, len(cached.asked)) == ([], 1)
+    made = acting(tmp_path, monkeypatch, "cached", "installed", *lacking, state="sent")
+    sent = tmp_path / "sent"
+    made.act.__globals__.update(SENT_AHEAD=str(sent), _CACHE=str(tmp_path / "cache"))
+    for there in (tmp_path / "cache" / sha256("cached"), tmp_path / "bin" / "installed"):
+        there.parent.mkdir(exist_ok=True)
+        there.touch()
+
+    def execute(line: str) -> dict[str, Any]:
+        done = run(["sh", "-c", line], env={"SUDO_UID": str(os.getuid())})
+        return {"rc": done.status, "stdout": done.out}
+
+    monkeypatch.setattr(made, "_low_level_execute_command", execute)
+    monkeypatch.setattr(made, "_transfer_file", shutil.copy)
+    assert made.run(task_vars={}) == {"changed": bool(lacking)}
+    assert sent.exists() == bool(lacking)
+    for name in lacking:
+        with tarfile.open(sent / "payload.tar") as archive:
+            assert archive.getnames() == [sha256(name)]
 
 
 def test_only_binaries_are_brought_ahead_of_time_and_nothing_is_rendered(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    host = _Host(cached=False, asked=[], sent=[])
-    digest = ran(host, tmp_path, monkeypatch, state="cached")
-    assert host.sent == [digest]
-    assert [file["dest"] for file in host.asked[0]["files"]] == ["/bin/kubelet"]
+    made, asked, sent = acting(tmp_path, monkeypatch, "kubelet", state="cached"), [], list[str]()
+
+    def module(_plugin: Any, given: dict[str, Any], _: Any) -> dict[str, Any]:
+        asked.append(dict(given))
+        return {"missing": [] if "payload" in given else [sha256("kubelet")]}
+
+    monkeypatch.setattr("scaler.gateways.ansible.host_modules.HostModule.act", module)
+    monkeypatch.setattr(made, "_send", sent.extend)
+    monkeypatch.setattr(made, "_low_level_execute_command", lambda _: {"rc": 0})
+    made.run(task_vars={})
+    assert sent == [sha256("kubelet")]
+    assert [file["dest"] for file in asked[0]["files"]] == [str(tmp_path / "bin" / "kubelet")]
 
 
 @pytest.mark.parametrize(

@@ -394,6 +394,40 @@ def test_a_bundle_takes_from_the_cache_what_is_right_there_and_asks_for_the_rest
     assert ((tmp_path / "kubelet").read_text(), (tmp_path / "proxy").read_text()) == ("k", "p")
 
 
+def sent_ahead(tmp_path: Path, *texts: str) -> Path:
+    (tmp_path / "sent").mkdir()
+    packed(tmp_path / "sent", *texts)
+    return tmp_path / "sent"
+
+
+@pytest.mark.usefixtures("cache")
+def test_what_was_sent_ahead_is_not_requested_and_does_not_stay(tmp_path: Path, asked: Any) -> None:
+    files = [binary(tmp_path / "kubelet", "k"), binary(tmp_path / "copy", "k"), binary(tmp_path / "proxy", "p")]
+    sent = sent_ahead(tmp_path, "k", "unused")
+    assert asked(*files, state="present", sent=str(sent))["missing"] == [sha256("p")]
+    assert asked(*files, state="present", sent=str(sent), payload=packed(tmp_path, "p"))["changed"] is True
+    assert [(tmp_path / name).read_text() for name in ("kubelet", "copy", "proxy")] == ["k", "k", "p"]
+    assert not sent.exists()
+    assert asked(*files, state="present", sent=str(sent_ahead(tmp_path, "k")))["changed"] is False
+    assert not sent.exists()
+
+
+@pytest.mark.usefixtures("cache")
+def test_an_archive_that_is_cut_off_is_requested_again(tmp_path: Path, asked: Any) -> None:
+    sent = sent_ahead(tmp_path, "k")
+    (sent / "payload.tar").write_bytes((sent / "payload.tar").read_bytes()[:1540])
+    assert asked(binary(tmp_path / "kubelet", "k"), state="present", sent=str(sent))["missing"] == [sha256("k")]
+
+
+@pytest.mark.usefixtures("cache")
+def test_a_damaged_archive_changes_nothing_and_does_not_stay(tmp_path: Path, asked: Any) -> None:
+    sent = sent_ahead(tmp_path, "k")
+    (sent / "payload.tar").write_bytes((sent / "payload.tar").read_bytes().replace(b"\x1f\x8b\x08", b"bad"))
+    assert asked(binary(tmp_path / "bin" / "kubelet", "k"), state="present", sent=str(sent))["failed"] is True
+    assert not (tmp_path / "bin").exists()
+    assert not sent.exists()
+
+
 @pytest.mark.parametrize("has_python3", [True, False])
 def test_a_unit_runs_the_modules_interpreter_only_on_a_host_without_python3(
     tmp_path: Path, module: ModuleType, asked: Any, monkeypatch: pytest.MonkeyPatch, *, has_python3: bool

@@ -21,15 +21,25 @@ _RENEWAL_FIELD = re.compile(r"(?m)^([^#\n]*\brotateCertificates\"?: *)\w+")
 
 def cache_variables(model: WorkerModel) -> dict[str, Any]:
     """Return the playbook's variables that put the model's programs into the cache of a host."""
-    files = [{"dest": path, "binary": each.sha256, "sha256": each.sha256} for path, each in model.programs.items()]
-    return {"scaler_model": {"state": "cached", "store": binaries.directory(), "files": files}}
+    return {"scaler_model": {"state": "cached", "store": binaries.directory(), "files": binary_files(model, {})}}
+
+
+def binary_files(model: WorkerModel, images: Mapping[str, str]) -> list[dict[str, Any]]:
+    """Return the files of the model's programs, and of the archives of ``images``."""
+    programs = [{"dest": path, "binary": each.sha256, "sha256": each.sha256} for path, each in model.programs.items()]
+    archives = _archives(images).items()
+    return [*programs, *({"dest": path, "binary": each, "sha256": each, "mode": "0644"} for path, each in archives)]
+
+
+def _archives(images: Mapping[str, str]) -> dict[str, str]:
+    return {f"/var/lib/scaler/images/{digest}.tar": digest for digest in images.values()}
 
 
 def install_variables(
     model: WorkerModel, values: NodeValues, routes: Mapping[str, str], images: Mapping[str, str], private: Path
 ) -> dict[str, Any]:
     """Return the playbook's variables that install one worker; its texts are written to the directory ``private``."""
-    files = cache_variables(model)["scaler_model"]["files"]
+    files = binary_files(model, images)
     for number, (path, text) in enumerate(with_renewal(model).rendered(values, routes).items()):
         source, file = private / f"file-{number}", model.files[path]
         source.write_bytes(text.encode("latin-1"))
@@ -38,8 +48,6 @@ def install_variables(
         files.append({"dest": values.fill(path), "src": private / name, "mode": "0600", "secret": True})
     # The kubelet replaces this link when it renews its certificate, and refuses to replace a file.
     files.append({"dest": values.fill(current_certificate(model)), "link": "kubelet-client-first.pem"})
-    archives = {f"/var/lib/scaler/images/{digest}.tar": digest for digest in images.values()}
-    files += [{"dest": path, "binary": each, "sha256": each, "mode": "0644"} for path, each in archives.items()]
     loaders = [unit for unit, place in _LOADERS.items() if any(path.startswith(place) for path in model.files)]
     return {
         "scaler_model": {
@@ -49,7 +57,7 @@ def install_variables(
             "directories": [values.fill(path) for path in model.directories],
             "wipe": [values.fill(path) for path in _emptied_directories(model)],
             "ctr": model.path_of("ctr"),
-            "images": list(archives),
+            "images": list(_archives(images)),
             "restart_journal": any(path.startswith("/etc/systemd/journald.conf") for path in model.files),
         }
     }

@@ -234,6 +234,11 @@ class ModelNodes(NodeInstaller):
             *(f"Import the image {image}." for image in self._source.images),
         ]
 
+    def binaries(self, context: JoinContext, host: Host) -> dict[str, Any]:
+        """Return the model's programs and images."""
+        del context, host
+        return {"store": binaries.directory(), "files": bundle.binary_files(self._model, self._source.images)}
+
     def variables(self, context: JoinContext, host: Host, batch: Sequence[Host]) -> dict[str, Any]:
         """Return the model's bundle, with the routes to all other nodes and the masters that are in service."""
         # Masters join one after the other, so the earlier ones of this run are nodes too.

@@ -9,6 +9,7 @@ from scaler.errors import StepError
 from scaler.gateways.local.files import sha256
 from scaler.install.installer import node_installer
 from scaler.steps.base import run_playbook
+from scaler.steps.workers import send_ahead
 from scaler.steps.workers.issue_credentials import delete_used_token
 from scaler.steps.workers.network import pod_networks
 
@@ -39,6 +40,7 @@ class InstallNode:
         variables = {
             h.name: installer.variables(context, h, hosts) | {"scaler_claim": _claim(context, h)} for h in hosts
         }
+        send_ahead.finish(context, hosts)
         failures = run_playbook(context, installer.playbook, "workers", hosts, variables)
         for name in failures:
             # If the host cannot be reset later, it must not keep a valid token for the cluster.

@@ -1,4 +1,4 @@
-"""Approve the kubelets' certificate requests, and wait until each node is Ready three times in a row."""
+"""Approve the kubelets' certificate requests, and wait until each node is Ready."""
 
 from __future__ import annotations
 
@@ -6,14 +6,17 @@ from functools import cached_property
 from typing import TYPE_CHECKING
 
 from scaler.errors import ScalerError, UnreachableError
-from scaler.gateways.clock import wait_while
-from scaler.gateways.kube import csrs, nodes
+from scaler.gateways.kube import resources
+from scaler.gateways.kube.watch import Watcher
 from scaler.gateways.parallel import Threads
+from scaler.gateways.ssh import on_each
 from scaler.install.installer import node_installer
 from scaler.install.workers import TOKEN_GROUP, NoCertificateError
+from scaler.model.state import Csr
 from scaler.pki.approval import SERVING_SIGNER, Expected, refusal
 from scaler.steps.units import failing_units, log_excerpt
 from scaler.steps.workers.issue_credentials import delete_used_token
+from scaler.steps.workers.readiness import JOIN_SECONDS, observe, watched_nodes
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -21,20 +24,17 @@ if TYPE_CHECKING:
 
     from scaler.install.workers import NodeInstaller
     from scaler.model.inventory import Host, Settings
-    from scaler.model.state import Csr, Node
+    from scaler.model.state import Node
     from scaler.plan.plan import Plan
     from scaler.steps.base import Failures, StepContext
 
-JOIN_SECONDS = 120.0
-READY_TIMES = 3
-READY_EVERY = 1.0
 PROBE_EVERY = 5.0
 # The kubelet reports its heartbeat in whole seconds of the host's clock, for which preflight allows 2 s of difference.
 CLOCK_SLACK = 3.0
 
 
 class JoinKubelets:
-    """Ensure that each node has its certificates, and is and stays Ready."""
+    """Ensure that each node has its certificates, and is Ready; the smoke tests verify that it stays so."""
 
     title = "Join kubelets"
     commits = ""
@@ -47,18 +47,21 @@ class JoinKubelets:
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Watch certificate requests and nodes until every host has joined or failed."""
-        installer = node_installer(context.plan)
-        with Threads(len(hosts) * 2 + 2) as pool:
+        installer, watcher = node_installer(context.plan), Watcher(context.kube, context.clock)
+        with Threads(len(hosts) * 2) as pool:
             joins = [_Join(context, installer, host, pool) for host in hosts]
-            for join in wait_while(context.clock, lambda: _poll(context, joins, pool), timeout=JOIN_SECONDS, every=0.3):
-                join.failure = f"not Ready after {JOIN_SECONDS:g} s: {join.why}"
             for join in joins:
-                delete_used_token(context, join.host.name)
-                if join.failure:
-                    join.failure += failing_units(context, join.host) or log_excerpt(
-                        context, join.host, "kubelet.service"
-                    )
-        return {join.host.name: join.failure for join in joins if join.failure}
+                join.start.add_done_callback(watcher.wake)
+            for join in watcher.wait_while(lambda: _advance(context, watcher, joins), timeout=JOIN_SECONDS):
+                join.failure = f"not Ready after {JOIN_SECONDS:g} s: {join.why}"
+            for host in hosts:
+                delete_used_token(context, host.name)
+            failures = {join.host.name: join.failure for join in joins if join.failure}
+            logs = on_each(
+                [host for host in hosts if host.name in failures],
+                lambda host: failing_units(context, host) or log_excerpt(context, host, "kubelet.service"),
+            )
+        return {name: why + (log if isinstance(log := logs[name], str) else "") for name, why in failures.items()}
 
     def undo(self, context: StepContext, host: Host) -> None:
         """Do nothing: the undo of ``worker_installed`` removes keys and certificates."""
@@ -72,13 +75,15 @@ class _Join:
         self.failure = ""
         self.request = ""
         self.serves = False
+        # The requests for a serving certificate that were seen without one; earlier nodes of this name had others.
+        self.serving_requests: set[str] = set()
         self._context, self._installer, self._pool = context, installer, pool
         self._report = "its kubelet has not reported"
         self._since = installer.earliest_heartbeat(context.clock)
-        self._ready: list[float] = []
+        self._ready = False
         self._probe: Future[object] | None = None
         self._probed_at = context.clock.monotonic()
-        self._start = pool.submit(installer.start_kubelet, context, host)
+        self.start = pool.submit(installer.start_kubelet, context, host)
 
     @cached_property
     def expected(self) -> Expected:
@@ -89,7 +94,7 @@ class _Join:
     @property
     def waiting(self) -> bool:
         """Return whether the host has neither joined nor failed."""
-        return not self.failure and not (self.serves and len(self._ready) >= READY_TIMES)
+        return not self.failure and not (self.serves and self._ready)
 
     @property
     def why(self) -> str:
@@ -99,19 +104,16 @@ class _Join:
     def inspect(self, node: Node | None) -> None:
         """Update the state of the join from the current Node."""
         now = self._context.clock.monotonic()
-        if self._start.done():
-            error = self._start.exception()
+        if self.start.done():
+            error = self.start.exception()
             if error:
                 why = f": {self.why}" if isinstance(error, NoCertificateError) else ""
                 self.failure = f"{error.message}{why}" if isinstance(error, ScalerError) else repr(error)
                 return
             # After an incomplete earlier join, the kubelet has its serving certificate and does not request another.
-            self.serves = self.serves or self._start.result()
-            if node is not None and self._reports_ready(node):
-                if not self._ready or now - self._ready[-1] >= READY_EVERY:
-                    self._ready.append(now)
-            else:
-                self._ready.clear()
+            self.serves = self.serves or self.start.result()
+            self._ready = node is not None and self._reports_ready(node)
+            observe(self._context, self.host.name, node if self._ready else None)
         self._check_reachable(now)
 
     def _reports_ready(self, node: Node) -> bool:
@@ -132,34 +134,36 @@ class _Join:
             self._probe = self._pool.submit(self._context.ssh.run, self.host, ["true"], timeout=10)
 
 
-def _poll(context: StepContext, joins: Sequence[_Join], pool: Threads) -> list[_Join]:
-    """Approve new requests and read the Nodes; return the hosts that have neither joined nor failed."""
+def _advance(context: StepContext, watcher: Watcher, joins: Sequence[_Join]) -> list[_Join]:
+    """Approve new requests and inspect the Nodes; return the hosts that have neither joined nor failed."""
     waiting = [join for join in joins if join.waiting]
-    reading = pool.submit(nodes, context.kube, [join.host.name for join in waiting])
-    _approve_requests(context, waiting)
-    by_name = {node.name: node for node in reading.result()}
+    _approve_requests(context, watcher, waiting)
+    by_name = watched_nodes(watcher, [join.host.name for join in joins])
     for join in waiting:
         join.inspect(by_name.get(join.host.name))
     return [join for join in waiting if join.waiting]
 
 
-def _approve_requests(context: StepContext, waiting: Sequence[_Join]) -> None:
+def _approve_requests(context: StepContext, watcher: Watcher, waiting: Sequence[_Join]) -> None:
     """Approve the pending requests that match the waiting hosts exactly."""
-    matching: list[str] = []
-    serving: list[_Join] = []
+    by_user: dict[str, _Join] = {}
     for join in waiting:
         join.request = ""
-    for csr in (each for each in csrs(context.kube) if not each.status.certificate):
-        for join in waiting:
-            why = _why_unsigned(csr, join.expected)
-            if why is None:
-                matching.append(csr.metadata.name)
-                serving += [join] if csr.spec.signer == SERVING_SIGNER else []
-            elif csr.spec.username in {f"system:node:{join.host.name}", f"system:bootstrap:{join.expected.token_id}"}:
-                join.request = f"its request {csr.metadata.name} {why}"
+        name = join.host.name
+        by_user |= dict.fromkeys([f"system:node:{name}", f"system:bootstrap:{context.tokens.get(name, '')}"], join)
+    matching: list[str] = []
+    for csr in (Csr.model_validate(x) for x in watcher.get(resources.CSRS) if x["spec"].get("username") in by_user):
+        join, name = by_user[csr.spec.username], csr.metadata.name
+        if csr.status.certificate:
+            join.serves = join.serves or name in join.serving_requests
+            continue
+        if csr.spec.signer == SERVING_SIGNER:
+            join.serving_requests.add(name)
+        if (why := _why_unsigned(csr, join.expected)) is None:
+            matching.append(name)
+        else:
+            join.request = f"its request {name} {why}"
     context.kube.approve(matching)
-    for join in serving:
-        join.serves = True
 
 
 def _why_unsigned(csr: Csr, expected: Expected) -> str | None:

@@ -5,13 +5,15 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from scaler.drivers import cni
-from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import csrs, nodes, resources
+from scaler.gateways.kube.watch import Watcher
 from scaler.install.installer import node_installer
 from scaler.model.machine_pools import labels_and_taints
 from scaler.model.node_marks import Marks
 from scaler.pki.approval import is_from
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
+from scaler.steps.workers import send_ahead
+from scaler.steps.workers.readiness import watched_nodes
 from scaler.verify.objects import verification_namespace
 
 if TYPE_CHECKING:
@@ -47,18 +49,18 @@ class RegisterNodes:
         names = [host.name for host in hosts]
         found = nodes(context.kube, names)
         existing = {node.name for node in found}
+        missing = [host for host in hosts if host.name not in existing]
+        send_ahead.start(context, missing)
         # A run that was killed may have left its smoke-test namespace. Its tokens expire by themselves.
         runs = {node.metadata.annotations.get(RUN_ANNOTATION, "") for node in found} - {""}
         context.kube.delete(resources.NAMESPACES, [verification_namespace(run) for run in sorted(runs)])
         context.kube.annotate(existing, {RUN_ANNOTATION: context.run})
         context.kube.cordon(existing)
-        missing = [host for host in hosts if host.name not in existing]
-        if missing:
-            context.kube.create(_node(context, host) for host in missing)
-            context.fresh |= {host.name for host in missing}
+        context.kube.create(_node(context, host) for host in missing)
         if not _needs_cidr(context.plan, context.cluster.settings):
             return {}
-        without = wait_while(context.clock, lambda: _read_cidrs(context, names), timeout=CIDR_SECONDS, every=0.1)
+        watcher = Watcher(context.kube, context.clock)
+        without = watcher.wait_while(lambda: _read_cidrs(context, watcher, names), timeout=CIDR_SECONDS)
         why = (
             f"no pod CIDR after {CIDR_SECONDS:g} s: check for CIDRNotAvailable in the events "
             "(scaler kubectl -- get events), and whether the controller manager runs"
@@ -66,7 +68,7 @@ class RegisterNodes:
         return dict.fromkeys(without, why)
 
     def undo(self, context: StepContext, host: Host) -> None:
-        """Delete the Node, if it has this run's annotation, and its kubelet's pending certificate requests."""
+        """Delete the Node, if it has this run's annotation, its pending certificate requests, and what was sent."""
         found = nodes(context.kube, [host.name])
         ours = [n.name for n in found if context.is_ours(n.metadata.annotations.get(RUN_ANNOTATION, ""), host.name)]
         context.kube.delete(resources.NODES, ours)
@@ -74,11 +76,13 @@ class RegisterNodes:
             token = context.tokens.get(host.name, "")
             left = [csr.metadata.name for csr in csrs(context.kube) if csr.pending and is_from(csr, host.name, token)]
             context.kube.delete(resources.CSRS, left)
+        send_ahead.undo(context, host)
 
 
-def _read_cidrs(context: StepContext, names: Sequence[str]) -> list[str]:
+def _read_cidrs(context: StepContext, watcher: Watcher, names: Sequence[str]) -> list[str]:
     """Record the pod CIDRs of the Nodes; return those that have none yet."""
-    context.pod_cidrs |= {node.name: node.spec.pod_cidr for node in nodes(context.kube, names) if node.spec.pod_cidr}
+    found = watched_nodes(watcher, names).values()
+    context.pod_cidrs |= {node.name: node.spec.pod_cidr for node in found if node.spec.pod_cidr}
     return [name for name in names if name not in context.pod_cidrs]
 
 

@@ -5,12 +5,12 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.errors import ScalerError
-from scaler.gateways.kube import nodes
 from scaler.steps.units import failing_units
+from scaler.steps.workers import readiness
 from scaler.verify import checks
 from scaler.verify.checks import ClusterFeatures
 from scaler.verify.namespace import ScratchNamespace
-from scaler.verify.peers import choose_peers
+from scaler.verify.peers import candidates, choose_peers
 from scaler.verify.verification import Verification, reasons
 
 if TYPE_CHECKING:
@@ -69,7 +69,7 @@ def peers_for(
 
 
 class RunSmokeTests:
-    """Ensure that each node has run a pod that passed every check."""
+    """Ensure that each node has run a pod that passed every check, and stays Ready."""
 
     title = "Run smoke tests"
     commits = ""
@@ -83,8 +83,10 @@ class RunSmokeTests:
         """Start one pod on each node and some on existing nodes, workers before masters, and run all checks."""
         names = [host.name for host in hosts]
         masters = [master.name for master in context.cluster.masters]
-        peers = peers_for(context, names, nodes(context.kube), last=masters, hosts=context.cluster.hosts())
+        existing = candidates(context.kube, names, masters)
+        peers = peers_for(context, names, existing, last=masters, hosts=context.cluster.hosts())
         failures = run_smoke_tests(context, names, peers, context.cluster.settings.verify_image)
+        failures |= readiness.wait_until_stable(context, [name for name in names if name not in failures])
         return {
             host.name: failures[host.name] + failing_units(context, host) for host in hosts if host.name in failures
         }

@@ -137,20 +137,11 @@ def test_a_failed_host_does_not_stop_the_other(joining: Joining) -> None:
     assert joining.kube.of("Secret") == {}
 
 
-def test_a_node_that_flaps_joins_only_when_it_was_ready_three_times_in_a_row(joining: Joining) -> None:
-    calm = 30.0
-    joining.kubelets.ready = lambda _, seconds: seconds >= calm or int(seconds / 2) % 2 == 0
-    joining.start()
-    assert STEP.apply(joining.context, joining.hosts) == {}
-    assert joining.clock.monotonic() > calm
-
-
-def test_a_node_that_never_stops_flapping_times_out(joining: Joining) -> None:
-    joining.kubelets.ready = lambda _, seconds: int(seconds / 2) % 2 == 0
-    joining.start()
-    failures = STEP.apply(joining.context, joining.hosts)
-    assert set(failures) == {"n1", "n2"}
-    assert failures["n1"] == naming("not Ready", "120 s")
+def test_a_kubelet_has_joined_only_when_its_serving_certificate_is_signed(joining: Joining) -> None:
+    joining.kube.on_approved.append(lambda _: setattr(joining.kube, "signs", False))
+    joining.kubelets.start("n1", TOKENS["n1"])
+    failures = STEP.apply(joining.context, joining.hosts[:1])
+    assert "its request csr-n1-serving has no certificate, its state is Approved" in failures["n1"]
 
 
 def test_a_report_from_before_the_join_does_not_count(joining: Joining) -> None:

@@ -44,13 +44,7 @@ class Playing(Fakes):
         return None
 
     def play(self) -> dict[str, str]:
-        return run_playbook(
-            self.context, PLAYBOOK, "workers", self.hosts, {each.name: self.fresh for each in self.hosts}
-        )
-
-    @property
-    def fresh(self) -> dict[str, Any]:
-        return {"scaler_fresh": True}
+        return run_playbook(self.context, PLAYBOOK, "workers", self.hosts, {})
 
     def names(self) -> list[str]:
         return [name for name, _ in self.plays]
@@ -77,13 +71,11 @@ def test_the_playbook_runs_again_only_on_a_host_that_reconnected(playing: Playin
     assert playing.clock.monotonic() == 3
 
 
-def test_a_repeated_playbook_is_the_same_operation_and_checks_before_it_sends(playing: Playing) -> None:
+def test_a_repeated_playbook_is_the_same_operation(playing: Playing) -> None:
     playing.reasons["n1"] = [LOST]
     playing.play()
     first, again = playing.operations("n1")
     assert first == again
-    fresh = [variables["scaler_fresh"] for name, variables in playing.plays if name == "n1"]
-    assert fresh == [True, False]
 
 
 def test_each_call_is_another_operation(playing: Playing) -> None:

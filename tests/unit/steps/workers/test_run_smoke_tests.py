@@ -5,7 +5,8 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler.errors import ScalerError, UnreachableError
-from scaler.gateways.kube import KubeError
+from scaler.gateways.kube import KubeError, nodes
+from scaler.steps.workers import readiness
 from scaler.steps.workers.smoke_tests import RUN_SMOKE_TESTS as STEP
 from scaler.verify.objects import verification_namespace
 from tests.fakes.context import RUN, Fakes, hosts
@@ -52,6 +53,56 @@ def test_hosts_pass_if_all_checks_pass_and_nothing_is_left(fakes: Fakes) -> None
     assert STEP.apply(fakes.context, fakes.hosts) == {}
     assert namespaces(fakes) == set()
     assert fakes.kube.of("Pod") == {}
+
+
+def report(fakes: Fakes, condition: Callable[[float], JsonObject]) -> None:
+    """Give n2 the Ready condition that ``condition`` returns for each time."""
+
+    def update() -> None:
+        ready = {"type": "Ready", "status": "True", **condition(fakes.clock.monotonic())}
+        fakes.kube.of("Node")["n2"]["status"]["conditions"] = [ready]
+
+    fakes.kube.before_get.append(update)
+
+
+def test_a_node_that_flaps_passes_only_when_it_stays_ready(fakes: Fakes) -> None:
+    calm = 30.0
+    report(fakes, lambda now: {"status": str(now >= calm or int(now) % 2 == 0)})
+    assert STEP.apply(fakes.context, fakes.hosts) == {}
+    assert fakes.clock.monotonic() >= calm + readiness.STABLE_SECONDS
+
+
+@pytest.mark.parametrize(
+    "condition",
+    [
+        lambda now: {"status": str(int(now) % 2 == 0)},
+        lambda now: {"lastTransitionTime": f"2026-03-01T02:{int(now) // 60:02}:{int(now) % 60:02}Z"},
+    ],
+    ids=["seen", "between two reads"],
+)
+def test_a_node_that_never_stops_flapping_fails(fakes: Fakes, condition: Callable[[float], JsonObject]) -> None:
+    report(fakes, condition)
+    assert set(STEP.apply(fakes.context, fakes.hosts)) == {"n2"}
+
+
+def test_the_time_since_the_join_counts_for_staying_ready(fakes: Fakes) -> None:
+    for node in nodes(fakes.kube, ["n1", "n2"]):
+        readiness.observe(fakes.context, node.name, node)
+    fakes.clock.sleep(readiness.STABLE_SECONDS)
+    assert STEP.apply(fakes.context, fakes.hosts) == {}
+    assert fakes.clock.monotonic() == readiness.STABLE_SECONDS
+
+
+@pytest.mark.parametrize("cordoned", [0, 100])
+def test_all_nodes_are_read_only_if_the_first_ones_are_no_peers(fakes: Fakes, cordoned: int) -> None:
+    for name in ("old1", "old2", "old3"):
+        del fakes.kube.objects["Node", "", name]
+    for number in range(1200):
+        fakes.kube.add_node(f"w{number:04}", unschedulable=number < cordoned)
+    assert STEP.apply(fakes.context, fakes.hosts) == {}
+    assert {pod["spec"]["nodeName"] for pod in pods(fakes)} == {"n1", "n2", *(f"w{cordoned + n:04}" for n in range(3))}
+    pages = [each for each in fakes.kube.requests if (each.verb, each.kind) == ("list", "Node")]
+    assert (len(pages) > 1) == bool(cordoned)
 
 
 def test_a_pod_runs_on_every_new_node_although_it_is_cordoned_and_on_three_old_ones(fakes: Fakes) -> None:

@@ -1,0 +1,54 @@
+"""Watch the Nodes of a join, and verify that they stay Ready; the smoke tests run during that time."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.gateways.kube import resources
+from scaler.gateways.kube.watch import Watcher
+from scaler.model.pods import HOSTNAME
+from scaler.model.state import Node
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.steps.base import Failures, StepContext
+
+JOIN_SECONDS = 120.0
+STABLE_SECONDS = 2.0
+
+
+def watched_nodes(watcher: Watcher, names: Sequence[str]) -> dict[str, Node]:
+    """Return those of the Nodes called ``names`` that exist, by name."""
+    found = watcher.get(resources.NODES, names, labels=f"{HOSTNAME} in ({','.join(names)})")
+    return {node.name: node for node in map(Node.model_validate, found)}
+
+
+def observe(context: StepContext, name: str, node: Node | None) -> float:
+    """Record the state of a Node; return for how many seconds it has been Ready without an interruption."""
+    if node is None or not node.ready:
+        context.ready_since.pop(name, None)
+        return 0.0
+    now = context.clock.monotonic()
+    # The time of the transition also shows an interruption between two observations.
+    if name not in context.ready_since or context.ready_since[name][1] != node.ready_changed:
+        context.ready_since[name] = now, node.ready_changed
+    return now - context.ready_since[name][0]
+
+
+def wait_until_stable(context: StepContext, names: Sequence[str]) -> Failures:
+    """Wait until each Node has been Ready for some seconds since it was first seen to be; return those that are not."""
+    watcher, unstable = Watcher(context.kube, context.clock), dict.fromkeys(names, "it is not Ready")
+
+    def pending() -> Failures:
+        found = watched_nodes(watcher, names)
+        for name in list(unstable):
+            node = found.get(name)
+            if observe(context, name, node) >= STABLE_SECONDS:
+                del unstable[name]
+            elif node is None or not node.ready:
+                unstable[name] = node.why_not_ready if node else "its Node is deleted"
+        return unstable
+
+    left = watcher.wait_while(pending, timeout=JOIN_SECONDS, every=0.1) if names else {}
+    return {name: f"it does not stay Ready within {JOIN_SECONDS:g} s: {why}" for name, why in left.items()}

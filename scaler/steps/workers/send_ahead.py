@@ -1,0 +1,54 @@
+"""Send the binaries of new nodes in the background, while their Nodes are registered and their credentials issued.
+
+This only saves time: the installation verifies what has arrived, sends what has not, and deletes the archive.
+"""
+
+from __future__ import annotations
+
+import threading
+from functools import partial
+from typing import TYPE_CHECKING
+
+from scaler.errors import ScalerError
+from scaler.gateways.ansible.payload import SENT_AHEAD
+from scaler.gateways.parallel import catch_error
+from scaler.install.installer import node_installer
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Sequence
+
+    from scaler.model.inventory import Host
+    from scaler.steps.base import StepContext
+
+PLAYBOOK = "worker_send.yml"
+
+
+def start(context: StepContext, hosts: Sequence[Host]) -> None:
+    """Start to send the binaries to ``hosts``."""
+    if not hosts:
+        return
+    installer = node_installer(context.plan)
+    variables = {host.name: {"scaler_binaries": installer.binaries(context, host)} for host in hosts}
+    play = partial(context.playbooks.run, PLAYBOOK, hosts, {}, group="workers", host_variables=variables)
+    thread = threading.Thread(target=catch_error, args=(play,), daemon=True)
+    thread.start()
+    context.sending |= dict.fromkeys(variables, thread)
+
+
+def finish(context: StepContext, hosts: Iterable[Host]) -> None:
+    """Wait until nothing is being sent to ``hosts``."""
+    for host in hosts:
+        if thread := context.sending.pop(host.name, None):
+            thread.join()
+
+
+def undo(context: StepContext, host: Host) -> None:
+    """Delete what this run, or an earlier one, has sent to ``host``."""
+    finish(context, [host])
+    try:
+        result = context.ssh.run(host, ["rm", "-rf", SENT_AHEAD])
+        why = result.err.strip() if result.status else ""
+    except ScalerError as e:
+        why = e.message
+    if why:
+        context.warn(f"{host.name} may still have binaries in {SENT_AHEAD}, which can be deleted: {why}")
