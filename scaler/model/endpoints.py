@@ -23,9 +23,9 @@ def split_host_port(endpoint: str) -> tuple[str, int]:
 def is_loopback(host: str) -> bool:
     """Return whether ``host``, a name or an address, is the host itself."""
     try:
-        return ip_address(host).is_loopback
+        return ip_address(host).is_loopback if host.startswith("127.") or ":" in host else host == "localhost"
     except ValueError:
-        return host == "localhost"
+        return False
 
 
 def routable_ipv6(addresses: Iterable[str]) -> str:

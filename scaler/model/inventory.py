@@ -34,6 +34,7 @@ from scaler.model.names import (
     number_as_text,
 )
 from scaler.model.runtime import NoProxy, Proxy, RegistryMirrors
+from scaler.model.summaries import host_list, shown
 from scaler.model.verify_pods import VerifyPods
 
 if TYPE_CHECKING:
@@ -369,7 +370,7 @@ class Cluster(Value):
     @model_validator(mode="after")
     def _no_worker_is_on_standby(self) -> Cluster:
         workers = {host.name for host in self.workers}
-        both = ", ".join(host.name for host in self.standby if host.name in workers)
+        both = shown(host_list(host.name for host in self.standby if host.name in workers))
         if both:
             raise ValueError(f"{both}: in both 'workers' and 'standby'; remove it from the group that is wrong")
         return self

@@ -1,8 +1,9 @@
 """Read inventories as Ansible does, and move hosts between their groups without any other change.
 
 ``reading`` and ``writing`` are what others use. ``sources`` knows the files, ``entries`` their lines and ``limits``
-their size. ``ansible`` runs Ansible, ``groups`` and ``connections`` translate the names of other tools, ``ignored``
-names the hosts that scaler does not use, and ``yaml_file`` and ``ini_file`` edit the two formats.
+their size. ``static`` computes the variables of each host, or leaves that to ``ansible``, which runs Ansible.
+``groups`` and ``connections`` translate the names of other tools, ``ignored`` names the hosts that scaler does not use,
+and ``yaml_file`` and ``ini_file`` edit the two formats, after ``folding`` has made a large file small.
 """
 
 from scaler.gateways.inventory.groups import GROUPS

@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from scaler.gateways.local.process import Completed
 
 _VAULT, _UNSAFE = "__ansible_vault", "__ansible_unsafe"
+_NESTED = (dict, list)
 # Ansible's own error, without the file that the message names already.
 _WHY = re.compile(r"Failed to parse inventory with '\w+' plugin: (.+)|^\[?ERROR\]?: (.+)", re.MULTILINE)
 _NO_PASSWORD = re.compile(r"no vault secrets|vault password|vault secret", re.IGNORECASE)
@@ -73,11 +74,22 @@ def _without_marks(path: Path, marked: Collection[Path]) -> Iterator[Path]:
 
 def decrypt_variables(path: Path, hosts: Mapping[str, Mapping[str, Any]]) -> dict[str, dict[str, Any]]:
     """Return the variables of ``hosts`` with all encrypted values decrypted, by one run of ansible-vault."""
-    secrets = {
-        secret: name for values in hosts.values() for name, value in values.items() for secret in _encrypted(value)
+    # Most values are those of a group, which its hosts share.
+    nested = {
+        id(value): (name, value)
+        for values in hosts.values()
+        for name, value in values.items()
+        if isinstance(value, _NESTED)
     }
+    secrets = {secret: name for name, value in nested.values() for secret in _encrypted(value)}
     known = _decrypted(path, secrets) if secrets else {}
-    return {host: {name: _plain(value, known) for name, value in values.items()} for host, values in hosts.items()}
+    plain = {key: _plain(value, known) for key, (_, value) in nested.items()}
+    return {host: {name: plain.get(id(value), value) for name, value in each.items()} for host, each in hosts.items()}
+
+
+def decrypt_file(path: Path) -> str:
+    """Return the text of an encrypted file, which is not written to disk; raises ProcessError."""
+    return _ansible("ansible-vault", "decrypt", "--output=-", "--", str(path), env={}).out
 
 
 def _decrypted(path: Path, secrets: Mapping[str, str]) -> dict[str, str]:

@@ -67,8 +67,17 @@ class _Jump(NamedTuple):
     user: str
 
 
-def fields(where: str, name: str, values: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the fields of the Connection to host ``name``; raises InputError for what scaler cannot honour."""
+def address(where: str, name: str, values: Mapping[str, Any]) -> Any:  # noqa: ANN401 - not validated yet
+    """Return the address for SSH of host ``name``; as for Ansible, a host without one is at its name."""
+    given = next((values[each] for each in VARIABLES["address"] if values.get(each) is not None), None)
+    if given is None:
+        must_have_values(where, VARIABLES["address"], values)
+        return name
+    return _OWN_NAME.sub(lambda _: name, given) if isinstance(given, str) else given
+
+
+def fields(where: str, values: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the fields of a Connection that ``values`` set; raises InputError for what scaler cannot honour."""
     _must_be_supported(where, values)
     found = {}
     for field, variables in VARIABLES.items():
@@ -77,9 +86,6 @@ def fields(where: str, name: str, values: Mapping[str, Any]) -> dict[str, Any]:
             found[field] = _password(where, given, values[given]) if field in _PASSWORDS else values[given]
         elif field not in _OPTIONAL:
             must_have_values(where, variables, values)
-    # As for Ansible, a host without an address is at its name.
-    address = found.get("address", name)
-    found["address"] = _OWN_NAME.sub(lambda _: name, address) if isinstance(address, str) else address
     if str(found.get("python", "")).startswith("auto"):
         del found["python"]
     for variable in _ARGUMENTS:

@@ -31,12 +31,19 @@ _CHARACTERS = 100
 
 
 class WrittenVariable(NamedTuple):
-    """A variable at ``place`` (FILE:LINE). ``text`` is None unless it is a scalar; ``size`` counts its values."""
+    """A variable at ``place`` (FILE:LINE). ``size`` counts its values."""
 
     name: str
     place: str
-    text: str | None
+    # A node of YAML, or the text in an INI file.
+    value: yaml.Node | str
     size: int
+
+    @property
+    def text(self) -> str | None:
+        """Return the value as it is written, if it is a scalar."""
+        text = self.value if isinstance(self.value, str) else self.value.value
+        return text if isinstance(text, str) else None
 
 
 class HostEntry(NamedTuple):
@@ -58,21 +65,26 @@ class Child(NamedTuple):
 
 @dataclass
 class InventoryEntries:
-    """The entries of all files that were added, in their order."""
+    """The entries of all files that were added, in their order; Ansible accepts those that are ``well_formed``."""
 
+    well_formed: bool = True
+    groups: list[str] = field(default_factory=list)
     hosts: list[HostEntry] = field(default_factory=list)
     children: list[Child] = field(default_factory=list)
     of_groups: dict[str, list[WrittenVariable]] = field(default_factory=dict)
 
     def add_ini(self, path: Path, content: str) -> None:
         """Add an inventory in INI format."""
-        for line in IniFile(content).content:
+        file = IniFile(content)
+        self.well_formed &= file.is_well_formed()
+        self.groups += file.keys(())
+        for line in sorted(file.content, key=file.effective_line):
             place = f"{path}:{line.number + 1}"
             if line.kind == "hosts":
                 own = [_of_text(name, place, value) for name, value in variables_of(line).items()]
                 self.hosts.append(HostEntry(line.name, line.group, place, own))
             elif line.kind == "children":
-                self.children.append(Child(line.words[0].split()[0].partition("#")[0], line.group, place))
+                self.children.append(Child(line.child, line.group, place))
             else:
                 name, _, value = line.words[0].partition("=")
                 self.of_groups.setdefault(line.group, []).append(_of_text(name.strip(), place, value.strip()))
@@ -82,10 +94,12 @@ class InventoryEntries:
         if not content.strip():
             raise InputError(f"{path} is empty")
         file = YamlDocument(path, content)
+        self.well_formed &= bool(pairs(file.root))
         self._add_groups(file, file.root, "")
 
     def _add_groups(self, file: YamlDocument, node: Any, parent: str) -> None:  # noqa: ANN401 - any kind of node
         for group, (place, inside) in file.items(node, f"groups in {parent}" if parent else "groups").items():
+            self.groups.append(group)
             if parent:
                 self.children.append(Child(group, parent, place))
             sections = file.items(inside, f"'hosts', 'vars' and 'children' of {group}")
@@ -114,10 +128,7 @@ class YamlDocument:
         for name, value in (each for key, inside in own for each in _texts(key.value, inside)):
             if value.tag in _NOT_TEXT and str(safe_yaml.load(self._path, value.value)) != value.value:
                 raise InputError(f"{self._place(value)}: {name}: is read as {_NOT_TEXT[value.tag]}: put it in quotes")
-        return [
-            WrittenVariable(name, place, value.value if isinstance(value, yaml.ScalarNode) else None, _size(value))
-            for name, (place, value) in self._merged(node)
-        ]
+        return [WrittenVariable(name, place, value, _size(value)) for name, (place, value) in self._merged(node)]
 
     def items(self, node: Any, what: str) -> dict[str, tuple[str, Any]]:  # noqa: ANN401 - as above
         """Return FILE:LINE and the value of each key in the map ``node``."""

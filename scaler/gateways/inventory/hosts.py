@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -25,26 +26,49 @@ _ARCH = "kubernetes_arch"
 _SAME = re.compile(r"|\{\{\s*ansible_host\s*\}\}")
 # The variables that describe one host, even where the cluster's variables are in a file of their own.
 NAMES = (*_PLACE, _NODE_NAME, *_NODE_IP, _ARCH, *connections.NAMES)
+_VARIABLES = {"arch": _ARCH, **{field: names[0] for field, names in connections.VARIABLES.items()}}
 
 
-def build(path: Path, directory: Path, name: str, values: Mapping[str, Any]) -> Host:
-    """Return host ``name`` of the inventory ``path``; files in ``values`` are relative to ``directory``."""
-    where = f"{path}: host {name}"
-    connection = connections.fields(where, name, values)
-    if connection.get("key"):
-        connection["key"] = (directory / Path(connection["key"]).expanduser()).resolve()
-    node = canonical(str(values.get(_NODE_NAME) or name))
-    fields = {
-        "name": node,
-        "listed_as": "" if node == name else name,
-        "connection": connection,
-        "variables": variables.validate(where, values, variables.types(), {*Settings.model_fields, *NAMES}),
-        "arch": values.get(_ARCH) or Settings.model_fields[_ARCH].default,
-        **_node_ip(where, values),
-        **{field: values[field] for field in _PLACE if field in values},
-    }
-    names = {field: others[0] for field, others in connections.VARIABLES.items()}
-    return validate(where, fields, names | {"arch": _ARCH, "node_ip": "node_ip" if "node_ip" in values else "ip"})
+class Builder:
+    """Builds the hosts of the inventory ``path``; files in their variables are relative to ``directory``."""
+
+    def __init__(self, path: Path, directory: Path) -> None:
+        self._path, self._directory = path, directory
+        # Thousands of hosts differ only in their names and addresses; the rest is checked once.
+        self._shared: dict[str, dict[str, Any]] = {}
+
+    def build(self, name: str, values: Mapping[str, Any]) -> Host:
+        """Return host ``name`` with the variables ``values``."""
+        where = f"{self._path}: host {name}"
+        others = {variable: values[variable] for variable in values.keys() & _shared_variables()}
+        shared = self._shared.get(key := repr(others)) or self._shared.setdefault(key, self._fields(where, others))
+        node = canonical(str(values.get(_NODE_NAME) or name))
+        fields = {
+            **shared,
+            "name": node,
+            "listed_as": "" if node == name else name,
+            "connection": {**shared["connection"], "address": connections.address(where, name, values)},
+            **_node_ip(where, values),
+        }
+        return validate(where, fields, {**_VARIABLES, "node_ip": "node_ip" if "node_ip" in values else "ip"})
+
+    def _fields(self, where: str, values: Mapping[str, Any]) -> dict[str, Any]:
+        connection = connections.fields(where, values)
+        if connection.get("key"):
+            connection["key"] = (self._directory / Path(connection["key"]).expanduser()).resolve()
+        return {
+            "connection": connection,
+            "variables": variables.validate(where, values, variables.types(), {*Settings.model_fields, *NAMES}),
+            "arch": values.get(_ARCH) or Settings.model_fields[_ARCH].default,
+            **{field: values[field] for field in _PLACE if field in values},
+        }
+
+
+@cache
+def _shared_variables() -> set[str]:
+    """Return the variables that a Host keeps, without those that say which machine it is."""
+    own = {_NODE_NAME, *_NODE_IP, *connections.VARIABLES["address"]}
+    return {*NAMES, *variables.types().keys() - Settings.model_fields.keys()} - own
 
 
 def validate(where: str, fields: Mapping[str, Any], names: Mapping[str, str]) -> Host:

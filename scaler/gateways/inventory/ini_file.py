@@ -9,6 +9,7 @@ import json
 import re
 import shlex
 from functools import lru_cache
+from itertools import accumulate, groupby
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from scaler.gateways.inventory.yaml_file import YamlEntry, hosts_of, without
@@ -19,6 +20,9 @@ if TYPE_CHECKING:
     from scaler.gateways.inventory.yaml_file import Place
 
 _HEADER = re.compile(r"\s*\[([^\]:\s]+)(?::(\w+))?\]\s*(?:[#;].*)?")
+_KINDS = ("hosts", "children", "vars")
+_PLAIN_HEADER = re.compile(rf"\s*\[[^\]:]+(?::(?:{'|'.join(_KINDS)}))?\]\s*(?:#|$)")
+_UNQUOTED = re.compile(r"[\w.:,=/@~\[\] \t\r\n-]*")
 _COMMENT = re.compile(r"\s*[#;]")
 # A host that is commented out is not a comment of the next host.
 _COMMENTED_OUT = re.compile(r"\s*[#;]+\s*(?:\S+\s+\w+=|\S*\d\S*\s*$)")
@@ -38,6 +42,11 @@ class IniLine(NamedTuple):
     def name(self) -> str:
         """The name of a host or a range, without a port."""
         return _PORT.sub("", self.words[0])
+
+    @property
+    def child(self) -> str:
+        """The name of the group in a line of a section of children."""
+        return self.words[0].split()[0].partition("#")[0]
 
 
 class IniFile:
@@ -60,6 +69,13 @@ class IniFile:
         """Yield the place of each group, in the order of the file."""
         for name in dict.fromkeys(group for group, _ in self._headers):
             yield (name,), None
+
+    def host_lines(self) -> Iterator[list[tuple[str, int]]]:
+        """Yield each list of hosts: their names, with the offsets of their lines."""
+        starts = list(accumulate(map(len, self._lines), initial=len(self._bom)))
+        for (_, kind), lines in groupby(self.content, lambda line: (line.group, line.kind)):
+            if kind == "hosts":
+                yield [(line.name, starts[line.number]) for line in lines]
 
     def places(self, name: str) -> list[Place]:
         """Return the places where the host ``name`` is written by its own name."""
@@ -150,6 +166,30 @@ class IniFile:
         lines += [number for (group, _), number in self._headers.items() if group in groups]
         return lines[0] + 1 if lines else 1
 
+    def is_well_formed(self) -> bool:
+        """Return whether Ansible finds no mistake in the lines, and no host has a port beside its name."""
+        declared = {"all", "ungrouped", *(group for group, kind in self._headers if kind != "vars")}
+        headers = (found for text in self._lines if (found := _HEADER.fullmatch(text.rstrip())))
+        if self._bom or not all(_PLAIN_HEADER.match(each[0]) and each[1] in declared for each in headers):
+            return False
+
+        def is_plain(line: IniLine) -> bool:
+            if line.kind == "children":
+                return line.child in declared and line.words[0].partition("#")[0].rstrip() == line.child
+            if line.kind == "vars":
+                return "=" in line.words[0]
+            quoted = _split(self._lines[line.number])
+            return bool(quoted) and line.name == line.words[0] and all("=" in word for word in line.words[1:])
+
+        return all(map(is_plain, self.content))
+
+    def effective_line(self, line: IniLine) -> int:
+        """Return the number of the line at which Ansible applies ``line``: it adds a child once that is declared."""
+        if line.kind != "children":
+            return line.number
+        first = {kind: self._headers.get((line.child, kind), len(self._lines)) for kind in _KINDS}
+        return line.number if min(first.values()) < line.number else min(first["hosts"], first["children"])
+
     def _read(self) -> None:
         self._headers: dict[tuple[str, str], int] = {}
         self.content: list[IniLine] = []
@@ -160,7 +200,7 @@ class IniFile:
                 group, kind = header[1], header[2] or "hosts"
                 self._headers.setdefault((group, kind), number)
             elif text.strip() and not _COMMENT.match(text):
-                words = _words(text) if kind == "hosts" else [text.strip()]
+                words = (_split(text) or text.split()) if kind == "hosts" else [text.strip()]
                 self.content.append(IniLine(number, group, kind, words))
 
     def _hosts(self, group: str | None = None) -> list[IniLine]:
@@ -186,12 +226,12 @@ def _literal(value: object) -> str:
 
 # Every edit reads all lines again.
 @lru_cache(maxsize=50_000)
-def _words(text: str) -> Sequence[str]:
+def _split(text: str) -> Sequence[str]:
+    """Return the words of a host's line; none if a quote is not closed, which Ansible reports."""
     try:
-        return shlex.split(text, comments=True) or text.split()
+        return text.split() if _UNQUOTED.fullmatch(text) else shlex.split(text, comments=True)
     except ValueError:
-        # A quote is not closed, which Ansible reports.
-        return text.split()
+        return ()
 
 
 def variables_of(line: IniLine) -> dict[str, str]:

@@ -22,6 +22,8 @@ def count(pattern: str, most: int) -> int:
 
 def expand(pattern: str) -> list[str]:
     """Return the hosts of ``pattern``; check its ``count`` first."""
+    if "[" not in pattern and "]" not in pattern:
+        return [pattern]
     parts = [_texts(part) if number % 2 else [part] for number, part in enumerate(_BRACKETS.split(pattern))]
     return ["".join(each) for each in product(*parts)]
 

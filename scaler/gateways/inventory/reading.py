@@ -1,7 +1,8 @@
-"""Read an inventory through Ansible, and check it."""
+"""Read an inventory as Ansible does, and check it."""
 
 from __future__ import annotations
 
+import re
 import shlex
 from contextlib import contextmanager
 from pathlib import Path
@@ -11,12 +12,13 @@ from pydantic import ValidationError
 
 from scaler.errors import InputError, ScalerError, all_mistakes
 from scaler.gateways import dns
-from scaler.gateways.inventory import ansible, groups, hosts, ignored, limits, sources, variables
+from scaler.gateways.inventory import ansible, groups, hosts, ignored, limits, sources, static, variables
 from scaler.gateways.inventory.groups import GROUPS
 from scaler.gateways.inventory.sources import OWN_FILE
 from scaler.gateways.local.places import inventory_of
 from scaler.model.base import input_error
 from scaler.model.inventory import Cluster, Host, Settings
+from scaler.model.summaries import FEW, host_list, shown
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -29,6 +31,8 @@ _PATHS = {
     "binaries_manifest": "binaries.sha256",
     "known_hosts": "known_hosts",
 }
+# What differs between hosts with the same mistake: the value that was given, any quoted text, numbers and addresses.
+_VALUES = re.compile(r"\(given: .*|'[^']*'|\"[^\"]*\"|\S*\d\S*")
 _REQUIRED = tuple(name for name, field in Settings.model_fields.items() if field.is_required() and name not in _PATHS)
 
 
@@ -113,7 +117,8 @@ def inspect(place: Path) -> Inspected:
 
 def _inspect(path: Path, directory: Path) -> Inspected:
     files = sources.Sources(path, directory)
-    output = ansible.inventory(path, sources.kind_of(path), files)
+    kind = sources.kind_of(path)
+    output = static.inventory(path, kind, files) or ansible.inventory(path, kind, files)
     limits.check_hosts(path, len(groups.members(output, "all")))
     names = groups.names(path, output)
     inside = {group: groups.members(output, names[group]) for group in GROUPS}
@@ -165,17 +170,28 @@ def _used_variables(found: _RawInventory, mistakes: _Mistakes, *, foreign: bool,
 
 
 def _build_hosts(found: _RawInventory) -> tuple[dict[str, Host], list[InputError]]:
-    """Return the hosts without a mistake, and the mistakes; one that several hosts share is reported once."""
-    built, wrong, hints = dict[str, Host](), dict[str, list[str]](), dict[str, str]()
+    """Return the hosts without a mistake, and the mistakes; one that many hosts share is reported once."""
+    built = dict[str, Host]()
+    # By the problem without its values, and by the whole problem: the hosts, and the hint.
+    wrong, hints = dict[str, dict[str, list[str]]](), dict[str, str]()
+    builder = hosts.Builder(found.path, found.directory)
     for name, values in found.hosts.items():
         try:
-            built[name] = hosts.build(found.path, found.directory, name, values)
+            built[name] = builder.build(name, values)
         except InputError as e:
             for line in e.message.splitlines():
                 problem = line.removeprefix(f"{found.path}: host {name}: ")
-                wrong.setdefault(problem, []).append(name)
+                wrong.setdefault(_VALUES.sub("", problem), {}).setdefault(problem, []).append(name)
                 hints.setdefault(problem, e.hint)
-    return built, [InputError(_with_place(found, each, names), hint=hints[each]) for each, names in wrong.items()]
+    mistakes = []
+    for similar in wrong.values():
+        (first, names), *others = similar.items()
+        if len(others) < FEW:
+            mistakes += [InputError(_with_place(found, each, similar[each]), hint=hints[each]) for each in similar]
+        else:
+            likewise = shown(host_list(name for _, several in others for name in several))
+            mistakes.append(InputError(f"{_with_place(found, first, names)}; likewise: {likewise}", hint=hints[first]))
+    return built, mistakes
 
 
 def _with_place(found: _RawInventory, problem: str, names: Sequence[str]) -> str:

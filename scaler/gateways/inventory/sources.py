@@ -7,7 +7,7 @@ import hashlib
 import re
 from enum import Enum
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from scaler.errors import InputError
 from scaler.gateways.inventory import limits, ranges, variables
@@ -42,6 +42,14 @@ class SourceKind(Enum):
     DIRECTORY = "a directory of several inventory files"
 
 
+class VariablesFile(NamedTuple):
+    """A file in group_vars or host_vars; the variables of an ``encrypted`` one are not known."""
+
+    owner: str
+    variables: list[WrittenVariable]
+    encrypted: Path | None = None
+
+
 def kind_of(path: Path) -> SourceKind:
     """Return the kind of an inventory; Ansible also decides by the content, not by the name."""
     if path.is_dir():
@@ -72,24 +80,28 @@ class Sources:
 
     ``marked`` are files in INI format with a byte order mark, which Ansible cannot read as they are. ``own``
     has the variables of scaler.yml if there is one, as Ansible would return them, and ``own_places`` their lines.
+    ``group_vars`` and ``host_vars`` have the files in each of ``directories``, each with its group or host.
     """
 
     def __init__(self, path: Path, directory: Path) -> None:
-        self.encrypted = False
+        self.encrypted: list[Path] = []
         self.marked: list[Path] = []
         self.warnings: list[str] = []
-        entries = InventoryEntries()
+        self.entries = entries = InventoryEntries()
         for file in _inventories(path):
             self._add_inventory(entries, file)
         members, values = limits.members(entries), limits.Values()
-        self._members, self._of_groups = members, entries.of_groups
+        self._members, self._of_groups = members, {group: list(each) for group, each in entries.of_groups.items()}
         self._of_hosts: dict[str, list[WrittenVariable]] = {}
         for group, shared in entries.of_groups.items():
             values.add(shared, len(members.get(group, ())))
             _must_be_unambiguous(f"group {group}", shared)
         self._add_hosts(entries, values)
         self.playbook_directory = playbook_directory()
-        for each in dict.fromkeys([directory, self.playbook_directory or directory]):
+        self.directories = list(dict.fromkeys([directory, self.playbook_directory or directory]))
+        self.group_vars: list[list[VariablesFile]] = []
+        self.host_vars: list[list[VariablesFile]] = []
+        for each in self.directories:
             self._add_variables(each, values)
         self.own: dict[str, Any] | None = None
         self.own_places: dict[str, str] = {}
@@ -123,10 +135,12 @@ class Sources:
                 self.marked.append(file)
 
     def _add_variables(self, directory: Path, values: limits.Values) -> None:
-        for group, found in self._variables(directory / "group_vars"):
+        self.group_vars.append(list(self._variables(directory / "group_vars")))
+        self.host_vars.append(list(self._variables(directory / "host_vars")))
+        for group, found, _ in self.group_vars[-1]:
             values.add(found, len(self._members.get(group, ())))
             self._of_groups.setdefault(group, []).extend(found)
-        for host, found in self._variables(directory / "host_vars"):
+        for host, found, _ in self.host_vars[-1]:
             values.add(found, 1)
             self.warnings += _replaced_addresses(host, self._of_hosts.get(host, []), found)
             self._of_hosts.setdefault(host, []).extend(found)
@@ -152,8 +166,8 @@ class Sources:
         for host, written in own.items():
             _must_be_unambiguous(host, written)
 
-    def _variables(self, directory: Path) -> Iterator[tuple[str, list[WrittenVariable]]]:
-        """Yield the group or host and the variables of each file that Ansible reads in group_vars or host_vars."""
+    def _variables(self, directory: Path) -> Iterator[VariablesFile]:
+        """Yield each file that Ansible reads in group_vars or host_vars."""
         by_name = dict[str, list[Path]]()
         for path in sorted(directory.glob("[!.]*"), key=_search_order):
             by_name.setdefault(path.stem if path.suffix in _SUFFIXES else path.name, []).append(path)
@@ -162,13 +176,14 @@ class Sources:
             # A host's name can have dots, but a file like all.yml.bak belongs to nothing.
             if not (_is_variables(first) or name in self._members or name in self._members["all"]):
                 continue
-            for file in _files(first, _is_variables):
+            for file in _files(first, lambda each: _is_variables(each) and not (each.suffix and each.is_dir())):
                 content = text.read_utf8(file)
                 if content.startswith(VAULT):
-                    self.encrypted = True
+                    self.encrypted.append(file)
+                    yield VariablesFile(name, [], file)
                 else:
                     document = YamlDocument(file, content)
-                    yield name, document.variables(document.root)
+                    yield VariablesFile(name, document.variables(document.root))
 
 
 def _last(variable: str, written: list[WrittenVariable]) -> str:

@@ -10,6 +10,7 @@ from yaml import YAMLError
 
 from scaler.errors import InputError
 from scaler.gateways.inventory import connections
+from scaler.gateways.inventory.folding import Folded
 from scaler.gateways.inventory.groups import GROUPS
 from scaler.gateways.inventory.ini_file import IniFile
 from scaler.gateways.inventory.sources import SourceKind, digest, kind_of
@@ -43,14 +44,18 @@ def move(
     groups = [group, "etcd"] if group == "masters" and cluster.own_etcd else [group]
     masters, standby = cluster.group_name("masters"), cluster.group_name("standby")
 
-    def change(file: File) -> Wanted:
+    usual = _usual_connection(known.values())
+
+    def new_entry(host: Host) -> tuple[str, dict[str, Any]]:
+        name, more = entry(host) if entry and host.name not in known else (host.listed_as or host.name, {})
+        return name, {**_variables(host, usual), **more}
+
+    entries = [new_entry(host) for host in hosts]
+
+    def change(file: File, original: File) -> Wanted:
         wanted = {}
-        for host in hosts:
-            name, variables = host.listed_as or host.name, _variables(cluster, host)
-            if entry and host.name not in known:
-                name, more = entry(host)
-                variables |= more
-            _is_written(cluster, file, host, ["standby"])
+        for host, (name, variables) in zip(hosts, entries, strict=True):
+            _is_written(cluster, file, original, host, ["standby"])
             places = [_place(cluster, file, each) for each in groups]
             # A group with the child group masters gets the hosts from there.
             places = [place for place in places if masters not in file.keys((*place[:-1], "children"))]
@@ -62,7 +67,8 @@ def move(
         return cluster.hosts_digest
     names, named = ", ".join(host.name for host in hosts), cluster.group_name(group)
     by_hand = f"the hosts joined; put them under '{named}' by hand" if write else "nothing was changed"
-    return _edit(cluster, change, by_hand, f"put {names} under '{named}' there, then run the same command", write=write)
+    first = f"put {names} under '{named}' there, then run the same command"
+    return _edit(cluster, {name for name, _ in entries}, change, by_hand, first, write=write)
 
 
 def leave(
@@ -79,16 +85,16 @@ def leave(
     leaving = {cluster.group_name(group) for group in left}
     standby = cluster.group_name("standby")
 
-    def change(file: File) -> Wanted:
+    def change(file: File, original: File) -> Wanted:
         wanted: dict[str, set[str]] = {}
         for host in existing:
-            if _is_written(cluster, file, host, left):
+            if _is_written(cluster, file, original, host, left):
                 name = host.listed_as or host.name
                 stays = file.groups_of(name) - leaving
                 wanted[name] = stays if stays & own else stays | {standby}
                 _part(file, name, leaving, own, _place(cluster, file, "standby"))
         for host in lost:
-            if _is_written(cluster, file, host, GROUPS):
+            if _is_written(cluster, file, original, host, GROUPS):
                 wanted[host.listed_as or host.name] = set()
                 _drop(file, host.listed_as or host.name)
         return wanted
@@ -101,16 +107,27 @@ def leave(
     if left == {"workers"} and existing:
         names = ", ".join(host.name for host in existing)
         first = f"move {names} from '{cluster.group_name('workers')}' to '{standby}' there, then run the same command"
-    return _edit(cluster, change, by_hand, first, write=write)
+    return _edit(
+        cluster, {host.listed_as or host.name for host in (*existing, *lost)}, change, by_hand, first, write=write
+    )
 
 
 def _editable(cluster: Cluster) -> bool:
     return kind_of(cluster.hosts_file) in {SourceKind.YAML, SourceKind.INI}
 
 
-def _edit(cluster: Cluster, change: Callable[[File], Wanted], by_hand: str, first: str, *, write: bool) -> str:
-    """Write the file if ``change`` puts the hosts into the groups that it returns, and changes nothing else.
+def _edit(
+    cluster: Cluster,
+    names: Collection[str],
+    change: Callable[[File, File], Wanted],
+    by_hand: str,
+    first: str,
+    *,
+    write: bool,
+) -> str:
+    """Write the file if ``change`` puts the hosts ``names`` into the groups that it returns, and changes nothing else.
 
+    ``change`` gets the file to edit, which lacks most other hosts, and the original.
     ``first`` is what to do before the change of the cluster if scaler cannot edit this kind of inventory.
     """
     path = cluster.hosts_file
@@ -124,19 +141,21 @@ def _edit(cluster: Cluster, change: Callable[[File], Wanted], by_hand: str, firs
         raise InputError(f"{path} is {kind.value}, which scaler cannot edit", hint=first)
     if not os.access(path.resolve().parent, os.W_OK):
         raise InputError(f"{path.resolve().parent} is not writable, so {path.name} cannot be changed", hint=by_hand)
-    content = path.read_bytes().decode()
-    old, new = (
-        (YamlFile(content), YamlFile(content)) if kind is SourceKind.YAML else (IniFile(content), IniFile(content))
-    )
+    parse = YamlFile if kind is SourceKind.YAML else IniFile
+    old = parse(path.read_bytes().decode())
+    folded = Folded(old, names)
     try:
-        wanted = change(new)
+        short = parse(folded.text)
+        wanted = change(short, old)
+        new = parse(folded.unfold(str(short)))
     except YAMLError as e:
         raise _unsafe_edit_error(path, by_hand) from e
     if not others_are_equal(old, new, wanted):
         raise _unsafe_edit_error(path, by_hand)
+    before, after = parse(folded.text), parse(Folded(new, names).text)
     for name, groups in wanted.items():
-        known = old.variables(name)
-        if new.groups_of(name) != groups or (groups and known and new.variables(name) != known):
+        known = before.variables(name)
+        if after.groups_of(name) != groups or (groups and known and after.variables(name) != known):
             raise _unsafe_edit_error(path, by_hand)
     edited = str(new).encode()
     if write:
@@ -192,7 +211,7 @@ def _drop(file: File, name: str) -> None:
         file.take(places[0], name)
 
 
-def _is_written(cluster: Cluster, file: File, host: Host, groups: Collection[str]) -> bool:
+def _is_written(cluster: Cluster, file: File, original: File, host: Host, groups: Collection[str]) -> bool:
     """Return whether ``host`` is written in one of ``groups``; refuse one that is only there through a child group."""
     name, named = host.listed_as or host.name, {cluster.group_name(group): group for group in groups}
     if file.groups_of(name) & set(named):
@@ -200,8 +219,8 @@ def _is_written(cluster: Cluster, file: File, host: Host, groups: Collection[str
     known = [group for group, own in named.items() if host.name in _names(cluster, own)]
     if known:
         raise InputError(
-            f"{cluster.hosts_file}:{file.line_of(name, known)}: {name} is in '{known[0]}', but is not written there by "
-            "its own name; the file is left as it is",
+            f"{cluster.hosts_file}:{original.line_of(name, known)}: {name} is in '{known[0]}', but is not written "
+            "there by its own name; the file is left as it is",
             hint="write the hosts of that range or inner group one by one, then run the same command again",
         )
     return False
@@ -234,13 +253,17 @@ def _place_in(names: Sequence[str], name: str) -> int:
     return sum(other < natural_key(name) for other in there) if there == sorted(there) else len(there)
 
 
-def _variables(cluster: Cluster, host: Host) -> dict[str, Any]:
+def _usual_connection(hosts: Collection[Host]) -> dict[str, set[object]]:
+    """Return the users and the ports that ``hosts`` have."""
+    return {field: {getattr(host.connection, field) for host in hosts} for field in ("user", "port")}
+
+
+def _variables(host: Host, usual: Mapping[str, set[object]]) -> dict[str, Any]:
     connection = host.connection
     given = connection.model_dump(mode="json", exclude_defaults=True)
     # A default has to be written too if the host would get another value from a group.
-    others = [each.connection for each in cluster.hosts().values()]
-    for field in ("user", "port"):
-        if any(getattr(other, field) != getattr(connection, field) for other in others):
+    for field, others in usual.items():
+        if others - {getattr(connection, field)}:
             given[field] = getattr(connection, field)
     found = {connections.VARIABLES[field][0]: value for field, value in given.items()}
     return found | ({"node_ip": host.node_ip} if host.node_ip else {})

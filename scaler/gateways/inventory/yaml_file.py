@@ -76,6 +76,12 @@ class YamlFile:
             for key, _ in pairs(value_of(content, "hosts")):
                 yield (*group, "hosts"), key.value
 
+    def host_lines(self) -> Iterator[list[tuple[str, int]]]:
+        """Yield each list of hosts that have lines of their own: their names, with the offsets of these lines."""
+        for _, content in self.groups():
+            if pairs(hosts := value_of(content, "hosts")) and not hosts.flow_style:
+                yield [(key.value, len(self._bom) + self._starts[key.start_mark.line]) for key, _ in hosts.value]
+
     def places(self, name: str) -> list[Place]:
         """Return the places where the host ``name`` is written by its own name."""
         return [place for place, written in self.hosts() if written == name]

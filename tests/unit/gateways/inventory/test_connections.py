@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from scaler.errors import InputError
-from scaler.gateways.inventory.connections import fields
+from scaler.gateways.inventory.connections import address, fields
 from scaler.model.inventory import Connection, Host
 from scaler.plan.plan import Plan
 
@@ -16,7 +16,8 @@ SECRET = "correct horse"
 
 
 def connection(**variables: Any) -> Connection:
-    return Connection.model_validate(fields("hosts.yml: host w1", "192.0.2.21", variables))
+    where = "hosts.yml: host w1"
+    return Connection.model_validate({**fields(where, variables), "address": address(where, "192.0.2.21", variables)})
 
 
 def refused(**variables: Any) -> str:

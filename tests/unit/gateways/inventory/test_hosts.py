@@ -37,7 +37,7 @@ standby:
 
 
 def host(name: str = "w1", **variables: Any) -> Host:
-    return hosts.build(Path("hosts.yml"), Path(), name, {"ansible_host": "192.0.2.21", **variables})
+    return hosts.Builder(Path("hosts.yml"), Path()).build(name, {"ansible_host": "192.0.2.21", **variables})
 
 
 @pytest.fixture

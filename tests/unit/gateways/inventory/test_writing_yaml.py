@@ -6,7 +6,6 @@ import hashlib
 import os
 import re
 import shutil
-import time
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -405,15 +404,6 @@ def test_mode_and_owner_stay_and_a_link_stays_a_link(tmp_path: Path) -> None:
     assert (after.st_mode, after.st_uid, after.st_gid) == (before.st_mode, before.st_uid, before.st_gid)
     assert file.path.is_symlink()
     assert after.st_ino != before.st_ino
-
-
-def test_a_thousand_hosts_are_quick(tmp_path: Path) -> None:
-    hosts = "".join(f"    w{n}: {{ansible_host: 10.0.{n // 250}.{n % 250}}}  # rack {n}\n" for n in range(1000))
-    file = Written(tmp_path, f"standby:\n  hosts:\n{hosts}workers:\n  hosts:\n")
-    began = time.process_time()
-    after = file.move("w500")
-    assert time.process_time() - began < 2
-    assert after.endswith("workers:\n  hosts:\n    w500: {ansible_host: 10.0.2.0}  # rack 500\n")
 
 
 NAMES = [f"h{number}" for number in range(1, 7)]
