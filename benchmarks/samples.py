@@ -78,7 +78,7 @@ class Recorder:
         self.results.samples.setdefault(case, {}).setdefault(str(variant), []).append(sample)
         write_atomically(self.path, self.results.model_dump_json(indent=1).encode())
         if not quiet:
-            figures = "".join(f", {name} {value:g}" for name, value in sample.figures.items())
+            figures = "".join(f", {name} {round(value, 2):.12g}" for name, value in sample.figures.items())
             print(f"{case} ({variant}): {sample.seconds:.2f} s{figures}", file=sys.stderr)
 
 
