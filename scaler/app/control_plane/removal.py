@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import copy
+from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 from scaler import assets
@@ -18,9 +19,10 @@ from scaler.app.leaving_hosts import (
 from scaler.app.status import etcd as status_etcd
 from scaler.engine import unknown_names
 from scaler.engine.pod_evictions import check_drain
-from scaler.errors import GuardError, InputError, PreflightError, UnreachableError
+from scaler.errors import GuardError, InputError, PreflightError, ScalerError, UnreachableError
 from scaler.gateways import kube
 from scaler.gateways.clock import wait_while
+from scaler.gateways.parallel import Threads
 from scaler.model.state import NO_CLUSTER
 from scaler.model.status import MemberState
 from scaler.plan import health, quorum
@@ -31,7 +33,7 @@ from scaler.steps.control_plane import membership
 from scaler.steps.etcd import health as etcd_health
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Iterator, Sequence
 
     from scaler.app.session import Session
     from scaler.install.masters import Group
@@ -79,50 +81,54 @@ def inspect(
     moves = endpoint.prepare(session, hosts, joining, dead=dead) if group == "masters" else ()
     remaining = without(session, hosts) if dead else session
     progress(f"reading cluster {cluster.name}: etcd for {etcd_health.HOLD_SECONDS:g} s, masters, load balancers")
-    etcd = _wait_for_etcd(remaining, () if joining else hosts, group)
-    session.stable_at = session.clock.monotonic()
-    voting = frozenset(host.name for host in hosts if etcd.at(etcd_health.peer_url(host)))
-    try:
-        state = kube.inspect(remaining.kube)
-    except UnreachableError:
-        if not dead or joining or absent or voting != {host.name for host in hosts} or _api_answers(remaining):
-            raise
-        return _without_api(session, etcd, hosts, group)
-    staying = [master for master in cluster.masters if master not in hosts]
-    session.installer.masters.must_be_changeable(session.ssh, cluster.settings, staying)
-    with with_host_hints(session, state, () if dead else hosts, group=group):
-        table = _read_membership(remaining, hosts, group, dead=dead)
-    must_have_old_addresses(etcd, table, state, hosts)
-    _must_be_absent(table, etcd, state, absent, group)
-    leaving = {host.name for host in hosts}
-    warnings = addition.check_membership(table, cluster, [host.name for host in joining], leaving)
-    unlisted = [name for name in absent if name not in cluster.hosts()]
-    members = [host.name for host in getattr(cluster, group)]
-    warnings += unknown_names.warnings(cluster.name, unlisted, "etcd members" if group == "etcd" else group, members)
-    new = [host for host in joining if etcd.at(etcd_health.peer_url(host)) is None]
-    ordered = _in_order(etcd, hosts, new, session)
-    seen = (must_be_lost if dead else must_be_same)(session, state, hosts, group=group)
-    if dead:
-        _members_must_be_lost(etcd, hosts)
-    if group == "masters":
-        warnings += endpoint.warnings(cluster, hosts, moves)
-        warnings += api_clients.may_leave(session, endpoint.for_clients(cluster, hosts, moves), state, hosts, dead=dead)
-    nodes = [host.name for host in hosts if group == "masters"]
-    network = networks.may_leave(remaining, nodes, state)
-    drained = check_drain(session, state, nodes, drain, dead=dead, joining=bool(joining))
-    return Removal(
-        hosts=tuple(ordered),
-        voting=voting,
-        voting_members=len(etcd.voting_members) + len(new),
-        dead=dead,
-        absent=absent,
-        seen=seen,
-        pods=drained.pods,
-        warnings=(*warnings, *drained.warnings, *_lost_host_warnings(session, hosts if dead else (), group)),
-        network=network.leaves_work,
-        entries=session.installer.workers.entries_to_remove(cluster, state, hosts) if group == "masters" else None,
-        endpoint_moves=moves,
-    )
+    with _stable_etcd(remaining, () if joining else hosts, group) as etcd:
+        session.stable_at = session.clock.monotonic()
+        voting = frozenset(host.name for host in hosts if etcd.at(etcd_health.peer_url(host)))
+        try:
+            state = kube.inspect(remaining.kube)
+        except UnreachableError:
+            if not dead or joining or absent or voting != {host.name for host in hosts} or _api_answers(remaining):
+                raise
+            return _without_api(session, etcd, hosts, group)
+        staying = [master for master in cluster.masters if master not in hosts]
+        session.installer.masters.must_be_changeable(session.ssh, cluster.settings, staying)
+        with with_host_hints(session, state, () if dead else hosts, group=group):
+            table = _read_membership(remaining, hosts, group, dead=dead)
+        must_have_old_addresses(etcd, table, state, hosts)
+        _must_be_absent(table, etcd, state, absent, group)
+        leaving = {host.name for host in hosts}
+        warnings = addition.check_membership(table, cluster, [host.name for host in joining], leaving)
+        unlisted = [name for name in absent if name not in cluster.hosts()]
+        members = [host.name for host in getattr(cluster, group)]
+        warnings += unknown_names.warnings(
+            cluster.name, unlisted, "etcd members" if group == "etcd" else group, members
+        )
+        new = [host for host in joining if etcd.at(etcd_health.peer_url(host)) is None]
+        ordered = _in_order(etcd, hosts, new, session)
+        seen = (must_be_lost if dead else must_be_same)(session, state, hosts, group=group)
+        if dead:
+            _members_must_be_lost(etcd, hosts)
+        if group == "masters":
+            warnings += endpoint.warnings(cluster, hosts, moves)
+            warnings += api_clients.may_leave(
+                session, endpoint.for_clients(cluster, hosts, moves), state, hosts, dead=dead
+            )
+        nodes = [host.name for host in hosts if group == "masters"]
+        network = networks.may_leave(remaining, nodes, state)
+        drained = check_drain(session, state, nodes, drain, dead=dead, joining=bool(joining))
+        return Removal(
+            hosts=tuple(ordered),
+            voting=voting,
+            voting_members=len(etcd.voting_members) + len(new),
+            dead=dead,
+            absent=absent,
+            seen=seen,
+            pods=drained.pods,
+            warnings=(*warnings, *drained.warnings, *_lost_host_warnings(session, hosts if dead else (), group)),
+            network=network.leaves_work,
+            entries=session.installer.workers.entries_to_remove(cluster, state, hosts) if group == "masters" else None,
+            endpoint_moves=moves,
+        )
 
 
 def _api_answers(session: Session) -> bool:
@@ -180,11 +186,26 @@ def without(session: Session, hosts: Sequence[Host]) -> Session:
     return copied
 
 
-def _wait_for_etcd(session: Session, hosts: Sequence[Host], group: Group) -> EtcdState:
-    """Wait until etcd is stable, apart from the members that are removed, and return its state."""
+@contextmanager
+def _stable_etcd(session: Session, hosts: Sequence[Host], group: Group) -> Iterator[EtcdState]:
+    """Yield the state of etcd once it is healthy; the block runs while scaler waits to see that it stays so."""
+    state = _wait_for_etcd(session, hosts, group, hold=0)
+    with Threads(1) as pool:
+        held = pool.submit(_wait_for_etcd, session, hosts, group, hold=etcd_health.HOLD_SECONDS)
+        try:
+            yield state
+        except ScalerError:
+            # If etcd is unstable, other checks fail too: report the cause and not its effects.
+            held.result()
+            raise
+        held.result()
+
+
+def _wait_for_etcd(session: Session, hosts: Sequence[Host], group: Group, *, hold: float) -> EtcdState:
+    """Wait until etcd is stable for ``hold`` seconds, apart from the members that are removed; return its state."""
     going = [etcd_health.peer_url(host) for host in hosts] if group == "etcd" or session.cluster.own_etcd else []
     try:
-        return etcd_health.wait_until_stable(session.etcd, session.clock, session.own_members(), going=going)
+        return etcd_health.wait_until_stable(session.etcd, session.clock, session.own_members(), hold=hold, going=going)
     except etcd_health.UnstableError as e:
         if e.reason not in {etcd_health.Reason.UNKNOWN, etcd_health.Reason.NO_QUORUM}:
             raise

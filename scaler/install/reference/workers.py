@@ -241,8 +241,7 @@ class ModelNodes(NodeInstaller):
 
     def variables(self, context: JoinContext, host: Host, batch: Sequence[Host]) -> dict[str, Any]:
         """Return the model's bundle, with the routes to all other nodes and the masters that are in service."""
-        # Masters join one after the other, so the earlier ones of this run are nodes too.
-        nodes = [each for each in (*context.masters, *batch) if each.name in context.pod_cidrs]
+        nodes = [each for each in batch if each.name in context.pod_cidrs]
         routes = self._source.routes | {each.address: context.pod_cidrs[each.name] for each in nodes}
         model = self._model.with_masters({master.name: master.address for master in context.masters})
         values = self._values(context, host)

@@ -18,6 +18,7 @@ from scaler.steps.control_plane import inherited
 from scaler.steps.control_plane.api_servers import client_for, must_be_ready
 from scaler.steps.control_plane.place_files import APISERVER, install_hosts, other_members
 from scaler.steps.load_balancers.backends import ca_of, reachable_balancers
+from scaler.steps.workers import send_ahead
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -60,13 +61,23 @@ class ApiserverValidated:
                 # It starts again with its own member in --etcd-servers.
                 context.installer.masters.end_test_start(context.ssh, host)
 
-        return failures | failures_on(without(hosts, failures), test)
+        failures |= failures_on(without(hosts, failures), test)
+        if not failures:
+            # Most of the time until these hosts become nodes is spent waiting for etcd.
+            send_ahead.start(context, [host for host in hosts if _becomes_node(context, host)])
+        return failures
 
     def undo(self, context: StepContext, host: Host) -> None:
         """Stop it with SIGTERM, so that it removes its address from the Service ``kubernetes`` itself."""
         result = context.ssh.run(host, ["systemctl", "disable", "--now", APISERVER], timeout=120)
         if result.status != 0:
             raise StepError(f"{host.name}: its API server does not stop: {result.err.strip()}")
+        if _becomes_node(context, host):
+            send_ahead.undo(context, host)
+
+
+def _becomes_node(context: StepContext, host: Host) -> bool:
+    return any(spec.step == "nodes_registered" and host.name in spec.hosts for spec in context.plan.steps)
 
 
 def _must_answer_under_every_name(context: StepContext, host: Host) -> None:

@@ -201,7 +201,7 @@ def wait_until_stable(
         stable.append((now, sample))
         return None if now - stable[0][0] >= hold else EtcdRefusal(Reason.UNHEALTHY, "its term keeps changing")
 
-    if refused := wait_while(clock, refusal, timeout=TIMEOUT_SECONDS + hold, every=min(1.0, hold)):
+    if refused := wait_while(clock, refusal, timeout=TIMEOUT_SECONDS + hold, every=1.0):
         raise _unstable_error(refused, going)
     return stable[-1][1]
 

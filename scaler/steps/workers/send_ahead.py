@@ -1,4 +1,4 @@
-"""Send the binaries of new nodes in the background, while their Nodes are registered and their credentials issued.
+"""Send the binaries of new nodes in the background, while their Nodes are registered, or their etcd members join.
 
 This only saves time: the installation verifies what has arrived, sends what has not, and deletes the archive.
 """
@@ -24,7 +24,8 @@ PLAYBOOK = "worker_send.yml"
 
 
 def start(context: StepContext, hosts: Sequence[Host]) -> None:
-    """Start to send the binaries to ``hosts``."""
+    """Start to send the binaries to ``hosts``, unless that was done."""
+    hosts = [host for host in hosts if host.name not in context.sending]
     if not hosts:
         return
     installer = node_installer(context.plan)
