@@ -108,6 +108,16 @@ def counted(instances: Iterable[Instance]) -> list[Instance]:
     return [each for each in instances if not each.attached]
 
 
+def without_stopped(pool: Pool, instances: Sequence[Instance], nodes: Iterable[Node]) -> Sequence[Instance]:
+    """Return ``instances`` without the pool's stopped machines, if they can be identified.
+
+    The cloud reports only their number. They are those without a Ready Node if these are just as many.
+    """
+    ready = nodes_of(instances, (node for node in nodes if node.ready)) if pool.stopped else {}
+    identified = pool.stopped and len(instances) - len(ready) == pool.stopped
+    return [each for each in instances if each.id in ready] if identified else instances
+
+
 def prepaid_warnings(instances: Iterable[Instance]) -> list[str]:
     """Return a warning for each of the machines that the cloud does not terminate."""
     return [

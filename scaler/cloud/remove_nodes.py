@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.cloud import cluster_autoscaler, recipes
+from scaler.cloud import cluster_autoscaler, rebalancing, recipes
 from scaler.cloud.machines import Machines
 from scaler.cloud.recipes import MachineRemoval
 from scaler.cloud.session import api_version
@@ -108,4 +108,5 @@ def _plan(
         cluster_autoscaler.must_be_switchable(session, pools[pool_id], autoscaler)
         recipes.must_allow_removal(pools[pool_id], size, autoscaler)
     plan = recipes.shrink(session.name, removal, drain, max_unavailable=max_unavailable, autoscaler=autoscaler)
+    plan = rebalancing.with_steps(session, plan, pools.values())
     return cluster_autoscaler.with_warning(session, pools.values(), plan)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.cloud import pools, recipes, remove_nodes, scale
+from scaler.cloud import pools, rebalancing, recipes, remove_nodes, scale
 from scaler.engine import history
 from scaler.errors import ConflictError, InputError
 from scaler.model.pools import Operation
@@ -30,7 +30,8 @@ def plan_resume(
     if others and set(others) >= {host.name for host in intended.hosts}:
         later = ", ".join(sorted(set(others.values())))
         raise InputError(f"run {run.name} was taken over by {later}", hint=f"see scaler runs show {later}")
-    return _plan_rest(session, intended, run, set(others), progress).model_copy(update={"resumes": run.name})
+    rest = _plan_rest(session, intended, run, set(others), progress).model_copy(update={"resumes": run.name})
+    return rebalancing.with_warning(session, rest)
 
 
 def _plan_rest(

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.cloud import cluster_autoscaler, recipes, remove_nodes
-from scaler.cloud.machines import counted, must_match_nodes, nodes_of
+from scaler.cloud.machines import counted, must_match_nodes, nodes_of, without_stopped
 from scaler.cloud.steps import count_nodes
 from scaler.engine.pod_evictions import read_workload
 from scaler.errors import GuardError, InputError
@@ -55,8 +55,8 @@ def prepare(
     size = recipes.size_of(pool, wanted)
     recipes.must_allow_size(pool, size, options.autoscaler, going=pool.target == size)
     with_attached = session.cloud.instances(pool)
-    instances = counted(with_attached)
     nodes = nodes_with_label(session.kube, pool.label, pool.value)
+    instances = without_stopped(pool, counted(with_attached), nodes)
     if options.verify and size < sum(each.state != "leaving" for each in instances):
         raise InputError(f"--verify is for new nodes, and pool {pool.name} shrinks", hint="leave it out")
     provider_picks = options.provider_picks and size < pool.target

@@ -9,7 +9,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from scaler.cloud import providers
+from scaler.cloud import providers, rebalancing
 from scaler.cloud.providers import DriverContext
 from scaler.cloud.retry import Calls
 from scaler.cloud.steps.base import CloudContext
@@ -106,6 +106,7 @@ class CloudSession(Runner):
             poll_seconds=self.poll_seconds,
             wait_seconds=self.cluster.settings.wait_seconds,
             version=api_version(self.kube),
+            suspended=rebalancing.left_suspended(self) if run else [],
         )
 
 

@@ -92,11 +92,16 @@ class Engine:
         """Run every step; the outcome has the failed hosts. An interruption undoes nothing and raises AbortedError."""
         plan = self._context.plan
         with self._reporting(plan, self._next_moves):
-            for spec in plan.steps:
-                if self.interrupts.count:
-                    raise AbortedError(f"stopped before step {spec.step} of run {self._run}")
-                if not self._run_step(plan, spec):
-                    break
+            # For ``finish``, if no step runs.
+            self._report_for("", ())
+            try:
+                for spec in plan.steps:
+                    if self.interrupts.count:
+                        raise AbortedError(f"stopped before step {spec.step} of run {self._run}")
+                    if not self._run_step(plan, spec):
+                        break
+            finally:
+                self._context.finish()
         return self._finish(self._succeeded())
 
     def roll_back(self, plan: AnyPlan, begun: Mapping[str, Sequence[str]], keeps: Mapping[str, str]) -> Outcome:

@@ -59,6 +59,7 @@ class Pool(AliasedValue):
 
     ``attached`` machines are in the pool in addition to ``target``. Without ``accepts_size`` the cloud refuses a size
     until the pool's autoscaler is off: only min and max can move the target then. Given machines can still be removed.
+    ``stopped`` of the machines that the cloud lists as running are powered off, and are not part of ``actual``.
     """
 
     id: CloudId
@@ -77,6 +78,7 @@ class Pool(AliasedValue):
     image: str = ""
     protected: bool = False
     attached: int = Field(default=0, ge=0)
+    stopped: int = Field(default=0, ge=0)
     accepts_size: bool = True
     label: str
     value: str

@@ -61,6 +61,7 @@ MODULES = {
     "pool_instances_removed": "cloud.steps.remove_instances:REMOVE_INSTANCES",
     "pool_nodes_ready": "cloud.steps.wait_for_nodes:WAIT_FOR_NODES",
     "pool_nodes_verified": "cloud.steps.verify_nodes:VERIFY_NODES",
+    "pool_rebalancing_suspended": "cloud.steps.suspend_rebalancing:SUSPEND_REBALANCING",
     "pool_sized": "cloud.steps.resize_pool:RESIZE_POOL",
     "rest_left": "steps.cluster.defer_rest:DEFER_REST",
     "sets_equal": "steps.control_plane.membership:VERIFY_MEMBERSHIP",

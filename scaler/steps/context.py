@@ -68,6 +68,9 @@ class RunContext:
         """
         return 0.0
 
+    def finish(self) -> None:
+        """Restore what steps changed only for the time of the run; it is called however the run ends."""
+
     def recall(self, fact: dict[str, Any]) -> None:
         """Restore what a step of an earlier run recorded."""
 

@@ -406,10 +406,29 @@ def test_disabling_the_autoscaler_removes_the_limits(server: AksServer, aks: Clo
 
 def test_reports_that_aks_refuses_a_size_while_autoscaling(server: AksServer, aks: Cloud) -> None:
     server.put("web", 3, enableAutoScaling=True, minCount=2, maxCount=8)
-    server.sizes_autoscaled = False
+    server.size_if_autoscaled = "refused"
     with pytest.raises(CloudError, match="autoscaler is enabled") as e:
         aks.set_size(read_pool(aks), 4)
     assert (e.value.kind, e.value.code) == ("cloud", "BadRequest")
+
+
+@pytest.mark.parametrize("count_lags", [False, True])
+def test_writes_no_count_that_would_undo_what_the_autoscaler_did(
+    server: AksServer, aks: Cloud, *, count_lags: bool
+) -> None:
+    fake = server.put("web", 3, enableAutoScaling=True, minCount=2, maxCount=8)
+    pool, version = read_pool(aks), fake.version
+    server.fleet.want(fake, 6)
+    # The autoscaler resizes the scale set, and not the pool.
+    fake.version = version
+    if count_lags:
+        fake.target = 3
+        pool = read_pool(aks)
+    with pytest.raises(ConflictError):
+        aks.set_size(pool, 4)
+    with pytest.raises(ConflictError):
+        aks.set_autoscaling(pool, Autoscaling(on=True, min=2, max=4))
+    assert (len(fake.alive), server.requests(PUT)) == (6, [])
 
 
 def test_copies_a_pool(server: AksServer, aks: Cloud) -> None:
@@ -447,10 +466,19 @@ def test_never_overwrites_an_existing_pool(server: AksServer, aks: Cloud) -> Non
     assert other.target == 1
 
 
-def test_reports_an_invalid_pool_name(server: AksServer, aks: Cloud) -> None:
+def test_a_windows_pool_has_a_shorter_name(server: AksServer, aks: Cloud) -> None:
     server.put("web", 3)
-    with pytest.raises(CloudError, match="InvalidParameter"):
-        aks.create_like(read_pool(aks), PoolSpec(name="Not-a-name", size=2))
+    server.put("win", 1, osType="Windows", osSKU="Windows2022")
+    aks.check_copy(read_pool(aks), PoolSpec(name="sevens7", size=2))
+    with pytest.raises(InputError, match="sevens7"):
+        aks.check_copy(read_pool(aks, "win"), PoolSpec(name="sevens7", size=2))
+
+
+def test_a_copy_of_virtual_machines_has_its_machine_type_in_its_profile(server: AksServer, aks: Cloud) -> None:
+    profile = {"scale": {"manual": [{"size": "Standard_D2s_v5", "count": 2}]}}
+    server.put("web", 2, type="VirtualMachines", virtualMachinesProfile=profile)
+    aks.create_like(read_pool(aks), PoolSpec(name="web2", size=1, machine="Standard_D8s_v5"))
+    assert (read_pool(aks).machine, read_pool(aks, "web2").machine) == ("Standard_D2s_v5", "Standard_D8s_v5")
 
 
 def test_a_pool_is_deleted_with_its_machines(server: AksServer, aks: Cloud) -> None:
@@ -835,6 +863,11 @@ def test_a_driver_of_another_kind_is_refused(server: AksServer, clock: FakeClock
     with pytest.raises(InputError):
         driver_for("aks")(DriverContext(cluster, clock, os.environ, lambda translate: Calls(clock, translate)))
     assert not server.record
+
+
+def test_reads_all_pages_of_permissions(server: AksServer, aks: Cloud) -> None:
+    server.page = 1
+    assert {each.granted for each in aks.permissions(()) if "agentPools" in each.name} == {True}
 
 
 # The server refuses what the real one does

@@ -31,7 +31,7 @@ from scaler.model.clouds import Eks
 from scaler.model.pools import Autoscaling, Operation, PoolSpec
 from tests.fakes.clock import FakeClock
 from tests.fakes.cloud import wait_for_end
-from tests.servers.eks import LABEL, EksServer
+from tests.servers.eks import LABEL, VERSION, EksServer
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -443,8 +443,14 @@ def test_terminates_exactly_the_given_machines_and_lowers_the_size(aws: EksServe
     operation = eks.remove_instances(pool, [first, last])
     sent = [form(request) for request in aws.requests(TERMINATE)]
     assert sent == [
-        {"Action": TERMINATE, "Version": "2011-01-01", "InstanceId": id_, "ShouldDecrementDesiredCapacity": "true"}
-        for id_ in (first.id, last.id)
+        {
+            "Action": TERMINATE,
+            "Version": "2011-01-01",
+            "AutoScalingGroupName": aws.moto.group(aws.fleet.pools["web"]).name,
+            "InstanceIds.member.1": first.id,
+            "InstanceIds.member.2": last.id,
+            "ShouldDecrementDesiredCapacity": "true",
+        }
     ]
     assert (operation.instances, operation.target, operation.troubles) == ((first.id, last.id), 2, ())
     assert {instance.state for instance in eks.instances(pool) if instance.id in operation.instances} == {"leaving"}
@@ -467,8 +473,10 @@ def test_a_refusal_at_min_size_is_an_error_of_that_machine(aws: EksServer, eks: 
     assert "desiredSize equals minSize (1)" in error.message
 
 
-def test_terminates_the_other_machines_if_one_is_refused(aws: EksServer, eks: Cloud) -> None:
+@pytest.mark.parametrize("all_or_none", [True, False])
+def test_terminates_the_other_machines_if_one_is_refused(aws: EksServer, eks: Cloud, *, all_or_none: bool) -> None:
     aws.add_pool("web", 3)
+    aws.all_or_none = all_or_none
     pool = read_pool(eks)
     one, two, three = eks.instances(pool)
     aws.faults.refuse.add(two.id)
@@ -489,7 +497,30 @@ def test_an_ambiguous_removal_is_sent_once(aws: EksServer, eks: Cloud, fault: st
     assert len(aws.requests(TERMINATE)) == 1
 
 
-def test_one_ambiguous_removal_of_several_is_an_error_of_that_machine(aws: EksServer, eks: Cloud) -> None:
+def test_an_ambiguous_removal_of_several_machines_is_sent_once(aws: EksServer, eks: Cloud) -> None:
+    aws.add_pool("web", 3)
+    pool = read_pool(eks)
+    aws.faults.set("cut")
+    with pytest.raises(AmbiguousError):
+        eks.remove_instances(pool, eks.instances(pool)[:2])
+    assert len(aws.requests(TERMINATE)) == 1
+
+
+@pytest.mark.parametrize(("most", "sizes"), [(2, [2, 2, 1]), (1, [1] * 5)])
+def test_a_request_has_as_many_instances_as_the_sdk_takes(
+    aws: EksServer, eks: Cloud, monkeypatch: pytest.MonkeyPatch, most: int, sizes: list[int]
+) -> None:
+    monkeypatch.setattr("scaler.cloud.providers.eks.api._TERMINATED_AT_ONCE", most)
+    aws.add_pool("web", 5)
+    pool = read_pool(eks)
+    assert len(eks.remove_instances(pool, eks.instances(pool)).instances) == 5
+    assert [len(aws.removed(request)) for request in aws.requests(TERMINATE)] == sizes
+
+
+def test_one_ambiguous_request_of_several_is_an_error_of_its_machines(
+    aws: EksServer, eks: Cloud, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("scaler.cloud.providers.eks.api._TERMINATED_AT_ONCE", 1)
     aws.add_pool("web", 3)
     pool = read_pool(eks)
     one, two, _ = eks.instances(pool)
@@ -580,8 +611,6 @@ def test_copies_a_pool(aws: EksServer, eks: Cloud) -> None:
         "capacityType": "ON_DEMAND",
         "diskSize": 20,
         "remoteAccess": one.remote_access,
-        "version": one.version,
-        "releaseVersion": one.release_version,
         "labels": {"team": "web"},
         "taints": one.taints,
         "tags": {"team": "web"},
@@ -593,6 +622,25 @@ def test_copies_a_pool(aws: EksServer, eks: Cloud) -> None:
     aws.finish_all()
     assert wait_for_end(eks, operation).state == "done"
     assert (read_pool(eks, "web2").target, read_pool(eks, "web2").actual) == (3, 3)
+
+
+def test_a_copy_of_an_older_pool_gets_the_version_of_the_cluster(aws: EksServer, eks: Cloud) -> None:
+    aws.add_pool("web", 1)
+    one = aws.moto.nodegroup("web")
+    one.version, one.release_version = "1.30", "1.30.4-20240917"
+    assert wait_for_end(eks, eks.create_like(read_pool(eks), PoolSpec(name="web2", size=1))).state == "done"
+    assert (read_pool(eks).version, read_pool(eks, "web2").version) == ("1.30", VERSION)
+
+
+@pytest.mark.parametrize("setting", [{"machine": "m5.large"}, {"version": VERSION}, {"image": "AL2_x86_64"}])
+def test_refuses_a_setting_that_the_launch_template_determines(
+    aws: EksServer, eks: Cloud, setting: dict[str, Any]
+) -> None:
+    aws.add_pool("web", 1)
+    one = aws.moto.nodegroup("web")
+    one.launch_template, one.ami_type, one.instance_types = {"id": "lt-1", "version": "7"}, "CUSTOM", None
+    with pytest.raises(NotOfferedError, match=f"--{min(setting)}"):
+        eks.check_copy(read_pool(eks), PoolSpec(name="web2", size=1, **setting))
 
 
 def test_omits_the_fields_that_a_launch_template_sets(aws: EksServer, eks: Cloud) -> None:
@@ -645,6 +693,32 @@ def test_masters_are_not_offered(eks: Cloud) -> None:
     for ask in (eks.masters, lambda: eks.add_masters(["i-1"])):
         with pytest.raises(NotOfferedError, match="AWS manages"):
             ask()
+
+
+# Permissions
+
+
+def test_a_permission_is_denied_if_one_pool_lacks_it(aws: EksServer, eks: Cloud) -> None:
+    aws.add_pool("web", 0)
+    aws.add_pool("db", 0)
+    arn = aws.moto.nodegroup("web").arn
+    aws.faults.denied.add(f"eks:DeleteNodegroup {arn}")
+    (denied,) = [each for each in eks.permissions(eks.pools()) if not each.granted]
+    assert (denied.name, denied.granted) == ("eks:DeleteNodegroup", False)
+    assert arn in denied.reason
+
+
+def test_a_permission_with_a_condition_is_not_tested(aws: EksServer, eks: Cloud) -> None:
+    aws.add_pool("web", 0)
+    aws.conditional.add("autoscaling:SuspendProcesses")
+    (unknown,) = [each for each in eks.permissions(eks.pools()) if not each.granted]
+    assert (unknown.name, unknown.granted) == ("autoscaling:SuspendProcesses", None)
+    assert "aws:ResourceTag/team" in unknown.reason
+
+
+def test_resuming_rebalancing_of_a_deleted_group_succeeds(aws: EksServer, eks: Any) -> None:
+    eks.set_rebalancing("eks-deleted", on=True)
+    assert len(aws.requests("ResumeProcesses")) == 1
 
 
 # The server itself

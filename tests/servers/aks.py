@@ -11,10 +11,11 @@ import re
 import secrets
 import uuid
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, ClassVar
+from typing import TYPE_CHECKING, Any, ClassVar, cast
 from urllib.parse import urlencode
 
-from azure.mgmt.containerservice.models import AgentPool, AgentPoolDeleteMachinesParameter
+from azure.mgmt.containerservice.models import AgentPool, AgentPoolDeleteMachinesParameter, ManagedCluster
+from azure.mgmt.containerservice.models import Machine as MachineModel
 
 from tests.servers.aks_entra import CLIENT, SECRET, TENANT, Entra
 from tests.servers.aks_models import wrong
@@ -25,7 +26,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
     from pathlib import Path
 
-    from tests.servers.base import Nodes, Request
+    from tests.servers.base import ApiNodes, Nodes, Request
 
 API_VERSION, OPERATIONS_VERSION = "2026-08-01", "2016-03-30"
 """What this cloud takes, whatever the SDK's default is."""
@@ -55,6 +56,16 @@ _PATHS = {
     ("DELETE", "pool"): "AgentPools_Delete",
     ("GET", "machines"): "Machines_List",
     ("POST", "deleteMachines"): "AgentPools_DeleteMachines",
+}
+VERSION = "1.32.4"
+_PERMISSIONS = f"{_CLUSTER}/providers/Microsoft.Authorization/permissions"
+# The model of each response, or of each item of a list. The SDK has none for operations and permissions.
+_RESPONSES = {
+    "AgentPools_List": AgentPool,
+    "AgentPools_Get": AgentPool,
+    "AgentPools_CreateOrUpdate": AgentPool,
+    "Machines_List": MachineModel,
+    "ManagedClusters_Get": ManagedCluster,
 }
 _NAME = re.compile(r"[a-z][a-z0-9]{0,11}")
 _SECRET_KEY = secrets.token_bytes()
@@ -121,6 +132,20 @@ class _Machines(Fleet):
         machine.id = machine.node = f"aks-{pool.name}-34069586-vmss{self._started:06x}"
         return machine
 
+    def want(self, pool: FakePool, size: int, *, sold_out: str = "sold out") -> None:
+        """With the mode Deallocate, stop machines and start them again; their Nodes stay, and are not Ready."""
+        if pool.more.get("scaleDownMode") == "Deallocate":
+            for machine in pool.alive[size:]:
+                machine.state = "stopped"
+                self.nodes.remove(machine.node)
+                cast("ApiNodes", self.nodes).add(
+                    machine.node, self.provider_id(machine), {LABEL: pool.value}, ready=False
+                )
+            for machine in [each for each in pool.machines if each.state == "stopped"][: size - len(pool.alive)]:
+                machine.state, machine.due = "starting", self.now() + self.seconds
+                self.nodes.remove(machine.node)
+        super().want(pool, size, sold_out=sold_out)
+
 
 def resource_id(machine: Machine) -> str:
     """Return the ID of a machine's instance in its scale set."""
@@ -163,8 +188,10 @@ class AksServer(CloudServer):
         self.limit = QUOTA
         self.lowers = True
         """Whether ending machines lowers their pool's count."""
-        self.sizes_autoscaled = True
-        """Whether a size is taken while the autoscaler is on, which is not documented."""
+        self.size_if_autoscaled = "applied"
+        """What happens to a size while the autoscaler is on, which is not documented; or "refused", or "ignored"."""
+        self.lists_stopped = True
+        """Whether deallocated machines are listed, which is not documented."""
 
     def variables(self) -> dict[str, object]:
         """Return what the inventory has of the cluster."""
@@ -216,11 +243,18 @@ class AksServer(CloudServer):
             self._work.clear()
             self._as_usual()
 
+    def clear_record(self) -> None:
+        """Clear the record and the faults, and choose the usual readings of what is not documented."""
+        super().clear_record()
+        self.size_if_autoscaled, self.lists_stopped = "applied", True
+
     def action(self, request: Request) -> str:
         if request.path.startswith(f"/{TENANT}/"):
             return "Token" if request.method == "POST" else "Discovery"
         if request.path.startswith(_OPERATIONS):
             return "Operations_Get"
+        if request.method == "GET" and request.path in {_CLUSTER, _PERMISSIONS}:
+            return "ManagedClusters_Get" if request.path == _CLUSTER else "Permissions_ListForResource"
         return _PATHS.get((request.method, self._part(request)[1]), f"{request.method} {request.path}")
 
     def writes(self, request: Request) -> bool:
@@ -242,6 +276,14 @@ class AksServer(CloudServer):
         }[fault]
         return self._with_id(Refused(status, code, message).reply)
 
+    def wrong_in(self, reply: Reply, request: Request) -> str:
+        model, bodies = _RESPONSES.get(request.action), [reply.body]
+        if model and request.action.endswith("_List"):
+            if unknown := set(reply.body) - {"value", "nextLink"}:
+                return f"{unknown} is not a field"
+            bodies = reply.body["value"]
+        return next(filter(None, (wrong(model, each, write=False) for each in bodies)), "") if model else ""
+
     def respond(self, request: Request) -> Reply:
         self._settle()
         try:
@@ -255,6 +297,14 @@ class AksServer(CloudServer):
         self._must_be_known(request)
         if request.action == "Operations_Get":
             return self._operation(request)
+        if request.action == "Permissions_ListForResource":
+            self._must_have_version(request, "2022-04-01")
+            reader = {"actions": ["Microsoft.Network/*/read"], "notActions": []}
+            own = {
+                "actions": ["microsoft.containerservice/managedClusters/*"],
+                "notActions": sorted(self.faults.denied),
+            }
+            return self._page([reader, own], request)
         if request.query.get("api-version") != [self.version]:
             text = (
                 f"No registered resource provider found for location '{REGION}' and API version "
@@ -264,6 +314,7 @@ class AksServer(CloudServer):
             raise Refused(400, "NoRegisteredProviderFound", text)
         name, _ = self._part(request)
         answers: dict[str, Callable[[str, Request], Reply]] = {
+            "ManagedClusters_Get": lambda *_: Reply(body={"properties": {"currentKubernetesVersion": VERSION}}),
             "AgentPools_List": self._list,
             "AgentPools_Get": lambda name, _: Reply(body=self._describe(self._pool(name))),
             "AgentPools_CreateOrUpdate": self._create_or_update,
@@ -346,7 +397,7 @@ class AksServer(CloudServer):
         number = int(request.query.get("$skipToken", ["0"])[0])
         body: dict[str, Any] = {"value": list(cut[number])}
         if number + 1 < len(cut):
-            query = urlencode({"$skipToken": number + 1, "api-version": self.version})
+            query = urlencode({"$skipToken": number + 1, "api-version": request.query["api-version"][0]})
             body["nextLink"] = f"{self.url}{request.path}?{query}"
         return Reply(body=body)
 
@@ -369,7 +420,8 @@ class AksServer(CloudServer):
             }
 
         # A scale set that gets no capacity has no instance to show for it.
-        return self._page([describe(machine) for machine in pool.machines if not machine.reason], request)
+        listed = [each for each in pool.machines if not each.reason and (self.lists_stopped or each.state != "stopped")]
+        return self._page([describe(machine) for machine in listed], request)
 
     def _create_or_update(self, name: str, request: Request) -> Reply:
         if why := wrong(AgentPool, request.json):
@@ -380,6 +432,8 @@ class AksServer(CloudServer):
         self._must_be_free(old)
         self._must_be_valid(name, wanted, old)
         pool, count = old or self._new(name, {**wanted, "count": 0}), _count(wanted)
+        if old and old.autoscaled and wanted.get("enableAutoScaling") and self.size_if_autoscaled == "ignored":
+            count = old.target
         kind = "Creating" if old is None else "Scaling" if count != pool.target else "Updating"
         self._keep(pool, {"powerState": {"code": "Running"}, **wanted})
         self.fleet.pools[name] = pool
@@ -421,9 +475,11 @@ class AksServer(CloudServer):
             raise Refused(400, "InvalidParameter", "minCount and maxCount need enableAutoScaling.")
         if on and (old is None or count != old.target) and not (low or 0) <= count <= (high or 0):
             raise Refused(400, "InvalidParameter", f"count {count} is not between {low} and {high}.")
-        if on and old and count != old.target and not (old.autoscaled and self.sizes_autoscaled):
+        if on and old and count != old.target and not (old.autoscaled and self.size_if_autoscaled != "refused"):
             text = f"Cannot manually scale a node pool of which the cluster autoscaler is enabled: '{name}'."
             raise Refused(400, "BadRequest", text)
+        if not re.fullmatch(r"Standard_[A-Z]+\d\w*", size := wanted.get("vmSize", _USUAL["vmSize"])):
+            raise Refused(400, "VMSizeNotSupported", f"Virtual Machine size: '{size}' is not supported.")
         if old is not None and wanted.get("vmSize") != old.more.get("vmSize"):
             raise Refused(400, "PropertyChangeNotAllowed", "Changing property 'properties.vmSize' is not allowed.")
 

@@ -29,8 +29,8 @@ def _fields(model: Any) -> dict[str, tuple[Any, list[str]]]:
     return {field._rest_name: (hints[name], field._visibility or []) for name, field in rest.items()}
 
 
-def wrong(model: Any, body: Any, where: str = "") -> str:
-    """Return what is wrong with ``body`` as a write of ``model``, empty where nothing is."""
+def wrong(model: Any, body: Any, where: str = "", *, write: bool = True) -> str:
+    """Return what is wrong with ``body`` as a ``write`` of ``model`` or as a response, empty where nothing is."""
     if not isinstance(body, dict):
         return f"{where or 'the body'} is no object"
     for name, value in body.items():
@@ -38,30 +38,30 @@ def wrong(model: Any, body: Any, where: str = "") -> str:
         if name not in _fields(model):
             return f"{path} is not a field"
         hint, visibility = _fields(model)[name]
-        if visibility == _READ_ONLY or name in _TOLD_ONLY:
+        if write and (visibility == _READ_ONLY or name in _TOLD_ONLY):
             return f"{path} is read-only"
-        if value is not None and (why := _wrong(hint, value, path)):
+        if value is not None and (why := _wrong(hint, value, path, write=write)):
             return why
     return ""
 
 
-def _wrong(hint: Any, value: Any, path: str) -> str:
+def _wrong(hint: Any, value: Any, path: str, *, write: bool) -> str:
     origin, inner = typing.get_origin(hint), typing.get_args(hint)
     if origin in {typing.Union, types.UnionType}:
-        return _none_of(inner, value, path)
+        return _none_of(inner, value, path, write=write)
     if origin is list and isinstance(value, list):
-        return next(filter(None, (_wrong(inner[0], each, path) for each in value)), "")
+        return next(filter(None, (_wrong(inner[0], each, path, write=write) for each in value)), "")
     if isinstance(hint, type) and issubclass(hint, Model):
-        return wrong(hint, value, path)
+        return wrong(hint, value, path, write=write)
     allowed = {float: (int, float), int: (int,)}.get(hint, (origin or hint,))
     right = isinstance(value, allowed) and (hint is bool or not isinstance(value, bool))
     return "" if right else f"{path}: {value!r} is no {allowed[0].__name__}"
 
 
-def _none_of(choices: tuple[Any, ...], value: Any, path: str) -> str:
+def _none_of(choices: tuple[Any, ...], value: Any, path: str, *, write: bool) -> str:
     """Return why a value is none of the choices; the SDK's enums are open, AKS' are not."""
     enum = next((each for each in choices if isinstance(each, type) and issubclass(each, Enum)), None)
     if enum is None:
-        return _wrong(next(each for each in choices if each is not type(None)), value, path)
+        return _wrong(next(each for each in choices if each is not type(None)), value, path, write=write)
     known = [str(member.value) for member in enum]
     return "" if value in known else f"{path}: {value!r} is none of {', '.join(known)}"

@@ -61,7 +61,8 @@ class Faults:
 
     ``throttle``, ``conflict``, ``quota``, ``broken`` (5xx): answered instead of being done. ``cut``: done, then the
     connection breaks. ``cut_before``: it breaks and nothing is done. ``sold_out`` machines are asked for and fail to
-    start; ``refuse`` names machines that a removal does not take, the others go.
+    start; ``refuse`` names machines that a removal does not take, the others go. The caller lacks the permissions in
+    ``denied``.
 
     With ``retry_after`` a throttled response names that many seconds by ``clock``. A request that comes ``early`` is
     throttled too, and starts that time again.
@@ -69,6 +70,7 @@ class Faults:
 
     sold_out: int = 0
     refuse: set[str] = field(default_factory=set)
+    denied: set[str] = field(default_factory=set)
     slow_seconds: float = 0.0
     retry_after: int = 0
     clock: Callable[[], float] = time.monotonic
@@ -106,6 +108,7 @@ class Faults:
         with self._lock:
             self._left.clear()
             self.refuse.clear()
+            self.denied.clear()
             self.sold_out, self.slow_seconds, self.written = 0, 0.0, False
             self.retry_after, self.clock, self.early, self._not_before = 0, time.monotonic, 0, 0.0
 
@@ -369,6 +372,7 @@ class CloudServer:
     def __init__(self, *, tls: ssl.SSLContext | None = None) -> None:
         self.faults = Faults()
         self.record: list[Request] = []
+        self.invalid_replies: list[str] = []
         self._lock = threading.RLock()
         server = self
 
@@ -397,6 +401,7 @@ class CloudServer:
     def close(self) -> None:
         self._http.shutdown()
         self._http.server_close()
+        self.must_have_replied_validly()
 
     def action(self, request: Request) -> str:
         """Return what the cloud calls the request, for faults and the record."""
@@ -414,6 +419,16 @@ class CloudServer:
         """Return the cloud's own answer for ``throttle``, ``conflict``, ``quota`` or ``broken``."""
         raise NotImplementedError
 
+    def wrong_in(self, reply: Reply, request: Request) -> str:
+        """Return what the vendor's model does not allow in a successful ``reply``; empty if it is valid."""
+        del reply, request
+        return ""
+
+    def must_have_replied_validly(self) -> None:
+        """Fail the test if a reply was invalid; the client would ignore the field, or retry after an exception."""
+        found, self.invalid_replies = self.invalid_replies, []
+        assert not found, found[0]
+
     def with_retry_after(self, reply: Reply, request: Request) -> Reply:
         """Return a throttled ``reply`` that names ``faults.retry_after`` as the cloud does."""
         del request
@@ -429,6 +444,7 @@ class CloudServer:
         with self._lock:
             self.record.clear()
             self.faults.clear()
+            self.must_have_replied_validly()
 
     def respond_with_faults(self, request: Request) -> Reply:
         """Return the answer, with the faults that are due."""
@@ -445,6 +461,8 @@ class CloudServer:
             if self._hit("cut_before", request):
                 return Reply(cut=True)
             reply = self.respond(request)
+            if reply.status < 300 and (why := self.wrong_in(reply, request)):
+                self.invalid_replies.append(f"{request.action}: {why}")
             return reply._replace(cut=True) if self._hit("cut", request) else reply
 
     def _hit(self, fault: str, request: Request) -> bool:

@@ -8,10 +8,11 @@ scaling activities and as a DEGRADED nodegroup. What AWS' documents do not say i
 
 from __future__ import annotations
 
+import re
 import time
 import uuid
 from typing import TYPE_CHECKING, Any, ClassVar
-from urllib.parse import parse_qs
+from urllib.parse import parse_qsl
 from xml.sax.saxutils import escape
 
 from tests.servers.base import CloudServer, FakePool, Reply
@@ -27,6 +28,9 @@ if TYPE_CHECKING:
 LABEL = "eks.amazonaws.com/nodegroup"
 NOT_ACTIVE = "Nodegroup cannot be updated as it is currently not in Active State"
 _WRITES = {"CreateNodegroup", "UpdateNodegroupConfig", "DeleteNodegroup", "TerminateInstanceInAutoScalingGroup"}
+VERSION = "1.31"
+ROLE = "arn:aws:iam::123456789012:role/sso/operators"
+_INSTANCE_TYPE = re.compile(r"[a-z]+\d[a-z-]*\.(nano|micro|small|medium|\d*x?large|metal)")
 _NAMESPACE = "http://autoscaling.amazonaws.com/doc/2011-01-01/"
 _FAULTS = {
     "eks": {
@@ -85,6 +89,8 @@ class EksServer(CloudServer):
             "AWS_SHARED_CREDENTIALS_FILE": str(home / "aws-credentials"),
             "SCALER_ENDPOINT_EKS": self.url,
             "SCALER_ENDPOINT_AUTOSCALING": self.url,
+            "SCALER_ENDPOINT_STS": self.url,
+            "SCALER_ENDPOINT_IAM": self.url,
         }
 
     def wrong_credentials(self) -> dict[str, str]:
@@ -101,8 +107,8 @@ class EksServer(CloudServer):
         return int(request.json["scalingConfig"].get("desiredSize", -1))
 
     def removed(self, request: Request) -> list[str]:
-        """Return the instance that a request terminates."""
-        return parse_qs(request.body.decode())["InstanceId"]
+        """Return the instances that a request terminates."""
+        return [value for name, value in parse_qsl(request.body.decode()) if name.startswith("InstanceId")]
 
     def reset(self) -> None:
         """Reset: a cluster without nodegroups, no record, no faults."""
@@ -112,6 +118,15 @@ class EksServer(CloudServer):
             self.fleet.pools.clear()
             self._updates: dict[str, dict[str, Any]] = {}
             self._tokens: dict[str, Any] = {}
+            self.moto.eks.clusters[self.cluster].version = VERSION
+            self.all_or_none = True
+            """Whether one instance that is refused fails a request for several, which is not documented."""
+            self.conditional: set[str] = set()
+            """The actions that a policy allows only under a condition."""
+
+    def suspended(self, pool: FakePool) -> set[str]:
+        """Return the processes that are suspended in the nodegroup's group."""
+        return {each["ProcessName"] for each in self.moto.group(pool).suspended_processes}
 
     def finish_all(self) -> None:
         """End all operations now."""
@@ -127,11 +142,17 @@ class EksServer(CloudServer):
         service = "autoscaling" if _is_form(request) else "eks"
         return _refusal(service, *_FAULTS[service][fault])
 
+    def wrong_in(self, reply: Reply, request: Request) -> str:
+        return self._spec.wrong_in(reply.body, request)
+
     def respond(self, request: Request) -> Reply:
         service = "autoscaling" if _is_form(request) else "eks"
         try:
             self._verify(request, self.key, self.secret, self.region)
             call = self._spec.call(request)
+            if (action := f"{call.service}:{call.operation}") in self.faults.denied:
+                code = "AccessDeniedException" if service == "eks" else "AccessDenied"
+                return _refusal(service, 403, code, f"User: {ROLE} is not authorized to perform: {action}")
             self._find_cluster(call)
             self.fleet.settle()
             self._sync_moto()
@@ -172,7 +193,9 @@ class EksServer(CloudServer):
         return answer._replace(headers={**answer.headers, "x-amzn-RequestId": str(uuid.uuid4())})
 
     def _find_cluster(self, call: Call) -> None:
-        asked = call.params.get("name" if call.operation == "DescribeUpdate" else "clusterName", self.cluster)
+        asked = call.params.get(
+            "name" if call.operation in {"DescribeUpdate", "DescribeCluster"} else "clusterName", self.cluster
+        )
         if asked != self.cluster:
             raise self._refused(404, "ResourceNotFoundException", f"No cluster found for name: {asked}.")
 
@@ -204,17 +227,62 @@ class EksServer(CloudServer):
         if wrong:
             raise self._refused(400, "InvalidParameterException", wrong)
 
+    def _judge_machines(self, params: dict[str, Any]) -> None:
+        """Refuse an unknown instance type, and any version but the cluster's: "the only accepted specified value"."""
+        wrong = [
+            f"instance type {each}" for each in params.get("instanceTypes", []) if not _INSTANCE_TYPE.fullmatch(each)
+        ]
+        wrong += [
+            f"{name} {params[name]}"
+            for name in ("version", "releaseVersion")
+            if not params.get(name, VERSION).startswith(VERSION)
+        ]
+        if wrong:
+            raise self._refused(400, "InvalidParameterException", f"{wrong[0]} is not valid for Kubernetes {VERSION}")
+
+    def _DescribeCluster(self, call: Call, request: Request) -> Reply:  # noqa: ARG002, N802
+        return _json({"cluster": {"name": self.cluster, "status": "ACTIVE", "version": VERSION}})
+
+    def _GetCallerIdentity(self, call: Call, request: Request) -> Reply:  # noqa: ARG002, N802
+        return _result(call.operation, _xml({"Arn": "arn:aws:sts::123456789012:assumed-role/operators/ada"}))
+
+    def _GetRole(self, call: Call, request: Request) -> Reply:  # noqa: ARG002, N802
+        return _result(call.operation, f"<Role>{_xml({'RoleName': call.params['RoleName'], 'Arn': ROLE})}</Role>")
+
+    def _SimulatePrincipalPolicy(self, call: Call, request: Request) -> Reply:  # noqa: ARG002, N802
+        """Evaluate a policy that names its resources, as far as AWS allows that."""
+        if call.params["PolicySourceArn"] != ROLE:
+            raise self._refused(404, "NoSuchEntity", f"{call.params['PolicySourceArn']} cannot be found.")
+        (arn,) = call.params.get("ResourceArns", ["*"])
+        results = ""
+        for action in call.params["ActionNames"]:
+            named = arn.startswith(f"arn:aws:{action.partition(':')[0]}:") or action.startswith("autoscaling:Describe")
+            denied = not named or {action, f"{action} {arn}"} & (self.faults.denied | self.conditional)
+            result = _xml({"EvalActionName": action, "EvalDecision": "implicitDeny" if denied else "allowed"})
+            missing = "<member>aws:ResourceTag/team</member>" if action in self.conditional else ""
+            results += f"<member>{result}<MissingContextValues>{missing}</MissingContextValues></member>"
+        return _result(call.operation, f"<EvaluationResults>{results}</EvaluationResults>")
+
+    def _SuspendProcesses(self, call: Call, request: Request) -> Reply:  # noqa: N802
+        if (name := call.params["AutoScalingGroupName"]) not in self.moto.scaling.autoscaling_groups:
+            raise self._refused(400, "ValidationError", f"AutoScalingGroup name not found - {name}")
+        return self._moto(request)
+
+    _ResumeProcesses = _SuspendProcesses
+
     def _CreateNodegroup(self, call: Call, request: Request) -> Reply:  # noqa: N802 - AWS' name, as of those below
         token = call.params.get("clientRequestToken", "")
         if token not in self._tokens:
             scaling = {"minSize": 1, "maxSize": 2, "desiredSize": 2} | call.params.get("scalingConfig", {})
             low, high, size = scaling["minSize"], scaling["maxSize"], scaling["desiredSize"]
             self._judge(low, high, size)
+            self._judge_machines(call.params)
             answer = self._moto(request)
             if answer.status >= 400:
                 return answer
             name = call.params["nodegroupName"]
             one = self.moto.nodegroup(name)
+            one.version, one.release_version = VERSION, f"{VERSION}.0-20260101"
             one.update_config = call.params.get("updateConfig")
             one.node_repair_config = call.params.get("nodeRepairConfig")
             pool = self.fleet.put(FakePool(name, name, LABEL, name, 0, low, high), created=True)
@@ -293,7 +361,22 @@ class EksServer(CloudServer):
         return _result("DescribeScalingActivities", f"<Activities>{shown}</Activities>{token}")
 
     def _TerminateInstanceInAutoScalingGroup(self, call: Call, request: Request) -> Reply:  # noqa: ARG002, N802
-        name = call.params.get("InstanceId", "")
+        lower = call.params["ShouldDecrementDesiredCapacity"]
+        if "InstanceIds" not in call.params:
+            activity = self._terminate(call.params.get("InstanceId", ""), lower=lower)
+            return _result(call.operation, f"<Activity>{activity}</Activity>")
+        names, group = call.params["InstanceIds"], call.params.get("AutoScalingGroupName")
+        pool = next((each for each in self.fleet.pools.values() if self.moto.group(each).name == group), None)
+        if pool is None or "InstanceId" in call.params:
+            raise self._refused(400, "ValidationError", "InstanceIds requires AutoScalingGroupName, and no InstanceId")
+        possible = {machine.id for machine in pool.alive} - self.faults.refuse
+        if self.all_or_none and (set(names) - possible or (lower and pool.target - len(names) < pool.min)):
+            raise self._refused(400, "ValidationError", "Not all instances can be terminated.")
+        shown = "".join(f"<member>{self._terminate(name, lower=lower)}</member>" for name in names)
+        return _result(call.operation, f"<Activities>{shown}</Activities>")
+
+    def _terminate(self, name: str, *, lower: bool) -> str:
+        """Terminate one instance, and return the activity."""
         found = self.fleet.machine(name)
         if not found or found[1].state not in {"starting", "running"}:
             message = f"Instance Id not found - No managed instance found for instance ID: {name}"
@@ -301,7 +384,6 @@ class EksServer(CloudServer):
         pool, machine = found
         if name in self.faults.refuse:
             raise self._refused(400, "ValidationError", f"The instance {name} is not in a correct state.")
-        lower = call.params["ShouldDecrementDesiredCapacity"]
         if lower and pool.target <= pool.min:
             message = (
                 f"Currently, desiredSize equals minSize ({pool.min}). Terminating instance without replacement will"
@@ -322,7 +404,7 @@ class EksServer(CloudServer):
             "StatusCode": "InProgress",
             "Progress": "0",
         }
-        return _result("TerminateInstanceInAutoScalingGroup", f"<Activity>{_xml(activity)}</Activity>")
+        return _xml(activity)
 
 
 def _is_form(request: Request) -> bool:

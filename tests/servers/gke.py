@@ -17,6 +17,7 @@ from google.cloud import container_v1 as container
 from google.protobuf import json_format
 
 from tests.servers import gke_compute as compute
+from tests.servers import gke_discovery as discovery
 from tests.servers.base import CloudServer, FakePool, Reply, Request
 from tests.servers.gke_compute import CLUSTER, PROJECT, Compute, GroupFleet
 from tests.servers.gke_wire import GrpcDoor, RefusedError, ServiceAccount
@@ -33,7 +34,10 @@ LIST, GET, CREATE, DELETE, SIZE, AUTOSCALING, OPERATION = (
     *("SetNodePoolAutoscaling", "GetOperation"),
 )
 REMOVE, MACHINES = f"compute.{compute.DELETE}", f"compute.{compute.LIST}"
+GET_CLUSTER, PERMISSIONS = "GetCluster", "cloudresourcemanager.projects.testIamPermissions"
+VERSION = "1.34.1-gke.1200000"
 MESSAGES: dict[str, tuple[Any, Any]] = {
+    GET_CLUSTER: (container.GetClusterRequest, container.Cluster),
     LIST: (container.ListNodePoolsRequest, container.ListNodePoolsResponse),
     GET: (container.GetNodePoolRequest, container.NodePool),
     CREATE: (container.CreateNodePoolRequest, container.Operation),
@@ -55,6 +59,8 @@ _CLUSTER = r"/v1/(?P<{}>projects/[^/]+/locations/[^/]+/clusters/[^/]+"
 _POOLS, _POOL = _CLUSTER.format("parent") + ")/nodePools", _CLUSTER.format("name") + r"/nodePools/[^/:]+)"
 # The discovery document of container v1, as far as it is used.
 _ROUTES = (
+    ("POST", re.compile(f"/v1/projects/{PROJECT}:testIamPermissions"), PERMISSIONS),
+    ("GET", re.compile(_CLUSTER.format("name") + ")"), GET_CLUSTER),
     ("GET", re.compile(_POOLS), LIST),
     ("POST", re.compile(_POOLS), CREATE),
     ("GET", re.compile(_POOL), GET),
@@ -120,6 +126,9 @@ class GkeServer(CloudServer):
     removals: ClassVar[tuple[str, ...]] = (REMOVE,)
 
     def __init__(self, nodes: Nodes | None = None, *, seconds: float = 0.1, transport: str = "grpc") -> None:
+        # They may have to be fetched, which fails once a test has replaced the trusted CAs.
+        for service in ("compute", "cloudresourcemanager"):
+            discovery.document(service)
         super().__init__(tls=server_tls())
         self.account = ServiceAccount()
         self.fleet = GroupFleet(nodes or Nowhere(), self.faults, self._provider_id, seconds=seconds)
@@ -146,6 +155,7 @@ class GkeServer(CloudServer):
             "NO_GCE_CHECK": "true",
             "SCALER_ENDPOINT_GKE": f"https://127.0.0.1:{port}",
             "SCALER_ENDPOINT_COMPUTE": self.url,
+            "SCALER_ENDPOINT_CLOUDRESOURCEMANAGER": self.url,
         }
 
     def wrong_credentials(self) -> dict[str, str]:
@@ -189,14 +199,29 @@ class GkeServer(CloudServer):
 
     def respond(self, request: Request) -> Reply:
         try:
-            audience = "compute" if request.action.startswith("compute.") else "container"
+            audience = request.action.partition(".")[0] if "." in request.action else "container"
             self.account.check(request.headers.get("authorization", ""), f"https://{audience}.googleapis.com/")
+            if audience != "container" and (why := discovery.wrong_request(request)):
+                return self._refused(request, RefusedError("INVALID_ARGUMENT", why, "invalid"))
             self._settle()
+            if request.action == PERMISSIONS:
+                granted = [each for each in request.json["permissions"] if each not in self.faults.denied]
+                return Reply(body={"permissions": granted} if granted else {})
             if audience == "compute":
                 return Reply(body=self.compute.respond(request))
             return Reply(body=self._container(request))
         except RefusedError as e:
             return self._refused(request, e)
+
+    def wrong_in(self, reply: Reply, request: Request) -> str:
+        if request.action not in MESSAGES:
+            return discovery.wrong_response(request.action, reply.body)
+        gives = MESSAGES[request.action][1]
+        try:
+            json_format.ParseDict(reply.body, gives.pb(gives()))
+        except json_format.ParseError as e:
+            return str(e)
+        return ""
 
     def fault(self, fault: str, request: Request) -> Reply:
         metric = (
@@ -247,6 +272,8 @@ class GkeServer(CloudServer):
         where = body.get("parent") or body.get("name", "")
         if not where.startswith(f"{PARENT}/nodePools/" if "/nodePools/" in where else (PARENT, f"{PLACE}/operations/")):
             raise RefusedError("NOT_FOUND", f"Not found: {where}.")
+        if request.action == GET_CLUSTER:
+            return {"name": CLUSTER, "currentMasterVersion": VERSION}
         if request.action == LIST:
             return {"nodePools": [self._told(each) for each in self.fleet.pools.values()]}
         if request.action == OPERATION:
@@ -304,6 +331,9 @@ class GkeServer(CloudServer):
         )
         if not _NAME.fullmatch(name) or read_only:
             raise RefusedError("INVALID_ARGUMENT", f"node_pool.name {name!r}, or read-only: {read_only}")
+        machine = wanted.get("config", CONFIG).get("machineType", "")
+        if not re.fullmatch(r"[a-z]\d[a-z]?-[a-z]+(-\d+)*", machine):
+            raise RefusedError("INVALID_ARGUMENT", f"Invalid machine type {machine}.")
         if name in self.fleet.pools:
             raise RefusedError("ALREADY_EXISTS", f"Already exists: {PARENT}/nodePools/{name}.")
         zones = tuple(wanted.get("locations", ZONES))

@@ -1,8 +1,4 @@
-"""Compute Engine's side of the server of GKE: a managed instance group for each zone of a pool.
-
-What is taken is what the discovery document of compute v1 (revision of google-api-python-client 2.202.0) says:
-methods, query parameters, fields of bodies.
-"""
+"""Compute Engine's side of the server of GKE: a managed instance group for each zone of a pool."""
 
 from __future__ import annotations
 
@@ -35,13 +31,6 @@ _ROUTES = (
     ("POST", re.compile(_GROUP + "/deleteInstances"), DELETE),
     ("GET", re.compile(_ZONE + r"/operations/(?P<name>[^/]+)"), OPERATION),
 )
-_PARAMETERS = {
-    GET: set(),
-    LIST: {"filter", "maxResults", "orderBy", "pageToken"},
-    DELETE: {"noGracefulShutdown", "requestId"},
-    OPERATION: set[str](),
-}
-_BODY = {"instances", "skipInstancesOnValidationError"}
 MOST_ON_A_PAGE, _MOST_DELETED = 500, 1000
 
 
@@ -122,9 +111,6 @@ class Compute:
 
     def respond(self, request: Request) -> dict[str, Any]:
         name = action(request)
-        unknown = set(request.query) - _PARAMETERS[name]
-        if unknown:
-            raise RefusedError("INVALID_ARGUMENT", f"Invalid value: unknown parameters {sorted(unknown)}", "invalid")
         found = next(match for _, path, _ in _ROUTES if (match := path.fullmatch(request.path)) and _is(path, name))
         if found["project"] != PROJECT:
             raise RefusedError("NOT_FOUND", f"The resource 'projects/{found['project']}' was not found", "notFound")
@@ -178,7 +164,7 @@ class Compute:
         body, token = request.json, request.query.get("requestId", [""])[0]
         if token in self._done:
             return self._done[token]
-        if set(body) - _BODY or not 0 < len(body["instances"]) <= _MOST_DELETED or (token and not uuid.UUID(token).int):
+        if not 0 < len(body["instances"]) <= _MOST_DELETED or (token and not uuid.UUID(token).int):
             raise RefusedError("INVALID_ARGUMENT", "Invalid value for field 'resource'", "invalid")
         there = {f"zones/{zone}/instances/{each.id}": each for each in pool.machines if each.zone == zone}
         refused = self.fleet._faults.refuse

@@ -23,6 +23,9 @@ class Package(NamedTuple):
 
 
 TCCLI = Package("tccli", "3.1.189.1", "98ec6fdc56000f0947ae34d601bfb86e49824afe21f6deb03d1b259221bf871c")
+GOOGLE_APIS = Package(
+    "google-api-python-client", "2.202.0", "aaa90064c9bb642ff1d065b22ca8958a2cb6e345909cefe70d0e5452fc50e08b"
+)
 
 
 def read(package: Package, member: str) -> Any:

@@ -35,6 +35,7 @@ PHASES = {
     "Set up": {"api_answers": "wait for the API", "cluster_objects": "create RBAC and DNS", "network_applied": "CNI"},
     "Prepare": {
         "pods_start": "check that pods start elsewhere",
+        "pool_rebalancing_suspended": "suspend zone rebalancing until the run ends",
         "etcd_steady": "check etcd",
         "etcd_snapshot": "snapshot",
         "master_staged": "install files",

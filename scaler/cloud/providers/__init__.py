@@ -63,7 +63,7 @@ import importlib
 import pkgutil
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, ClassVar, Literal, Protocol, cast
+from typing import TYPE_CHECKING, ClassVar, Literal, Protocol, cast, runtime_checkable
 
 from scaler.errors import InputError
 from scaler.extras import install_command
@@ -178,6 +178,20 @@ class Cloud(Protocol):
         success, as it does for an operation that is DONE with an error, or for machines that could not be started.
         Errors from before ``operation.started`` do not make this operation fail.
         """
+
+
+@runtime_checkable
+class Rebalancing(Protocol):
+    """What a driver also has if its cloud terminates machines by itself, to keep the zones of a pool even."""
+
+    def rebalancing_groups(self, pool_id: str) -> tuple[str, ...]:
+        """Return the pool's groups of machines in which that is on."""
+
+    def set_rebalancing(self, group: str, *, on: bool) -> None:
+        """Resume or suspend it, at once; it is not an error if the group is in that state, or no longer exists."""
+
+    def resume_command(self, group: str) -> str:
+        """Return the vendor's command that resumes it, for the operator."""
 
 
 Driver = Callable[[DriverContext], Cloud]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.cloud.machines import counted
+from scaler.cloud.machines import counted, without_stopped
 from scaler.cloud.retry import error_of
 from scaler.cloud.steps import base, count_nodes
 from scaler.errors import PartialError, StillGoingError
@@ -75,8 +75,9 @@ class _PoolPoller:
         """Read the state once; return whether more nodes may join without another request."""
         context, size = self._context, self._context.plan.wants.size or 0
         self._pool = base.must_find(context, self._pool.id)
-        self._instances = tuple(counted(context.cloud.instances(self._pool)))
+        instances = counted(context.cloud.instances(self._pool))
         self._nodes = kube.nodes_with_label(context.kube, self._pool.label, self._pool.value)
+        self._instances = tuple(without_stopped(self._pool, instances, self._nodes))
         self._has_state = True
         running = self._in_state("running")
         self.ready = [each for each in running if any(node.ready and _runs_on(each, node) for node in self._nodes)]

@@ -17,8 +17,10 @@ from azure.identity import DefaultAzureCredential
 from azure.mgmt.containerservice import ContainerServiceClient
 from azure.mgmt.containerservice.models import AgentPool, AgentPoolDeleteMachinesParameter
 
+from scaler.cloud.driver_checks import must_not_be_newer
 from scaler.cloud.providers.aks import api
-from scaler.errors import AmbiguousError, CloudError, InputError, NotOfferedError, ScalerError
+from scaler.cloud.providers.aks.permissions import permissions
+from scaler.errors import AmbiguousError, CloudError, ConflictError, InputError, NotOfferedError, ScalerError
 from scaler.model.clouds import Aks
 from scaler.model.pools import Operation, PoolError, Progress
 
@@ -30,7 +32,7 @@ if TYPE_CHECKING:
     from azure.mgmt.containerservice.models import Machine
 
     from scaler.cloud.providers import DriverContext, Offer
-    from scaler.model.pools import Autoscaling, Change, Instance, Pool, PoolSpec
+    from scaler.model.pools import Autoscaling, Change, Instance, Permission, Pool, PoolSpec
 
 CONNECT_SECONDS, READ_SECONDS = 10, 60
 _OPERATION = "Azure-AsyncOperation"
@@ -50,7 +52,7 @@ class AksCloud:
     def __init__(self, context: DriverContext) -> None:
         if not isinstance(context.cluster, Aks):
             raise InputError(f"cluster {context.cluster.cluster_name} is of kind {context.cluster.kind}, not aks")
-        self._context = context
+        self._context, self._cluster = context, context.cluster
         self._calls = context.make_calls(api.translate)
         self._where = (context.cluster.resource_group, context.cluster.cluster_id)
         self._client = _client(context, context.cluster)
@@ -71,25 +73,27 @@ class AksCloud:
 
     def set_size(self, pool: Pool, size: int) -> Operation:
         """Request a size for the pool."""
-        properties = api.with_size(api.writable(self._must_get(pool)), size, pool.name)
+        properties = api.with_size(self._unchanged(pool), size, pool.name)
         # AKS does not report how many machines an operation started. The earlier number distinguishes partial from
         # failed.
-        more = {"before": str(pool.actual)}
+        more = {"before": str(pool.actual), "target": str(pool.target)}
         return self._operation("set-size", pool.id, self._put(pool, properties), target=size, more=more)
 
     def set_autoscaling(self, pool: Pool, wanted: Autoscaling) -> Operation:
         """Set min and max size and the autoscaler; AKS has no min and max while the autoscaler is off."""
-        properties = api.with_autoscaling(api.writable(self._must_get(pool)), wanted, pool.name)
+        properties = api.with_autoscaling(self._unchanged(pool), wanted, pool.name)
         return self._operation("set-autoscaling", pool.id, self._put(pool, properties))
+
+    def check_copy(self, like: Pool, spec: PoolSpec) -> None:
+        """Refuse a name, version or image that AKS does not accept, and a pool that scaler cannot copy."""
+        api.copy_of(self._must_get(like), like, spec)
+        if spec.version:
+            cluster = self._calls.read(lambda: self._client.managed_clusters.get(*self._where))
+            must_not_be_newer(spec.version, cluster["properties"].get("currentKubernetesVersion") or "")
 
     def create_like(self, like: Pool, spec: PoolSpec) -> Operation:
         """Create a pool like another one, with the newest image; never overwrite a pool of that name."""
-        properties = api.with_size(api.writable(self._must_get(like)), spec.size, like.name)
-        bounds = spec.bounds_like(like)
-        if spec.autoscaling is not None or not like.has(bounds):
-            properties = api.with_autoscaling(properties, bounds, like.name)
-        # The copy of a stopped pool must run.
-        properties.pop("powerState", None)
+        properties = api.copy_of(self._must_get(like), like, spec)
         response = self._calls.absolute(
             lambda: self._create_or_update(spec.name, properties, {"match_condition": MatchConditions.IfMissing})
         )
@@ -132,6 +136,11 @@ class AksCloud:
         del machines
         raise self._no_masters()
 
+    def permissions(self, pools: Sequence[Pool]) -> tuple[Permission, ...]:
+        """Return the actions that scaler needs, which are the same for all pools."""
+        del pools
+        return permissions(self._cluster, lambda url: self._calls.read(lambda: _json(self._send_get(url))))
+
     def poll(self, operation: Operation) -> Progress:
         """Poll the operation, or read the state of the pool if AKS has no such operation (any more)."""
         response = self._calls.read(lambda: self._status(operation.more.get("url", "")))
@@ -150,9 +159,19 @@ class AksCloud:
         return self._failed(operation, why)
 
     def _succeeded(self, operation: Operation) -> Progress:
-        """Return ``done`` as AKS does, unless the pool reports that machines are missing."""
+        """Return ``done`` as AKS does, unless the pool reports that machines are missing.
+
+        Raises ConflictError if AKS has accepted a size, and kept that of its autoscaler.
+        """
         if operation.change in _SIZES:
             pool = self.pool(operation.pool)
+            unchanged = pool and operation.more.get("target") == str(pool.target) != str(operation.target)
+            if pool and pool.autoscaled and unchanged:
+                raise ConflictError(
+                    f"pool {pool.name}: AKS accepted {operation.target} nodes, and its autoscaler kept {pool.target}",
+                    hint=f"scaler scale --pool {pool.name} --to {operation.target} --autoscaler disable",
+                    request=operation.request,
+                )
             if pool and pool.troubles and pool.target == operation.target and pool.actual < pool.target:
                 return _shortage(operation, pool, pool.troubles)
         return Progress(state="done")
@@ -219,6 +238,22 @@ class AksCloud:
             raise CloudError(f"pool {pool.name} no longer exists")
         return response
 
+    def _unchanged(self, pool: Pool) -> dict[str, Any]:
+        """Return the properties of ``pool`` for a write; raises ConflictError if its autoscaler is changing its size.
+
+        The autoscaler resizes the scale set itself, so the pool's ETag may stay the same, and its count may lag. Each
+        write has a count: one that is too low would terminate machines without a drain.
+        """
+        response = self._must_get(pool)
+        target = api.pool_of(response, ()).target
+        if pool.autoscaled and (target != pool.target or pool.actual > target):
+            raise ConflictError(
+                f"the autoscaler is resizing pool {pool.name}: it had a target of {pool.target} and {pool.actual} "
+                f"machines, and has a target of {target} now",
+                hint="wait until it is done, and run the same command again",
+            )
+        return api.writable(response)
+
     def _machines(self, pool_id: str) -> list[Machine]:
         """Return the machines of a pool; none if the pool does not exist."""
         return self._paged(self._client.machines.list(*self._where, pool_id), of_pool=True)
@@ -266,12 +301,11 @@ class AksCloud:
         """Read an operation by its URL, which Azure has signed; None if it does not exist (any more)."""
         if not url:
             return None
-        response = self._client.send_request(HttpRequest("GET", url))
-        if response.status_code == _NOT_FOUND:
-            return None
-        response.raise_for_status()
-        parsed: dict[str, Any] = response.json()
-        return parsed
+        response = self._send_get(url)
+        return None if response.status_code == _NOT_FOUND else _json(response)
+
+    def _send_get(self, url: str) -> HttpResponse:
+        return self._client.send_request(HttpRequest("GET", url))
 
     def _no_masters(self) -> NotOfferedError:
         return NotOfferedError(f"masters are not offered by this provider ({self.title}): the cloud manages them")
@@ -335,6 +369,11 @@ def _shortage(operation: Operation, pool: Pool, pool_errors: Sequence[PoolError]
 def _http_response(pipeline: Any, *_: object) -> HttpResponse:  # noqa: ANN401 - the SDK's type is private
     response: HttpResponse = pipeline.http_response
     return response
+
+
+def _json(response: HttpResponse) -> dict[str, Any]:
+    response.raise_for_status()
+    return dict(response.json())
 
 
 def _if_found(send: Callable[[], T]) -> T | None:

@@ -20,8 +20,10 @@ from azure.core.exceptions import (
     ServiceRequestError,
     ServiceResponseError,
 )
+from azure.mgmt.containerservice.models import OSSKU
 
 from scaler.cloud import retry
+from scaler.cloud.driver_checks import must_match_name
 from scaler.errors import (
     AmbiguousError,
     CapacityError,
@@ -42,7 +44,7 @@ if TYPE_CHECKING:
 
     from azure.mgmt.containerservice.models import AgentPool, Machine, ScaleProfile
 
-    from scaler.model.pools import Autoscaling, Cause, State
+    from scaler.model.pools import Autoscaling, Cause, PoolSpec, State
 
 LABEL = "kubernetes.azure.com/agentpool"
 CHAIN = (
@@ -220,11 +222,16 @@ def pool_of(response: AgentPool, machines: Iterable[Machine]) -> Pool:
         groups = properties.virtual_machine_nodes_status if autoscaled or not scale.manual else scale.manual
         size = sum(group.count or 0 for group in groups or ())
     pool_state = _REST.get(state.lower(), "changing")
+    listed = sum(1 for _ in machines)
+    # AKS may list machines that it has stopped instead of deleting them, and does not say which they are.
+    deallocates = properties.scale_down_mode == "Deallocate" and pool_state in {"ready", "degraded"}
+    deallocated = max(listed - size, 0) if deallocates else 0
     return Pool(
         id=name,
         name=name,
         target=size,
-        actual=sum(1 for _ in machines),
+        actual=listed - deallocated,
+        stopped=deallocated,
         # AKS has no min and max while the autoscaler is off, even if it still returns them.
         min=low if autoscaled else None,
         max=high if autoscaled else None,
@@ -232,7 +239,9 @@ def pool_of(response: AgentPool, machines: Iterable[Machine]) -> Pool:
         state="degraded" if stopped and pool_state == "ready" else pool_state,
         cloud_state="Stopped" if stopped else state,
         zones=tuple(properties.availability_zones or ()),
-        machine=properties.vm_size or "",
+        machine=",".join(str(each.size) for each in scale.manual or ()) if scale else properties.vm_size or "",
+        version=properties.orchestrator_version or "",
+        image=properties.get("osSKU") or "",
         label=LABEL,
         value=name,
         etag=properties.e_tag or "",
@@ -264,6 +273,31 @@ def writable(response: AgentPool) -> dict[str, Any]:
     """
     body: dict[str, Any] = response.as_dict(exclude_readonly=True)
     return {name: value for name, value in body["properties"].items() if name not in _NOT_WRITTEN}
+
+
+def copy_of(response: AgentPool, like: Pool, spec: PoolSpec) -> dict[str, Any]:
+    """Return the ``properties`` of a new pool; raises the errors of ``Cloud.check_copy`` that need no request."""
+    properties = with_size(writable(response), spec.size, like.name)
+    longest = 6 if properties.get("osType") == "Windows" else 12
+    rule = f"use at most {longest} lower-case letters and digits, with a letter first"
+    must_match_name(spec.name, rf"[a-z][a-z0-9]{{0,{longest - 1}}}", rule)
+    if spec.image and spec.image not in (images := [each.value for each in OSSKU]):
+        raise InputError(f"--image {spec.image}: not an OS SKU of AKS", hint=f"one of {', '.join(images)}")
+    bounds = spec.bounds_like(like)
+    if spec.autoscaling is not None or not like.has(bounds):
+        properties = with_autoscaling(properties, bounds, like.name)
+    # The copy of a stopped pool must run.
+    properties.pop("powerState", None)
+    if spec.version or spec.image:
+        # A snapshot has a version and an image of its own.
+        properties.pop("creationData", None)
+    if spec.machine and (profile := properties.get("virtualMachinesProfile")):
+        profile["scale"]["manual"][0]["size"] = spec.machine
+        properties.pop("vmSize", None)
+    elif spec.machine:
+        properties["vmSize"] = spec.machine
+    replaced = {"orchestratorVersion": spec.version, "osSKU": spec.image}
+    return properties | {name: value for name, value in replaced.items() if value}
 
 
 def with_size(properties: Mapping[str, Any], size: int, name: str) -> dict[str, Any]:

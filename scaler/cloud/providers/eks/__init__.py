@@ -1,19 +1,21 @@
 """Manage nodegroups of AWS EKS, and read the Auto Scaling groups below them.
 
 EKS sets sizes, min and max, and creates and deletes nodegroups. Auto Scaling lists the instances, reports why some are
-missing, and removes a single machine. Nothing else of the Auto Scaling groups is changed: they belong to EKS.
+missing, terminates given machines, and suspends zone rebalancing. Nothing else of the groups is changed: they are EKS'.
 """
 
 from __future__ import annotations
 
+import shlex
 from datetime import timedelta
 from typing import TYPE_CHECKING, ClassVar, NoReturn
 
-from scaler.cloud.providers.eks import progress, responses
+from scaler.cloud.providers.eks import copies, progress, responses
 from scaler.cloud.providers.eks.api import EksApi, request_of
-from scaler.cloud.retry import code_of
-from scaler.errors import AmbiguousError, CloudError, InputError, NotOfferedError, ScalerError
-from scaler.model.pools import Operation, PoolError, Progress
+from scaler.cloud.providers.eks.permissions import permissions
+from scaler.cloud.providers.eks.removal import Removal
+from scaler.errors import InputError, NotOfferedError
+from scaler.model.pools import Operation, Progress
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -22,12 +24,7 @@ if TYPE_CHECKING:
     from mypy_boto3_eks.type_defs import NodegroupScalingConfigTypeDef
 
     from scaler.cloud.providers import DriverContext, Offer
-    from scaler.model.pools import Autoscaling, Change, Instance, Pool, PoolSpec
-
-# AWS accepts these fields in a launch template or in the nodegroup, never in both; EKS returns them for the nodegroup
-# in any case.
-_IN_TEMPLATE = frozenset({"diskSize", "remoteAccess"})
-_IN_IMAGE = frozenset({"version", "releaseVersion"})
+    from scaler.model.pools import Autoscaling, Change, Instance, Permission, Pool, PoolError, PoolSpec
 
 
 class EksCloud:
@@ -70,27 +67,13 @@ class EksCloud:
             raise InputError(f"{pool.name}: EKS does not accept max 0", hint="use max 1; min and size may be 0")
         return self._update_scaling(pool, "set-autoscaling", None, {"minSize": wanted.min, "maxSize": wanted.max})
 
-    def create_like(self, like: Pool, spec: PoolSpec) -> Operation:
-        """Create a nodegroup with all fields that EKS returns for ``like`` and accepts for a new one.
+    def check_copy(self, like: Pool, spec: PoolSpec) -> None:
+        """Refuse a name, version or image that EKS does not accept, and what a launch template determines."""
+        copies.request_for(self._api, like, spec)
 
-        Raises CloudError if ``like`` does not exist (any more).
-        """
-        found = self._api.describe(like.id)
-        if found is None:
-            raise CloudError(f"{like.name}: the nodegroup to copy does not exist")
-        left = _IN_TEMPLATE if found.get("launchTemplate") else frozenset()
-        # With a custom image, the launch template determines the version.
-        left |= _IN_IMAGE if found.get("amiType") == "CUSTOM" else frozenset()
-        body = {name: value for name, value in found.items() if name in self._api.writable() - left and value}
-        if template := body.get("launchTemplate"):
-            # EKS accepts either the ID or the name, and returns both.
-            body["launchTemplate"] = {"id": template["id"], "version": template["version"]}
-        # Customers cannot write AWS' own tags.
-        body["tags"] = {key: value for key, value in found.get("tags", {}).items() if not key.startswith("aws:")}
-        body["nodegroupName"] = spec.name
-        bounds = spec.bounds_like(like)
-        # EKS' smallest maximum is 1.
-        body["scalingConfig"] = {"minSize": bounds.min, "maxSize": max(bounds.max, 1), "desiredSize": spec.size}
+    def create_like(self, like: Pool, spec: PoolSpec) -> Operation:
+        """Create a nodegroup with all fields that EKS returns for ``like`` and accepts for a new one."""
+        body = copies.request_for(self._api, like, spec)
         started = self._clock.now()
         response = self._api.create(body)
         return Operation(
@@ -109,38 +92,36 @@ class EksCloud:
         return Operation(change="delete", pool=pool.id, started=started, request=request_of(response))
 
     def remove_instances(self, pool: Pool, instances: Sequence[Instance]) -> Operation:
-        """Terminate these machines, one request each, and lower the group's size with each.
-
-        An error that is not about the machine (credentials, throttling, a conflict) ends the loop. It is raised if no
-        machine was terminated before; otherwise it is reported for all machines that are left.
-        """
-        started = self._clock.now()
-        terminated: list[str] = []
-        pool_errors: list[PoolError] = []
-        requests: list[str] = []
-        for at, instance in enumerate(instances):
-            try:
-                requests.append(request_of(self._api.terminate(instance.id)))
-                terminated.append(instance.id)
-            except ScalerError as e:
-                own = isinstance(e, AmbiguousError) or type(e) is CloudError
-                unknown = isinstance(e, AmbiguousError) and len(instances) == 1
-                nothing_yet = not terminated and not any(error.code == AmbiguousError.kind for error in pool_errors)
-                if unknown or (not own and nothing_yet):
-                    raise
-                affected = [instance] if own else instances[at:]
-                pool_errors += [PoolError(what=each.id, code=code_of(e), message=e.message) for each in affected]
-                if not own:
-                    break
+        """Terminate these machines, and lower the group's size with them."""
+        started, removal = self._clock.now(), Removal(self._api, pool.id)
+        removal.terminate([each.id for each in instances])
         return Operation(
             change="remove-instances",
             pool=pool.id,
-            target=max(pool.target - len(terminated), 0),
-            instances=tuple(terminated),
+            target=max(pool.target - len(removal.terminated), 0),
+            instances=tuple(removal.terminated),
             started=started,
-            request=requests[-1] if requests else "",
-            troubles=tuple(pool_errors),
+            request=removal.request,
+            troubles=tuple(removal.errors),
         )
+
+    def rebalancing_groups(self, pool_id: str) -> tuple[str, ...]:
+        """Return the nodegroup's Auto Scaling groups with several zones whose AZRebalance is not suspended."""
+        nodegroup = self._api.nodegroup(pool_id)
+        return self._group_of(nodegroup).rebalancing if nodegroup else ()
+
+    def set_rebalancing(self, group: str, *, on: bool) -> None:
+        """Resume or suspend AZRebalance."""
+        self._api.set_rebalancing(group, on=on)
+
+    def resume_command(self, group: str) -> str:
+        """Return the command with which an operator resumes AZRebalance."""
+        where = f"--region {self._api.region} --auto-scaling-group-name {shlex.quote(group)}"
+        return f"aws autoscaling resume-processes {where} --scaling-processes {responses.REBALANCE}"
+
+    def permissions(self, pools: Sequence[Pool]) -> tuple[Permission, ...]:
+        """Return the IAM actions that scaler needs, with the decisions of IAM's policy simulator."""
+        return permissions(self._api, pools)
 
     def masters(self) -> tuple[Instance, ...]:
         """Raise NotOfferedError: AWS runs the control plane."""

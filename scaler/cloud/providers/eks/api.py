@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import uuid
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Literal
 
 import boto3
 from botocore.config import Config
@@ -27,6 +27,7 @@ if TYPE_CHECKING:
 # The number of groups that Auto Scaling returns for one request by default.
 _GROUPS = 50
 _PAGE = 100
+_TERMINATED_AT_ONCE = 100
 CONNECT_SECONDS, READ_SECONDS = 10, 60
 
 
@@ -36,7 +37,7 @@ class EksApi:
     def __init__(self, context: DriverContext) -> None:
         self._context = context
         self.calls = context.make_calls(translate)
-        self.cluster = context.cluster.cluster_id
+        self.cluster, self.region = context.cluster.cluster_id, context.cluster.region
 
     @cached_property
     def eks(self) -> EKSClient:
@@ -49,11 +50,20 @@ class EksApi:
         endpoint = self._context.endpoint("autoscaling") or None
         return self._session.client("autoscaling", endpoint_url=endpoint, config=_config())
 
+    def client(self, service: Literal["iam", "sts"]) -> Any:  # noqa: ANN401 - boto3 has no types for its clients
+        """Return a new client of a service that only the test of permissions uses."""
+        endpoint = self._context.endpoint(service) or None
+        return self.calls.read(lambda: self._session.client(service, endpoint_url=endpoint, config=_config()))
+
     @cached_property
     def _session(self) -> boto3.Session:
         cluster = self._context.cluster
         profile = cluster.profile if isinstance(cluster, Eks) else ""
         return boto3.Session(region_name=cluster.region, profile_name=profile or None)
+
+    def version(self) -> str:
+        """Return the cluster's version of Kubernetes."""
+        return self.calls.read(lambda: self.eks.describe_cluster(name=self.cluster))["cluster"]["version"]
 
     def names(self) -> Iterator[str]:
         """Yield the names of all nodegroups."""
@@ -146,6 +156,10 @@ class EksApi:
         model = self.eks.meta.service_model.operation_model("CreateNodegroup")
         return frozenset(model.input_shape.members if model.input_shape else ())
 
+    def images(self) -> list[str]:
+        """Return the AMI types of nodegroups, as far as this SDK has them."""
+        return list(self.eks.meta.service_model.shape_for("AMITypes").metadata["enum"])
+
     def create(self, body: Mapping[str, Any]) -> Mapping[str, Any]:
         """Create a nodegroup; by their token, all retries are one request to EKS."""
         whole: dict[str, Any] = {**body, "clusterName": self.cluster, "clientRequestToken": str(uuid.uuid4())}
@@ -160,13 +174,33 @@ class EksApi:
                 return None
             raise
 
-    def terminate(self, instance: str) -> Mapping[str, Any]:
-        """Terminate one instance and lower its group's size with it."""
+    def terminated_at_once(self) -> int:
+        """Return how many instances one request can terminate; an older SDK takes only one."""
+        model = self.calls.read(lambda: self.scaling).meta.service_model
+        shape = model.operation_model("TerminateInstanceInAutoScalingGroup").input_shape
+        return _TERMINATED_AT_ONCE if shape and "InstanceIds" in shape.members else 1
+
+    def terminate(self, group: str, instances: Sequence[str]) -> Mapping[str, Any]:
+        """Terminate instances, and lower their group's size with them; ``group`` is needed only for several."""
+        several = {"InstanceIds": list(instances), "AutoScalingGroupName": group}
+        which: dict[str, Any] = several if len(instances) > 1 else {"InstanceId": instances[0]}
         return self.calls.once(
-            lambda: self.scaling.terminate_instance_in_auto_scaling_group(
-                InstanceId=instance, ShouldDecrementDesiredCapacity=True
-            )
+            lambda: self.scaling.terminate_instance_in_auto_scaling_group(**which, ShouldDecrementDesiredCapacity=True)
         )
+
+    def set_rebalancing(self, group: str, *, on: bool) -> None:
+        """Resume or suspend AZRebalance, and no other process; a group that no longer exists is not an error."""
+
+        def send() -> object:
+            request = self.scaling.resume_processes if on else self.scaling.suspend_processes
+            return request(AutoScalingGroupName=group, ScalingProcesses=[responses.REBALANCE])
+
+        try:
+            # Sending it twice has no further effect, so it is repeated like a read, also after a lost response.
+            self.calls.read(send)
+        except CloudError as e:
+            if e.code != "ValidationError" or any(self._groups([group])):
+                raise
 
 
 def request_of(response: Mapping[str, Any] | None) -> str:

@@ -6,6 +6,8 @@ import json
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, Literal
 
+from pydantic import Field
+
 from scaler.cloud.providers.eks.errors import code_in
 from scaler.model.base import Value
 from scaler.model.pools import Instance, Pool, PoolError, State
@@ -14,6 +16,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
 
 LABEL = "eks.amazonaws.com/nodegroup"
+REBALANCE = "AZRebalance"
 
 # A group that lacks instances tries again every few minutes, so a present problem has failed within this time.
 RECENT = timedelta(minutes=30)
@@ -39,15 +42,25 @@ class Nodegroup(Value):
     desired: int
     groups: tuple[str, ...]
     machine: str
+    version: str
+    image: str
+    arn: str
+    role: str
     issues: tuple[PoolError, ...]
 
 
 class ScalingGroup(Value):
-    """All Auto Scaling groups of one nodegroup: AWS creates one, and documents that there may be several."""
+    """All Auto Scaling groups of one nodegroup: AWS creates one, and documents that there may be several.
+
+    ``members`` has the name of each instance's group. ``rebalancing`` are the groups that balance their zones.
+    """
 
     desired: int = 0
     zones: tuple[str, ...] = ()
     instances: tuple[Instance, ...] = ()
+    members: dict[str, str] = Field(default={})
+    arns: tuple[str, ...] = ()
+    rebalancing: tuple[str, ...] = ()
 
     @property
     def settled(self) -> bool:
@@ -77,6 +90,10 @@ def read_nodegroup(data: Mapping[str, Any]) -> Nodegroup:
         desired=scaling.get("desiredSize", 0),
         groups=tuple(group["name"] for group in groups),
         machine=",".join(data.get("instanceTypes", [])),
+        version=data.get("version", ""),
+        image=data.get("amiType", ""),
+        arn=data.get("nodegroupArn", ""),
+        role=data.get("nodeRole", ""),
         issues=tuple(_issue(issue) for issue in issues),
     )
 
@@ -87,7 +104,22 @@ def read_groups(data: Sequence[Mapping[str, Any]]) -> ScalingGroup:
         desired=sum(one["DesiredCapacity"] for one in data),
         zones=tuple(sorted({zone for one in data for zone in one["AvailabilityZones"]})),
         instances=tuple(_instance(instance) for one in data for instance in one.get("Instances", [])),
+        members={each["InstanceId"]: one["AutoScalingGroupName"] for one in data for each in one.get("Instances", [])},
+        arns=tuple(one["AutoScalingGroupARN"] for one in data if "AutoScalingGroupARN" in one),
+        rebalancing=tuple(one["AutoScalingGroupName"] for one in data if _rebalances(one)),
     )
+
+
+def _rebalances(group: Mapping[str, Any]) -> bool:
+    suspended = [each["ProcessName"] for each in group.get("SuspendedProcesses", [])]
+    return len(group["AvailabilityZones"]) > 1 and REBALANCE not in suspended
+
+
+def terminated(data: Mapping[str, Any], instances: Sequence[str]) -> list[str]:
+    """Return those of ``instances`` for which the response to their termination has an activity that did not fail."""
+    activities = [each for each in data.get("Activities", []) if each["StatusCode"] not in {"Failed", "Cancelled"}]
+    words = {word for each in activities for word in each.get("Description", "").split()}
+    return [each for each in instances if each in words]
 
 
 def read_activity(data: Mapping[str, Any]) -> Activity:
@@ -146,6 +178,8 @@ def pool_of(nodegroup: Nodegroup, group: ScalingGroup, failures: tuple[PoolError
         cloud_state=nodegroup.status,
         zones=group.zones,
         machine=nodegroup.machine,
+        version=nodegroup.version,
+        image=nodegroup.image,
         label=LABEL,
         value=nodegroup.name,
         troubles=distinct((*nodegroup.issues, *failures)),

@@ -14,8 +14,10 @@ from urllib.parse import urlsplit
 from google.api_core.exceptions import NotFound
 from google.cloud import container_v1 as container
 
+from scaler.cloud.driver_checks import must_match_name, must_not_be_newer
 from scaler.cloud.providers.gke.errors import translate
-from scaler.cloud.providers.gke.groups import DELETED_AT_ONCE, TIMEOUT_SECONDS, InstanceGroups
+from scaler.cloud.providers.gke.groups import DELETED_AT_ONCE, InstanceGroups
+from scaler.cloud.providers.gke.permissions import permissions
 from scaler.cloud.providers.gke.pools import (
     Status,
     autoscaling_of,
@@ -27,6 +29,7 @@ from scaler.cloud.providers.gke.pools import (
     in_each_zone,
     pool_of,
 )
+from scaler.cloud.providers.gke.rest import TIMEOUT_SECONDS
 from scaler.cloud.retry import code_of
 from scaler.errors import (
     AmbiguousError,
@@ -45,7 +48,7 @@ if TYPE_CHECKING:
 
     from scaler.cloud.providers import DriverContext, Offer
     from scaler.cloud.providers.gke.groups import InstanceGroup
-    from scaler.model.pools import Autoscaling, Change, Instance, PoolSpec
+    from scaler.model.pools import Autoscaling, Change, Instance, Permission, PoolSpec
 
 _MASTERS = "Google manages the masters of a GKE cluster"
 T = TypeVar("T")
@@ -102,6 +105,16 @@ class GkeCloud:
             lambda: self._client.set_node_pool_autoscaling(request, retry=None, timeout=TIMEOUT_SECONDS)
         )
         return self._new_operation("set-autoscaling", pool.id, started.name)
+
+    def check_copy(self, like: Pool, spec: PoolSpec) -> None:
+        """Refuse a name, size or version that GKE does not accept."""
+        rule = "use at most 40 lower-case letters, digits and '-', with a letter first and no '-' last"
+        must_match_name(spec.name, r"[a-z]([-a-z0-9]{0,38}[a-z0-9])?", rule)
+        in_each_zone(spec.size, like.zones)
+        if spec.version:
+            request = container.GetClusterRequest(name=self._parent)
+            cluster = self._calls.read(lambda: self._client.get_cluster(request, retry=None, timeout=TIMEOUT_SECONDS))
+            must_not_be_newer(spec.version, cluster.current_master_version)
 
     def create_like(self, like: Pool, spec: PoolSpec) -> Operation:
         """Create a pool with all fields that GKE returns for ``like`` and accepts for a new one."""
@@ -181,6 +194,11 @@ class GkeCloud:
     def add_masters(self, machines: Sequence[str]) -> Operation:
         """Raise NotOfferedError: Google runs the masters."""
         raise NotOfferedError(f"{_MASTERS}; requested: {', '.join(machines)}")
+
+    def permissions(self, pools: Sequence[Pool]) -> tuple[Permission, ...]:
+        """Return the permissions that scaler needs, which are the same for all pools."""
+        del pools
+        return permissions(self._context, self._calls, self._cluster.project)
 
     def poll(self, operation: Operation) -> Progress:
         """Poll an operation, or read the state of the pool if GKE has no such operation (any more)."""

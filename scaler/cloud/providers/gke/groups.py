@@ -1,36 +1,30 @@
 """Read and change managed instance groups of Compute Engine: a GKE node pool has one in each zone.
 
 GKE returns neither sizes nor machines, so they are read from the groups. This module makes the four requests for that
-itself, since the SDK for Compute Engine is larger than all others together. The requests are described in the discovery
-document of compute v1.
+itself, since the SDK for Compute Engine takes seconds to import. The requests are described in the discovery document
+of compute v1.
 """
 
 from __future__ import annotations
 
 import re
-from functools import cached_property, partial
-from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
+from functools import partial
+from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
-import google.auth
-from google.api_core.exceptions import NotFound, from_http_response
-from google.auth.transport.requests import AuthorizedSession
-from pydantic import BaseModel, ConfigDict, Field
+from google.api_core.exceptions import NotFound
+from pydantic import Field
 from pydantic.alias_generators import to_camel
 
+from scaler.cloud.providers.gke.rest import RestApi, RestResponse
 from scaler.errors import CloudError
 from scaler.model.pools import Instance, PoolError
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    import requests
-
     from scaler.cloud.providers import DriverContext
     from scaler.cloud.retry import Calls
 
-HOST = "compute.googleapis.com"
-SCOPES = ("https://www.googleapis.com/auth/cloud-platform",)
-TIMEOUT_SECONDS = 60.0
 # The API's limits: machines in one deletion, and machines on one page.
 DELETED_AT_ONCE = 1000
 PAGE = 500
@@ -38,35 +32,29 @@ _URL = re.compile(r"/projects/([^/]+)/zones/([^/]+)/instanceGroup(?:Manager)?s/(
 _CREATING = {"CREATING", "CREATING_WITHOUT_RETRIES", "RECREATING"}
 _LEAVING = {"DELETING", "ABANDONING", "STOPPING", "SUSPENDING"}
 _STARTING = {"", "PENDING", "PROVISIONING", "STAGING", "REPAIRING"}
-T = TypeVar("T", bound="_Response")
+T = TypeVar("T", bound="RestResponse")
 
 
-class _Response(BaseModel):
-    """A part of a response of Compute Engine, with only the fields that scaler needs."""
-
-    model_config = ConfigDict(frozen=True, extra="ignore", alias_generator=to_camel, populate_by_name=True)
-
-
-class Fault(_Response):
+class Fault(RestResponse):
     """One error."""
 
     code: str = ""
     message: str = ""
 
 
-class Faults(_Response):
+class Faults(RestResponse):
     """Several errors."""
 
     errors: tuple[Fault, ...] = ()
 
 
-class LastAttempt(_Response):
+class LastAttempt(RestResponse):
     """The result of the last attempt to create a machine."""
 
     errors: Faults = Faults()
 
 
-class ManagedInstance(_Response):
+class ManagedInstance(RestResponse):
     """One machine of a group; it has a name and a URL before it exists."""
 
     instance: str
@@ -80,21 +68,21 @@ class ManagedInstance(_Response):
         return self.instance.rsplit("/", 1)[-1]
 
 
-class InstancePage(_Response):
+class InstancePage(RestResponse):
     """One page of machines."""
 
     managed_instances: tuple[ManagedInstance, ...] = ()
     next_page_token: str = ""
 
 
-class GroupManager(_Response):
+class GroupManager(RestResponse):
     """A group; ``current_actions`` counts its machines by the action in progress."""
 
     target_size: int = 0
     current_actions: dict[str, int] = Field(default={})
 
 
-class ZoneOperation(_Response):
+class ZoneOperation(RestResponse):
     """An operation of Compute Engine in one zone."""
 
     name: str = ""
@@ -122,7 +110,7 @@ class InstanceGroups:
     """Send requests to Compute Engine; a group that does not exist (any more) counts as empty."""
 
     def __init__(self, context: DriverContext, calls: Calls) -> None:
-        self._base = f"{context.endpoint('compute') or f'https://{HOST}'}/compute/v1"
+        self._api = RestApi(context, "compute", "/compute/v1")
         self._calls = calls
 
     def sizes(self, group: InstanceGroup) -> tuple[int, int]:
@@ -156,39 +144,18 @@ class InstanceGroups:
         urls = [f"zones/{group.zone}/instances/{name}" for name in names]
         body = {"instances": urls, "skipInstancesOnValidationError": True}
         path, params = f"{_path(group)}/deleteInstances", {"requestId": request}
-        return self._calls.absolute(lambda: self._send(ZoneOperation, "POST", path, params, body)).name
+        return self._calls.absolute(lambda: self._api.send(ZoneOperation, "POST", path, params, body)).name
 
     def operation(self, project: str, zone: str, name: str) -> ZoneOperation | None:
         """Return an operation of that zone; None if it does not exist any more."""
         path = f"/projects/{project}/zones/{zone}/operations/{name}"
         return self._calls.read(lambda: self._if_found(ZoneOperation, "GET", path))
 
-    @cached_property
-    def _session(self) -> AuthorizedSession:
-        # Set only default scopes: a service account then signs its own token for this host, and no token is fetched.
-        credentials, _ = google.auth.default(default_scopes=SCOPES)
-        return AuthorizedSession(credentials, max_refresh_attempts=0, default_host=HOST)  # type: ignore[no-untyped-call]
-
     def _if_found(self, kind: type[T], method: str, path: str, params: Mapping[str, str] | None = None) -> T | None:
         try:
-            return self._send(kind, method, path, params)
+            return self._api.send(kind, method, path, params)
         except NotFound:
             return None
-
-    def _send(
-        self,
-        kind: type[T],
-        method: str,
-        path: str,
-        params: Mapping[str, str] | None = None,
-        body: Mapping[str, Any] | None = None,
-    ) -> T:
-        response: requests.Response = self._session.request(  # type: ignore[no-untyped-call]
-            method, self._base + path, params=params, json=body, timeout=TIMEOUT_SECONDS
-        )
-        if not response.ok:
-            raise from_http_response(response)  # type: ignore[no-untyped-call]
-        return kind.model_validate_json(response.content)
 
 
 def _path(group: InstanceGroup) -> str:

@@ -62,6 +62,8 @@ def pool_of(response: container.NodePool, sizes: Sequence[tuple[int, int]]) -> P
         zones=tuple(response.locations),
         per_zone=len(response.locations) > 1,
         machine=response.config.machine_type,
+        version=response.version,
+        image=response.config.image_type,
         label=LABEL,
         value=response.name,
         troubles=tuple(_pool_error("", each) for each in response.conditions),
@@ -123,6 +125,11 @@ def copy_pool(response: container.NodePool, like: Pool, spec: PoolSpec, count: i
     for name in [name for name in raw.config.resource_labels if name.startswith(_OWN_LABELS)]:
         del raw.config.resource_labels[name]
     copy.name, copy.initial_node_count = spec.name, count
+    copy.version = spec.version or copy.version
+    copy.config.machine_type = spec.machine or copy.config.machine_type
+    if spec.image:
+        copy.config.image_type = spec.image
+        raw.config.ClearField("node_image_config")
     bounds = spec.bounds_like(like)
     if spec.autoscaling is not None or not like.has(bounds):
         copy.autoscaling = autoscaling_of(bounds, response.autoscaling)

@@ -1,0 +1,53 @@
+"""Plan to suspend a cloud's zone rebalancing while machines are removed, and find where a run left it suspended."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Protocol
+
+from scaler.cloud.providers import Rebalancing
+from scaler.engine import history
+from scaler.plan.plan import StepSpec
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from scaler.cloud.providers import Cloud
+    from scaler.model.pools import Pool
+    from scaler.plan.pool_plan import PoolPlan
+
+STEP = "pool_rebalancing_suspended"
+FACT = "suspended_rebalancing"
+_REMOVAL = "pool_instances_removed"
+
+
+class _Session(Protocol):
+    @property
+    def name(self) -> str: ...
+
+    @property
+    def cloud(self) -> Cloud: ...
+
+
+def with_steps(session: _Session, plan: PoolPlan, pools: Iterable[Pool]) -> PoolPlan:
+    """Return ``plan`` with the step before its first cordon, if the cloud may rebalance one of ``pools``."""
+    hosts = tuple(name for spec in plan.steps if spec.step == _REMOVAL for name in spec.hosts)
+    if not (hosts and isinstance(session.cloud, Rebalancing) and any(len(pool.zones) > 1 for pool in pools)):
+        return plan
+    at = next(at for at, spec in enumerate(plan.steps) if spec.step in {"nodes_cordoned", _REMOVAL})
+    return plan.model_copy(update={"steps": (*plan.steps[:at], StepSpec(step=STEP, hosts=hosts), *plan.steps[at:])})
+
+
+def left_suspended(session: _Session) -> list[str]:
+    """Return the groups in which an earlier run may have suspended rebalancing, and that no run has resumed since."""
+    if not isinstance(session.cloud, Rebalancing):
+        return []
+    facts = (fact for run in reversed(history.runs(session.name)) for fact in reversed(run.facts))
+    return next((list(fact[FACT]) for fact in facts if FACT in fact), [])
+
+
+def with_warning(session: _Session, plan: PoolPlan) -> PoolPlan:
+    """Return ``plan`` with a warning for each group in which its run resumes what an earlier one suspended."""
+    warnings = (
+        f"zone rebalancing of {group} is still suspended: this run resumes it" for group in left_suspended(session)
+    )
+    return plan.model_copy(update={"warnings": (*plan.warnings, *warnings)})

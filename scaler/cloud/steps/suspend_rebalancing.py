@@ -1,0 +1,65 @@
+"""Suspend a cloud's zone rebalancing: between two removals it would terminate other machines, without a drain."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.cloud.providers import Rebalancing
+from scaler.errors import CredentialsError
+from scaler.steps.context import Irreversible
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.cloud.steps.base import CloudContext
+    from scaler.plan.pool_plan import PoolPlan, PoolUnit
+    from scaler.steps.context import Failures
+
+
+class PoolRebalancingSuspended(Irreversible):
+    """Ensure that the pools which lose machines are not rebalanced during the run.
+
+    It has no ``undo``, since the other hosts of a run continue after one is rolled back: the context resumes
+    rebalancing when the run ends.
+    """
+
+    title = "Suspend zone rebalancing"
+
+    def describe(self, plan: PoolPlan, settings: object) -> Sequence[str]:
+        """Describe what the step will do."""
+        del settings
+        return [f"Suspend zone rebalancing of pool {pool} until the run ends, if it is on." for pool in _pools(plan)]
+
+    def apply(self, context: CloudContext, hosts: Sequence[PoolUnit]) -> Failures:
+        """Suspend rebalancing where it is on; without the permissions for that, warn and continue."""
+        del hosts
+        if isinstance(cloud := context.cloud, Rebalancing):
+            for pool in _pools(context.plan):
+                try:
+                    for group in cloud.rebalancing_groups(pool):
+                        _suspend(context, cloud, group)
+                except CredentialsError as e:
+                    context.warn(
+                        f"cannot suspend zone rebalancing of pool {pool}, so the cloud may terminate other nodes "
+                        f"meanwhile: {e.message}"
+                    )
+        return {}
+
+
+def _pools(plan: PoolPlan) -> list[str]:
+    return list(dict.fromkeys(machine.pool for machine in plan.wants.machines.values()))
+
+
+def _suspend(context: CloudContext, cloud: Rebalancing, group: str) -> None:
+    # This changes nothing, and fails if scaler could suspend rebalancing but not resume it.
+    cloud.set_rebalancing(group, on=True)
+    before = context.suspended
+    context.note_suspended([*before, group])
+    try:
+        cloud.set_rebalancing(group, on=False)
+    except CredentialsError:
+        context.note_suspended(before)
+        raise
+
+
+SUSPEND_REBALANCING = PoolRebalancingSuspended()
