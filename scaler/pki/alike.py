@@ -55,13 +55,13 @@ def issue(
     """
     old, issuer = _load(like), _load(ca.certificate.decode())
     public = old.public_key()
-    # The cluster's cipher suites may allow only one kind of key.
-    fresh = (
-        rsa.generate_private_key(65537, max(2048, public.key_size))
-        if isinstance(public, rsa.RSAPublicKey)
-        else new_key()
-    )
-    private = _key(key.encode()) if key else fresh
+    if key:
+        private = _key(key.encode())
+    elif isinstance(public, rsa.RSAPublicKey):
+        # The cluster's cipher suites may allow only one kind of key.
+        private = rsa.generate_private_key(65537, max(2048, public.key_size))
+    else:
+        private = new_key()
     ends = min(issuer.not_valid_after_utc, max(old.not_valid_after_utc, now + LEAF_LIFE))
     builder = x509.CertificateBuilder(
         issuer.subject, old.subject, private.public_key(), x509.random_serial_number(), now - BACKDATE, ends

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+from functools import lru_cache
 from typing import TYPE_CHECKING, NamedTuple
 
 from cryptography import x509
@@ -28,6 +29,8 @@ class RequestedNames(NamedTuple):
     others: int
 
 
+# A run compares each pending request with each of its hosts, at each poll.
+@lru_cache(maxsize=1024)
 def read(pem: bytes) -> RequestedNames:
     """Return the content of a PEM request; raises ValueError if it is invalid or not signed by its own key."""
     try:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from codecs import BOM_UTF8
 from contextlib import suppress
+from functools import lru_cache
 from typing import TYPE_CHECKING
 
 from cryptography import x509
@@ -62,6 +63,8 @@ def same_cluster(one: bytes | str, other: bytes | str) -> bool:
     return any(a.public_key() == b.public_key() for a in own_cas(one) for b in own_cas(other))
 
 
+# The comparison of masters asks this for the same certificates many times.
+@lru_cache(maxsize=1024)
 def _has_signed(ca: x509.Certificate, certificate: x509.Certificate) -> bool:
     try:
         certificate.verify_directly_issued_by(ca)
