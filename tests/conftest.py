@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import os
 import re
 import shutil
@@ -31,6 +32,9 @@ os.environ["SCALER_OFFLINE"] = "1"
 
 # CliRunner would build all commands again for each call, which takes as long as most commands do.
 vars(typer.testing)["_get_command"] = cache(typer.main.get_command)
+
+# By default the garbage collector runs after every 700 new objects.
+gc.set_threshold(50_000)
 
 _PROVIDER = re.compile(rf"(?:/test_|\[)({'|'.join(kinds())})(?=[]_.-])")
 # These run scaler_bundle on this machine, where each operation deletes the results of the others.
@@ -63,6 +67,12 @@ def pytest_configure(config: pytest.Config) -> None:
     """Let the writers of all processes of this session write their figures to one file."""
     if not hasattr(config, "workerinput"):
         os.environ[FIGURES] = str(Path(tempfile.mkdtemp(prefix="scaler-test-")) / "figures")
+
+
+def pytest_collection_finish() -> None:
+    """Keep the garbage collector from reading the modules and tests again and again: they stay until the end."""
+    gc.collect()
+    gc.freeze()
 
 
 def pytest_unconfigure(config: pytest.Config) -> None:

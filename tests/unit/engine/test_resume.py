@@ -117,6 +117,11 @@ def place(monkeypatch: pytest.MonkeyPatch) -> Iterator[Callable[[], Path]]:
         directory.cleanup()
 
 
+def every_third(numbers: range) -> list[Any]:
+    """Return all ``numbers`` as parameters; two of three are left to make long."""
+    return [pytest.param(each, marks=() if each in numbers[::3] else pytest.mark.long) for each in numbers]
+
+
 def masters(directory: Path) -> FakeControlPlane:
     return FakeControlPlane(directory, "m2", "m3")
 
@@ -226,17 +231,17 @@ def test_add_master_resumes_after_an_etcd_change_whose_response_was_not_recorded
     assert_resumes(third, [("etcd-changed", number)], place)
 
 
-@pytest.mark.parametrize("number", range(10))
+@pytest.mark.parametrize("number", every_third(range(10)))
 def test_add_etcd_resumes_while_an_api_server_is_disabled(number: int, place: Callable[[], Path]) -> None:
     assert_resumes(members, [("on-hosts", number)], place)
 
 
-@pytest.mark.parametrize("number", range(8, 18))
+@pytest.mark.parametrize("number", every_third(range(8, 18)))
 def test_add_master_resumes_while_an_api_server_is_disabled(number: int, place: Callable[[], Path]) -> None:
     assert_resumes(third, [("on-hosts", number)], place)
 
 
-@pytest.mark.parametrize("loadbalancer", ["haproxy", "nginx"])
+@pytest.mark.parametrize("loadbalancer", ["haproxy", pytest.param("nginx", marks=pytest.mark.long)])
 def test_a_master_that_a_killed_run_disabled_is_enabled_before_the_next_is_disabled(
     loadbalancer: str, place: Callable[[], Path]
 ) -> None:
@@ -265,6 +270,7 @@ def test_add_master_resumes_however_often_it_is_killed(kills: list[tuple[str, in
         assert_resumes(masters, kills, _places(patched, Path(directory)), by=resume)
 
 
+@pytest.mark.long
 @given(kills=st.lists(KILLS, min_size=1, max_size=3))
 @settings(max_examples=6)
 def test_add_etcd_resumes_however_often_it_is_killed(kills: list[tuple[str, int]]) -> None:

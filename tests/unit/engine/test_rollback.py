@@ -101,7 +101,8 @@ def test_a_voting_member_stays_although_its_promotion_step_failed(
     assert "etcd.service" in there.machines["m2"].units
 
 
-@pytest.mark.parametrize("done", [False, True])
+# A step that fails before it acts leaves what the step before it leaves if that fails at its end.
+@pytest.mark.parametrize("done", [pytest.param(False, marks=pytest.mark.long), True])
 @pytest.mark.parametrize("name", AFTER)
 def test_after_the_promotion_all_stays_and_the_same_command_finishes_it(
     there: FakeControlPlane, monkeypatch: pytest.MonkeyPatch, name: str, *, done: bool

@@ -10,7 +10,7 @@ from ruamel.yaml import YAML
 
 from scaler.errors import InputError
 from scaler.gateways.kube import kubeconfig
-from scaler.pki.certificates import new_ca
+from scaler.pki.certificates import new_ca, new_service_account_key
 from scaler.steps.cluster.pki import CREATE_PKI as STEP
 from tests.fakes.clock import BEGIN
 from tests.fakes.context import Fakes, host
@@ -22,7 +22,9 @@ KEYS = ("ca.key", "etcd-ca.key", "front-proxy-ca.key", "sa.key", "encryption.yam
 
 
 @pytest.fixture
-def fakes(tmp_path: Path) -> Fakes:
+def fakes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Fakes:
+    # With the one key of all other tests, a replaced key would go unnoticed.
+    monkeypatch.setattr("scaler.steps.cluster.pki.new_service_account_key", new_service_account_key)
     created = Fakes(tmp_path, [host("m1", 1)])
     created.context.cluster.settings.admin_kubeconfig.unlink()
     return created
