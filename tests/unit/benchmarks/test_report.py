@@ -52,7 +52,9 @@ MASTERS = results(
 
 @pytest.fixture
 def page(tmp_path: Path) -> Path:
-    return shutil.copy(benchmark.PAGE, tmp_path / "benchmarks.md")
+    copy = tmp_path / "benchmarks.md"
+    shutil.copy(benchmark.PAGE, copy)
+    return copy
 
 
 def test_ratios_are_those_of_medians() -> None:
