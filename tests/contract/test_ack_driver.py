@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import importlib
 import os
+import re
 import socket
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any, cast
@@ -32,6 +33,7 @@ from scaler.errors import (
 from scaler.gateways.clock import SystemClock, wait_while
 from scaler.model.clouds import Ack as Settings
 from scaler.model.pools import Autoscaling, Instance, Operation, PoolSpec
+from tests.fakes.clock import FakeClock
 from tests.fakes.cloud import wait_for_end
 from tests.servers.ack import CLUSTER, REGION, AckServer
 from tests.servers.tls import server_tls, trusted
@@ -41,6 +43,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from scaler.cloud.providers import Cloud
+    from scaler.gateways.clock import Clock
     from scaler.model.pools import Pool
     from tests.servers.base import FakePool, Request
 
@@ -92,7 +95,7 @@ def ack(server: AckServer) -> Cloud:
     return driver()
 
 
-def driver() -> Cloud:
+def driver(clock: Clock = CLOCK) -> Cloud:
     # The vendor's chain reads the environment when it is imported: as often as a process of its own begins.
     importlib.reload(auth_util)
     settings = Settings.model_validate(
@@ -101,9 +104,9 @@ def driver() -> Cloud:
     return providers.driver_for("ack")(
         DriverContext(
             cluster=settings,
-            clock=CLOCK,
+            clock=clock,
             environment=os.environ,
-            make_calls=lambda translate: Calls(CLOCK, translate, pause=0.01),
+            make_calls=lambda translate: Calls(clock, translate, pause=0.01),
         )
     )
 
@@ -473,6 +476,7 @@ def test_terminates_machines_in_one_request_without_a_drain_and_lowers_the_size(
         "instance_ids": [f'["{going[0].id}"]'],
         "drain_node": ["false"],
         "release_node": ["true"],
+        "concurrency": ["true"],
     }
     pool = read(ack, web)
     assert (pool.target, pool.actual) == (1, 1)
@@ -541,6 +545,7 @@ def test_copies_a_pool(ack: Cloud, server: AckServer, web: FakePool) -> None:
     assert body["scaling_group"] == {
         "data_disks": [{"category": "cloud_essd", "size": 120, "encrypted": "false"}],
         "desired_size": 3,
+        "image_id": "aliyun_3_x64_20G_alibase_20240819.vhd",
         "image_type": "AliyunLinux3",
         "instance_charge_type": "PostPaid",
         "instance_types": ["ecs.g7.xlarge"],
@@ -569,13 +574,11 @@ def test_copies_a_pool_with_the_requested_limits(ack: Cloud, server: AckServer, 
     assert (created.autoscaled, created.min, created.max) == (True, 1, 4)
 
 
-def test_a_pool_like_an_autoscaled_one_is_autoscaled_around_its_size(
-    ack: Cloud, server: AckServer, web: FakePool
-) -> None:
+def test_a_pool_like_an_autoscaled_one_has_its_size_as_its_min(ack: Cloud, server: AckServer, web: FakePool) -> None:
     wait_for_end(ack, ack.set_autoscaling(read(ack, web), Autoscaling(on=True, min=1, max=3)))
     ack.create_like(read(ack, web), PoolSpec(name="web2", size=5))
     scaling = only(server, "CreateClusterNodePool").json["auto_scaling"]
-    assert (scaling["enable"], scaling["min_instances"], scaling["max_instances"]) == (True, 1, 5)
+    assert (scaling["enable"], scaling["min_instances"], scaling["max_instances"]) == (True, 5, 5)
 
 
 @pytest.mark.parametrize(
@@ -627,6 +630,105 @@ def test_lists_the_masters_of_a_dedicated_cluster(ack: Cloud, server: AckServer)
     with pytest.raises(NotOfferedError):
         ack.add_masters(["i-1"])
     assert not {"add-masters", "remove-masters"} & ack.offers
+
+
+def test_waits_as_long_as_the_throttled_response_says(server: AckServer, web: FakePool) -> None:
+    clock = FakeClock()
+    server.faults.set("throttle", 2, "DescribeClusterNodePoolDetail")
+    server.faults.retry_after, server.faults.clock = 45, clock.monotonic
+    assert (read(driver(clock), web).target, server.faults.early) == (2, 0)
+
+
+@pytest.mark.parametrize("filter_states", [True, False])
+def test_a_failed_machine_is_found_whatever_the_response_calls_it(
+    ack: Cloud, server: AckServer, web: FakePool, *, filter_states: bool
+) -> None:
+    if filter_states:
+        server.respond_with_filter_states()
+    pool, server.faults.sold_out = read(ack, web), 1
+    wait_for_end(ack, ack.set_size(pool, 3))
+    hold(server)
+    server.fleet.want(web, 3)
+    assert [each.state for each in ack.instances(pool)] == ["running", "running", "failed", "starting"]
+
+
+def test_machines_are_removed_at_the_same_time(ack: Cloud, server: AckServer, web: FakePool) -> None:
+    pool, server.fleet.seconds = read(ack, web), 60000
+    operation = ack.remove_instances(pool, ack.instances(pool))
+    # A day is enough for one removal, and not for two in a row.
+    server.fleet.finish_all()
+    assert ack.poll(operation).state == "done"
+
+
+@pytest.mark.parametrize(
+    ("image", "fields"), [("ContainerOS", {"image_type"}), ("m-bp1g7004ksh0oeuco", {"image_id"})], ids=["type", "ID"]
+)
+def test_a_copy_has_another_machine_type_and_image(
+    ack: Cloud, server: AckServer, web: FakePool, image: str, fields: set[str]
+) -> None:
+    web.more["scaling_group"] |= {"platform": "AliyunLinux", "instance_patterns": [{"cores": 4}]}
+    like, spec = read(ack, web), PoolSpec(name="web2", size=1, machine="ecs.g7.2xlarge, ecs.g8i.xlarge", image=image)
+    assert like.image == "AliyunLinux3"
+    ack.check_copy(like, spec)
+    assert server.requests(*WRITES) == []
+    copy = ack.pool(ack.create_like(like, spec).pool)
+    assert copy is not None
+    assert (copy.machine, copy.image) == (spec.machine, image)
+    group = only(server, "CreateClusterNodePool").json["scaling_group"]
+    assert set(group) & {"image_id", "image_type", "platform", "instance_patterns"} == fields
+    with pytest.raises(CloudError, match=r"ecs\.huge"):
+        ack.create_like(like, PoolSpec(name="web3", size=1, machine="ecs.huge"))
+
+
+@pytest.mark.parametrize("setting", [{"version": "1.32.1"}, {"machine": "ecs.g8i.xlarge"}])
+def test_a_version_and_a_type_without_a_price_limit_are_refused_before_a_copy(
+    ack: Cloud, web: FakePool, setting: dict[str, Any]
+) -> None:
+    limits = [{"instance_type": "ecs.g7.xlarge", "price_limit": "0.4"}]
+    web.more["scaling_group"] |= {"spot_strategy": "SpotWithPriceLimit", "spot_price_limit": limits}
+    ack.check_copy(read(ack, web), PoolSpec(name="web2", size=1, machine="ecs.g7.xlarge"))
+    with pytest.raises(NotOfferedError):
+        ack.check_copy(read(ack, web), PoolSpec(name="web2", size=1, **setting))
+
+
+def test_tests_the_permissions_that_read_and_lists_every_action(ack: Cloud, server: AckServer, web: FakePool) -> None:
+    server.denied.add("DescribeClusterNodes")
+    granted = {each.name.removeprefix("cs:"): each.granted for each in ack.permissions([read(ack, web)])}
+    assert {name: each for name, each in granted.items() if each is not None} == {
+        "DescribeClusterNodePools": True,
+        "DescribeClusterNodePoolDetail": True,
+        "DescribeClusterNodes": False,
+    }
+    assert set(granted) == {name[1:] for name in dir(server) if re.match("_[A-Z]", name)}
+    assert {request.method for request in server.record} == {"GET"}
+    assert [each.name for each in ack.permissions([]) if each.granted] == ["cs:DescribeClusterNodePools"]
+
+
+@pytest.mark.parametrize(
+    ("action", "method", "parts", "wrong"),
+    [
+        ("ModifyClusterNodePool", "PUT", {"body": {"scaling_group": {"desired": 5}}}, "scaling_group.desired:"),
+        ("ModifyClusterNodePool", "PUT", {"body": {"auto_scaling": {"enable": "true"}}}, "auto_scaling.enable:"),
+        ("DeleteClusterNodepool", "DELETE", {"query": {"forced": "true"}}, "forced:"),
+    ],
+)
+def test_the_server_refuses_a_request_that_is_not_as_in_the_sdk(
+    ack: Cloud, web: FakePool, action: str, method: str, parts: dict[str, Any], wrong: str
+) -> None:
+    inside: Any = ack
+    with pytest.raises(AlibabaCloudException, match=wrong):
+        inside._write(action, method, inside._path(web.id), **parts)
+
+
+@pytest.mark.parametrize("wrong", [{"instance_type": ["ecs.g7.xlarge"]}, {"system_disk_size": "120"}])
+def test_the_server_sends_no_response_that_is_not_as_in_the_sdk(
+    ack: Cloud, web: FakePool, wrong: dict[str, Any]
+) -> None:
+    web.more["scaling_group"] |= wrong
+    for request in (ack.pools, lambda: ack.pool(web.id)):
+        with pytest.raises(CloudError, match=f"scaling_group.{next(iter(wrong))}:") as raised:
+            request()
+        assert raised.value.code == "WrongResponse"
 
 
 def lost(change: Any, pool: str, **more: Any) -> Operation:

@@ -2,23 +2,28 @@
 
 from __future__ import annotations
 
+import re
 from itertools import product
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, get_args
 
 import pytest
+from tencentcloud.tke.v20220501.tke_client import TkeClient
 
 from scaler.cloud import providers
-from scaler.cloud.providers.tke import TkeCloud
-from scaler.cloud.retry import Calls
-from scaler.errors import AmbiguousError, CredentialsError, NotOfferedError
+from scaler.cloud.providers.tke import TkeCloud, api
+from scaler.cloud.retry import ATTEMPTS, Calls
+from scaler.errors import AmbiguousError, CloudError, CredentialsError, NotOfferedError
 from scaler.model.clouds import MANAGED
 from scaler.model.pools import Autoscaling, PoolSpec
 from tests.fakes.clock import FakeClock
-from tests.servers.tke import NATIVE, TkeServer
+from tests.servers.tke import NATIVE, NATIVE_LABEL, TkeServer
+from tests.servers.tke_checks import specification
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
+
+    from tests.servers.base import FakePool
 
 pytestmark = pytest.mark.cloud
 
@@ -94,7 +99,7 @@ def test_a_native_pool_has_calls_of_its_own(tke: TkeCloud, server: TkeServer) ->
     assert [(action, set(body) - {"ClusterId"}) for action, body in bodies(server)] == [
         ("ScaleNodePool", {"NodePoolId", "Replicas"}),
         ("ModifyNodePool", {"NodePoolId", "Native"}),
-        ("DeleteClusterMachines", {"MachineNames", "EnableScaleDown"}),
+        ("DeleteClusterMachines", {"MachineNames", "EnableScaleDown", "InstanceDeleteMode"}),
     ]
     assert pool.target == 3
 
@@ -124,9 +129,9 @@ def test_a_native_pool_is_copied_and_a_regular_one_is_not(tke: TkeCloud, server:
         tke.create_like(pools["web"], PoolSpec(name="more", size=3))
 
 
-def test_a_pool_like_an_autoscaled_one_is_autoscaled_around_its_size(tke: TkeCloud, server: TkeServer) -> None:
+def test_a_pool_like_an_autoscaled_one_has_its_size_as_its_min(tke: TkeCloud, server: TkeServer) -> None:
     server.add_pool("fast", 2, min=2, max=4, autoscaled=True, more={"type": "Native", "native": NATIVE})
-    for name, size, bounds in (("bigger", 6, (2, 6)), ("smaller", 1, (1, 4))):
+    for name, size, bounds in (("bigger", 6, (6, 6)), ("smaller", 1, (1, 4))):
         server.clear_record()
         tke.create_like(tke.pools()[0], PoolSpec(name=name, size=size))
         native = bodies(server)[0][1]["Native"]
@@ -134,7 +139,7 @@ def test_a_pool_like_an_autoscaled_one_is_autoscaled_around_its_size(tke: TkeClo
         assert (native["EnableAutoscaling"], scaling["MinReplicas"], scaling["MaxReplicas"]) == (True, *bounds)
         assert scaling["CreatePolicy"] == "ZoneEquality"
     created = {pool.name: pool for pool in tke.pools()}["bigger"]
-    assert (created.autoscaled, created.min, created.max) == (True, 2, 6)
+    assert (created.autoscaled, created.min, created.max) == (True, 6, 6)
 
 
 def test_copies_a_pool_with_the_requested_limits(tke: TkeCloud, server: TkeServer) -> None:
@@ -202,19 +207,125 @@ def test_a_wrong_secret_is_refused_by_the_signature(
         driver(server, tmp_path).pools()
 
 
-def test_the_server_refuses_what_the_specification_does_not_know(server: TkeServer, tke: TkeCloud) -> None:
+def send(tke: TkeCloud, action: str, **params: Any) -> None:
+    tke._calls.read(lambda: tke._call(TkeClient, action, params, api.WriteResponse))
+
+
+@pytest.mark.parametrize(
+    ("action", "params", "wrong"),
+    [
+        ("DescribeNodePools", {"Surprise": 1}, "Surprise is unknown"),
+        ("DescribeNodePools", {"Filters": [{"Name": "NodePoolIds", "Values": ["np-1"]}]}, "NodePoolIds"),
+        ("ScaleNodePool", {"NodePoolId": "np-1", "Replica": 1}, "Replicas is missing"),
+        ("ScaleNodePool", {"NodePoolId": "np-1", "Replicas": True}, "Replicas is no int64"),
+        ("ModifyNodePool", {"NodePoolId": "np-1", "Native": {"Scaling": {"MinReplica": 1}}}, "MinReplica is unknown"),
+        ("ScaleNodePools", {}, "InvalidAction"),
+    ],
+)
+def test_the_server_refuses_a_request_that_is_not_as_specified(
+    tke: TkeCloud, action: str, params: dict[str, Any], wrong: str
+) -> None:
+    with pytest.raises(CloudError, match=wrong):
+        send(tke, action, **params)
+
+
+@pytest.mark.parametrize("wrong", [{"InstanceType": ["S5.LARGE8"]}, {"SystemDisk": {"Size": 1}}, {"SubnetIds": None}])
+def test_the_server_sends_no_response_that_is_not_as_specified(
+    tke: TkeCloud, server: TkeServer, wrong: dict[str, Any]
+) -> None:
+    server.add_pool("fast", 1, more={"type": "Native", "native": NATIVE | wrong})
+    with pytest.raises(CloudError, match=f"Native.{next(iter(wrong))}") as raised:
+        tke.pools()
+    assert raised.value.code == "WrongResponse"
+
+
+def unspecified(model: type[api.Response], version: str, name: str) -> Iterator[str]:
+    """Yield the fields that ``model`` reads and the object ``name`` does not have: they would keep their defaults."""
+    members = {each["name"]: each["member"] for each in specification(version)["objects"][name]["members"]}
+    for field in model.model_fields.values():
+        inner = next(iter(get_args(field.annotation)), field.annotation)
+        if field.alias not in members:
+            yield str(field.alias)
+        elif isinstance(inner, type) and issubclass(inner, api.Response):
+            yield from unspecified(inner, version, members[field.alias])
+
+
+@pytest.mark.parametrize(
+    ("model", "version", "action", "expected"),
+    [
+        (api.NodePools, "2022-05-01", "DescribeNodePools", []),
+        (api.Instances, "2022-05-01", "DescribeClusterInstances", []),
+        (api.Instances, "2018-05-25", "DescribeClusterInstances", ["Native", "Errors"]),
+        (api.DeleteResponse, "2018-05-25", "DeleteClusterInstances", []),
+        (api.WriteResponse, "2022-05-01", "CreateNodePool", []),
+        (api.Clusters, "2018-05-25", "DescribeClusters", []),
+    ],
+)
+def test_the_driver_reads_only_specified_fields(
+    model: type[api.Response], version: str, action: str, expected: list[str]
+) -> None:
+    assert list(unspecified(model, version, f"{action}Response")) == expected
+
+
+def add_native(server: TkeServer, size: int = 2, **common: Any) -> FakePool:
+    return server.add_pool("fast", size, more={"type": "Native", "native": NATIVE, "common": common})
+
+
+def test_a_list_of_machines_with_errors_is_a_failed_read(tke: TkeCloud, server: TkeServer) -> None:
+    add_native(server)
+    server.faults.set("incomplete")
+    assert len(tke.instances(tke.pools()[0])) == 2
+    server.faults.set("incomplete", ATTEMPTS)
+    with pytest.raises(CloudError, match="deadline exceeded") as raised:
+        tke.instances(tke.pools()[0])
+    assert raised.value.transient
+
+
+@pytest.mark.parametrize("lists_names", [True, False])
+def test_a_native_machine_is_terminated_by_its_name(tke: TkeCloud, server: TkeServer, *, lists_names: bool) -> None:
+    pool, server.lists_names = add_native(server), lists_names
+    stays, seen = pool.machines[1], tke.pools()[0]
+    operation = tke.remove_instances(seen, tke.instances(seen)[:1])
+    assert tke.poll(operation).state == "done"
+    assert (pool.machines, server.retained) == ([stays], [])
+
+
+def test_a_copy_has_another_machine_type_and_image_and_the_same_labels(tke: TkeCloud, server: TkeServer) -> None:
+    label, taint = {"Name": "tier", "Value": "web"}, {"Key": "only", "Value": "web", "Effect": "NoSchedule"}
+    add_native(server, Labels=[label, {"Name": NATIVE_LABEL, "Value": "np-1"}], Taints=[taint], DeletionProtection=True)
+    like = tke.pools()[0]
+    assert (like.machine, like.image, like.protected) == ("S5.LARGE8", "", True)
+    spec = PoolSpec(name="faster", size=1, machine="S5.2XLARGE16, SA5.LARGE8", image="img-1234abcd")
+    tke.check_copy(like, spec)
+    assert bodies(server) == []
+    copy = tke.pool(tke.create_like(like, spec).pool)
+    assert copy is not None
+    assert (copy.machine, copy.image, copy.target) == (spec.machine, spec.image, 1)
+    ((_, body),) = bodies(server)
+    assert (body["Labels"], body["Taints"], body["Native"]["SubnetIds"]) == ([label], [taint], ["subnet-1"])
+    with pytest.raises(CloudError, match=r"S9\.HUGE"):
+        tke.create_like(like, PoolSpec(name="huge", size=1, machine="S9.HUGE"))
+
+
+def test_a_version_and_a_regular_pool_are_refused_before_a_copy(tke: TkeCloud, server: TkeServer) -> None:
+    add_native(server)
     server.add_pool("web", 1)
-    with pytest.raises(Exception, match="Surprise is unknown"):
-        tke._calls.read(lambda: tke._call(_client(), "DescribeNodePools", {"Surprise": 1}, _response_model()))
+    native, regular = tke.pools()
+    for like, version in ((native, "1.32.2"), (regular, "")):
+        with pytest.raises(NotOfferedError):
+            tke.check_copy(like, PoolSpec(name="copy", size=1, version=version))
 
 
-def _client() -> Any:
-    from tencentcloud.tke.v20220501.tke_client import TkeClient  # noqa: PLC0415
-
-    return TkeClient
-
-
-def _response_model() -> Any:
-    from scaler.cloud.providers.tke.api import WriteResponse  # noqa: PLC0415
-
-    return WriteResponse
+def test_tests_the_permissions_that_read_and_lists_every_action(tke: TkeCloud, server: TkeServer) -> None:
+    server.add_pool("web", 1)
+    assert "tke:ScaleNodePool" not in {each.name for each in tke.permissions(tke.pools())}
+    add_native(server)
+    server.denied.add("DescribeClusterInstances")
+    granted = {each.name.removeprefix("tke:"): each.granted for each in tke.permissions(tke.pools())}
+    assert {name: each for name, each in granted.items() if each is not None} == {
+        "DescribeNodePools": True,
+        "DescribeClusterInstances": False,
+        "DescribeClusters": True,
+    }
+    assert set(granted) == {name[1:] for name in dir(server) if re.match("_[A-Z]", name)}
+    assert bodies(server) == []

@@ -15,7 +15,7 @@ from uuid import uuid4
 
 from alibabacloud_cs20151215 import models
 
-from tests.servers.ack_checks import RefusedError, Signatures, wrong
+from tests.servers.ack_checks import RefusedError, Signatures, as_returned, check_request, check_response
 from tests.servers.base import CloudServer, FakePool, Fleet, Machine, Nodes, Reply
 
 if TYPE_CHECKING:
@@ -29,6 +29,7 @@ KEY, SECRET = "LTAI5tExample", "an-example-of-a-secret"
 LABEL = "alibabacloud.com/nodepool-id"
 MOST_MORE, MOST_INSTANCES, MOST_PAGE = 500, 2000, 100
 SLOW_SECONDS = 0.6
+MACHINE_TYPES = ("ecs.g7.xlarge", "ecs.g7.2xlarge", "ecs.g8i.xlarge")
 NO_STOCK = "The requested resource is sold out in the specified zone; try other types of resources or other zones."
 
 _POOLS = rf"/clusters/{CLUSTER}/nodepools"
@@ -50,13 +51,9 @@ _FAULTS = {
     "quota": (400, "QuotaExceeded.Node", "The number of nodes of the cluster exceeds the quota."),
     "broken": (503, "ServiceUnavailable", "The service is temporarily unavailable."),
 }
-_QUERIES = {
-    "DescribeClusterNodePools": {"NodepoolName"},
-    "DescribeClusterNodes": {"nodepool_id", "pageNumber", "pageSize", "state", "instanceIds", "nodeNames"},
-    "DeleteClusterNodepool": {"force"},
-    "RemoveNodePoolNodes": {"instance_ids", "drain_node", "release_node", "concurrency"},
-}
-_WORDS = {"starting": "initial", "leaving": "removing"}
+# A machine's state as the filter of DescribeClusterNodes calls it, and as the SDK lists it for the response.
+_FILTERS = {"starting": "initial", "running": "running", "leaving": "removing", "failed": "failed"}
+_STATES = {"starting": "pending", "running": "running", "leaving": "stopping", "failed": "pending"}
 
 
 @dataclass
@@ -98,6 +95,7 @@ def settings() -> dict[str, Any]:
             "auto_renew_period": 0,
             "data_disks": [{"category": "cloud_essd", "size": 120, "encrypted": "false"}],
             "deploymentset_id": "",
+            "image_id": "aliyun_3_x64_20G_alibase_20240819.vhd",
             "image_type": "AliyunLinux3",
             "instance_charge_type": "PostPaid",
             "instance_patterns": [],
@@ -136,6 +134,13 @@ class AckServer(CloudServer):
         self.masters: list[str] = []
         self.seen: dict[str, str] = {}
         """The creation time of each machine, by its ID."""
+        self.denied: set[str] = set()
+        self.prepaid: set[str] = set()
+        self.retained: list[str] = []
+        """The machines that left the cluster and still run."""
+        self.stale_size: int | None = None
+        """The expected number that an autoscaled pool has kept from before, if ACK keeps it."""
+        self.states = _STATES
         self.page_is_broken = False
         """Let a gateway answer in place of ACK, with a page."""
         super().__init__(tls=tls)
@@ -174,9 +179,13 @@ class AckServer(CloudServer):
     def clear_record(self) -> None:
         """Begin a new record, with nothing going wrong or going on."""
         super().clear_record()
-        self.tasks.clear()
-        self.masters.clear()
-        self.page_is_broken = False
+        for each in (self.tasks, self.masters, self.denied, self.prepaid, self.retained):
+            each.clear()
+        self.page_is_broken, self.stale_size, self.states = False, None, _STATES
+
+    def respond_with_filter_states(self) -> None:
+        """Let responses have the states of the filter, in place of those that the SDK lists for them."""
+        self.states = _FILTERS
 
     def action(self, request: Request) -> str:
         return self._route(request)[0]
@@ -184,6 +193,10 @@ class AckServer(CloudServer):
     def fault(self, fault: str, request: Request) -> Reply:
         del request
         return self._error(*_FAULTS[fault])
+
+    def with_retry_after(self, reply: Reply, request: Request) -> Reply:
+        del request
+        return reply._replace(headers={"x-acs-retry-after": str(self.faults.retry_after * 1000)})
 
     def respond(self, request: Request) -> Reply:
         if self.page_is_broken:
@@ -201,19 +214,22 @@ class AckServer(CloudServer):
     def _done(self, request: Request) -> Any:
         action, names = self._route(request)
         self.signatures.check(request, action)
-        if set(request.query) - _QUERIES.get(action, set()):
-            raise RefusedError(400, "InvalidParameter", f"unknown parameters: {sorted(request.query)}")
         if not hasattr(self, f"_{action}"):
             raise RefusedError(404, "InvalidApi.NotFound", f"{request.method} {request.path}")
-        return getattr(self, f"_{action}")(request, **names)
+        check_request(request, action)
+        if action in self.denied:
+            raise RefusedError(403, "StatusForbidden", f"RAM policy Forbidden for action cs:{action}")
+        body = getattr(self, f"_{action}")(request, **names)
+        check_response(action, body)
+        return body
 
     def _DescribeClusterNodePools(self, request: Request) -> Any:  # noqa: N802 - the API's own name
         named = request.query.get("NodepoolName", [""])[0]
-        return {"nodepools": [self._told(each) for each in self.fleet.pools.values() if named in {"", each.name}]}
+        pools = [self._told(each) for each in self.fleet.pools.values() if named in {"", each.name}]
+        return {"nodepools": [as_returned(request.action, each) for each in pools]}
 
     def _DescribeClusterNodePoolDetail(self, request: Request, pool: str) -> Any:  # noqa: N802 - as above
-        del request
-        return self._told(self._found(pool))
+        return as_returned(request.action, self._told(self._found(pool)))
 
     def _DescribeClusterNodes(self, request: Request) -> Any:  # noqa: N802 - as above
         asked = {name: values[0] for name, values in request.query.items()}
@@ -222,11 +238,11 @@ class AckServer(CloudServer):
             raise RefusedError(400, "InvalidParameter.PageSize", f"pageSize {size}, pageNumber {number}")
         ids = [asked["nodepool_id"]] if "nodepool_id" in asked else list(self.fleet.pools)
         pools = [self.fleet.pools[each] for each in ids if each in self.fleet.pools]
-        nodes = [self._node(pool, each) for pool in pools for each in pool.machines]
-        if "nodepool_id" not in asked:
+        if (state := asked.get("state", "all")) not in {"all", *_FILTERS.values()}:
+            raise RefusedError(400, "InvalidParameter", f"state {state}")
+        nodes = [self._node(p, each) for p in pools for each in p.machines if state in {"all", _FILTERS[each.state]}]
+        if "nodepool_id" not in asked and state in {"all", "running"}:
             nodes += [self._master(each) for each in self.masters]
-        if (state := asked.get("state", "all")) != "all":
-            nodes = [node for node in nodes if node["state"] == state]
         shown = nodes[(number - 1) * size : number * size]
         return {"nodes": shown, "page": {"page_number": number, "page_size": size, "total_count": len(nodes)}}
 
@@ -260,10 +276,12 @@ class AckServer(CloudServer):
         return fields
 
     def _ModifyClusterNodePool(self, request: Request, pool: str) -> Any:  # noqa: N802 - as above
-        body = self._body(request, models.ModifyClusterNodePoolRequest)
+        body = request.json
         found = self._free(pool)
         asked = models.ModifyClusterNodePoolRequest().from_map(body)
         size = found.target
+        if asked.scaling_group is not None and asked.scaling_group.desired_size is not None:
+            _must_accept_size(autoscaled=asked.auto_scaling.enable if asked.auto_scaling else found.autoscaled)
         if asked.auto_scaling is not None:
             size = self._bounded(found, body["auto_scaling"])
         if asked.scaling_group is not None:
@@ -273,18 +291,23 @@ class AckServer(CloudServer):
         return {"nodepool_id": pool, **self._sized(found, size)}
 
     def _ScaleClusterNodePool(self, request: Request, pool: str) -> Any:  # noqa: N802 - as above
-        body = self._body(request, models.ScaleClusterNodePoolRequest)
+        body = request.json
         if body.get("count", 0) < 1:
             raise RefusedError(400, "InvalidParameter", "count is 1 or more")
         found = self._free(pool)
-        return self._sized(found, self._size(found, len(found.alive) + int(body["count"])))
+        _must_accept_size(autoscaled=found.autoscaled)
+        return {"task_id": self._sized(found, self._size(found, len(found.alive) + int(body["count"])))["task_id"]}
 
     def _CreateClusterNodePool(self, request: Request) -> Any:  # noqa: N802 - as above
-        body = self._body(request, models.CreateClusterNodePoolRequest)
+        body = request.json
         group = body.get("scaling_group") or {}
         if not body.get("nodepool_info", {}).get("name"):
             raise RefusedError(400, "InvalidParameter", "nodepool_info.name is missing")
-        missing = {"vswitch_ids", "instance_types", "desired_size"} - set(group)
+        if "desired_size" in group:
+            _must_accept_size(autoscaled=body.get("auto_scaling", {}).get("enable"))
+        if unknown := set(group.get("instance_types", ())) - set(MACHINE_TYPES):
+            raise RefusedError(400, "InvalidInstanceType.ValueNotSupported", f"instance_types: {sorted(unknown)}")
+        missing = {"vswitch_ids", "instance_types", "instance_charge_type"} - set(group)
         if missing or not (group.get("key_pair") or group.get("login_password")):
             raise RefusedError(400, "InvalidParameter", f"scaling_group: {sorted(missing)}, key_pair or login_password")
         if not 1 <= group.get("internet_max_bandwidth_out", 1) <= 100:
@@ -292,10 +315,10 @@ class AckServer(CloudServer):
         if any(tag["key"].startswith(("aliyun", "acs:")) for tag in group.get("tags", [])):
             raise RefusedError(400, "InvalidParameter", "tags: a key that is reserved")
         created = self._pool(body["nodepool_info"]["name"], 0, body)
-        size = self._size(created, group.pop("desired_size"))
+        size = self._size(created, group.pop("desired_size", 0))
         self.fleet.pools[created.id] = created
         if body.get("auto_scaling"):
-            self._bounded(created, body["auto_scaling"])
+            size = self._bounded(created, body["auto_scaling"])
         return {"nodepool_id": created.id, **self._sized(created, size)}
 
     def _DeleteClusterNodepool(self, request: Request, pool: str) -> Any:  # noqa: N802 - as above
@@ -303,6 +326,7 @@ class AckServer(CloudServer):
         force = self._flag(request, "force")
         if found.machines and not force:
             raise RefusedError(400, "NodepoolNotEmpty", "the node pool has nodes")
+        self.retained += [each.id for each in found.machines if each.id in self.prepaid]
         self.fleet.delete(found)
         return self._begun(Task(self._id("T"), pool, "nodepool_delete", list(found.machines)))
 
@@ -319,8 +343,11 @@ class AckServer(CloudServer):
             raise RefusedError(400, "InvalidParameter", "scaler drains, and wants machines to end")
         going = [there[name] for name in names if name not in self.faults.refuse]
         found.target -= sum(each.state in {"starting", "running"} for each in going)
-        for machine in going:
+        concurrent = self._flag(request, "concurrency")
+        for turn, machine in enumerate(going):
             self.fleet.leave(machine)
+            machine.due += 0 if concurrent else turn * self.fleet.seconds
+        self.retained += [each.id for each in going if each.id in self.prepaid]
         refused = [name for name in names if name in self.faults.refuse]
         return self._begun(Task(self._id("T"), pool, "nodepool_remove_nodes", going, refused))
 
@@ -331,7 +358,9 @@ class AckServer(CloudServer):
             raise RefusedError(400, "InvalidParameter", f"min_instances {low}, max_instances {high}")
         # What is not said is set to its default: a request that says too little must show in a test.
         pool.more["auto_scaling"] = {"type": "cpu"} | asked
-        pool.autoscaled = bool(asked.get("enable"))
+        was_on, pool.autoscaled = pool.autoscaled, bool(asked.get("enable"))
+        if was_on and not pool.autoscaled and self.stale_size is not None:
+            return self.stale_size
         if pool.autoscaled:
             pool.min, pool.max = low, high
         return min(max(pool.target, low), high) if pool.autoscaled else pool.target
@@ -352,12 +381,6 @@ class AckServer(CloudServer):
         if size - len(pool.alive) > MOST_MORE:
             raise RefusedError(400, "InvalidParameter.Count", f"at most {MOST_MORE} nodes at a time")
         return size
-
-    def _body(self, request: Request, model: type) -> dict[str, Any]:
-        problems = list(wrong(model, request.json))
-        if problems:
-            raise RefusedError(400, "InvalidParameter", "; ".join(problems))
-        return dict(request.json)
 
     def _flag(self, request: Request, name: str) -> bool:
         word = request.query.get(name, ["false"])[0]
@@ -382,8 +405,10 @@ class AckServer(CloudServer):
         return FakePool(pool_id, name, LABEL, pool_id, size, more=given, **more)
 
     def _told(self, pool: FakePool) -> dict[str, Any]:
-        count = {word: sum(each.state == word for each in pool.machines) for word in (*_WORDS, "running", "failed")}
+        count = {word: sum(each.state == word for each in pool.machines) for word in _FILTERS}
         size = {} if pool.more.get("sized_by_hand") else {"desired_size": pool.target}
+        if pool.autoscaled:
+            size = {} if self.stale_size is None else {"desired_size": self.stale_size}
         stored = {name: value for name, value in pool.more.items() if name != "sized_by_hand"}
         bounds = {"enable": pool.autoscaled, "min_instances": pool.min, "max_instances": pool.max}
         return {
@@ -429,7 +454,8 @@ class AckServer(CloudServer):
             "instance_role": "Worker",
             "instance_status": "Running" if runs else "Pending",
             "node_status": "Ready" if runs else "Unknown",
-            "state": _WORDS.get(machine.state, machine.state),
+            "state": self.states[machine.state],
+            "instance_charge_type": "PrePaid" if machine.id in self.prepaid else "PostPaid",
             "error_message": machine.reason if machine.state == "failed" else "",
             "creation_time": self.seen.setdefault(machine.id, datetime.now(UTC).isoformat()),
             "is_aliyun_node": True,
@@ -457,6 +483,11 @@ class AckServer(CloudServer):
 
     def _id(self, prefix: str = "") -> str:
         return f"{prefix}-{uuid4().hex}" if prefix else str(uuid4()).upper()
+
+
+def _must_accept_size(*, autoscaled: bool | None) -> None:
+    if autoscaled:
+        raise RefusedError(400, "InvalidParameter", "the expected number cannot be set while auto scaling is enabled")
 
 
 SERVER = AckServer

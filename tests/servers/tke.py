@@ -1,44 +1,62 @@
-"""TKE on loopback: checks the TC3 signature of each request, and its parameters against the vendor's api.json."""
+"""TKE on loopback: regular and native pools, and the masters of an independent cluster."""
 
 from __future__ import annotations
 
-import hashlib
-import hmac
 import itertools
-import time
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from tests.servers import specs
 from tests.servers.base import CloudServer, FakePool, Fleet, Machine, Reply, Request
+from tests.servers.tke_checks import RefusedError, check_request, check_response, check_signature
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable
     from pathlib import Path
 
     from tests.servers.base import Nodes
 
 LABEL = "tke.cloud.tencent.com/nodepool-id"
+NATIVE_LABEL = "node.tke.cloud.tencent.com/machineset"
+MAX_NATIVE, MAX_MASTERS = 500, 7
+MACHINE_TYPES = ("S5.LARGE8", "S5.2XLARGE16", "SA5.LARGE8")
 SOLD_OUT = "ResourceInsufficient.SpecifiedInstanceType: S5.LARGE8 is sold out in zone 3"
 # The settings of a native pool.
 NATIVE = {
     "SubnetIds": ["subnet-1"],
     "InstanceChargeType": "POSTPAID_BY_HOUR",
-    "SystemDisk": {"DiskType": "CLOUD_PREMIUM", "DiskSize": 50},
+    "SystemDisk": {"DiskType": "CLOUD_PREMIUM", "DiskSize": 50, "DiskId": None},
     "InstanceTypes": ["S5.LARGE8"],
     "KeyIds": None,
 }
 _KEY_ID, _SECRET = "AKIDtest", "secret-of-the-tests"
 _STATES = {"running": "running", "starting": "initializing", "leaving": "running", "failed": "failed"}
 _PHASES = {"running": "Running", "starting": "Provisioning", "leaving": "Deleting", "failed": "Failed"}
-_TYPES = {"string": str, "bool": bool, "float": float}
 
 
 class TkeFleet(Fleet):
     """Machines of native pools have a name of their own beside the instance's ID, which only their Node has."""
 
+    def __init__(self, *args: Any, **more: Any) -> None:
+        super().__init__(*args, **more)
+        self.attached: set[str] = set()
+
+    def attach(self, pool: FakePool) -> Machine:
+        """Add an existing CVM to ``pool``, as in the console: it is not part of the scaling group."""
+        machine = self._start(pool)
+        self.attached.add(machine.id)
+        machine.due = 0
+        self.settle()
+        return machine
+
+    def want(self, pool: FakePool, size: int, *, sold_out: str = "sold out") -> None:
+        """Begin to bring the pool's scaling group to ``size``."""
+        attached = [machine for machine in pool.machines if machine.id in self.attached]
+        pool.machines = [machine for machine in pool.machines if machine.id not in self.attached]
+        super().want(pool, size, sold_out=sold_out)
+        pool.machines += attached
+
     def _start(self, pool: FakePool) -> Machine:
         machine = super()._start(pool)
-        if pool.more["type"] == "Native":
+        if _is_native(pool):
             machine.id = f"{pool.id}-{self._started:05x}"
         return machine
 
@@ -60,14 +78,18 @@ class TkeServer(CloudServer):
         super().__init__()
         self.fleet = TkeFleet(nodes, self.faults, self._provider_id, prefix="ins-")
         self.cluster_type = "MANAGED_CLUSTER"
+        self.follows_limits = True
+        """Whether a native pool moves into new limits by itself, which is not documented."""
+        self.lists_names = False
+        """Whether ``InstanceId`` of a native machine is its name, and not the ID of its CVM."""
+        self.denied: set[str] = set()
+        self.prepaid: set[str] = set()
+        self.retained: list[str] = []
+        """The machines that left the cluster and still run."""
         self.lowers = True
         """Whether a removal lowers the size, which is not documented."""
         self.masters: list[Machine] = []
         self._numbers = itertools.count(1)
-        self._specs = {
-            version: specs.read(specs.TCCLI, f"tccli/services/tke/v{version.replace('-', '')}/api.json")
-            for version in ("2018-05-25", "2022-05-01")
-        }
 
     def variables(self) -> dict[str, object]:
         """Return what the inventory has of the cluster."""
@@ -99,6 +121,8 @@ class TkeServer(CloudServer):
         )
         for field, value in more.items():
             setattr(pool, field, value)
+        if _is_native(pool):
+            pool.label = NATIVE_LABEL
         return self.fleet.put(pool)
 
     def requested_size(self, request: Request) -> int:
@@ -112,7 +136,9 @@ class TkeServer(CloudServer):
     def clear_record(self) -> None:
         """Begin a new record, of a managed cluster's."""
         super().clear_record()
-        self.masters.clear()
+        for each in (self.masters, self.denied, self.prepaid, self.retained):
+            each.clear()
+        self.follows_limits, self.lists_names, self.lowers = True, False, True
         self.cluster_type = "MANAGED_CLUSTER"
 
     def action(self, request: Request) -> str:
@@ -133,16 +159,24 @@ class TkeServer(CloudServer):
         return self._refused(*codes[fault])
 
     def respond(self, request: Request) -> Reply:
-        wrong = self._wrong_signature(request) or self._wrong_parameters(request)
-        if wrong:
-            return self._refused(*wrong)
+        try:
+            return self._reply(self._done(request))
+        except RefusedError as e:
+            return self._refused(e.code, e.message)
+
+    def _done(self, request: Request) -> dict[str, Any]:
+        check_signature(request, _KEY_ID, _SECRET)
+        check_request(request)
+        if request.action in self.denied:
+            raise RefusedError("UnauthorizedOperation.CamNoAuth", f"not authorized: tke:{request.action}")
         self.fleet.settle()
         # Both versions of the API have this one, with other filters and answers.
         newer = request.action == "DescribeClusterInstances" and request.headers["x-tc-version"] == "2022-05-01"
         name = "_instances_of_2022" if newer else f"_{request.action}"
-        act: Callable[[dict[str, Any]], dict[str, Any] | Reply] = getattr(self, name)
+        act: Callable[[dict[str, Any]], dict[str, Any]] = getattr(self, name)
         fields = act(request.json)
-        return fields if isinstance(fields, Reply) else self._reply(fields)
+        check_response(request, fields)
+        return fields
 
     def _reply(self, fields: dict[str, Any]) -> Reply:
         return Reply(body={"Response": {**fields, "RequestId": f"request-{next(self._numbers):06d}"}})
@@ -153,45 +187,15 @@ class TkeServer(CloudServer):
     def _provider_id(self, machine: Machine) -> str:
         return f"qcloud:///100003/{instance_id(machine)}"
 
-    def _wrong_signature(self, request: Request) -> tuple[str, str] | None:
-        given = request.headers.get("authorization", "")
-        stamp = int(request.headers.get("x-tc-timestamp", "0"))
-        if abs(time.time() - stamp) > 300:
-            return "AuthFailure.SignatureExpire", "the signature has expired"
-        day = time.strftime("%Y-%m-%d", time.gmtime(stamp))
-        signed = f"content-type:{request.headers['content-type']}\nhost:{request.headers['host']}\n"
-        digest = hashlib.sha256(request.body).hexdigest()
-        canonical = f"POST\n/\n\n{signed}\ncontent-type;host\n{digest}"
-        scope = f"{day}/tke/tc3_request"
-        text = f"TC3-HMAC-SHA256\n{stamp}\n{scope}\n{hashlib.sha256(canonical.encode()).hexdigest()}"
-        key = b"TC3" + _SECRET.encode()
-        for part in (day, "tke", "tc3_request"):
-            key = hmac.new(key, part.encode(), hashlib.sha256).digest()
-        signature = hmac.new(key, text.encode(), hashlib.sha256).hexdigest()
-        wanted = f"TC3-HMAC-SHA256 Credential={_KEY_ID}/{scope}, SignedHeaders=content-type;host, Signature={signature}"
-        return None if given == wanted else ("AuthFailure.SignatureFailure", "the signature is not right")
-
-    def _wrong_parameters(self, request: Request) -> tuple[str, str] | None:
-        spec = self._specs.get(request.headers.get("x-tc-version", ""))
-        if spec is None or request.action not in spec["actions"]:
-            return "InvalidAction", f"{request.action} is no action of this version"
-        if request.headers.get("x-tc-language") != "en-US":
-            return "InvalidParameter", "the tests read English"
-        wrong = list(_wrong(spec["objects"], spec["actions"][request.action]["input"], request.json, ""))
-        return ("InvalidParameter", "; ".join(wrong)) if wrong else None
-
     def _DescribeClusters(self, params: dict[str, Any]) -> dict[str, Any]:  # noqa: N802 - the API's own names, here and below
         assert params["ClusterIds"] == [self.cluster_id]
         cluster = {"ClusterId": self.cluster_id, "ClusterType": self.cluster_type, "ClusterStatus": "Running"}
         return {"TotalCount": 1, "Clusters": [cluster]}
 
     def _DescribeNodePools(self, params: dict[str, Any]) -> dict[str, Any]:  # noqa: N802
-        pools = list(self.fleet.pools.values())
-        for each in params.get("Filters", []):
-            assert each["Name"] == "NodePoolsId"
-            pools = [pool for pool in pools if pool.id in each["Values"]]
-        page = _page(pools, params)
-        return {"TotalCount": len(pools), "NodePools": [self._pool(pool) for pool in page]}
+        ids = _filters(params, "NodePoolsId").get("NodePoolsId", self.fleet.pools)
+        pools = [pool for pool in self.fleet.pools.values() if pool.id in ids]
+        return {"TotalCount": len(pools), "NodePools": [self._pool(pool) for pool in _page(pools, params)]}
 
     def _pool(self, pool: FakePool) -> dict[str, Any]:
         state = "deleting" if pool.state == "deleting" else "updating" if pool.busy else "normal"
@@ -202,77 +206,85 @@ class TkeServer(CloudServer):
             "LifeState": state,
             "Type": pool.more["type"],
             "Tags": None,
+            **pool.more.get("common", {}),
         }
-        if pool.more["type"] == "Native":
+        if _is_native(pool):
+            # The limits belong to the autoscaler: they are 0 without it.
+            low, high = (pool.min, pool.max) if pool.autoscaled else (0, 0)
             native = {
                 **pool.more["native"],
                 "Replicas": pool.target,
                 "ReadyReplicas": len([m for m in pool.machines if m.state == "running"]),
                 "EnableAutoscaling": pool.autoscaled,
-                "Scaling": {"MinReplicas": pool.min, "MaxReplicas": pool.max, "CreatePolicy": "ZoneEquality"},
+                "Scaling": {"MinReplicas": low, "MaxReplicas": high, "CreatePolicy": "ZoneEquality"},
             }
             return {**common, "Native": native}
-        total = {"Total": len(pool.machines), "Joining": 0, "Initializing": 0, "Normal": len(pool.alive)}
+        attached = sum(machine.id in self.fleet.attached for machine in pool.machines)
         regular = {
             "AutoscalingGroupId": "asg-1",
             "LaunchConfigurationId": "asc-1",
-            "NodeCountSummary": {"AutoscalingAdded": total, "ManuallyAdded": None},
+            "NodeCountSummary": {
+                "AutoscalingAdded": {"Total": len(pool.machines) - attached},
+                "ManuallyAdded": {"Total": attached},
+            },
             "AutoscalingGroupStatus": "enabled" if pool.autoscaled else "disabled",
             "MaxNodesNum": pool.max,
             "MinNodesNum": pool.min,
             "DesiredNodesNum": pool.target,
+            "NodePoolOs": "tlinux3.1x86_64",
         }
         return {**common, "Regular": regular, "Native": None}
 
     def _DescribeClusterInstances(self, params: dict[str, Any]) -> dict[str, Any]:  # noqa: N802
         if params.get("InstanceRole") == "MASTER_ETCD":
-            found: list[tuple[FakePool | None, Machine]] = [(None, machine) for machine in self.masters]
-        else:
-            wanted = {value for each in params["Filters"] for value in each["Values"]}
-            found = [(p, m) for p in self.fleet.pools.values() if p.id in wanted for m in p.machines]
-        page = [self._machine(pool, machine) for pool, machine in _page(found, params)]
+            masters = [_machine(machine, "MASTER_ETCD") for machine in _page(self.masters, params)]
+            return {"TotalCount": len(self.masters), "InstanceSet": masters}
+        filters = _filters(params, "nodepool-id", "nodepool-instance-type")
+        (origin,) = filters.get("nodepool-instance-type", ["ALL"])
+        wanted = {"ALL": {True, False}, "MANUALLY_ADDED": {True}, "AUTOSCALING_ADDED": {False}}[origin]
+        found = [(p, m) for p, m in self._machines(filters["nodepool-id"]) if (m.id in self.fleet.attached) in wanted]
+        page = [_machine(machine) | {"NodePoolId": pool.id} for pool, machine in _page(found, params)]
         return {"TotalCount": len(found), "InstanceSet": page}
 
     def _instances_of_2022(self, params: dict[str, Any]) -> dict[str, Any]:
-        (wanted,) = params["Filters"]
-        assert wanted["Name"] == "NodePoolIds"
-        found = [(p, m) for p in self.fleet.pools.values() if p.id in wanted["Values"] for m in p.machines]
-        page = [self._machine(pool, machine) | self._native(pool, machine) for pool, machine in _page(found, params)]
+        if self.faults.take("incomplete", [""]):
+            return {"TotalCount": 0, "InstanceSet": [], "Errors": ["list machines: context deadline exceeded"]}
+        found = self._machines(_filters(params, "NodePoolIds")["NodePoolIds"])
+        page = [_machine(machine) | self._native(pool, machine) for pool, machine in _page(found, params)]
         return {"TotalCount": len(found), "InstanceSet": page, "Errors": []}
 
+    def _machines(self, pool_ids: list[str]) -> list[tuple[FakePool, Machine]]:
+        return [(pool, each) for pool in self.fleet.pools.values() if pool.id in pool_ids for each in pool.machines]
+
     def _native(self, pool: FakePool, machine: Machine) -> dict[str, Any]:
-        if pool.more["type"] != "Native":
-            return {"NodeType": "Regular", "Native": None}
+        if not _is_native(pool):
+            return {"NodePoolId": pool.id, "NodeType": "Regular", "Native": None}
         native = {
             "MachineName": machine.id,
             "MachineState": _PHASES[machine.state],
             "InstanceId": instance_id(machine),
+            "InstanceChargeType": "PREPAID" if machine.id in self.prepaid else "POSTPAID_BY_HOUR",
             "Zone": machine.zone,
         }
-        return {"NodeType": "Native", "Native": native}
+        # This version of the API does not say which of a machine's two IDs this is.
+        name = machine.id if self.lists_names else instance_id(machine)
+        return {"InstanceId": name, "NodePoolId": pool.id, "NodeType": "Native", "Native": native}
 
-    def _machine(self, pool: FakePool | None, machine: Machine) -> dict[str, Any]:
-        return {
-            "InstanceId": machine.id,
-            "InstanceRole": "WORKER" if pool else "MASTER_ETCD",
-            "InstanceState": _STATES[machine.state],
-            "FailedReason": machine.reason if machine.state == "failed" else None,
-            "LanIP": "10.0.0.1",
-            "NodePoolId": pool.id if pool else None,
-        }
+    def _ModifyNodePoolDesiredCapacityAboutAsg(self, params: dict[str, Any]) -> dict[str, Any]:  # noqa: N802
+        pool = self.fleet.pools[params["NodePoolId"]]
+        return self._resize(pool, params["DesiredCapacity"], pool.min, pool.max)
 
-    def _ModifyNodePoolDesiredCapacityAboutAsg(self, params: dict[str, Any]) -> dict[str, Any] | Reply:  # noqa: N802
-        return self._resized(params["NodePoolId"], params["DesiredCapacity"])
+    def _ScaleNodePool(self, params: dict[str, Any]) -> dict[str, Any]:  # noqa: N802
+        pool = self.fleet.pools[params["NodePoolId"]]
+        if pool.autoscaled:
+            raise RefusedError("InvalidParameter", "the number of nodes cannot be set while auto-scaling is enabled")
+        return self._resize(pool, params["Replicas"], 0, MAX_NATIVE)
 
-    def _ScaleNodePool(self, params: dict[str, Any]) -> dict[str, Any] | Reply:  # noqa: N802
-        return self._resized(params["NodePoolId"], params["Replicas"])
-
-    def _resized(self, pool_id: str, size: int) -> dict[str, Any] | Reply:
-        pool = self.fleet.pools[pool_id]
+    def _resize(self, pool: FakePool, size: int, low: int, high: int) -> dict[str, Any]:
         if pool.busy:
-            return self._refused("ResourceUnavailable.NodePoolStateNotNormal", "the node pool is being updated")
-        if not pool.min <= size <= pool.max:
-            return self._refused("InvalidParameter.AsCommonError", f"{size} is not in [{pool.min},{pool.max}]")
+            raise RefusedError("ResourceUnavailable.NodePoolStateNotNormal", "the node pool is being updated")
+        if not low <= size <= high:
+            raise RefusedError("InvalidParameter.AsCommonError", f"{size} is not in [{low},{high}]")
         self.fleet.want(pool, size, sold_out=SOLD_OUT)
         return {}
 
@@ -285,20 +297,25 @@ class TkeServer(CloudServer):
         pool, native = self.fleet.pools[params["NodePoolId"]], params["Native"]
         pool.min, pool.max = native["Scaling"]["MinReplicas"], native["Scaling"]["MaxReplicas"]
         pool.autoscaled = native["EnableAutoscaling"]
+        if pool.autoscaled and self.follows_limits and not pool.min <= pool.target <= pool.max:
+            self.fleet.want(pool, min(max(pool.target, pool.min), pool.max), sold_out=SOLD_OUT)
         return {}
 
     def _CreateNodePool(self, params: dict[str, Any]) -> dict[str, Any]:  # noqa: N802
         native = dict(params["Native"])
+        if unknown := set(native["InstanceTypes"]) - set(MACHINE_TYPES):
+            raise RefusedError("InvalidParameter", f"unknown instance types: {sorted(unknown)}")
         size, scaling = native.pop("Replicas"), native["Scaling"]
+        common = {name: value for name, value in params.items() if name not in {"ClusterId", "Name", "Type", "Native"}}
         pool = self.add_pool(
             params["Name"],
             0,
             min=scaling["MinReplicas"],
             max=scaling["MaxReplicas"],
             autoscaled=bool(native.get("EnableAutoscaling")),
-            more={"type": "Native", "native": native},
+            more={"type": "Native", "native": native, "common": common},
         )
-        self.fleet.want(pool, size)
+        self.fleet.want(pool, pool.min if pool.autoscaled else size, sold_out=SOLD_OUT)
         return {"NodePoolId": pool.id}
 
     def _DeleteNodePool(self, params: dict[str, Any]) -> dict[str, Any]:  # noqa: N802
@@ -310,7 +327,10 @@ class TkeServer(CloudServer):
         return self._deleted(pool_id)
 
     def _deleted(self, pool_id: str) -> dict[str, Any]:
-        self.fleet.delete(self.fleet.pools[pool_id])
+        pool = self.fleet.pools[pool_id]
+        if pool.more.get("common", {}).get("DeletionProtection"):
+            raise RefusedError("OperationDenied", "the node pool has deletion protection")
+        self.fleet.delete(pool)
         return {}
 
     def _DeleteClusterInstances(self, params: dict[str, Any]) -> dict[str, Any]:  # noqa: N802
@@ -322,22 +342,32 @@ class TkeServer(CloudServer):
             lists[which].append(name)
             if found and which == "Succ":
                 self.fleet.leave(found[1])
-                found[0].target -= self.lowers
+                found[0].target -= self.lowers and name not in self.fleet.attached
         return {f"{name}InstanceIds": names for name, names in lists.items()}
 
     def _DeleteClusterMachines(self, params: dict[str, Any]) -> dict[str, Any]:  # noqa: N802
         assert params["EnableScaleDown"] is True
-        for name in params["MachineNames"]:
-            found = self.fleet.machine(name)
-            if found:
-                self.fleet.leave(found[1])
-                found[0].target -= 1
+        names = params["MachineNames"]
+        # The mode has no documented default.
+        terminates = params.get("InstanceDeleteMode") == "terminate"
+        found = [each for name in names if (each := self.fleet.machine(name))]
+        if len(found) < len(names):
+            raise RefusedError("ResourceNotFound", f"not all of these are machines: {names}")
+        if terminates and self.prepaid & set(names):
+            raise RefusedError("InvalidParameter", "only pay-as-you-go instances can be terminated")
+        for pool, machine in found:
+            self.fleet.leave(machine)
+            pool.target -= 1
+        self.retained += [] if terminates else names
         return {}
 
     def _ScaleOutClusterMaster(self, params: dict[str, Any]) -> dict[str, Any]:  # noqa: N802
         for each in params["ExistedInstancesForNode"]:
             assert each["NodeRole"] == "MASTER_ETCD"
-            for name in each["ExistedInstancesPara"]["InstanceIds"]:
+            names = each["ExistedInstancesPara"]["InstanceIds"]
+            if len(self.masters) + len(names) > MAX_MASTERS:
+                raise RefusedError("InvalidParameter", f"a cluster has at most {MAX_MASTERS} masters")
+            for name in names:
                 self.add_master(name)
         return {}
 
@@ -348,30 +378,31 @@ class TkeServer(CloudServer):
         self.fleet.nodes.add(machine.node, self._provider_id(machine), {"node-role.kubernetes.io/master": ""})
 
 
+def _machine(machine: Machine, role: str = "WORKER") -> dict[str, Any]:
+    return {
+        "InstanceId": machine.id,
+        "InstanceRole": role,
+        "InstanceState": _STATES[machine.state],
+        "FailedReason": machine.reason if machine.state == "failed" else "",
+        "LanIP": "10.0.0.1",
+    }
+
+
 def _page(found: list[Any], params: dict[str, Any]) -> list[Any]:
     assert params.get("Limit", 20) <= 100
     return found[params.get("Offset", 0) :][: params.get("Limit", 20)]
 
 
-def _wrong(objects: dict[str, Any], name: str, value: dict[str, Any], where: str) -> Iterator[str]:
-    """Return what of ``value`` the specification does not know, misses, or wants to be of another type."""
-    members = {member["name"]: member for member in objects[name]["members"]}
-    yield from (f"{where}{key} is unknown" for key in value.keys() - members.keys())
-    for key, member in members.items():
-        if key not in value:
-            if member.get("required"):
-                yield f"{where}{key} is missing"
-            continue
-        many = member["type"] == "list"
-        items = value[key] if many else [value[key]]
-        if not isinstance(items, list):
-            yield f"{where}{key} is no list"
-            continue
-        for item in items:
-            if member["member"] in objects:
-                yield from _wrong(objects, member["member"], item, f"{where}{key}.")
-            elif not isinstance(item, _TYPES.get(member["member"], int)):
-                yield f"{where}{key} is no {member['member']}"
+def _filters(params: dict[str, Any], *known: str) -> dict[str, list[str]]:
+    """Return the values of each filter; the specification has the ``known`` names only in its text."""
+    found = {each["Name"]: each["Values"] for each in params.get("Filters", [])}
+    if unknown := found.keys() - set(known):
+        raise RefusedError("InvalidParameter", f"unknown filters: {sorted(unknown)}")
+    return found
+
+
+def _is_native(pool: FakePool) -> bool:
+    return bool(pool.more["type"] == "Native")
 
 
 SERVER = TkeServer

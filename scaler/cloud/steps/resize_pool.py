@@ -6,7 +6,6 @@ from typing import TYPE_CHECKING
 
 from scaler.cloud.steps import base
 from scaler.errors import CloudError, ConflictError, StillGoingError
-from scaler.gateways.clock import wait_while
 from scaler.model.pools import Autoscaling
 from scaler.plan import zones
 
@@ -104,21 +103,21 @@ class PoolSized:
         if not pool.has(Autoscaling(on=True, min=size, max=size)):
             raise ConflictError(
                 f"an autoscaler resizes pool {pool.name} between {pool.min} and {pool.max}, and it has {pool.target} "
-                f"nodes now: the cloud accepts no size for it",
+                "nodes now: the cloud accepts no size for it",
                 hint="it was changed meanwhile; check it, and run the same command again",
             )
 
-        def pending() -> bool:
-            return base.must_find(context, pool.id).target != size
-
-        if wait_while(context.clock, pending, timeout=context.wait_seconds, every=context.poll_seconds):
+        def poll() -> Operation:
+            if base.must_find(context, pool.id).target == size:
+                return base.size_operation(context, pool, size)
             raise StillGoingError(
                 f"pool {pool.name} has min and max {size}, and its autoscaler has not resized it after "
                 f"{context.wait_seconds:g} s",
                 hint=f"{base.RESUME}; or resize it without the autoscaler: "
                 f"scaler scale --pool {pool.name} --to {size} --autoscaler disable",
             )
-        return base.size_operation(context, pool, size)
+
+        return base.wait(context, poll, f"pool {pool.name} to {size}")
 
 
 RESIZE_POOL = PoolSized()

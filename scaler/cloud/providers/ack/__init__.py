@@ -19,6 +19,7 @@ from alibabacloud_tea_openapi.utils_models import Config, OpenApiRequest, Params
 from darabonba.runtime import RuntimeOptions
 
 from scaler.cloud.providers.ack import errors, responses
+from scaler.cloud.read_permissions import try_read, untested
 from scaler.errors import AmbiguousError, CloudError, ConflictError, NotOfferedError, QuotaError
 from scaler.model.pools import Operation, PoolError, Progress
 
@@ -27,7 +28,7 @@ if TYPE_CHECKING:
     from datetime import datetime
 
     from scaler.cloud.providers import DriverContext, Offer
-    from scaler.model.pools import Autoscaling, Change, Instance, Pool, PoolSpec
+    from scaler.model.pools import Autoscaling, Change, Instance, Permission, Pool, PoolSpec
 
 VERSION = "2015-12-15"
 PAGE = 100
@@ -80,7 +81,7 @@ class AckCloud:
 
     def instances(self, pool: Pool) -> tuple[Instance, ...]:
         """Return the pool's machines; ACK returns neither their zones nor the full providerID of their Nodes."""
-        return tuple(responses.instance_of(each) for each in self._nodes(pool.id))
+        return tuple(responses.instance_of(each) for each in self._nodes_of(pool))
 
     def set_size(self, pool: Pool, size: int) -> Operation:
         """Set the expected number of nodes; if the pool has none, request the missing nodes once."""
@@ -103,9 +104,16 @@ class AckCloud:
         """
         started = self._clock.now()
         response = self._must_find(pool)
-        scaling = responses.scaling_body(response, low=wanted.min, high=wanted.max) if wanted.on else {"enable": False}
-        send = self._modify(pool.id, {"auto_scaling": scaling})
+        if wanted.on:
+            body = {"auto_scaling": responses.scaling_body(response, low=wanted.min, high=wanted.max)}
+        else:
+            body = responses.autoscaler_off_body(response)
+        send = self._modify(pool.id, body)
         return self._operation("set-autoscaling", started, self._calls.absolute(send), pool=pool.id)
+
+    def check_copy(self, like: Pool, spec: PoolSpec) -> None:
+        """Build the request for the copy, and do not send it."""
+        responses.pool_body(self._must_find(like), spec)
 
     def create_like(self, like: Pool, spec: PoolSpec) -> Operation:
         """Create a pool like another one.
@@ -143,6 +151,7 @@ class AckCloud:
             "instance_ids": json.dumps(names, separators=(",", ":")),
             "drain_node": "false",
             "release_node": "true",
+            "concurrency": "true",
         }
         send = partial(self._write, "RemoveNodePoolNodes", "DELETE", f"{self._path(pool.id)}/nodes", query=query)
         response = self._calls.once(send)
@@ -159,6 +168,21 @@ class AckCloud:
         """Raise NotOfferedError: ACK's API cannot add masters, even if the customer owns them."""
         raise NotOfferedError(f"ACK's API cannot add {', '.join(machines)} as masters", hint="use ACK's console")
 
+    def permissions(self, pools: Sequence[Pool]) -> tuple[Permission, ...]:
+        """Return the RAM actions; only those that read a pool are tested."""
+        changes: tuple[Change, ...] = ("set-size", "set-autoscaling", "create", "delete", "remove-instances")
+        return (
+            try_read("cs:DescribeClusterNodePools", self.pools),
+            try_read("cs:DescribeClusterNodePoolDetail", partial(self.pool, pools[0].id) if pools else None),
+            try_read("cs:DescribeClusterNodes", partial(self.instances, pools[0]) if pools else None),
+            untested("cs:DescribeTaskInfo", *changes),
+            untested("cs:ModifyClusterNodePool", "set-size", "set-autoscaling"),
+            untested("cs:ScaleClusterNodePool", "set-size"),
+            untested("cs:RemoveNodePoolNodes", "remove-instances"),
+            untested("cs:CreateClusterNodePool", "create"),
+            untested("cs:DeleteClusterNodepool", "delete"),
+        )
+
     def poll(self, operation: Operation) -> Progress:
         """Poll the task, or read the state of the pool if there is no task (any more)."""
         if operation.id:
@@ -170,7 +194,11 @@ class AckCloud:
                 if not errors.is_no_task(e):
                     raise
             else:
-                return responses.progress_of(response.body)
+                progress = responses.progress_of(response.body)
+                if operation.change != "set-autoscaling" or progress.state == "running":
+                    return progress
+                # The limits are set, even if machines that they started have failed; a resize reports those.
+                return Progress(state="done") if response.body.task_result else progress
         return self._progress_by_pool(operation)
 
     def _progress_by_pool(self, operation: Operation) -> Progress:
@@ -201,7 +229,7 @@ class AckCloud:
         if operation.target is not None and pool.target != operation.target:
             changed = PoolError(message=f"{operation.target} nodes were requested, the target is {pool.target} now")
             return Progress(state="failed", cause="conflict", troubles=(changed,))
-        nodes = self._nodes(pool.id)
+        nodes = self._nodes_of(pool)
         machines = [responses.instance_of(each) for each in nodes]
         running = sum(each.state == "running" for each in machines)
         summary = f"{running} of {pool.target} nodes"
@@ -263,12 +291,22 @@ class AckCloud:
     def _must_find_pool(self, pool: Pool) -> Pool:
         return responses.pool_of(self._must_find(pool))
 
-    def _nodes(self, pool_id: str) -> list[Any]:
+    def _nodes_of(self, pool: Pool) -> list[Any]:
+        """Return the pool's nodes. The SDK has ``failed`` only as a filter: a response may call such a node pending."""
+        nodes = self._nodes(pool.id)
+        if pool.troubles or any(responses.instance_of(each).state == "starting" for each in nodes):
+            failed = {each.instance_id or each.node_name for each in self._nodes(pool.id, "failed")}
+            for each in nodes:
+                if (each.instance_id or each.node_name) in failed:
+                    each.state = "failed"
+        return nodes
+
+    def _nodes(self, pool_id: str, state: str = "all") -> list[Any]:
         found: list[Any] = []
         page = 1
         while True:
             request = models.DescribeClusterNodesRequest(
-                nodepool_id=pool_id or None, page_number=str(page), page_size=str(PAGE), state="all"
+                nodepool_id=pool_id or None, page_number=str(page), page_size=str(PAGE), state=state
             )
             response = self._calls.read(
                 partial(self._client.describe_cluster_nodes_with_options, self._cluster, request, {}, self._runtime)
@@ -334,7 +372,8 @@ class AckCloud:
 
 
 def _failed(*pool_errors: PoolError, partly: bool = False) -> Progress:
-    return Progress(state="partial" if partly else "failed", cause="cloud", troubles=pool_errors)
+    cause = errors.cause(pool_errors[0].code, pool_errors[0].message) if pool_errors else "cloud"
+    return Progress(state="partial" if partly else "failed", cause=cause, troubles=pool_errors)
 
 
 def _config(context: DriverContext) -> Config:

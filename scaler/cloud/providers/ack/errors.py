@@ -103,13 +103,17 @@ def _of_response(error: Any) -> CloudError:  # noqa: ANN401 - the SDK has no typ
     message = _text(fields.get("message") or fields.get("Message")) or _text(error.message)
     status = int(error.status_code or 0)
     kind = ThrottledError if isinstance(error, ThrottlingException) else kind_of(code, message, status)
-    return kind(
+    translated = kind(
         f"ACK: {message or 'no message'}",
         hint=CHAIN if kind is CredentialsError else "",
         code=code or f"HTTP {status}",
         request=_text(error.request_id),
         transient=kind is CloudError and status >= _SERVER_ERROR,
     )
+    if isinstance(error, ThrottlingException):
+        # The header x-acs-retry-after, in milliseconds.
+        translated.retry_after = (error.retry_after or 0) / 1000
+    return translated
 
 
 def _text(value: object) -> str:

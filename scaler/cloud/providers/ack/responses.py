@@ -42,11 +42,32 @@ def keeps_size(response: Any) -> bool:  # noqa: ANN401 - the SDK has no types
     return response.scaling_group is not None and response.scaling_group.desired_size is not None
 
 
+def _node_count(response: Any) -> int:  # noqa: ANN401 - as above
+    """Return how many nodes of the pool run or start."""
+    status = response.status
+    absent = (status.failed_nodes or 0) + (status.removing_nodes or 0) if status else 0
+    return max(((status and status.total_nodes) or 0) - absent, 0)
+
+
+def _target(response: Any) -> int:  # noqa: ANN401 - as above
+    scaling = response.auto_scaling
+    if scaling and scaling.enable:
+        # An expected number has no effect now, and may be from before. ACK starts the nodes up to min by itself.
+        return max(_node_count(response), int(scaling.min_instances or 0))
+    return int(response.scaling_group.desired_size) if keeps_size(response) else _node_count(response)
+
+
+def _image(group: Any) -> str:  # noqa: ANN401 - as above
+    """Return the ID of a custom image, or else the type: ACK returns the ID of the type's present release too."""
+    image_id = group.image_id or ""
+    return image_id if image_id.startswith("m-") else group.image_type or image_id
+
+
 def pool_of(response: Any) -> Pool:  # noqa: ANN401 - as above
     """Return the pool in ACK's response, which may be an item of a list or a single pool.
 
-    Min and max apply only while the autoscaler is on. If there is no expected number of nodes, the target is the
-    present number.
+    Min and max apply only while the autoscaler is on, and an expected number of nodes only while it is off. Without
+    one, the target is the present number.
     """
     info, status, group, scaling = (
         response.nodepool_info,
@@ -62,14 +83,16 @@ def pool_of(response: Any) -> Pool:  # noqa: ANN401 - as above
     return Pool(
         id=info.nodepool_id,
         name=info.name or info.nodepool_id,
-        target=group.desired_size if keeps_size(response) else actual - ((status and status.removing_nodes) or 0),
+        target=_target(response),
         actual=actual,
         min=(scaling.min_instances or 0) if autoscaled else None,
         max=(scaling.max_instances or 0) if autoscaled else None,
         autoscaled=autoscaled,
+        accepts_size=not autoscaled,
         state="degraded" if state == "ready" and failed else state,
         cloud_state=status_name,
         machine=", ".join((group and group.instance_types) or ()),
+        image=_image(group) if group else "",
         label=LABEL,
         value=info.nodepool_id,
         troubles=(PoolError(message=f"{failed} nodes could not be created"),) if failed else (),
@@ -88,6 +111,7 @@ def instance_of(response: Any) -> Instance:  # noqa: ANN401 - as above
             "provider_id": f".{response.instance_id}" if (response.instance_id or "").startswith("i-") else "",
             "node": response.node_name or "",
             "state": state,
+            "prepaid": response.instance_charge_type == "PrePaid",
             "reason": PoolError(what=response.instance_id or "", message=reason) if reason else None,
         }
     )
@@ -137,10 +161,15 @@ def _message_about(name: str, events: Sequence[Any]) -> str:
 def pool_body(like: Any, spec: PoolSpec) -> dict[str, Any]:  # noqa: ANN401 - as above
     """Return the body to create a pool like ``like`` (ACK's response) with the values of ``spec``.
 
-    The SDK's request model drops the fields that ACK returns, but does not accept. Raises NotOfferedError for a pool
-    whose type is not the standard one, and for one with a password, which ACK does not return.
+    The SDK's request model drops the fields that ACK returns, but does not accept. Raises NotOfferedError for a
+    version, for a pool whose type is not the standard one, and for one with a password, which ACK does not return.
     """
     name = like.nodepool_info.name
+    if spec.version:
+        raise NotOfferedError(
+            f"version {spec.version}: a new pool of ACK always has the version of the control plane",
+            hint="leave out --version",
+        )
     if (like.nodepool_info.type or _STANDARD) != _STANDARD:
         raise NotOfferedError(
             f"pool {name} is of type {like.nodepool_info.type}: ACK does not create its nodes",
@@ -157,11 +186,48 @@ def pool_body(like: Any, spec: PoolSpec) -> dict[str, Any]:  # noqa: ANN401 - as
         body.pop(field, None)
     _drop_unaccepted_fields(body["scaling_group"])
     body["nodepool_info"]["name"] = spec.name
-    body["scaling_group"]["desired_size"] = spec.size
+    if spec.machine:
+        _set_machine_types(body["scaling_group"], spec.machine.replace(",", " ").split(), name)
+    if spec.image:
+        _set_image(body["scaling_group"], spec.image)
+    body["scaling_group"].pop("desired_size", None)
     body.pop("auto_scaling", None)
     wanted = spec.bounds_like(pool_of(like))
     if wanted.on:
-        body["auto_scaling"] = scaling_body(like, low=wanted.min, high=wanted.max)
+        # ACK refuses an expected number then, and starts min nodes.
+        body["auto_scaling"] = scaling_body(like, low=max(wanted.min, spec.size), high=wanted.max)
+    else:
+        body["scaling_group"]["desired_size"] = spec.size
+    return body
+
+
+def _set_machine_types(group: dict[str, Any], types: Sequence[str], pool: str) -> None:
+    limits = [each for each in group.pop("spot_price_limit", ()) if each.get("instance_type") in types]
+    unlimited = set(types) - {each["instance_type"] for each in limits}
+    if unlimited and group.get("spot_strategy") == "SpotWithPriceLimit":
+        raise NotOfferedError(
+            f"pool {pool} has a price limit for each instance type, and none for {', '.join(sorted(unlimited))}",
+            hint="create the pool in ACK's console",
+        )
+    # Patterns select instance types too.
+    group.pop("instance_patterns", None)
+    group |= {"instance_types": list(types), **({"spot_price_limit": limits} if limits else {})}
+
+
+def _set_image(group: dict[str, Any], image: str) -> None:
+    for field in ("image_id", "image_type", "platform"):
+        group.pop(field, None)
+    # A type is one word, such as AliyunLinux3; an ID is m-… or aliyun_3_x64_….vhd.
+    group["image_type" if image.isalnum() else "image_id"] = image
+
+
+def autoscaler_off_body(response: Any) -> dict[str, Any]:  # noqa: ANN401 - as above
+    """Return the body that switches a pool's autoscaler off and keeps its nodes."""
+    body: dict[str, Any] = {"auto_scaling": {"enable": False}}
+    pool = pool_of(response)
+    if keeps_size(response) and response.scaling_group.desired_size != pool.target:
+        # ACK returns to the expected number, and would terminate nodes for one from before the autoscaler.
+        body["scaling_group"] = {"desired_size": pool.target}
     return body
 
 

@@ -18,30 +18,36 @@ from tencentcloud.common.profile.http_profile import HttpProfile
 from tencentcloud.tke.v20180525.tke_client import TkeClient as TkeClient2018
 from tencentcloud.tke.v20220501.tke_client import TkeClient as TkeClient2022
 
-from scaler.cloud.providers.tke import api
+from scaler.cloud.providers.tke import api, responses
 from scaler.cloud.providers.tke.removal import terminate
-from scaler.errors import CapacityError, CloudError, CredentialsError, NotOfferedError, QuotaError
-from scaler.model.pools import Instance, Operation, Pool, PoolError, Progress
+from scaler.cloud.providers.tke.responses import NATIVE, REGULAR, is_native
+from scaler.cloud.read_permissions import try_read, untested
+from scaler.errors import CloudError, CredentialsError, NotOfferedError
+from scaler.model.pools import Operation, Progress
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
 
     from scaler.cloud.providers import DriverContext, Offer
-    from scaler.model.pools import Autoscaling, Change, PoolSpec
+    from scaler.model.pools import Autoscaling, Change, Instance, Permission, Pool, PoolSpec
 
-LABEL = "tke.cloud.tencent.com/nodepool-id"
 # The API's own limit for a page.
 PAGE = 100
-REGULAR, NATIVE = "Regular", "Native"
-_STATES = {"normal": "ready", "running": "ready", "deleting": "deleting", "deleted": "deleting", "abnormal": "degraded"}
-_MACHINES = {"running": "running", "initializing": "starting", "failed": "failed"}
-# The fields that are copied to a pool like another one; the API sets all others itself, or does not return them.
-_COPIED = ("Labels", "Taints", "Tags", "DeletionProtection", "Unschedulable", "Annotations")
-_COPIED_NATIVE = (
-    *("SubnetIds", "InstanceChargeType", "SystemDisk", "InstanceTypes", "SecurityGroupIds", "UpgradeSettings"),
-    *("AutoRepair", "InstanceChargePrepaid", "Management", "HealthCheckPolicyName", "HostNamePattern", "KubeletArgs"),
-    *("Lifecycle", "RuntimeRootDir", "KeyIds", "DataDisks", "InternetAccessible", "MachineType", "CustomImage"),
-)
+_WRITES: dict[str, dict[Change, str]] = {
+    REGULAR: {
+        "set-size": "ModifyNodePoolDesiredCapacityAboutAsg",
+        "set-autoscaling": "ModifyClusterNodePool",
+        "remove-instances": "DeleteClusterInstances",
+        "delete": "DeleteClusterNodePool",
+    },
+    NATIVE: {
+        "set-size": "ScaleNodePool",
+        "set-autoscaling": "ModifyNodePool",
+        "remove-instances": "DeleteClusterMachines",
+        "create": "CreateNodePool",
+        "delete": "DeleteNodePool",
+    },
+}
 T = TypeVar("T", bound=api.Response)
 
 
@@ -61,22 +67,30 @@ class TkeCloud:
 
     def pools(self) -> tuple[Pool, ...]:
         """Return the regular and native pools; super nodes and machines of other owners have no size to set."""
-        return tuple(_pool(each) for page in self._pool_pages({}) for each in page if each.type in {REGULAR, NATIVE})
+        return tuple(
+            responses.pool_of(each) for page in self._pool_pages({}) for each in page if each.type in {REGULAR, NATIVE}
+        )
 
     def pool(self, pool_id: str) -> Pool | None:
         """Return one pool."""
         response = self._get(pool_id)
-        return _pool(response) if response else None
+        return responses.pool_of(response) if response else None
 
     def instances(self, pool: Pool) -> tuple[Instance, ...]:
         """Return the machines of a pool; only the newer API returns the instance behind a native one."""
-        native = self._is_native(pool)
-        more = {"Filters": [{"Name": "NodePoolIds" if native else "nodepool-id", "Values": [pool.id]}]}
-        return tuple(_instance(each) for each in self._machines(more, TkeClient2022 if native else TkeClient2018))
+        if is_native(pool):
+            return tuple(map(responses.instance_of, self._machines(_filters({"NodePoolIds": pool.id}), TkeClient2022)))
+
+        def added_by(origin: str) -> list[api.ClusterInstance]:
+            return list(self._machines(_filters({"nodepool-id": pool.id, "nodepool-instance-type": origin})))
+
+        found = added_by("ALL")
+        attached = {each.instance_id for each in added_by("MANUALLY_ADDED")} if pool.attached else set()
+        return tuple(responses.instance_of(each, attached=each.instance_id in attached) for each in found)
 
     def set_size(self, pool: Pool, size: int) -> Operation:
         """Request a size for the pool."""
-        if self._is_native(pool):
+        if is_native(pool):
             action, version, params = "ScaleNodePool", TkeClient2022, {"Replicas": size}
         else:
             action, version, params = "ModifyNodePoolDesiredCapacityAboutAsg", TkeClient2018, {"DesiredCapacity": size}
@@ -86,7 +100,7 @@ class TkeCloud:
 
     def set_autoscaling(self, pool: Pool, wanted: Autoscaling) -> Operation:
         """Set min and max size and the autoscaler; TKE refuses them in one request with the size."""
-        if self._is_native(pool):
+        if is_native(pool):
             scaling = {"MinReplicas": wanted.min, "MaxReplicas": wanted.max}
             native = {"EnableAutoscaling": wanted.on, "Scaling": scaling}
             response = self._write(TkeClient2022, "ModifyNodePool", {"NodePoolId": pool.id, "Native": native})
@@ -95,30 +109,29 @@ class TkeCloud:
             response = self._write(TkeClient2018, "ModifyClusterNodePool", {"NodePoolId": pool.id, **bounds})
         return self._operation("set-autoscaling", pool.id, response)
 
-    def create_like(self, like: Pool, spec: PoolSpec) -> Operation:
-        """Create a native pool like another one; a regular pool's scaling group is not returned by TKE's API."""
-        if not self._is_native(like):
+    def check_copy(self, like: Pool, spec: PoolSpec) -> None:
+        """Refuse a regular pool, whose scaling group TKE's API does not return, and a version."""
+        if not is_native(like):
             raise NotOfferedError(
                 f"pool {like.name} is a regular one: TKE does not return its scaling group, so it cannot be copied",
                 hint="create it in the console, or copy a native pool",
             )
-        raw = self._raw(like.id)
-        native = {name: raw["Native"][name] for name in _COPIED_NATIVE if raw["Native"].get(name) is not None}
-        bounds = spec.bounds_like(like)
-        old = {name: value for name, value in (raw["Native"].get("Scaling") or {}).items() if value is not None}
-        native |= {
-            "Scaling": old | {"MinReplicas": bounds.min, "MaxReplicas": bounds.max},
-            "EnableAutoscaling": bounds.on,
-            "Replicas": spec.size,
-        }
-        common = {name: raw[name] for name in _COPIED if raw.get(name) is not None}
-        params = {"Name": spec.name, "Type": NATIVE, **common, "Native": native}
+        if spec.version:
+            raise NotOfferedError(
+                f"version {spec.version}: TKE's API has no version for a new pool; TKE chooses it",
+                hint="leave out --version",
+            )
+
+    def create_like(self, like: Pool, spec: PoolSpec) -> Operation:
+        """Create a native pool like another one."""
+        self.check_copy(like, spec)
+        params = responses.copy_of(self._raw(like.id), like, spec)
         response = self._calls.once(lambda: self._call(TkeClient2022, "CreateNodePool", params, api.WriteResponse))
         return self._operation("create", response.node_pool_id or spec.name, response, target=spec.size)
 
     def delete(self, pool: Pool) -> Operation:
         """Delete a pool with its machines."""
-        if self._is_native(pool):
+        if is_native(pool):
             response = self._write(TkeClient2022, "DeleteNodePool", {"NodePoolId": pool.id})
         else:
             params = {"NodePoolIds": [pool.id], "KeepInstance": False}
@@ -126,25 +139,24 @@ class TkeCloud:
         return self._operation("delete", pool.id, response, target=0)
 
     def remove_instances(self, pool: Pool, instances: Sequence[Instance]) -> Operation:
-        """Terminate these machines; a native pool's size goes down with them."""
-        if self._is_native(pool):
-            params = {"MachineNames": [each.id for each in instances], "EnableScaleDown": True}
-            response = self._calls.once(
-                lambda: self._call(TkeClient2022, "DeleteClusterMachines", params, api.WriteResponse)
-            )
-            return self._operation("remove-instances", pool.id, response, instances=[each.id for each in instances])
+        """Terminate these machines; a native pool's size goes down with them, and its prepaid ones only leave it."""
 
-        def send(names: list[str], force: bool) -> api.DeleteResponse:  # noqa: FBT001 - as the API's own
-            params = {
-                "InstanceIds": names,
-                "InstanceDeleteMode": "terminate",
-                **({"ForceDelete": True} if force else {}),
-            }
-            return self._calls.once(
-                partial(self._call, TkeClient2018, "DeleteClusterInstances", params, api.DeleteResponse)
-            )
+        def send(version: type[Any], action: str, params: Mapping[str, Any]) -> api.DeleteResponse:
+            return self._calls.once(partial(self._call, version, action, params, api.DeleteResponse))
 
-        result = terminate(instances, send)
+        def native(names: list[str], prepaid: bool) -> api.DeleteResponse:  # noqa: FBT001 - as ``terminate`` calls it
+            mode = "retain" if prepaid else "terminate"
+            params = {"MachineNames": names, "EnableScaleDown": True, "InstanceDeleteMode": mode}
+            return send(TkeClient2022, "DeleteClusterMachines", params)
+
+        def regular(names: list[str], force: bool) -> api.DeleteResponse:  # noqa: FBT001 - as above
+            params = {"InstanceIds": names, "InstanceDeleteMode": "terminate"}
+            return send(TkeClient2018, "DeleteClusterInstances", params | ({"ForceDelete": True} if force else {}))
+
+        if is_native(pool):
+            result = terminate(instances, native, apart=lambda each: each.prepaid)
+        else:
+            result = terminate(instances, regular)
         return Operation(
             change="remove-instances",
             pool=pool.id,
@@ -157,7 +169,7 @@ class TkeCloud:
     def masters(self) -> tuple[Instance, ...]:
         """Return the masters of an independent cluster."""
         self._must_be_independent()
-        return tuple(_instance(each) for each in self._machines({"InstanceRole": "MASTER_ETCD"}))
+        return tuple(responses.instance_of(each) for each in self._machines({"InstanceRole": "MASTER_ETCD"}))
 
     def add_masters(self, machines: Sequence[str]) -> Operation:
         """Add existing CVMs as masters; TKE reinstalls their operating system."""
@@ -173,6 +185,17 @@ class TkeCloud:
             "add-masters", "", response, target=count + len(machines), more={"failed": " ".join(failed)}
         )
 
+    def permissions(self, pools: Sequence[Pool]) -> tuple[Permission, ...]:
+        """Return the CAM actions for the types of ``pools``; only those that read are tested."""
+        types = {NATIVE if is_native(pool) else REGULAR for pool in pools}
+        return (
+            try_read("tke:DescribeNodePools", self.pools),
+            try_read("tke:DescribeClusterInstances", partial(self.instances, pools[0]) if pools else None),
+            try_read("tke:DescribeClusters", self._cluster_type, "add-masters"),
+            *(untested(f"tke:{action}", change) for each in sorted(types) for change, action in _WRITES[each].items()),
+            untested("tke:ScaleOutClusterMaster", "add-masters"),
+        )
+
     def poll(self, operation: Operation) -> Progress:
         """Return the progress of a change, from the state of the pool and its machines."""
         if operation.change == "add-masters":
@@ -180,7 +203,7 @@ class TkeCloud:
         response = self._get(operation.pool)
         if operation.change == "delete":
             return Progress(state="running" if response else "done")
-        pool = _pool(response) if response else None
+        pool = responses.pool_of(response) if response else None
         if pool is None:
             return Progress(state="failed", message=f"there is no pool {operation.pool}", cause="cloud")
         instances = self.instances(pool)
@@ -192,7 +215,7 @@ class TkeCloud:
         return (
             Progress(state="done")
             if operation.change == "set-autoscaling"
-            else _size_progress(operation, pool, instances)
+            else responses.size_progress(operation, pool, instances)
         )
 
     def _poll_masters(self, operation: Operation) -> Progress:
@@ -208,20 +231,20 @@ class TkeCloud:
             return Progress(state="failed", cause="cloud", troubles=tuple(failed))
         return Progress(state="running", message=f"{running} of {operation.target} masters run")
 
-    def _must_be_independent(self) -> None:
+    def _cluster_type(self) -> str:
         params = {"ClusterIds": [self._cluster]}
         response = self._calls.read(
             lambda: self._call(TkeClient2018, "DescribeClusters", params, api.Clusters, bare=True)
         )
-        kind = response.clusters[0].cluster_type if response.clusters else ""
+        return response.clusters[0].cluster_type if response.clusters else ""
+
+    def _must_be_independent(self) -> None:
+        kind = self._cluster_type()
         if kind != "INDEPENDENT_CLUSTER":
             raise NotOfferedError(
                 f"masters of a {kind or 'managed'} are not offered by this provider: the cloud manages them",
                 hint="masters can be added only to an independent cluster",
             )
-
-    def _is_native(self, pool: Pool) -> bool:
-        return pool.machine == NATIVE
 
     def _get(self, pool_id: str) -> api.NodePool | None:
         found = [pool for page in self._pool_pages(_by_id(pool_id)) for pool in page]
@@ -332,76 +355,11 @@ class TkeCloud:
 
 
 def _by_id(pool_id: str) -> dict[str, Any]:
-    return {"Filters": [{"Name": "NodePoolsId", "Values": [pool_id]}]}
+    return _filters({"NodePoolsId": pool_id})
 
 
-def _pool(response: api.NodePool) -> Pool:
-    native = response.type == NATIVE
-    regular = response.regular
-    counts = regular.node_count_summary
-    state = _STATES.get(response.life_state.lower(), "changing")
-    return Pool.model_validate(
-        {
-            "id": response.node_pool_id,
-            "name": response.name or response.node_pool_id,
-            "target": response.native.replicas if native else regular.desired_nodes_num,
-            "actual": response.native.ready_replicas
-            if native
-            else counts.autoscaling_added.total + counts.manually_added.total,
-            "min": response.native.scaling.min_replicas if native else regular.min_nodes_num,
-            "max": response.native.scaling.max_replicas if native else regular.max_nodes_num,
-            "autoscaled": response.native.enable_autoscaling
-            if native
-            else regular.autoscaling_group_status in {"enabled", "enabling"},
-            "state": state,
-            "cloud_state": response.life_state,
-            "machine": response.type,
-            "label": LABEL,
-            "value": response.node_pool_id,
-        }
-    )
-
-
-def _instance(response: api.ClusterInstance) -> Instance:
-    leaving = response.native.machine_state == "Deleting"
-    state = "leaving" if leaving else _MACHINES.get(response.instance_state, "starting")
-    # A regular machine has the ID of its CVM; a native one has a name instead, and the CVM's ID in another field.
-    cvm = response.native.instance_id or (response.instance_id if response.instance_id.startswith("ins-") else "")
-    reason = PoolError(what=response.instance_id, message=response.failed_reason) if response.failed_reason else None
-    return Instance.model_validate(
-        {
-            "id": response.instance_id,
-            # The format is qcloud:///<number of the zone>/ins-…, and TKE does not return that number.
-            "provider_id": f"/{cvm}" if cvm else "",
-            "node": response.lan_i_p,
-            "state": state,
-            "zone": response.native.zone,
-            "reason": reason if state != "running" else None,
-        }
-    )
-
-
-def _size_progress(operation: Operation, pool: Pool, instances: Sequence[Instance]) -> Progress:
-    """Return the progress of a resize, by the state of the machines.
-
-    It ends when no machine is starting or leaving, and as many as wanted run or failed to start.
-    """
-    old = set(operation.more.get("failed", "").split())
-    running = [each for each in instances if each.state == "running"]
-    failed = [each for each in instances if each.state == "failed" and each.id not in old]
-    summary = f"{len(running)} of {pool.target} machines run"
-    if any(each.state in {"starting", "leaving"} for each in instances):
-        return Progress(state="running", message=summary)
-    if len(running) == pool.target:
-        return Progress(state="done", message=summary)
-    if failed and len(running) + len(failed) >= pool.target:
-        pool_errors = tuple(each.reason or PoolError(what=each.id, message="failed") for each in failed)
-        causes = {api.kind_of(word) for error in pool_errors for word in error.message.replace(":", " ").split()}
-        cause = "sold-out" if CapacityError in causes else "quota" if QuotaError in causes else "cloud"
-        return Progress.model_validate(
-            {"state": "partial", "message": summary, "cause": cause, "troubles": pool_errors}
-        )
-    return Progress(state="running", message=summary)
+def _filters(values: Mapping[str, str]) -> dict[str, Any]:
+    return {"Filters": [{"Name": name, "Values": [value]} for name, value in values.items()]}
 
 
 DRIVER = TkeCloud

@@ -101,6 +101,7 @@ class Regular(Response):
     max_nodes_num: int = 0
     min_nodes_num: int = 0
     desired_nodes_num: int = 0
+    node_pool_os: str = ""
 
 
 class Scaling(Response):
@@ -118,6 +119,7 @@ class Native(Response):
     replicas: int = 0
     ready_replicas: int = 0
     instance_types: tuple[str, ...] = ()
+    custom_image: str = ""
 
 
 class NodePool(Response):
@@ -127,6 +129,7 @@ class NodePool(Response):
     name: str = ""
     type: str
     life_state: str = ""
+    deletion_protection: bool = False
     regular: Regular = Regular()
     native: Native = Native()
 
@@ -141,13 +144,15 @@ class NodePools(Response):
 class NativeMachine(Response):
     """The fields that only a machine of a native pool has; ``instance_id`` is that of the CVM or CXM."""
 
+    machine_name: str = ""
     machine_state: str = ""
+    instance_charge_type: str = ""
     instance_id: str = ""
     zone: str = ""
 
 
 class ClusterInstance(Response):
-    """A machine of the cluster; ``instance_id`` of a native one is its name in the pool, ``np-…``."""
+    """A machine of the cluster; ``instance_id`` of a native one is its name in the pool, or the ID of its CVM."""
 
     instance_id: str
     instance_state: str = ""
@@ -161,6 +166,16 @@ class Instances(Response):
 
     instance_set: tuple[ClusterInstance, ...] = ()
     total_count: int = 0
+    errors: tuple[str, ...] = ()
+    request_id: str = ""
+
+    @model_validator(mode="after")
+    def _must_be_complete(self) -> Instances:
+        # A machine that is missing from the list would count as terminated.
+        if self.errors:
+            message = f"TKE's list of instances is incomplete: {'; '.join(self.errors)}"
+            raise CloudError(message, request=self.request_id, transient=True)
+        return self
 
 
 class DeleteResponse(Response):

@@ -1,4 +1,4 @@
-"""Remove machines of a regular TKE pool, in as many requests as necessary, and collect the result for each."""
+"""Remove machines of a TKE pool, in as many requests as necessary, and collect the result for each."""
 
 from __future__ import annotations
 
@@ -26,22 +26,29 @@ class RemovalResult(NamedTuple):
     requests: tuple[str, ...]
 
 
-def terminate(instances: Sequence[Instance], send: Callable[[list[str], bool], DeleteResponse]) -> RemovalResult:
-    """Terminate machines by ``send``, which takes their IDs and whether to use force; return the results.
+def terminate(
+    instances: Sequence[Instance],
+    send: Callable[[list[str], bool], DeleteResponse],
+    *,
+    apart: Callable[[Instance], bool] = lambda each: each.state != "running",
+) -> RemovalResult:
+    """Terminate machines by ``send``, which takes their IDs and whether they are ``apart``; return the results.
+
+    Machines that are ``apart`` need other parameters, and so requests of their own.
 
     An error is reported for the machines of its request; those of an earlier request are terminated nevertheless. An
     error that is not about machines (credentials, throttling, a conflict) ends the loop, and is reported for all
     machines that are left. If no request was answered, the first error is raised, unless only some of the errors are an
     AmbiguousError.
     """
-    batches = list(_batches(instances))
+    batches = list(_batches(instances, apart))
     terminated: list[str] = []
     pool_errors: list[PoolError] = []
     requests: list[str] = []
     errors: list[ScalerError] = []
-    for at, (names, force) in enumerate(batches):
+    for at, (names, are_apart) in enumerate(batches):
         try:
-            response = send(names, force)
+            response = send(names, are_apart)
         except ScalerError as e:
             own = isinstance(e, AmbiguousError) or type(e) is CloudError
             affected = names if own else [name for left, _ in batches[at:] for name in left]
@@ -62,9 +69,9 @@ def terminate(instances: Sequence[Instance], send: Callable[[list[str], bool], D
     return RemovalResult(tuple(terminated), tuple(pool_errors), tuple(requests))
 
 
-def _batches(instances: Sequence[Instance]) -> Iterator[tuple[list[str], bool]]:
-    """Yield the machines of each request, and whether it needs force, as for machines that do not run yet."""
-    for force in (False, True):
-        names = [each.id for each in instances if (each.state != "running") is force]
+def _batches(instances: Sequence[Instance], apart: Callable[[Instance], bool]) -> Iterator[tuple[list[str], bool]]:
+    """Yield the machines of each request, and whether they are ``apart``."""
+    for are_apart in (False, True):
+        names = [each.id for each in instances if apart(each) is are_apart]
         for at in range(0, len(names), AT_ONCE):
-            yield names[at : at + AT_ONCE], force
+            yield names[at : at + AT_ONCE], are_apart

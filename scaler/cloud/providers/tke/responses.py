@@ -1,0 +1,153 @@
+"""Convert TKE's responses to pools, machines and progress, and build the request for a pool like another one."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from scaler.cloud.providers.tke import api
+from scaler.errors import CapacityError, QuotaError
+from scaler.model.pools import Instance, Pool, PoolError, Progress
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from scaler.model.pools import Operation, PoolSpec
+
+LABEL, NATIVE_LABEL = "tke.cloud.tencent.com/nodepool-id", "node.tke.cloud.tencent.com/machineset"
+REGULAR, NATIVE = "Regular", "Native"
+_STATES = {"normal": "ready", "running": "ready", "deleting": "deleting", "deleted": "deleting", "abnormal": "degraded"}
+_MACHINES = {"running": "running", "initializing": "starting", "failed": "failed"}
+# The fields that are copied to a pool like another one; the API sets all others itself, or does not return them.
+_COPIED = ("Labels", "Taints", "Tags", "DeletionProtection", "Unschedulable", "Annotations")
+_COPIED_NATIVE = (
+    *("SubnetIds", "InstanceChargeType", "SystemDisk", "InstanceTypes", "SecurityGroupIds", "UpgradeSettings"),
+    *("AutoRepair", "InstanceChargePrepaid", "Management", "HealthCheckPolicyName", "HostNamePattern", "KubeletArgs"),
+    *("Lifecycle", "RuntimeRootDir", "KeyIds", "DataDisks", "InternetAccessible", "MachineType", "CustomImage"),
+)
+
+
+def is_native(pool: Pool) -> bool:
+    """Return whether the pool is a native one, and not a regular one."""
+    return pool.label == NATIVE_LABEL
+
+
+def pool_of(response: api.NodePool) -> Pool:
+    """Return the pool in TKE's response."""
+    return Pool.model_validate(
+        {
+            "id": response.node_pool_id,
+            "name": response.name or response.node_pool_id,
+            "state": _STATES.get(response.life_state.lower(), "changing"),
+            "cloud_state": response.life_state,
+            "protected": response.deletion_protection,
+            "value": response.node_pool_id,
+            **(_native_fields(response.native) if response.type == NATIVE else _regular_fields(response.regular)),
+        }
+    )
+
+
+def _native_fields(native: api.Native) -> dict[str, object]:
+    """Return the fields of a native pool: it has min and max with its autoscaler, and accepts a size without it."""
+    on = native.enable_autoscaling
+    return {
+        "target": native.replicas,
+        "actual": native.ready_replicas,
+        "min": native.scaling.min_replicas if on else None,
+        "max": native.scaling.max_replicas if on else None,
+        "autoscaled": on,
+        "accepts_size": not on,
+        "machine": ", ".join(native.instance_types),
+        "image": native.custom_image,
+        "label": NATIVE_LABEL,
+    }
+
+
+def _regular_fields(regular: api.Regular) -> dict[str, object]:
+    """Return the fields of a regular pool: its desired number is that of its scaling group."""
+    counts = regular.node_count_summary
+    return {
+        "target": regular.desired_nodes_num,
+        "actual": counts.autoscaling_added.total + counts.manually_added.total,
+        "attached": counts.manually_added.total,
+        "min": regular.min_nodes_num,
+        "max": regular.max_nodes_num,
+        "autoscaled": regular.autoscaling_group_status in {"enabled", "enabling"},
+        "image": regular.node_pool_os,
+        "label": LABEL,
+    }
+
+
+def instance_of(response: api.ClusterInstance, *, attached: bool = False) -> Instance:
+    """Return the machine in TKE's response."""
+    native = response.native
+    state = "leaving" if native.machine_state == "Deleting" else _MACHINES.get(response.instance_state, "starting")
+    # A regular machine has the ID of its CVM; a native one has a name instead, and the CVM's ID in another field.
+    name = native.machine_name or response.instance_id
+    cvm = native.instance_id or (response.instance_id if response.instance_id.startswith("ins-") else "")
+    reason = PoolError(what=name, message=response.failed_reason) if response.failed_reason else None
+    return Instance.model_validate(
+        {
+            "id": name,
+            # The format is qcloud:///<number of the zone>/ins-…, and TKE does not return that number.
+            "provider_id": f"/{cvm}" if cvm else "",
+            "node": response.lan_i_p,
+            "state": state,
+            "zone": native.zone,
+            "reason": reason if state != "running" else None,
+            "attached": attached,
+            "prepaid": native.instance_charge_type == "PREPAID",
+        }
+    )
+
+
+def size_progress(operation: Operation, pool: Pool, instances: Sequence[Instance]) -> Progress:
+    """Return the progress of a resize, by the state of the machines.
+
+    It ends when no machine is starting or leaving, and as many as wanted run or failed to start.
+    """
+    instances = [each for each in instances if not each.attached]
+    old = set(operation.more.get("failed", "").split())
+    running = [each for each in instances if each.state == "running"]
+    failed = [each for each in instances if each.state == "failed" and each.id not in old]
+    summary = f"{len(running)} of {pool.target} machines run"
+    if any(each.state in {"starting", "leaving"} for each in instances):
+        return Progress(state="running", message=summary)
+    if len(running) == pool.target:
+        return Progress(state="done", message=summary)
+    if failed and len(running) + len(failed) >= pool.target:
+        pool_errors = tuple(each.reason or PoolError(what=each.id, message="failed") for each in failed)
+        causes = {api.kind_of(word) for error in pool_errors for word in error.message.replace(":", " ").split()}
+        cause = "sold-out" if CapacityError in causes else "quota" if QuotaError in causes else "cloud"
+        return Progress.model_validate(
+            {"state": "partial", "message": summary, "cause": cause, "troubles": pool_errors}
+        )
+    return Progress(state="running", message=summary)
+
+
+def copy_of(response: Mapping[str, Any], like: Pool, spec: PoolSpec) -> dict[str, Any]:
+    """Return the parameters to create a native pool like the one in ``response``, with the values of ``spec``."""
+    old = _without_nulls(response)
+    native = {name: old["Native"][name] for name in _COPIED_NATIVE if name in old["Native"]}
+    scaling, bounds = old["Native"].get("Scaling", {}), spec.bounds_like(like)
+    if bounds.on:
+        # TKE may ignore Replicas then, and start only min machines.
+        scaling |= {"MinReplicas": max(bounds.min, spec.size), "MaxReplicas": bounds.max}
+    else:
+        # TKE requires limits even now. In case they have an effect, they are no narrower than the original's.
+        scaling |= {"MinReplicas": bounds.min, "MaxReplicas": max(bounds.max, scaling.get("MaxReplicas", 0))}
+    native |= {"Scaling": scaling, "EnableAutoscaling": bounds.on, "Replicas": spec.size}
+    if spec.machine:
+        native["InstanceTypes"] = spec.machine.replace(",", " ").split()
+    if spec.image:
+        native["CustomImage"] = spec.image
+    common = {name: old[name] for name in _COPIED if name in old}
+    if "Labels" in common:
+        common["Labels"] = [each for each in common["Labels"] if each["Name"] not in {LABEL, NATIVE_LABEL}]
+    return {"Name": spec.name, "Type": NATIVE, **common, "Native": native}
+
+
+def _without_nulls(value: Any) -> Any:  # noqa: ANN401 - JSON
+    """Remove null at any depth: responses have it, and requests must not."""
+    if isinstance(value, dict):
+        return {name: _without_nulls(each) for name, each in value.items() if each is not None}
+    return [_without_nulls(each) for each in value] if isinstance(value, list) else value
