@@ -25,6 +25,7 @@ _GROUPS = {
     "add-etcd": "standby",
     "prefetch": "standby",
     "remove-node": "workers",
+    "replace-node": "workers",
     "remove-master": "masters",
     "remove-etcd": "etcd",
 }

@@ -76,6 +76,22 @@ Autoscaler = Annotated[
     Literal["keep", "pin", "disable"] | None,
     typer.Option(help="Managed cluster: keep the pool's autoscaling, pin it to the new size, or disable it."),
 ]
+KeepAutoscaler = Annotated[
+    Literal["keep"] | None,
+    typer.Option(
+        help="Continue although a Cluster Autoscaler in the cluster, which scaler cannot pause, resizes the pool."
+    ),
+]
+RespectAnnotations = Annotated[
+    bool,
+    typer.Option(
+        "--respect-annotations",
+        help="Follow the annotations of the Cluster Autoscaler and Karpenter on pods and Nodes, as scale does.",
+    ),
+]
+VerifyFirst = Annotated[
+    bool, typer.Option("--verify", help="Run the smoke tests on new nodes before an old one is drained.")
+]
 Rollback = Annotated[
     bool,
     typer.Option("--rollback", help="Managed cluster: if not all nodes arrive, reduce the size to those that have."),

@@ -14,22 +14,37 @@ from scaler.cli.options import (
     EmptyDir,
     Force,
     Format,
+    KeepAutoscaler,
     KeepCordon,
     PlanOnly,
+    RespectAnnotations,
     Timeout,
     Verbose,
     Verify,
+    VerifyFirst,
     Yes,
     command_group,
     drain_of,
 )
 from scaler.cli.output.report import Output, reporting
 from scaler.cli.run_change import change_pools, require_managed
+from scaler.errors import InputError
 
 if TYPE_CHECKING:
+    from scaler.model.clouds import CloudCluster
     from scaler.model.machine_pools import PoolStatus
+    from scaler.plan.pool_plan import PoolPlan
 
 Pool = Annotated[str, typer.Argument(metavar="POOL", help="The pool: its name or ID.", autocompletion=names.pools)]
+Machine = Annotated[str, typer.Option(metavar="TYPE", help="Another machine type, as the cloud names it.")]
+Version = Annotated[str, typer.Option("--version", metavar="VERSION", help="Another version of Kubernetes.")]
+Image = Annotated[str, typer.Option("--image", metavar="IMAGE", help="Another node image, as the cloud names it.")]
+
+_REPLACE = """Examples:
+
+scaler pool replace web web2 --machine m6i.2xlarge --cluster prod-eks --plan
+
+scaler pool replace web web2 --version 1.33.2 --max-surge 6 --verify --cluster prod-aks"""
 
 commands = command_group("pool", "Manage the node pools of a cluster.")
 
@@ -95,6 +110,9 @@ def create(
         str, typer.Option(metavar="POOL", help="The pool to copy all other settings from.", autocompletion=names.pools)
     ],
     size: Annotated[int, typer.Option(min=0, help="Nodes of the whole pool.")],
+    machine: Machine = "",
+    version: Version = "",
+    image: Image = "",
     verify: Verify = False,
     plan: PlanOnly = False,
     yes: Yes = False,
@@ -108,12 +126,110 @@ def create(
     with reporting("pool create", output, plan=plan, yes=yes, verbose=verbose) as report:
         from scaler.cloud import pools as use_case
 
+        spec = use_case.spec_of(name, size, machine=machine, version=version, image=image)
         change_pools(
             report,
             require_managed(cluster),
             f"pool create {name}",
-            lambda session: use_case.create(session, name, like=like, size=size, verify=verify),
+            lambda session: use_case.create(session, spec, like=like, verify=verify),
         )
+
+
+@commands.command(epilog=_REPLACE)
+def replace(
+    old: Annotated[str, typer.Argument(metavar="OLD", help="The pool: its name or ID.", autocompletion=names.pools)],
+    new: Annotated[str, typer.Argument(metavar="NEW", help="The new pool's name.")],
+    cluster: Cluster,
+    machine: Machine = "",
+    version: Version = "",
+    image: Image = "",
+    size: Annotated[
+        int | None, typer.Option(min=0, help="Nodes of the new pool, if it needs more than the old one has.")
+    ] = None,
+    max_surge: Annotated[
+        int | None, typer.Option(min=1, help="Number of nodes to add at a time; by default one in each zone.")
+    ] = None,
+    max_unavailable: Annotated[int, typer.Option(min=1, help="Maximum number of nodes to drain in parallel.")] = 1,
+    verify: VerifyFirst = False,
+    autoscaler: KeepAutoscaler = None,
+    timeout: Timeout = "300",
+    force: Force = False,
+    delete_emptydir_data: EmptyDir = False,
+    allow_pending: AllowPending = False,
+    respect_annotations: RespectAnnotations = False,
+    ignore_daemonsets: DaemonSets = True,
+    plan: PlanOnly = False,
+    yes: Yes = False,
+    verbose: Verbose = False,
+    output: Format = Output.text,
+) -> None:
+    """Replace a pool by one with another machine type, version or image.
+
+    The new pool grows while the old one is drained node by node, so the capacity never falls below the old size. It
+    gets the zones, labels, taints and autoscaling of the old pool, which is deleted at the end. Until then, scaler runs
+    rollback moves everything back.
+
+    Exit code 0: done. 4: a pod needs a drain option or would not run on the new nodes, nothing was changed. 9: a node
+    could not be drained. 13 to 21: errors of the cloud.
+    """
+    with reporting("pool replace", output, plan=plan, yes=yes, verbose=verbose) as report:
+        from scaler.cloud.pools import spec_of
+        from scaler.cloud.replace import runs as use_case
+        from scaler.cloud.replace.recipe import ReplaceOptions
+
+        known, spec = require_managed(cluster), spec_of(new, 0, machine=machine, version=version, image=image)
+        drain = drain_of(
+            timeout,
+            force=force,
+            delete_emptydir_data=delete_emptydir_data,
+            ignore_daemonsets=ignore_daemonsets,
+            keep_cordon=False,
+            allow_pending=allow_pending,
+        ).model_copy(update={"respect_annotations": respect_annotations})
+        how = ReplaceOptions(drain, max_surge, max_unavailable, verify, autoscaler or "")
+        change_pools(
+            report,
+            known,
+            f"pool replace {old} {new}",
+            lambda session: _with_job_warnings(known, use_case.replace_pool(session, old, spec, size, how)),
+        )
+
+
+def _with_job_warnings(cluster: CloudCluster, plan: PoolPlan) -> PoolPlan:
+    """Return ``plan`` with a warning for each job that scales the pool which the plan deletes."""
+    from scaler.jobs import config_file
+    from scaler.jobs.actions import Scale
+
+    names = {name for host in plan.hosts if host.id == plan.wants.pool for name in (host.name, host.id)}
+    try:
+        path = config_file.find(cluster.directory)
+        jobs = config_file.read(cluster.directory, cluster.name, cluster.settings.kind).jobs if path else {}
+        warnings = [
+            f"job {name} scales pool {job.action.pool}, and fails once that is deleted: edit {path}"
+            for name, job in jobs.items()
+            if isinstance(job.action, Scale) and job.action.pool in names
+        ]
+    except InputError as e:
+        warnings = [f"cannot check whether a job scales the pool: {e.message}"]
+    return plan.model_copy(update={"warnings": (*plan.warnings, *warnings)})
+
+
+@commands.command(epilog="Example: scaler pool check --cluster prod-eks")
+def check(cluster: Cluster, output: Format = Output.text) -> None:
+    """Check the access to a managed cluster, and show what each command still needs.
+
+    It only reads. It tries the credentials, the permissions that the cloud can test, the kubeconfig and its RBAC
+    rights, and whether each machine has a Node.
+
+    Exit code 0: nothing is known to be missing. 4: something is. 14: the credentials are not accepted.
+    """
+    with reporting("pool check", output) as report:
+        from scaler.cli.output import pool_check_view
+        from scaler.cloud.check import collect
+        from scaler.cloud.session import CloudSession
+
+        found = collect(CloudSession(require_managed(cluster)))
+        report.result(pool_check_view.data(found), lambda: pool_check_view.show(found), found.error)
 
 
 @commands.command(epilog="Example: scaler pool delete batch --cluster prod-tke --plan")
@@ -147,7 +263,12 @@ def delete(
             keep_cordon=keep_cordon,
             allow_pending=allow_pending,
         )
-        change_pools(report, known, f"pool delete {pool}", lambda session: use_case.delete(session, pool, drain))
+        change_pools(
+            report,
+            known,
+            f"pool delete {pool}",
+            lambda session: _with_job_warnings(known, use_case.delete(session, pool, drain)),
+        )
 
 
 @commands.command(epilog="Example: scaler pool autoscale web --min 2 --max 20 --cluster prod-tke")

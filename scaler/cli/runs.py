@@ -14,6 +14,7 @@ from scaler.cli.options import Cluster, Format, PlanOnly, Verbose, Yes, command_
 from scaler.cli.output.report import Output, reporting
 from scaler.cli.run_change import (
     announce,
+    change_pools,
     confirm,
     in_cloud,
     observe,
@@ -29,11 +30,13 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from scaler.cli.output.report import Report
+    from scaler.cloud.session import CloudSession
     from scaler.engine import history
     from scaler.engine.run import Outcome
     from scaler.engine.runner import Runner
     from scaler.model.clouds import CloudCluster
     from scaler.plan.plan import AnyPlan
+    from scaler.plan.pool_plan import PoolPlan
 
 P = TypeVar("P", bound="AnyPlan")
 Run = Annotated[
@@ -142,7 +145,7 @@ def _resume_pools(report: Report, known: CloudCluster, name: str) -> None:
     with in_cloud(report, known, f"runs resume {name}".rstrip()) as session:
         inspect = partial(cloud_runs.plan_resume, session, progress=report.say)
         wanted, outcome = _resume_run(report, session, name, inspect)
-        error = pool_outcome.error(outcome)
+        error = pool_outcome.error_of(wanted, outcome)
         report.result(pool_outcome.data(wanted, outcome), partial(outcome_view.show, outcome), error)
 
 
@@ -187,15 +190,21 @@ def rollback(
 ) -> None:
     """Roll back what a run did, and nothing else.
 
-    A host that joined, votes in etcd, runs pods or belongs to another run is not changed.
+    A host that joined, votes in etcd, runs pods or belongs to another run is not changed. On a managed cluster, roll
+    back an unfinished pool replace or replace-node.
 
     Exit code 0: everything is rolled back. 2: some hosts are not. 9: none is.
     """
     with reporting("runs rollback", output, plan=plan, yes=yes, verbose=verbose) as report:
+        from scaler.app.inventories import read_managed
         from scaler.app.runs import rollback as use_case
         from scaler.app.session import changing, read_cluster
         from scaler.cli.output import plan_view, runs_view
         from scaler.engine import history
+
+        if managed := read_managed(cluster):
+            change_pools(report, managed, f"runs rollback {run}", partial(_plan_pool_rollback, name=run))
+            return
 
         def change() -> None:
             known = read_cluster(cluster)
@@ -215,6 +224,14 @@ def rollback(
                 report.result(data, show, runs_view.rollback_error(outcome))
 
         repeat_if_stale(report, change)
+
+
+def _plan_pool_rollback(session: CloudSession, name: str) -> PoolPlan:
+    from scaler.cloud.replace import runs as replacements
+    from scaler.engine import history
+
+    all_runs = history.runs(session.name)
+    return replacements.plan_rollback(session, history.find(all_runs, name), all_runs)
 
 
 @commands.command(epilog="Example: scaler runs prune --cluster prod --older-than 90d --keep 100")

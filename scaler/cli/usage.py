@@ -25,7 +25,7 @@ _SYNONYMS = {
 }
 # The sections of scaler --help, in their order.
 SECTIONS = {
-    "Workers": ("add-node", "remove-node", "scale", "prefetch", "pool"),
+    "Workers": ("add-node", "remove-node", "replace-node", "scale", "prefetch", "pool"),
     "Control plane": ("add-master", "remove-master", "replace-master", "add-etcd", "remove-etcd", "snapshot"),
     "Inspect": ("status", "verify", "lint", "runs", "unlock", "kubectl"),
     "Automate": ("job", "autoscaler"),

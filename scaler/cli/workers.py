@@ -23,6 +23,7 @@ from scaler.cli.options import (
     NodeIp,
     Nodes,
     PlanOnly,
+    RespectAnnotations,
     Rollback,
     SshPort,
     Timeout,
@@ -171,13 +172,7 @@ def remove_node(
     force: Force = False,
     delete_emptydir_data: EmptyDir = False,
     allow_pending: AllowPending = False,
-    respect_annotations: Annotated[
-        bool,
-        typer.Option(
-            "--respect-annotations",
-            help="Follow the annotations of the Cluster Autoscaler and Karpenter on pods and Nodes, as scale does.",
-        ),
-    ] = False,
+    respect_annotations: RespectAnnotations = False,
     ignore_daemonsets: DaemonSets = True,
     keep_cordon: KeepCordon = False,
     max_unavailable: Annotated[int, typer.Option(min=1, help="Maximum number of nodes to drain in parallel.")] = 1,

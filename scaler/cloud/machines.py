@@ -150,6 +150,12 @@ def must_match_nodes(pool: Pool, instances: Sequence[Instance], named: Iterable[
         )
 
 
+def members(pool: Pool, instances: Iterable[Instance], nodes: Sequence[Node]) -> list[Node]:
+    """Return the Nodes that have the label of ``pool``, or run on one of its ``instances``."""
+    on_machines = {node.name for node in nodes_of(instances, nodes).values()}
+    return [node for node in nodes if node.name in on_machines or node.metadata.labels.get(pool.label) == pool.value]
+
+
 def nodes_of(instances: Iterable[Instance], nodes: Iterable[Node]) -> dict[str, Node]:
     """Return the Node of each machine that has one, by the machine's ID."""
     # A Node has the machine's name, or a providerID that ends like the machine's ID or providerID.

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from pydantic import ValidationError
+
 from scaler.cloud import recipes
-from scaler.cloud.machines import nodes_of, prepaid_warnings
+from scaler.cloud.machines import members, prepaid_warnings
 from scaler.cloud.remove_nodes import node_uids, read_state
 from scaler.engine.pod_evictions import check_drain
 from scaler.errors import GuardError, InputError
+from scaler.model.base import input_error
 from scaler.model.pools import Autoscaling, PoolSpec
 
 if TYPE_CHECKING:
@@ -19,16 +22,25 @@ if TYPE_CHECKING:
     from scaler.plan.pool_plan import PoolPlan
 
 
+def spec_of(name: str, size: int, **settings: str) -> PoolSpec:
+    """Return the pool to create, with its machine, version and image; raises InputError for a name that is none."""
+    try:
+        return PoolSpec.model_validate({"name": name, "size": size, **settings})
+    except ValidationError as e:
+        raise input_error("the new pool", e) from e
+
+
 def create(
-    session: CloudSession, name: str, *, like: str, size: int, verify: bool = False, resuming: bool = False
+    session: CloudSession, spec: PoolSpec, *, like: str, verify: bool = False, resuming: bool = False
 ) -> PoolPlan:
-    """Return the plan that creates pool ``name``; refuse an existing name, unless a run is resumed (``resuming``)."""
+    """Return the plan that creates a pool; refuse an existing name, unless a run is resumed (``resuming``)."""
     session.must_offer("create", "creating a pool")
     original = session.find(like)
-    existing = next((pool for pool in session.cloud.pools() if pool.name == name), None)
+    existing = next((pool for pool in session.cloud.pools() if pool.name == spec.name), None)
     if existing and not resuming:
-        raise InputError(f"cluster {session.name} has a pool {name} already")
-    spec = PoolSpec(name=name, size=size)
+        raise InputError(f"cluster {session.name} has a pool {spec.name} already")
+    if not existing:
+        session.cloud.check_copy(original, spec)
     return recipes.create(session.name, original, spec, there=existing, verify=verify)
 
 
@@ -38,11 +50,10 @@ def delete(session: CloudSession, ref: str, drain: Drain) -> PoolPlan:
     pool = session.find(ref)
     if len(session.cloud.pools()) == 1:
         raise GuardError(f"{pool.name} is the last pool: the cluster would have no nodes")
+    recipes.must_be_deletable(pool)
     state = read_state(session)
     instances = session.cloud.instances(pool)
-    # A Node that lacks the pool's label loses its machine too.
-    on_machines = {node.name for node in nodes_of(instances, state.nodes).values()}
-    names = [n.name for n in state.nodes if n.name in on_machines or n.metadata.labels.get(pool.label) == pool.value]
+    names = [node.name for node in members(pool, instances, state.nodes)]
     drained = check_drain(session, state, names, drain)
     plan = recipes.delete(session.name, pool, seen=node_uids(state, names), pods=drained.pods, drain=drain)
     return plan.model_copy(update={"warnings": (*plan.warnings, *prepaid_warnings(instances), *drained.warnings)})

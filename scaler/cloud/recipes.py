@@ -28,6 +28,8 @@ CREATE = "pool-create"
 DELETE = "pool-delete"
 AUTOSCALE = "pool-autoscale"
 MASTERS = "add-master"
+REPLACE_POOL = "pool-replace"
+REPLACE_NODE = "replace-node"
 # The limits of TKE, the only cloud that adds masters.
 MIN_MASTERS, MAX_MASTERS = 3, 7
 _UNTOUCHED = "all other pools, and all existing nodes"
@@ -52,6 +54,15 @@ def must_be_idle(pool: Pool) -> None:
             f"the cloud is changing pool {pool.name} already",
             hint="wait until it is done: scaler status --watch",
             code=pool.cloud_state,
+        )
+
+
+def must_be_deletable(pool: Pool) -> None:
+    """Refuse to drain a pool that the cloud would not delete afterwards."""
+    if pool.protected:
+        raise GuardError(
+            f"pool {pool.name} is protected from deletion",
+            hint="turn its deletion protection off in the cloud's console",
         )
 
 
@@ -108,7 +119,7 @@ def _must_be_within_limits(pool: Pool, size: int) -> None:
             )
 
 
-def _step(name: str, hosts: Iterable[str], *, when: bool = True) -> tuple[StepSpec, ...]:
+def step_for(name: str, hosts: Iterable[str], *, when: bool = True) -> tuple[StepSpec, ...]:
     """Return the step, or none if it is not needed or has nothing to act on."""
     hosts = tuple(hosts)
     return (StepSpec(step=name, hosts=hosts),) if when and hosts else ()
@@ -137,10 +148,10 @@ def grow(
         )
     autoscaling = _autoscaling(pool, size, autoscaler)
     steps = (
-        *_step("pool_autoscaling_set", [pool.name], when=autoscaling is not None),
-        *_step("pool_sized", [pool.name], when=not settled),
-        *_step("pool_nodes_ready", [pool.name], when=not settled),
-        *_step("pool_nodes_verified", [pool.name], when=verify is not None),
+        *step_for("pool_autoscaling_set", [pool.name], when=autoscaling is not None),
+        *step_for("pool_sized", [pool.name], when=not settled),
+        *step_for("pool_nodes_ready", [pool.name], when=not settled),
+        *step_for("pool_nodes_verified", [pool.name], when=verify is not None),
     )
     warnings = [error.sentence for error in pool.troubles]
     if autoscaler == "keep" and pool.autoscaled and steps:
@@ -185,13 +196,12 @@ def _off_already(pools: Iterable[Pool], autoscaler: Autoscaler) -> list[str]:
 
 
 class MachineRemoval(NamedTuple):
-    """The machines to remove, by the name of their Node, and their ``pools``; ``absent`` Nodes are removed already."""
+    """The machines to remove, by the name of their Node, and their ``pools``."""
 
     machines: Mapping[str, NodeMachine]
     pools: Mapping[str, Pool]
     seen: Mapping[str, RecordedIdentity]
     pods: Sequence[Leaving]
-    absent: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
 
     def sizes(self) -> dict[str, int]:
@@ -217,19 +227,18 @@ def shrink(
         )
     steps = [
         *pod_start_steps(names, removal.pods),
-        *_step("pool_autoscaling_set", names, when=bool(limits) and autoscaler == "disable"),
-        *_step("nodes_cordoned", (name for name in names if name in seen)),
+        *step_for("pool_autoscaling_set", names, when=bool(limits) and autoscaler == "disable"),
+        *step_for("nodes_cordoned", (name for name in names if name in seen)),
     ]
     for batch in (names[at : at + max_unavailable] for at in range(0, len(names), max_unavailable)):
-        steps += _step("nodes_drained", (name for name in batch if name in seen))
-        steps += _step("pool_instances_removed", batch)
-    steps += _step("pool_autoscaling_set", names, when=bool(limits) and autoscaler == "pin")
+        steps += step_for("nodes_drained", (name for name in batch if name in seen))
+        steps += step_for("pool_instances_removed", batch)
+    steps += step_for("pool_autoscaling_set", names, when=bool(limits) and autoscaler == "pin")
     return PoolPlan(
         change=SHRINK,
         cluster=cluster,
         hosts=tuple(PoolUnit(name=name, what="node", id=removal.machines[name].instance) for name in names),
         steps=tuple(steps),
-        present=removal.absent,
         warnings=(*removal.warnings, *_off_already(removal.pools.values(), autoscaler)),
         untouched=_UNTOUCHED,
         leaves="workers",
@@ -257,10 +266,10 @@ def create(cluster: str, like: Pool, spec: PoolSpec, *, there: Pool | None, veri
         cluster=cluster,
         hosts=(PoolUnit(name=spec.name, what="pool", id=there.id if there else ""),),
         steps=(
-            *_step("pool_created", [spec.name], when=there is None),
-            *_step("pool_nodes_ready", [spec.name]),
-            *_step("pool_nodes_verified", [spec.name], when=verify),
-            *_step("pool_autoscaling_set", [spec.name], when=lowers_min),
+            *step_for("pool_created", [spec.name], when=there is None),
+            *step_for("pool_nodes_ready", [spec.name]),
+            *step_for("pool_nodes_verified", [spec.name], when=verify),
+            *step_for("pool_autoscaling_set", [spec.name], when=lowers_min),
         ),
         untouched=_UNTOUCHED,
         on_failure="stop",
@@ -288,10 +297,10 @@ def delete(
         hosts=tuple(units),
         steps=(
             *pod_start_steps(nodes, pods),
-            *_step("nodes_cordoned", nodes),
-            *_step("nodes_drained", nodes),
+            *step_for("nodes_cordoned", nodes),
+            *step_for("nodes_drained", nodes),
             # This step includes the Nodes, so that they are uncordoned if the pool is not deleted after all.
-            *_step("pool_deleted", [*nodes, pool.name]),
+            *step_for("pool_deleted", [*nodes, pool.name]),
         ),
         untouched="all other pools",
         on_failure="undo-all",
@@ -317,7 +326,7 @@ def autoscale(cluster: str, pool: Pool, wanted: Autoscaling, *, off: bool = Fals
         change=AUTOSCALE,
         cluster=cluster,
         hosts=(PoolUnit(name=pool.name, what="pool", id=pool.id),),
-        steps=_step("pool_autoscaling_set", [pool.name], when=not unchanged),
+        steps=step_for("pool_autoscaling_set", [pool.name], when=not unchanged),
         present=(pool.name,) if unchanged else (),
         untouched="the size of the pool, and all nodes",
         on_failure="stop",
@@ -345,7 +354,7 @@ def add_masters(
         change=MASTERS,
         cluster=cluster,
         hosts=tuple(PoolUnit(name=name, what="machine") for name in new),
-        steps=_step("cloud_masters_added", new),
+        steps=step_for("cloud_masters_added", new),
         present=tuple(name for name in machines if name in existing),
         untouched="all pools",
         on_failure="stop",

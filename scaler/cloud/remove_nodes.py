@@ -21,6 +21,7 @@ if TYPE_CHECKING:
 
     from scaler.cloud.session import CloudSession
     from scaler.model.pools import Instance, Pool
+    from scaler.model.workload import Workload
     from scaler.plan.plan import Drain
     from scaler.plan.pool_plan import Autoscaler, PoolPlan
 
@@ -56,22 +57,28 @@ def prepare(
     if known is None:
         for pool in {machine.pool for machine in found.values()}:
             recipes.must_be_idle(machines.pools[pool])
-    return _plan(session, found, machines, state, drain, max_unavailable, autoscaler, absent)
+    plan = _plan(session, found, machines, state, None, drain, max_unavailable, autoscaler)
+    unknown = unknown_names.warnings(session.name, absent, "nodes", [node.name for node in state.nodes])
+    return plan.model_copy(update={"present": absent, "warnings": (*unknown, *plan.warnings)})
 
 
 def plan_for(
     session: CloudSession,
     pool: Pool,
     leaving: Mapping[str, Instance],
+    state: ClusterState,
+    workload: Workload,
     drain: Drain,
     max_unavailable: int,
     autoscaler: Autoscaler,
 ) -> PoolPlan:
-    """Return the plan that removes machines of ``pool``; ``leaving`` has the chosen machines by Node name."""
-    state = read_state(session)
+    """Return the plan that removes machines of ``pool``; ``leaving`` has the chosen machines by Node name.
+
+    ``state`` and ``workload`` are those that the choice was made from.
+    """
     found = {name: NodeMachine.of(pool, instance) for name, instance in leaving.items()}
     machines = Machines(session.cloud, [pool], state.nodes)
-    return _plan(session, found, machines, state, drain, max_unavailable, autoscaler, ())
+    return _plan(session, found, machines, state, workload, drain, max_unavailable, autoscaler)
 
 
 def read_state(session: CloudSession) -> ClusterState:
@@ -90,20 +97,17 @@ def _plan(
     found: Mapping[str, NodeMachine],
     machines: Machines,
     state: ClusterState,
+    workload: Workload | None,
     drain: Drain,
     max_unavailable: int,
     autoscaler: Autoscaler,
-    absent: tuple[str, ...],
 ) -> PoolPlan:
     pools = {machine.pool: machines.pools[machine.pool] for machine in found.values()}
-    drained = check_drain(session, state, found, drain)
-    warnings = unknown_names.warnings(session.name, absent, "nodes", [node.name for node in state.nodes])
-    warnings += [*machines.warnings(found), *drained.warnings]
+    drained = check_drain(session, state, found, drain, workload=workload)
+    warnings = [*machines.warnings(found), *drained.warnings]
     if found and not any(node.takes_pods and node.name not in found for node in state.nodes):
         warnings.append("no schedulable node remains: evicted pods stay Pending")
-    removal = MachineRemoval(
-        machines.in_order(found), pools, node_uids(state, found), drained.pods, absent, tuple(warnings)
-    )
+    removal = MachineRemoval(machines.in_order(found), pools, node_uids(state, found), drained.pods, tuple(warnings))
     for pool_id, size in removal.sizes().items():
         cluster_autoscaler.must_be_switchable(session, pools[pool_id], autoscaler)
         recipes.must_allow_removal(pools[pool_id], size, autoscaler)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.cloud import pools, rebalancing, recipes, remove_nodes, scale
+from scaler.cloud.replace import runs as replacements
 from scaler.engine import history
 from scaler.errors import ConflictError, InputError
 from scaler.model.pools import Operation
@@ -26,6 +27,8 @@ def plan_resume(
     intended = run.must_be_understood()
     if not isinstance(intended, PoolPlan):
         raise InputError(f"run {run.name} changed hosts of a self-managed cluster")
+    if intended.wants.replacement:
+        return replacements.plan_rest(session, run, intended, all_runs).model_copy(update={"resumes": run.name})
     others = history.changed_later(run, all_runs)
     if others and set(others) >= {host.name for host in intended.hosts}:
         later = ", ".join(sorted(set(others.values())))
@@ -76,8 +79,7 @@ def _plan_rest(
             update={"warnings": (*rest.warnings, *_replacement_warnings(session, wants, rest.wants))}
         )
     if plan.change == recipes.CREATE and wants.spec:
-        spec, verify = wants.spec, wants.verify is not None
-        creation = pools.create(session, spec.name, like=wants.pool, size=spec.size, verify=verify, resuming=True)
+        creation = pools.create(session, wants.spec, like=wants.pool, verify=wants.verify is not None, resuming=True)
         return creation.wanting(there=_known_nodes(run, wants))
     if plan.change == recipes.DELETE:
         return _plan_rest_of_deletion(session, plan, drain)

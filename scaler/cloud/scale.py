@@ -111,7 +111,8 @@ def _plan_shrink(
             hint=f"name the nodes: scaler remove-node NODE; or use --provider-picks; or --to {len(present)} first",
         )
     drain = options.drain.model_copy(update={"respect_annotations": True})
-    workload = read_workload(session, remove_nodes.read_state(session))
+    state = remove_nodes.read_state(session)
+    workload = read_workload(session, state)
     candidates = [Candidate(name, each.zone, running=each.state == "running") for name, each in present.items()]
     rules = ChoiceRules(drain, domains_first=True, cautious=options.partial_shrink)
     choice = choose(workload, candidates, len(present) - size, rules)
@@ -119,7 +120,9 @@ def _plan_shrink(
         Sizing(pool=pool.name, before=len(present), wanted=size), choice, partial=options.partial_shrink
     )
     leaving = {name: present[name] for name in choice.chosen}
-    plan = remove_nodes.plan_for(session, pool, leaving, drain, options.max_unavailable, options.autoscaler)
+    plan = remove_nodes.plan_for(
+        session, pool, leaving, state, workload, drain, options.max_unavailable, options.autoscaler
+    )
     return plan.model_copy(update={"sizing": sizing})
 
 

@@ -285,7 +285,11 @@ def chains(all_runs: Iterable[Run]) -> Mapping[str, Sequence[Run]]:
 
 def _update_chain(chain: list[Run], run: Run, plan: AnyPlan, host: str, *, planned: bool) -> None:
     """Update the ``chain`` of ``host`` with ``run``, which has ended or is still running."""
-    if plan.rolls_back:
+    if plan.rolls_back and isinstance(plan, PoolPlan):
+        # Such a rollback undoes no steps: its plan restores the state from before all runs of the chain.
+        if chain and chain[-1].name == plan.rolls_back and run.status == "done":
+            chain.clear()
+    elif plan.rolls_back:
         if chain and chain[-1].name == plan.rolls_back and (run.status == "done" or host in run.undone):
             own_runs = (*_continued_runs(chain[-1], host, chain[:-1]), chain[-1])
             if _all_undone(own_runs, host, run):

@@ -42,6 +42,15 @@ class Autoscaling(Value):
             raise ValueError(f"min {self.min} is more than max {self.max}")
         return self
 
+    @property
+    def display_name(self) -> str:
+        """Return the limits for messages."""
+        return f"{'autoscaling with ' if self.on else ''}min {self.min} and max {self.max}"
+
+    def including(self, size: int) -> Autoscaling:
+        """Return these limits, widened so that they include ``size``."""
+        return Autoscaling(on=self.on, min=min(self.min, size), max=max(self.max, size))
+
 
 class Pool(AliasedValue):
     """A snapshot of a node pool, as read from the cloud's API.
@@ -84,6 +93,11 @@ class Pool(AliasedValue):
     value: str
     etag: str = ""
     troubles: tuple[PoolError, ...] = ()
+
+    @property
+    def limits(self) -> Autoscaling | None:
+        """Return its min and max size, and whether its autoscaler is on; None if it has neither."""
+        return None if self.max is None else Autoscaling(on=self.autoscaled, min=self.min or 0, max=self.max)
 
     def has(self, wanted: Autoscaling) -> bool:
         """Return whether the pool has the autoscaling ``wanted``.
@@ -172,6 +186,12 @@ class PoolSpec(Value):
     machine: str = Field(default="", exclude_if=lambda text: not text)
     version: str = Field(default="", exclude_if=lambda text: not text)
     image: str = Field(default="", exclude_if=lambda text: not text)
+
+    @property
+    def differences(self) -> str:
+        """Return the machine type, version and image that are not copied, for messages."""
+        named = {"machine type": self.machine, "version": self.version, "image": self.image}
+        return ", ".join(f"{what} {value}" for what, value in named.items() if value)
 
     def bounds_like(self, like: Pool) -> Autoscaling:
         """Return the new pool's autoscaling: its own, or that of ``like`` with bounds that include the size."""

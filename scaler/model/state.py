@@ -100,6 +100,11 @@ class Node(ApiObject):
         return any(c.type == "Ready" and c.status == "True" for c in self.status.conditions)
 
     @property
+    def silent(self) -> bool:
+        """Return whether its kubelet has stopped reporting."""
+        return any(c.type == "Ready" and c.status == "Unknown" for c in self.status.conditions)
+
+    @property
     def roles(self) -> set[str]:
         """Return its roles as kubectl shows them, by both conventions for labels."""
         labels, prefix = self.metadata.labels, "node-role.kubernetes.io/"

@@ -56,6 +56,46 @@ class NodesToVerify(Value):
     before: tuple[str, ...] = ()
 
 
+class Replacement(Value):
+    """The replacement of a pool by the ``new`` one, or of the ``node`` on one ``instance`` of it.
+
+    ``size``, ``limits`` and the IDs of the ``machines`` are those of the pool before the first run. ``surge`` is the
+    number of nodes that are added at a time.
+    """
+
+    pool: PoolUnit
+    size: int
+    limits: Autoscaling | None
+    machines: tuple[str, ...]
+    new: PoolSpec | None = None
+    node: str = ""
+    instance: str = ""
+    surge: int = 1
+    max_unavailable: int = 1
+
+    def is_same(self, other: Replacement) -> bool:
+        """Return whether ``other`` replaces the same; a later run may have other options."""
+        return (self.pool, self.new, self.instance) == (other.pool, other.new, other.instance)
+
+    @property
+    def display_name(self) -> str:
+        """Return what is replaced, for messages."""
+        return f"pool {self.pool.name} by {self.new.name}" if self.new else f"node {self.node}"
+
+
+class Growth(Value):
+    """What one run of a replacement does with the ``pool`` that gets the pods; in a rollback, that is the old one.
+
+    ``sizes`` has the size that the pool needs before a node is drained, by the first node of each round. ``lifted`` are
+    the limits of pools during the run, by name. ``uncordon`` are nodes of the pool that an earlier run has cordoned.
+    """
+
+    pool: PoolUnit
+    sizes: dict[str, int] = Field(default={})
+    lifted: dict[str, Autoscaling] = Field(default={})
+    uncordon: tuple[str, ...] = ()
+
+
 class Wants(Value):
     """What is requested from a cloud; only the fields that the change needs are set.
 
@@ -81,6 +121,8 @@ class Wants(Value):
     provider_picks: bool = False
     machines: dict[str, NodeMachine] = Field(default={})
     sizes: dict[str, int] = Field(default={})
+    replacement: Replacement | None = Field(default=None, exclude_if=lambda value: value is None)
+    growth: Growth | None = Field(default=None, exclude_if=lambda value: value is None)
 
 
 class PoolPlan(AnyPlan):
@@ -91,6 +133,11 @@ class PoolPlan(AnyPlan):
     sizing: Sizing | None = Field(default=None, exclude_if=lambda value: value is None)
     # Terminated instances cannot be restored, and new ones may already run workloads.
     can_roll_back: ClassVar[bool] = False
+
+    def next_commands(self, run: str, *, undoable: bool = True) -> str:
+        """Return the commands that continue the incomplete ``run``; a replacement is rolled back by a new plan."""
+        resume = super().next_commands(run)
+        return f"{resume}, or scaler runs rollback {run}" if undoable and self.wants.replacement else resume
 
     def wanting(self, **changes: object) -> PoolPlan:
         """Return this plan with ``changes`` to its ``wants``."""

@@ -223,7 +223,7 @@ class FakeKube(Kube):
 
     def _create(self, request: Request, *, dry_run: bool) -> JsonObject:
         body: JsonObject = copy.deepcopy(request.body)
-        if request.kind == "SubjectAccessReview":
+        if request.kind.endswith("SubjectAccessReview"):
             return {**body, "status": {"allowed": self.authorizes(body["spec"])}}
         if request.namespace:
             body["metadata"].setdefault("namespace", request.namespace)

@@ -6,6 +6,7 @@ from itertools import groupby
 from typing import TYPE_CHECKING
 
 from scaler import steps
+from scaler.cli.output import replacement_view
 from scaler.cli.output.console import out, paragraph
 from scaler.engine.undo import has_undo
 from scaler.model.inventory import Cluster
@@ -33,7 +34,16 @@ PHASES = {
         "cloud_masters_added": "the masters",
     },
     "Set up": {"api_answers": "wait for the API", "cluster_objects": "create RBAC and DNS", "network_applied": "CNI"},
+    "Add nodes": {
+        "pool_grown": "request them, wait until they are Ready",
+        "pool_trimmed": "remove those that are not needed",
+        "replacements_verified": "smoke test",
+        "pods_fit": "check that the pods fit",
+    },
     "Prepare": {
+        "pools_idle": "wait until the cloud has ended its change",
+        "pool_limits_lifted": "suspend autoscaling and limits",
+        "pool_nodes_uncordoned": "uncordon its nodes",
         "pods_start": "check that pods start elsewhere",
         "pool_rebalancing_suspended": "suspend zone rebalancing until the run ends",
         "etcd_steady": "check etcd",
@@ -68,6 +78,7 @@ PHASES = {
         "vip_moved": "",
         "balancers_without": "update load balancers",
         "pool_autoscaling_set": "set autoscaling",
+        "pool_limits_restored": "restore autoscaling and limits",
     },
     "Cordon": {"nodes_cordoned": "stop scheduling pods"},
     "Drain": {"nodes_drained": "evict pods"},
@@ -111,6 +122,7 @@ def show(plan: AnyPlan, cluster: Cluster | CloudCluster, *, verbose: bool = Fals
         console.print(f"{_names(present, verbose=verbose)} {'are' if present[1:] else 'is'} {state} already{ending}")
     if not plan.empty:
         resumes = f", the rest of run {plan.resumes}" if plan.resumes else ""
+        resumes += f", of run {plan.rolls_back}" if plan.rolls_back else ""
         console.print(f"Plan: {plan.change} on cluster {plan.cluster}{resumes}", style="bold")
         result = ", ".join(_result(plan, cluster, "->" if console.options.ascii_only else "→"))
         _print([f"Result: {result}"] if result else [], "bold")
@@ -124,7 +136,8 @@ def show(plan: AnyPlan, cluster: Cluster | CloudCluster, *, verbose: bool = Fals
     if isinstance(plan, Plan) and isinstance(cluster, Cluster) and not plan.creates_cluster:
         _section("Changes on existing hosts:", _changes(plan, plan.steps, cluster, verbose=verbose))
     _print([f"Not changed: {plan.untouched}"] if plan.untouched else [])
-    _print(_rollback(plan))
+    replacement = plan.wants.replacement if isinstance(plan, PoolPlan) else None
+    _print([replacement_view.rollback(plan, replacement)] if replacement else _rollback(plan))
 
 
 def show_rollback(prepared: PreparedRollback, cluster: Cluster, *, verbose: bool = False) -> None:
@@ -191,6 +204,9 @@ def _result(plan: AnyPlan, cluster: Cluster | CloudCluster, arrow: str) -> Itera
 
 def _pool_result(plan: PoolPlan, arrow: str) -> Iterator[str]:
     wants = plan.wants
+    if wants.replacement:
+        yield replacement_view.result(plan, wants.replacement, arrow)
+        return
     if wants.masters is not None:
         yield f"masters {wants.before} {arrow} {wants.masters}"
     if wants.size is not None:
@@ -227,6 +243,10 @@ def _notes(plan: AnyPlan) -> Iterator[str]:
     if at_risk:
         yield "Pods that are lost, lose data, or may not start again:"
         yield from (f"  {line}" for line in pods.as_lines(at_risk))
+    if isinstance(plan, PoolPlan) and plan.wants.replacement:
+        yield from replacement_view.notes(plan, plan.wants.replacement)
+    if isinstance(plan, PoolPlan) and plan.wants.spec and plan.wants.spec.differences:
+        yield f"note: the new pool gets {plan.wants.spec.differences}"
     if isinstance(plan, PoolPlan) and plan.wants.provider_picks:
         yield "note: the cloud chooses which nodes it terminates, and scaler does not drain them"
     if isinstance(plan, Plan) and (built := plan.from_model):

@@ -8,6 +8,7 @@ from rich.console import Group
 from rich.text import Text
 
 from scaler.cli.output import outcome as outcome_view
+from scaler.cli.output import replacement_view
 from scaler.cli.output.console import lines, out
 from scaler.cli.output.hints import for_cluster
 from scaler.errors import CloudError, PartialError, ScalerError
@@ -51,6 +52,8 @@ def _moved(plan: PoolPlan, outcome: Outcome | None) -> tuple[list[str], list[str
     """Return the nodes that were added and removed: those that the plan names, or those that the cloud chose."""
     if outcome is None:
         return [], []
+    if plan.wants.replacement:
+        return list(outcome.measures.get("added", ())), replacement_view.removed(plan, outcome)
     named = [host.name for host in plan.hosts if host.what != "pool" and host.name in outcome.succeeded]
     if plan.leaves:
         return [], named
@@ -59,6 +62,8 @@ def _moved(plan: PoolPlan, outcome: Outcome | None) -> tuple[list[str], list[str
 
 def error_of(plan: PoolPlan, outcome: Outcome | None) -> ScalerError | None:
     """Return the error that a run of ``plan`` ends with; PartialError if fewer nodes could leave than requested."""
+    if outcome and plan.wants.replacement:
+        return replacement_view.error(plan, outcome)
     return outcome_view.with_shortfall(error(outcome), plan.sizing, outcome)
 
 

@@ -4,16 +4,20 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.cloud.machines import prepaid_warnings
+from scaler.cloud.machines import nodes_of, prepaid_warnings
 from scaler.cloud.steps import base
+from scaler.cloud.steps.discard import drain_new_nodes
 from scaler.errors import AmbiguousError, ConflictError, ScalerError, StepError
+from scaler.gateways import kube
 from scaler.model.pools import Autoscaling, Operation
 from scaler.steps.context import Irreversible
+from scaler.steps.host_identity import is_same
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from scaler.cloud.steps.base import CloudContext
+    from scaler.model.pools import Instance, Pool
     from scaler.plan.pool_plan import PoolPlan, PoolUnit
     from scaler.steps.context import Failures
 
@@ -27,7 +31,8 @@ class PoolCreated(Irreversible):
     def describe(self, plan: PoolPlan, settings: object) -> Sequence[str]:
         """Describe what the step will do."""
         del settings
-        return [f"Create the pool with the settings of pool {plan.wants.pool} and {plan.wants.size} nodes."]
+        own = f", {plan.wants.spec.differences}," if plan.wants.spec and plan.wants.spec.differences else ""
+        return [f"Create the pool with the settings of pool {plan.wants.pool}{own} and {plan.wants.size} nodes."]
 
     def apply(self, context: CloudContext, hosts: Sequence[PoolUnit]) -> Failures:
         """Create the pool, unless one of that name exists; never repeat a request whose outcome is unknown."""
@@ -66,7 +71,8 @@ class PoolDeleted:
     def describe(self, plan: PoolPlan, settings: object) -> Sequence[str]:
         """Describe what the step will do."""
         del settings
-        return [f"Delete the pool and terminate its {plan.wants.before} machines."]
+        count = "last" if plan.wants.replacement else plan.wants.before
+        return [f"Delete the pool and terminate its {count} machines."]
 
     def apply(self, context: CloudContext, hosts: Sequence[PoolUnit]) -> Failures:
         """Delete the pool; a pool that no longer exists is not an error."""
@@ -80,7 +86,10 @@ class PoolDeleted:
             now = context.cloud.pool(pool.id)
             return without_id if now is None or now.state == "deleting" else None
 
-        warnings = prepaid_warnings(context.cloud.instances(pool))
+        instances = context.cloud.instances(pool)
+        if context.plan.wants.replacement and pool.state != "deleting":
+            _must_be_drained(context, pool, instances)
+        warnings = prepaid_warnings(instances)
         base.note_intent(context, f"delete {pool.id}")
         try:
             operation = started() or base.write_once(context, lambda: context.cloud.delete(pool), started, resend=True)
@@ -100,6 +109,17 @@ class PoolDeleted:
         """
         if host.name in context.terminating:
             raise StepError("the deletion of its pool was requested and may be in progress")
+
+
+def _must_be_drained(context: CloudContext, pool: Pool, instances: Sequence[Instance]) -> None:
+    """Refuse to delete a pool with Nodes that joined after planning; a rollback drains them, since they are its own."""
+    alive = (each for each in instances if each.state != "leaving")
+    found = nodes_of(alive, kube.nodes(context.kube)).values()
+    joined = [node.name for node in found if not is_same(context.plan, node)]
+    if joined and context.plan.rolls_back:
+        drain_new_nodes(context, joined)
+    elif joined:
+        raise ConflictError(f"pool {pool.name} has new nodes, which are not drained: {', '.join(joined)}")
 
 
 DELETE_POOL = PoolDeleted()
@@ -130,13 +150,18 @@ class PoolAutoscalingSet(Irreversible):
         if wants.autoscaling is None:
             raise ScalerError("the plan has no autoscaling limits")
         pool = base.pool_of_plan(context)
-        wanted, what = wants.autoscaling, f"limits of pool {pool.name}"
+        wanted = wants.autoscaling
         if context.plan.leaves and wanted.on:
             # Some machines may have stayed, or joined. Pin the present size: a lower max would terminate machines.
             wanted = Autoscaling(on=True, min=pool.target, max=pool.target)
+        self.set_limits(context, pool, wanted)
+        return {}
+
+    def set_limits(self, context: CloudContext, pool: Pool, wanted: Autoscaling) -> None:
+        """Give ``pool`` the limits ``wanted``; raises ConflictError if the cloud would terminate machines for them."""
         if pool.has(wanted):
-            return {}
-        lowers_size = pool.target > wanted.max and not wants.provider_picks
+            return
+        lowers_size = pool.target > wanted.max and not context.plan.wants.provider_picks
         if lowers_size and len(base.active_instances(context, pool)) > wanted.max:
             raise ConflictError(
                 f"pool {pool.name} has {pool.target} nodes now: with max {wanted.max} the cloud would terminate some",
@@ -150,8 +175,7 @@ class PoolAutoscalingSet(Irreversible):
 
         base.note_intent(context, f"set-autoscaling {pool.id} {wanted.min} {wanted.max} {wanted.on}")
         operation = base.write_once(context, lambda: context.cloud.set_autoscaling(pool, wanted), started, resend=True)
-        base.wait_for_success(context, operation, what)
-        return {}
+        base.wait_for_success(context, operation, f"limits of pool {pool.name}")
 
 
 SET_AUTOSCALING = PoolAutoscalingSet()

@@ -5,12 +5,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.cloud.machines import nodes_of
-from scaler.cloud.steps import base, count_nodes
-from scaler.cloud.steps.remove_instances import REMOVE_INSTANCES
-from scaler.errors import PartialError, ScalerError, StepError
+from scaler.cloud.steps import base
+from scaler.cloud.steps.discard import discard
+from scaler.errors import PartialError, ScalerError
 from scaler.gateways import kube
-from scaler.gateways.kube import resources
-from scaler.steps.drain.drain_nodes import drain_in_parallel
 from scaler.steps.workers import smoke_tests
 
 if TYPE_CHECKING:
@@ -63,27 +61,13 @@ class PoolNodesVerified:
 
     def undo(self, context: CloudContext, host: PoolUnit) -> None:
         """Drain and terminate exactly the new nodes that failed, and lower the pool's size with them."""
+        del host
         smoke_tests.clean_up(context)
         if _tests_all(context.plan) or not context.failed_nodes:
             return
         failed = {node.metadata.uid for node in context.failed_nodes}
-        machines = {key: node.name for key, node in _nodes_by_machine(context).items() if node.metadata.uid in failed}
-        names = list(machines.values())
-        if not names:
-            return
-        context.say(f"terminating {', '.join(names)} of pool {host.name}")
-        # The new nodes are schedulable, so other pods may run there.
-        context.kube.cordon(names)
-        # Do not wait until the pods run elsewhere: they may have been pending for these nodes, and are pending again.
-        not_drained = drain_in_parallel(context, names, replaced=False)
-        if not_drained:
-            raise StepError("; ".join(f"{name}: {why}" for name, why in not_drained.items()))
-        failures = REMOVE_INSTANCES.terminate(context, base.pool_of_plan(context), machines)
-        count_nodes.report_terminated(context, set(names) - set(failures))
-        stale = [node.name for node in kube.nodes(context.kube, names) if node.metadata.uid in failed]
-        context.kube.delete(resources.NODES, [name for name in stale if name not in failures])
-        if failures:
-            raise StepError("; ".join(f"{name}: {why}" for name, why in failures.items()))
+        machines = {key: node for key, node in _nodes_by_machine(context).items() if node.metadata.uid in failed}
+        discard(context, base.pool_of_plan(context), machines)
 
 
 def _tests_all(plan: PoolPlan) -> bool:

@@ -75,7 +75,9 @@ class _PoolPoller:
         """Read the state once; return whether more nodes may join without another request."""
         context, size = self._context, self._context.plan.wants.size or 0
         self._pool = base.must_find(context, self._pool.id)
-        instances = counted(context.cloud.instances(self._pool))
+        # The machines that a replacement starts with may be broken: it waits for the new ones.
+        old = context.plan.wants.replacement.machines if context.plan.wants.replacement else ()
+        instances = [each for each in counted(context.cloud.instances(self._pool)) if each.id not in old]
         self._nodes = kube.nodes_with_label(context.kube, self._pool.label, self._pool.value)
         self._instances = tuple(without_stopped(self._pool, instances, self._nodes))
         self._has_state = True

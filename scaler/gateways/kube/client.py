@@ -286,7 +286,13 @@ class Kube:
     def allows(self, user: str, groups: Iterable[str], **attributes: str) -> bool:
         """Return whether ``user`` is authorized for a request with these ``resourceAttributes``."""
         spec = {"user": user, "groups": list(groups), "resourceAttributes": attributes}
-        review = resources.ACCESS_REVIEWS
+        return self._review(resources.ACCESS_REVIEWS, spec)
+
+    def can_i(self, **attributes: str) -> bool:
+        """Return whether the kubeconfig's own user is authorized for a request with these ``resourceAttributes``."""
+        return self._review(resources.OWN_ACCESS_REVIEWS, {"resourceAttributes": attributes})
+
+    def _review(self, review: Resource, spec: JsonObject) -> bool:
         (result,) = self.create([{"apiVersion": review.api_version, "kind": review.kind, "metadata": {}, "spec": spec}])
         return bool(result["status"]["allowed"])
 

@@ -58,6 +58,7 @@ API_SERVICES = Resource("apiregistration.k8s.io", "apiservices", "v1", "APIServi
 CLUSTER_ROLES = Resource("rbac.authorization.k8s.io", "clusterroles", "v1", "ClusterRole")
 CLUSTER_ROLE_BINDINGS = Resource("rbac.authorization.k8s.io", "clusterrolebindings", "v1", "ClusterRoleBinding")
 ACCESS_REVIEWS = Resource("authorization.k8s.io", "subjectaccessreviews", "v1", "SubjectAccessReview")
+OWN_ACCESS_REVIEWS = Resource("authorization.k8s.io", "selfsubjectaccessreviews", "v1", "SelfSubjectAccessReview")
 # The versions of these depend on the version of Kubernetes.
 DISRUPTION_BUDGETS = Resource("policy", "poddisruptionbudgets")
 ENDPOINT_SLICES = Resource("discovery.k8s.io", "endpointslices")

@@ -3,7 +3,8 @@
 The API enforces PodDisruptionBudgets: an eviction that it refuses is requested again until the timeout. The pods of a
 StatefulSet are evicted one at a time, the highest ordinal first; each must run on its new node before the next one is
 evicted. A pod that comes back to the cordoned node is not evicted again, and ends with the node. The pods of a
-permanently lost node are deleted at once, since it has no kubelet to terminate them.
+permanently lost node are deleted at once, since it has no kubelet to terminate them. Those of a cloud's node that
+does not report are evicted, and end with its machine.
 """
 
 from __future__ import annotations
@@ -133,6 +134,7 @@ class _Drain:
         # The UIDs of all pods that were seen here, and of those that replace an evicted one.
         self._seen: set[str] = set()
         self._returned: set[str] = set()
+        self._abandoned: set[str] = set()
         # The controllers of the evicted pods, by namespace and KIND/NAME.
         self._evicted: set[tuple[str, str]] = set()
         self._seconds_left, self._counted_at, self._paused = (
@@ -180,6 +182,8 @@ class _Drain:
         classified = self._classify(here)
         self._pods = {pod.metadata.uid: pod for pod in here}
         self._not_ready |= {uid for uid, pod in self._pods.items() if not pod.ready and pod.metadata.deleted is None}
+        if self._broken is None:
+            self._give_up_on_silent_kubelet(here)
         self._rest = [pod for pod in classified if not pod.stays and pod.uid not in self._returned]
         if self._controllers is None:
             self._controllers = replacements.controllers(self._kube, self._replaced())
@@ -203,6 +207,14 @@ class _Drain:
             owners = ", ".join(f"{each.namespace}/{each.owner.name}" for each in self._incomplete)
             self._context.say(f"{self._name}: waiting until the pods of {owners} are Ready on other nodes")
         return not self._incomplete
+
+    def _give_up_on_silent_kubelet(self, here: list[Pod]) -> None:
+        """Let the evicted pods of a cloud's node end with its machine, if no kubelet terminates them."""
+        ending = {pod.metadata.uid for pod in here if pod.metadata.deleted is not None} - self._abandoned
+        if ending and any(node.silent for node in nodes(self._kube, [self._name])):
+            self._context.say(f"{self._name} does not report: its evicted pods end when its machine is terminated")
+            self._abandoned |= ending
+            self._returned |= ending
 
     def _classify(self, here: list[Pod]) -> tuple[Leaving, ...]:
         """Return what happens to the pods; raises StepError if the options do not allow that for a new one."""
@@ -257,6 +269,8 @@ class _Drain:
 
     def _is_back(self, old: Leaving) -> bool:
         """Return whether a StatefulSet's pod runs again, or is no longer needed."""
+        if old.uid in self._abandoned:
+            return True
         new = pods.find_pod(self._kube, old.namespace, old.name)
         if (old.namespace, old.owner) in self._pending:
             return new is None or new.metadata.uid != old.uid

@@ -1,0 +1,82 @@
+"""Format the plan and the outcome of the replacement of a pool, or of one of its nodes."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.errors import StepError
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from scaler.engine.run import Outcome
+    from scaler.errors import ScalerError
+    from scaler.plan.plan import AnyPlan
+    from scaler.plan.pool_plan import PoolPlan, Replacement
+
+# How many sizes of the growing pool are listed.
+_SIZES = 6
+
+
+def result(plan: PoolPlan, replacement: Replacement, arrow: str) -> str:
+    """Return what the cluster has before and after the replacement, or after its rollback."""
+    pool, new = f"pool {replacement.pool.name}", replacement.new
+    if new is None:
+        change = "stays" if plan.rolls_back else f"{arrow} a new node"
+        return f"{replacement.node} {change}, {pool} keeps {_nodes(replacement.size)}"
+    if plan.rolls_back:
+        return f"{pool} has {_nodes(replacement.size)} again, pool {new.name} is deleted"
+    own = ", ".join(filter(None, (_nodes(new.size), new.differences)))
+    return f"{pool} ({_nodes(replacement.size)}) {arrow} pool {new.name} ({own})"
+
+
+def notes(plan: PoolPlan, replacement: Replacement) -> Iterator[str]:
+    """Yield the sizes that are requested, and what happens to autoscaling."""
+    growth, steps = plan.wants.growth, {spec.step for spec in plan.steps}
+    if growth and (sizes := [str(size) for size in growth.sizes.values()]):
+        listed = ", then ".join(sizes if len(sizes) <= _SIZES else [*sizes[:2], f"step by step {sizes[-1]}"])
+        why = ", to get one in the old node's zone; the other new ones are removed" if "pool_trimmed" in steps else ""
+        yield f"note: nodes are added first: pool {growth.pool.name} gets a size of {listed}{why}"
+    if len(rounds := [len(spec.hosts) for spec in plan.steps if spec.step == "pods_fit"]) > 1:
+        yield f"note: adding, draining and removing repeat in {len(rounds)} rounds of at most {_nodes(max(rounds))}"
+    if growth and (limits := replacement.limits) and "pool_limits_restored" in steps:
+        paused = "autoscaling is off meanwhile; " if limits.on else ""
+        yield f"note: {paused}at the end pool {growth.pool.name} has {limits.display_name}"
+
+
+def rollback(plan: AnyPlan, replacement: Replacement) -> str:
+    """Return until when the plan can be rolled back."""
+    if plan.rolls_back:
+        return "After a failure, run the same command again."
+    last = f"pool {replacement.pool.name} is deleted" if replacement.new else f"{replacement.node} is terminated"
+    return f"Rollback: not automatic, use runs rollback; none once {last}"
+
+
+def removed(plan: PoolPlan, outcome: Outcome) -> list[str]:
+    """Return the nodes that the run has removed, also if it failed later."""
+    return [name for name in plan.wants.machines if name not in outcome.failed and name not in outcome.waiting]
+
+
+def error(plan: PoolPlan, outcome: Outcome) -> ScalerError | None:
+    """Return the error that stopped the run, with how far it got and how to continue."""
+    if not outcome.failed:
+        return None
+    reasons = "\n".join(f"{name}: {why}" for name, why in outcome.failed.items())
+    failure = next(iter(outcome.causes.values()), None) or StepError(reasons)
+    if nodes := plan.wants.machines:
+        failure.message += f"\nstopped after {len(removed(plan, outcome))} of {_nodes(len(nodes))}"
+    limits = plan.wants.replacement.limits if plan.wants.replacement else None
+    if limits and limits.on and "pool_limits_restored" not in outcome.seconds:
+        failure.message += "\nautoscaling may be off until this is finished or rolled back"
+    last = "pool_deleted" if plan.wants.replacement and plan.wants.replacement.new else "pool_instances_removed"
+    moves = plan.next_commands(outcome.run, undoable=last not in outcome.seconds)
+    if plan.rolls_back:
+        moves = f"scaler runs rollback {plan.rolls_back}"
+    # The hints of the steps for scale lead away from the replacement.
+    own = "" if "scaler runs resume" in failure.hint else failure.hint
+    failure.hint = "; ".join(filter(None, (own, f"to continue: {moves}")))
+    return failure
+
+
+def _nodes(count: int) -> str:
+    return f"{count} node{'s' * (count != 1)}"

@@ -1,0 +1,232 @@
+"""Try the access to a managed cluster, and find what each command still needs; nothing is changed."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING, Literal, NamedTuple
+
+from scaler.cloud.machines import members, nodes_of
+from scaler.errors import PreflightError, ScalerError
+from scaler.gateways import kube
+from scaler.gateways.kube import resources
+from scaler.gateways.parallel import catch_error, run_each
+from scaler.model.base import Value
+from scaler.model.pools import PoolSpec
+from scaler.model.summaries import host_list
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator, Sequence
+
+    from scaler.cloud.providers import Offer
+    from scaler.cloud.session import CloudSession
+    from scaler.gateways.kube.resources import Resource
+    from scaler.model.pools import Instance, Permission, Pool
+    from scaler.model.state import Node
+
+
+class AccessCheck(Value):
+    """One thing that was tried; the commands with one of the needs in ``needed_for`` depend on it.
+
+    With the state ``warning`` they work, but not for every pool, or not without an option.
+    """
+
+    group: Literal["credentials", "permission", "kubeconfig", "rbac", "pool"]
+    subject: str
+    state: Literal["ok", "warning", "untested", "failed"]
+    message: str = ""
+    hint: str = ""
+    needed_for: tuple[str, ...] = ()
+
+
+class CommandAccess(Value):
+    """What a command lacks, and what it needs that could not be tested; each is the subject of a check."""
+
+    command: str
+    missing: tuple[str, ...]
+    untested: tuple[str, ...]
+
+
+class AccessReport(NamedTuple):
+    """All checks, what they mean for the commands that the cloud offers, and the error to exit with."""
+
+    checks: Sequence[AccessCheck]
+    commands: Sequence[CommandAccess]
+    error: ScalerError | None
+
+
+_CHANGE = ("read", "nodes", "lock")
+_REMOVAL = (*_CHANGE, "match", "drain")
+# What each command needs: changes at the cloud, and rights in the cluster.
+_COMMANDS = {
+    "pool list, pool show": ("read",),
+    "status": ("read", "nodes", "status"),
+    "scale up, add-node": (*_CHANGE, "match", "set-size"),
+    "scale down, remove-node": (*_REMOVAL, "remove-instances"),
+    "replace-node": (*_REMOVAL, "set-size", "set-autoscaling", "remove-instances"),
+    "pool create": (*_CHANGE, "create"),
+    "pool delete": (*_REMOVAL, "delete"),
+    "pool replace": (*_REMOVAL, "create", "set-size", "set-autoscaling", "remove-instances", "delete"),
+    "pool autoscale": (*_CHANGE, "set-autoscaling"),
+    "add-master": (*_CHANGE, "add-masters"),
+    "--verify": ("nodes", "verify"),
+}
+_OFFERS: tuple[Offer, ...] = ("create", "delete", "remove-instances", "add-masters")
+
+
+class _Right(NamedTuple):
+    need: str
+    verbs: str
+    resource: Resource
+    subresource: str = ""
+    namespace: str = ""
+    name: str = ""
+
+
+def _rights(test_namespace: str | None) -> Iterator[_Right]:
+    yield _Right("nodes", "get list", resources.NODES)
+    yield _Right("status", "list", resources.LEASES, namespace="kube-system")
+    yield _Right("lock", "create", resources.LEASES, namespace="kube-system")
+    yield _Right("lock", "get update", resources.LEASES, namespace="kube-system", name="scaler")
+    yield _Right("drain", "patch delete", resources.NODES)
+    yield _Right("drain", "get list", resources.PODS)
+    yield _Right("drain", "create", resources.PODS, "eviction")
+    yield _Right("drain", "get", resources.STATEFUL_SETS)
+    for each in (resources.DISRUPTION_BUDGETS, resources.PERSISTENT_VOLUMES, resources.VOLUME_ATTACHMENTS):
+        yield _Right("drain", "list", each)
+    yield _Right("drain", "list", resources.JOBS)
+    if test_namespace is None:
+        yield _Right("verify", "create get delete", resources.NAMESPACES)
+    where = test_namespace or ""
+    yield _Right("verify", "create get list delete", resources.PODS, namespace=where)
+    yield _Right("verify", "create list delete", resources.SERVICES, namespace=where)
+    for each in (resources.EVENTS, resources.LIMIT_RANGES, resources.RESOURCE_QUOTAS):
+        yield _Right("verify", "list", each, namespace=where)
+    for subresource in ("exec", "log", "portforward"):
+        yield _Right("verify", "get", resources.PODS, subresource, namespace=where)
+
+
+def collect(session: CloudSession) -> AccessReport:
+    """Try the cloud and the Kubernetes API, each also if the other fails."""
+    pools = catch_error(lambda: session.cloud.pools())  # noqa: PLW0108 - an error in creating the driver is reported too
+    nodes = catch_error(lambda: kube.nodes(session.kube))
+    settings = session.cluster.settings
+    checks = [
+        _tried("credentials", f"the pools of {settings.kind} cluster {settings.cluster_id}", pools, "read"),
+        _tried("kubeconfig", f"the Nodes of {settings.admin_kubeconfig}", nodes, "nodes"),
+    ]
+    needs = {need for each in _COMMANDS.values() for need in each}
+    if isinstance(pools, ScalerError):
+        refused = set[str]()
+    else:
+        refused = set(_OFFERS) - session.cloud.offers
+        checks += [_permission(each) for each in session.cloud.permissions(pools) if needs & {*each.needed_for}]
+    if not isinstance(nodes, ScalerError) or isinstance(nodes, kube.ForbiddenError):
+        checks += _rbac(session)
+    if not isinstance(pools, ScalerError):
+        checks += _pools(session, pools, None if isinstance(nodes, ScalerError) else nodes)
+    commands = [
+        CommandAccess(
+            command=command, missing=_subjects(checks, "failed", own), untested=_subjects(checks, "untested", own)
+        )
+        for command, own in _COMMANDS.items()
+        if refused.isdisjoint(own)
+    ]
+    failed = [each for each in checks if each.state == "failed"]
+    # Without any access, the exit code is that of the cause.
+    cause = next((each for each in (pools, nodes) if isinstance(each, ScalerError)), None)
+    if failed and (cause is None or isinstance(cause, kube.ForbiddenError)):
+        cause = PreflightError(f"{len(failed)} of {len(checks)} checks failed", hint=failed[0].hint)
+    return AccessReport(checks, commands, cause)
+
+
+def _subjects(checks: Iterable[AccessCheck], state: str, needs: Iterable[str]) -> tuple[str, ...]:
+    return tuple(each.subject for each in checks if each.state == state and set(needs) & set(each.needed_for))
+
+
+def _tried(
+    group: Literal["credentials", "kubeconfig", "pool"], subject: str, read: Sequence[object] | ScalerError, need: str
+) -> AccessCheck:
+    found = AccessCheck(group=group, subject=f"access to {subject}", state="ok", needed_for=(need,))
+    if isinstance(read, ScalerError):
+        return found.model_copy(update={"state": "failed", "message": read.message, "hint": read.hint})
+    return found.model_copy(update={"message": f"{len(read)} found"})
+
+
+def _permission(permission: Permission) -> AccessCheck:
+    granted = permission.granted
+    return AccessCheck(
+        group="permission",
+        subject=permission.name,
+        state="untested" if granted is None else "ok" if granted else "failed",
+        message=permission.reason,
+        hint="grant the missing permissions in the cloud" if granted is False else "",
+        needed_for=permission.needed_for,
+    )
+
+
+def _rbac(session: CloudSession) -> Iterator[AccessCheck]:
+    """Query the API server for each right; it stores nothing for that."""
+    wanted: dict[str, tuple[dict[str, str], list[str]]] = {}
+    for right in _rights(session.cluster.settings.verify_pods.namespace):
+        what = " ".join(filter(None, (f"{right.resource}/{right.subresource}".removesuffix("/"), right.name)))
+        attributes = {"group": right.resource.group, "resource": right.resource.plural, "name": right.name}
+        attributes |= {"subresource": right.subresource, "namespace": right.namespace}
+        for verb in right.verbs.split():
+            subject = f"{verb} {what}" + (f" in {right.namespace}" if right.namespace else "")
+            wanted.setdefault(subject, (attributes | {"verb": verb}, []))[1].append(right.need)
+    for subject, allowed in run_each(wanted, lambda subject: session.kube.can_i(**wanted[subject][0])).items():
+        check = partial(AccessCheck, group="rbac", subject=subject, needed_for=tuple(wanted[subject][1]))
+        if isinstance(allowed, ScalerError):
+            yield check(state="untested", message=allowed.message)
+        elif allowed:
+            yield check(state="ok")
+        else:
+            yield check(state="failed", hint="bind a role with the missing rights to the user of the kubeconfig")
+
+
+def _pools(session: CloudSession, pools: Sequence[Pool], nodes: Sequence[Node] | None) -> Iterator[AccessCheck]:
+    for pool in pools:
+        instances = catch_error(partial(session.cloud.instances, pool))
+        if isinstance(instances, ScalerError) or nodes is None:
+            yield _tried("pool", f"the machines of pool {pool.name}", instances, "read")
+        else:
+            yield _match(pool, instances, nodes)
+        yield from _restrictions(session, pool)
+
+
+def _match(pool: Pool, instances: Sequence[Instance], nodes: Sequence[Node]) -> AccessCheck:
+    """Check that each running machine has a Node with the pool's label, and each such Node a machine."""
+    pairs, running = nodes_of(instances, nodes), [each for each in instances if each.state == "running"]
+    matched = {node.name for node in pairs.values()}
+    problems = {
+        "machines without a Node": [each.id for each in running if each.id not in pairs],
+        "Nodes without a machine": [node.name for node in members(pool, (), nodes) if node.name not in matched],
+        f"Nodes without the label {pool.label}={pool.value}": [
+            node.name for node in pairs.values() if node.metadata.labels.get(pool.label) != pool.value
+        ],
+    }
+    found = "; ".join(f"{what}: {host_list(names)}" for what, names in problems.items() if names)
+    subject = f"a Node for each machine of pool {pool.name}"
+    check = partial(AccessCheck, group="pool", subject=subject, needed_for=("match",))
+    if not found:
+        return check(state="ok", message=f"{len(pairs)} match")
+    if pool.state == "changing":
+        return check(state="untested", message=f"the cloud is changing the pool; {found}")
+    hint = "" if pairs else "check that admin_kubeconfig is for this cluster; "
+    return check(state="failed", message=found, hint=f"{hint}see the machines: scaler pool show {pool.name}")
+
+
+def _restrictions(session: CloudSession, pool: Pool) -> Iterator[AccessCheck]:
+    """Yield what limits commands for this pool only."""
+    warning = partial(AccessCheck, group="pool", subject=f"pool {pool.name}", state="warning")
+    if pool.autoscaled:
+        message = "an autoscaler resizes it: scale, add-node and remove-node need --autoscaler"
+        yield warning(message=message, needed_for=("set-size", "remove-instances"))
+    if pool.protected:
+        yield warning(message="it is protected from deletion: no pool delete or pool replace", needed_for=("delete",))
+    if "create" in session.cloud.offers:
+        # A name that every cloud accepts.
+        refusal = catch_error(partial(session.cloud.check_copy, pool, PoolSpec(name="copy", size=pool.target)))
+        if refusal:
+            message = f"no pool create --like or pool replace: {refusal.message}"
+            yield warning(message=message, hint=refusal.hint, needed_for=("create",))

@@ -1,0 +1,1 @@
+"""Replace a pool, or one node of it: new nodes are Ready before old ones are drained."""

@@ -1,0 +1,65 @@
+"""Predict the drain of nodes whose replacements do not exist yet."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from scaler.engine.pod_evictions import read_workload
+from scaler.model.pods import HOSTNAME
+from scaler.model.state import Condition, Meta, Node, NodeSpec, NodeStatus
+from scaler.plan.drain import obstacles
+from scaler.plan.drain.forecast import Forecast, forecast
+from scaler.plan.drain.obstacles import Cause
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from scaler.cloud.session import CloudSession
+    from scaler.model.pools import Pool
+    from scaler.model.state import ClusterState
+    from scaler.plan.plan import Drain
+
+# The size of the new machines is not known: a step checks the room when they are there.
+_UNLIMITED = "1Ei"
+_REMEDY = "let the pods select a label that the new nodes have too, not the pool's name, its machine type or a node"
+
+
+def _own_labels(pool: Pool) -> dict[str, Sequence[str]]:
+    """Return the labels that name ``pool`` or its machine types, with the values that its nodes may have."""
+    labels = dict.fromkeys((pool.label, "agentpool", "kubernetes.azure.com/agentpool"), pool.value)
+    types = ("node.kubernetes.io/instance-type", "beta.kubernetes.io/instance-type")
+    labels |= dict.fromkeys(types, pool.machine) if pool.machine else {}
+    return {key: values.split(",") for key, values in labels.items()}
+
+
+def check_drain(
+    session: CloudSession, state: ClusterState, leaving: Sequence[Node], drain: Drain, growing: Pool
+) -> Forecast:
+    """Return the forecast with a new node of the ``growing`` pool for each of ``leaving``; raises PreflightError."""
+    names = {node.name for node in leaving}
+    stand_ins = [_stand_in(node, _own_labels(growing)) for node in leaving]
+
+    def predict(*, everywhere: bool) -> Forecast:
+        workload = read_workload(session, state, None if everywhere else names)
+        pods = {**workload.pods, **{node.name: [] for node in stand_ins}}
+        return forecast(replace(workload, nodes=[*stand_ins, *workload.nodes], pods=pods), names, drain)
+
+    result = predict(everywhere=False) if names else Forecast()
+    result = result if result.fits else predict(everywhere=True)
+    obstacles.refuse([each._replace(remedy=_REMEDY) if each.cause is Cause.room else each for each in result.obstacles])
+    return result._replace(pods=tuple(pod.model_copy(update={"room_on": ""}) for pod in result.pods))
+
+
+def _stand_in(old: Node, own: Mapping[str, Sequence[str]]) -> Node:
+    name = f"the replacement of {old.name}"
+    labels = old.metadata.labels | {HOSTNAME: name}
+    labels |= {key: values[0] for key, values in own.items() if labels.get(key, values[0]) not in values}
+    # Controllers set these for the state of one node.
+    taints = tuple(each for each in old.spec.taints if not each.key.startswith(("node.", "ToBeDeleted")))
+    room = dict.fromkeys(("pods", *old.status.allocatable), _UNLIMITED)
+    return Node(
+        metadata=Meta(name=name, labels=labels),
+        spec=NodeSpec(taints=taints),
+        status=NodeStatus(allocatable=room, conditions=(Condition(type="Ready"),)),
+    )

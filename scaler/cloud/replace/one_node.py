@@ -1,0 +1,87 @@
+"""Plan the replacement of one node by a new machine of its pool, or its rollback, from the present state."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.cloud import recipes
+from scaler.cloud.machines import Machines, counted, nodes_of, prepaid_warnings
+from scaler.cloud.remove_nodes import read_state
+from scaler.cloud.replace import forecast, recipe
+from scaler.cloud.replace.recipe import Work, unit_of
+from scaler.cloud.replace.rounds import Round, size_with_replacement
+from scaler.engine.pod_evictions import check_drain
+from scaler.errors import ConflictError, GuardError, InputError
+from scaler.plan.pool_plan import NodeMachine, Replacement
+
+if TYPE_CHECKING:
+    from scaler.cloud.replace.recipe import ReplaceRequest
+    from scaler.cloud.session import CloudSession
+    from scaler.plan.pool_plan import PoolPlan
+
+
+def begin(session: CloudSession, name: str) -> Replacement:
+    """Return the replacement of the Node ``name``, or of the machine with that ID if it has no Node."""
+    session.must_offer("remove-instances", "terminating given nodes")
+    state = read_state(session)
+    machines, node = Machines(session.cloud, session.cloud.pools(), state.nodes), state.node(name)
+    machine = machines.of_node(node, None) if node else machines.of_deleted_node(name, None)
+    if machine is None:
+        raise InputError(f"cluster {session.name} has no node {name}", hint="list them: scaler kubectl -- get nodes")
+    pool = machines.pools[machine.pool]
+    instance = next((each for each in machines.in_pool(pool) if each.id == machine.instance), None)
+    if instance is None or instance.state == "leaving" or instance.attached:
+        why = "was attached by hand" if instance and instance.attached else "is terminated already"
+        raise GuardError(
+            f"the machine of {name} {why}: it is not part of the size of pool {pool.name}",
+            hint=f"add a node if one is missing: scaler add-node --pool {pool.name}; then: scaler remove-node {name}",
+        )
+    recipes.must_be_idle(pool)
+    recipe.must_be_countable(pool)
+    return Replacement(
+        pool=unit_of(pool),
+        size=pool.target,
+        limits=pool.limits,
+        machines=tuple(each.id for each in machines.in_pool(pool)),
+        node=name,
+        instance=instance.id,
+        surge=size_with_replacement(pool, counted(machines.in_pool(pool)), instance.zone) - pool.target,
+    )
+
+
+def plan(session: CloudSession, request: ReplaceRequest) -> PoolPlan:
+    """Return the plan for what is left of the replacement."""
+    replacement, name = request.replacement, request.replacement.node
+    pool, state = session.find(replacement.pool.id), read_state(session)
+    peak = replacement.size + replacement.surge
+    if not replacement.size <= pool.target <= peak and request.options.autoscaler != "keep":
+        raise ConflictError(
+            f"pool {pool.name} had {replacement.size} nodes when the replacement began, now it has {pool.target}",
+            hint=f"it was changed since; check its limits, and set the size: scaler scale --pool {pool.name} --to SIZE",
+        )
+    instances = counted(session.cloud.instances(pool))
+    old = next((each for each in instances if each.id == replacement.instance), None)
+    new = [each for each in instances if each.id not in replacement.machines and each.state != "leaving"]
+    work = Work(unit_of(pool), [pool], nodes=state.nodes)
+    if request.rolls_back:
+        if old is None or old.state == "leaving":
+            raise GuardError(f"the machine of {name} is terminated: its replacement cannot be rolled back")
+        added = [node.name for node in nodes_of(new, state.nodes).values()]
+        # The pods may go back to the old node, which is still cordoned.
+        drained = check_drain(session, state, added, request.options.drain, joining=True)
+        return recipe.plan(session, request, work._replace(trims=pool.target > replacement.size, drained=drained))
+    node = state.node(name)
+    if old is None or old.state == "leaving":
+        # Another machine may have taken the name.
+        remains = node and not nodes_of(new, [node])
+        machines = {name: NodeMachine(pool=pool.id, instance=old.id if old else "")} if remains else {}
+        return recipe.plan(session, request, work._replace(machines=machines, trims=pool.target > replacement.size))
+    size = pool.target if new or pool.target > replacement.size else peak
+    work = work._replace(
+        rounds=[Round(size, (name,))],
+        machines={name: NodeMachine.of(pool, old)},
+        drained=forecast.check_drain(session, state, [node] if node else [], request.options.drain, pool),
+        trims=size > replacement.size + 1,
+        warnings=prepaid_warnings([old]),
+    )
+    return recipe.plan(session, request, work)

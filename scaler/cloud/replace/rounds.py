@@ -1,0 +1,53 @@
+"""Compute how far a pool grows before nodes are drained."""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import TYPE_CHECKING, NamedTuple
+
+from scaler.plan import zones
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.model.pools import Instance, Pool
+
+
+class Round(NamedTuple):
+    """The growing pool reaches ``size``, then ``nodes`` are drained."""
+
+    size: int
+    nodes: tuple[str, ...]
+
+
+def rounds(nodes: Sequence[str], growing: Pool, *, full: int, final: int, surge: int) -> list[Round]:
+    """Return the rounds in which ``nodes`` leave a pool that had ``full`` nodes, while another grows to ``final``.
+
+    Invariant: when a share of the ``full`` pool is drained, the ``growing`` pool has at least that share of ``final``.
+    It grows only if that allows no further node to leave, and by ``surge``, or more if one node or its zones need it.
+    """
+
+    def needed(staying: int) -> int:
+        return final - staying * final // max(full, len(nodes), 1)
+
+    found: list[Round] = []
+    size, done = growing.target, 0
+    while done < len(nodes) or not found:
+        least = needed(max(len(nodes) - done - 1, 0))
+        if size < least:
+            size = zones.room_for(growing, min(max(size + surge, least), final), ())
+        end = max(end for end in range(done, len(nodes) + 1) if end == done or needed(len(nodes) - end) <= size)
+        found.append(Round(size, tuple(nodes[done:end])))
+        done = end
+    return found
+
+
+def size_with_replacement(pool: Pool, machines: Sequence[Instance], zone: str) -> int:
+    """Return the size at which ``pool`` gets a new machine in ``zone``: a cloud fills the emptiest zones first."""
+    counts = Counter(each.zone for each in machines)
+    if pool.per_zone:
+        return zones.room_for(pool, pool.target + 1, [*counts.elements(), zone])
+    if zone not in pool.zones:
+        return pool.target + 1
+    missing = sum(max(counts[zone] + 1 - counts[each], 0) for each in pool.zones)
+    return pool.target + min(missing, len(pool.zones))

@@ -1,0 +1,135 @@
+"""Start, continue and roll back replacements.
+
+The size and the limits that a pool had before are only in the journal, so the same command continues its earlier run.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.cloud.replace import one_node, whole_pool
+from scaler.cloud.replace.recipe import ReplaceOptions, ReplaceRequest
+from scaler.cloud.steps.replacement import parts_of
+from scaler.engine import history
+from scaler.errors import GuardError, InputError
+from scaler.plan.plan import Drain
+from scaler.plan.pool_plan import PoolPlan
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from scaler.cloud.session import CloudSession
+    from scaler.engine.history import Run
+    from scaler.model.pools import PoolSpec
+    from scaler.plan.pool_plan import Replacement
+
+
+def replace_pool(session: CloudSession, ref: str, new: PoolSpec, size: int | None, options: ReplaceOptions) -> PoolPlan:
+    """Return the plan that replaces the pool ``ref`` by the ``new`` one; change nothing."""
+    all_runs = history.runs(session.name)
+    run, replacement = _unfinished(
+        all_runs, lambda each: bool(each.new and each.new.name == new.name) and ref in {each.pool.id, each.pool.name}
+    )
+    if run and replacement and replacement.new and any(pool.name == new.name for pool in session.cloud.pools()):
+        if new.differences != replacement.new.differences or size not in {None, replacement.new.size}:
+            first = ", ".join(filter(None, (replacement.new.differences, f"{replacement.new.size} nodes")))
+            raise InputError(f"run {run.name} has created pool {new.name} for {first}", hint=_next(run))
+        surge = options.surge or replacement.surge
+    else:
+        old = session.find(ref)
+        _must_be_free(all_runs, old.id, run)
+        replacement, surge = whole_pool.begin(session, old, new, size), options.surge or len(old.zones) or 1
+    replacement = replacement.model_copy(update={"surge": surge, "max_unavailable": options.max_unavailable})
+    return _plan(session, replacement, options, all_runs).model_copy(update={"resumes": run.name if run else ""})
+
+
+def replace_node(session: CloudSession, name: str, options: ReplaceOptions) -> PoolPlan:
+    """Return the plan that replaces the node ``name`` by a new machine of its pool; change nothing."""
+    all_runs = history.runs(session.name)
+    run, replacement = _unfinished(all_runs, lambda each: each.node == name)
+    if run is None or replacement is None or replacement.pool.name in history.changed_later(run, all_runs):
+        replacement = one_node.begin(session, name)
+        _must_be_free(all_runs, replacement.pool.id, run)
+    return _plan(session, replacement, options, all_runs).model_copy(update={"resumes": run.name if run else ""})
+
+
+def plan_rest(session: CloudSession, run: Run, plan: PoolPlan, all_runs: Sequence[Run]) -> PoolPlan:
+    """Return the plan for what ``run`` has left of the replacement in its ``plan``."""
+    replacement = parts_of(plan)[0]
+    _must_be_last(run, replacement, all_runs)
+    options = ReplaceOptions(plan.drain or Drain(), verify=bool(plan.wants.verify), autoscaler=plan.wants.autoscaler)
+    return _plan(session, replacement, options, all_runs)
+
+
+def plan_rollback(session: CloudSession, run: Run, all_runs: Sequence[Run]) -> PoolPlan:
+    """Return the plan that moves the pods back, and removes what the replacement of ``run`` has added."""
+    plan, replacement = run.must_be_understood(), _replacement_of(run)
+    if plan.rolls_back:
+        raise InputError(f"run {run.name} is a rollback", hint=history.History(all_runs).next_step(run))
+    if replacement is None:
+        raise InputError(
+            f"run {run.name} ({run.change}) cannot be rolled back: on a managed cluster, only a replacement can",
+            hint=f"scale the pool to the size before it, which is in its plan: scaler runs show {run.name}",
+        )
+    if run.status == "done":
+        raise GuardError(f"run {run.name} is done: the replacement of {replacement.display_name} cannot be rolled back")
+    _must_be_last(run, replacement, all_runs)
+    # A rollback has no option for a Cluster Autoscaler, so its plan only warns of one.
+    options = ReplaceOptions(plan.drain or Drain(), autoscaler="" if "autoscaler" in session.cloud.offers else "keep")
+    return _plan(session, replacement, options, all_runs, rolls_back=run.name)
+
+
+def _must_be_last(run: Run, replacement: Replacement, all_runs: Sequence[Run]) -> None:
+    """Refuse a run that a later one has continued or rolled back.
+
+    The replacement of a node is also over if its pool was changed since: the new machines may not be its own.
+    """
+    later = [
+        each.name
+        for each in all_runs
+        if each.plan and run.name in {each.plan.resumes, each.plan.rolls_back if each.status == "done" else ""}
+    ]
+    if replacement.node:
+        later += filter(None, [history.changed_later(run, all_runs).get(replacement.pool.name)])
+    if later:
+        raise InputError(f"run {run.name} was taken over by {later[0]}", hint=f"see scaler runs show {later[0]}")
+
+
+def _plan(
+    session: CloudSession,
+    replacement: Replacement,
+    options: ReplaceOptions,
+    all_runs: Sequence[Run],
+    rolls_back: str = "",
+) -> PoolPlan:
+    earlier = {run.name for run in all_runs if (other := _replacement_of(run)) and other.is_same(replacement)}
+    request = ReplaceRequest(replacement, options, earlier, rolls_back)
+    return whole_pool.plan(session, request, replacement.new) if replacement.new else one_node.plan(session, request)
+
+
+def _replacement_of(run: Run) -> Replacement | None:
+    return run.plan.wants.replacement if isinstance(run.plan, PoolPlan) else None
+
+
+def _unfinished(
+    all_runs: Sequence[Run], matches: Callable[[Replacement], bool]
+) -> tuple[Run, Replacement] | tuple[None, None]:
+    """Return the last run of a replacement that ``matches``, unless it was finished or rolled back."""
+    for run in reversed(all_runs):
+        if (replacement := _replacement_of(run)) and matches(replacement):
+            if run.status == "done":
+                break
+            if run.change != history.ROLLBACK:
+                return run, replacement
+    return None, None
+
+
+def _must_be_free(all_runs: Sequence[Run], pool_id: str, own: Run | None) -> None:
+    """Refuse a second replacement in a pool: it would restore the limits that the first one has lifted."""
+    for run in history.unfinished(all_runs):
+        if run is not own and (other := _replacement_of(run)) and other.pool.id == pool_id:
+            raise GuardError(f"the replacement of {other.display_name} is unfinished", hint=_next(run))
+
+
+def _next(run: Run) -> str:
+    return run.must_be_understood().next_commands(run.name)

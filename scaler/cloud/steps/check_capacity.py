@@ -1,0 +1,101 @@
+"""Check, with the new nodes as they really are, that they can take over from the next old ones."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.cloud.machines import counted, nodes_of
+from scaler.cloud.steps.replacement import growing_pool, parts_of
+from scaler.errors import StepError
+from scaler.gateways import kube
+from scaler.gateways.clock import retry
+from scaler.gateways.kube import pods
+from scaler.plan.drain import obstacles
+from scaler.plan.drain.forecast import forecast
+from scaler.plan.plan import Drain
+from scaler.steps.context import Irreversible
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.cloud.steps.base import CloudContext
+    from scaler.model.state import Node
+    from scaler.plan.drain.obstacles import Obstacle
+    from scaler.plan.pool_plan import PoolPlan, PoolUnit
+    from scaler.steps.context import Failures
+
+# Kubernetes and the clouds set these for each node.
+_OWN_DOMAINS = ("kubernetes.io", "k8s.io", "k8s.aws", "amazonaws.com", "azure.com", "google.com", "gke.io")
+
+
+class CapacityChecked(Irreversible):
+    """Ensure that enough new nodes take pods, and that the pods of the next old nodes fit elsewhere."""
+
+    title = "Check the capacity"
+
+    def describe(self, plan: PoolPlan, settings: object) -> Sequence[str]:
+        """Describe what the step will do."""
+        del plan, settings
+        return ["Check that the new nodes are Ready and schedulable, and that the pods to evict fit on other nodes."]
+
+    def apply(self, context: CloudContext, hosts: Sequence[PoolUnit]) -> Failures:
+        """Forecast the drain of ``hosts``; a node is Ready before controllers have removed its first taints."""
+        seconds = (context.plan.drain or Drain()).timeout
+        retry(
+            context.clock,
+            lambda: self._check(context, hosts),
+            when=lambda e: isinstance(e, _StillTaintedError),
+            seconds=seconds,
+            pause=lambda _: min(context.poll_seconds, 2.0),
+        )
+        return {}
+
+    def _check(self, context: CloudContext, hosts: Sequence[PoolUnit]) -> None:
+        (replacement, growth), pool = parts_of(context.plan), growing_pool(context)
+        nodes, names = kube.nodes(context.kube), {host.name for host in hosts}
+        machines = [each for each in counted(context.cloud.instances(pool)) if each.state != "leaving"]
+        new = list(nodes_of((each for each in machines if each.id not in replacement.machines), nodes).values())
+        earlier = sum(each.id in replacement.machines for each in machines)
+        needed = 1 if replacement.node else growth.sizes[hosts[0].name] - earlier
+        usable = [node for node in new if node.ready and not node.spec.unschedulable]
+        if len(usable) < needed:
+            others = "".join(f"; {n.name} is {'cordoned' if n.ready else 'not Ready'}" for n in new if n not in usable)
+            raise StepError(f"pool {pool.name} has {len(usable)} new nodes that take pods, {needed} are needed{others}")
+        old = [node for node in nodes if node.name in names]
+        if usable and (missing := _marks(old) - _marks(usable)):
+            context.warn(f"the new nodes lack {', '.join(sorted(missing))}: the pool does not set that")
+        found = _obstacles(context, nodes, {node.name for node in old}, usable)
+        if found:
+            tainted = {t.key for n in usable for t in n.spec.taints} - {t.key for n in old for t in n.spec.taints}
+            options = obstacles.options(found)
+            raise (_StillTaintedError if tainted else StepError)(
+                "\n".join(obstacles.as_lines(found)),
+                hint=f"to accept this, run the command again with {options}" if options else "",
+            )
+
+
+class _StillTaintedError(StepError):
+    """Pods do not fit, and new nodes have taints that the old ones lack."""
+
+
+def _obstacles(
+    context: CloudContext, nodes: Sequence[Node], leaving: set[str], new: Sequence[Node]
+) -> Sequence[Obstacle]:
+    """Forecast with the newest nodes first, which are empty; read all pods only if that is not enough."""
+    drain = context.plan.drain or Drain()
+    newest = sorted(new, key=lambda node: str(node.metadata.created))
+    sample = [*leaving, *(node.name for node in newest[-2 * len(leaving) :])]
+    result = forecast(pods.workload(context.kube, nodes, sample), leaving, drain)
+    if not result.fits:
+        result = forecast(pods.workload(context.kube, nodes), leaving, drain)
+    return result.obstacles
+
+
+def _marks(nodes: Sequence[Node]) -> set[str]:
+    """Return the labels and taints that people have put on ``nodes``."""
+    keys = {("label", key) for node in nodes for key in node.metadata.labels}
+    keys |= {("taint", taint.key) for node in nodes for taint in node.spec.taints}
+    return {f"{kind} {key}" for kind, key in keys if not key.rpartition("/")[0].endswith(_OWN_DOMAINS)}
+
+
+CHECK_CAPACITY = CapacityChecked()
