@@ -264,8 +264,7 @@ def test_a_prepared_certificate_without_a_name_of_the_running_ones_is_refused(pl
     error = refusal(plane)
     assert f"{directory}/apiserver.crt lacks api.example.test, which" in error.message
     assert f"issue {directory}/apiserver.crt" in error.hint
-    with pytest.raises(StepError, match=r"lacks api\.example\.test"):
-        validate_apiserver.VALIDATE_APISERVER.apply(plane.context, [M2])
+    assert "lacks api.example.test" in validate_apiserver.VALIDATE_APISERVER.apply(plane.context, [M2])["m2"]
 
 
 def start_member(plane: FakeControlPlane) -> None:
@@ -314,5 +313,5 @@ def test_what_runs_is_compared_again_before_the_promotion_and_before_it_becomes_
     plane.machines["m1"].etcd_lines = ""
     promote.PROMOTE_MEMBER.apply(plane.context, [M2])
     plane.machines["m2"].files |= drop_in("kube-scheduler", "Environment=GOGC=1")
-    with pytest.raises(StepError, match="kube-scheduler GOGC: m1 does not set it, m2 has 1"):
-        start_control_plane.START_CONTROL_PLANE.apply(plane.context, [M2])
+    failures = start_control_plane.START_CONTROL_PLANE.apply(plane.context, [M2])
+    assert "kube-scheduler GOGC: m1 does not set it, m2 has 1" in failures["m2"]
