@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import os
 import sys
 from io import TextIOWrapper
@@ -10,9 +11,11 @@ from pathlib import Path
 import typer
 
 from scaler import assets
-from scaler.cli import usage
+from scaler.cli import lazy, usage
 from scaler.cli.about import version
 from scaler.discovery import find_modules
+
+_ALLOCATIONS = 20_000
 
 app = typer.Typer(
     name="scaler",
@@ -61,4 +64,10 @@ def main() -> None:
     except RuntimeError:
         # As in a container. Otherwise each program decides by itself, and some create a directory called "~".
         os.environ["HOME"] = "/"
-    app(prog_name="scaler")
+    # By default, a fifth of the time for imports and for thousands of nodes is spent in search of garbage.
+    gc.set_threshold(_ALLOCATIONS)
+    try:
+        lazy.root_of(app)(prog_name="scaler")
+    finally:
+        # Nor is there a need to search at the end.
+        gc.freeze()

@@ -11,6 +11,7 @@ import typer
 from typer.core import TyperArgument, TyperCommand, TyperGroup, TyperOption
 
 from scaler.cli.about import rejoin_words
+from scaler.cli.lazy import LazyCommands
 from scaler.cli.output import hints
 
 if TYPE_CHECKING:
@@ -90,9 +91,11 @@ class ScalerGroup(TyperGroup):
 
     def format_commands(self, ctx: Context, formatter: HelpFormatter) -> None:
         """Write each command with the first paragraph of its help; those of scaler itself in sections."""
-        summaries = {
-            name: (each.help or "").partition("\n\n")[0] for name, each in self.commands.items() if not each.hidden
-        }
+        if isinstance(self.commands, LazyCommands):
+            helps = self.commands.helps()
+        else:
+            helps = {name: each.help or "" for name, each in self.commands.items() if not each.hidden}
+        summaries = {name: text.partition("\n\n")[0] for name, text in helps.items()}
         width = max(map(len, summaries))
         for title, names in ({"Commands": tuple(summaries)} if ctx.parent else SECTIONS).items():
             with formatter.section(title):
