@@ -5,6 +5,8 @@ from __future__ import annotations
 from datetime import timedelta
 from typing import TYPE_CHECKING
 
+from pydantic import Field
+
 from scaler.model import versions
 from scaler.model.base import Value
 from scaler.model.state import MASTER_ROLES, Meta, Node
@@ -30,6 +32,10 @@ class Problem(Value):
     message: str
     next: str
     warning: bool = False
+    # Of a problem that many nodes can have: what they then have in common.
+    node: str = Field(default="", exclude=True)
+    kind: str = Field(default="", exclude=True)
+    reason: str = Field(default="", exclude=True)
 
 
 def problems(status: Status) -> tuple[Problem, ...]:
@@ -182,17 +188,25 @@ def _nodes(status: Status) -> Iterator[Problem]:
     for node in status.nodes or ():
         if node.deleting:
             held = describe_finalizers(Node(metadata=Meta(name=node.name, finalizers=node.finalizers)))
-            yield Problem(message=f"node {node.name} is being deleted", next=held or _AGAIN)
+            yield Problem(
+                node=node.name, kind="deleting", message=f"node {node.name} is being deleted", next=held or _AGAIN
+            )
             continue
         yield from _addresses(node, master=node.name in masters)
         if not node.ready:
             yield Problem(
+                node=node.name,
+                kind="not ready",
+                reason=node.why,
                 message=f"node {node.name} is not Ready: {node.why}",
                 next=f"systemctl status kubelet and journalctl -u kubelet on {node.name}",
             )
         # Some installers cordon the masters, which do not get this role from them, instead of a taint.
         if node.cordoned and ("control-plane" in node.roles or node.name not in masters):
             yield Problem(
+                node=node.name,
+                kind="cordoned",
+                reason=node.joining or node.leaving,
                 message=f"node {node.name} is cordoned",
                 next=_if_cordoned(status, node),
                 warning=True,
@@ -200,6 +214,9 @@ def _nodes(status: Status) -> Iterator[Problem]:
         yield from _requests(node)
         if node.version and status.version and not versions.kubelet_may_join(node.version, status.version):
             yield Problem(
+                node=node.name,
+                kind="version",
+                reason=node.version,
                 message=f"node {node.name}: kubelet {node.version} is not supported with API server {status.version}",
                 next="a kubelet is never newer than the API server, and at most 2 minors older (3 from 1.28 on)",
             )
@@ -209,6 +226,9 @@ def _addresses(node: NodeSnapshot, *, master: bool) -> Iterator[Problem]:
     if node.address and node.inventory_address not in {"", node.address}:
         again = f"scaler remove-master {node.name}" if master else f"scaler remove-node {node.name}"
         yield Problem(
+            node=node.name,
+            kind="address",
+            reason="master" * master,
             message=f"node {node.name} has the address {node.address}, the inventory has {node.inventory_address}",
             next=f"if the host has {node.address}, correct node_ip or ansible_host in the inventory; otherwise add it "
             f"again after: {again}",
@@ -218,6 +238,8 @@ def _addresses(node: NodeSnapshot, *, master: bool) -> Iterator[Problem]:
 def _requests(node: NodeSnapshot) -> Iterator[Problem]:
     if node.serving_request:
         yield Problem(
+            node=node.name,
+            kind="pending request",
             message=f"node {node.name}: its kubelet's request for a serving certificate waits for approval; "
             "without a valid one kubectl exec and logs fail there",
             next=f"scaler kubectl -- certificate approve {node.serving_request}",
@@ -225,6 +247,8 @@ def _requests(node: NodeSnapshot) -> Iterator[Problem]:
         )
     if node.refused_request:
         yield Problem(
+            node=node.name,
+            kind="refused request",
             message=f"node {node.name}: its request {node.refused_request} for a serving certificate is not the "
             f"expected one: {node.refused_why}",
             next="correct the kubelet's --node-ip and --hostname-override, or the inventory; delete a request that is "
@@ -238,12 +262,22 @@ def _inventory(status: Status) -> Iterator[Problem]:
     for name in status.missing_nodes:
         of_master = f"restart the kubelet there, which registers it; or remove it: scaler remove-master {name}"
         yield Problem(
+            node=name,
+            kind="missing",
+            reason="master" * (name in masters),
             message=f"{name} is in the inventory, and there is no such Node",
             next=of_master if name in masters else f"scaler add-node {name}, or remove it: scaler remove-node {name}",
         )
     for node in status.nodes or ():
         if node.name in foreign and not node.deleting:
-            yield Problem(message=f"node {node.name} is not in the inventory", next=_if_foreign(node), warning=True)
+            yield Problem(
+                node=node.name,
+                kind="foreign",
+                reason=",".join(node.roles),
+                message=f"node {node.name} is not in the inventory",
+                next=_if_foreign(node),
+                warning=True,
+            )
 
 
 def _if_foreign(node: NodeSnapshot) -> str:

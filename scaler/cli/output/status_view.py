@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter, defaultdict
 from typing import TYPE_CHECKING
 
 from rich.console import Group
@@ -10,6 +11,7 @@ from rich.table import Table
 from rich.text import Text
 
 from scaler.cli.output.hints import for_cluster
+from scaler.model.summaries import FEW, host_list, shown
 from scaler.plan.health import FULL, URGENT, WARN
 from scaler.plan.quorum import quorum
 
@@ -23,7 +25,7 @@ if TYPE_CHECKING:
     from scaler.plan.health import Problem
 
 GOOD, BAD, DOUBT = "green", "red", "yellow"
-# With more nodes than this, healthy ones are only counted.
+# With more nodes than this, those that are alike are only counted.
 MANY = 24
 _MIB = 1 << 20
 _WIDE = 10_000
@@ -96,19 +98,30 @@ class _Grid:
 def _nodes(status: Status, nodes: tuple[NodeSnapshot, ...]) -> tuple[str, _Grid]:
     ready = sum(node.ready for node in nodes)
     table = _Grid("node", "state", "roles", "kubelet", "runtime", "pods", "age", optional=("pods", "runtime"))
-    unhealthy = [node for node in nodes if not node.ready or node.cordoned]
-    shown = sorted(nodes, key=lambda n: n.name) if len(nodes) <= MANY else unhealthy[:MANY]
-    for node in shown:
+    rows = [[node] for node in sorted(nodes, key=lambda node: node.name)] if len(nodes) <= MANY else _alike(nodes)
+    for node, *others in rows[:MANY]:
         state = Text("Ready", GOOD) if node.ready else Text("not Ready", BAD)
         if node.cordoned:
             state.append(", cordoned", DOUBT)
-        age = _span(status.at - node.created) if node.created else ""
         # "master" is the old name of the role "control-plane".
         roles = ",".join(role for role in node.roles if role != "master" or "control-plane" not in node.roles) or "-"
-        table.add_row(node.name, state, roles, node.version, node.runtime, node.pod_cidr, age)
-    if len(shown) < len(nodes):
-        table.add_row(f"… and {len(nodes) - len(shown)} more", "", "", "", "", "", "")
+        own = () if others else (node.pod_cidr, _span(status.at - node.created) if node.created else "")
+        table.add_row(
+            f"{len(others) + 1} nodes" if others else node.name, state, roles, node.version, node.runtime, *own
+        )
+    if rows[MANY:]:
+        table.add_row(f"… and {sum(map(len, rows[MANY:]))} more")
     return f"nodes: {ready} of {len(nodes)} Ready", table
+
+
+def _alike(nodes: Sequence[NodeSnapshot]) -> list[list[NodeSnapshot]]:
+    """Return the nodes by row: one for each set of many that are alike, then one for each other, unhealthy first."""
+    groups: dict[object, list[NodeSnapshot]] = {}
+    for node in nodes:
+        groups.setdefault((node.ready, node.cordoned, node.roles, node.version, node.runtime), []).append(node)
+    many = sorted((group for group in groups.values() if len(group) > FEW), key=len, reverse=True)
+    single = [node for group in groups.values() if len(group) <= FEW for node in group]
+    return [*many, *([node] for node in sorted(single, key=lambda node: (node.ready, not node.cordoned, node.name)))]
 
 
 def _control_plane(status: Status) -> tuple[str, _Grid]:
@@ -234,10 +247,27 @@ def _problems(problems: Sequence[Problem]) -> Iterator[Text]:
     yield Text("")
     if not problems:
         yield Text("healthy", f"bold {GOOD}")
-    for problem in problems:
+    for problem, *others in _similar(problems):
         style = DOUBT if problem.warning else BAD
         yield Text.assemble(("! " if problem.warning else "✗ ", style), (for_cluster(problem.message), style))
         yield Text(f"  next: {for_cluster(problem.next)}")
+        if others:
+            yield Text(f"  likewise: {shown(host_list(other.node for other in others))}", style)
+
+
+def _similar(problems: Sequence[Problem]) -> list[list[Problem]]:
+    """Return each problem alone, or with those of many other nodes that have its kind and its reason."""
+    reasons = defaultdict[str, Counter[str]](Counter)
+    for problem in problems:
+        reasons[problem.kind][problem.reason] += 1
+    groups: dict[object, list[Problem]] = {}
+    for number, problem in enumerate(problems):
+        counts = reasons[problem.kind]
+        # Reasons can have times or sizes in them, and then differ for each node.
+        rare = counts[problem.reason] <= FEW
+        alone = not problem.kind or (rare and len(counts) <= FEW)
+        groups.setdefault(number if alone else (problem.kind, None if rare else problem.reason), []).append(problem)
+    return list(groups.values())
 
 
 def _since(then: datetime | None) -> str:

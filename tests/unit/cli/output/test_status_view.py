@@ -91,8 +91,25 @@ def test_of_a_thousand_nodes_the_unhealthy_ones_are_shown() -> None:
     many = tuple(node(f"n{n}", ready=n != 700, why="" if n != 700 else "no heartbeat") for n in range(1000))
     output = shown(status(nodes=many))
     assert "999 of 1000 Ready" in output
-    assert "… and 999 more" in output
+    lines = [line.split()[:3] for line in output.splitlines()]
+    assert lines[lines.index(["999", "nodes", "Ready"]) + 1] == ["n700", "not", "Ready"]
     assert "node n700 is not Ready: no heartbeat" in output
+    assert len(output.splitlines()) <= SCREEN
+
+
+def test_a_problem_of_thousands_of_nodes_is_shown_once_and_each_exception_by_itself() -> None:
+    nodes = [node(f"n{n}", ready=False, why="no heartbeat") for n in range(3000)]
+    nodes += [node("odd", ready=False, why="no network"), node("old", version="1.19.1")]
+    seen = status(nodes=tuple(nodes), missing_nodes=tuple(f"w{n}" for n in range(2000)))
+    output = shown(seen)
+    assert len(output.splitlines()) <= SCREEN
+    assert all(part in output for part in ("n[1:2999]", "w[1:1999]", "odd is not Ready: no network", "1.19.1"))
+    assert len(problems(seen)) == 5001
+    assert problems(seen)[0].model_dump().keys() == {"message", "next", "warning"}
+
+
+def test_reasons_that_differ_for_each_node_are_shown_once() -> None:
+    output = shown(status(nodes=tuple(node(f"n{n}", ready=False, why=f"PLEG: {n} s ago") for n in range(1000))))
     assert len(output.splitlines()) <= SCREEN
 
 
