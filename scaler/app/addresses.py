@@ -5,10 +5,11 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.errors import InputError
-from scaler.gateways.kube import nodes
+from scaler.gateways.kube import node_rows
+from scaler.model.summaries import FEW, by_host
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
+    from collections.abc import Iterable
 
     from scaler.gateways.kube import Kube
     from scaler.model.inventory import Cluster, Host
@@ -24,19 +25,20 @@ def named_members(cluster: Cluster) -> list[Host]:
 
 def from_nodes(cluster: Cluster, kube: Kube) -> Cluster:
     """Return ``cluster``, in which each named member has the address of its Node, whatever DNS answers now."""
-    known = {node.name: node.internal_ip for node in nodes(kube.within(_SECONDS))}
+    known = {name: row.internal_ip for name, row in node_rows(kube.within(_SECONDS)).items()}
     return cluster.with_hosts(host.at(known[host.name]) for host in named_members(cluster) if known.get(host.name))
 
 
-def warnings(by_dns: Cluster, by_nodes: Cluster) -> Iterator[str]:
-    """Yield a warning for each member whose name resolves to another address than its Node has."""
+def warnings(by_dns: Cluster, by_nodes: Cluster) -> list[str]:
+    """Return a warning for each member whose name resolves to another address than its Node has; one for many."""
     answers = by_dns.hosts()
-    for host in by_nodes.hosts().values():
-        if (answer := answers[host.name].resolved_ip) not in {None, host.address}:
-            yield (
-                f"{host.name}: {host.connection.address} resolves to {answer}, but the node keeps its address "
-                f"{host.address}; if both are right, set node_ip: {host.address} for it"
-            )
+    found = {
+        host.name: f"{host.name}: {host.connection.address} resolves to {answer}, but the node keeps its address "
+        f"{host.address}; if both are right, set node_ip: {host.address} for it"
+        for host in by_nodes.hosts().values()
+        if (answer := answers[host.name].resolved_ip) not in {None, host.address}
+    }
+    return [by_host(found.items())] if len(found) > FEW else list(found.values())
 
 
 def control_plane(cluster: Cluster) -> tuple[Host, ...]:
@@ -59,6 +61,6 @@ def must_be_known(hosts: Iterable[Host]) -> None:
     unknown = {host.name: host.unresolved for host in hosts if host.unresolved}
     if unknown:
         raise InputError(
-            "\n".join(f"{name}: its address in the cluster is unknown: {why}" for name, why in unknown.items()),
+            by_host((name, f"{name}: its address in the cluster is unknown: {why}") for name, why in unknown.items()),
             hint="set node_ip for it in the inventory, or correct DNS",
         )

@@ -11,7 +11,7 @@ from cryptography import x509
 from scaler.errors import PreflightError
 from scaler.facts import running
 from scaler.gateways.etcd import PKI
-from scaler.gateways.kube import nodes
+from scaler.gateways.kube import node_metadata
 from scaler.gateways.ssh import on_each
 from scaler.install import credentials, etcd_servers
 from scaler.install.binaries import binaries_for, etcd_binaries, master_binaries, worker_binaries
@@ -341,7 +341,7 @@ class TemplateMasters(MasterInstaller):
 
     def master_nodes(self, kube: Kube) -> list[str]:
         """Return the Nodes with the label of the role."""
-        return [node.name for node in nodes(kube) if node.is_master]
+        return [node.name for node in node_metadata(kube) if node.is_master]
 
 
 def _etcd_config(cluster: Cluster, host: Host) -> dict[str, Any]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from datetime import datetime
 from functools import cached_property
+from typing import Generic, TypeVar
 
 from pydantic import BaseModel, ConfigDict, Field
 
@@ -14,6 +15,22 @@ class ApiObject(BaseModel):
     """A frozen model of a JSON object; it ignores unknown fields, since new versions of the API add some."""
 
     model_config = ConfigDict(frozen=True, extra="ignore", populate_by_name=True, defer_build=True)
+
+
+Item = TypeVar("Item", bound=ApiObject)
+
+
+class PageMeta(ApiObject):
+    """metadata of a list."""
+
+    next_page: str = Field(default="", alias="continue")
+
+
+class Page(ApiObject, Generic[Item]):
+    """One page of a list."""
+
+    metadata: PageMeta
+    items: tuple[Item, ...] | None
 
 
 class Meta(ApiObject):

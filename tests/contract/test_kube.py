@@ -10,6 +10,7 @@ import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 
+from scaler.gateways import kube as api
 from scaler.gateways.clock import SystemClock, retry
 from scaler.gateways.kube import (
     AlreadyExistsError,
@@ -30,7 +31,7 @@ from scaler.gateways.kube.resources import CONFIG_MAPS, CSRS, NODES, PODS, Resou
 from scaler.gateways.kube.watch import Watcher
 from scaler.pki.certificates import new_key
 from tests.fakes.clock import FakeClock
-from tests.fakes.kube import FakeKube
+from tests.fakes.kube import FakeKube, node
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -90,6 +91,25 @@ class Contract:
         rows = kube.table(CONFIG_MAPS, namespace=namespace, labels="set=a")
         assert [row["Name"] for row in rows] == ["a1", "a2", "a3"]
         assert kube.table(PODS, namespace=namespace) == []
+
+    def test_each_way_to_list_nodes_gives_the_same(
+        self, kube: Kube, namespace: str, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
+        monkeypatch.setattr(client, "PAGE_SIZE", 2)
+        made = [
+            node(f"{namespace}-1", address="192.0.2.1", unschedulable=True, labels={namespace: "a"}),
+            node(f"{namespace}-2", ready=False, labels={namespace: "a"}),
+            node(f"{namespace}-3"),
+        ]
+        kube.create({"apiVersion": "v1", **each} for each in made)
+        try:
+            by_name = {each.name: (each.ready, each.internal_ip) for each in api.nodes(kube, names(made))}
+            assert list(by_name.values()) == [(True, "192.0.2.1"), (False, ""), (True, "")]
+            assert by_name.items() <= {each.name: (each.ready, each.internal_ip) for each in api.nodes(kube)}.items()
+            assert by_name.items() <= api.node_rows(kube).items()
+            assert [each.name for each in api.node_metadata(kube, namespace)] == names(made[:2])
+        finally:
+            kube.delete(NODES, names(made))
 
     def test_a_watch_starts_with_the_existing_objects(self, kube: Kube, namespace: str) -> None:
         kube.create([document(CONFIG_MAPS, "a", namespace, {"set": "a"})])

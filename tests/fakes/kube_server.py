@@ -134,14 +134,26 @@ def page(items: list[JsonObject], http: httpx.Request) -> JsonObject:
     end = start + int(http.url.params.get("limit", len(items)))
     meta, chosen = {"continue": str(end)} if end < len(items) else {}, items[start:end]
     if "as=Table" in http.headers["Accept"]:
-        rows = [{"cells": [each["metadata"]["name"]]} for each in chosen]
-        return {"metadata": meta, "columnDefinitions": [{"name": "Name"}], "rows": rows}
+        columns = ["Name", "Status", "Internal-IP"] if http.url.path == "/api/v1/nodes" else ["Name"]
+        rows = [{"cells": _cells(each)[: len(columns)]} for each in chosen]
+        return {"metadata": meta, "columnDefinitions": [{"name": name} for name in columns], "rows": rows}
     if "as=PartialObjectMetadataList" in http.headers["Accept"]:
         return {"metadata": meta, "items": [{"metadata": each["metadata"]} for each in chosen]}
     return {
         "metadata": meta,
         "items": [{k: v for k, v in x.items() if k not in {"kind", "apiVersion"}} for x in chosen],
     }
+
+
+def _cells(item: JsonObject) -> list[str]:
+    status = item.get("status") or {}
+    ready = next((each["status"] for each in status.get("conditions") or () if each["type"] == "Ready"), None)
+    state = {None: "Unknown", "True": "Ready"}.get(ready, "NotReady")
+    cordoned = ",SchedulingDisabled" if item.get("spec", {}).get("unschedulable") else ""
+    address = next(
+        (each["address"] for each in status.get("addresses") or () if each["type"] == "InternalIP"), "<none>"
+    )
+    return [item["metadata"]["name"], state + cordoned, address]
 
 
 def merge(target: JsonObject, patch: JsonObject, *, strategic: bool) -> None:

@@ -8,9 +8,8 @@ from typing import TYPE_CHECKING, Any
 from scaler.drivers import cni
 from scaler.drivers.cni import CniClients
 from scaler.errors import ScalerError, UnreachableError
-from scaler.gateways.kube import KubeError, NoAnswerError, SilentServerError, UnauthorizedError, resources
+from scaler.gateways.kube import KubeError, NoAnswerError, SilentServerError, UnauthorizedError, csrs, nodes, resources
 from scaler.gateways.parallel import run_each
-from scaler.model.state import Csr, Node
 from scaler.model.status import DnsSnapshot, MasterSnapshot, NodeSnapshot, WorkloadSnapshot
 from scaler.pki.approval import Waiting, waiting
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
@@ -22,6 +21,7 @@ if TYPE_CHECKING:
     from scaler.app.session import Session
     from scaler.gateways.kube import Kube
     from scaler.model.inventory import Host
+    from scaler.model.state import Node
 
 # The timeout of one request: what a master that is down costs, and enough for one that is only busy.
 _REQUEST_SECONDS = 8
@@ -61,8 +61,8 @@ def inspect(session: Session, seen: ApiSnapshot) -> None:
         return
     seen.answered_by, seen.version, kube = ready[0], str(results[ready[0]]), clients[ready[0]]
     reads: dict[str, Callable[[], Any]] = {
-        "nodes": lambda: kube.get(resources.NODES),
-        "requests": lambda: kube.get(resources.CSRS),
+        "nodes": lambda: nodes(kube),
+        "requests": lambda: csrs(kube),
         "system": lambda: kube.get(_SYSTEM, namespace="kube-system"),
         "network": lambda: (
             cni.driver_for(cluster.settings.cni).read(CniClients(cluster, kube, session.ssh, session.etcd)).way
@@ -70,12 +70,11 @@ def inspect(session: Session, seen: ApiSnapshot) -> None:
     }
     read = run_each(reads, lambda name: reads[name](), seconds=2 * _REQUEST_SECONDS)
     seen.system, seen.network = read["system"], read["network"]
-    nodes, requests = read["nodes"], read["requests"]
-    if isinstance(nodes, ScalerError):
-        seen.nodes = nodes
+    found, requests, hosts = read["nodes"], read["requests"], cluster.hosts()
+    if isinstance(found, ScalerError):
+        seen.nodes = found
         return
-    found, hosts = [Node.model_validate(each) for each in nodes], cluster.hosts()
-    waits = {} if isinstance(requests, ScalerError) else waiting(map(Csr.model_validate, requests), found, hosts)
+    waits = {} if isinstance(requests, ScalerError) else waiting(requests, found, hosts)
     seen.nodes = tuple(_node(node, hosts.get(node.name), waits.get(node.name, Waiting())) for node in found)
 
 

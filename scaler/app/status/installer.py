@@ -30,9 +30,8 @@ def compare(cluster: Cluster, status: Status) -> InstallerMismatch | None:
             message=f"installer_inventory: {e.message}", next=e.hint or "correct the file or the variable"
         )
     # The installer may have added or removed hosts that scaler's own inventory does not know of.
-    members = {
-        r: [host for host in getattr(cluster, r) if host.name not in status.missing_nodes] for r in inventory.ROLES
-    }
+    missing = set(status.missing_nodes)
+    members = {r: [host for host in getattr(cluster, r) if host.name not in missing] for r in inventory.ROLES}
     nodes = [(node, _host(node.name, node.address)) for node in status.nodes if node.address]
     foreign = set(status.foreign_nodes)
     others = [host for node, host in nodes if node.name in foreign]

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 def inspect(session: Session) -> tuple[PoolStatus, ...]:
     """Return every pool of the cluster, and last the hosts without a pool, if there are any."""
     cluster = session.cluster
-    ready = {node.name: node.ready for node in kube.nodes(session.kube)}
+    ready = {name: row.ready for name, row in kube.node_rows(session.kube).items()}
 
     def machine(host: Host, group: Literal["workers", "standby"]) -> PoolMachine:
         return PoolMachine(name=host.name, group=group, failure_domain=host.failure_domain, ready=ready.get(host.name))

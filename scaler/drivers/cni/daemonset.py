@@ -6,10 +6,10 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import PreflightError
-from scaler.gateways.kube import KubeError, resources
+from scaler.gateways.kube import KubeError, each_node, resources
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Callable, Mapping, Sequence
 
     from scaler.gateways.kube import JsonObject, Kube
     from scaler.model.inventory import Host
@@ -84,14 +84,15 @@ def read_config_map(kube: Kube, name: str, namespace: str) -> Mapping[str, str]:
     return dict(found.get("data") or {}) if found else {}
 
 
-def has_wrong_address(host: Host, address: str, addresses: Mapping[str, str], nodes: Sequence[Node]) -> bool:
+def has_wrong_address(kube: Kube, host: Host, address: str, address_of: Callable[[Node], str | None]) -> bool:
     """Return whether the network uses another ``address`` for ``host`` than the host's own.
 
     This applies only if it uses the InternalIP of all other Ready nodes. Otherwise it runs over another interface, and
     any address is accepted.
     """
-    usual = all(addresses.get(n.name) == n.internal_ip for n in nodes if n.ready and n.name != host.name)
-    return address != host.address if usual else not address
+    if address in {"", host.address}:
+        return not address
+    return all(address_of(n) == n.internal_ip for n in each_node(kube) if n.ready and n.name != host.name)
 
 
 def why_not_ready(kube: Kube, daemonset: DaemonSet, node: str) -> str:

@@ -15,6 +15,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
     from scaler.model.inventory import Host
+    from scaler.model.state import Node
 
 # Its manifest moved from kube-system to kube-flannel with 0.20.
 NAMESPACES = ("kube-flannel", "kube-system")
@@ -66,19 +67,24 @@ class Flannel(Plain):
         """Check that flannel runs on each node, and has published the node's address and backend as annotations."""
         found = _daemonset(clients)
         conf = net_conf(clients, found.namespace)
-        nodes = kube_nodes(clients.kube)
-        addresses = {n.name: n.metadata.annotations.get(f"{_ANNOTATION}/public-ip", "") for n in nodes}
-        backends = {n.name: n.metadata.annotations.get(f"{_ANNOTATION}/backend-type", "") for n in nodes}
+        own = {node.name: node for node in kube_nodes(clients.kube, [host.name for host in hosts])} if hosts else {}
         lacking = {}
         for host in hosts:
-            address, backend = addresses.get(host.name, ""), backends.get(host.name, "")
+            node = own.get(host.name)
+            address, backend = (_published(node, key) if node else "" for key in ("public-ip", "backend-type"))
             why = daemonset.why_not_ready(clients.kube, found, host.name)
-            if not why and (backend != conf.backend or daemonset.has_wrong_address(host, address, addresses, nodes)):
+            if not why and (
+                backend != conf.backend or daemonset.has_wrong_address(clients.kube, host, address, _published)
+            ):
                 why = f"its Node has {backend or 'no backend'} at {address or 'no address'}"
                 why += f", {conf.backend} at {host.address} is wanted"
             if why:
                 lacking[host.name] = Lacking(f"flannel: {why}")
         return lacking
+
+
+def _published(node: Node, key: str = "public-ip") -> str:
+    return node.metadata.annotations.get(f"{_ANNOTATION}/{key}", "")
 
 
 def _daemonset(clients: CniClients) -> daemonset.DaemonSet:

@@ -7,9 +7,10 @@ from typing import TYPE_CHECKING
 
 from scaler.drivers.cni import PLUGINS, Cni, CniClients, Lacking, NetworkViolation, Plain, reflectors
 from scaler.errors import ScalerError
-from scaler.gateways.kube import nodes as kube_nodes
+from scaler.gateways.kube import each_node, node_metadata
 from scaler.gateways.ssh import on_each
 from scaler.model.network import REFLECTOR_LABEL, Needs, Network
+from scaler.model.summaries import host_list, shown
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
@@ -48,7 +49,8 @@ class Routed(Plain):
         way = _WAYS[settings.cni_routing].format(settings.cni_as_number)
         if settings.cni_routing == "static":
             return Network(way=way, cidrs=(settings.pod_cidr,))
-        nodes = kube_nodes(clients.kube)
+        mesh = settings.cni_routing == "bgp-mesh"
+        names = tuple(node.name for node in node_metadata(clients.kube, "" if mesh else REFLECTOR_LABEL))
         what = f"cni_routing {settings.cni_routing}"
         return Network(
             way=way,
@@ -59,8 +61,8 @@ class Routed(Plain):
             ),
             cidrs=(settings.pod_cidr,),
             one_link=True,
-            reflectors=_reflectors(nodes) if settings.cni_routing == "bgp-reflector" else None,
-            warnings=reflectors.mesh_warning(len(nodes)) if settings.cni_routing == "bgp-mesh" else (),
+            reflectors=None if mesh else names,
+            warnings=reflectors.mesh_warning(len(names)) if mesh else (),
             works=True,
         )
 
@@ -100,7 +102,7 @@ class Routed(Plain):
         joining = {host.name for host in hosts}
         wanted = {
             node.name: node.spec.pod_cidr
-            for node in kube_nodes(clients.kube)
+            for node in each_node(clients.kube)
             if node.ready and node.spec.pod_cidr and node.name not in joining
         }
         argv = ["ip", "-json", "-4", "route", "show", "proto", _PROTOCOL]
@@ -114,14 +116,9 @@ class Routed(Plain):
             missing = sorted(node for node, cidr in wanted.items() if cidr not in routes)
             if missing:
                 # If BIRD is down on one existing node, that is no reason to refuse a new node.
-                found[name] = Lacking(
-                    f"BIRD has no route to the pods of {', '.join(missing)}", set(missing) == set(wanted)
-                )
+                why = f"BIRD has no route to the pods of {shown(host_list(missing))}"
+                found[name] = Lacking(why, set(missing) == set(wanted))
         return found
-
-
-def _reflectors(nodes: Sequence[Node]) -> tuple[str, ...]:
-    return tuple(node.name for node in nodes if REFLECTOR_LABEL in node.metadata.labels)
 
 
 DRIVER: Cni = Routed()

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.gateways.kube import resources
 from scaler.gateways.kube.client import JsonObject, Kube
@@ -28,7 +28,7 @@ from scaler.gateways.kube.kubeconfig import WITHOUT_PROXY
 from scaler.model.state import ClusterState, Csr, Node
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Iterator
 
 __all__ = [
     "WITHOUT_PROXY",
@@ -55,17 +55,43 @@ __all__ = [
 
 def nodes(kube: Kube, names: Iterable[str] = ()) -> list[Node]:
     """Return Nodes, all or those named."""
-    return [Node.model_validate(item) for item in kube.get(resources.NODES, names)]
+    wanted = list(names)
+    return [Node.model_validate(item) for item in kube.get(resources.NODES, wanted)] if wanted else [*each_node(kube)]
+
+
+def each_node(kube: Kube) -> Iterator[Node]:
+    """Yield all Nodes; a caller that stops early reads only the first pages."""
+    return kube.scan(resources.NODES, Node)
+
+
+def node_metadata(kube: Kube, labels: str = "") -> list[Node]:
+    """Return the Nodes that match ``labels`` without their spec and status, which are most of their size."""
+    return list(kube.scan(resources.NODES, Node, labels=labels, metadata_only=True))
+
+
+class NodeRow(NamedTuple):
+    """What ``kubectl get nodes -o wide`` shows of a Node."""
+
+    ready: bool
+    internal_ip: str
+
+
+def node_rows(kube: Kube) -> dict[str, NodeRow]:
+    """Return the row of each Node by its name, which is a small part of the whole Node."""
+    return {
+        row["Name"]: NodeRow("Ready" in row["Status"].split(","), row["Internal-IP"].removeprefix("<none>"))
+        for row in kube.table(resources.NODES)
+    }
 
 
 def nodes_with_label(kube: Kube, label: str, value: str) -> list[Node]:
     """Return the Nodes whose ``label`` has this ``value``."""
-    return [Node.model_validate(item) for item in kube.get(resources.NODES, labels=f"{label}={value}")]
+    return list(kube.scan(resources.NODES, Node, labels=f"{label}={value}"))
 
 
 def csrs(kube: Kube) -> list[Csr]:
     """Return every CertificateSigningRequest."""
-    return [Csr.model_validate(item) for item in kube.get(resources.CSRS)]
+    return list(kube.scan(resources.CSRS, Csr))
 
 
 def inspect(kube: Kube) -> ClusterState:

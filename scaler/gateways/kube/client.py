@@ -19,6 +19,7 @@ from scaler.gateways.kube import errors, resources, streams
 from scaler.gateways.kube.connection import ApiConnection
 from scaler.gateways.kube.errors import KubeError, NotFoundError, UnknownResourceError
 from scaler.gateways.kube.resources import CSRS, NODES, PODS, Resource
+from scaler.model.state import ApiObject, Page
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -30,6 +31,7 @@ if TYPE_CHECKING:
 JsonObject = dict[str, Any]
 T = TypeVar("T")
 R = TypeVar("R")
+M = TypeVar("M", bound=ApiObject)
 
 PAGE_SIZE = 500
 _JSON = "application/json"
@@ -118,6 +120,20 @@ class Kube:
             items = islice((item for page in pages for item in page["items"] or ()), limit)
             objects += ({**item, "apiVersion": each.api_version, "kind": each.kind} for item in items)
         return objects
+
+    def scan(self, resource: Resource, model: type[M], *, labels: str = "", metadata_only: bool = False) -> Iterator[M]:
+        """Yield the objects of all namespaces as ``model``; a page is read only when its first object is needed.
+
+        This is for long lists: fields that the model does not have never become objects of Python.
+        """
+        path, accept = self._resolve(resource).path(), _METADATA if metadata_only else _JSON
+        query, parse = {"limit": PAGE_SIZE, "labelSelector": labels}, Page[model].model_validate_json  # type: ignore[valid-type]
+        while True:
+            page = self._parsed(parse, "GET", path, f"list {resource}", query=query, accept=accept)
+            yield from page.items or ()
+            query["continue"] = page.metadata.next_page
+            if not query["continue"]:
+                return
 
     def find(self, resource: Resource, name: str, *, namespace: str = "") -> JsonObject | None:
         """Return one object, None if it does not exist."""
@@ -380,6 +396,8 @@ class Kube:
         self, resource: Resource, namespace: str, labels: str, fields: str, accept: str, size: int | None = None
     ) -> Iterator[JsonObject]:
         query = {"limit": min(size or PAGE_SIZE, PAGE_SIZE), "labelSelector": labels, "fieldSelector": fields}
+        # Otherwise each row of a table has its object's metadata.
+        query["includeObject"] = "None" if accept == _TABLE else ""
         while True:
             page = self._json("GET", resource.path(namespace), f"list {resource}", query=query, accept=accept)
             yield page
@@ -393,10 +411,21 @@ class Kube:
             yield streams.Channels(response.extensions["network_stream"], action, self._timeout)
 
     def _json(self, method: str, path: str, action: str, body: JsonObject | None = None, **how: Any) -> JsonObject:  # noqa: ANN401
-        def request() -> JsonObject:
+        return self._parsed(lambda data: dict(json.loads(data)), method, path, action, body, **how)
+
+    def _parsed(
+        self,
+        parse: Callable[[bytes], T],
+        method: str,
+        path: str,
+        action: str,
+        body: JsonObject | None = None,
+        **how: Any,  # noqa: ANN401
+    ) -> T:
+        def request() -> T:
             with self._open(method, path, action, body, reuse=method == "GET", **how) as response:
                 try:
-                    return dict(json.loads(response.read()))
+                    return parse(response.read())
                 except (TypeError, ValueError) as e:
                     raise KubeError(f"{action}: the response is not that of an API server") from e
 

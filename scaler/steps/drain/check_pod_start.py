@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from scaler.errors import StepError
 from scaler.gateways.clock import wait_while
-from scaler.gateways.kube import nodes, resources
+from scaler.gateways.kube import each_node, resources
 from scaler.steps.context import Irreversible
 from scaler.steps.workers.smoke_tests import describe_namespace
 from scaler.verify.admission import Admission
@@ -40,8 +40,12 @@ class CheckPodStart(Irreversible):
         """Create a few pods for the scheduler to place; it is enough if one of them starts."""
         del hosts
         leaving = {host.name for host in context.plan.hosts} - set(context.plan.joins)
-        staying = [node for node in nodes(context.kube) if node.name not in leaving]
-        usable = [node for node in staying if node.ready and not node.spec.unschedulable]
+        usable = []
+        for node in each_node(context.kube):
+            if node.name not in leaving and node.ready and not node.spec.unschedulable:
+                usable.append(node)
+                if node.takes_pods:
+                    break
         if not usable:
             raise StepError(
                 "no node that stays takes pods",

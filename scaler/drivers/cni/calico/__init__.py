@@ -161,16 +161,12 @@ class CalicoDriver(Plain):
     def lacking(self, clients: CniClients, hosts: Sequence[Host]) -> Mapping[str, Lacking]:
         """Check that calico-node is Ready on each node, and has published the addresses of the node and its tunnel."""
         found = daemonset.find(clients.kube, _DAEMONSET, NAMESPACES, _DAEMONSET)
-        network = self.read(clients)
-        nodes = kube_nodes(clients.kube)
-        lacking = {}
-        for host in hosts:
-            why = daemonset.why_not_ready(clients.kube, found, host.name)
-            if not why and isinstance(network, Calico) and network.cidrs:
-                why = _why_not_published(network, host, nodes)
-            if why:
-                lacking[host.name] = Lacking(f"calico: {why}")
-        return lacking
+        problems = {host.name: daemonset.why_not_ready(clients.kube, found, host.name) for host in hosts}
+        # The network has something of every node, so it is read only once a pod is Ready.
+        network = None if all(problems.values()) else self.read(clients)
+        if isinstance(network, Calico) and network.cidrs:
+            problems |= {h.name: _why_not_published(clients, network, h) for h in hosts if not problems[h.name]}
+        return {name: Lacking(f"calico: {why}") for name, why in problems.items() if why}
 
     def unjoin(self, clients: CniClients, host: Host) -> None:
         """Delete the BGPPeers that the join created; labels and annotations are deleted with the Node."""
@@ -342,14 +338,14 @@ def _reflector_violations(network: Calico) -> Iterator[NetworkViolation]:
         )
 
 
-def _why_not_published(network: Calico, host: Host, nodes: Sequence[Node]) -> str:
+def _why_not_published(clients: CniClients, network: Calico, host: Host) -> str:
     addresses = {member.name: member.address.partition("/")[0] for member in network.members}
     address = addresses.get(host.name, "")
-    if network.bgp and daemonset.has_wrong_address(host, address, addresses, nodes):
+    if network.bgp and daemonset.has_wrong_address(clients.kube, host, address, lambda node: addresses.get(node.name)):
         return f"calico-node took the address {address or 'none'}, {host.address} is wanted (IP_AUTODETECTION_METHOD)"
     tunnel = objects.TUNNELS.get(network.tunnel, "")
     labels = peering.labels_of(network, host)
-    annotations = next((node.metadata.annotations for node in nodes if node.name == host.name), {})
+    annotations = next((node.metadata.annotations for node in kube_nodes(clients.kube, [host.name])), {})
     tunnels = tunnel and any(matches(selector, labels) for selector in network.tunnelled)
     if tunnels and network.datastore == "kubernetes" and not annotations.get(tunnel):
         return f"its Node has no {tunnel} yet"

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from pydantic import Field
 
-from scaler.gateways.kube import nodes
+from scaler.gateways.kube import node_metadata
 from scaler.gateways.kube.resources import Resource
 from scaler.model.network import Network
 from scaler.model.state import ApiObject
@@ -128,7 +128,7 @@ class ApiDatastore:
                 cluster_id=node.metadata.annotations.get(CLUSTER_ID, ""),
                 labels=node.metadata.labels,
             )
-            for node in nodes(self._kube)
+            for node in node_metadata(self._kube)
         )
 
 
