@@ -29,6 +29,9 @@ class PageMeta(ApiObject):
 class Page(ApiObject, Generic[Item]):
     """One page of a list."""
 
+    # Threads use the same kind of page at once, so it is complete when it is first named.
+    model_config = ConfigDict(defer_build=False)
+
     metadata: PageMeta
     items: tuple[Item, ...] | None
 
