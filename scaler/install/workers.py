@@ -453,12 +453,14 @@ def sign_requests(context: JoinContext, names: Collection[str], what: str) -> di
         return sum(bool(each.status.certificate) for each in csrs) != len(names)
 
     context.kube.approve(names)
-    timed_out = watcher.wait_while(unsigned, timeout=SIGN_SECONDS)
+    # By default the controller manager signs at most 20 in a second (--kube-api-qps).
+    seconds = SIGN_SECONDS + len(names) // 10
+    timed_out = watcher.wait_while(unsigned, timeout=seconds)
     context.kube.delete(resources.CSRS, names)
     if timed_out:
         why = {f": {c.message}" for each in csrs for c in each.status.conditions if c.type == "Failed"}
         raise StepError(
-            f"the cluster did not sign {what} in {SIGN_SECONDS:g} s{''.join(sorted(why))}",
+            f"the cluster did not sign {what} in {seconds:g} s{''.join(sorted(why))}",
             hint="the controller manager needs --cluster-signing-cert-file and --cluster-signing-key-file",
         )
     return {each.metadata.name: each.status.certificate for each in csrs}

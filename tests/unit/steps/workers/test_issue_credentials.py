@@ -92,6 +92,14 @@ def test_a_cluster_that_does_not_sign_is_reported_with_the_missing_flags(fakes: 
     assert fakes.clock.monotonic() > 19
 
 
+def test_many_hosts_get_more_time_for_their_certificates(tmp_path: Path) -> None:
+    fakes = Fakes(tmp_path, hosts(*(f"n{number}" for number in range(1, 21))))
+    fakes.kube.signs = False
+    with pytest.raises(StepError):
+        STEP.apply(fakes.context, fakes.hosts)
+    assert fakes.clock.monotonic() >= 22
+
+
 def test_undo_deletes_the_hosts_own_token_alone(fakes: Fakes) -> None:
     STEP.apply(fakes.context, fakes.hosts)
     STEP.undo(fakes.context, fakes.hosts[0])
