@@ -141,8 +141,7 @@ def test_many_hosts_stay_within_the_limits_of_this_machine_and_of_a_jump_host(
     jump, *new = hosts
     code, peak = add_until_the_kubelets_start(inventory_with(cluster, tmp_path, jump, new), new, tmp_path / "output")
     output, log = (tmp_path / "output").read_text(), jump.log.read_text()
-    logins = log.count("Accepted publickey")
-    sys.stdout.write(f"\n{output}\n{len(new)} hosts: {peak}; {logins} logins to the jump host\n")
+    sys.stdout.write(f"\n{output}\n{len(new)} hosts: {peak}; the jump host's log:\n{log[-2000:]}")
 
     assert code == AbortedError.exit_code
     for host in new:
@@ -151,6 +150,6 @@ def test_many_hosts_stay_within_the_limits_of_this_machine_and_of_a_jump_host(
     assert peak.memory < 10**9
     assert peak.open_files < OPEN_FILES / 2
     assert "MaxStartups" not in log
-    assert 0 < logins < 10
+    assert 0 < log.count("Accepted publickey") < 10
     assert len(output.splitlines()) <= 50
     assert max(map(len, output.replace(str(tmp_path), "").splitlines())) <= 200

@@ -12,8 +12,8 @@ import secrets
 import shlex
 import socket
 import time
-from contextlib import contextmanager, suppress
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeVar, cast
+from contextlib import contextmanager
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeVar
 
 import paramiko
 
@@ -21,7 +21,7 @@ from scaler.errors import IntegrityError, ScalerError, UnreachableError
 from scaler.gateways.clock import retry
 from scaler.gateways.parallel import run_each
 from scaler.gateways.ssh.known_hosts import keys_of
-from scaler.gateways.ssh.shared import SharedClients
+from scaler.gateways.ssh.shared import SharedClients, isolated
 from scaler.model.endpoints import split_host_port
 from scaler.model.inventory import DEFAULT_PYTHON
 
@@ -119,7 +119,11 @@ def host_key(address: str, port: int) -> paramiko.PKey:
     except socket.gaierror as e:
         raise UnreachableError(f"{address} does not resolve on this machine: {e.strerror}", hint=_DNS) from e
     except (OSError, paramiko.SSHException, EOFError) as e:
-        raise UnreachableError(f"{address}:{port} shows no SSH host key: {e or type(e).__name__}") from e
+        raise UnreachableError(f"{address}:{port} shows no SSH host key: {_why(e)}") from e
+
+
+def _why(error: Exception) -> str:
+    return str(error) or type(error).__name__
 
 
 def _shown_key(raw: socket.socket | paramiko.Channel) -> paramiko.PKey:
@@ -146,24 +150,10 @@ class _Client(paramiko.SSHClient):
         try:
             channel = transport.open_session(timeout=CONNECT_TIMEOUT)
         except (paramiko.SSHException, EOFError, OSError) as e:
-            raise _NoChannelError(str(e) or type(e).__name__) from e
+            raise _NoChannelError(_why(e)) from e
         channel.settimeout(timeout)
         channel.exec_command(command)
         return channel.makefile_stdin("wb", -1), channel.makefile("r", -1), channel.makefile_stderr("r", -1)
-
-
-class _Tunnel:
-    """A channel through a jump host as a socket, which closes without an error even if the jump host was lost."""
-
-    def __init__(self, channel: paramiko.Channel) -> None:
-        self._channel = channel
-
-    def __getattr__(self, name: str) -> object:
-        return getattr(self._channel, name)
-
-    def close(self) -> None:
-        with suppress(EOFError, OSError, paramiko.SSHException):
-            self._channel.close()
 
 
 class _Refuse(paramiko.MissingHostKeyPolicy):
@@ -229,7 +219,7 @@ class ParamikoSsh:
             raise UnreachableError(f"{host.name}: no command begins there: {e}") from e
         except (TimeoutError, paramiko.SSHException, OSError, EOFError) as e:
             self._forget(host)
-            raise LostError(f"{host.name}: lost while running {argv[0]}: {e or type(e).__name__}") from e
+            raise LostError(f"{host.name}: lost while running {argv[0]}: {_why(e)}") from e
         if result.status < 0:
             # The channel was closed without an exit status: the host or its sshd has stopped.
             self._forget(host)
@@ -267,7 +257,7 @@ class ParamikoSsh:
             partial.replace(target)
         except (TimeoutError, paramiko.SSHException, EOFError) as e:
             self._forget(host)
-            raise UnreachableError(f"{host.name}: lost while copying {path}: {e or type(e).__name__}") from e
+            raise UnreachableError(f"{host.name}: lost while copying {path}: {_why(e)}") from e
         except OSError as e:
             raise ScalerError(f"{target} cannot be written: {e.strerror or e}") from e
         finally:
@@ -281,7 +271,7 @@ class ParamikoSsh:
         try:
             return _shown_key(channel)
         except (OSError, paramiko.SSHException, EOFError) as e:
-            raise UnreachableError(f"{host.name} shows no SSH host key: {e or type(e).__name__}") from e
+            raise UnreachableError(f"{host.name} shows no SSH host key: {_why(e)}") from e
 
     def close(self) -> None:
         """Close all connections."""
@@ -352,10 +342,10 @@ class ParamikoSsh:
                 # Without an answer it is unknown which of the two hosts was lost.
                 self._jumps.retire(_jump_login(connection))
             raise UnreachableError(
-                f"{host.name}: {where} does not reach {connection.address}:{connection.port}: {e or type(e).__name__}",
+                f"{host.name}: {where} does not reach {connection.address}:{connection.port}: {_why(e)}",
                 hint="check the host's name or address there, its port and sshd",
             ) from e
-        return cast("paramiko.Channel", _Tunnel(channel))
+        return isolated(channel)
 
 
 def _jump_login(connection: Connection) -> tuple[object, ...]:
@@ -400,7 +390,7 @@ def _check_sudo_password(host: Host, client: paramiko.SSHClient) -> None:
         err = errors.read().decode(errors="replace")
         status = reader.channel.recv_exit_status()
     except (TimeoutError, paramiko.SSHException, OSError, EOFError) as e:
-        raise UnreachableError(f"{host.name}: sudo does not answer: {e or type(e).__name__}") from e
+        raise UnreachableError(f"{host.name}: sudo does not answer: {_why(e)}") from e
     if status != 0:
         raise _no_root(host, err)
 
@@ -472,7 +462,7 @@ def _explained(client: paramiko.SSHClient, where: str, target: str, credential: 
         client.close()
         if answered:
             raise LoginError(f"{where}: SSH answers, but there is no key to log in with: {e}", hint=_KEY) from e
-        why = "no answer" if isinstance(e, TimeoutError | socket.timeout) else (str(e) or type(e).__name__)
+        why = "no answer" if isinstance(e, TimeoutError | socket.timeout) else _why(e)
         raise UnreachableError(f"{where}: SSH does not answer: {why}", hint="check address, port and sshd") from e
 
 

@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import threading
 from concurrent.futures import Future
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
+
+from paramiko import SSHException
+from paramiko.common import cMSG_CHANNEL_CLOSE, cMSG_CHANNEL_EOF
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Hashable
 
-    from paramiko import SSHClient
+    from paramiko import Channel, Message, SSHClient, Transport
 
 
 class SharedClients:
@@ -53,6 +56,38 @@ class SharedClients:
             opened, self._opened, self._logins = self._opened, [], {}
         for client in opened:
             client.close()
+
+
+def isolated(channel: Channel) -> Channel:
+    """Return ``channel``, changed so that its end cannot end the other channels of its connection."""
+    channel.transport = cast("Transport", _UntilClosed(channel.get_transport()))
+    return channel
+
+
+class _UntilClosed:
+    """The transport as one channel sees it: nothing is sent after the channel's last message.
+
+    If one thread closes a channel while another writes to it, paramiko may send the data last. sshd then disconnects.
+    """
+
+    def __init__(self, transport: Transport) -> None:
+        self._transport, self._sending, self._ended = transport, threading.Lock(), False
+
+    def __getattr__(self, name: str) -> object:
+        return getattr(self._transport, name)
+
+    def _send_user_message(self, message: Message) -> None:
+        kind = message.asbytes()[:1]
+        with self._sending:
+            if self._ended:
+                return
+            self._ended = kind == cMSG_CHANNEL_CLOSE
+            try:
+                self._transport._send_user_message(message)  # type: ignore[attr-defined]  # noqa: SLF001 - channels call it
+            except (EOFError, OSError, SSHException):
+                # A channel of a lost connection closes without an error.
+                if kind not in {cMSG_CHANNEL_EOF, cMSG_CHANNEL_CLOSE}:
+                    raise
 
 
 def _is_open(client: SSHClient) -> bool:

@@ -11,7 +11,9 @@ from contextlib import closing
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+import paramiko
 import pytest
+from paramiko.common import cMSG_CHANNEL_CLOSE, cMSG_CHANNEL_EOF
 
 from scaler.errors import UnreachableError
 from scaler.gateways import ssh as gateway
@@ -102,6 +104,28 @@ def test_a_connection_that_hangs_is_not_used_again(
         assert ssh.run(other, ["true"]) == OK
     finally:
         ended.set()
+
+
+def test_data_that_races_with_the_end_of_a_channel_is_not_sent(
+    ssh: ParamikoSsh, target: Host, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    channel = ssh._through(target)
+    assert channel
+    sent, add_string = list[bytes](), paramiko.Message.add_string
+
+    def close_meanwhile(message: paramiko.Message, data: bytes) -> None:
+        # paramiko has just checked that the channel is open, and releases this lock before it sends.
+        add_string(message, data)
+        if data == b"late":
+            channel.lock.release()
+            channel.close()
+            channel.lock.acquire()
+
+    with monkeypatch.context() as patch:
+        patch.setattr(channel.get_transport().packetizer, "send_message", lambda each: sent.append(each.asbytes()[:1]))
+        patch.setattr(paramiko.Message, "add_string", close_meanwhile)
+        channel.send(b"late")
+    assert sent == [cMSG_CHANNEL_EOF, cMSG_CHANNEL_CLOSE]
 
 
 def test_each_host_gets_the_error_of_the_jump_host(ssh: ParamikoSsh, target: Host, known_hosts: Path) -> None:
