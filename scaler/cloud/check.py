@@ -115,10 +115,9 @@ def collect(session: CloudSession) -> AccessReport:
         _tried("kubeconfig", f"the Nodes of {settings.admin_kubeconfig}", nodes, "nodes"),
     ]
     needs = {need for each in _COMMANDS.values() for need in each}
-    if isinstance(pools, ScalerError):
-        refused = set[str]()
-    else:
-        refused = set(_OFFERS) - session.cloud.offers
+    refused = set[str]()
+    if not isinstance(pools, ScalerError):
+        refused.update(set(_OFFERS) - session.cloud.offers)
         checks += [_permission(each) for each in session.cloud.permissions(pools) if needs & {*each.needed_for}]
     if not isinstance(nodes, ScalerError) or isinstance(nodes, kube.ForbiddenError):
         checks += _rbac(session)

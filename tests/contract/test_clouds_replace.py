@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from tests.contract.test_clouds_machines import ZONES
 from tests.servers.tke import NATIVE
 
 if TYPE_CHECKING:
@@ -61,6 +62,18 @@ def test_a_node_is_replaced_in_a_pool_at_its_max(rig: Rig, old: FakePool) -> Non
     data = rig.run("replace-node", leaves, "--yes")["data"]
     assert (data["removed"], rig.ready(old)) == ([leaves], {stays, *data["added"]})
     assert sizes(pools(rig)["old"]) == sizes(before)
+
+
+@pytest.mark.parametrize("server", ["eks", "gke"], indirect=True)
+def test_each_zone_keeps_its_node(rig: Rig) -> None:
+    zones = ZONES[rig.provider.kind]
+    zonal = rig.provider.add_pool("zonal", len(zones), zones=zones)
+    rig.run("replace-node", zonal.machines[1].node, "--yes")
+    assert sorted(machine.zone for machine in zonal.alive) == sorted(zones)
+    data = rig.run("pool", "replace", "zonal", "new", "--yes")["data"]
+    steps = {step["step"] for step in data["plan"]["steps"]}
+    assert ("pool_rebalancing_suspended" in steps, data["warnings"]) == (rig.provider.kind == "eks", [])
+    assert sorted(each["zone"] for each in rig.run("pool", "show", "new")["data"]["instances"]) == sorted(zones)
 
 
 def test_the_check_only_reads(rig: Rig) -> None:

@@ -97,7 +97,8 @@ def machines(cluster: Cluster) -> Iterator[LabMachines]:
 @pytest.fixture(scope="module")
 def rig(machines: LabMachines, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rig]:
     """The pool ``web`` of one node, with three pods of which a budget lets one go at a time."""
-    home, server = tmp_path_factory.mktemp("managed"), SERVER(machines)
+    home = tmp_path_factory.mktemp("managed")
+    server: Any = SERVER(machines)
     environment = {
         "PATH": os.environ["PATH"],
         "HOME": str(home),

@@ -30,7 +30,7 @@ def _own_labels(pool: Pool) -> dict[str, Sequence[str]]:
     labels = dict.fromkeys((pool.label, "agentpool", "kubernetes.azure.com/agentpool"), pool.value)
     types = ("node.kubernetes.io/instance-type", "beta.kubernetes.io/instance-type")
     labels |= dict.fromkeys(types, pool.machine) if pool.machine else {}
-    return {key: values.split(",") for key, values in labels.items()}
+    return {key: values.replace(" ", "").split(",") for key, values in labels.items()}
 
 
 def check_drain(

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 REPLACE = ("pool", "replace", "web", "web2", "--yes")
-AUTOSCALED = {"autoscaled": True, "min": 2, "max": 9}
+AUTOSCALED: dict[str, Any] = {"autoscaled": True, "min": 2, "max": 9}
 
 
 def with_pods(managed: Managed, size: int = 3, pod: dict[str, Any] | None = None, **more: Any) -> Managed:
