@@ -50,4 +50,4 @@ def with_warning(session: _Session, plan: PoolPlan) -> PoolPlan:
     warnings = (
         f"zone rebalancing of {group} is still suspended: this run resumes it" for group in left_suspended(session)
     )
-    return plan.model_copy(update={"warnings": (*plan.warnings, *warnings)})
+    return plan.model_copy(update={"warnings": tuple(dict.fromkeys((*plan.warnings, *warnings)))})

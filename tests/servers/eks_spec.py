@@ -27,7 +27,16 @@ if TYPE_CHECKING:
     from tests.servers.base import Request
 
 _SERVICES = ("eks", "autoscaling", "sts", "iam")
-_TYPES = {"string": str, "integer": int, "long": int, "boolean": bool, "timestamp": (str, int, float)}
+_TYPES: dict[str, Any] = {
+    "structure": dict,
+    "map": dict,
+    "list": list,
+    "string": str,
+    "integer": int,
+    "long": int,
+    "boolean": bool,
+    "timestamp": (str, int, float),
+}
 _SCOPE = re.compile(
     r"AWS4-HMAC-SHA256 Credential=([^/]+)/(\d{8})/([^/]+)/([^/]+)/aws4_request, "
     r"SignedHeaders=([^,]+), Signature=([0-9a-f]{64})"
@@ -132,8 +141,7 @@ def _wrong(shape: Any, value: Any, path: str) -> str:
         return f"{path} is not a field"
     if value is None:
         return ""
-    kind = {"structure": dict, "map": dict, "list": list}.get(shape.type_name) or _TYPES.get(shape.type_name, object)
-    if not isinstance(value, kind):
+    if not isinstance(value, _TYPES.get(shape.type_name, object)):
         return f"{path}: {value!r} is no {shape.type_name}"
     parts: list[tuple[Any, Any, str]] = []
     if shape.type_name == "structure":

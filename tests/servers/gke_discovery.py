@@ -11,7 +11,14 @@ from tests.servers import specs
 if TYPE_CHECKING:
     from tests.servers.base import Request
 
-_TYPES = {"object": dict, "array": list, "string": str, "integer": int, "boolean": bool, "number": (int, float)}
+_TYPES: dict[str, Any] = {
+    "object": dict,
+    "array": list,
+    "string": str,
+    "integer": int,
+    "boolean": bool,
+    "number": (int, float),
+}
 
 
 @cache

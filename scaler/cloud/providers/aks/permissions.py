@@ -40,7 +40,8 @@ def permissions(cluster: Aks, read: Callable[[str], Mapping[str, Any]]) -> tuple
     def test() -> dict[str, tuple[bool | None, str]]:
         group = f"/subscriptions/{cluster.subscription}/resourceGroups/{cluster.resource_group}"
         scope = f"{group}/providers/{_CLUSTERS}/{cluster.cluster_id}"
-        url, roles = f"{scope}/providers/Microsoft.Authorization/permissions?api-version=2022-04-01", []
+        url = f"{scope}/providers/Microsoft.Authorization/permissions?api-version=2022-04-01"
+        roles: list[Mapping[str, Any]] = []
         while url:
             page = read(url)
             roles += page.get("value") or []
