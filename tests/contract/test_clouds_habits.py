@@ -32,6 +32,13 @@ def test_rebalancing_is_suspended_while_a_pool_shrinks(rig: Rig, server: Any) ->
 
 
 @EKS
+def test_rebalancing_is_suspended_while_a_pool_is_replaced(rig: Rig) -> None:
+    rig.provider.add_pool("old", 2)
+    rig.run("pool", "replace", "old", "new", "--yes")
+    assert actions(rig) == [SUSPEND, TERMINATE, TERMINATE, RESUME]
+
+
+@EKS
 def test_rebalancing_that_the_operator_suspended_stays_so(rig: Rig, server: Any) -> None:
     rig.run("scale", "--pool", "web", "--to", "2", "--yes")
     server.clear_record()
