@@ -60,7 +60,11 @@ def test_each_load_balancer_is_updated_once_and_each_api_server_restarted_once(p
 def test_the_time_with_two_voting_members_is_reported(plane_of: Plane) -> None:
     plane = plane_of("m2", "m3")
     changes: dict[int, float] = {}
-    plane.etcd.changed.append(lambda: changes.setdefault(len(plane.etcd.voters), plane.fakes.clock.monotonic()))
+
+    def record() -> None:
+        changes.setdefault(len(plane.etcd.voters), plane.fakes.clock.monotonic())
+
+    plane.etcd.changed.append(record)
     seconds = run_json("add-master", "m2", "m3", "--yes")["data"]["measures"]["two_voters_seconds"]
     assert seconds == pytest.approx(changes[3] - changes[2], abs=1)
     assert "two voting members" in invoke_cli("remove-master", "m1", "m2", "--yes").stdout
