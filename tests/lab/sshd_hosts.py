@@ -99,7 +99,7 @@ def behind_a_jump_host(lab: Lab, directory: Path, names: Sequence[str]) -> Itera
     try:
         for host in hosts:
             _write_files(host, lab, "*" if host is hosts[0] else str(hosts[0].spec.address))
-            processes.append(_start(host, lab, known, nice=0 if host is hosts[0] else 10))
+            processes.append(_start(host, lab, known))
         for host, process in zip(hosts, processes, strict=True):
             wait_until(lambda: host.listens() or process.poll() is not None, f"{host.log}", timeout=300)  # noqa: B023
             assert host.listens(), host.log.read_text()
@@ -131,7 +131,7 @@ def _write_files(host: SshdHost, lab: Lab, client: str) -> None:
         (host.directory / name).mkdir()
 
 
-def _start(host: SshdHost, lab: Lab, known: record.LabRecord, *, nice: int) -> subprocess.Popen[bytes]:
+def _start(host: SshdHost, lab: Lab, known: record.LabRecord) -> subprocess.Popen[bytes]:
     settings = {
         "PATH": os.environ["PATH"],
         "NAME": host.spec.name,
@@ -142,8 +142,7 @@ def _start(host: SshdHost, lab: Lab, known: record.LabRecord, *, nice: int) -> s
         "BASE": str(known.base),
         "OUTSIDE": str(os.getpid()),
     }
-    # All hosts together must not starve this machine's part, as they would not in life.
-    argv = ["nice", "-n", str(nice), "setpriv", "--pdeathsig=KILL", "unshare", "--net", "sh", "-ec", _NETWORK, _BOOT]
+    argv = ["setpriv", "--pdeathsig=KILL", "unshare", "--net", "sh", "-ec", _NETWORK, _BOOT]
     with host.log.open("wb") as log:
         return subprocess.Popen(
             argv, cwd=host.directory, env=settings, stdin=subprocess.DEVNULL, stdout=log, stderr=log

@@ -76,10 +76,10 @@ class _Login(paramiko.ServerInterface):
 def _copy(channel: paramiko.Channel, target: socket.socket) -> None:
     with contextlib.suppress(OSError, EOFError), channel, target:
         while True:
-            source = select.select([channel, target], [], [])[0][0]
-            if not (data := source.recv(65536)):
+            inwards = channel in select.select([channel, target], [], [])[0]
+            if not (data := (channel if inwards else target).recv(65536)):
                 return
-            (target if source is channel else channel).sendall(data)
+            (target if inwards else channel).sendall(data)
 
 
 @contextmanager

@@ -34,6 +34,10 @@ if TYPE_CHECKING:
 
 CONNECT_TIMEOUT = 8.0
 SSH_PORT = 22
+# Once this many hosts have answered, logins and new channels get more time: they share the processors of this machine,
+# of a jump host, and often of a hypervisor.
+MANY_HOSTS = 16
+BUSY_TIMEOUT = 30.0
 _DNS = "correct the name, or add it to DNS"
 _KEY = "give a private key with --key or ansible_ssh_private_key_file; one with a passphrase through ssh-agent"
 _BLOCK = 1 << 20
@@ -142,13 +146,15 @@ class _NoChannelError(paramiko.SSHException):
 class _Client(paramiko.SSHClient):
     """A client with a separate error for commands that were not started."""
 
+    seconds = CONNECT_TIMEOUT
+
     def exec_command(self, command: str, timeout: float | None = None) -> tuple[Any, Any, Any]:  # type: ignore[override]
-        """Start ``command``; raises _NoChannelError if no channel opens within CONNECT_TIMEOUT seconds."""
+        """Start ``command``; raises _NoChannelError if no channel opens within ``seconds``."""
         transport = self.get_transport()
         if transport is None:
             raise _NoChannelError("no connection")
         try:
-            channel = transport.open_session(timeout=CONNECT_TIMEOUT)
+            channel = transport.open_session(timeout=self.seconds)
         except (paramiko.SSHException, EOFError, OSError) as e:
             raise _NoChannelError(_why(e)) from e
         channel.settimeout(timeout)
@@ -294,6 +300,7 @@ class ParamikoSsh:
         client = _new_client(self._known_hosts, connection.address, connection.port, host.name, target)
         where = f"{host.name} ({connection.user}@{connection.address}:{connection.port})"
         password = connection.password.get_secret_value() if connection.password else None
+        client.seconds = BUSY_TIMEOUT if len(self.answered) >= MANY_HOSTS else CONNECT_TIMEOUT
         with _explained(client, where, target, "password" if password else "key"):
             client.connect(
                 connection.address,
@@ -301,7 +308,7 @@ class ParamikoSsh:
                 username=connection.user,
                 sock=self._through(host),
                 password=password,
-                **_login(connection),
+                **_login(connection, client.seconds),
             )
             _set_options(client)
             self.answered.add(host.name)
@@ -312,7 +319,7 @@ class ParamikoSsh:
         address, port = split_host_port(connection.jump or "")
         client = _new_client(self._known_hosts, address, port, address, address)
         with _explained(client, where, address):
-            client.connect(address, port=port, username=connection.jump_user, **_login(connection))
+            client.connect(address, port=port, username=connection.jump_user, **_login(connection, CONNECT_TIMEOUT))
             _set_options(client)
         return client
 
@@ -420,13 +427,13 @@ def _no_root(host: Host, errors: str) -> SudoError:
     )
 
 
-def _login(connection: Connection) -> dict[str, Any]:
+def _login(connection: Connection, seconds: float) -> dict[str, Any]:
     """Return the keys and timeouts for the login of a client."""
     return {
         "key_filename": str(connection.key) if connection.key else None,
         "allow_agent": connection.key is None,
         "look_for_keys": connection.key is None,
-        **dict.fromkeys(("timeout", "banner_timeout", "auth_timeout"), CONNECT_TIMEOUT),
+        **dict.fromkeys(("timeout", "banner_timeout", "auth_timeout"), seconds),
     }
 
 
@@ -466,7 +473,7 @@ def _explained(client: paramiko.SSHClient, where: str, target: str, credential: 
         raise UnreachableError(f"{where}: SSH does not answer: {why}", hint="check address, port and sshd") from e
 
 
-def _new_client(known_hosts: Path, address: str, port: int, name: str, target: str) -> paramiko.SSHClient:
+def _new_client(known_hosts: Path, address: str, port: int, name: str, target: str) -> _Client:
     """Return a client that knows only the keys that ``known_hosts`` has for ``address`` and ``port``."""
     client, entry = _Client(), address if port == SSH_PORT else f"[{address}]:{port}"
     for key in keys_of(known_hosts, entry):

@@ -1,6 +1,7 @@
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
+from unittest.mock import Mock
 
 import paramiko
 from paramiko.hostkeys import HostKeyEntry
@@ -36,8 +37,8 @@ def test_a_host_has_the_first_key_of_each_type_from_its_own_lines(tmp_path: Path
 
 
 def test_keys_of_other_hosts_are_not_parsed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    file, parse, parsed = tmp_path / "known_hosts", HostKeyEntry.from_line, []
+    file, parse = tmp_path / "known_hosts", Mock(wraps=HostKeyEntry.from_line)
     file.write_text("".join(line(f"w{number}", KEY) for number in range(500)))
-    monkeypatch.setattr(HostKeyEntry, "from_line", lambda text: parsed.append(text) or parse(text))
+    monkeypatch.setattr(HostKeyEntry, "from_line", parse)
     assert keys_of(file, "w7") == [KEY]
-    assert len(parsed) == 1
+    assert parse.call_count == 1

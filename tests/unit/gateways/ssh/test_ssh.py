@@ -219,6 +219,27 @@ def test_the_jump_host_is_logged_in_to_with_the_hosts_own_key(tmp_path: Path, mo
     assert logins == [("10.0.0.9", str(key))]
 
 
+@pytest.mark.parametrize(("answered", "seconds"), [(3, ssh.CONNECT_TIMEOUT), (50, ssh.BUSY_TIMEOUT)])
+def test_a_login_among_many_gets_more_time(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, answered: int, seconds: float
+) -> None:
+    timeouts = set[object]()
+
+    class Slow(Failing):
+        error = TimeoutError()
+
+        def connect(self, *_: object, **login: object) -> None:
+            timeouts.update(value for name, value in login.items() if name.endswith("timeout"))
+            super().connect()
+
+    monkeypatch.setattr(ssh, "_new_client", lambda *_: Slow())
+    gateway = ParamikoSsh(tmp_path / "known_hosts")
+    gateway.answered.update(f"w{number}" for number in range(answered))
+    with pytest.raises(UnreachableError):
+        gateway.run(host("n1", 11), ["true"])
+    assert timeouts == {seconds}
+
+
 @pytest.fixture
 def silent_port() -> Iterator[int]:
     with socket.create_server(("127.0.0.1", 0)) as server:
