@@ -36,9 +36,11 @@ _RECEIPT = "/var/lib/scaler/receipt.json"
 _RESULTS = "/run/scaler"
 _HEADER = "# Written by scaler"
 _CACHE = "/var/cache/scaler"
-# Prints each digest that has neither a file in the cache nor at its destination. The login's user writes the archive.
+# Prints each digest that has a file neither in the cache nor at its destination, and whether there is a libzstd. The
+# login's user writes the archive.
 _PREPARE = """
 sent=$1 cache=$2; shift 2; echo
+for file in /usr/lib64/libzstd.so.1 /usr/lib/*/libzstd.so.1; do [ ! -e "$file" ] || echo zstd; done
 while [ $# -gt 0 ]; do
   [ -e "$cache/$1" ] || [ -e "$2" ] || { echo "$1"; missing=1; }
   shift 2
@@ -76,7 +78,7 @@ class ActionModule(HostModule):
             answer = super().act(args, variables)
         missing = answer.get("missing", [])
         if missing and not answer.get("failed") and not self._task.check_mode:
-            args["payload"] = self._send({digest: blobs[digest] for digest in missing})
+            args["payload"] = self._send({digest: blobs[digest] for digest in missing}, zstd=answer["zstd"])
             answer = super().act(args, variables)
         if not self._task.check_mode:
             self._arrived(args["operation"])
@@ -184,19 +186,19 @@ class ActionModule(HostModule):
         except UndefinedError as e:
             raise AnsibleActionFail(f"template {value}: {e}") from e
 
-    def _send(self, blobs: dict[str, Path]) -> str:
+    def _send(self, blobs: dict[str, Path], *, zstd: bool) -> str:
         """Send ``blobs`` as one archive; return where it is on the host."""
         remote = self._connection._shell.join_path(self._make_tmp_path(), "payload.tar")  # noqa: SLF001 - ActionBase's own API
-        self._transfer_file(_packed(blobs), remote)
+        self._transfer_file(_packed(blobs, zstd=zstd), remote)
         return str(remote)
 
     def _send_ahead(self, files: list[dict[str, Any]], blobs: dict[str, Path]) -> bool:
         """Send the ``blobs`` that the host does not seem to have to SENT_AHEAD; return whether there are any."""
         words = [SENT_AHEAD, _CACHE, *(word for file in files for word in (file["sha256"], file["dest"]))]
-        listed = self._shell(_PREPARE, *words)
-        missing = {digest: blobs[digest] for digest in listed.split() if digest in blobs}
+        listed = self._shell(_PREPARE, *words).split()
+        missing = {digest: blobs[digest] for digest in listed if digest in blobs}
         if missing:
-            self._transfer_file(_packed(missing), f"{SENT_AHEAD}/payload.new")
+            self._transfer_file(_packed(missing, zstd="zstd" in listed), f"{SENT_AHEAD}/payload.new")
             self._shell('mv "$1/payload.new" "$1/payload.tar"', SENT_AHEAD)
         return bool(missing)
 
@@ -207,9 +209,9 @@ class ActionModule(HostModule):
         return str(done["stdout"])
 
 
-def _packed(blobs: dict[str, Path]) -> str:
+def _packed(blobs: dict[str, Path], *, zstd: bool) -> str:
     try:
-        return str(pack(blobs, Path(constants.DEFAULT_LOCAL_TMP)))
+        return str(pack(blobs, Path(constants.DEFAULT_LOCAL_TMP), host_has_zstd=zstd))
     except IntegrityError as e:
         raise AnsibleActionFail(e.message) from e
 

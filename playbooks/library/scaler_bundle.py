@@ -67,6 +67,7 @@ missing: {description: Digests the host needs and has not got, returned: when so
 edits: {description: Files that were changed by hand and have no C(edit), returned: when nothing was done for them,
         type: list, elements: dict}
 notices: {description: What became of files that were changed by hand, returned: success, type: list, elements: str}
+zstd: {description: Whether the archive may have Zstandard files besides gzip files, returned: with missing, type: bool}
 payload_bytes: {description: Bytes of the archive that was sent, returned: success, type: int}
 """
 
@@ -91,8 +92,9 @@ import zlib
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from subprocess import CompletedProcess
-from typing import Any, Collection, Dict, Iterable, Iterator, List, NoReturn, Optional, Set, Tuple
+from typing import Any, Collection, Dict, Iterable, Iterator, List, NamedTuple, NoReturn, Optional, Set, Tuple
 
+import scaler_zstd
 from scaler_digests import BLOCK, KNOWN, digest_of
 from scaler_edits import Written, is_plain, is_text
 from scaler_module import NOT_FOUND, TIMED_OUT, Module, read, remove, run
@@ -107,7 +109,7 @@ RUNNING = Path("/run/scaler")
 # Longer than all units of a host together need to start or to fail.
 WAIT_SECONDS = 900
 SCOPE_SECONDS = 5.0
-# zlib, SHA-256 and writes run without Python's lock.
+# Unpacking, SHA-256 and writes run without Python's lock.
 THREADS = 4
 PACKED_BLOCK = 1 << 16
 
@@ -340,7 +342,7 @@ class Bundle:
             self.validate_content(changed)
             self.module.exit_json(changed=bool(changed) or self.units_differ(names), **answer)
         if missing:
-            self.module.exit_json(changed=False, **answer)
+            self.module.exit_json(changed=False, zstd=bool(scaler_zstd.library()), **answer)
         self.operation.outlive()
         if not changed:
             self.remove_archives()
@@ -471,13 +473,13 @@ class Bundle:
             def fill(file: Dict[str, Any]) -> str:
                 digest = file["sha256"]
                 here = digest in self.here
-                blocks = blocks_of(installed.get(digest, CACHE / digest)) if here else unpacked(*members[digest])
+                blocks = blocks_of(installed.get(digest, CACHE / digest)) if here else unpacked(members[digest])
                 return write_file(self.staged[file["dest"]], file, blocks)
 
             for file in files:
                 self.create(file)
             # The largest first, so that all threads end at about the same time.
-            files = sorted(files, key=lambda file: -members.get(file["sha256"], ("", 0, 0))[2])
+            files = sorted(files, key=lambda file: -members[file["sha256"]].size if file["sha256"] in members else 0)
             with ThreadPoolExecutor(THREADS) as pool:
                 digests = list(pool.map(fill, files))
             for file, digest in zip(files, digests):
@@ -654,7 +656,7 @@ class Bundle:
         if self.module.check_mode:
             self.module.exit_json(changed=changed, **answer)
         if missing or not changed:
-            self.module.exit_json(changed=False, **answer)
+            self.module.exit_json(changed=False, zstd=bool(scaler_zstd.library()), **answer)
         self.operation.outlive()
         answer["payload_bytes"] = self.fill({digest: wanted[digest] for digest in lacking})
         for path in old:
@@ -782,22 +784,38 @@ def blocks_of(path: Path) -> Iterator[bytes]:
         yield from iter(lambda: source.read(BLOCK), b"")
 
 
-def members_of(archives: List[str]) -> Dict[str, Tuple[str, int, int]]:
-    """Return the archive, offset and size of each gzip file in ``archives``; one that is cut off has none."""
-    found = {}
+class Member(NamedTuple):
+    """Where a compressed file is in an archive."""
+
+    archive: str
+    offset: int
+    size: int
+    zstd: bool
+
+
+def members_of(archives: List[str]) -> Dict[str, Member]:
+    """Return the files in ``archives`` that this host can unpack, by digest; an archive that is cut off has none."""
+    found = []
     for path in reversed(archives):
         with contextlib.suppress(tarfile.TarError), tarfile.open(path, mode="r:") as archive:
-            found.update({member.name: (path, member.offset_data, member.size) for member in archive})
-    return found
+            found += [(path, each) for each in archive]
+    return {
+        each.name.partition(".")[0]: Member(path, each.offset_data, each.size, each.name.endswith(".zst"))
+        for path, each in found
+        if not each.name.endswith(".zst") or scaler_zstd.library()
+    }
 
 
-def unpacked(archive: str, offset: int, size: int) -> Iterator[bytes]:
-    """Yield the content of a gzip file in ``archive``; where it is damaged, what comes before."""
-    inflater = zlib.decompressobj(16 + zlib.MAX_WBITS)
-    with open(archive, "rb") as source, contextlib.suppress(zlib.error):
-        source.seek(offset)
-        for at in range(0, size, PACKED_BLOCK):
-            yield inflater.decompress(source.read(min(PACKED_BLOCK, size - at)))
+def unpacked(member: Member) -> Iterator[bytes]:
+    """Yield the content of ``member``; where it is damaged, what comes before."""
+    with open(member.archive, "rb") as source, contextlib.suppress(zlib.error):
+        source.seek(member.offset)
+        if member.zstd:
+            yield from scaler_zstd.decompress(source, member.size)
+            return
+        inflater = zlib.decompressobj(16 + zlib.MAX_WBITS)
+        for at in range(0, member.size, PACKED_BLOCK):
+            yield inflater.decompress(source.read(min(PACKED_BLOCK, member.size - at)))
         yield inflater.flush()
 
 

@@ -7,12 +7,15 @@ import os
 import re
 import signal
 import time
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 from typing import Iterable, List, Set
 
 from scaler_module import read, remove, run
 
 MOUNTS = Path("/proc/self/mountinfo")
+AT_ONCE = 8
 
 
 def remove_containers() -> Set[str]:
@@ -23,8 +26,9 @@ def remove_containers() -> Set[str]:
     found = set()
     for kind, removal in (("tasks", ["tasks", "rm", "--force"]), ("containers", ["containers", "rm"])):
         names = ctr(kind, "ls", "--quiet").split()
-        for name in names:
-            ctr(*removal, name)
+        # Each ctr waits until its container has ended.
+        with ThreadPoolExecutor(AT_ONCE) as pool:
+            list(pool.map(partial(ctr, *removal), names))
         found.update(names)
     return found
 

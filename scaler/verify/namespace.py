@@ -181,7 +181,7 @@ class ScratchNamespace:
             errors.append(error := request())
             return isinstance(error, ForbiddenError) and any(sign in error.detail for sign in _NOT_YET)
 
-        wait_while(self.clock, too_early, timeout=ACCOUNT_SECONDS, every=0.2)
+        wait_while(self.clock, too_early, timeout=ACCOUNT_SECONDS, every=0.1)
         return errors[-1]
 
     def why(self, pod: JsonObject) -> str:

@@ -119,7 +119,7 @@ def test_only_what_a_host_lacks_is_sent_ahead(
     assert sent.exists() == bool(lacking)
     for name in lacking:
         with tarfile.open(sent / "payload.tar") as archive:
-            assert archive.getnames() == [sha256(name)]
+            assert [each.partition(".")[0] for each in archive.getnames()] == [sha256(name)]
 
 
 def test_only_binaries_are_brought_ahead_of_time_and_nothing_is_rendered(
@@ -129,10 +129,10 @@ def test_only_binaries_are_brought_ahead_of_time_and_nothing_is_rendered(
 
     def module(_plugin: Any, given: dict[str, Any], _: Any) -> dict[str, Any]:
         asked.append(dict(given))
-        return {"missing": [] if "payload" in given else [sha256("kubelet")]}
+        return {"missing": [] if "payload" in given else [sha256("kubelet")], "zstd": False}
 
     monkeypatch.setattr("scaler.gateways.ansible.host_modules.HostModule.act", module)
-    monkeypatch.setattr(made, "_send", sent.extend)
+    monkeypatch.setattr(made, "_send", lambda blobs, **_: sent.extend(blobs))
     monkeypatch.setattr(made, "_low_level_execute_command", lambda _: {"rc": 0})
     made.run(task_vars={})
     assert sent == [sha256("kubelet")]

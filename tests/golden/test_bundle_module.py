@@ -18,6 +18,9 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from scaler.gateways.ansible.payload import pack
+from scaler.gateways.local import zstd
+from scaler.gateways.local.places import CACHE_VARIABLE
 from tests.golden.modules import call
 
 if TYPE_CHECKING:
@@ -426,6 +429,42 @@ def test_a_damaged_archive_changes_nothing_and_does_not_stay(tmp_path: Path, ask
     assert asked(binary(tmp_path / "bin" / "kubelet", "k"), state="present", sent=str(sent))["failed"] is True
     assert not (tmp_path / "bin").exists()
     assert not sent.exists()
+
+
+@pytest.fixture
+def by_zstd(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> tuple[str, Path]:
+    """Return the content of a binary of several frames, and the archive that the controller has sent ahead."""
+    if not zstd.library():
+        pytest.skip("this machine has no libzstd")
+    monkeypatch.setenv(CACHE_VARIABLE, str(tmp_path / "controller"))
+    text = "kubelet" * (zstd.FRAME // 3)
+    (tmp_path / "source").write_text(text)
+    (tmp_path / "sent").mkdir()
+    archive = pack({sha256(text): tmp_path / "source"}, tmp_path, host_has_zstd=True)
+    return text, archive.rename(tmp_path / "sent" / "payload.tar")
+
+
+@pytest.mark.usefixtures("cache")
+@pytest.mark.parametrize("damaged", [False, True])
+def test_zstandard_is_unpacked_and_verified(
+    tmp_path: Path, asked: Any, by_zstd: tuple[str, Path], *, damaged: bool
+) -> None:
+    text, archive = by_zstd
+    if damaged:
+        archive.write_bytes(archive.read_bytes().replace(b"\x28\xb5\x2f\xfd", b"oops"))
+    reply = asked(binary(tmp_path / "bin" / "kubelet", text), state="present", sent=str(archive.parent))
+    assert reply.get("failed", False) == damaged
+    assert [sha256(path.read_text()) for path in tmp_path.glob("bin/*")] == ([] if damaged else [sha256(text)])
+
+
+@pytest.mark.usefixtures("cache")
+def test_a_host_that_cannot_load_libzstd_requests_gzip(
+    tmp_path: Path, asked: Any, by_zstd: tuple[str, Path], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    text, archive = by_zstd
+    monkeypatch.setattr("scaler_zstd.library", lambda: None)
+    reply = asked(binary(tmp_path / "kubelet", text), state="present", sent=str(archive.parent))
+    assert (reply["missing"], reply["zstd"]) == ([sha256(text)], False)
 
 
 @pytest.mark.parametrize("has_python3", [True, False])

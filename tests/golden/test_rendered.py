@@ -269,6 +269,12 @@ def test_containerds_file_is_toml_that_its_version_reads_without_a_word(minor: s
     assert rules.examine("n1", rules.LintSubject(component, f"{minor}.0", f"{minor}.0", "1.30.0")) == []
 
 
+@pytest.mark.parametrize(("version", "local"), [("", False), ("1.6.20", False), ("2.3.8", True)])
+def test_images_are_imported_without_the_transfer_service_where_ctr_has_the_flag(version: str, *, local: bool) -> None:
+    text = render("images/scaler-images.service.j2", **{**VALUES, "containerd_version": version})
+    assert ("import --local /" in text) == local
+
+
 def test_a_containerd_of_the_distribution_gets_a_file_that_all_versions_read() -> None:
     assert render("containerd/config.toml.j2", **{**VALUES, "containerd_version": ""}).startswith("version = 2")
 

@@ -1,18 +1,19 @@
-"""Pack binaries for a host: a tar archive of gzip files, each named by the SHA-256 of its content."""
+"""Pack binaries for a host: a tar archive of compressed files, each named by the SHA-256 of its content."""
 
 from __future__ import annotations
 
 import fcntl
-import gzip
 import hashlib
 import os
 import tarfile
 import tempfile
+import zlib
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from scaler.errors import IntegrityError
+from scaler.gateways.local import zstd
 from scaler.gateways.local.places import cache_dir
 
 if TYPE_CHECKING:
@@ -20,19 +21,20 @@ if TYPE_CHECKING:
 
 # On a host: the directory of the archive that is sent before a worker is installed.
 SENT_AHEAD = "/var/cache/scaler-sent"
+_GZIP = 16 + zlib.MAX_WBITS
 
 
-def pack(binaries: Mapping[str, Path], directory: Path) -> Path:
+def pack(binaries: Mapping[str, Path], directory: Path, *, host_has_zstd: bool) -> Path:
     """Return the archive of ``binaries``, by digest; the processes that share ``directory`` make it once for all."""
-    digests = sorted(binaries)
-    target = directory / f"{hashlib.sha256(''.join(digests).encode()).hexdigest()}.tar"
+    digests, suffix = sorted(binaries), ".zst" if host_has_zstd and zstd.library() else ".gz"
+    target = directory / f"{hashlib.sha256(''.join(digests).encode()).hexdigest()}{suffix}.tar"
     with (directory / "payload.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not target.exists():
             new = target.with_suffix(".new")
             with ThreadPoolExecutor(os.cpu_count()) as pool, tarfile.open(new, mode="w", dereference=True) as archive:
-                for path in pool.map(lambda digest: _compressed(binaries[digest], digest), digests):
-                    archive.add(path, arcname=path.stem, filter=_anonymous)
+                for path in pool.map(lambda digest: _compressed(binaries[digest], digest, suffix), digests):
+                    archive.add(path, arcname=path.name, filter=_anonymous)
             new.replace(target)
     return target
 
@@ -43,23 +45,21 @@ def _anonymous(member: tarfile.TarInfo) -> tarfile.TarInfo:
     return member
 
 
-def _compressed(path: Path, digest: str) -> Path:
-    """Return ``path`` as a gzip file out of scaler's cache, made once a digest."""
-    target = cache_dir() / "packed" / f"{digest}.gz"
+def _compressed(path: Path, digest: str, suffix: str) -> Path:
+    """Return ``path`` compressed, out of scaler's cache, made once a digest."""
+    target = cache_dir() / "packed" / f"{digest}{suffix}"
     if target.exists():
         return target
     target.parent.mkdir(parents=True, exist_ok=True)
     found = hashlib.sha256()
     descriptor, temporary = tempfile.mkstemp(dir=target.parent, prefix=".new.")
     try:
-        with (
-            os.fdopen(descriptor, "wb") as out,
-            path.open("rb") as source,
-            gzip.GzipFile(fileobj=out, mode="wb", compresslevel=6, mtime=0) as packed,
-        ):
-            while block := source.read(1 << 20):
+        with os.fdopen(descriptor, "wb") as out, path.open("rb") as source:
+            deflater = zlib.compressobj(wbits=_GZIP)
+            while block := source.read(zstd.FRAME):
                 found.update(block)
-                packed.write(block)
+                out.write(zstd.compress(block) if suffix == ".zst" else deflater.compress(block))
+            out.write(b"" if suffix == ".zst" else deflater.flush())
         if found.hexdigest() != digest:
             raise IntegrityError(f"{path} has SHA-256 {found.hexdigest()}, the manifest says {digest}")
         Path(temporary).replace(target)

@@ -182,7 +182,7 @@ def fetch(address: str, what: str, port: int = PORT) -> str:
     get = f"printf 'GET /body HTTP/1.0\\r\\n\\r\\n' | nc -w 3 {address} {port} 2>/dev/null | wc -c"
     return (
         f"end=$(($(date +%s) + {TIMEOUT_SECONDS})); "
-        f'until n=$({get}); [ "$n" -ge {BODY_BYTES} ] && exit 0; [ "$(date +%s)" -ge $end ]; do sleep 0.5; done; '
+        f'until n=$({get}); [ "$n" -ge {BODY_BYTES} ] && exit 0; [ "$(date +%s)" -ge $end ]; do sleep 0.1; done; '
         f"echo {shlex.quote(what)} sent $n of {BODY_BYTES} bytes; exit 1"
     )
 

@@ -27,10 +27,10 @@ def binary(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 def test_all_hosts_share_one_archive(binary: Path, tmp_path: Path) -> None:
     with Threads(8) as pool:
-        (path,) = set(pool.map(lambda _: pack({DIGEST: binary}, tmp_path), range(8)))
+        (path,) = set(pool.map(lambda _: pack({DIGEST: binary}, tmp_path, host_has_zstd=False), range(8)))
     assert list(tmp_path.glob("*.tar")) == [path]
     with tarfile.open(path) as archive:
-        member = archive.extractfile(DIGEST)
+        member = archive.extractfile(f"{DIGEST}.gz")
         assert member
         assert gzip.decompress(member.read()) == b"kubelet"
 
@@ -38,5 +38,5 @@ def test_all_hosts_share_one_archive(binary: Path, tmp_path: Path) -> None:
 def test_a_binary_that_does_not_match_its_digest_is_not_packed(binary: Path, tmp_path: Path) -> None:
     binary.write_bytes(b"changed")
     with pytest.raises(IntegrityError):
-        pack({DIGEST: binary}, tmp_path)
+        pack({DIGEST: binary}, tmp_path, host_has_zstd=True)
     assert [*tmp_path.glob("*.tar"), *(tmp_path / "cache" / "packed").iterdir()] == []

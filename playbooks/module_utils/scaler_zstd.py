@@ -1,0 +1,1 @@
+../../scaler/gateways/local/zstd.py
