@@ -199,7 +199,7 @@ class ActionModule(HostModule):
         missing = {digest: blobs[digest] for digest in listed if digest in blobs}
         if missing:
             self._transfer_file(_packed(missing, zstd="zstd" in listed), f"{SENT_AHEAD}/payload.new")
-            self._shell('mv "$1/payload.new" "$1/payload.tar"', SENT_AHEAD)
+            self._shell('mv "$1/payload.new" "$1/$(cat /proc/sys/kernel/random/boot_id).tar"', SENT_AHEAD)
         return bool(missing)
 
     def _shell(self, script: str, *arguments: str) -> str:

@@ -105,6 +105,7 @@ from scaler_rules import remove_chains
 CACHE = Path("/var/cache/scaler")
 PYTHON = "/usr/bin/python3"
 STARTING = ("--property=Job", "--property=ActiveState", "--property=SubState")
+BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
 RUNNING = Path("/run/scaler")
 # Longer than all units of a host together need to start or to fail.
 WAIT_SECONDS = 900
@@ -366,7 +367,8 @@ class Bundle:
     def archives(self) -> List[str]:
         """Return the archives on this host that may have binaries of this bundle."""
         sent = self.module.params["sent"]
-        paths = [self.module.params["payload"], sent and os.path.join(sent, "payload.tar")]
+        # One that was sent ahead is not flushed, so it counts only until the next boot.
+        paths = [self.module.params["payload"], sent and os.path.join(sent, f"{read(BOOT_ID).strip()}.tar")]
         return [path for path in paths if path and os.path.exists(path)]
 
     def remove_archives(self) -> None:

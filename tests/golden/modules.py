@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import importlib
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -11,6 +12,8 @@ from scaler.gateways.ansible.host_modules import request
 
 if TYPE_CHECKING:
     from types import ModuleType
+
+SENT_ARCHIVE = f"{Path('/proc/sys/kernel/random/boot_id').read_text().strip()}.tar"
 
 
 def call(module: ModuleType, args: dict[str, Any], *, check_mode: bool = False) -> None:

@@ -18,6 +18,7 @@ from ansible.template import Templar, trust_as_template
 from scaler import assets
 from scaler.gateways.ansible.templates import render
 from scaler.gateways.local.process import run
+from tests.golden.modules import SENT_ARCHIVE
 from tests.golden.test_rendered import OF_THE_CONTROLLER, VALUES
 
 if TYPE_CHECKING:
@@ -118,7 +119,7 @@ def test_only_what_a_host_lacks_is_sent_ahead(
     assert made.run(task_vars={}) == {"changed": bool(lacking)}
     assert sent.exists() == bool(lacking)
     for name in lacking:
-        with tarfile.open(sent / "payload.tar") as archive:
+        with tarfile.open(sent / SENT_ARCHIVE) as archive:
             assert [each.partition(".")[0] for each in archive.getnames()] == [sha256(name)]
 
 

@@ -21,7 +21,7 @@ import pytest
 from scaler.gateways.ansible.payload import pack
 from scaler.gateways.local import zstd
 from scaler.gateways.local.places import CACHE_VARIABLE
-from tests.golden.modules import call
+from tests.golden.modules import SENT_ARCHIVE, call
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -400,6 +400,7 @@ def test_a_bundle_takes_from_the_cache_what_is_right_there_and_asks_for_the_rest
 def sent_ahead(tmp_path: Path, *texts: str) -> Path:
     (tmp_path / "sent").mkdir()
     packed(tmp_path / "sent", *texts)
+    (tmp_path / "sent" / "payload.tar").rename(tmp_path / "sent" / SENT_ARCHIVE)
     return tmp_path / "sent"
 
 
@@ -418,14 +419,21 @@ def test_what_was_sent_ahead_is_not_requested_and_does_not_stay(tmp_path: Path, 
 @pytest.mark.usefixtures("cache")
 def test_an_archive_that_is_cut_off_is_requested_again(tmp_path: Path, asked: Any) -> None:
     sent = sent_ahead(tmp_path, "k")
-    (sent / "payload.tar").write_bytes((sent / "payload.tar").read_bytes()[:1540])
+    (sent / SENT_ARCHIVE).write_bytes((sent / SENT_ARCHIVE).read_bytes()[:1540])
+    assert asked(binary(tmp_path / "kubelet", "k"), state="present", sent=str(sent))["missing"] == [sha256("k")]
+
+
+@pytest.mark.usefixtures("cache")
+def test_an_archive_from_before_a_reboot_is_requested_again(tmp_path: Path, asked: Any) -> None:
+    sent = sent_ahead(tmp_path, "k")
+    (sent / SENT_ARCHIVE).rename(sent / "another-boot.tar")
     assert asked(binary(tmp_path / "kubelet", "k"), state="present", sent=str(sent))["missing"] == [sha256("k")]
 
 
 @pytest.mark.usefixtures("cache")
 def test_a_damaged_archive_changes_nothing_and_does_not_stay(tmp_path: Path, asked: Any) -> None:
     sent = sent_ahead(tmp_path, "k")
-    (sent / "payload.tar").write_bytes((sent / "payload.tar").read_bytes().replace(b"\x1f\x8b\x08", b"bad"))
+    (sent / SENT_ARCHIVE).write_bytes((sent / SENT_ARCHIVE).read_bytes().replace(b"\x1f\x8b\x08", b"bad"))
     assert asked(binary(tmp_path / "bin" / "kubelet", "k"), state="present", sent=str(sent))["failed"] is True
     assert not (tmp_path / "bin").exists()
     assert not sent.exists()
@@ -441,7 +449,7 @@ def by_zstd(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> tuple[str, Path]
     (tmp_path / "source").write_text(text)
     (tmp_path / "sent").mkdir()
     archive = pack({sha256(text): tmp_path / "source"}, tmp_path, host_has_zstd=True)
-    return text, archive.rename(tmp_path / "sent" / "payload.tar")
+    return text, archive.rename(tmp_path / "sent" / SENT_ARCHIVE)
 
 
 @pytest.mark.usefixtures("cache")
