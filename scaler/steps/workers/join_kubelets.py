@@ -16,7 +16,7 @@ from scaler.model.state import Csr
 from scaler.pki.approval import SERVING_SIGNER, Expected, refusal
 from scaler.steps.units import failing_units, log_excerpt
 from scaler.steps.workers.issue_credentials import delete_used_token
-from scaler.steps.workers.readiness import JOIN_SECONDS, observe, watched_nodes
+from scaler.steps.workers.readiness import observe, watched_nodes
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -28,6 +28,7 @@ if TYPE_CHECKING:
     from scaler.plan.plan import Plan
     from scaler.steps.base import Failures, StepContext
 
+JOIN_SECONDS = 120.0
 PROBE_EVERY = 5.0
 # The kubelet reports its heartbeat in whole seconds of the host's clock, for which preflight allows 2 s of difference.
 CLOCK_SLACK = 3.0

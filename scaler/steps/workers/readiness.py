@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
     from scaler.steps.base import Failures, StepContext
 
-JOIN_SECONDS = 120.0
+WAIT_SECONDS = 120.0
 STABLE_SECONDS = 2.0
 
 
@@ -50,5 +50,5 @@ def wait_until_stable(context: StepContext, names: Sequence[str]) -> Failures:
                 unstable[name] = node.why_not_ready if node else "its Node is deleted"
         return unstable
 
-    left = watcher.wait_while(pending, timeout=JOIN_SECONDS, every=0.1) if names else {}
-    return {name: f"it does not stay Ready within {JOIN_SECONDS:g} s: {why}" for name, why in left.items()}
+    left = watcher.wait_while(pending, timeout=WAIT_SECONDS, every=0.1) if names else {}
+    return {name: f"it does not stay Ready within {WAIT_SECONDS:g} s: {why}" for name, why in left.items()}
