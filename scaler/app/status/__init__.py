@@ -57,8 +57,8 @@ def collect(session: Session) -> Status:
     end = clock.monotonic() + _CLIENTS_SECONDS
     results = run_each(work, lambda name: work[name](), seconds=SECONDS)
     if isinstance(failed := results["api"], ScalerError) and api.nodes is None:
-        api.why = failed.message
-        api.nodes = api.system = failed
+        api.why = api.why if api.version else failed.message
+        api.nodes, api.system = failed, failed if api.system is None else api.system
     seen = {
         name: snapshot.running for name, snapshot in snapshots.items() if not isinstance(snapshot.running, ScalerError)
     }

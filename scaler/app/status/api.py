@@ -9,7 +9,7 @@ from scaler.drivers import cni
 from scaler.drivers.cni import CniClients
 from scaler.errors import ScalerError, UnreachableError
 from scaler.gateways.kube import KubeError, NoAnswerError, SilentServerError, UnauthorizedError, csrs, nodes, resources
-from scaler.gateways.parallel import run_each
+from scaler.gateways.parallel import Threads, catch_error, run_each
 from scaler.model.status import DnsSnapshot, MasterSnapshot, NodeSnapshot, WorkloadSnapshot
 from scaler.pki.approval import Waiting, waiting
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
@@ -61,16 +61,18 @@ def inspect(session: Session, seen: ApiSnapshot) -> None:
         return
     seen.answered_by, seen.version, kube = ready[0], str(results[ready[0]]), clients[ready[0]]
     reads: dict[str, Callable[[], Any]] = {
-        "nodes": lambda: nodes(kube),
         "requests": lambda: csrs(kube),
         "system": lambda: kube.get(_SYSTEM, namespace="kube-system"),
         "network": lambda: (
             cni.driver_for(cluster.settings.cni).read(CniClients(cluster, kube, session.ssh, session.etcd)).way
         ),
     }
-    read = run_each(reads, lambda name: reads[name](), seconds=2 * _REQUEST_SECONDS)
-    seen.system, seen.network = read["system"], read["network"]
-    found, requests, hosts = read["nodes"], read["requests"], cluster.hosts()
+    with Threads(1, leaves=True) as pool:
+        # Thousands of Nodes may take all the time that status has, as long as each page arrives in time.
+        listing = pool.submit(catch_error, lambda: nodes(kube))
+        read = run_each(reads, lambda name: reads[name](), seconds=2 * _REQUEST_SECONDS)
+        seen.system, seen.network = read["system"], read["network"]
+        found, requests, hosts = listing.result(), read["requests"], cluster.hosts()
     if isinstance(found, ScalerError):
         seen.nodes = found
         return

@@ -80,7 +80,7 @@ def _is_customized(files: Sources) -> bool:
         for name in (named, f"{named}/ansible.cfg", *_CONFIGURATIONS):
             with suppress(OSError, RuntimeError):
                 settings.append(Path(name).expanduser().read_text(encoding="utf-8", errors="replace"))
-    plugins = [*_PLUGINS, *(directory / "vars_plugins" for directory in files.directories)]
+    plugins = [*_PLUGINS, *(f"{directory}/vars_plugins" for directory in files.directories)]
     # Unlike Path's, these raise no error for a directory that the user may not read.
     installed = any(os.path.exists(os.path.expanduser(each)) for each in plugins)  # noqa: PTH110, PTH111
     return installed or any(map(_SETTINGS.search, settings))
@@ -205,7 +205,7 @@ def _is_text(name: str) -> bool:
     return not any(pattern.match(name) for _, pattern in Loader.yaml_implicit_resolvers.get(name[:1], ()))
 
 
-def _value(node: yaml.Node) -> Any:  # noqa: ANN401 - any JSON value
+def _value(node: Any) -> Any:  # noqa: ANN401 - any kind of node, and any JSON value
     """Return the value of YAML's ``node``; Ansible sorts the keys of maps."""
     if isinstance(node, yaml.SequenceNode):
         _require(node.tag == Loader.DEFAULT_SEQUENCE_TAG)

@@ -2,18 +2,21 @@
 
 from __future__ import annotations
 
+import threading
 from collections import Counter
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
 from scaler.app import addresses, status
+from scaler.app.status import api as status_api
 from scaler.app.status import pools
 from scaler.app.workers import add
 from scaler.drivers.cni import calico, flannel, routed
 from scaler.drivers.cni.calico.objects import ADDRESS
 from scaler.errors import PreflightError
-from scaler.gateways.kube import client
+from scaler.gateways.kube import client, nodes
+from scaler.gateways.parallel import run_each
 from scaler.model.inventory import Connection, Host
 from scaler.model.network import REFLECTOR_LABEL
 from scaler.steps.drain.check_pod_start import CHECK_POD_START
@@ -76,6 +79,22 @@ def test_status_reads_each_node_once_and_has_all(tmp_path: Path, listed: Counter
     assert listed == {"whole": count}
 
 
+def test_status_waits_for_the_nodes_longer_than_for_its_other_reads(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    others_ended = threading.Event()
+
+    def read_each(names: Any, work: Any, **how: Any) -> Any:
+        results = run_each(names, work, **how)
+        if "system" in names:
+            others_ended.set()
+        return results
+
+    monkeypatch.setattr(status_api, "run_each", read_each)
+    monkeypatch.setattr(status_api, "nodes", lambda kube: others_ended.wait(60) and nodes(kube))
+    assert status.collect(FakeControlPlane(tmp_path, masters=1, workers=1).session()).nodes
+
+
 def test_addresses_and_pools_need_only_rows(tmp_path: Path, listed: Counter[str]) -> None:
     named = Host(name="w1", connection=Connection(address="w1.example.test"))
     live = session(tmp_path, [], workers=(named,))
@@ -107,13 +126,13 @@ def test_flannel_reads_other_nodes_only_until_an_unusual_address_is_explained(
 
 
 def test_calico_reads_only_metadata_and_none_while_its_pod_starts(listed: Counter[str]) -> None:
-    nodes = [node(name, n, annotations={ADDRESS: f"192.0.2.{n}/24"}) for n, name in enumerate(["n1", *OTHERS], 31)]
-    api = ObjectsApi([manifests.daemonset(), manifests.config(), manifests.pool(), *nodes])
+    members = [node(name, n, annotations={ADDRESS: f"192.0.2.{n}/24"}) for n, name in enumerate(["n1", *OTHERS], 31)]
+    api = ObjectsApi([manifests.daemonset(), manifests.config(), manifests.pool(), *members])
     assert calico.DRIVER.lacking(clients(api), [N1]).keys() == {"n1"}
     assert not listed
     api.run_pod("calico-node", "n1")
     assert calico.DRIVER.lacking(clients(api), [N1]) == {}
-    assert listed == {"metadata": len(nodes)}
+    assert listed == {"metadata": len(members)}
 
 
 def test_route_reflectors_are_selected_by_the_server(listed: Counter[str]) -> None:

@@ -134,7 +134,7 @@ def test_an_encrypted_file_is_read_unless_ansibles_configuration_changes_its_mea
     files = {"hosts.yml": YAML, "group_vars/workers.yml": "a: secret", "password": "x", "ansible.cfg": configuration}
     path = write(tmp_path, files)
     monkeypatch.setenv("ANSIBLE_CONFIG", str(tmp_path / "ansible.cfg"))
-    vault = [Path(sys.executable).with_name("ansible-vault"), "encrypt", tmp_path / "group_vars/workers.yml"]
+    vault: list[Any] = [Path(sys.executable).with_name("ansible-vault"), "encrypt", tmp_path / "group_vars/workers.yml"]
     subprocess.run(vault, check=True, capture_output=True, stdin=subprocess.DEVNULL)
     assert_same(path)
     write(tmp_path, {"ansible.cfg": configuration.replace("# ", "")})
