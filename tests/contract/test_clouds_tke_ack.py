@@ -125,6 +125,8 @@ def test_keep_is_refused_for_a_size_and_allowed_for_a_removal(rig: Rig) -> None:
 @pytest.mark.parametrize("size", [("10",), ("2", "--provider-picks")], ids=["larger", "smaller"])
 def test_pin_resizes_a_pool_by_its_limits_alone(rig: Rig, size: tuple[str, ...]) -> None:
     pool, wanted = add_autoscaled(rig), int(size[0])
+    if rig.provider.kind == "ack":
+        cast("AckServer", rig.provider).stale_size = 3
     rig.run("scale", "--pool", "fast", "--to", *size, "--autoscaler", "pin", "--yes")
     assert (pool.autoscaled, pool.min, pool.max, len(rig.ready(pool))) == (True, wanted, wanted, wanted)
     assert len(writes(rig)) == 1

@@ -6,7 +6,14 @@ import itertools
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from tests.servers.base import CloudServer, FakePool, Fleet, Machine, Reply, Request
-from tests.servers.tke_checks import RefusedError, check_request, check_response, check_signature
+from tests.servers.tke_checks import (
+    VERSIONS,
+    RefusedError,
+    check_request,
+    check_response,
+    check_signature,
+    specification,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -90,6 +97,9 @@ class TkeServer(CloudServer):
         """Whether a removal lowers the size, which is not documented."""
         self.masters: list[Machine] = []
         self._numbers = itertools.count(1)
+        # Read them now: a command under test has an empty cache directory, and they would be fetched again.
+        for version in VERSIONS:
+            specification(version)
 
     def variables(self) -> dict[str, object]:
         """Return what the inventory has of the cluster."""
