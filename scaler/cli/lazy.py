@@ -21,7 +21,8 @@ class LazyCommands(Mapping[str, "Command"]):
 
     def __init__(self, app: typer.Typer) -> None:
         self._app = app
-        self._infos = {_describe(info)[0]: info for info in (*app.registered_commands, *app.registered_groups)}
+        infos: list[CommandInfo | TyperInfo] = [*app.registered_commands, *app.registered_groups]
+        self._infos = {_describe(info)[0]: info for info in infos}
         self._built: dict[str, Command] = {}
 
     def __getitem__(self, name: str) -> Command:

@@ -26,7 +26,7 @@ class PageMeta(ApiObject):
     next_page: str = Field(default="", alias="continue")
 
 
-class Page(ApiObject, Generic[Item]):
+class ListPage(ApiObject, Generic[Item]):
     """One page of a list."""
 
     # Threads use the same kind of page at once, so it is complete when it is first named.

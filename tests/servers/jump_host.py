@@ -76,7 +76,7 @@ class _Login(paramiko.ServerInterface):
 def _copy(channel: paramiko.Channel, target: socket.socket) -> None:
     with contextlib.suppress(OSError, EOFError), channel, target:
         while True:
-            inwards = channel in select.select([channel, target], [], [])[0]
+            inwards = channel.fileno() in select.select([channel.fileno(), target.fileno()], [], [])[0]
             if not (data := (channel if inwards else target).recv(65536)):
                 return
             (target if inwards else channel).sendall(data)

@@ -223,7 +223,7 @@ def _value(node: Any) -> Any:  # noqa: ANN401 - any kind of node, and any JSON v
                 found |= _value(merged)
         return dict(sorted(found.items()))
     if node.tag == _STR:
-        _require(node.style or not _EXPONENT.fullmatch(node.value))
+        _require(getattr(node, "style", None) or not _EXPONENT.fullmatch(node.value))
         return node.value
     if node.tag in _TAGS:
         # Ansible may read a number after !unsafe as a number.

@@ -19,7 +19,7 @@ from scaler.gateways.kube import errors, resources, streams
 from scaler.gateways.kube.connection import ApiConnection
 from scaler.gateways.kube.errors import KubeError, NotFoundError, UnknownResourceError
 from scaler.gateways.kube.resources import CSRS, NODES, PODS, Resource
-from scaler.model.state import ApiObject, Page
+from scaler.model.state import ApiObject, ListPage
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -127,7 +127,7 @@ class Kube:
         This is for long lists: fields that the model does not have never become objects of Python.
         """
         path, accept = self._resolve(resource).path(), _METADATA if metadata_only else _JSON
-        query, parse = {"limit": PAGE_SIZE, "labelSelector": labels}, Page[model].model_validate_json  # type: ignore[valid-type]
+        query, parse = {"limit": PAGE_SIZE, "labelSelector": labels}, ListPage[model].model_validate_json  # type: ignore[valid-type]
         while True:
             page = self._parsed(parse, "GET", path, f"list {resource}", query=query, accept=accept)
             yield from page.items or ()

@@ -18,7 +18,7 @@ def library() -> Any:  # noqa: ANN401 - that of ctypes, which a Python may lack
     try:
         import ctypes  # noqa: PLC0415
 
-        found = ctypes.CDLL("libzstd.so.1")
+        found: Any = ctypes.CDLL("libzstd.so.1")
     except (ImportError, OSError):
         return None
     buffers = [ctypes.c_void_p, ctypes.c_size_t] * 2

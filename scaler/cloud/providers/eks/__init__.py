@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, ClassVar, NoReturn
 from scaler.cloud.providers.eks import copies, progress, responses
 from scaler.cloud.providers.eks.api import EksApi, request_of
 from scaler.cloud.providers.eks.permissions import permissions
-from scaler.cloud.providers.eks.removal import Removal
+from scaler.cloud.providers.eks.removal import InstanceRemoval
 from scaler.errors import InputError, NotOfferedError
 from scaler.model.pools import Operation, Progress
 
@@ -93,7 +93,7 @@ class EksCloud:
 
     def remove_instances(self, pool: Pool, instances: Sequence[Instance]) -> Operation:
         """Terminate these machines, and lower the group's size with them."""
-        started, removal = self._clock.now(), Removal(self._api, pool.id)
+        started, removal = self._clock.now(), InstanceRemoval(self._api, pool.id)
         removal.terminate([each.id for each in instances])
         return Operation(
             change="remove-instances",

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from scaler.cloud.providers.eks.api import EksApi
 
 
-class Removal:
+class InstanceRemoval:
     """One removal: the instances that are ``terminated``, the ``errors`` of the others, and the last request's ID.
 
     AWS does not document what happens to the others if it refuses one instance of a request. So after a refusal, and
