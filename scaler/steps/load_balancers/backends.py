@@ -103,15 +103,23 @@ def vip_holder_last(context: StepContext, balancers: Sequence[Balancer]) -> list
     return sorted(balancers, key=lambda b: b.host is not None and vip in interfaces(context.ssh, b.host))
 
 
+def _leaving_addresses(context: StepContext) -> set[str]:
+    return {host.address for host in context.plan.leaving(context.plan.hosts)}
+
+
 def must_serve(context: StepContext, balancer: Balancer, masters: Sequence[Host]) -> None:
-    """Wait until the load balancer's backends are exactly ``masters``, all up, and the API answers through it."""
+    """Wait until the load balancer's backends are exactly ``masters``, and the API answers through it.
+
+    All must be up, except leaving masters: a broken API server is a reason to remove one.
+    """
     driver, lb_clients = driver_of(context), clients(context)
-    wanted = {master.address for master in masters}
+    wanted, leaving = {master.address for master in masters}, _leaving_addresses(context)
 
     def problem() -> str:
         try:
             backends = driver.serving(lb_clients, balancer)
-            if down := [f"{b.address} ({b.reason})" if b.reason else b.address for b in backends if not b.up]:
+            staying = [b for b in backends if b.address not in leaving]
+            if down := [f"{b.address} ({b.reason})" if b.reason else b.address for b in staying if not b.up]:
                 return f"down: {', '.join(down)}"
             if others := {backend.address for backend in backends} ^ wanted:
                 return f"differs in {', '.join(sorted(others))}"
@@ -152,13 +160,13 @@ def disable(context: StepContext, master: Host) -> list[Balancer]:
 
 
 def _disable(context: StepContext, balancer: Balancer, master: Host) -> bool | None:
-    """Disable ``master`` in one load balancer; return whether it was a backend, None if it is the only one."""
+    """Disable ``master`` in one load balancer; return whether it was a backend, None if no other can serve."""
     driver, lb_clients = driver_of(context), clients(context)
     served = driver.serving(lb_clients, balancer)
     if master.address not in {backend.address for backend in served}:
         return False
     if not _others_up(served, master) and not _enable_others(context, balancer, master):
-        if len(served) == 1:
+        if {backend.address for backend in served} <= {master.address, *_leaving_addresses(context)}:
             return None
         raise StepError(f"{balancer.name} has no master up but {master.name}, which stays in it")
     driver.set_aside(lb_clients, balancer, context.masters, master)

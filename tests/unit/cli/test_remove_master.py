@@ -197,6 +197,20 @@ def test_an_unhealthy_member_is_removed_although_its_etcd_does_not_answer(plane:
     assert plane.etcd.voters == ["m1", "m2"]
 
 
+@pytest.mark.parametrize("masters", [2, 3])
+@pytest.mark.parametrize("shape", [{}, {"loadbalancer": "nginx"}, {"vip": True, "on_masters": True}], ids=str)
+def test_a_master_whose_api_server_is_stopped_is_removed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, masters: int, shape: dict[str, Any]
+) -> None:
+    plane = opened(FakeControlPlane(tmp_path, masters=masters, **shape), monkeypatch, tmp_path)
+    plane.machines["m1"].units.discard(APISERVER)
+    plane._endpoints()
+    data = removed("remove-master", "m1", "--allow-even")
+    assert plane.etcd.voters == plane.groups()["masters"] == ["m2", "m3"][: masters - 1]
+    # The only API server that is left is not restarted.
+    assert ("m2" in data["later"], plane.outages) == (masters == 2, [])
+
+
 def test_an_unreachable_master_is_not_assumed_to_be_lost(plane: FakeControlPlane) -> None:
     power_off(plane, "m3")
     refused = run_json("remove-master", "m3", "--allow-even", "--yes")

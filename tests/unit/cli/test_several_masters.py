@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from scaler.gateways.etcd import EtcdError
 from tests.fakes.control_plane import APISERVER, ETCD, KEEPALIVED, FakeControlPlane
 from tests.unit.cli.test_add_master import invoke_cli, opened, run_json
 from tests.unit.engine.test_resume import KilledError
@@ -168,3 +169,19 @@ def test_a_removal_that_is_killed_is_resumed(plane_of: Plane, event: str) -> Non
     assert ended["exit_code"] == 0, ended
     assert (plane.etcd.voters, plane.groups()["masters"], plane.lists()) == (["m3"], ["m3"], {"m3": ["10.0.0.3"]})
     assert (plane.outages, plane.etcd.quorate_ever_since, unfinished()) == ([], True, [])
+
+
+def test_a_master_is_restored_if_its_member_cannot_leave_after_the_first_one(plane_of: Plane) -> None:
+    plane = plane_of(masters=3)
+
+    def refuse_the_second() -> None:
+        if len(plane.etcd.voters) == 2:
+            plane.etcd.refusals = [EtcdError("etcdserver: unhealthy cluster")] * 1000
+
+    plane.etcd.changed.append(refuse_the_second)
+    ended = run_json("remove-master", "m1", "m2", "--yes")
+    assert ("m2" in ended["data"]["failed"], "m2" in ended["data"]["left"]) == (True, False)
+    assert (plane.etcd.voters, backends(plane), plane.outages) == (["m2", "m3"], [["m2", "m3"]] * 2, [])
+    plane.etcd.changed, plane.etcd.refusals = [], []
+    assert run_json("remove-master", "m1", "m2", "--yes")["exit_code"] == 0
+    assert (plane.etcd.voters, plane.groups()["masters"], unfinished()) == (["m3"], ["m3"], [])
