@@ -113,6 +113,8 @@ SCOPE_SECONDS = 5.0
 # Unpacking, SHA-256 and writes run without Python's lock.
 THREADS = 4
 PACKED_BLOCK = 1 << 16
+# Binaries are flushed piece by piece: an etcd member on the same disk waits behind all that is flushed at once.
+FLUSH_BYTES = 4 << 20
 
 
 def in_cache(digest: str) -> bool:
@@ -768,11 +770,14 @@ def remove_users(names: List[str]) -> None:
 
 def write_file(path: Path, file: Dict[str, Any], blocks: Iterable[bytes]) -> str:
     """Write and flush ``blocks`` to ``path``, with the mode and owner of ``file``; return their SHA-256."""
-    found = hashlib.sha256()
+    found, flushed = hashlib.sha256(), 0
     with open(os.open(path, os.O_WRONLY | os.O_NOFOLLOW), "wb") as out:
         for block in blocks:
             found.update(block)
             out.write(block)
+            if out.tell() - flushed >= FLUSH_BYTES:
+                flushed = out.tell()
+                os.fdatasync(out.fileno())
         os.fchmod(out.fileno(), int(file["mode"], 8))
         os.fchown(out.fileno(), *owner_of(file))
         out.flush()
