@@ -64,7 +64,10 @@ def test_verify_adds_smoke_tests_as_the_last_step(rig: Rig) -> None:
 
     grown = planned("add-node", "--pool", "web", "--count", "2")
     assert grown == ["pool_sized", "pool_nodes_ready", "pool_nodes_verified"]
-    created = planned("pool", "create", "batch", "--like", "web", "--size", "2")
+    # TKE copies only native pools.
+    more = {"more": {"type": "Native", "native": NATIVE}} if rig.provider.kind == "tke" else {}
+    rig.provider.add_pool("model", 0, **more)
+    created = planned("pool", "create", "batch", "--like", "model", "--size", "2")
     assert created == ["pool_created", "pool_nodes_ready", "pool_nodes_verified"]
     assert rig.sizes() == []
 

@@ -35,7 +35,8 @@ def test_rebalancing_is_suspended_while_a_pool_shrinks(rig: Rig, server: Any) ->
 def test_rebalancing_is_suspended_while_a_pool_is_replaced(rig: Rig) -> None:
     rig.provider.add_pool("old", 2)
     rig.run("pool", "replace", "old", "new", "--yes")
-    assert actions(rig) == [SUSPEND, TERMINATE, TERMINATE, RESUME]
+    # The last machine is terminated with its pool.
+    assert actions(rig) == [SUSPEND, TERMINATE, RESUME]
 
 
 @EKS
