@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import fcntl
 import json
 import os
 import ssl
@@ -94,7 +95,9 @@ class Served(Server):
         self.release()
         if self.process and self.process.poll() is None:
             self.stop()
-        self.until(lambda: not (self.standin_dir / "at-work").exists())
+        # Wait for the end of a run that is still at work.
+        with (self.standin_dir / "at-work").open("w") as mark:
+            fcntl.flock(mark, fcntl.LOCK_EX)
         self.http.close()
 
     @property

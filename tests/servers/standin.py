@@ -8,6 +8,7 @@ was requested, ``overlaps`` when two were at work at once, which the lock must n
 
 from __future__ import annotations
 
+import fcntl
 import json
 import os
 import ssl
@@ -62,12 +63,12 @@ def main(argv: list[str]) -> int:
 
 
 def _change(home: Path, settings: dict[str, Any], verb: str, names: list[str]) -> int:
-    mine = home / "at-work"
-    try:
-        mine.touch(exist_ok=False)
-    except FileExistsError:
-        _append(home / "overlaps", {"verb": verb, "hosts": names})
-    try:
+    # A lock, since a run that is stopped at any moment must not leave its mark.
+    with (home / "at-work").open("w") as mark:
+        try:
+            fcntl.flock(mark, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            _append(home / "overlaps", {"verb": verb, "hosts": names})
         while (home / "hold").exists():
             time.sleep(0.02)
         if (home / "refuse").exists():
@@ -76,8 +77,6 @@ def _change(home: Path, settings: dict[str, Any], verb: str, names: list[str]) -
         failed = {name: (home / "fail" / name).read_text() for name in names if (home / "fail" / name).exists()}
         done = [name for name in names if name not in failed]
         _move(settings, verb, done)
-    finally:
-        mine.unlink(missing_ok=True)
     code = 0 if not failed else 2 if done else 9
     kind, message = ("partial" if done else "step", "; ".join(failed.values())) if failed else ("", "")
     result = "added" if verb == "add-node" else "removed"
