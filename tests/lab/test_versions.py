@@ -29,7 +29,7 @@ def test_nodes_and_masters_are_added_and_removed(release: str, tmp_path_factory:
         cluster.variables.write_text(variables)
         for verb, *argv in (("add-node", "n1", "n2"), ("add-master", "m2", "m3")):
             code, envelope = cluster.change(verb, *argv)
-            assert code == 0, envelope
+            assert code == 0, json.dumps(envelope["error"])
         assert {
             node["status"]["nodeInfo"]["kubeletVersion"].rpartition(".")[0] for node in cluster.nodes().values()
         } == {f"v{versions.release(release)}"}
@@ -37,7 +37,7 @@ def test_nodes_and_masters_are_added_and_removed(release: str, tmp_path_factory:
         assert verified.status == 0, json.loads(verified.out)["error"]
         for verb, *argv in (("remove-node", "n1"), ("remove-master", "m3", "--allow-even")):
             code, envelope = cluster.change(verb, *argv)
-            assert code == 0, envelope
+            assert code == 0, json.dumps(envelope["error"])
         assert sorted(cluster.nodes()) == ["m1", "m2", "n2"]
     finally:
         lab.down(name)
