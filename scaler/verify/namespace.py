@@ -205,9 +205,11 @@ class ScratchNamespace:
             delete((*_FULL, *_QUICK) if full else _QUICK)
             delete(resources.PODS, grace_seconds=0)
             return ""
-        # The namespace first: until then a ReplicaSet or a Job replaces its pod, which the next drain would refuse.
-        self.kube.delete(resources.NAMESPACES, [self.namespace])
-        self.kube.delete_all(resources.PODS, namespace=self.namespace, grace_seconds=0)
+        # The namespace first: until then a controller replaces its pod, which the next drain would refuse.
+        try:
+            self.kube.delete(resources.NAMESPACES, [self.namespace])
+        finally:
+            self.kube.delete_all(resources.PODS, namespace=self.namespace, grace_seconds=0)
         wait = partial(wait_while, self.clock, timeout=DELETE_SECONDS, every=0.5)
         unavailable = self._unavailable_apis()
         if unavailable and wait(self._finalize):

@@ -135,10 +135,17 @@ def test_the_namespace_is_deleted_after_a_signal_despite_a_second_one(
     assert namespaces(live) == set()
 
 
+def test_pods_are_deleted_once_no_controller_can_replace_them_any_more(live: FakeSession) -> None:
+    run_verify(live)
+    deleted = [request[1] for request in live.fakes.kube.requests if request.verb.startswith("delete")]
+    assert deleted[-2:] == ["Namespace", "Pod"]
+
+
 def test_a_failed_cleanup_is_an_error(live: FakeSession) -> None:
     live.fakes.kube.refuse = lambda request: "not now" if request[:2] == ("delete", "Namespace") else None
     done = run_verify(live)
     assert "not now" in done.left
+    assert not any(kind == "Pod" and where.startswith("scaler-verify") for kind, where, _ in live.fakes.kube.objects)
     error = use_case.error(done)
     assert error is not None
     assert error.message == naming("deleted", "not now")
