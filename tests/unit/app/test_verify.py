@@ -135,10 +135,16 @@ def test_the_namespace_is_deleted_after_a_signal_despite_a_second_one(
     assert namespaces(live) == set()
 
 
-def test_pods_are_deleted_once_no_controller_can_replace_them_any_more(live: FakeSession) -> None:
+def test_the_namespace_is_deleted_before_its_pods_which_controllers_would_replace(live: FakeSession) -> None:
+    kube, pods = live.fakes.kube, list[str]()
+
+    def record(request: Request) -> None:
+        if request[:2] == ("delete", "Namespace"):
+            pods.extend(name for kind, where, name in kube.objects if (kind, where) == ("Pod", request.name))
+
+    kube.refuse = record
     run_verify(live)
-    deleted = [request[1] for request in live.fakes.kube.requests if request.verb.startswith("delete")]
-    assert deleted[-2:] == ["Namespace", "Pod"]
+    assert pods
 
 
 def test_a_failed_cleanup_is_an_error(live: FakeSession) -> None:
