@@ -27,6 +27,8 @@ REFLECTOR = "node-restriction.kubernetes.io/route-reflector"
 PROTOCOL = "197"
 # BIRD's own number there.
 BIRD = "12"
+# Nodes in one response; all of a large cluster at once would take hundreds of megabytes.
+PAGE = 500
 
 
 def value(text, key):
@@ -72,32 +74,29 @@ def is_ipv4(kind, text):
         return False
 
 
-def ip(*argv):
-    """Run ip route; what fails is said and tried again at the next look."""
-    done = subprocess.run(["ip", "route", *argv], stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
-    if done.returncode != 0:
-        print("ip route", *argv, done.stdout.decode().strip(), file=sys.stderr, flush=True)
+def ip(*commands):
+    """Run ``commands`` of ip route in one process; errors are logged, and tried again within a minute."""
+    text = "".join("route %s\n" % command for command in commands)
+    done = subprocess.run(["ip", "-force", "-batch", "-"], input=text.encode(), stdout=subprocess.PIPE)
     return done.stdout.decode()
 
 
 def settle(wanted, kept=()):
     """Make this host's routes equal ``wanted``: pod CIDR to gateway; those of ``kept`` may stay."""
     found = {}
-    for line in ip("show", "proto", PROTOCOL).splitlines():
+    for line in ip("show proto " + PROTOCOL).splitlines():
         words = line.split()
         if "via" in words:
             found[words[0]] = words[words.index("via") + 1]
-    for cidr, gateway in wanted.items():
-        if found.get(cidr) != gateway:
-            ip("replace", cidr, "via", gateway, "proto", PROTOCOL)
-    for cidr in found:
-        if cidr not in wanted and cidr not in kept:
-            ip("del", cidr, "proto", PROTOCOL)
+    changes = ["replace %s via %s" % route for route in wanted.items() if found.get(route[0]) != route[1]]
+    changes += ["del " + cidr for cidr in found if cidr not in wanted and cidr not in kept]
+    if changes:
+        ip(*["%s proto %s" % (change, PROTOCOL) for change in changes])
 
 
 def untold(nodes):
     """Return the pod CIDRs of ``nodes`` that BIRD has no route to: what was static before stays until it has."""
-    told = {line.split()[0] for line in ip("show", "proto", BIRD).splitlines()}
+    told = {line.split()[0] for line in ip("show proto " + BIRD).splitlines()}
     return {route[0] for route in nodes.values() if route} - told
 
 
@@ -155,37 +154,54 @@ def tell(text, birdc):
     raise OSError("BIRD does not take its neighbours")
 
 
-def follow(arguments):
-    """List Nodes, then follow their changes until the server ends the watch."""
-    kubeconfig, own = arguments.kubeconfig, arguments.node
-    api = connect(kubeconfig)
-    api.request("GET", "/api/v1/nodes")
-    answer = api.getresponse()
-    told = json.load(answer)
-    if answer.status != 200:
-        raise OSError(told.get("message", answer.status))
-    nodes = {n["metadata"]["name"]: route_of(n) for n in told["items"]}
-    version = told["metadata"]["resourceVersion"]
-    watch = connect(kubeconfig)
-    watch.request("GET", "/api/v1/nodes?watch=1&timeoutSeconds=60&resourceVersion=" + version)
-    stream = watch.getresponse()
-    before = None
+def get(api, **query):
+    """Return the response to a request for Nodes."""
+    api.request("GET", "/api/v1/nodes?" + urllib.parse.urlencode(query))
+    response = api.getresponse()
+    if response.status != 200:
+        raise OSError(json.load(response).get("message", response.status))
+    return response
+
+
+def list_nodes(api):
+    """Return the routes of all Nodes by name, and the list's resourceVersion."""
+    nodes, token = {}, ""
     while True:
-        bgp = arguments.routing != "static"
-        wanted = {} if bgp else {r[0]: r[1] for name, r in nodes.items() if r and name != own}
-        if before is None or wanted != before:
-            settle(wanted, untold(nodes) if bgp else ())
-            before = wanted
-        if bgp:
-            tell(neighbours(nodes, own, arguments), arguments.birdc)
-        line = stream.readline()
-        if not line:
-            return
-        event = json.loads(line)
-        if event["type"] == "ERROR":
-            return
-        name = event["object"]["metadata"]["name"]
-        nodes[name] = None if event["type"] == "DELETED" else route_of(event["object"])
+        page = json.load(get(api, limit=PAGE, **{"continue": token}))
+        nodes.update((node["metadata"]["name"], route_of(node)) for node in page["items"])
+        token = page["metadata"].get("continue")
+        if not token:
+            return nodes, page["metadata"]["resourceVersion"]
+
+
+def apply(nodes, arguments):
+    """Give the kernel the routes to ``nodes``, or BIRD its neighbours."""
+    if arguments.routing == "static":
+        settle({route[0]: route[1] for name, route in nodes.items() if route and name != arguments.node})
+    else:
+        settle({}, untold(nodes))
+        tell(neighbours(nodes, arguments.node, arguments), arguments.birdc)
+
+
+def follow(arguments):
+    """List the Nodes once, then watch them until the server no longer has the changes since the last event."""
+    nodes, version = list_nodes(connect(arguments.kubeconfig))
+    while True:
+        # Once for each watch: routes that were deleted by hand, or with their link, come back.
+        apply(nodes, arguments)
+        api = connect(arguments.kubeconfig)
+        for line in get(api, watch=1, allowWatchBookmarks="true", timeoutSeconds=60, resourceVersion=version):
+            event = json.loads(line)
+            if event["type"] == "ERROR":
+                return
+            metadata = event["object"]["metadata"]
+            version = metadata["resourceVersion"]
+            if event["type"] == "BOOKMARK":
+                continue
+            route = None if event["type"] == "DELETED" else route_of(event["object"])
+            if route != nodes.get(metadata["name"]):
+                nodes[metadata["name"]] = route
+                apply(nodes, arguments)
 
 
 def main():

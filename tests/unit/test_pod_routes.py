@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import argparse
+import io
+import json
 from typing import Any
 
 import pytest
@@ -98,16 +100,50 @@ def test_two_nodes_with_one_address_leave_the_file_readable(script: dict[str, An
 
 
 def test_a_static_route_stays_until_bird_has_one(script: dict[str, Any], monkeypatch: pytest.MonkeyPatch) -> None:
-    ran: list[tuple[str, ...]] = []
+    ran: list[str] = []
     kernel = {"197": "10.244.0.0/24 via 10.0.0.1\n10.244.2.0/24 via 10.0.0.3\n", "12": "10.244.0.0/24 via 10.0.0.1\n"}
 
-    def ip(*argv: str) -> str:
-        ran.append(argv)
-        return kernel[argv[-1]] if argv[0] == "show" else ""
+    def ip(*commands: str) -> str:
+        ran.extend(commands)
+        return kernel[commands[0].split()[-1]] if commands[0].startswith("show") else ""
 
     monkeypatch.setitem(script, "ip", ip)
     script["settle"]({}, script["untold"](nodes(script)))
-    assert [argv for argv in ran if argv[0] == "del"] == [("del", "10.244.0.0/24", "proto", "197")]
+    assert [command for command in ran if not command.startswith("show")] == ["del 10.244.0.0/24 proto 197"]
+
+
+def test_nodes_are_listed_only_once(script: dict[str, Any], monkeypatch: pytest.MonkeyPatch) -> None:
+    def node(number: int, version: str) -> object:
+        return {
+            "metadata": {"name": f"n{number}", "resourceVersion": version},
+            "spec": {"podCIDR": f"10.244.{number}.0/24"},
+            "status": {"addresses": [{"type": "InternalIP", "address": f"10.0.0.{number}"}]},
+        }
+
+    def event(kind: str, data: object) -> object:
+        return {"type": kind, "object": data}
+
+    responses = {
+        ("list", ""): [{"items": [node(1, "1")], "metadata": {"continue": "more"}}],
+        ("list", "more"): [{"items": [node(2, "2")], "metadata": {"resourceVersion": "5"}}],
+        ("watch", "5"): [
+            event("MODIFIED", node(2, "6")),
+            event("ADDED", node(3, "7")),
+            event("BOOKMARK", {"metadata": {"resourceVersion": "9"}}),
+        ],
+        ("watch", "9"): [event("DELETED", node(2, "10")), event("ERROR", {"code": 410})],
+    }
+
+    def get(_: object, **query: str) -> io.StringIO:
+        key = ("watch", query["resourceVersion"]) if "watch" in query else ("list", query["continue"])
+        return io.StringIO("\n".join(map(json.dumps, responses.pop(key))))
+
+    routed = []
+    monkeypatch.setitem(script, "connect", str)
+    monkeypatch.setitem(script, "get", get)
+    monkeypatch.setitem(script, "settle", lambda wanted: routed.append([each[-1] for each in wanted.values()]))
+    script["follow"](argparse.Namespace(kubeconfig="", node="n1", routing="static"))
+    assert (routed, responses) == ([["2"], ["2", "3"], ["2", "3"], ["3"]], {})
 
 
 def test_a_node_without_an_address_is_no_neighbour(script: dict[str, Any]) -> None:

@@ -50,7 +50,7 @@ class ControlPlaneStarted(Irreversible):
         for host in serving:
             failures |= _start(context, [host], disable(context, host))
         new = [host for host in hosts if host not in serving]
-        failures |= _start(context, new, ())
+        failures |= _start(context, new, ()) if new else {}
         _add_masters(context, without(new, failures))
         return failures
 
