@@ -34,6 +34,7 @@ from scaler.install.installer import choose
 from scaler.model.clouds import CloudCluster
 from scaler.plan.plan import Plan
 from scaler.steps.base import StepContext
+from scaler.steps.cluster import hooks
 from scaler.steps.cluster import inventory as inventory_steps
 
 if TYPE_CHECKING:
@@ -187,6 +188,7 @@ class Session(Runner):
         if isinstance(plan, Plan):
             _must_be_current(self.cluster)
             addresses.must_be_known(addresses.needed_by(plan, self.cluster))
+            hooks.check_programs(plan, self.cluster)
             inventory_steps.check_removals(plan, self.cluster)
             inventory_steps.check_additions(plan, self.cluster)
             if edited := host_checks.must_pass(self.ssh, self.cluster, plan, self.checked):

@@ -11,6 +11,7 @@ from pydantic import BeforeValidator, Field, JsonValue, SecretStr, model_validat
 from scaler.model import versions
 from scaler.model.base import Value
 from scaler.model.endpoints import join_host_port
+from scaler.model.hooks import Hooks
 from scaler.model.machine_pools import Carried, LabelValue, MachinePool, PoolName, labels_and_taints
 from scaler.model.names import (
     Address,
@@ -214,6 +215,7 @@ class Settings(Value):
     lease_seconds: int = Field(default=60, ge=12)
     reconnect_seconds: int = Field(default=60, ge=0)
     pools: dict[PoolName, MachinePool] = Field(default={})
+    hooks: Hooks = Field(default=(), exclude_if=lambda hooks: not hooks)
     worker_model: Path | None = None
     masters_from_reference: bool = False
     masters_are_nodes: bool = True

@@ -62,10 +62,11 @@ class NodeEntries(Value):
 
 
 class StepSpec(Value):
-    """One step of a plan: its name (a key of ``scaler.steps.MODULES``) and the hosts that it is for."""
+    """One step of a plan: its name (a key of ``scaler.steps.MODULES``), its hosts, and the ``hooks`` it runs."""
 
     step: str
     hosts: tuple[str, ...]
+    hooks: tuple[str, ...] = Field(default=(), exclude_if=lambda hooks: not hooks)
 
 
 class Drain(Value):

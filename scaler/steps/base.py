@@ -152,8 +152,8 @@ def run_playbook(
         for host in hosts
     }
     variables: dict[str, Any] = {
-        # Ansible would evaluate Jinja in the annotations of verify_pods.
-        **settings.model_dump(mode="json", exclude_none=True, exclude={"verify_pods"}),
+        # Ansible would evaluate Jinja in the annotations of verify_pods, and in the arguments of hooks.
+        **settings.model_dump(mode="json", exclude_none=True, exclude={"verify_pods", "hooks"}),
         "scaler_store": str(context.store.root),
         "scaler_operation": f"{context.run}-{secrets.token_hex(4)}",
     }

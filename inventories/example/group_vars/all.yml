@@ -85,6 +85,11 @@ api_endpoint: 192.0.2.10:6443
 # {web: {min: 2, max: 10, labels: {disk: ssd}, taints: ["dedicated=web:NoSchedule"], cpu: 8, memory: 32Gi}, batch: {}}
 # pools: {}
 
+# Programs on this machine that run before and after a host is added, drained or removed, with JSON on their standard
+# input, see docs/reference/hooks-and-power.md. For example:
+# [{name: cmdb, command: [hooks/cmdb, --site, fra], at: [before-add, after-remove], timeout: 30s}]
+# hooks: []
+
 # The directory of the model from which add-node builds workers, in place of scaler's own files. scaler adopt writes it.
 # worker_model: layout/worker
 

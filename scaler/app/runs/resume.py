@@ -12,6 +12,7 @@ from scaler.app.workers import add, prefetch, remove
 from scaler.engine import history
 from scaler.errors import InputError
 from scaler.plan.plan import Plan
+from scaler.plan.recipes.hooks import AFTERWARDS
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -87,7 +88,27 @@ def plan_resume(session: Session, run: Run, all_runs: Sequence[Run], *, progress
             hint="run the same command again: it continues from the cluster's state",
         )
     missing: Plan = replan(session, intended.model_copy(update={"hosts": tuple(hosts)}), progress=progress)
-    return missing.model_copy(update={"resumes": run.name})
+    return _with_last_steps(missing, intended, run, hosts).model_copy(update={"resumes": run.name})
+
+
+def _with_last_steps(missing: Plan, intended: Plan, run: Run, hosts: Sequence[Host]) -> Plan:
+    """Return ``missing`` with the hooks and shutdowns that ``run`` did not complete on hosts that need nothing else."""
+    changed = {host.name for host in hosts} - {host.name for host in missing.hosts}
+    last = [
+        spec.model_copy(update={"hosts": names})
+        for spec in intended.steps
+        if spec.step in AFTERWARDS
+        and (names := tuple(n for n in spec.hosts if n in changed and spec.step not in run.completed.get(n, ())))
+    ]
+    owed = {name for spec in last for name in spec.hosts}
+    update = {
+        "steps": (*missing.steps, *last),
+        "hosts": (*missing.hosts, *(host for host in hosts if host.name in owed)),
+        "makes": missing.makes or intended.makes,
+        "joins": (*missing.joins, *(name for name in intended.joins if name in owed)),
+        "dead": (*missing.dead, *(name for name in intended.dead if name in owed)),
+    }
+    return missing.model_copy(update=update) if last else missing
 
 
 def _current_host(cluster: Cluster, host: Host) -> Host:

@@ -14,6 +14,7 @@ from scaler.model.summaries import FEW, by_host, by_named_host, host_list, shown
 from scaler.plan import pods
 from scaler.plan.plan import Plan
 from scaler.plan.pool_plan import PoolPlan
+from scaler.plan.recipes.hooks import AFTERWARDS
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -102,6 +103,7 @@ PHASES = {
         "pool_nodes_ready": "wait until the nodes are Ready",
         "pool_nodes_verified": "smoke test",
     },
+    "Hooks": {step: step.removeprefix("hooks_").replace("_", "-") for step in steps.MODULES if "hooks_" in step},
     "Finish": {
         "sets_equal": "verify control-plane membership",
         "inventory_written": "write the inventory",
@@ -284,7 +286,8 @@ def _phases(plan: AnyPlan) -> Iterator[str]:
         if words and not after_change:
             phases.setdefault((leaves, phase, words), []).extend(name for spec in specs for name in spec.hosts)
     planned = {name for spec in plan.steps for name in spec.hosts}
-    batches = {spec.hosts for spec in plan.steps if spec.step == plan.steps[-1].step}
+    final = next((spec.step for spec in reversed(plan.steps) if spec.step not in AFTERWARDS), "")
+    batches = {spec.hosts for spec in plan.steps if spec.step == final}
     batched = len(batches) > 1 and not plan.joins
     yield f"Phases, for {_count(max(map(len, batches)), 'host')} at a time:" if batched else "Phases:"
     for number, ((_, phase, words), names) in enumerate(phases.items(), 1):
@@ -295,6 +298,8 @@ def _phases(plan: AnyPlan) -> Iterator[str]:
 
 def _words(plan: AnyPlan, phase: str, spec: StepSpec) -> str:
     dead = set(spec.hosts) <= set(plan.dead)
+    if phase == "Hooks":
+        return f"{PHASES[phase][spec.step]} ({', '.join(spec.hooks)})" if spec.hooks else ""
     if spec.step == "nodes_drained":
         evicted = sum(not pod.stays and pod.node not in plan.dead for pod in plan.pods)
         return "delete pods" if dead else f"evict {_count(evicted, 'pod')}" if evicted else "no pods to evict"

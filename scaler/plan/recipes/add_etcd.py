@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.plan.plan import Plan, StepSpec
-from scaler.plan.recipes import add_master, member_by_member, together
+from scaler.plan.recipes import add_master, hooks, member_by_member, together
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
@@ -43,7 +43,7 @@ def plan(
         change="add-etcd",
         cluster=cluster.name,
         hosts=tuple(changing),
-        steps=_runbook(names, [name for name in names if name not in voters]),
+        steps=hooks.around(cluster, _runbook(names, [name for name in names if name not in voters]), "before-add"),
         present=tuple(host.name for host in hosts if host.name in known),
         warnings=(*warnings, *risks),
         untouched="workers, the files of load balancers; the existing members of etcd are never restarted",

@@ -12,7 +12,7 @@ from scaler.errors import GuardError, PreflightError
 from scaler.plan import quorum
 from scaler.plan.endpoint import single_master_warnings
 from scaler.plan.plan import Plan, StepSpec
-from scaler.plan.recipes import add_node, member_by_member, only_if, together
+from scaler.plan.recipes import add_node, hooks, member_by_member, only_if, together
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
@@ -122,11 +122,12 @@ def plan(  # noqa: PLR0913 - all but four are named
     joined = {add_node.NodeState.UNLISTED, add_node.NodeState.PRESENT}
     no_nodes = [host.name for host in changing if add_node.node_state(host, cluster, state) not in joined]
     workers = "workers, except their local load balancers" if cluster.settings.balancer_on_each_node else "workers"
+    steps = _runbook(build, names, new, no_nodes, own_etcd=cluster.own_etcd, network=existing.works)
     return Plan(
         change="add-master",
         cluster=cluster.name,
         hosts=tuple(changing),
-        steps=_runbook(build, names, new, no_nodes, own_etcd=cluster.own_etcd, network=existing.works),
+        steps=hooks.around(cluster, steps, "before-add"),
         present=tuple(host.name for host in hosts if host_states[host.name] is MasterState.PRESENT),
         warnings=(*warnings, *risks) if changing else tuple(warnings),
         untouched=build.untouched or f"{workers}; the existing members of etcd are never restarted",

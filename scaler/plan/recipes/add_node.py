@@ -17,6 +17,7 @@ from scaler.errors import PreflightError
 from scaler.plan import pod_cidrs
 from scaler.plan.drain.fates import describe_finalizers
 from scaler.plan.plan import ExistingNodes, Plan, StepSpec
+from scaler.plan.recipes import hooks
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
@@ -131,7 +132,7 @@ def plan(
         change="add-node",
         cluster=cluster.name,
         hosts=tuple(by_name[name] for name in changing),
-        steps=tuple(spec for spec in specs if spec.hosts),
+        steps=hooks.around(cluster, (spec for spec in specs if spec.hosts), "before-add"),
         present=tuple(name for name, host_state in host_states.items() if host_state is NodeState.PRESENT),
         warnings=(*warnings, *build.warnings, *_missing_marks(cluster, state, [by_name[name] for name in unlisted])),
         untouched=(build.entries.untouched if build.entries else "") or unchanged,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.plan.plan import Plan, StepSpec
-from scaler.plan.recipes import remove_master, together
+from scaler.plan.recipes import hooks, remove_master, together
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -39,7 +39,7 @@ def plan(cluster: Cluster, removal: Removal, *, allow_even: bool) -> Plan:
         change="remove-etcd",
         cluster=cluster.name,
         hosts=removal.hosts,
-        steps=_runbook(removal, names),
+        steps=hooks.around(cluster, _runbook(removal, names), "before-remove"),
         present=removal.absent,
         warnings=(*removal.warnings, *risks),
         untouched="workers, the files of load balancers; the members of etcd that stay are never restarted",

@@ -8,7 +8,7 @@ from scaler import assets
 from scaler.errors import GuardError
 from scaler.plan import quorum
 from scaler.plan.plan import Plan, StepSpec
-from scaler.plan.recipes import member_by_member, only_if, together
+from scaler.plan.recipes import hooks, member_by_member, only_if, together
 from scaler.plan.recipes.remove_node import pod_start_steps, reset_steps
 
 if TYPE_CHECKING:
@@ -104,7 +104,7 @@ def plan(cluster: Cluster, removal: Removal, *, drain: Drain, allow_even: bool) 
         change="remove-master",
         cluster=cluster.name,
         hosts=removal.hosts,
-        steps=steps(cluster, removal),
+        steps=hooks.around(cluster, steps(cluster, removal), "before-remove"),
         present=removal.absent,
         warnings=(*removal.warnings, *risks),
         untouched=_untouched(cluster, removal),

@@ -12,6 +12,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.plan.plan import Plan, StepSpec
+from scaler.plan.recipes import hooks
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
@@ -64,7 +65,7 @@ def plan(  # noqa: PLR0913 - all but two are named
         change="remove-node",
         cluster=cluster.name,
         hosts=requested.hosts,
-        steps=tuple(steps),
+        steps=hooks.around(cluster, steps, "before-remove"),
         present=requested.absent,
         warnings=tuple(warnings),
         untouched=(entries.untouched if entries else "") or "masters, etcd, load balancers, and all other nodes",

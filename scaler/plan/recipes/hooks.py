@@ -1,0 +1,47 @@
+"""Add the steps that run hooks to the steps of a recipe; an inventory without hooks gets none."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Literal
+
+from scaler.plan.plan import StepSpec
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Sequence
+
+    from scaler.model.hooks import HookAction
+    from scaler.model.inventory import Cluster
+
+# The step of a before-hook also runs the hooks for its undo.
+UNDO: dict[HookAction, HookAction] = {
+    "before-add": "undo-add",
+    "before-drain": "undo-drain",
+    "before-remove": "undo-remove",
+}
+# The steps that follow a complete change: the cluster's state does not show whether they ran.
+AFTERWARDS = frozenset({"hooks_after_add", "hooks_after_remove", "hooks_after_reboot", "hosts_powered_off"})
+_AFTER: dict[str, HookAction] = {
+    "nodes_drained": "after-drain",
+    "inventory_written": "after-add",
+    "inventory_pruned": "after-remove",
+}
+
+
+def at(cluster: Cluster, action: HookAction, names: Sequence[str]) -> tuple[StepSpec, ...]:
+    """Return the step that runs the hooks of ``action`` for the hosts called ``names``, if there are any."""
+    hooks = tuple(hook.name for hook in cluster.settings.hooks if action in hook.at)
+    undone = any(UNDO.get(action) in hook.at for hook in cluster.settings.hooks)
+    step = f"hooks_{action.replace('-', '_')}"
+    return (StepSpec(step=step, hosts=tuple(names), hooks=hooks),) if names and (hooks or undone) else ()
+
+
+def around(
+    cluster: Cluster, steps: Iterable[StepSpec], first: Literal["before-add", "before-remove"] | None = None
+) -> tuple[StepSpec, ...]:
+    """Return ``steps`` with hooks: ``first`` for all hosts, those around each drain, and those after the inventory."""
+    steps = tuple(steps)
+    result = [*at(cluster, first, [*dict.fromkeys(name for spec in steps for name in spec.hosts)])] if first else []
+    for spec in steps:
+        result += at(cluster, "before-drain", spec.hosts) if spec.step == "nodes_drained" else ()
+        result += [spec, *(at(cluster, _AFTER[spec.step], spec.hosts) if spec.step in _AFTER else ())]
+    return tuple(result)
