@@ -14,6 +14,8 @@
         receipt: /var/lib/scaler/master.json
         pods: false
         wipe: "{{ _filled.master }}"
+        # The audit log stays, unless the host never served as a master.
+        keep: "{{ [] if scaler_rollback | default(false) else ['/var/log/kubernetes'] }}"
     # The previous task has removed the API server's list with the master's files. Restoring its former version from
     # this receipt would start the API server again.
     - name: Delete the records of changes to --etcd-servers

@@ -3,7 +3,7 @@
 Round trips: one where nothing big is missing or it was sent ahead, three otherwise (ask, send one archive, apply); and
 a short one to say that the result has arrived. A play with the ``scaler_operation`` of one whose connection was lost
 gets that one's result. Files that were changed by hand cost one more: the host reports them, and what becomes of each
-is decided here.
+is decided here. So does a play without ``scaler_profile``, if a file has ``legacy``: its other values in that profile.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ from scaler.gateways.ansible.payload import SENT_AHEAD, pack
 from scaler.gateways.ansible.templates import environment, variables_of
 from scaler.gateways.inventory.variables import types
 from scaler.gateways.local.store import read_manifest
-from scaler.model import edited_files, role_values
+from scaler.model import edited_files, profiles, role_values
 
 _KINDS = ("template", "src", "content", "binary", "link")
 _RECEIPT = "/var/lib/scaler/receipt.json"
@@ -63,6 +63,8 @@ class ActionModule(HostModule):
         wanted = [dict(entry) for entry in args.pop("files", []) if entry.get("when", True)]
         if args.get("state") in {"cached", "sent"}:
             wanted = [entry for entry in wanted if "binary" in entry]
+        if any("legacy" in entry for entry in wanted):
+            variables = {**variables, profiles.VARIABLE: self._profile(variables)}
         args["files"] = [self._file(entry, variables, store, digests, blobs) for entry in wanted]
         if args.get("state") == "sent":
             return {"changed": not self._task.check_mode and self._send_ahead(args["files"], blobs)}
@@ -90,6 +92,14 @@ class ActionModule(HostModule):
             _warn(variables, notice)
         _hide_secrets(answer.get("diff", []), args["files"])
         return answer
+
+    def _profile(self, variables: dict[str, Any]) -> str:
+        """Return the profile that scaler or the operator gave, or else the one that the host has."""
+        given = self._templar.template(variables.get(profiles.VARIABLE, ""))
+        profile = str(given or self._shell(f"echo; {profiles.OF_HOST}").split()[-1])
+        if profile not in {profiles.CIS, profiles.LEGACY}:
+            raise AnsibleActionFail(f"{profiles.VARIABLE} is neither {profiles.CIS} nor {profiles.LEGACY}")
+        return profile
 
     def _decide(self, files: list[dict[str, Any]], edits: list[dict[str, Any]], variables: dict[str, Any]) -> list[str]:
         """Set the ``edit`` of each file that was changed by hand; return notices, or fail if one cannot be kept."""
@@ -137,6 +147,8 @@ class ActionModule(HostModule):
         digests: dict[str, str],
         blobs: dict[str, Path],
     ) -> dict[str, Any]:
+        legacy = entry.pop("legacy", {})
+        entry |= legacy if variables.get(profiles.VARIABLE) == profiles.LEGACY else {}
         kinds = [kind for kind in _KINDS if kind in entry]
         if len(kinds) != 1 or "dest" not in entry:
             raise AnsibleActionFail(f"a file needs 'dest' and one of {', '.join(_KINDS)}: {entry}")

@@ -31,6 +31,7 @@ options:
   claim: {description: Whose bundle this is; with absent what is another's stays, type: dict, default: {}}
   wipe: {description: 'Directories that the units fill. With present their state is recorded, with absent what was added
          since is unmounted and removed', type: list, elements: str, default: []}
+  keep: {description: 'With absent, those of O(wipe) that stay as they are', type: list, elements: str, default: []}
   filled_by_pods: {description: 'Directories that daemons of the network fill: as O(wipe), but for those whose state was
                    not recorded, which stay', type: list, elements: str, default: []}
   networks: {description: 'Networks of the pods: with absent, addresses and routes in them go', type: list,
@@ -710,7 +711,8 @@ class Bundle:
         # Receipts of older versions do not have the state of these.
         known = [each for each in self.module.params["filled_by_pods"] if each in before.get("filled_by_pods", ())]
         for directory in dict.fromkeys((*self.module.params["wipe"], *before.get("wipe", ()), *known)):
-            self.wipe(directory, before)
+            if directory not in self.module.params["keep"]:
+                self.wipe(directory, before)
         restore_owners(before["paths"])
         put_back(files, self.kept, receipt["directories"])
         systemctl("daemon-reload")

@@ -12,6 +12,7 @@ from scaler.drivers.cni import CniClients
 from scaler.errors import GuardError, ScalerError
 from scaler.facts import running
 from scaler.gateways.parallel import Threads
+from scaler.model import profiles
 from scaler.model import proxy as proxies
 from scaler.model.network import Network
 from scaler.model.proxy import ExistingProxy
@@ -31,15 +32,17 @@ SECONDS = 12.0
 
 
 class NetworkSnapshot(NamedTuple):
-    """Hold the state of the pod network and of kube-proxy in the running cluster."""
+    """Hold the state of the pod network and of kube-proxy in the running cluster, and the profile of its nodes."""
 
     network: Network = Network()
     proxy: ExistingProxy = ExistingProxy()
+    profile: str = ""
 
     @property
     def existing_nodes(self) -> plan.ExistingNodes:
         """Return the settings that a plan takes from the existing nodes."""
         follows = {"kube_proxy_mode": self.proxy.mode, "kube_proxy_ipvs_scheduler": self.proxy.scheduler}
+        follows[profiles.VARIABLE] = self.profile
         return plan.ExistingNodes(follows={k: v for k, v in follows.items() if v}, works=self.network.works)
 
     @property
@@ -52,14 +55,15 @@ class NetworkSnapshot(NamedTuple):
 
 def inspect(session: Session, state: ClusterState, *, without: Collection[str] = ()) -> NetworkSnapshot:
     """Read the network from its own API, and the kube-proxy mode from Ready nodes, except those in ``without``."""
+    kubelets: list[Sequence[str]] = []
     with Threads(1) as pool:
-        pending = pool.submit(_read_proxy, session, state, without)
+        pending = pool.submit(_read_proxy, session, state, without, kubelets)
         found = cni.driver_for(session.cluster.settings.cni).examine(clients(session), network(session))
         proxy = pending.result()
     if not proxy.mode and found.replaces_proxy and not session.cluster.settings.kube_proxy_mode:
         # No node reported a mode, but the configuration of the network shows that it replaces kube-proxy.
         proxy = proxy.model_copy(update={"mode": "none"})
-    return NetworkSnapshot(found, proxy)
+    return NetworkSnapshot(found, proxy, profiles.of_commands("kubelet", kubelets) if kubelets else "")
 
 
 def network(session: Session) -> Network:
@@ -85,18 +89,18 @@ def may_leave(session: Session, names: Sequence[str], state: ClusterState) -> Ne
     return found
 
 
-def _read_proxy(session: Session, state: ClusterState, without: Collection[str]) -> ExistingProxy:
+def _read_proxy(
+    session: Session, state: ClusterState, without: Collection[str], kubelets: list[Sequence[str]]
+) -> ExistingProxy:
     """Return the kube-proxy mode that a Ready master reports, or if none does, a Ready worker.
 
-    Masters are queried first, since among many workers one may be down.
+    Masters are queried first, since among many workers one may be down. ``kubelets`` receives the command of each.
     """
     problems: dict[str, str] = {}
     without_proxy: list[str] = []
     for group in (session.cluster.masters, session.cluster.workers):
-        found = _first_mode(
-            session, [host for host in group if _is_ready(host, state, without)][:_AT_ONCE], problems, without_proxy
-        )
-        if found:
+        hosts = [host for host in group if _is_ready(host, state, without)][:_AT_ONCE]
+        if found := _first_mode(session, hosts, problems, without_proxy, kubelets):
             return found
     if without_proxy and not problems:
         return ExistingProxy(mode="none", host=", ".join(without_proxy))
@@ -105,7 +109,11 @@ def _read_proxy(session: Session, state: ClusterState, without: Collection[str])
 
 
 def _first_mode(
-    session: Session, hosts: Sequence[Host], problems: dict[str, str], without_proxy: list[str]
+    session: Session,
+    hosts: Sequence[Host],
+    problems: dict[str, str],
+    without_proxy: list[str],
+    kubelets: list[Sequence[str]],
 ) -> ExistingProxy | None:
     """Return the first mode that a host reports; add hosts without kube-proxy to ``silent``, errors to ``problems``."""
     problems |= {host.name: f"{host.name}: no answer in {SECONDS:g} s" for host in hosts}
@@ -118,6 +126,8 @@ def _first_mode(
             except ScalerError as e:
                 problems[name] = e.message
                 continue
+            if "kubelet" in host_state.components:
+                kubelets.append(host_state.components["kubelet"])
             if "kube-proxy" not in host_state.components and host_state.proxy_mode and not host_state.proxy_fails:
                 return ExistingProxy(mode="none", host=name, in_pods=True)
             if host_state.proxy_mode:

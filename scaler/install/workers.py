@@ -20,7 +20,7 @@ from scaler.gateways.local import safe_yaml
 from scaler.gateways.local.files import write_atomically
 from scaler.gateways.local.process import run
 from scaler.install.binaries import binaries_for, kubectl_binary, worker_binaries
-from scaler.model import versions
+from scaler.model import profiles, versions
 from scaler.model.node_marks import Marks
 from scaler.model.state import Csr, Taint
 from scaler.pki import bundles
@@ -283,6 +283,8 @@ class TemplateNodes(NodeInstaller):
     def __init__(self, plan: Plan) -> None:
         # The values of the existing nodes; an inventory with other values has already been refused.
         self._follows = plan.follows
+        # Only init leaves the profile to the playbook, which keeps that of a host that is set up already.
+        self._profile = {} if plan.creates_cluster else {profiles.VARIABLE: profiles.LEGACY}
         # No kubelet's request is approved before all hosts are installed.
         self._token_minutes = TOKEN_MINUTES + len(plan.hosts) // _HOSTS_PER_MINUTE
 
@@ -359,6 +361,7 @@ class TemplateNodes(NodeInstaller):
         del batch
         directory = context.secrets(host.name)
         return {
+            **self._profile,
             **self._follows,
             "node_name": host.name,
             "node_ip": host.address,

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from scaler.drivers import cni
 from scaler.model.endpoints import join_host_port
+from scaler.model.profiles import KUBELET_KUBECONFIGS
 from scaler.preflight import Check, NewHost, Violation
 
 if TYPE_CHECKING:
@@ -111,7 +112,7 @@ def _of_node(subject: NewHost) -> dict[str, dict[str, _Own]]:
             "node-ip": _Own((host.address,), "node_ip for the host"),
             "hostname-override": name,
             "config": _Own((f"{_KUBELET}/config.yaml",), "its fields in kubelet_config"),
-            "kubeconfig": _Own((f"{_KUBELET}/kubelet.kubeconfig",)),
+            "kubeconfig": _Own(tuple(KUBELET_KUBECONFIGS.values())),
             "bootstrap-kubeconfig": _Own((f"{_KUBELET}/bootstrap.kubeconfig",)),
             "cert-dir": _Own((f"{_KUBELET}/pki", None)),
             "rotate-server-certificates": _Own((True, None)),

@@ -18,6 +18,7 @@ from scaler.errors import UnreachableError
 from scaler.facts.scripts import parity
 from scaler.gateways.ssh import SshResult
 from scaler.install import credentials
+from scaler.model import profiles
 from scaler.pki.names import names_in
 from scaler.plan.quorum import quorum
 from scaler.preflight.parity import planned
@@ -72,9 +73,10 @@ class Machine:
     reached: set[tuple[str, int]] = field(default_factory=set)
     # File and server of the kubeconfigs of kubelet and kube-proxy.
     kubeconfigs: dict[str, tuple[str, str]] = field(default_factory=dict)
-    # The roles' variables that it was installed with, and lines that were added to etcd's file by hand.
+    # The roles' variables that it was installed with, and fields of etcd that were set by hand.
     variables: dict[str, Any] = field(default_factory=dict)
     etcd_lines: str = ""
+    profile: str = profiles.CIS
 
     @property
     def listens(self) -> set[int]:
@@ -167,7 +169,8 @@ class FakeControlPlane:
         self.fakes = context.Fakes(directory, self.new, **groups, **more)
         self.makes = becomes or ("etcd" if etcd else "masters")
         self.context = self.fakes.context
-        self.context.plan = self.context.plan.model_copy(update={"makes": self.makes})
+        planned_with = {"makes": self.makes, "follows": {profiles.VARIABLE: profiles.CIS}}
+        self.context.plan = self.context.plan.model_copy(update=planned_with)
         self.etcd = self.fakes.etcd = self.context.etcd = FakeEtcd(
             [FakeMember(n + 1, f"https://{h.address}:2380", h.name) for n, h in enumerate(own)]
         )
@@ -332,6 +335,7 @@ class FakeControlPlane:
         del check
         machine = self.machines[host.name]
         machine.claim = variables["scaler_claim"]
+        machine.profile = variables.get(profiles.VARIABLE, machine.profile)
         machine.variables = {
             k: v for k, v in variables.items() if k.endswith(("_extra_args", "_environment", "etcd_config"))
         }
@@ -626,12 +630,11 @@ class FakeControlPlane:
     def _settings(self, machine: Machine, wanted: dict[str, Any]) -> dict[str, Any]:
         """Return what the script reads: the units as the roles write them, and the changes made by hand."""
         running = [name for name in wanted["names"] if f"{name}.service" in machine.units]
-        host = machine.host.model_copy(update={"variables": machine.variables})
+        config = machine.variables.get("etcd_config", {}) | (yaml.safe_load(machine.etcd_lines) or {})
+        host = machine.host.model_copy(update={"variables": {**machine.variables, "etcd_config": config}})
         cluster = self.context.cluster.model_copy(update={"settings": self._installed_settings, "masters": (host,)})
-        files = planned.own_files(cluster, host, running, {})
+        files = planned.own_files(cluster, host, running, {}, machine.profile)
         files |= {path: text.encode() for path, text in machine.files.items() if path != "/etc/etcd/etcd.yaml"}
-        if "etcd" in running:
-            files["/etc/etcd/etcd.yaml"] += machine.etcd_lines.encode()
         processes = {name: planned.planned_command(name, files, {}).model_dump() for name in running}
         if "kube-apiserver" in processes:
             other = self.other_flags.get(host.name, {})

@@ -70,6 +70,13 @@ def test_a_change_is_reported_and_its_result_is_deleted_on_the_host(tmp_path: Pa
     assert play(tmp_path, task)["changed"] is False
 
 
+@pytest.mark.parametrize(("profile", "name"), [("legacy", "old"), ("", "new")])
+def test_a_file_gets_the_path_of_its_profile(tmp_path: Path, profile: str, name: str) -> None:
+    file = {"dest": str(tmp_path / "new"), "content": "x", "legacy": {"dest": str(tmp_path / "old")}}
+    registered = play(tmp_path, {"receipt": str(tmp_path / "r.json"), "files": [file]}, f"-escaler_profile={profile}")
+    assert registered["changed_files"] == [str(tmp_path / name)]
+
+
 def test_a_result_that_waits_on_the_host_is_collected_and_nothing_is_done(tmp_path: Path) -> None:
     task = {"receipt": str(tmp_path / "r.json"), "files": [{"dest": str(tmp_path / "x"), "content": "new"}]}
     RESULTS.mkdir(exist_ok=True)

@@ -25,6 +25,7 @@ OF_THE_CONTROLLER = ("autoscaler/", "coredns/", "job/")
 MINORS = [f"1.{minor}" for minor in range(20, 38)]
 # What a file's text hangs on, where that is not Kubernetes: the variable of its version, and the versions.
 AXES = {
+    "etcd/etcd.conf": ("etcd_version", ["3.4", "3.5", "3.6", "3.7"]),
     "etcd/etcd.yaml": ("etcd_version", ["3.4", "3.5", "3.6", "3.7"]),
     "etcd/etcd.service": ("etcd_version", ["3.4", "3.5", "3.6", "3.7"]),
     "containerd/config.toml": ("containerd_version", ["1.5", "1.6", "1.7", "2.0", "2.1", "2.2", "2.3"]),
@@ -48,6 +49,7 @@ FILES = [
     "containerd/config.toml",
     "containerd/containerd.service",
     "containerd/proxy.env",
+    "etcd/etcd.conf",
     "etcd/etcd.yaml",
     "etcd/etcd.service",
     "haproxy/haproxy.cfg",

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 # Not for its own sake: it begins with the masters of the tests that measure.
 pytestmark = [pytest.mark.lab, pytest.mark.alone]
 
-FILES = ("/var/lib/kubelet/kubelet.kubeconfig", "/etc/kubernetes/kube-proxy.kubeconfig")
+FILES = ("/var/lib/kubelet/kubeconfig", "/etc/kubernetes/kube-proxy.kubeconfig")
 LEAVES = ("remove-master", "m2", "--allow-even", "--plan")
 WORKER = "m4"
 

@@ -84,7 +84,7 @@ def test_a_broken_worker_leaves_and_returns_with_its_labels(cluster: Cluster) ->
     try:
         for verb, mark in (("label", "disk=ssd"), ("taint", "gpu=yes:NoSchedule"), ("annotate", "example.com/rack=4")):
             cluster.kubectl(verb, "node", "n1", mark)
-        wrong_server = "sed -i s/:6443/:1/ /var/lib/kubelet/kubelet.kubeconfig; systemctl restart kubelet"
+        wrong_server = "sed -i s/:6443/:1/ /var/lib/kubelet/kubeconfig; systemctl restart kubelet"
         cluster.hosts["n1"].exec(["sh", "-c", wrong_server])
         wait_until(lambda: "NotReady" in cluster.kubectl("get", "node", "n1"), "n1 is NotReady", timeout=120)
         done = cluster.scaler("remove-node", "n1", "--to-standby", "--timeout", "40s", "-y", "-v", "--cluster", NAME)

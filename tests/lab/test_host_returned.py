@@ -44,10 +44,10 @@ cp -a /var/lib/kubelet/pki/* /opt/kubernetes/ssl/ && rm -r /var/lib/kubelet/pki
 current=$(basename "$(readlink /opt/kubernetes/ssl/kubelet-client-current.pem)")
 ln -sf "/opt/kubernetes/ssl/$current" /opt/kubernetes/ssl/kubelet-client-current.pem
 sed 's#/var/lib/kubelet/pki#/opt/kubernetes/ssl#' \
-  /var/lib/kubelet/kubelet.kubeconfig > /opt/kubernetes/cfg/kubelet.kubeconfig
-rm -f /var/lib/kubelet/kubelet.kubeconfig /var/lib/kubelet/bootstrap.kubeconfig
+  /var/lib/kubelet/kubeconfig > /opt/kubernetes/cfg/kubelet.kubeconfig
+rm -f /var/lib/kubelet/kubeconfig /var/lib/kubelet/bootstrap.kubeconfig
 sed -e 's#/var/lib/kubelet/pki#/opt/kubernetes/ssl#' -e '/bootstrap-kubeconfig/d' \
-  -e 's#/var/lib/kubelet/kubelet.kubeconfig#/opt/kubernetes/cfg/kubelet.kubeconfig#' \
+  -e 's#/var/lib/kubelet/kubeconfig#/opt/kubernetes/cfg/kubelet.kubeconfig#' \
   /etc/systemd/system/kubelet.service > /etc/systemd/system/k8s-node.service
 rm /etc/systemd/system/kubelet.service
 rm -r /var/lib/scaler

@@ -373,7 +373,7 @@ def test_an_alarm_of_etcd_refuses_the_change(masters: Masters) -> None:
     cluster = masters.cluster
     try:
         # Its database is larger than this, so the next write raises the alarm.
-        with etcd_configured(cluster.hosts["m1"], "quota-backend-bytes: 100000"):
+        with etcd_configured(cluster.hosts["m1"], "ETCD_QUOTA_BACKEND_BYTES=100000"):
             wait_until(lambda: "alarms" in _alarms(cluster), "etcd raises the alarm", timeout=60)
             # m1's controllers end by themselves, since no lease can be renewed.
             with masters.unchanged(but=("m1",)):
@@ -392,7 +392,7 @@ def test_an_alarm_of_etcd_refuses_the_change(masters: Masters) -> None:
 def _raise_corrupt(cluster: Cluster) -> None:
     member = str(members(cluster)["m1"]["ID"])
     alarm = {"action": "ACTIVATE", "memberID": member, "alarm": "CORRUPT"}
-    with etcd_configured(cluster.hosts["m1"], "enable-grpc-gateway: true"):
+    with etcd_configured(cluster.hosts["m1"], "ETCD_ENABLE_GRPC_GATEWAY=true"):
         raised = lambda: cluster.hosts["m1"].exec(["python3", "-c", ALARM, json.dumps(alarm)], check=False).status == 0  # noqa: E731
         wait_until(raised, "the alarm is raised", timeout=30)
 
@@ -400,7 +400,7 @@ def _raise_corrupt(cluster: Cluster) -> None:
 @contextmanager
 def etcd_configured(host: NspawnHost, line: str) -> Iterator[None]:
     """Let the host's etcd run with one line more in its configuration."""
-    path = "/etc/etcd/etcd.yaml"
+    path = "/etc/etcd/etcd.conf"
     before = host.exec(["cat", path]).out
     host.exec(["tee", path], stdin=f"{before}{line}\n")
     host.exec(["systemctl", "restart", "etcd"])

@@ -110,8 +110,8 @@ def test_a_changed_admission_policy_and_other_settings_are_refused(cluster: Clus
         printf '[Service]\\nEnvironment=GOGC=90\\n' > /etc/systemd/system/kube-apiserver.service.d/site.conf
         cp /etc/etcd/pki/ca.crt /etc/etcd/pki/peers.crt
         cat /etc/kubernetes/pki/ca.crt >> /etc/etcd/pki/peers.crt
-        sed -i '/^peer-transport/,$ s|pki/ca.crt|pki/peers.crt|' /etc/etcd/etcd.yaml
-        echo 'max-request-bytes: 4194304' >> /etc/etcd/etcd.yaml
+        sed -i '/--peer-trusted/ s|pki/ca.crt|pki/peers.crt|' /etc/systemd/system/etcd.service
+        echo ETCD_MAX_REQUEST_BYTES=4194304 >> /etc/etcd/etcd.conf
     """
     change(cluster, script, "etcd", "kube-apiserver")
     error = refusal(cluster)
@@ -146,7 +146,7 @@ def grown(cluster: Cluster) -> Cluster:
     ca = Pair((pki / "ca.crt").read_bytes(), (pki / "ca.key").read_bytes())
     for ending, content in zip(("crt", "key"), issue(ca, subject, [SERVER], datetime.now(UTC)), strict=True):
         host.exec(["tee", f"{path}.{ending}"], stdin=content.decode())
-    change(cluster, f"echo 'quota-backend-bytes: {QUOTA}' >> /etc/etcd/etcd.yaml", "etcd", "kube-apiserver")
+    change(cluster, f"echo ETCD_QUOTA_BACKEND_BYTES={QUOTA} >> /etc/etcd/etcd.conf", "etcd", "kube-apiserver")
     code, result = cluster.change(*ADD)
     assert code == 0, result["error"]
     return cluster

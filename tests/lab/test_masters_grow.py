@@ -111,7 +111,7 @@ def test_the_load_balancers_were_reloaded_and_never_restarted(grown: Grown) -> N
 def test_the_masters_components_talk_to_their_own_api_server(grown: Grown) -> None:
     for name in grown.new:
         host = grown.cluster.hosts[name]
-        for path in ("/etc/kubernetes/controller-manager.kubeconfig", "/var/lib/kubelet/kubelet.kubeconfig"):
+        for path in ("/etc/kubernetes/controller-manager.conf", "/var/lib/kubelet/kubeconfig"):
             assert f"server: https://{host.address}:6443" in host.exec(["cat", path]).out
 
 

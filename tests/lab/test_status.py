@@ -85,7 +85,7 @@ def test_a_healthy_cluster_exits_with_0_and_reports_every_section(status: Status
     assert [[b["up"] for b in balancer["backends"]] for balancer in seen.data["balancers"]] == [[True]]
     shown = {each["what"] for each in seen.data["certificates"] if each["host"] == "m1"}
     assert shown >= {f"{master['address']}:6443", "127.0.0.1:2379", "/etc/etcd/pki/server.crt"}
-    assert shown >= {"/var/lib/kubelet/pki/kubelet-client-current.pem", "/etc/kubernetes/scheduler.kubeconfig"}
+    assert shown >= {"/var/lib/kubelet/pki/kubelet-client-current.pem", "/etc/kubernetes/scheduler.conf"}
     assert set(seen.data["proxy"]) == {"m1"}
     assert seen.data["unknown"] == []
 

@@ -164,7 +164,8 @@ def _inspect_cluster(
     runs = table.hosts_of(RowKind.VOTERS) | table.hosts_of(RowKind.BACKENDS)
     findings = [f for f in findings if not (f.host in runs and f.check in preflight.IGNORED_ON_RUNNING_HOSTS)]
     warnings += [*build.warnings, *network.warnings, *preflight.must_pass(findings), *running.check(addition)]
-    return ClusterSnapshot(state, table, tuple(warnings), network.existing_nodes, build)
+    existing = network._replace(profile=running.profile).existing_nodes
+    return ClusterSnapshot(state, table, tuple(warnings), existing, build)
 
 
 @contextmanager

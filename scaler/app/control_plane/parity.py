@@ -42,6 +42,11 @@ class RunningHosts:
         self._comparison = Comparison(self._known, cluster.settings.control_plane_may_differ)
         self._quotas = etcd_health.read_quotas(session.etcd) if with_etcd else {}
 
+    @property
+    def profile(self) -> str:
+        """The profile that new hosts get from scaler's roles."""
+        return setups.profile(self._setups)
+
     def addition_of(self, new: Sequence[Host]) -> Addition:
         """Return the ``new`` hosts with what they need from all running ones."""
         first, names = self._setups[0], self._comparison.shared_names()

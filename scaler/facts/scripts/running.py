@@ -121,6 +121,8 @@ def read(etcd: List[str]) -> Json:
         with contextlib.suppress(OSError, ValueError):
             found[etcd[0] + ":2379"] = [served_certificate(etcd[0], 2379, etcd[1], etcd[2])]
     of_etcd = argv.get("etcd", [])
+    quota = running["etcd"].environment().get("ETCD_QUOTA_BACKEND_BYTES", "") if of_etcd else ""
+    etcd_settings = ["quota-backend-bytes=" + quota, *of_etcd, *map(small_text, paths_in(of_etcd))]
     kubeconfigs = {name: kubeconfig(argv[name]) for name in ("kubelet", "kube-proxy") if name in argv}
     api_port = int(flag(argv.get("kube-apiserver", []), "secure-port") or 6443)
     proxy, mode = running.get("kube-proxy"), proxy_mode()
@@ -129,7 +131,7 @@ def read(etcd: List[str]) -> Json:
     return {
         "components": argv,
         "certificates": found,
-        "quota": int(last(QUOTA.findall("\n".join([*of_etcd, *map(small_text, paths_in(of_etcd))]))) or 0),
+        "quota": int(last(QUOTA.findall("\n".join(etcd_settings))) or 0),
         "etcd_listens": any(each.port == 2379 for each in sockets(LISTEN)),
         "api_connections": sorted({(s.address, s.peer) for s in sockets(ESTABLISHED) if s.port == api_port}),
         "kubeconfigs": {name: each for name, each in kubeconfigs.items() if each},

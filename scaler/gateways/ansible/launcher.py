@@ -57,7 +57,7 @@ class Launcher:
                     stdout=subprocess.DEVNULL,
                     stderr=subprocess.DEVNULL,
                     cwd=self._socket.parent,
-                    env={**os.environ, **self._environment},
+                    env=dict(self._environment),
                     # Ctrl-C in a terminal is for scaler alone, which decides what happens to the running step.
                     start_new_session=True,
                 )

@@ -38,6 +38,13 @@ if TYPE_CHECKING:
 # With a tag Ansible would read these as none, booleans, dates or numbers in spite of quotes. None can be a template.
 _OTHER_TYPE = re.compile(r"(?i)|~|null|yes|no|on|off|true|false|[-+]?\.(inf|nan)|[-+.]?\d[\w:+-]*(\.[\w+-]*)?")
 
+# What Ansible, Python and OpenSSH need of scaler's environment. The rest may be secrets, like the keys of a cloud.
+_INHERITED = re.compile(
+    r"HOME|USER|LOGNAME|SHELL|TMPDIR|TZ|LANG|LC_\w+|XDG_\w+|LD_LIBRARY_PATH|PYTHON\w+|OPENSSL_\w+|SSH_AUTH_SOCK"
+    r"|KRB5CCNAME|KRB5_CONFIG|OBJC_DISABLE_INITIALIZE_FORK_SAFETY|SCALER_\w+_DIR|RUNNER_(OMIT|ONLY_FAILED)_EVENTS"
+    r"|ANSIBLE_(?!\w*(PASS|TOKEN|SECRET))\w+"
+)
+
 
 class Lost(str):
     """The reason why it is unknown what was done on a host: it was unreachable, or its result was lost."""
@@ -131,19 +138,25 @@ class RunnerPlaybooks:
             seen = _Results(progress)
             arguments = [*(["--check"] if check else []), str(assets.PLAYBOOKS / playbook)]
             binary, *command = self._launcher.command(arguments)
-            done = ansible_runner.run(
+            environment = self._environment()
+            done = ansible_runner.interface.init_runner(
                 private_data_dir=str(private),
                 ident=Path(playbook).stem,
                 binary=binary,
                 cmdline=shlex.join(command),
                 inventory=str(inventory),
                 forks=logins.forks,
-                envvars=self._environment(),
+                envvars=environment,
                 suppress_env_files=True,
                 quiet=True,
                 event_handler=seen.on_event,
                 cancel_callback=lambda: False,
             )
+            # ansible-runner adds all variables of this process, and writes them to a file.
+            inherited = {name for name, value in os.environ.items() if done.config.env.get(name) == value}
+            for name in inherited - environment.keys():
+                del done.config.env[name]
+            done.run()
             with done.stdout as stdout:
                 output = Path(stdout.name).read_text(encoding="utf-8", errors="replace")
         finally:
@@ -157,6 +170,7 @@ class RunnerPlaybooks:
     def _environment(self) -> dict[str, str]:
         python_path = [str(assets.PLAYBOOKS.parent), os.environ.get("PYTHONPATH", "")]
         return {
+            **{name: value for name, value in os.environ.items() if _INHERITED.fullmatch(name)},
             **LOCALE,
             orphans.VARIABLE: orphans.mark(),
             # Use the Ansible of scaler's own Python environment, not another one in PATH.

@@ -10,7 +10,7 @@ import jinja2
 from jinja2 import meta
 
 from scaler import assets
-from scaler.gateways.ansible import extra_settings
+from scaler.gateways.ansible import etcd_settings, extra_settings
 from scaler.model import runtime, versions
 
 _NO_TEXT = re.compile(r"y|n|yes|no|on|off|true|false|null|\d+(\.\d*)?(e-?\d+)?|0[box][\da-f]+")
@@ -31,6 +31,8 @@ def environment() -> jinja2.Environment:
     env.tests["version_needing_gate"] = versions.needs_gate
     env.filters["with_fields"] = extra_settings.with_fields
     env.filters["with_flags"] = extra_settings.with_flags
+    env.filters["with_etcd_variables"] = etcd_settings.with_variables
+    env.filters["as_etcd_flags"] = etcd_settings.unit_flags
     env.filters["as_environment"] = extra_settings.as_environment
     env.filters["as_file_value"] = extra_settings.as_file_value
     env.filters["proxy_environment"] = runtime.proxy_environment

@@ -15,7 +15,7 @@ from scaler.facts.running import APISERVER, ETCD
 from scaler.facts.scripts import parity
 from scaler.gateways.ansible import templates
 from scaler.gateways.local import safe_yaml
-from scaler.model import setting_lines
+from scaler.model import profiles, setting_lines
 from scaler.pki import bundles
 from scaler.preflight.parity import setups
 from scaler.preflight.parity.setups import ControlPlaneSettings, Invocation, Setup
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 _UNITS = "/etc/systemd/system"
 _TEMPLATES = {
     APISERVER: {"/etc/kubernetes/audit-policy.yaml": "kube-apiserver/audit-policy.yaml.j2"},
-    ETCD: {"/etc/etcd/etcd.yaml": "etcd/etcd.yaml.j2"},
+    ETCD: {"/etc/etcd/etcd.conf": "etcd/etcd.conf.j2", "/etc/etcd/etcd.yaml": "etcd/etcd.yaml.j2"},
 }
 _OF_ETCD = {"etcd-ca", "etcd-server", "etcd-peer"}
 _environment = cache(templates.environment)
@@ -43,20 +43,20 @@ def _defaults(component: str) -> dict[str, Any]:
 
 
 def _paths_on_host(name: str) -> list[str]:
-    """Return where the roles install a file of a host's credentials."""
+    """Return where the roles install a file of a host's credentials, in any profile."""
     if not name.endswith((".crt", ".key", ".pub")):
-        return [f"/etc/kubernetes/{name}"]
+        return [f"/etc/kubernetes/{each}" for each in {name, name.replace(".kubeconfig", ".conf")}]
     member = [f"/etc/etcd/pki/{name.removeprefix('etcd-')}"] if Path(name).stem in _OF_ETCD else []
     return [f"/etc/kubernetes/pki/{name}", *member]
 
 
 def own_files(
-    cluster: Cluster, host: Host, components: Sequence[str], credentials: Mapping[str, bytes]
+    cluster: Cluster, host: Host, components: Sequence[str], credentials: Mapping[str, bytes], profile: str
 ) -> dict[str, bytes]:
     """Return the units and files that scaler's roles install on ``host``, by path."""
     settings, values, wanted = cluster.settings, dict[str, Any](), dict[str, str]()
     given = {**settings.model_dump(mode="json", exclude_none=True), **cluster.variables_of(host)}
-    given |= {"node_name": host.name, "node_ip": host.address}
+    given |= {"node_name": host.name, "node_ip": host.address, profiles.VARIABLE: profile}
     given["_kube_controller_manager_has_chain"] = len(bundles.certificates(credentials.get("ca.crt", b""))) > 1
     environment = _environment()
     for name in components:
@@ -96,7 +96,8 @@ def from_roles(
 ) -> Setup:
     """Return the components of ``running`` as scaler's own roles would set them up on ``host``."""
     components = sorted({name for setup in running for name in setup.found.processes})
-    files, present = own_files(cluster, host, components, credentials), _present(ssh, host, running)
+    files = own_files(cluster, host, components, credentials, setups.profile(running))
+    present = _present(ssh, host, running)
     processes = {name: planned_command(name, files, present.environment) for name in components}
     pki = cluster.settings.pki_dir
     sources = {

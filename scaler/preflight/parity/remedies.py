@@ -13,9 +13,10 @@ from typing import TYPE_CHECKING, Any
 import yaml
 
 from scaler.facts.running import ETCD
+from scaler.gateways.ansible.etcd_settings import SECTIONS
 from scaler.model.setting_lines import with_word
 from scaler.preflight.parity import compare
-from scaler.preflight.parity.setups import ETCD_SECTIONS, as_text, is_secret
+from scaler.preflight.parity.setups import as_text, is_secret
 
 if TYPE_CHECKING:
     from pydantic import JsonValue
@@ -94,7 +95,7 @@ class Remedies:
         elif component != ETCD:
             self._variable(host, f"{role}_extra_args")[name] = value
         elif found := _IN_SECTION.fullmatch(name):
-            section = next(key for key, prefix in ETCD_SECTIONS.items() if prefix == (found[1] or ""))
+            section = next(key for key, prefix in SECTIONS.items() if prefix == (found[1] or ""))
             self._variable(host, "etcd_config").setdefault(section, {})[found[2]] = _as_field(value)
         else:
             self._variable(host, "etcd_config")[name] = _as_field(value)

@@ -15,8 +15,10 @@ from scaler.facts.components import unit_files
 from scaler.facts.components.model import Location
 from scaler.facts.running import ETCD
 from scaler.facts.scripts import parity
+from scaler.gateways.ansible.etcd_settings import SECTIONS
 from scaler.gateways.local import safe_yaml
 from scaler.gateways.ssh import host_script, on_each
+from scaler.model import profiles
 from scaler.model.base import Value
 
 if TYPE_CHECKING:
@@ -25,9 +27,6 @@ if TYPE_CHECKING:
 
     from scaler.gateways.ssh import Ssh
     from scaler.model.inventory import Host
-
-# The sections of etcd's file, with the prefix that their fields have as flags.
-ETCD_SECTIONS = {"client-transport-security": "", "peer-transport-security": "peer-"}
 
 
 class FileDigests(Value):
@@ -102,8 +101,8 @@ class Setup:
     def _fields(self, config: str) -> Iterator[tuple[str, JsonValue]]:
         fields = safe_yaml.load(f"the configuration file of etcd on {self.host.name}", config)
         for name, value in fields.items() if isinstance(fields, dict) else ():
-            inner = value.items() if name in ETCD_SECTIONS and isinstance(value, dict) else [(name, value)]
-            yield from ((f"--{ETCD_SECTIONS.get(name, '')}{k}", v) for k, v in inner if v not in (None, ""))
+            inner = value.items() if name in SECTIONS and isinstance(value, dict) else [(name, value)]
+            yield from ((f"--{SECTIONS.get(name, '')}{k}", v) for k, v in inner if v not in (None, ""))
 
     def paths(self, value: JsonValue) -> list[str]:
         """Return the files that the value of a setting names."""
@@ -149,6 +148,13 @@ def read_all(ssh: Ssh, hosts: Sequence[Host], components: Sequence[str]) -> list
             raise result
         setups.append(result)
     return setups
+
+
+def profile(running: Sequence[Setup]) -> str:
+    """Return the profile of scaler's roles that the ``running`` masters, or else members of etcd, have."""
+    found = [setup.found.processes for setup in running]
+    component = "kube-scheduler" if any("kube-scheduler" in each for each in found) else ETCD
+    return profiles.of_commands(component, (each[component].argv for each in found if component in each))
 
 
 _SECRET_NAME = re.compile(r"(?i)(passw(or)?d|secret|token|key|credentials?|dsn)$")

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 from scaler.errors import StepError
 from scaler.gateways.local.files import sha256
 from scaler.install.masters import Group, Installation, TemplateMasters
+from scaler.model import profiles
 from scaler.steps.base import failures_on, run_playbook, without
 from scaler.steps.control_plane import inherited
 from scaler.steps.etcd.health import client_urls, peer_url
@@ -89,6 +90,7 @@ def _common_variables(
     }
     if not first:
         variables |= {"etcd_initial_cluster": installation.initial_cluster, "etcd_initial_cluster_state": "existing"}
+        variables[profiles.VARIABLE] = context.plan.follows.get(profiles.VARIABLE, profiles.LEGACY)
     if installation.start_seconds:
         variables["etcd_start_seconds"] = installation.start_seconds
     if run is not None:
@@ -107,5 +109,7 @@ def other_members(context: StepContext, host: Host) -> list[str]:
 def reset_host(context: StepContext, host: Host) -> None:
     """Stop the units of ``host`` and restore its previous state; raises StepError if that fails."""
     group = context.plan.makes
-    if failure := run_playbook(context, REMOVALS[group], group, [host], {}).get(host.name):
+    if failure := run_playbook(context, REMOVALS[group], group, [host], {host.name: {"scaler_rollback": True}}).get(
+        host.name
+    ):
         raise StepError(f"{host.name} could not be reset: {failure}")

@@ -29,8 +29,10 @@ _etcd_own:
   - "{{ _etcd_key | combine({'dest': '/etc/etcd/pki/server.key', 'src': etcd_pki ~ '/etcd-server.key', 'when': _etcd_secrets}) }}"
   - {dest: /etc/etcd/pki/peer.crt, src: "{{ etcd_pki }}/etcd-peer.crt", keep: true, when: "{{ _etcd_secrets }}"}
   - "{{ _etcd_key | combine({'dest': '/etc/etcd/pki/peer.key', 'src': etcd_pki ~ '/etcd-peer.key', 'when': _etcd_secrets}) }}"
-  - dest: /etc/etcd/etcd.yaml
-    template: etcd/etcd.yaml.j2
+  - dest: /etc/etcd/etcd.conf
+    template: etcd/etcd.conf.j2
+    mode: "0600"
+    legacy: {dest: /etc/etcd/etcd.yaml, template: etcd/etcd.yaml.j2, mode: "0644"}
     # initial-cluster is used only at a member's first start. The file of an existing member is never rewritten, and
     # the member is never restarted for it.
     keep: true
@@ -38,6 +40,8 @@ _etcd_own:
     when: "{{ etcd_initial_cluster | length > 0 }}"
   - dest: /etc/systemd/system/etcd.service
     template: etcd/etcd.service.j2
+    mode: "0600"
+    legacy: {mode: "0644"}
 _etcd_given: >-
   {%- set given = [] -%}
   {%- for path, file in etcd_files.items() -%}

@@ -52,6 +52,8 @@ _kube_apiserver_own:
     units: [kube-apiserver.service]
   - dest: /etc/systemd/system/kube-apiserver.service
     template: kube-apiserver/kube-apiserver.service.j2
+    mode: "0600"
+    legacy: {mode: "0644"}
     units: [kube-apiserver.service]
 _kube_apiserver_placed: >-
   {%- set placed = [] -%}

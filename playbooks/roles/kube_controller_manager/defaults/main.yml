@@ -12,7 +12,8 @@ _kube_controller_manager_bundle:
     - dest: "{{ bin_dir }}/kube-controller-manager"
       binary: "kubernetes/v{{ kubernetes_version }}/linux-{{ kubernetes_arch }}/kube-controller-manager"
       units: [kube-controller-manager.service]
-    - dest: /etc/kubernetes/controller-manager.kubeconfig
+    - dest: /etc/kubernetes/controller-manager.conf
+      legacy: {dest: /etc/kubernetes/controller-manager.kubeconfig}
       src: "{{ kube_controller_manager_pki }}/controller-manager.kubeconfig"
       when: "{{ kube_controller_manager_pki | length > 0 }}"
       mode: "0600"
@@ -33,6 +34,8 @@ _kube_controller_manager_bundle:
       units: [kube-controller-manager.service]
     - dest: /etc/systemd/system/kube-controller-manager.service
       template: kube-controller-manager/kube-controller-manager.service.j2
+      mode: "0600"
+      legacy: {mode: "0644"}
       units: [kube-controller-manager.service]
   units:
     - name: kube-controller-manager.service

@@ -33,6 +33,8 @@ _kubelet_bundle:
       units: [kubelet.service]
     - dest: /etc/systemd/system/kubelet.service
       template: kubelet/kubelet.service.j2
+      mode: "0600"
+      legacy: {mode: "0644"}
       units: [kubelet.service]
   units:
     - name: kubelet.service

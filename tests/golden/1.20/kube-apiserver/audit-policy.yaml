@@ -3,6 +3,11 @@ kind: Policy
 omitStages:
   - RequestReceived
 rules:
+  # With every verb: over WebSocket, exec is a get.
+  - level: Metadata
+    resources:
+      - group: ""
+        resources: ["secrets", "pods/exec", "pods/attach", "pods/portforward", "pods/proxy", "services/proxy", "nodes/proxy"]
   - level: None
     verbs: ["get", "list", "watch"]
   - level: None

@@ -18,6 +18,7 @@ makeIPTablesUtilChains: true
 maxPods: 110
 nodeStatusReportFrequency: 5m0s
 nodeStatusUpdateFrequency: 4s
+podPidsLimit: 16384
 readOnlyPort: 0
 resolvConf: /etc/resolv.conf
 rotateCertificates: true

@@ -19,9 +19,11 @@ makeIPTablesUtilChains: true
 maxPods: 110
 nodeStatusReportFrequency: 5m0s
 nodeStatusUpdateFrequency: 4s
+podPidsLimit: 16384
 readOnlyPort: 0
 resolvConf: /etc/resolv.conf
 rotateCertificates: true
+seccompDefault: true
 serverTLSBootstrap: true
 tlsCipherSuites:
   - TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256

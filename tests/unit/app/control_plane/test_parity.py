@@ -15,6 +15,7 @@ import yaml
 from scaler.app.control_plane import add
 from scaler.errors import GuardError, PreflightError, StepError
 from scaler.install.credentials import apiserver_subject, read_pair
+from scaler.model import profiles
 from scaler.model.inventory import Settings
 from scaler.pki.certificates import CLIENT, SERVER, CertificateSubject, issue, new_ca
 from scaler.pki.names import names_in
@@ -94,6 +95,15 @@ def certificate(plane: FakeControlPlane, host: str, path: str, *names: str, ca: 
 
 def drop_in(component: str, text: str) -> dict[str, str]:
     return {f"/etc/systemd/system/{component}.service.d/site.conf": f"[Service]\n{text}\n"}
+
+
+@pytest.mark.parametrize("profile", [profiles.CIS, profiles.LEGACY])
+@pytest.mark.parametrize("makes", ["masters", "etcd"])
+def test_a_new_host_gets_the_profile_of_the_running_ones(tmp_path: Path, makes: Any, profile: str) -> None:
+    plane = FakeControlPlane(tmp_path, "m2") if makes == "masters" else FakeControlPlane(tmp_path, "e2", etcd=1)
+    for machine in plane.machines.values():
+        machine.profile = profile
+    assert plan(plane).follows[profiles.VARIABLE] == profile
 
 
 BY_HAND: dict[str, tuple[dict[str, Any], dict[str, str], str]] = {

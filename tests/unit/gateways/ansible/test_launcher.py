@@ -61,6 +61,16 @@ def test_playbooks_run_at_once_as_forks_of_one_process(playbooks: RunnerPlaybook
     assert server == same
 
 
+def test_ansible_gets_no_secret_of_the_environment(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "a-cloud-key")
+    monkeypatch.setenv("SSH_AUTH_SOCK", "the-agent")
+    with private_directory() as private, closing(RunnerPlaybooks(private, private)) as own:
+        script = f"env > {tmp_path}/task; cat {private}/*/artifacts/*/command > {tmp_path}/artifact"
+        assert run(own, playbook(tmp_path / "play.yml", script)).failure == ""
+    for text in ((tmp_path / name).read_text() for name in ("task", "artifact")):
+        assert ("the-agent" in text, "a-cloud-key" in text) == (True, False)
+
+
 def test_a_failed_task_is_reported_with_its_output(playbooks: RunnerPlaybooks, tmp_path: Path) -> None:
     result = run(playbooks, playbook(tmp_path / "play.yml", "true", "echo no room >&2; exit 1"))
     assert set(result.results) == {"task 0"}
