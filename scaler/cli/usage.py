@@ -27,7 +27,7 @@ _SYNONYMS = {
 # The sections of scaler --help, in their order.
 SECTIONS = {
     "Workers": ("add-node", "remove-node", "replace-node", "scale", "prefetch", "pool"),
-    "Control plane": ("add-master", "remove-master", "replace-master", "add-etcd", "remove-etcd", "snapshot"),
+    "Control plane": ("add-master", "remove-master", "replace-master", "add-etcd", "remove-etcd", "snapshot", "certs"),
     "Inspect": ("status", "verify", "lint", "runs", "unlock", "kubectl"),
     "Automate": ("job", "autoscaler"),
     "Set up": ("inventory", "adopt", "trust", "init", "kubeconfig", "lab", "completion", "help", "version"),

@@ -48,14 +48,14 @@ def issuer(certificate: bytes | str, bundle: bytes | str) -> x509.Certificate | 
     """Return the CA that has signed ``certificate``, if ``bundle`` has it or the chain behind it leads there."""
     chain, cas = certificates(certificate), certificates(bundle)
     for _ in chain[1:]:
-        cas += [each for each in chain[1:] if each not in cas and any(_has_signed(ca, each) for ca in cas)]
-    return _latest(ca for ca in cas if chain and _has_signed(ca, chain[0]))
+        cas += [each for each in chain[1:] if each not in cas and any(has_signed(ca, each) for ca in cas)]
+    return _latest(ca for ca in cas if chain and has_signed(ca, chain[0]))
 
 
 def own_cas(bundle: bytes | str) -> list[x509.Certificate]:
     """Return the CAs of a cluster without those above them in a chain, which other clusters may have too."""
     cas = certificates(bundle)
-    return [ca for ca in cas if not any(ca.public_key() != each.public_key() and _has_signed(ca, each) for each in cas)]
+    return [ca for ca in cas if not any(ca.public_key() != each.public_key() and has_signed(ca, each) for each in cas)]
 
 
 def same_cluster(one: bytes | str, other: bytes | str) -> bool:
@@ -65,7 +65,8 @@ def same_cluster(one: bytes | str, other: bytes | str) -> bool:
 
 # The comparison of masters asks this for the same certificates many times.
 @lru_cache(maxsize=1024)
-def _has_signed(ca: x509.Certificate, certificate: x509.Certificate) -> bool:
+def has_signed(ca: x509.Certificate, certificate: x509.Certificate) -> bool:
+    """Return whether ``certificate`` has the signature of ``ca``."""
     try:
         certificate.verify_directly_issued_by(ca)
     except (ValueError, TypeError, InvalidSignature, UnsupportedAlgorithm):

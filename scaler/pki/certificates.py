@@ -148,10 +148,10 @@ def check_ca(where: str, ca: Pair, now: datetime) -> None:
     """Refuse a certificate that is not a CA's, does not match its key, or expires within 30 days."""
     certificate = signing_certificate(ca, where)
     try:
-        is_ca = _is_ca(certificate)
+        signs = is_ca(certificate)
     except ValueError as e:
         raise InputError(f"{where}: not a PEM certificate and key: {e}") from e
-    if not is_ca:
+    if not signs:
         raise InputError(f"{where}: not a CA certificate", hint="give the CA's own certificate and key")
     if not isinstance(certificate.public_key(), ec.EllipticCurvePublicKey | rsa.RSAPublicKey):
         raise InputError(f"{where}: the CA's key is neither ECDSA nor RSA")
@@ -161,7 +161,7 @@ def check_ca(where: str, ca: Pair, now: datetime) -> None:
         raise InputError(f"{where}: the CA {when}", hint="renew the CA before the cluster grows")
 
 
-def _is_ca(certificate: x509.Certificate) -> bool:
+def is_ca(certificate: x509.Certificate) -> bool:
     """Return whether Kubernetes accepts ``certificate`` as a CA's; X.509 version 1 has no field for it: accepted."""
     try:
         return certificate.extensions.get_extension_for_class(x509.BasicConstraints).value.ca

@@ -1,0 +1,1 @@
+"""List and renew the certificates of a cluster."""

@@ -1,0 +1,180 @@
+"""Read the certificates of a host or of this machine: those in files, and those that processes serve."""
+
+from __future__ import annotations
+
+import glob
+from contextlib import suppress
+from functools import cached_property
+from pathlib import PurePosixPath
+from typing import TYPE_CHECKING, NamedTuple
+
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes
+from pydantic import Field
+
+from scaler.facts.scripts import certificates as script
+from scaler.gateways.ssh import host_script
+from scaler.model.base import Value
+from scaler.model.certificates import HERE, ClusterCertificate
+from scaler.model.endpoints import join_host_port
+from scaler.model.inventory import EtcdClient
+from scaler.pki import bundles
+from scaler.pki.certificates import is_ca
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
+    from pathlib import Path
+
+    from scaler.gateways.ssh import Ssh
+    from scaler.model.inventory import Host, Settings
+
+# No unit names these, but installers leave them for administrators.
+_OF_ADMINISTRATORS = (
+    "/root/.kube/config",
+    "/root/admin.kubeconfig",
+    "/etc/kubernetes/admin.conf",
+    "/etc/kubernetes/admin.kubeconfig",
+    "/etc/kubeasz/clusters/*/kubectl.kubeconfig",
+    "/etc/kubeasz/clusters/*/ssl/ca.pem",
+)
+# A file that is so much newer than a process was replaced after its start, even if a clock was corrected.
+_LATER_SECONDS = 2.0
+
+
+class _File(Value):
+    path: str
+    certificates: tuple[str, ...]
+    modified: float
+    used_by: tuple[str, ...]
+
+
+class _Served(Value):
+    address: str
+    port: int
+    loopback: bool
+    certificate: str
+
+
+class HostService(Value):
+    """A component; one in a static pod has no ``unit``, and one that does not run has not ``started``."""
+
+    unit: str
+    started: float
+    served: tuple[_Served, ...] = ()
+
+
+class FoundCertificate(NamedTuple):
+    """A certificate as it is listed, and as it was parsed."""
+
+    entry: ClusterCertificate
+    parsed: x509.Certificate
+
+
+class HostCertificates(Value):
+    """The services of a host, and the files with certificates by their real paths.
+
+    With ``unfinished``, a renewal has begun there and not ended; ``renewed`` are the fingerprints that it has changed.
+    ``signing_keys`` are the files with which the controller manager signs.
+    """
+
+    host: str = ""
+    time: float
+    files: dict[str, _File]
+    services: dict[str, HostService] = Field(default={})
+    signing_keys: tuple[str, ...] = ()
+    unfinished: bool = False
+    renewed: tuple[str, ...] = ()
+
+    @cached_property
+    def certificates(self) -> list[FoundCertificate]:
+        """Return the certificates in files, then the served ones."""
+        stored = [each for file in self.files.values() for each in self._in_file(file)]
+        return [*stored, *self._served(stored)]
+
+    @property
+    def stale(self) -> set[str]:
+        """Return the services that need a restart to use what their files have."""
+        return {name for each in self.certificates for name in each.entry.stale}
+
+    def _in_file(self, file: _File) -> Iterator[FoundCertificate]:
+        for parsed in dict.fromkeys(bundles.certificates("\n".join(file.certificates))):
+            with suppress(ValueError, x509.DuplicateExtension):
+                entry = _entry(self.host, file.path, parsed, file.used_by)
+                stale = tuple(name for name in file.used_by if self._is_stale(name, file, entry))
+                yield FoundCertificate(entry.model_copy(update={"stale": stale}), parsed)
+
+    def _is_stale(self, name: str, file: _File, entry: ClusterCertificate) -> bool:
+        """Return whether a service has started before ``file`` got its certificate, and does not read it again."""
+        started, leaf = self.services[name].started, entry.kind == "leaf"
+        if not 0 < started < file.modified <= self.time or name == "pod-routes" or (name == "etcd" and leaf):
+            return False
+        # The kubelet replaces these itself, and writes its kubeconfig with the CA.
+        managed = PurePosixPath(file.path).name.startswith(("kubelet-client-", "kubelet-server-"))
+        by_hand = leaf and not managed and file.modified > started + _LATER_SECONDS
+        return by_hand or entry.fingerprint in self.renewed
+
+    def _served(self, stored: list[FoundCertificate]) -> Iterator[FoundCertificate]:
+        """Yield the served certificates; not one that a kubelet has signed itself, which no client verifies."""
+        for name, service in self.services.items():
+            own = [each.parsed for each in stored if name in each.entry.used_by]
+            for served in service.served:
+                for parsed in bundles.certificates(served.certificate):
+                    entry = _entry(self.host, join_host_port(served.address, served.port), parsed, (name,))
+                    if served.loopback and parsed not in own:
+                        yield FoundCertificate(
+                            entry.model_copy(update={"source": "served", "kind": "loopback"}), parsed
+                        )
+                    elif not served.loopback and any(each.subject == parsed.subject for each in own):
+                        stale = () if parsed in own else (name,)
+                        yield FoundCertificate(entry.model_copy(update={"source": "served", "stale": stale}), parsed)
+
+
+class _Keys(Value):
+    keys: tuple[str, ...] = Field(repr=False)
+
+
+def fingerprint(certificate: x509.Certificate) -> str:
+    """Return what identifies a certificate in plans and on hosts."""
+    return certificate.fingerprint(hashes.SHA256()).hex()[:32]
+
+
+def _entry(host: str, what: str, parsed: x509.Certificate, used_by: tuple[str, ...]) -> ClusterCertificate:
+    return ClusterCertificate(
+        host=host,
+        what=what,
+        source="file",
+        # Version 1 cannot say that it is a CA's; a root has signed itself.
+        kind="ca" if is_ca(parsed) and (parsed.extensions or parsed.subject == parsed.issuer) else "leaf",
+        subject=parsed.subject.rfc4514_string(),
+        issuer=parsed.issuer.rfc4514_string(),
+        serial=f"{parsed.serial_number:X}",
+        fingerprint=fingerprint(parsed),
+        ends=parsed.not_valid_after_utc,
+        used_by=used_by,
+    )
+
+
+def inspect(ssh: Ssh, host: Host, settings: Settings) -> HostCertificates:
+    """Return the certificates of ``host``."""
+    client = settings.etcd_client or EtcdClient()
+    others = [*_OF_ADMINISTRATORS, glob.escape(client.certificate), glob.escape(client.ca)]
+    request = {"others": others, "etcd_client": [client.certificate, client.key]}
+    failed = "its certificates could not be read"
+    found = host_script.read(ssh, host, "certificates.read", request, HostCertificates, failed=failed)
+    return found.model_copy(update={"host": host.name})
+
+
+def inspect_here(settings: Settings, records: Path) -> HostCertificates:
+    """Return the certificates on this machine: in the administrator's kubeconfig, pki_dir and the worker model."""
+    model = settings.worker_model
+    paths = [settings.admin_kubeconfig, *settings.pki_dir.glob("*.crt"), *settings.pki_dir.glob("*.pem")]
+    found = script.read_files({}, [glob.escape(str(path)) for path in sorted(paths)], str(records))
+    # The paths in a model's files are those of a worker.
+    found["files"] |= script.find_files({"": sorted(map(str, (model / "files").rglob("*")))}, 0) if model else {}
+    return HostCertificates.model_validate({**found, "host": HERE})
+
+
+def read_keys(ssh: Ssh, host: Host, paths: Iterable[str]) -> tuple[str, ...]:
+    """Return the private keys among ``paths`` on ``host``."""
+    request, failed = {"paths": sorted(set(paths))}, "the keys of its CAs could not be read"
+    return host_script.read(ssh, host, "certificates.read_keys", request, _Keys, failed=failed).keys

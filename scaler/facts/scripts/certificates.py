@@ -1,0 +1,214 @@
+"""Find the certificates in the files that a host's components name, and those that they serve."""
+
+import base64
+import contextlib
+import glob
+import hashlib
+import json
+import os
+import re
+import socket
+import ssl
+import time
+from typing import Callable, Dict, Iterator, List, Match, Optional, Tuple
+
+from scaler.facts.scripts.common import (
+    COMPONENTS,
+    LISTEN,
+    RECORDS,
+    Json,
+    Process,
+    components,
+    last,
+    link,
+    output,
+    processes,
+    small_file,
+    sockets,
+)
+from scaler.facts.scripts.components import CERT_DIR, ENVIRONMENT, unit_files, unit_that_starts
+
+SERVICES = (*COMPONENTS, "pod-routes", "flanneld")
+SERVERS = ("etcd", "kube-apiserver", "kubelet")
+# The record of a renewal that has not ended. Not *.json: those are receipts.
+RENEWAL = "renewal"
+BLOCK = re.compile(r"-----BEGIN CERTIFICATE-----([A-Za-z0-9+/=\s]+)-----END CERTIFICATE-----")
+EMBEDDED = re.compile(
+    r"((?:certificate-authority|client-certificate)-data[\"']?:\s*(?:[|>]-?\s+)?[\"']?)"
+    r"([A-Za-z0-9+/=]+(?:\s+[A-Za-z0-9+/=]+(?=[\s\"']|$))*)"
+)
+PATH = re.compile(r"(?:^|[\s=:,\"'\[])-?(/[\w.@+/-]+|[\w.@+/][\w.@+/-]*(?:\.pem|\.crt|\.conf|config|\.yaml))(?![\w.])")
+NOT_READ = re.compile(r"/(proc|sys|dev|var/log|etc/ssl/certs|etc/pki/(ca-trust|tls/certs)|usr/share/ca-certificates)/")
+SIGNING_KEY = re.compile(r"--cluster-signing[\w-]*-key-file[=\s]\s*[\"']?(/[^\s\"'\\]+)")
+# A script, its environment file, a configuration, a kubeconfig, a certificate.
+DEPTH = 5
+CLOCK_BOOTTIME = 7
+
+
+def text_of(path: str) -> str:
+    """Return a file of text, each byte as one character; empty for any other file."""
+    data = b"" if NOT_READ.match(path) else small_file(path)
+    return "" if b"\0" in data else data.decode("latin-1")
+
+
+def fingerprint(block: str) -> str:
+    """Return the beginning of the SHA-256 of a certificate in PEM; empty if it is damaged."""
+    with contextlib.suppress(ValueError):
+        return hashlib.sha256(base64.b64decode(last(BLOCK.findall(block)))).hexdigest()[:32]
+    return ""
+
+
+def rewrite(text: str, change: Callable[[str], str]) -> str:
+    """Return ``text`` with each certificate passed through ``change``, also those that a kubeconfig has in Base64."""
+
+    def plain(part: str) -> str:
+        return BLOCK.sub(lambda found: change(found.group(0)), part)
+
+    def embedded(found: Match[str]) -> str:
+        try:
+            old = base64.b64decode(found.group(2)).decode("latin-1")
+        except ValueError:
+            return found.group(0)
+        new = plain(old)
+        return found.group(0) if new == old else found.group(1) + base64.b64encode(new.encode("latin-1")).decode()
+
+    return EMBEDDED.sub(embedded, plain(text))
+
+
+def certificates_in(text: str) -> List[str]:
+    found: List[str] = []
+
+    def collect(block: str) -> str:
+        found.append(block)
+        return block
+
+    rewrite(text, collect)
+    return found
+
+
+def named_in(text: str, directory: str) -> List[str]:
+    """Return the paths in ``text``, outside of its comments; a relative one is below ``directory``."""
+    settings = re.sub(r"(?m)^[ \t]*[#;].*$", "", text)
+    return [os.path.normpath(os.path.join(directory, path)) for path in PATH.findall(settings)]
+
+
+def find_files(paths: Dict[str, List[str]], deepest: int = DEPTH) -> Json:
+    """Return the files with certificates among the ``paths`` of each user, and among those that these name."""
+    files: Dict[str, Json] = {}
+    for user, own in paths.items():
+        waiting, seen = [(path, 0) for path in own], set()
+        for path, depth in waiting:
+            real = os.path.realpath(path)
+            text = "" if real in seen or depth > deepest or NOT_READ.match(path) else text_of(real)
+            seen.add(real)
+            waiting += [(name, depth + 1) for name in named_in(text, os.path.dirname(path))]
+            blocks = certificates_in(text)
+            if blocks:
+                file = {"path": path, "certificates": blocks, "modified": os.path.getmtime(real), "used_by": []}
+                files.setdefault(real, file)["used_by"] += [user] if user else []
+    return files
+
+
+def unit_text(files: List[Dict[str, str]]) -> str:
+    """Return a unit with its environment files, and with their variables filled in."""
+    text = "\n".join(file["text"] for file in files)
+    text = "\n".join([text, *map(text_of, ENVIRONMENT.findall(text))])
+    variables = dict(re.findall(r"(?m)^(?:Environment=[\"']?)?(\w+)=[\"']?([^\s\"']*)", text))
+    return re.sub(r"\$\{(\w+)\}", lambda found: variables.get(found.group(1), ""), text)
+
+
+def is_wanted(unit: str) -> bool:
+    """Return whether a unit runs, tries to, or starts at the next boot."""
+    state = output("systemctl", "show", "--property=ActiveState,UnitFileState", unit)
+    return bool(re.search(r"(?m)^(ActiveState=(active|activating|deactivating|failed)|UnitFileState=enabled)$", state))
+
+
+def start_time(process: Process) -> float:
+    ticks = process.read("stat").rpartition(")")[2].split()[19:20]
+    return time.time() - time.clock_gettime(CLOCK_BOOTTIME) + int(ticks[0]) / os.sysconf("SC_CLK_TCK") if ticks else 0
+
+
+def handshake(address: str, port: int, name: Optional[str], client: List[str]) -> str:
+    """Return the certificate that a server shows; empty if it shows none."""
+    context = ssl._create_unverified_context()
+    with contextlib.suppress(OSError):
+        if client:
+            context.load_cert_chain(client[0], client[1], password=lambda: "")
+    with contextlib.suppress(OSError, ValueError):
+        with socket.create_connection((address, port), 3) as raw:
+            with context.wrap_socket(raw, server_hostname=name) as connection:
+                return ssl.DER_cert_to_PEM_cert(connection.getpeercert(binary_form=True) or b"")
+    return ""
+
+
+def served(process: Process, etcd_client: List[str]) -> Iterator[Json]:
+    """Yield what a process shows on each of its ports; an API server also has a certificate for calls to itself."""
+    own = set(process.open_files())
+    ports = {each.port: each.address for each in sorted(sockets(LISTEN)) if each.name in own}
+    for port, bound in sorted(ports.items()):
+        address = "127.0.0.1" if bound in ("0.0.0.0", "::") else bound  # noqa: S104
+        for name in [None, "apiserver-loopback-client"] if process.name == "kube-apiserver" else [None]:
+            # With TLS 1.2, etcd ends the handshake of a client that has no certificate.
+            pem = handshake(address, port, name, etcd_client if process.name == "etcd" else [])
+            if pem:
+                yield {"address": address, "port": port, "loopback": bool(name), "certificate": pem}
+
+
+def services() -> Iterator[Tuple[str, str, Optional[Process], str]]:
+    """Yield name, unit, process and the unit's text of each service that runs or should; a static pod has no unit."""
+    every = processes(SERVICES)
+    running, network = components(every), link("/proc/self/ns/net")
+    in_pods = {each.name: each for each in every if each.in_container() and each.namespace("net") == network}
+    for name in SERVICES:
+        process = running.get(name)
+        unit = process.unit() if process else name + ".service"
+        files = unit_files(unit) if unit else []
+        if not (process or files):
+            unit = unit_that_starts(name)
+            files = unit_files(unit) if unit else []
+        if process or (files and is_wanted(unit)):
+            yield name, unit, process, unit_text(files)
+        elif name in in_pods and name in COMPONENTS:
+            yield name, "", in_pods[name], ""
+
+
+def load(path: str) -> Json:
+    with contextlib.suppress(ValueError, TypeError):
+        return dict(json.loads(text_of(path)))
+    return {}
+
+
+def read_files(paths: Dict[str, List[str]], others: List[str], records: str) -> Json:
+    """Read the ``paths`` of each service, the files that match the patterns ``others``, and a renewal's record."""
+    record = load(os.path.join(records, RENEWAL))
+    files = find_files(dict(paths, **{"": [path for each in others for path in sorted(glob.glob(each))]}))
+    renewed = [fingerprint(change[side]) for change in record.get("changes", ()) for side in ("old", "new")]
+    return {"time": time.time(), "files": files, "unfinished": bool(record), "renewed": renewed}
+
+
+def read(others: List[str], etcd_client: List[str]) -> Json:
+    """Read the services with their certificates; ``etcd_client`` is a certificate and its key for a handshake."""
+    found, paths, keys = {}, {}, []
+    for name, unit, process, installed in services():
+        argv = process.argv if process else []
+        variables = process.environment().items() if process else ()
+        text = "\n".join([installed, *argv, *(value for key, value in variables if key.startswith("ETCD_"))])
+        directory = link(process.path + "/cwd") if process else last(re.findall(r"WorkingDirectory=-?(/\S*)", text))
+        # An argument may be a path with spaces.
+        whole = [word.rpartition("=")[2] for word in argv]
+        paths[name] = named_in(text, directory or "/") + [path for path in whole if path.startswith("/")]
+        if name == "kubelet":
+            place = last(CERT_DIR.findall(text.replace("\n", " "))) or "/var/lib/kubelet/pki"
+            paths[name] += [os.path.join(place, "kubelet-%s-current.pem" % use) for use in ("client", "server")]
+        keys += SIGNING_KEY.findall(text)
+        found[name] = {
+            "unit": unit,
+            "started": start_time(process) if process else 0,
+            "served": list(served(process, etcd_client)) if process and name in SERVERS else [],
+        }
+    return dict(read_files(paths, others, RECORDS), services=found, signing_keys=keys)
+
+
+def read_keys(paths: List[str]) -> Json:
+    """Return the private keys among ``paths``. They are requested only to sign with a CA that this machine lacks."""
+    return {"keys": [text for text in map(text_of, paths) if "PRIVATE KEY-----" in text]}

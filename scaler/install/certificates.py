@@ -1,0 +1,66 @@
+"""Read the certificates of a cluster, and find the keys of its CAs."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, NamedTuple
+
+from scaler.errors import ScalerError
+from scaler.facts import certificates as facts
+from scaler.gateways.ssh import on_each
+from scaler.model.certificates import HERE
+from scaler.pki import bundles
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+    from pathlib import Path
+
+    from scaler.facts.certificates import FoundCertificate, HostCertificates
+    from scaler.gateways.clock import Clock
+    from scaler.gateways.ssh import Ssh
+    from scaler.model.inventory import Cluster, Host
+
+
+class Survey(NamedTuple):
+    """What was read on hosts and on this machine, and the errors of the other hosts.
+
+    ``offsets`` are the seconds by which each host's clock differs from this machine's at least.
+    """
+
+    found: dict[str, HostCertificates]
+    away: dict[str, ScalerError]
+    offsets: dict[str, float]
+
+    def certificates(self) -> list[FoundCertificate]:
+        """Return the cluster's certificates: a file that no service names may have those of other clusters, too."""
+        every = [each for host in self.found.values() for each in host.certificates]
+        used = {each.parsed for each in every if each.entry.used_by and each.entry.kind == "ca"}
+
+        def is_own(each: FoundCertificate) -> bool:
+            known = (ca.public_key() == each.parsed.public_key() or bundles.has_signed(ca, each.parsed) for ca in used)
+            return bool(each.entry.used_by) or not used or any(known)
+
+        return list(filter(is_own, every))
+
+
+def control_plane(cluster: Cluster) -> list[Host]:
+    """Return the members of etcd that are no masters, then the masters."""
+    masters = {host.name for host in cluster.masters}
+    return [*(host for host in cluster.etcd if host.name not in masters), *cluster.masters]
+
+
+def survey(ssh: Ssh, clock: Clock, cluster: Cluster, hosts: Iterable[Host], records: Path) -> Survey:
+    """Read this machine, the control plane and ``hosts``; ``records`` is the cluster's state directory."""
+    result = Survey({HERE: facts.inspect_here(cluster.settings, records)}, {}, {})
+
+    def read(host: Host) -> HostCertificates:
+        before = clock.now().timestamp()
+        found = facts.inspect(ssh, host, cluster.settings)
+        result.offsets[host.name] = max(0.0, before - found.time, found.time - clock.now().timestamp())
+        return found
+
+    for name, each in on_each([*control_plane(cluster), *hosts], read).items():
+        if isinstance(each, ScalerError):
+            result.away[name] = each
+        else:
+            result.found[name] = each
+    return result
