@@ -50,6 +50,7 @@ NodeIp = Annotated[
 Format = Annotated[Output, typer.Option("--output", "-o", help="text for people, json or jsonl for programs.")]
 Yes = Annotated[bool, typer.Option("--yes", "-y", help="Do not prompt for confirmation; required without a terminal.")]
 Verbose = Annotated[bool, typer.Option("--verbose", "-v", help="Show each step of the plan, and all progress.")]
+Commit = Annotated[bool, typer.Option("--commit", help="Commit the change of the inventory with git; no push.")]
 PlanOnly = Annotated[bool, typer.Option("--plan", help="Show what would be done, change nothing.")]
 Nodes = Annotated[list[str], typer.Argument(metavar="NODE...", help="Names of the nodes.", autocompletion=names.hosts)]
 Timeout = Annotated[str, typer.Option(metavar="DURATION", help="Timeout for draining one node: 300, 5m, 1h30m.")]

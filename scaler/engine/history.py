@@ -44,13 +44,15 @@ class Run:
     ``first``, ``last`` and ``end`` are its first event without the plan, its last one, and the one with its result.
     ``begun``, ``completed`` and ``undoing`` are the steps that were started, that succeeded, and whose undo was
     started, by host. ``failed`` are the hosts that failed, ``left`` those on which a step was not undone, both with the
-    reason. ``is_blank`` means that the process ended before the run started.
+    reason. ``is_blank`` means that the process ended before the run started. ``is_copy`` marks a journal that was read
+    from the cluster, where anyone who may write Secrets can have changed it.
     """
 
     path: Path
     running: bool = False
     problem: str = ""
     is_blank: bool = False
+    is_copy: bool = False
     change: str = "?"
     plan: AnyPlan | None = None
     first: Event | None = None
@@ -128,6 +130,11 @@ class Run:
     def job(self) -> str:
         """Return the scheduled job that started the run; empty if a user started it."""
         return self.first.job if self.first else ""
+
+    @property
+    def operator(self) -> str:
+        """Return who started the run and where, as USER@HOST; empty if the journal does not record it."""
+        return self.first.message if self.first and self.first.kind == "run-started" else ""
 
     @property
     def continues(self) -> Mapping[str, Sequence[str]] | None:

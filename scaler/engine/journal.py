@@ -123,9 +123,12 @@ class Journal:
 
     Before each step, disk space for its events is reserved. If the disk is full, the run therefore stops before a step
     and never between a change and its record. The file is locked while it is open; the lock ends with the process.
+    ``operator`` is USER@HOST, which becomes the message of the first event. ``recorded`` has the events on the disk.
     """
 
-    def __init__(self, cluster: str, run: str) -> None:
+    def __init__(self, cluster: str, run: str, operator: str = "") -> None:
+        self._operator = operator
+        self.recorded: list[Event] = []
         # Without a writable directory for the cluster, this command does not hold the lock in it.
         make_writable_dir(state_dir() / cluster)
         self.path = make_writable_dir(runs_dir(cluster)) / f"{run}.jsonl"
@@ -138,8 +141,8 @@ class Journal:
         """Write one event; progress messages and notices are not written."""
         if event.kind in {"step-progress", "notice"}:
             return
-        if event.kind == "run-started" and (job := os.environ.get(JOB_VARIABLE)):
-            event = event.model_copy(update={"job": job})
+        if event.kind == "run-started":
+            event = event.model_copy(update={"job": os.environ.get(JOB_VARIABLE, ""), "message": self._operator})
         line = event.model_dump_json(exclude_defaults=True).encode() + b"\n"
         if event.kind == "run-started" and len(line) > MAX_BYTES // 2:
             raise InputError(
@@ -156,6 +159,7 @@ class Journal:
                 line = line[count:]
             os.fsync(self._descriptor)
             self._length = written
+            self.recorded.append(event)
         except OSError as e:
             # Half a line would make the rest of the journal unreadable.
             with contextlib.suppress(OSError):

@@ -4,14 +4,15 @@ from __future__ import annotations
 
 import secrets
 import socket
-from contextlib import closing, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from datetime import UTC, datetime
+from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol
 
 from scaler.engine import history, lock, pod_admission
 from scaler.engine.events import Event
 from scaler.engine.interrupts import Interrupts
-from scaler.engine.journal import Journal, run_names
+from scaler.engine.journal import Journal, is_open, run_names, runs_dir
 from scaler.engine.lease import Lease, hold_lease
 from scaler.engine.run import Engine, Outcome
 from scaler.errors import ScalerError
@@ -96,36 +97,42 @@ class Runner(Protocol):
     ) -> Outcome:
         """Call ``act`` with an engine for ``context``, with a journal and the cluster's Lease."""
         observers, interrupts = tuple(observers), Interrupts()
-        with interrupts.listening(), closing(Journal(self.name, run)) as journal:
+        process = lock.this_process(plan.change, self.clock.now())
+        with interrupts.listening(), closing(Journal(self.name, run, f"{process.user}@{process.host}")) as journal:
             lock.note_run(self.name, run)
             with self._fenced(plan, run, context, observers):
                 return act(Engine(context, [journal, *observers], interrupts, run=run, before=before))
 
     @contextmanager
     def _fenced(self, plan: AnyPlan, run: str, context: RunContext, observers: Iterable[Observer]) -> Iterator[None]:
-        """Hold the Lease and let the engine check it before each step; do neither for a plan without the API."""
-        if plan.without_api:
-            yield
-            return
+        """Hold the Lease and let the engine check it; for a plan without the API, only once a step requests that."""
         names = " ".join(host.name for host in plan.hosts)
         holder = lock.this_process(f"{plan.change} {names}", self.clock.now(), run)
         seconds = self.cluster.settings.lease_seconds
-        lease = Lease(self.kube, self.clock, self.name, holder, seconds, self.planned_at)
 
         def warn(message: str) -> None:
             for observer in observers:
                 with suppress(Exception):  # the run has ended: its outcome is more important
                     observer.on_event(Event(kind="lease-left", at=self.clock.now(), run=run, message=message))
 
-        with hold_lease(lease, seconds, self._has_ended, warn):
-            context.fence = lease.must_hold
+        def take(planned_at: str | None) -> None:
+            lease = Lease(self.kube, self.clock, self.name, holder, seconds, planned_at)
+            held.enter_context(hold_lease(lease, seconds, self._has_ended, warn))
+            context.fence, context.take_lease = lease.must_hold, lambda: None
+
+        with ExitStack() as held:
+            if plan.without_api:
+                context.take_lease = partial(take, None)
+            else:
+                take(self.planned_at)
             yield
 
     def _has_ended(self, found: Held) -> bool:
         """Return whether the holder is a run of this machine and state directory whose process has ended."""
         holder = found.holder
         ours = holder.host == socket.gethostname() and holder.run in run_names(self.name)
-        return ours and not alive(holder.pid)
+        # The process ID alone is not enough: each start of a container has other processes with the same IDs.
+        return ours and not (alive(holder.pid) and is_open(runs_dir(self.name) / f"{holder.run}.jsonl"))
 
 
 def new_run_id(now: datetime) -> str:

@@ -28,6 +28,7 @@ class RunContext:
     ``note`` writes a fact to the journal, before or after the action that it is about. ``later`` has what could not be
     reached and may be finished later. ``fence`` is called before each step; it raises LockedError if this run may no
     longer change the cluster. ``earlier`` are the runs that this run resumes, by host: it owns what they started.
+    A step of a plan without the API calls ``take_lease`` once it has brought the API back.
     """
 
     run: str
@@ -37,6 +38,7 @@ class RunContext:
     say: Callable[[str], None] = lambda _: None
     note: Callable[[dict[str, Any]], None] = lambda _: None
     fence: Callable[[], None] = lambda: None
+    take_lease: Callable[[], None] = lambda: None
     earlier: dict[str, tuple[str, ...]] = field(default_factory=dict)
     measures: dict[str, Any] = field(default_factory=dict)
     later: dict[str, str] = field(default_factory=dict)

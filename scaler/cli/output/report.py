@@ -41,13 +41,20 @@ class Output(StrEnum):
 
 
 class Report:
-    """The output of a command, while it runs and when it ends; the flags are --plan, --yes and --verbose."""
+    """The output of a command, while it runs and when it ends; each flag is the option of that name."""
 
     def __init__(
-        self, command: str, output: Output, *, plan: bool = False, yes: bool = False, verbose: bool = False
+        self,
+        command: str,
+        output: Output,
+        *,
+        plan: bool = False,
+        yes: bool = False,
+        verbose: bool = False,
+        commit: bool = False,
     ) -> None:
         self.command, self.output = command, output
-        self.plan_only, self.yes, self.verbose = plan, yes, verbose
+        self.plan_only, self.yes, self.verbose, self.commit = plan, yes, verbose, commit
         self.pipe_closed = False
         self.confirmed_plan: object = None
         self.warnings: list[str] = []
@@ -155,10 +162,10 @@ class Report:
 
 @contextmanager
 def reporting(
-    command: str, output: Output, *, plan: bool = False, yes: bool = False, verbose: bool = False
+    command: str, output: Output, *, plan: bool = False, yes: bool = False, verbose: bool = False, commit: bool = False
 ) -> Iterator[Report]:
     """Provide the output of ``command``; an exception is printed and becomes the exit code."""
-    report = Report(command, output, plan=plan, yes=yes, verbose=verbose)
+    report = Report(command, output, plan=plan, yes=yes, verbose=verbose, commit=commit)
     try:
         yield report
     except ScalerError as e:

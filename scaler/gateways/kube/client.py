@@ -50,7 +50,7 @@ class Kube:
 
     def __init__(self, connection: ApiConnection, clock: Clock, *, server: str = "", attempts: int = 4) -> None:
         self.connection, self.server, self._clock = connection, server, clock
-        self._timeout, self._attempts = 20.0, attempts
+        self._timeout, self._attempts, self._repeatable = 20.0, attempts, False
         self._discovered: dict[str, JsonObject] = {}
 
     @staticmethod
@@ -70,6 +70,12 @@ class Kube:
         """Return a client that tries each request once, with this timeout."""
         client = copy.copy(self)
         client._timeout, client._attempts = seconds, 1  # noqa: SLF001
+        return client
+
+    def repeatable(self) -> Self:
+        """Return a client for writes that may be sent twice: they share connections, as reads do."""
+        client = copy.copy(self)
+        client._repeatable = True  # noqa: SLF001
         return client
 
     def must_be_ready(self) -> None:
@@ -423,7 +429,7 @@ class Kube:
         **how: Any,  # noqa: ANN401
     ) -> T:
         def request() -> T:
-            with self._open(method, path, action, body, reuse=method == "GET", **how) as response:
+            with self._open(method, path, action, body, reuse=method == "GET" or self._repeatable, **how) as response:
                 try:
                     return parse(response.read())
                 except (TypeError, ValueError) as e:

@@ -1,7 +1,7 @@
 """Connect to the API server of a kubeconfig: TLS, credentials, credential plugins and proxies.
 
-Only reads of objects share connections. A probe on an old connection would not test a load balancer's present
-backends, and a write that fails on a stale connection cannot safely be repeated.
+Only reads of objects, and writes that may be sent twice, share connections. A probe on an old connection would not test
+a load balancer's present backends, and another write that fails on a stale connection cannot safely be repeated.
 """
 
 from __future__ import annotations
