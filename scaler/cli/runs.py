@@ -5,6 +5,7 @@ from __future__ import annotations
 from contextlib import nullcontext
 from datetime import UTC, datetime, timedelta
 from functools import partial
+from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, TypeVar
 
 import typer
@@ -41,6 +42,9 @@ if TYPE_CHECKING:
 P = TypeVar("P", bound="AnyPlan")
 Run = Annotated[
     str, typer.Argument(metavar="RUN", help="A run's name, or a unique prefix of it.", autocompletion=names.runs)
+]
+Html = Annotated[
+    Path | None, typer.Option(metavar="FILE", help="Write a report with a timeline to this file, for a browser.")
 ]
 
 _UNLOCK = """Examples:
@@ -83,8 +87,8 @@ def list_runs(
             report.warn("an older run is unfinished: scaler runs list --unfinished")
 
 
-@commands.command(epilog="Example: scaler runs show 20260301-0200 --cluster prod")
-def show(run: Run, cluster: Cluster, output: Format = Output.text) -> None:
+@commands.command(epilog="Example: scaler runs show 20260301-0200 --cluster prod --html report.html")
+def show(run: Run, cluster: Cluster, html: Html = None, output: Format = Output.text) -> None:
     """Show a run: its plan, events, errors and next step.
 
     Nothing is contacted.
@@ -94,10 +98,17 @@ def show(run: Run, cluster: Cluster, output: Format = Output.text) -> None:
         from scaler.cli.output import runs_view
         from scaler.engine import history
 
-        all_runs = history.runs(read_any(cluster).name)
+        name = read_any(cluster).name
+        all_runs = history.runs(name)
         found, known = history.find(all_runs, run), history.History(all_runs)
         data = {} if output is Output.text else runs_view.details(found, known)
-        report.result(data, lambda: runs_view.show(found, known))
+        if html:
+            from scaler.cli.output import run_report
+
+            run_report.write(html, name, found, known)
+            report.result({**data, "html": str(html)}, lambda: report.say(f"report of run {found.name}: {html}"))
+        else:
+            report.result(data, lambda: runs_view.show(found, known))
 
 
 @commands.command(epilog="Example: scaler runs resume --cluster prod")

@@ -13,6 +13,7 @@ from scaler.engine.history import VERSION, EarlierRuns, merge_steps
 from scaler.engine.interrupts import Interrupts
 from scaler.engine.undo import commit_reason, has_undo, undo
 from scaler.errors import AbortedError, ScalerError
+from scaler.model import roster
 from scaler.plan.plan import StepSpec
 
 if TYPE_CHECKING:
@@ -87,6 +88,7 @@ class Engine:
         self._offset = self._clock_offset()
         self._events_in_progress = 0
         self._delayed_notice = ""
+        self._roster: roster.Roster | None = None
 
     def run(self) -> Outcome:
         """Run every step; the outcome has the failed hosts. An interruption undoes nothing and raises AbortedError."""
@@ -185,7 +187,7 @@ class Engine:
         names = [host.name for host in hosts]
         self._check_clock()
         self._context.fence()
-        self._send("step-intent", spec.step, names)
+        self._send("step-intent", spec.step, names, data=self._changed_roster())
         self._report_for(spec.step, names)
         self._begun.append(spec)
         began = self._context.clock.monotonic()
@@ -200,8 +202,15 @@ class Engine:
             self._passed |= set(names) - set(failures)
         if failures:
             self._handle_failures(plan, failures)
-        self._send("step-done", spec.step, [name for name in names if name not in failures])
+        self._send(
+            "step-done", spec.step, [name for name in names if name not in failures], data=self._changed_roster()
+        )
         return not failures or plan.on_failure in {"isolate", "undo"}
+
+    def _changed_roster(self) -> dict[str, Any]:
+        """Return the cluster's members as the data of an event, unless an earlier event has the same ones."""
+        before, self._roster = self._roster, self._context.roster()
+        return {roster.KEY: self._roster.model_dump(mode="json")} if self._roster and self._roster != before else {}
 
     def _handle_failures(self, plan: AnyPlan, failures: Collection[str]) -> None:
         """Roll back the hosts that failed, and as many others as ``plan.on_failure`` says."""

@@ -6,7 +6,7 @@ import re
 from typing import TYPE_CHECKING, Self
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Iterator
+    from collections.abc import Collection, Iterable, Iterator, Sequence
 
 # Up to this many hosts, nothing is shortened.
 FEW = 8
@@ -88,16 +88,21 @@ def by_host(messages: Iterable[tuple[str, str]], details: str = "--verbose shows
     text, names = "\n".join(message for _, message in messages), {name for name, _ in messages}
     if len(names) <= FEW:
         return Summarized(text)
-    groups = dict[str, list[tuple[str, str]]]()
-    for name, message in messages:
-        groups.setdefault(_pattern(name, message, names), []).append((name, message))
     lines = []
-    for (_, first), *others in groups.values():
+    for (_, first), *others in similar(messages):
         if len(others) < _SEVERAL or not others[0][0]:
             lines += [first, *(message for _, message in others)]
         else:
             lines += [first, f"  likewise: {shown(host_list(name for name, _ in others))}"]
     return Summarized(text, "\n".join([*lines, details] if details and len(lines) < len(messages) else lines))
+
+
+def similar(messages: Sequence[tuple[str, str]]) -> list[list[tuple[str, str]]]:
+    """Group the ``messages``, each with the name of its host, that differ only in names, addresses and values."""
+    groups, names = dict[str, list[tuple[str, str]]](), {name for name, _ in messages}
+    for name, message in messages:
+        groups.setdefault(_pattern(name, message, names), []).append((name, message))
+    return list(groups.values())
 
 
 def by_named_host(messages: Iterable[str], names: Collection[str]) -> Summarized:

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 from scaler.errors import ScalerError, UnreachableError
 from scaler.gateways.clock import difference
 from scaler.gateways.ssh import HostKeyError, on_each
+from scaler.model.roster import Roster
 from scaler.steps.context import Failures, Irreversible, RunContext, Step
 
 if TYPE_CHECKING:
@@ -84,6 +85,11 @@ class StepContext(RunContext):
     def verify_pods(self) -> VerifyPods:
         """Return the settings of the verification pods."""
         return self.cluster.settings.verify_pods
+
+    def roster(self) -> Roster:
+        """Return the members that the inventory has now."""
+        masters, etcd = (tuple(host.name for host in group) for group in (self.cluster.masters, self.cluster.etcd))
+        return Roster(masters=masters, etcd=etcd, workers=len(self.cluster.working()))
 
     def recall(self, fact: dict[str, Any]) -> None:
         """Restore what a step of an earlier run recorded: its learners and bootstrap tokens."""

@@ -14,6 +14,7 @@ if TYPE_CHECKING:
     from scaler.gateways.clock import Clock
     from scaler.gateways.kube import Kube
     from scaler.model.inventory import Subject
+    from scaler.model.roster import Roster
     from scaler.model.verify_pods import VerifyPods
     from scaler.plan.plan import AnyPlan
 
@@ -72,6 +73,10 @@ class RunContext:
 
     def finish(self) -> None:
         """Restore what steps changed only for the time of the run; it is called however the run ends."""
+
+    def roster(self) -> Roster | None:
+        """Return the cluster's members as they are now; None if it has no inventory of hosts."""
+        return None
 
     def recall(self, fact: dict[str, Any]) -> None:
         """Restore what a step of an earlier run recorded."""
