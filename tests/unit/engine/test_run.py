@@ -455,7 +455,8 @@ def test_the_fact_of_a_step_is_sent_between_its_intent_and_its_outcome(set_up: C
     setup = set_up(["n1"], trail, verbs)
     setup.run()
     events = [(event.kind, event.step, event.data) for event in setup.recorder.events[1:-1]]
-    assert events == [("step-intent", "a", {}), ("step-fact", "a", {"member": "2a"}), ("step-done", "a", {})]
+    first = {"roster": {"masters": ["m1"], "etcd": ["m1"], "workers": 0}}
+    assert events == [("step-intent", "a", first), ("step-fact", "a", {"member": "2a"}), ("step-done", "a", {})]
 
 
 def test_a_step_does_not_act_if_the_journal_refuses_its_fact(set_up: Callable[..., Setup]) -> None:

@@ -66,7 +66,7 @@ class Page(HTMLParser):
         return found
 
     def text(self, name: str) -> str:
-        return " ".join(self.part(name).itertext())
+        return " ".join(" ".join(self.part(name).itertext()).split())
 
     @property
     def commands(self) -> list[str]:
