@@ -111,9 +111,10 @@ def drain_of(
     *,
     force: bool,
     delete_emptydir_data: bool,
-    ignore_daemonsets: bool,
-    keep_cordon: bool,
+    ignore_daemonsets: bool = True,
+    keep_cordon: bool = False,
     allow_pending: bool = False,
+    respect_annotations: bool = False,
 ) -> Drain:
     """Return the options for draining nodes; raises InputError if ``timeout`` is no duration."""
     from scaler.model.durations import of_option
@@ -126,6 +127,7 @@ def drain_of(
         ignore_daemonsets=ignore_daemonsets,
         keep_cordon=keep_cordon,
         allow_pending=allow_pending,
+        respect_annotations=respect_annotations,
     )
 
 

@@ -185,7 +185,8 @@ def replace(
             ignore_daemonsets=ignore_daemonsets,
             keep_cordon=False,
             allow_pending=allow_pending,
-        ).model_copy(update={"respect_annotations": respect_annotations})
+            respect_annotations=respect_annotations,
+        )
         how = ReplaceOptions(drain, max_surge, max_unavailable, verify, autoscaler or "")
         change_pools(
             report,

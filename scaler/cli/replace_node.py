@@ -72,7 +72,8 @@ def replace_node(
             ignore_daemonsets=ignore_daemonsets,
             keep_cordon=False,
             allow_pending=allow_pending,
-        ).model_copy(update={"respect_annotations": respect_annotations})
+            respect_annotations=respect_annotations,
+        )
         known = read_managed(cluster)
         if known is None:
             from scaler.app.session import read_cluster

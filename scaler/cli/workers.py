@@ -208,7 +208,8 @@ def remove_node(
             ignore_daemonsets=ignore_daemonsets,
             keep_cordon=keep_cordon,
             allow_pending=allow_pending,
-        ).model_copy(update={"respect_annotations": respect_annotations})
+            respect_annotations=respect_annotations,
+        )
         known = read_managed(cluster)
         if known is not None:
             hosts_only = [option for option, given in (("--to-standby", to_standby), ("--dead", dead)) if given]
