@@ -175,7 +175,8 @@ class Engine:
         """Return the hosts that have not failed and have steps that were not started."""
         if self._failed and self._context.plan.on_failure == "undo-all":
             return ()
-        ahead = {name for spec in self._context.plan.steps if spec not in self._begun for name in spec.hosts}
+        begun = set(self._begun)
+        ahead = {name for spec in self._context.plan.steps if spec not in begun for name in spec.hosts}
         waiting = (ahead | self._stopped) - set(self._failed)
         return tuple(host.name for host in self._context.plan.hosts if host.name in waiting)
 
