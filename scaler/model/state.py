@@ -70,6 +70,7 @@ class NodeInfo(ApiObject):
     """nodeInfo of a Node's status."""
 
     machine_id: str = Field(default="", alias="machineID")
+    boot_id: str = Field(default="", alias="bootID")
     system_uuid: str = Field(default="", alias="systemUUID")
     kubelet_version: str = Field(default="", alias="kubeletVersion")
     runtime_version: str = Field(default="", alias="containerRuntimeVersion")

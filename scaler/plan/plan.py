@@ -74,7 +74,7 @@ class Drain(Value):
 
     With ``keep_cordon`` a node that could not be drained stays cordoned. With ``allow_pending`` pods are evicted
     although they fit on no other node. With ``respect_annotations`` the annotations of autoscalers protect pods and
-    nodes, or accept a pod's loss.
+    nodes, or accept a pod's loss. If the ``nodes_return``, as after a reboot, their local volumes are not lost.
     """
 
     timeout: int = Field(default=300, ge=1)
@@ -84,6 +84,21 @@ class Drain(Value):
     keep_cordon: bool = False
     allow_pending: bool = False
     respect_annotations: bool = False
+    nodes_return: bool = Field(default=False, exclude_if=lambda value: not value)
+
+
+class Reboots(Value):
+    """How hosts are rebooted; timeouts are in seconds, and ``command`` is a shell line that runs before the reboot.
+
+    ``boot_ids`` are the boots that are to end, of hosts that an earlier run began to reboot or that do not answer.
+    """
+
+    command: str = ""
+    command_timeout: int = Field(default=1800, ge=1)
+    boot_timeout: int = Field(default=900, ge=1)
+    max_unavailable: int = Field(default=1, ge=1)
+    boot_ids: dict[NodeName, str] = Field(default={})
+    by_power: bool = False
 
 
 class ExistingNodes(Value):
@@ -213,6 +228,7 @@ class Plan(AnyPlan):
     seen: dict[NodeName, RecordedIdentity] = Field(default={})
     balancer_files: tuple[str, ...] = ()
     endpoint_moves: tuple[EndpointMove, ...] = Field(default=(), exclude_if=lambda moves: not moves)
+    reboot: Reboots | None = Field(default=None, exclude_if=lambda value: value is None)
 
     def host(self, name: str) -> Host:
         """Return the host called ``name``."""

@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster, Host
     from scaler.model.verify_pods import VerifyPods
     from scaler.plan.plan import Plan
+    from scaler.steps.drain.replacements import Controller
 
 __all__ = ["Failures", "Irreversible", "Step", "StepContext"]
 
@@ -70,6 +71,9 @@ class StepContext(RunContext):
     etcd_servers: dict[str, tuple[str, ...]] = field(default_factory=dict)
     initial_cluster: dict[str, str] = field(default_factory=dict)
     answered: set[str] = field(default_factory=set)
+    # For hosts that reboot: the boot ID before that, and the controllers of their pods before the drain.
+    boot_ids: dict[str, str] = field(default_factory=dict)
+    controllers: dict[str, list[Controller]] = field(default_factory=dict)
 
     @property
     def api_version(self) -> str:

@@ -102,6 +102,16 @@ class ScratchNamespace:
         except KubeError:
             return True
 
+    def wait_until_deleted(self) -> None:
+        """Wait while a temporary namespace of this name is Terminating: it admits no objects then."""
+
+        def terminating() -> bool:
+            found = self.kube.find(resources.NAMESPACES, self.namespace)
+            return found is not None and "deletionTimestamp" in found["metadata"]
+
+        with suppress(KubeError):
+            wait_while(self.clock, lambda: self.temporary and terminating(), timeout=4 * DELETE_SECONDS, every=0.5)
+
     def open(self, holder: str = "", *, privileged: bool = False, dry_run: bool = False) -> None:
         """Create the namespace unless it exists; raises RefusedError.
 

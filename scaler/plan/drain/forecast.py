@@ -39,7 +39,7 @@ def forecast(workload: Workload, names: Collection[str], drain: Drain, *, joinin
     With ``joining`` a node is added before the drain. Its size is not known, so no pod is packed.
     """
     pods = {pod.key: pod for name in names for pod in workload.pods[name]}
-    stranded = fates.stranded_claims(workload, names)
+    stranded = {} if drain.nodes_return else fates.stranded_claims(workload, names)
     local = fates.local_claims(workload, stranded)
     leaving = fates.classify_pods([*pods.values()], local, workload.jobs)
     if not joining:

@@ -38,8 +38,9 @@ class CheckPodStart(Irreversible):
 
     def apply(self, context: RunContext, hosts: Sequence[Subject]) -> Failures:
         """Create a few pods for the scheduler to place; it is enough if one of them starts."""
-        del hosts
-        leaving = {host.name for host in context.plan.hosts} - set(context.plan.joins)
+        plan = context.plan
+        returning = plan.drain and plan.drain.nodes_return
+        leaving = {host.name for host in (hosts if returning else plan.hosts)} - set(plan.joins)
         usable = []
         for node in each_node(context.kube):
             if node.name not in leaving and node.ready and not node.spec.unschedulable:

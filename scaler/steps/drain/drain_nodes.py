@@ -150,7 +150,7 @@ class _Drain:
             # The drain has a timeout of its own, which can be paused.
             wait_while(self._context.clock, self._must_continue, timeout=math.inf, every=EVERY)
         finally:
-            if self._failure and self._broken:
+            if self._broken and (self._failure or self._drain.nodes_return):
                 self._broken.undo()
         return self._failure
 
@@ -238,7 +238,7 @@ class _Drain:
         """Return the claims of the pods ``here`` whose data is lost with the nodes that the plan removes."""
         claims, plan = {claim for pod in here for claim in pod.claims}, self._context.plan
         volumes = [volume for volume in self._volumes if volume.claim in claims and volume.spec.nodes]
-        if not volumes:
+        if not volumes or self._drain.nodes_return:
             return set()
         workload = Workload(nodes(self._kube), {}, volumes)
         names = {self._name, *(host.name for host in plan.hosts if host.name not in plan.joins)}

@@ -134,7 +134,7 @@ class MoveVip:
         leaving = [host for host in hosts if shares_vip(context.cluster, host)]
         # The holder is the last, so that the VIP moves once and connections are forwarded to that host.
         for host in sorted(leaving, key=lambda each: _holds_vip(context, each)):
-            why = _start_forwarding(context, host, _staying_balancers(context))
+            why = _start_forwarding(context, host, _staying_balancers(context, host))
             if why:
                 context.say(f"connections through {host.name} may break when the VIP moves: {why}")
             stop(context, host, KEEPALIVED)
@@ -146,7 +146,7 @@ class MoveVip:
         """Start Keepalived again; its priority decides whether the VIP returns to this host."""
         if shares_vip(context.cluster, host):
             start(context, host, KEEPALIVED)
-            _stop_forwarding(context, host, _staying_balancers(context))
+            _stop_forwarding(context, host, _staying_balancers(context, host))
             must_answer(context)
 
 
@@ -158,10 +158,11 @@ def shares_vip(cluster: Cluster, host: Host) -> bool:
     return bool(cluster.settings.vip) and host.name in balancers & {each.name for each in cluster.loadbalancers}
 
 
-def _staying_balancers(context: StepContext) -> list[Host]:
-    """Return the load balancers that have the VIP in the end."""
+def _staying_balancers(context: StepContext, holder: Host) -> list[Host]:
+    """Return the load balancers that may take the VIP over from ``holder``, and do not leave."""
     plan = context.plan
-    return without(plan.reachable(context.cluster.loadbalancers), {host.name for host in plan.leaving(plan.hosts)})
+    away = {host.name for host in (holder, *plan.leaving(plan.hosts))}
+    return without(plan.reachable(context.cluster.loadbalancers), away)
 
 
 def _holds_vip(context: StepContext, host: Host) -> bool:
@@ -205,7 +206,7 @@ class ReleaseVip(Irreversible):
         """Undo the settings that kept open connections working."""
         for host in hosts:
             if shares_vip(context.cluster, host):
-                _stop_forwarding(context, host, _staying_balancers(context))
+                _stop_forwarding(context, host, _staying_balancers(context, host))
         return {}
 
 

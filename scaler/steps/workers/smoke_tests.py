@@ -40,6 +40,8 @@ def run_smoke_tests(context: RunContext, names: Sequence[str], peers: Sequence[s
     where = ScratchNamespace(context.kube, context.clock, context.run, context.verify_pods)
     verification = Verification(where, ClusterFeatures(), checks.checks(), image=image, quick=True)
     try:
+        # The tests of the hosts before these had the same namespace.
+        where.wait_until_deleted()
         verification.begin()
         results = verification.verify(names, peers, lambda _: None)
         return {result.node: reasons(result) for result in results if result.failed}
