@@ -25,7 +25,7 @@ from jinja2 import UndefinedError
 
 from scaler.errors import IntegrityError, ScalerError
 from scaler.gateways.ansible.host_modules import HostModule
-from scaler.gateways.ansible.payload import SENT_AHEAD, pack
+from scaler.gateways.ansible.payload import SENT_AHEAD, pack, wait_until_sent
 from scaler.gateways.ansible.templates import environment, variables_of
 from scaler.gateways.inventory.variables import types
 from scaler.gateways.local.store import read_manifest
@@ -70,6 +70,7 @@ class ActionModule(HostModule):
             return {"changed": not self._task.check_mode and self._send_ahead(args["files"], blobs)}
         if args.pop("sent_ahead", False):
             args["sent"] = SENT_AHEAD
+            wait_until_sent(str(variables.get("scaler_sending", "")))
         args["units"] = [unit for unit in args.get("units", []) if unit.get("when", True)]
         # A play may have tasks for several bundles, and one that removes another bundle.
         bundle = f"{Path(args.get('receipt', _RECEIPT)).stem}-{args.get('state', 'present')}"

@@ -17,7 +17,6 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Container, Iterable
     from datetime import datetime
     from pathlib import Path
-    from threading import Thread
 
     from scaler.gateways.ansible.playbooks import HostRun, Playbooks
     from scaler.gateways.etcd import Etcd
@@ -59,8 +58,8 @@ class StepContext(RunContext):
     masters: list[Host]
     pod_cidrs: dict[str, str] = field(default_factory=dict)
     tokens: dict[str, str] = field(default_factory=dict)
-    # The threads that send binaries ahead, by host.
-    sending: dict[str, Thread] = field(default_factory=dict)
+    # By host: a file that is locked while its binaries are sent ahead.
+    sending: dict[str, str] = field(default_factory=dict)
     # When each Node was first seen to be Ready (monotonic, seconds), and the time of that transition.
     ready_since: dict[str, tuple[float, datetime | None]] = field(default_factory=dict)
     own_members: set[int] = field(default_factory=set)

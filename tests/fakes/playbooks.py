@@ -4,6 +4,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from scaler.gateways.ansible.payload import wait_until_sent
 from scaler.gateways.ansible.playbooks import HostRun
 
 if TYPE_CHECKING:
@@ -63,6 +64,7 @@ class FakePlaybooks:
             if progress:
                 progress(f"{host.name}: {playbook}")
             own = dict((host_variables or {}).get(host.name, {}))
+            wait_until_sent(own.get("scaler_sending", ""))
             why = self.fails.get((playbook, host.name), "") or self.fail(playbook, host.name)
             if not why and playbook in self.programs:
                 why = self.programs[playbook](host, {**variables, **own}, check)

@@ -1,6 +1,7 @@
 from __future__ import annotations
 
 import base64
+import fcntl
 import hashlib
 import importlib.util
 import os
@@ -16,6 +17,7 @@ from ansible.parsing.dataloader import DataLoader
 from ansible.template import Templar, trust_as_template
 
 from scaler import assets
+from scaler.gateways.ansible.host_modules import HostModule
 from scaler.gateways.ansible.templates import render
 from scaler.gateways.local.process import run
 from tests.golden.modules import SENT_ARCHIVE
@@ -121,6 +123,20 @@ def test_only_what_a_host_lacks_is_sent_ahead(
     for name in lacking:
         with tarfile.open(sent / SENT_ARCHIVE) as archive:
             assert [each.partition(".")[0] for each in archive.getnames()] == [sha256(name)]
+
+
+def test_the_host_is_contacted_only_when_the_sender_has_ended(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    made, lock = acting(tmp_path, monkeypatch, files=[], sent_ahead=True), tmp_path / "sending"
+    monkeypatch.setattr(made, "_low_level_execute_command", lambda _: {})
+    contacts = list[bool]()
+    with lock.open("w") as sender:
+        fcntl.flock(sender, fcntl.LOCK_EX)
+        flock = fcntl.flock
+        # The sender ends when the plugin begins to wait.
+        monkeypatch.setattr(fcntl, "flock", lambda *lock: sender.close() or flock(*lock))
+        monkeypatch.setattr(HostModule, "act", lambda *_: contacts.append(sender.closed) or {})
+        made.run(task_vars={"scaler_sending": str(lock)})
+    assert contacts == [True]
 
 
 def test_only_binaries_are_brought_ahead_of_time_and_nothing_is_rendered(

@@ -39,6 +39,13 @@ def pack(binaries: Mapping[str, Path], directory: Path, *, host_has_zstd: bool) 
     return target
 
 
+def wait_until_sent(lock: str) -> None:
+    """Wait until the sender that holds the file ``lock`` has ended; without one, return at once."""
+    if lock:
+        with Path(lock).open("rb") as file:
+            fcntl.flock(file, fcntl.LOCK_SH)
+
+
 def _anonymous(member: tarfile.TarInfo) -> tarfile.TarInfo:
     member.uid = member.gid = member.mtime = 0
     member.uname = member.gname = ""

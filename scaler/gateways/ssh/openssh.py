@@ -27,6 +27,8 @@ _OPTIONS = (
     "ConnectTimeout=8",
     "ServerAliveInterval=5",
     "ServerAliveCountMax=3",
+    # Processors have instructions for AES. ChaCha20, the default, takes twice their time for a worker's binaries.
+    "Ciphers=aes256-gcm@openssh.com,aes128-gcm@openssh.com,aes256-ctr,aes192-ctr,aes128-ctr",
 )
 # The longest directory for control sockets: a socket's path has at most 103 bytes (macOS), and SSH adds 28.
 _LONGEST_CONTROL = 75

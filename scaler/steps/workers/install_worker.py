@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import StepError
 from scaler.gateways.local.files import sha256
+from scaler.gateways.ssh.openssh import FORKS
 from scaler.install.installer import node_installer
 from scaler.steps.base import run_playbook
 from scaler.steps.workers import send_ahead
@@ -38,10 +39,15 @@ class InstallNode:
         """Run the installer's playbook on all hosts in parallel."""
         installer = node_installer(context.plan)
         variables = {
-            h.name: installer.variables(context, h, hosts) | {"scaler_claim": _claim(context, h)} for h in hosts
+            host.name: installer.variables(context, host, hosts)
+            | {"scaler_claim": _claim(context, host), "scaler_sending": context.sending.get(host.name, "")}
+            for host in hosts
         }
-        send_ahead.finish(context, hosts)
+        # The playbook renders the files while the binaries are on their way, unless both need too many forks.
+        if 2 * len(hosts) > FORKS:
+            send_ahead.finish(context, hosts)
         failures = run_playbook(context, installer.playbook, "workers", hosts, variables)
+        send_ahead.finish(context, hosts)
         for name in failures:
             # If the host cannot be reset later, it must not keep a valid token for the cluster.
             delete_used_token(context, name)

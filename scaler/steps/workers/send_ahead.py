@@ -5,12 +5,15 @@ This only saves time: the installation verifies what has arrived, sends what has
 
 from __future__ import annotations
 
+import fcntl
+import os
+import tempfile
 import threading
 from functools import partial
 from typing import TYPE_CHECKING
 
 from scaler.errors import ScalerError
-from scaler.gateways.ansible.payload import SENT_AHEAD
+from scaler.gateways.ansible.payload import SENT_AHEAD, wait_until_sent
 from scaler.gateways.parallel import catch_error
 from scaler.install.installer import node_installer
 
@@ -30,17 +33,21 @@ def start(context: StepContext, hosts: Sequence[Host]) -> None:
         return
     installer = node_installer(context.plan)
     variables = {host.name: {"scaler_binaries": installer.binaries(context, host)} for host in hosts}
-    play = partial(context.playbooks.run, PLAYBOOK, hosts, {}, group="workers", host_variables=variables)
-    thread = threading.Thread(target=catch_error, args=(play,), daemon=True)
-    thread.start()
-    context.sending |= dict.fromkeys(variables, thread)
+    descriptor, lock = tempfile.mkstemp(prefix="sending-", dir=context.scratch)
+    fcntl.flock(descriptor, fcntl.LOCK_EX)
+
+    def send() -> None:
+        catch_error(partial(context.playbooks.run, PLAYBOOK, hosts, {}, group="workers", host_variables=variables))
+        os.close(descriptor)
+
+    threading.Thread(target=send, daemon=True).start()
+    context.sending |= dict.fromkeys(variables, lock)
 
 
 def finish(context: StepContext, hosts: Iterable[Host]) -> None:
     """Wait until nothing is being sent to ``hosts``."""
     for host in hosts:
-        if thread := context.sending.pop(host.name, None):
-            thread.join()
+        wait_until_sent(context.sending.pop(host.name, ""))
 
 
 def undo(context: StepContext, host: Host) -> None:
