@@ -16,6 +16,7 @@ from scaler.app.session import read_cluster
 from scaler.errors import LabError
 from scaler.gateways.kube import Kube, resources
 from scaler.gateways.local.store import Binary
+from scaler.install import node_access
 from scaler.lab import lab
 from scaler.lab.layout import Lab
 from scaler.lab.roles import WORKER, role_of
@@ -90,6 +91,8 @@ class Bed:
         reinstall(used)
         # Last, since a kubelet that is just starting registers its Node.
         self.kube.delete(resources.NODES, [host.name for host in used], wait=True)
+        # The kubelets of the other contenders register themselves.
+        node_access.admit(self.kube, [host.name for host in hosts])
         self._used -= {host.name for host in used}
         # The namespace of the last smoke tests is deleted in the background; the next run must not pay for it.
         within(_NAMESPACE_SECONDS, lambda: not self._has_smoke_tests(), every=0.25)

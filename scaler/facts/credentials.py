@@ -9,6 +9,7 @@ from pathlib import PurePosixPath
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import yaml
+from cryptography.hazmat.primitives import hashes
 
 from scaler.gateways.ssh import host_script
 from scaler.model.base import Value
@@ -86,12 +87,25 @@ def inspect(ssh: Ssh, host: Host, parts: Parts, identity: ClusterIdentity, *, sp
 
     ``spared`` is the kubeconfig that scaler itself uses, if it runs on this host.
     """
-    places = [*OF_NODES, *OF_OTHERS, parts.directory, parts.certificates]
+    return judge(_read(ssh, host, parts, *OF_OTHERS), parts, identity, spared=spared)
+
+
+def fingerprints(ssh: Ssh, host: Host, parts: Parts, user: str) -> list[str]:
+    """Return the SHA-256 of each certificate of ``user`` on ``host``, in a file of its own or in a kubeconfig."""
+    files = _read(ssh, host, parts)
+    configs = filter(None, (_parse_kubeconfig(path, text, files) for path, text in files.items()))
+    found = bundles.certificates("\n".join([*files.values(), *(pem for each in configs for pem, _ in each.users)]))
+    own = (each for each in found if f"CN={user}" in {name.rfc4514_string() for name in each.subject})
+    return sorted({each.fingerprint(hashes.SHA256()).hex() for each in own})
+
+
+def _read(ssh: Ssh, host: Host, parts: Parts, *more: str) -> dict[str, str]:
+    places = [*OF_NODES, *more, parts.directory, parts.certificates]
     request = {"places": list(dict.fromkeys(places)), "files": [*parts.kubeconfigs, parts.key]}
     result = host_script.read(
         ssh, host, "credentials.read", request, _CredentialFiles, failed="its credentials could not be read"
     )
-    return judge(result.files, parts, identity, spared=spared)
+    return result.files
 
 
 def judge(files: Mapping[str, str], parts: Parts, identity: ClusterIdentity, *, spared: str = "") -> HostCredentials:

@@ -20,6 +20,7 @@ from scaler.gateways.local import safe_yaml
 from scaler.gateways.local.files import write_atomically
 from scaler.gateways.local.process import run
 from scaler.install.binaries import binaries_for, kubectl_binary, worker_binaries
+from scaler.install.node_access import role_binding
 from scaler.model import profiles, versions
 from scaler.model.node_marks import Marks
 from scaler.model.state import Csr, Taint
@@ -49,7 +50,6 @@ API_CLIENT_SIGNER = "kubernetes.io/kube-apiserver-client"
 TOKEN_MINUTES = 15
 _HOSTS_PER_MINUTE = 20
 TOKEN_GROUP = "system:bootstrappers:scaler"  # noqa: S105 - no secret
-RENEWAL_BINDING = "scaler:node-certificate-renewal"
 _UNITS = ("containerd", "kube-lb", "kubelet", "kube-proxy", "pod-routes", "pod-bird")
 
 
@@ -469,27 +469,9 @@ def sign_requests(context: JoinContext, names: Collection[str], what: str) -> di
     return {each.metadata.name: each.status.certificate for each in csrs}
 
 
-def role_binding(name: str, role: str, kind: str, subject: str) -> JsonObject:
-    """Return a ClusterRoleBinding of ``role`` to one ``subject``, whose ``kind`` is User or Group."""
-    group = "rbac.authorization.k8s.io"
-    return {
-        "apiVersion": f"{group}/v1",
-        "kind": "ClusterRoleBinding",
-        "metadata": {"name": name},
-        "roleRef": {"apiGroup": group, "kind": "ClusterRole", "name": role},
-        "subjects": [{"apiGroup": group, "kind": kind, "name": subject}],
-    }
-
-
 def bootstrap_binding() -> JsonObject:
     """Return the ClusterRoleBinding that allows scaler's tokens to request a kubelet certificate, and nothing else."""
     return role_binding("scaler:node-bootstrapper", "system:node-bootstrapper", "Group", TOKEN_GROUP)
-
-
-def renewal_binding() -> JsonObject:
-    """Return the ClusterRoleBinding that lets each kubelet renew its own client certificate."""
-    role = "system:certificates.k8s.io:certificatesigningrequests:selfnodeclient"
-    return role_binding(RENEWAL_BINDING, role, "Group", "system:nodes")
 
 
 def _token(context: JoinContext, identity: str, secret: str, minutes: int) -> JsonObject:

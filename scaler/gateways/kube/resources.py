@@ -57,6 +57,13 @@ VOLUME_ATTACHMENTS = Resource("storage.k8s.io", "volumeattachments", "v1", "Volu
 API_SERVICES = Resource("apiregistration.k8s.io", "apiservices", "v1", "APIService")
 CLUSTER_ROLES = Resource("rbac.authorization.k8s.io", "clusterroles", "v1", "ClusterRole")
 CLUSTER_ROLE_BINDINGS = Resource("rbac.authorization.k8s.io", "clusterrolebindings", "v1", "ClusterRoleBinding")
+_ADMISSION = "admissionregistration.k8s.io"
+WEBHOOKS = Resource(_ADMISSION, "validatingwebhookconfigurations", "v1", "ValidatingWebhookConfiguration")
+# From Kubernetes 1.30 on.
+ADMISSION_POLICIES = Resource(_ADMISSION, "validatingadmissionpolicies", "v1", "ValidatingAdmissionPolicy")
+ADMISSION_POLICY_BINDINGS = Resource(
+    _ADMISSION, "validatingadmissionpolicybindings", "v1", "ValidatingAdmissionPolicyBinding"
+)
 ACCESS_REVIEWS = Resource("authorization.k8s.io", "subjectaccessreviews", "v1", "SubjectAccessReview")
 OWN_ACCESS_REVIEWS = Resource("authorization.k8s.io", "selfsubjectaccessreviews", "v1", "SelfSubjectAccessReview")
 # The versions of these depend on the version of Kubernetes.

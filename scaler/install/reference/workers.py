@@ -16,17 +16,16 @@ from scaler.gateways.kube import kubeconfig
 from scaler.gateways.local.files import write_atomically
 from scaler.gateways.ssh import on_each
 from scaler.gateways.ssh.addresses import interfaces
+from scaler.install.node_access import RENEWAL_BINDING, allow_renewal
 from scaler.install.reference import binaries, bundle, stored, system, worker
 from scaler.install.reference.build import differences
 from scaler.install.workers import (
     API_CLIENT_SIGNER,
     CACHE,
-    RENEWAL_BINDING,
     NodeInstaller,
     TemplateWorkers,
     WorkerInstaller,
     has_cached,
-    renewal_binding,
     route_warnings,
     sign_requests,
     signing_request,
@@ -212,7 +211,7 @@ class ModelNodes(NodeInstaller):
                 objects.append(signing_request(name, request(key, subject), signer, usages))
                 keys[name] = values, signer, pem(key)
         if objects:
-            context.kube.apply([renewal_binding()])
+            allow_renewal(context.kube, [host.name for host in hosts], create=True)
             context.kube.create(objects)
             ca = kubeconfig.read(context.cluster.settings.admin_kubeconfig).ca_data
             for name, certificate in sign_requests(context, keys, "the nodes' certificates").items():

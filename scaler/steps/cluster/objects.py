@@ -11,7 +11,8 @@ from scaler.gateways.ansible.templates import render
 from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import manifests
 from scaler.install.binaries import kubectl_binary
-from scaler.install.workers import bootstrap_binding, renewal_binding, role_binding
+from scaler.install.node_access import KUBELET_API_BINDING, allow_renewal, role_binding
+from scaler.install.workers import bootstrap_binding
 from scaler.steps.base import Irreversible
 
 if TYPE_CHECKING:
@@ -39,9 +40,10 @@ class CreateClusterObjects(Irreversible):
         """Apply the ClusterRoleBindings, and CoreDNS if the inventory has its image."""
         del hosts
         kubelet_api = role_binding(
-            "scaler:kubelet-api", "system:kubelet-api-admin", "User", "kube-apiserver-kubelet-client"
+            KUBELET_API_BINDING, "system:kubelet-api-admin", "User", "kube-apiserver-kubelet-client"
         )
-        context.kube.apply([bootstrap_binding(), renewal_binding(), kubelet_api])
+        context.kube.apply([bootstrap_binding(), kubelet_api])
+        allow_renewal(context.kube, (), create=True)
         settings = context.cluster.settings
         if settings.coredns_image:
             manifest = render("coredns/coredns.yaml.j2", **settings.model_dump(mode="json"))

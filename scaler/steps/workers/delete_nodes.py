@@ -9,8 +9,10 @@ from scaler.errors import StepError, UnreachableError
 from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import csrs, nodes, pods, resources
 from scaler.plan.drain.fates import describe_finalizers
+from scaler.steps.base import without
 from scaler.steps.host_identity import is_same, not_planned
 from scaler.steps.workers import kept_marks
+from scaler.steps.workers.keep_out import keep_out
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -35,7 +37,11 @@ class DeleteNodes:
             ("the Node", "its pending certificate requests", *map(str, cni.driver_for(settings.cni).node_kinds))
         )
         kept = [f"Keep for the return of {name}: {', '.join(marks.words)}." for name, marks in plan.marks.items()]
-        return [*kept, f"Delete {kinds}."]
+        return [
+            *kept,
+            f"Delete {kinds}.",
+            "Deny its kubelet a new Node and a new certificate, as far as the cluster can.",
+        ]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Delete exactly the Nodes in the plan; a Node that does not exist any more is not an error."""
@@ -69,7 +75,9 @@ def _delete_nodes(context: StepContext, hosts: Sequence[Host], failures: Failure
     failures |= {node.name: not_planned(node) for node in found if not is_same(context.plan, node)}
     ours = [node.name for node in found if node.name not in failures]
     if not ours:
-        _delete_related(context, [name for name in names if name not in failures])
+        if deleted := without(hosts, failures):
+            keep_out(context, deleted)
+            _delete_related(context, [host.name for host in deleted])
         return {}
     kept_marks.keep(context.kube, context.plan.marks, [host for host in hosts if host.name in ours])
     context.kube.delete(resources.NODES, ours)

@@ -2,17 +2,21 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from scaler.drivers import cni
-from scaler.gateways.kube import csrs, nodes, resources
+from scaler.gateways.clock import retry
+from scaler.gateways.kube import WebhookError, csrs, nodes, resources
 from scaler.gateways.kube.watch import Watcher
+from scaler.install import node_access
 from scaler.install.installer import node_installer
 from scaler.model.machine_pools import labels_and_taints
 from scaler.model.node_marks import Marks
 from scaler.pki.approval import is_from
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
 from scaler.steps.workers import send_ahead
+from scaler.steps.workers.keep_out import keep_out
 from scaler.steps.workers.readiness import watched_nodes
 from scaler.verify.objects import verification_namespace
 
@@ -56,7 +60,11 @@ class RegisterNodes:
         context.kube.delete(resources.NAMESPACES, [verification_namespace(run) for run in sorted(runs)])
         context.kube.annotate(existing, {RUN_ANNOTATION: context.run})
         context.kube.cordon(existing)
-        context.kube.create(_node(context, host) for host in missing)
+        was_denied = node_access.admit(context.kube, names)
+        for host in missing:
+            # The webhook that kept a node out applies until the API server notices its deletion.
+            create = partial(context.kube.create, [_node(context, host)])
+            retry(context.clock, create, when=lambda e: was_denied and isinstance(e, WebhookError), attempts=5)
         if not _needs_cidr(context.plan, context.cluster.settings):
             return {}
         watcher = Watcher(context.kube, context.clock)
@@ -73,6 +81,7 @@ class RegisterNodes:
         ours = [n.name for n in found if context.is_ours(n.metadata.annotations.get(RUN_ANNOTATION, ""), host.name)]
         context.kube.delete(resources.NODES, ours)
         if ours or not found:
+            keep_out(context, [host])
             token = context.tokens.get(host.name, "")
             left = [csr.metadata.name for csr in csrs(context.kube) if csr.pending and is_from(csr, host.name, token)]
             context.kube.delete(resources.CSRS, left)

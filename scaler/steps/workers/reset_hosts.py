@@ -131,7 +131,7 @@ def _left_on_lost_host(plan: Plan) -> str:
     what = _HOLDS[plan.leaves or "workers"]
     return (
         f"it was never contacted and still holds {what}, which the API accepts until they expire (when is not known "
-        "from here); if it starts again it registers itself: keep it off the network, or reinstall it first"
+        "from here); keep it off the network, or reinstall it first"
     )
 
 

@@ -9,9 +9,10 @@ import pytest
 
 from scaler import steps
 from scaler.install.installer import choose, node_installer
+from scaler.install.node_access import RENEWAL_BINDING
 from scaler.install.reference import bundle
 from scaler.install.reference.workers import STEPS, AdoptedWorkers, ModelWorkers
-from scaler.install.workers import RENEWAL_BINDING, TemplateWorkers
+from scaler.install.workers import TemplateWorkers
 from scaler.plan.plan import FromModel, NodeEntries
 from scaler.plan.recipes import add_node
 from tests.fakes.context import Fakes, hosts

@@ -1,0 +1,163 @@
+"""Keep a removed node from creating its Node and renewing its certificate, and allow both to a node that joins.
+
+Only removed nodes are denied: each kubelet tries to create its Node when it starts, and stops working if the answer is
+not that it exists.
+"""
+
+from __future__ import annotations
+
+import json
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from scaler.gateways.kube import ForbiddenError, UnknownResourceError, node_metadata, resources
+from scaler.gateways.kube.resources import ADMISSION_POLICIES, ADMISSION_POLICY_BINDINGS, WEBHOOKS
+from scaler.model import versions
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+
+    from scaler.gateways.kube import JsonObject, Kube
+
+RENEWAL_BINDING = "scaler:node-certificate-renewal"
+# Only init creates it. On any other cluster, another installer may add a node with the name of a removed one.
+KUBELET_API_BINDING = "scaler:kubelet-api"
+WEBHOOK = "removed-node.scaler.dev"
+_RBAC = "rbac.authorization.k8s.io"
+_RENEWAL_ROLE = "system:certificates.k8s.io:certificatesigningrequests:selfnodeclient"
+_USER = "system:node:"
+# From these versions on, the API server has admission policies, and tells them the fingerprint of a certificate.
+_POLICIES, _FINGERPRINTS = (1, 30), (1, 32)
+_CREDENTIAL = "request.userInfo.?extra[?'authentication.kubernetes.io/credential-id'].orValue([])"
+
+
+def role_binding(name: str, role: str, kind: str, *subjects: str) -> JsonObject:
+    """Return a ClusterRoleBinding of ``role`` to ``subjects``, whose ``kind`` is User or Group."""
+    return {
+        "apiVersion": f"{_RBAC}/v1",
+        "kind": "ClusterRoleBinding",
+        "metadata": {"name": name},
+        "roleRef": {"apiGroup": _RBAC, "kind": "ClusterRole", "name": role},
+        "subjects": [{"apiGroup": _RBAC, "kind": kind, "name": subject} for subject in subjects],
+    }
+
+
+def allow_renewal(kube: Kube, nodes: Collection[str], *, create: bool) -> None:
+    """Let the kubelets of ``nodes`` renew their client certificates; ``create`` a missing binding for that."""
+    found = kube.find(resources.CLUSTER_ROLE_BINDINGS, RENEWAL_BINDING)
+    if found is None and create:
+        kube.apply([role_binding(RENEWAL_BINDING, _RENEWAL_ROLE, "Group", "system:nodes")])
+    elif found and (listed := _listed_nodes(found)) is not None and not listed >= set(nodes):
+        _list_nodes(kube, {*listed, *nodes})
+
+
+def admit(kube: Kube, nodes: Collection[str]) -> bool:
+    """Undo ``deny`` for ``nodes``; return whether one was denied. The API servers notice that within seconds."""
+    names, denied = [_object_name(node) for node in nodes], False
+    for kinds in ((WEBHOOKS,), (ADMISSION_POLICY_BINDINGS, ADMISSION_POLICIES)) if names else ():
+        # A user who may not read these has not created them.
+        with suppress(UnknownResourceError, ForbiddenError):
+            found = [each["metadata"]["name"] for each in kube.get(kinds[-1], names)]
+            denied = denied or bool(found)
+            for kind in kinds:
+                kube.delete(kind, found)
+    with suppress(ForbiddenError):
+        allow_renewal(kube, nodes, create=False)
+    return denied
+
+
+def deny(
+    kube: Kube,
+    nodes: Collection[str],
+    *,
+    members: Iterable[str],
+    lost_machines: Mapping[str, str],
+    fingerprints: Callable[[str], Sequence[str]],
+) -> None:
+    """Deny the removed ``nodes`` as much as the cluster can without locking out a node of another installer.
+
+    ``members`` keep their renewal, like all Nodes. ``lost_machines`` are the machine IDs of permanently lost nodes, and
+    ``fingerprints`` reads those of the client certificates on any other node's host.
+    """
+    version = versions.minor(kube.version())
+    by_name = kube.find(resources.CLUSTER_ROLE_BINDINGS, KUBELET_API_BINDING) is not None
+    objects: list[JsonObject] = []
+    may_renew = False
+    for node in nodes:
+        if by_name and version >= _POLICIES:
+            objects += _policy(node, "true")
+        elif not by_name and version >= _FINGERPRINTS and (known := fingerprints(node)):
+            credentials = json.dumps([f"X509SHA256={each}" for each in known])
+            objects += _policy(node, f"{_CREDENTIAL}.exists(id, id in {credentials})")
+        else:
+            may_renew = True
+            if by_name:
+                objects.append(_webhook(node))
+            elif version >= _POLICIES and (machine := lost_machines.get(node)):
+                objects += _policy(node, f"object.?status.?nodeInfo.?machineID.orValue('') == {json.dumps(machine)}")
+    if may_renew and (binding := kube.find(resources.CLUSTER_ROLE_BINDINGS, RENEWAL_BINDING)):
+        # RBAC cannot exclude a user from a group, so the binding names each of the others.
+        listed = _listed_nodes(binding)
+        allowed = {node.name for node in node_metadata(kube)} if listed is None else listed
+        _list_nodes(kube, {*allowed, *members} - set(nodes))
+    kube.apply(objects)
+
+
+def _listed_nodes(binding: JsonObject) -> set[str] | None:
+    """Return the nodes that the renewal's ``binding`` names; None if it is for a group."""
+    subjects = binding.get("subjects") or ()
+    by_group = any(each["kind"] == "Group" for each in subjects)
+    return None if by_group else {each["name"].removeprefix(_USER) for each in subjects}
+
+
+def _list_nodes(kube: Kube, nodes: Iterable[str]) -> None:
+    kube.apply([role_binding(RENEWAL_BINDING, _RENEWAL_ROLE, "User", *(_USER + node for node in sorted(nodes)))])
+
+
+def _object_name(node: str) -> str:
+    return f"scaler-removed-{node}"
+
+
+def _object(resource: resources.Resource, node: str, **fields: object) -> JsonObject:
+    metadata = {"name": _object_name(node), "labels": {"scaler.dev/removed-node": ""}}
+    return {"apiVersion": resource.api_version, "kind": resource.kind, "metadata": metadata, **fields}
+
+
+def _creation(resource: resources.Resource) -> JsonObject:
+    return {
+        "operations": ["CREATE"],
+        "apiGroups": [resource.group],
+        "apiVersions": ["*"],
+        "resources": [resource.plural],
+    }
+
+
+def _policy(node: str, condition: str) -> list[JsonObject]:
+    """Return the objects that deny the user of ``node`` Nodes and certificate requests if ``condition`` holds."""
+    name = _object_name(node)
+    message = f"scaler has removed the node {node}; to admit it: kubectl delete validatingadmissionpolicy {name}"
+    spec = {
+        "failurePolicy": "Ignore",
+        "matchConstraints": {"resourceRules": [_creation(resources.NODES), _creation(resources.CSRS)]},
+        "matchConditions": [{"name": "node", "expression": f"request.userInfo.username == {json.dumps(_USER + node)}"}],
+        "validations": [{"expression": f"!({condition})", "message": message, "reason": "Forbidden"}],
+    }
+    return [
+        _object(ADMISSION_POLICIES, node, spec=spec),
+        _object(ADMISSION_POLICY_BINDINGS, node, spec={"policyName": name, "validationActions": ["Deny"]}),
+    ]
+
+
+def _webhook(node: str) -> JsonObject:
+    """Return a webhook whose Service does not exist, so that it fails for the Node that a kubelet of ``node`` sends."""
+    webhook = {
+        "name": WEBHOOK,
+        "rules": [_creation(resources.NODES)],
+        "objectSelector": {"matchLabels": {"kubernetes.io/hostname": node}},
+        "clientConfig": {"service": {"namespace": "kube-system", "name": "scaler-has-removed-this-node"}},
+        "failurePolicy": "Fail",
+        "timeoutSeconds": 1,
+        "sideEffects": "None",
+        "admissionReviewVersions": ["v1"],
+    }
+    return _object(WEBHOOKS, node, webhooks=[webhook])
