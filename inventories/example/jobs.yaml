@@ -52,8 +52,9 @@ jobs:
     random_delay: 10m
     action: {do: snapshot, keep: 28}
   certificates:
-    schedule: "Mon 09:00"
-    action: {do: certs, warn_days: 30}
+    description: renew certificates that end within 90 days, and approve the requests of kubelets
+    schedule: "Mon..Fri 09:00"
+    action: {do: certs, renew: true, renew_days: 90, warn_days: 30}
   status:
     schedule: "*:0/15"
     action: {do: status}

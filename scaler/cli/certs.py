@@ -8,7 +8,7 @@ from typing import Annotated
 import typer
 
 from scaler.cli import names
-from scaler.cli.options import Cluster, Format, command_group
+from scaler.cli.options import Cluster, Format, PlanOnly, command_group
 from scaler.cli.output.report import Output, reporting
 
 Hosts = Annotated[
@@ -50,3 +50,21 @@ def list_certificates(
         with opened(read_cluster(cluster)) as session:
             found = listing.collect(session, hosts or (), report.say)
         report.result(certs_view.data(found), partial(certs_view.show, found, verbose=verbose), listing.error(found))
+
+
+@commands.command("approve", epilog="Example:\n\nscaler certs approve --cluster prod")
+def approve_requests(cluster: Cluster, plan: PlanOnly = False, output: Format = Output.text) -> None:
+    """Approve the kubelets' pending requests for serving certificates.
+
+    Kubernetes never approves them, and without a valid certificate kubectl logs and exec fail on a node. A request is
+    approved only if it comes from a node of the inventory, and has exactly that node's name and address.
+    """
+    with reporting("certs approve", output) as report:
+        from scaler.app.certs import serving
+        from scaler.app.session import opened, read_cluster
+        from scaler.cli.output import requests_view
+
+        with opened(read_cluster(cluster)) as session:
+            report.say("reading the certificate requests")
+            found = serving.approve(session, plan_only=plan)
+        report.result(requests_view.data(found, plan_only=plan), partial(requests_view.show, found, plan_only=plan))

@@ -180,12 +180,19 @@ def confirm(report: Report, *, yes: bool) -> None:
 
 def carry_out(report: Report, session: Session, wanted: Plan, refused: Mapping[str, str] | None = None) -> None:
     """Perform the ``wanted`` plan, and report the outcome; ``refused`` are hosts that are not in it, and why."""
-    from scaler.cli.output import outcome
+    from scaler.cli.output import outcome, renewal_notice
 
     run = perform(report, session, wanted)
     others = dict(refused or {})
     error = None if report.plan_only else outcome.error(run, others)
-    report.result(outcome.data(wanted, run, others), partial(outcome.show, run, verbose=report.verbose), error)
+    end = renewal_notice.first_end(session.cluster, run)
+
+    def show() -> None:
+        outcome.show(run, verbose=report.verbose)
+        if end:
+            renewal_notice.show(session.cluster, end)
+
+    report.result(outcome.data(wanted, run, others) | ({"renew_before": end.isoformat()} if end else {}), show, error)
 
 
 def perform(report: Report, session: Runner, wanted: AnyPlan) -> Outcome | None:

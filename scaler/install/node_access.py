@@ -135,7 +135,7 @@ def _creation(resource: resources.Resource) -> JsonObject:
 def _policy(node: str, condition: str) -> list[JsonObject]:
     """Return the objects that deny the user of ``node`` Nodes and certificate requests if ``condition`` holds."""
     name = _object_name(node)
-    message = f"scaler has removed the node {node}; to admit it: kubectl delete validatingadmissionpolicy {name}"
+    message = f"the node {node} was removed from the cluster; add it again with scaler, or delete this policy"
     spec = {
         "failurePolicy": "Ignore",
         "matchConstraints": {"resourceRules": [_creation(resources.NODES), _creation(resources.CSRS)]},

@@ -47,6 +47,8 @@ if TYPE_CHECKING:
 CACHE = "/var/cache/scaler"
 SIGN_SECONDS = 20.0
 API_CLIENT_SIGNER = "kubernetes.io/kube-apiserver-client"
+# The measure of a run that has the first end of the certificates that the cluster signed for it.
+CERTIFICATES_END = "certificates_end"
 TOKEN_MINUTES = 15
 _HOSTS_PER_MINUTE = 20
 TOKEN_GROUP = "system:bootstrappers:scaler"  # noqa: S105 - no secret
@@ -77,6 +79,7 @@ class JoinContext(Protocol):
     masters: list[Host]
     pod_cidrs: dict[str, str]
     tokens: dict[str, str]
+    measures: dict[str, Any]
     store: Store
 
     @property
@@ -466,6 +469,9 @@ def sign_requests(context: JoinContext, names: Collection[str], what: str) -> di
             f"the cluster did not sign {what} in {seconds:g} s{''.join(sorted(why))}",
             hint="the controller manager needs --cluster-signing-cert-file and --cluster-signing-key-file",
         )
+    signed = bundles.certificates(b"".join(base64.b64decode(each.status.certificate) for each in csrs))
+    if ends := [each.not_valid_after_utc.isoformat() for each in signed]:
+        context.measures[CERTIFICATES_END] = min(*ends, context.measures.get(CERTIFICATES_END, ends[0]))
     return {each.metadata.name: each.status.certificate for each in csrs}
 
 

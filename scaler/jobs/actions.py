@@ -18,6 +18,11 @@ class BaseAction(Value):
     do: str
     changes: ClassVar[bool] = False
 
+    @property
+    def makes_run(self) -> bool:
+        """Whether its command needs confirmation, and can be resumed or rolled back."""
+        return self.changes
+
 
 class _DrainingAction(BaseAction):
     """An action that may drain nodes, with the options of a drain."""
@@ -92,10 +97,26 @@ class SaveSnapshot(BaseAction):
 
 
 class Certs(BaseAction):
-    """Fail if a certificate expires within ``warn_days`` days."""
+    """Fail if a certificate expires within ``warn_days``; before that, ``renew`` those within ``renew_days``."""
 
     do: Literal["certs"]
     warn_days: int = Field(default=30, ge=1)
+    renew: bool = False
+    # Certificates are valid for a year, so a longer time would renew them at almost every run.
+    renew_days: int = Field(default=90, ge=1, le=300)
+
+    @property
+    def makes_run(self) -> bool:
+        """Whether it renews."""
+        return self.renew
+
+    @model_validator(mode="after")
+    def _renews_before_it_warns(self) -> Certs:
+        if self.renew and self.renew_days < self.warn_days:
+            raise ValueError(
+                f"renew_days {self.renew_days} is less than warn_days {self.warn_days}: it would fail first"
+            )
+        return self
 
 
 Action = Annotated[

@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
 def command(action: Action, cluster: str) -> tuple[str, ...]:
     """Return the arguments of ``scaler`` that run ``action`` on ``cluster`` without prompts."""
-    consent = ("--yes",) if action.changes else ()
+    consent = ("--yes",) if action.makes_run else ()
     return (*_arguments(action), "--cluster", cluster, *consent, "--output", "json")
 
 
@@ -26,6 +26,11 @@ def status(cluster: str) -> tuple[str, ...]:
     return ("status", "--cluster", cluster, "--output", "json")
 
 
+def certs(verb: str, cluster: str) -> tuple[str, ...]:
+    """Return the arguments that ``list`` the certificates of ``cluster``, or ``approve`` its requests."""
+    return ("certs", verb, "--cluster", cluster, "--output", "json")
+
+
 def resume(run: str, cluster: str) -> tuple[str, ...]:
     """Return the arguments that resume ``run``."""
     return ("runs", "resume", run, "--cluster", cluster, "--yes", "--output", "json")
@@ -36,7 +41,7 @@ def roll_back(run: str, cluster: str) -> tuple[str, ...]:
     return ("runs", "rollback", run, "--cluster", cluster, "--yes", "--output", "json")
 
 
-def _arguments(action: Action) -> tuple[str, ...]:
+def _arguments(action: Action) -> tuple[str, ...]:  # noqa: PLR0911 - one for each action
     match action:
         case Scale():
             size = (
@@ -54,7 +59,9 @@ def _arguments(action: Action) -> tuple[str, ...]:
         case SaveSnapshot():
             place = ("--directory", str(action.directory)) if action.directory else ()
             return ("snapshot", "--keep", str(action.keep), *place)
-        case ShowStatus() | Certs():
+        case Certs():
+            return ("certs", "renew", "--within", f"{action.renew_days}d") if action.renew else ("certs", "list")
+        case ShowStatus():
             return ("status",)
 
 

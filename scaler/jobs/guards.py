@@ -156,12 +156,3 @@ def blocking_runs(guards: Guards, runs: Sequence[UnfinishedRun], job: str) -> st
         return ""
     names = ", ".join(f"{run.name} ({run.change}, {f'job {run.job}' if run.job else 'by hand'})" for run in others)
     return f"unfinished: {names}"
-
-
-def expiry_warnings(health: Health | None, days: int) -> list[str]:
-    """Return a sentence for each certificate that expires within ``days`` days."""
-    soon = [each for each in (health.certificates if health else ()) if each.days < days]
-    return [
-        f"{each.what} of {each.host} " + (f"expires in {each.days:.0f} days" if each.days >= 0 else "has expired")
-        for each in sorted(soon, key=lambda each: each.days)
-    ]

@@ -15,7 +15,7 @@ from scaler.gateways.local import scaler_process, units
 from scaler.gateways.local.scaler_process import GRACE_SECONDS
 from scaler.jobs import schedule
 from scaler.jobs import service as jobs
-from scaler.jobs.actions import SaveSnapshot
+from scaler.jobs.actions import Certs, SaveSnapshot
 from scaler.jobs.schedule import normalize
 from scaler.jobs.targets import Mail
 
@@ -116,7 +116,9 @@ def _job_arguments(known: ClusterJobs, named: NamedJob) -> list[str]:
 
 def _writable_paths(known: ClusterJobs, named: NamedJob, account: ServiceUser) -> list[Path]:
     places = (account.state, account.cache, known.directory, known.jobs.metrics, _snapshots(named))
-    return [path for path in places if path]
+    action = named.job.action
+    renewed = known.credential_directories if isinstance(action, Certs) and action.renew else ()
+    return [*filter(None, places), *(path for path in renewed if not path.is_relative_to(known.directory))]
 
 
 def _snapshots(named: NamedJob) -> Path | None:

@@ -130,7 +130,7 @@ class Job(Value):
     def _must_be_consistent(self) -> Job:
         if not self.limit:
             raise ValueError("limit 0s leaves no time to do anything")
-        if self.on_failure.then == "roll-back" and not self.action.changes:
+        if self.on_failure.then == "roll-back" and not self.action.makes_run:
             raise ValueError(f"action {self.action.do} changes nothing that could be rolled back")
         if not self.action.changes and (self.guards.max_change or self.guards.min_ready):
             raise ValueError(f"action {self.action.do} changes no node: max_change and min_ready do not apply")

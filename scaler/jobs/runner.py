@@ -18,19 +18,21 @@ from scaler.errors import (
     InputError,
     LockedError,
     NotNowError,
-    PreflightError,
     ScalerError,
+    UnreachableError,
 )
 from scaler.gateways.clock import wait_while
 from scaler.gateways.local.process import ProcessError
 from scaler.gateways.local.process import run as run_program
 from scaler.jobs import argv as job_argv
+from scaler.jobs import certificates, schedule
 from scaler.jobs import guards as job_guards
 from scaler.jobs import history as job_history
-from scaler.jobs import schedule
 from scaler.jobs.actions import Certs, ShowStatus
 from scaler.jobs.history import CommandRecord, JobRecord, Totals
+from scaler.model.certificates import CertificateList
 from scaler.model.durations import as_text
+from scaler.model.summaries import host_list, shown
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -249,21 +251,11 @@ def _error_of_action(run: JobRun, result: CommandResult) -> ScalerError | None:
     """Return the error in the result of the action, or None if it succeeded."""
     _record_changes(run, result)
     action, data = run.named.job.action, result.data
-    if isinstance(action, ShowStatus | Certs) and data:
+    if isinstance(action, ShowStatus) and data:
         try:
             run.health, run.health_is_current = job_guards.health(data), True
         except ValueError as e:
             return ScalerError(f"cannot read cluster status: {e}")
-    if isinstance(action, Certs) and run.health is not None:
-        if not run.health.certificates:
-            return PreflightError(
-                "no certificate could be read",
-                hint=f"see which hosts could not be queried, and why: scaler status --cluster {_cluster(run)}",
-            )
-        soon = job_guards.expiry_warnings(run.health, action.warn_days)
-        count = f"{len(soon)} certificates expire" if len(soon) > 1 else "a certificate expires"
-        message = f"{count} within {action.warn_days} days: {'; '.join(soon)}"
-        return PreflightError(message, hint="renew them, and restart their components") if soon else None
     if run.interrupts.count:
         return AbortedError(f"interrupted: {result.message or 'the command had ended'}")
     if result.late:
@@ -271,7 +263,26 @@ def _error_of_action(run: JobRun, result: CommandResult) -> ScalerError | None:
             f"not done within its limit of {as_text(run.named.job.limit)}; it was stopped: {result.message}",
             hint="the job's next run resumes it",
         )
+    if isinstance(action, Certs):
+        return _error_of_certs(run, action, result)
     return _error(result) if result.exit_code else None
+
+
+def _error_of_certs(run: JobRun, action: Certs, result: CommandResult) -> ScalerError | None:
+    """After a renewal, approve the kubelets' requests and list the certificates; return the first error of all."""
+    changes = []
+    if action.renew:
+        changes = [result, _call(run, job_argv.certs("approve", str(run.directory)))]
+        _record_changes(run, changes[-1])
+        result = _call(run, job_argv.certs("list", str(run.directory)))
+    if failed := next((each for each in changes if each.exit_code), None):
+        return _error(failed)
+    if not result.data or result.exit_code == UnreachableError.exit_code:
+        return _error(result)
+    found = CertificateList.model_validate({key: result.data[key] for key in CertificateList.model_fields})
+    if found.away:
+        run.note(later=(*run.record.later, f"{shown(host_list(found.away))}: certificates not read"))
+    return certificates.expiry_error(found, action.warn_days, _cluster(run))
 
 
 def _error(result: CommandResult, what: str = "") -> ScalerError:

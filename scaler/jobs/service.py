@@ -34,6 +34,8 @@ class ClusterJobs(NamedTuple):
     jobs: Jobs
     given: str = ""
     installer_directory: Path | None = None
+    # Where a renewal replaces files.
+    credential_directories: tuple[Path, ...] = ()
 
     @property
     def path(self) -> Path:
@@ -56,7 +58,11 @@ def read(cluster: str) -> ClusterJobs:
     kind = found.settings.kind if isinstance(found, CloudCluster) else BINARY
     edited = None if isinstance(found, CloudCluster) else found.settings.installer_inventory
     jobs = config_file.read(directory, found.name, kind)
-    return ClusterJobs(found.name, directory, jobs, cluster, edited.resolve().parent if edited else None)
+    own = (
+        () if isinstance(found, CloudCluster) else (found.settings.admin_kubeconfig, found.settings.pki_dir / "ca.crt")
+    )
+    places = tuple(dict.fromkeys(path.resolve().parent for path in own if path.parent.is_dir()))
+    return ClusterJobs(found.name, directory, jobs, cluster, edited.resolve().parent if edited else None, places)
 
 
 def expressions(known: ClusterJobs, named: NamedJob) -> tuple[str, ...]:

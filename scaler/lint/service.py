@@ -314,7 +314,7 @@ def _check_expiry(host: str, unit: collect.Unit, now: datetime, *, always: bool)
                 file=path,
                 line=0,
                 message=f"certificate {'expired' if ends < now else 'expires'} on {ends:%Y-%m-%d}, without renewal",
-                instead="a new certificate: remove the node and add it again",
+                instead="a new certificate: scaler certs renew",
                 error=ends < now,
                 at=unit.version,
             )

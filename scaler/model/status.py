@@ -156,11 +156,12 @@ class DnsSnapshot(Value):
 
 
 class CertificateSnapshot(Value):
-    """A certificate: its host, what it is for, and when it expires."""
+    """A certificate: its host, what it is for, and when it expires; ``read_at`` is set if it was not read now."""
 
     host: str
     what: str
     ends: datetime
+    read_at: datetime | None = Field(default=None, exclude_if=lambda value: value is None)
 
     def left(self, now: datetime) -> timedelta:
         """Return the time until it expires."""

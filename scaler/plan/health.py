@@ -17,7 +17,14 @@ from scaler.plan.quorum import quorum, tolerance
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from scaler.model.status import BalancerSnapshot, EtcdSnapshot, MemberSnapshot, NodeSnapshot, Status
+    from scaler.model.status import (
+        BalancerSnapshot,
+        CertificateSnapshot,
+        EtcdSnapshot,
+        MemberSnapshot,
+        NodeSnapshot,
+        Status,
+    )
 
 WARN, URGENT = timedelta(days=30), timedelta(days=7)
 # Log entries that a member may be behind: one or two writes of every active client.
@@ -39,8 +46,9 @@ class Problem(Value):
 
 
 def problems(status: Status) -> tuple[Problem, ...]:
-    """Return every problem, the worst kinds first: etcd, masters, load balancers, nodes, then the rest."""
+    """Return every problem: certificates, which can cause all others, then etcd, masters, nodes and the rest."""
     found = [
+        *_certificates(status),
         *_etcd(status),
         *_masters(status),
         *_balancers(status),
@@ -50,7 +58,6 @@ def problems(status: Status) -> tuple[Problem, ...]:
         *_membership(status),
         *_clients(status),
         *_installer(status),
-        *_certificates(status),
         *_runs(status),
         *_unknown(status),
     ]
@@ -114,8 +121,8 @@ def _masters(status: Status) -> Iterator[Problem]:
     if status.unauthorized:
         yield Problem(
             message=f"the API servers do not accept the credentials in {status.unauthorized} (Unauthorized)",
-            next="see whether its client certificate has expired; replace the file with an administrator's kubeconfig "
-            "from a master",
+            next="replace the file with an administrator's kubeconfig from a master; or, if its client certificate has "
+            "expired: scaler certs renew",
         )
     if not status.api:
         yield Problem(
@@ -360,15 +367,24 @@ def _installer(status: Status) -> Iterator[Problem]:
 
 
 def _certificates(status: Status) -> Iterator[Problem]:
+    """Yield one problem for each host, with the certificate that ends first."""
+    by_host: dict[str, list[CertificateSnapshot]] = {}
     for each in status.certificates:
-        left = each.left(status.at)
-        if left < WARN:
-            over = f"is over since {each.ends:%Y-%m-%d}" if left < timedelta(0) else f"ends in {left.days} days"
-            yield Problem(
-                message=f"certificate of {each.host}: {each.what} {over}",
-                next="renew it and have its component read it again",
-                warning=left >= URGENT,
-            )
+        if each.left(status.at) < WARN:
+            by_host.setdefault(each.host, []).append(each)
+    for host, (first, *others) in by_host.items():
+        left = first.left(status.at)
+        end = f"expired on {first.ends:%Y-%m-%d}" if left < timedelta(0) else f"ends in {left.days} days"
+        seen = f", as read on {first.read_at:%Y-%m-%d %H:%M} UTC" if first.read_at else ""
+        more = f"; {len(others)} more there end within {WARN.days} days" if others else ""
+        yield Problem(
+            node=host,
+            kind="certificate" if first.read_at else "",
+            reason=end,
+            message=f"certificate of {host}: {first.what} {end}{seen}{more}",
+            next="scaler certs renew",
+            warning=left >= URGENT,
+        )
 
 
 def _runs(status: Status) -> Iterator[Problem]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from scaler.app.certs import last_seen
 from scaler.engine.journal import state_dir
 from scaler.errors import InputError, PartialError, PreflightError, UnreachableError
 from scaler.install.certificates import control_plane, survey
@@ -43,11 +44,13 @@ def collect(
     read = survey(session.ssh, session.clock, session.cluster, hosts, state_dir() / session.name)
     shown = {host.name for host in hosts} | (set() if names else {HERE})
     entries = [each.entry for each in read.certificates() if each.entry.host in shown]
-    return CertificateList(
+    found = CertificateList(
         at=session.clock.now(),
         certificates=tuple(sorted(entries, key=lambda each: (each.ends, each.host, each.source, each.what))),
         away={name: e.with_hint for name, e in read.away.items() if name in shown},
     )
+    last_seen.record(session.cluster, found)
+    return found
 
 
 def error(found: CertificateList) -> ScalerError | None:

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from cryptography import x509
 
+from scaler.app.certs import last_seen
 from scaler.app.control_plane import api_clients
 from scaler.app.status import api as status_api
 from scaler.app.status import etcd as status_etcd
@@ -32,6 +33,7 @@ if TYPE_CHECKING:
     from scaler.app.session import Session
     from scaler.drivers.lb import Backend, Balancer
     from scaler.model.inventory import Cluster
+    from scaler.model.status import NodeSnapshot
     from scaler.plan.health import Problem
 
 # The search for clients of single masters finds only warnings, so it ends this long after the start.
@@ -115,9 +117,9 @@ def _combine(
         and not snapshot.away
         and name in {b.name for b in balancers}
     ]
-    certificates, unread = _certificates(cluster, snapshots, results)
-    unknown += unread
     nodes = api.nodes if not isinstance(api.nodes, ScalerError) else None
+    certificates, unread = _certificates(cluster, snapshots, results, nodes or ())
+    unknown += unread
     system = api.system if not isinstance(api.system, ScalerError) else None
     failed = {
         what: part or timeout_error(SECONDS)
@@ -203,7 +205,7 @@ def _proxies(snapshots: Mapping[str, HostSnapshot]) -> dict[str, str]:
 
 
 def _certificates(
-    cluster: Cluster, snapshots: Mapping[str, HostSnapshot], results: Mapping[str, Any]
+    cluster: Cluster, snapshots: Mapping[str, HostSnapshot], results: Mapping[str, Any], nodes: Sequence[NodeSnapshot]
 ) -> tuple[tuple[CertificateSnapshot, ...], list[Unknown]]:
     """Return the certificates, those that expire first at the head, and what could not be read."""
     pems: list[tuple[str, str, bytes]] = []
@@ -220,7 +222,13 @@ def _certificates(
         elif not snapshot.away:
             unknown.append(_unknown(f"what runs on {name}", snapshot.running))
     here, unread = _own_certificates(cluster)
-    found = []
+    # A Node that is newer than its entry has joined again, with other certificates.
+    created, read_now = {node.name: node.created for node in nodes if node.created}, {host for host, _, _ in pems}
+    found = [
+        each
+        for each in last_seen.read(cluster)
+        if each.host not in read_now and each.read_at and each.read_at >= created.get(each.host, each.read_at)
+    ]
     for host, what, pem in (*pems, *here):
         certificate = catch_error(partial(x509.load_pem_x509_certificate, pem))
         if isinstance(certificate, ScalerError):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict
+from datetime import timedelta
 from typing import TYPE_CHECKING
 
 from rich.console import Group
@@ -17,7 +18,7 @@ from scaler.plan.quorum import quorum
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
-    from datetime import datetime, timedelta
+    from datetime import datetime
 
     from rich.console import Console, ConsoleOptions, RenderableType, RenderResult
 
@@ -202,6 +203,7 @@ def _lines(status: Status) -> Iterator[Text]:
     if status.workloads:
         yield _line("kube-system", ", ".join(f"{w.name} {w.ready}/{w.wanted}" for w in status.workloads))
     yield _certificates(status)
+    yield from _worker_certificates(status)
     for run in status.runs:
         what = "is running" if run.running else "is unfinished"
         yield _line("run", f"{run.run} {run.change} {' '.join(run.hosts)} {what}", "" if run.running else BAD)
@@ -240,7 +242,19 @@ def _certificates(status: Status) -> Text:
     soon = sum(each.left(status.at) < WARN for each in status.certificates)
     style = BAD if left < URGENT else DOUBT if left < WARN else ""
     count = f"{len(status.certificates)} seen; {soon or 'none'} end within {WARN.days} days; "
-    return _line("certificates", count + f"first: {first.what} of {first.host} in {left.days} days", style)
+    end = "has expired" if left < timedelta(0) else f"in {left.days} days"
+    return _line("certificates", count + f"first: {first.what} of {first.host} {end}", style)
+
+
+def _worker_certificates(status: Status) -> Iterator[Text]:
+    """Yield when the certificates of workers were read: status does not contact them."""
+    read = {each.host for each in status.certificates} | {master.name for master in status.masters}
+    unread = sum(node.name not in read and bool(node.inventory_address) for node in status.nodes or ())
+    times = [each.read_at for each in status.certificates if each.read_at]
+    parts = [f"{len(times)} as read on {min(times):%Y-%m-%d %H:%M} UTC"] if times else []
+    parts += [for_cluster(f"{unread} not read: scaler certs list")] if unread else []
+    if parts:
+        yield _line("", f"of workers: {'; '.join(parts)}")
 
 
 def _problems(problems: Sequence[Problem]) -> Iterator[Text]:

@@ -1,6 +1,7 @@
 from __future__ import annotations
 
 import json
+from datetime import timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -208,3 +209,22 @@ def test_a_plan_mentions_the_run_that_changes_the_cluster_now(live: FakeSession)
     assert result.stderr == naming("warning:", "prod", "ops", "ctl2")
     [warning] = json.loads(invoke_cli("n1", "--plan", "--output", "json").stdout)["data"]["warnings"]
     assert "add-node n2" in warning
+
+
+@pytest.mark.parametrize(
+    ("job", "noted"),
+    [
+        ("", True),
+        ("action: {do: certs}", True),
+        ("action: {do: certs, renew: true}, enabled: false", True),
+        ("action: {do: certs, renew: true}", False),
+    ],
+)
+def test_says_when_the_first_certificate_ends_unless_a_job_renews(live: FakeSession, job: str, *, noted: bool) -> None:
+    if job:
+        (live.cluster.directory / "jobs.yaml").write_text(f"jobs: {{certs: {{schedule: daily, {job}}}}}")
+    end = f"{live.fakes.clock.now() + timedelta(days=365):%Y-%m-%d}"
+    output = " ".join(invoke_cli("n1", "--yes").output.split())
+    assert (output == naming(end, "renew: true", "scaler certs renew")) is noted
+    data = json.loads(invoke_cli("n2", "--yes", "--output", "json").stdout)["data"]
+    assert data.get("renew_before", "").startswith(end) is noted

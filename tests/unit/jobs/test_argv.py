@@ -34,7 +34,7 @@ ACTIONS: dict[str, tuple[dict[str, Any], str]] = {
     ),
     "verify": ({"do": "verify", "hosts": ["n1"]}, "verify n1 --cluster prod --output json"),
     "status": ({"do": "status"}, "status --cluster prod --output json"),
-    "certs": ({"do": "certs", "warn_days": 9}, "status --cluster prod --output json"),
+    "certs": ({"do": "certs", "warn_days": 9}, "certs list --cluster prod --output json"),
     "snapshot": (
         {"do": "snapshot", "keep": 3, "directory": "/srv/etcd"},
         "snapshot --keep 3 --directory /srv/etcd --cluster prod --output json",

@@ -128,14 +128,3 @@ def test_a_managed_cluster_has_nodes_and_no_etcd() -> None:
 
 def test_health_is_unknown_without_a_status() -> None:
     assert job_guards.health({}) is None
-
-
-def test_lists_expiring_certificates_earliest_first() -> None:
-    ends = (
-        CertificateExpiry(host="m1", what="a", days=40),
-        CertificateExpiry(host="m2", what="b", days=20.4),
-        CertificateExpiry(host="m3", what="c", days=-1),
-    )
-    seen = Health(certificates=ends)
-    assert job_guards.expiry_warnings(seen, 30) == [naming("c", "m3", "expired"), naming("b", "m2", 20)]
-    assert job_guards.expiry_warnings(None, 30) == []

@@ -119,6 +119,14 @@ def test_a_service_runs_the_job_and_may_write_only_its_own_paths(place: Path) ->
     assert modes == {"state": 0o700, "cache": 0o700, "50% off": 0o700, "metrics": 0o755}
 
 
+@pytest.mark.parametrize("renew", [False, True])
+def test_only_a_job_that_renews_may_write_credentials_outside_the_inventory(place: Path, *, renew: bool) -> None:
+    jobs = known(place, certs={"schedule": "daily", "action": {"do": "certs", "renew": renew}})
+    install(place, jobs._replace(credential_directories=(place.parent / "secrets",)))
+    text = (place / "scaler-job-prod_certs.service").read_text()
+    assert (f"{place.parent}/secrets" in values(text, "ReadWritePaths")) is renew
+
+
 def test_a_timer_catches_up_missed_times_unless_they_are_skipped(place: Path) -> None:
     install(place, known(place, down=DOWN, snapshot=SNAPSHOT))
     down = (place / "scaler-job-prod_down.timer").read_text()
@@ -241,7 +249,7 @@ def test_cron_runs_the_jobs_of_the_example_at_their_times(place: Path, monkeypat
         "0 20 * * 1-5",
         "0 6 * * 1-5",
         "15 0-23/6 * * *",
-        "0 9 * * 1",
+        "0 9 * * 1-5",
         "0-59/15 * * * *",
     ]
 

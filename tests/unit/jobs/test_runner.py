@@ -61,7 +61,7 @@ class Scaler:
     stopped: int = 0
 
     def run(self, argv: Sequence[str], *, seconds: float) -> CommandResult:
-        verb = " ".join(argv[:2]) if argv[0] == "runs" else argv[0] + (" --plan" if "--plan" in argv else "")
+        verb = " ".join(argv[:2]) if argv[0] in {"runs", "certs"} else argv[0] + (" --plan" if "--plan" in argv else "")
         self.commands.append(verb)
         self.clock.sleep(min(self.seconds, seconds))
         queued = self.answers.get(verb) or [success(**STATUS) if verb == "status" else success(changed=False)]
@@ -417,29 +417,58 @@ def test_an_interrupted_job_is_neither_tried_again_nor_rolled_back(bench: Bench)
     assert bench.scaler.commands == ["scale"]
 
 
+RENEW = {"do": "certs", "renew": True}
+
+
+def listed(*days: int, away: Sequence[str] = ()) -> dict[str, Any]:
+    common = {"what": "proxy.crt", "source": "file", "kind": "leaf"}
+    common |= dict.fromkeys(("subject", "issuer", "serial", "fingerprint"), "")
+    found = [{"host": f"n{n}", "ends": (BEGIN + timedelta(days=d)).isoformat(), **common} for n, d in enumerate(days)]
+    return {"at": BEGIN.isoformat(), "certificates": found, "away": dict.fromkeys(away, "no route"), "earliest": {}}
+
+
 def test_expiring_certificates_fail_a_certs_job(bench: Bench) -> None:
-    ends = {"host": "m1", "what": "ca.crt", "ends": (BEGIN + timedelta(days=20)).isoformat()}
-    data: dict[str, Any] = {**STATUS, "certificates": [ends]}
-    bench.scaler.answers["status"] = [failed(4, "cluster prod is not well", **data)]
+    bench.scaler.answers["certs list"] = [success(**listed(20))]
+    bench.scaler.answers["status"] = [failed(4, "cluster prod is unhealthy", **STATUS)]
     record = bench.run(action={"do": "certs", "warn_days": 30})
     assert (record.result, record.exit_code) == ("failed", 4)
-    assert record.message == naming(30, "ca.crt", "m1", 20)
+    assert (record.message, record.hint) == (naming(30, "proxy.crt", "n0", 20), naming("scaler certs renew"))
     # Other problems fail only a status job.
     assert bench.run(action={"do": "certs", "warn_days": 10}).result == "done"
-    assert bench.run(action={"do": "status"}).exit_code == 4
-    assert bench.scaler.commands == ["status"] * 3
+    assert bench.scaler.commands == ["certs list", "status"] * 2
 
 
-def test_a_certs_job_fails_if_no_certificate_was_read(bench: Bench) -> None:
-    bench.scaler.answers["status"] = [success(**STATUS)]
+def test_a_worker_that_is_off_is_named_and_fails_no_certs_job(bench: Bench) -> None:
+    bench.scaler.answers["certs list"] = [failed(2, "not read: n7", **listed(200, away=["n7"]))]
     record = bench.run(action={"do": "certs"})
-    assert (record.result, record.message) == ("failed", "no certificate could be read")
+    assert (record.result, record.later) == ("done", (naming("n7"),))
 
 
-def test_a_certs_job_fails_without_a_status(bench: Bench) -> None:
-    bench.scaler.answers["status"] = [failed(7, "nothing answers")]
+@pytest.mark.parametrize(
+    ("answer", "code"),
+    [(success(**listed()), 4), (failed(7, "not read", **listed(200)), 7), (failed(3, "no inventory"), 3)],
+)
+def test_a_certs_job_fails_if_no_host_was_read(bench: Bench, answer: CommandResult, code: int) -> None:
+    bench.scaler.answers["certs list"] = [answer]
     record = bench.run(action={"do": "certs"})
-    assert (record.result, record.exit_code) == ("failed", 7)
+    assert (record.result, record.exit_code) == ("failed", code)
+
+
+def test_a_certs_job_renews_and_approves_before_it_checks(bench: Bench) -> None:
+    bench.scaler.answers["certs approve"] = [success(changed=True, later={"n2": "another address"})]
+    bench.scaler.answers["certs list"] = [success(**listed(365))]
+    record = bench.run(action=RENEW)
+    assert (record.result, record.changed, record.later) == ("done", True, ("n2: another address",))
+    assert bench.scaler.commands == ["certs renew", "certs approve", "certs list", "status"]
+    assert {"--within", "90d", "--yes"} <= set(record.ran[0].argv)
+
+
+@pytest.mark.parametrize("verb", ["certs renew", "certs approve"])
+def test_a_failed_part_fails_a_certs_job_and_the_others_still_run(bench: Bench, verb: str) -> None:
+    bench.scaler.answers |= {"certs list": [success(**listed(60))], verb: [failed(2, "no CA key")]}
+    record = bench.run(action=RENEW)
+    assert (record.result, record.exit_code, record.message) == ("failed", 2, "no CA key")
+    assert bench.scaler.commands[:3] == ["certs renew", "certs approve", "certs list"]
 
 
 def test_a_command_without_an_envelope_fails_with_its_last_output(bench: Bench) -> None:

@@ -272,7 +272,7 @@ def test_reports_a_vip_that_no_load_balancer_holds(plane: FakeControlPlane, vip_
         (365, []),
         (20, [("certificate of m1: 10.0.0.1:6443 ends in 20 days", True)]),
         (3, [("certificate of m1: 10.0.0.1:6443 ends in 3 days", False)]),
-        (-2, [("certificate of m1: 10.0.0.1:6443 is over since 2026-02-27", False)]),
+        (-2, [("certificate of m1: 10.0.0.1:6443 expired on 2026-02-27", False)]),
     ],
 )
 def test_reports_a_certificate_that_expires_soon(tmp_path: Path, days: int, expected: list[tuple[str, bool]]) -> None:

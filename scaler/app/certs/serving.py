@@ -1,0 +1,34 @@
+"""Approve the requests with which kubelets renew their serving certificates; Kubernetes approves none of them."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, NamedTuple
+
+from scaler.gateways import kube
+from scaler.pki.approval import SERVING_SIGNER, waiting
+
+if TYPE_CHECKING:
+    from scaler.app.session import Session
+
+
+class ServingRequests(NamedTuple):
+    """By node: the pending request that is exactly its own, or else why its request is refused."""
+
+    matching: dict[str, str]
+    refused: dict[str, str]
+
+
+def approve(session: Session, *, plan_only: bool) -> ServingRequests:
+    """Approve the newest matching request of each node of the inventory, unless ``plan_only``."""
+    api, cluster, found = session.kube, session.cluster, ServingRequests({}, {})
+    members = {host.name: host for host in (*cluster.masters, *cluster.workers)}
+    pending = [csr for csr in kube.csrs(api) if csr.pending and csr.spec.signer == SERVING_SIGNER]
+    for name, each in sorted(waiting(pending, kube.nodes(api) if pending else (), members).items()):
+        # A kubelet reports its addresses itself, so only the inventory can confirm them.
+        if why := each.refusal if name in members else "the node is not in the inventory":
+            found.refused[name] = f"its request {each.request} is not approved: {why}"
+        else:
+            found.matching[name] = each.request
+    if not plan_only:
+        api.approve(found.matching.values())
+    return found
