@@ -20,7 +20,7 @@ from scaler.engine.journal import Reader, is_open, runs_dir
 from scaler.engine.undo import commit_reason, has_undo
 from scaler.errors import InputError
 from scaler.model.status import RunSnapshot
-from scaler.plan.plan import AnyPlan, Plan
+from scaler.plan.plan import RESUMED_IN_PLACE, AnyPlan, Plan
 from scaler.plan.pool_plan import PoolPlan
 
 if TYPE_CHECKING:
@@ -301,10 +301,10 @@ def _update_chain(chain: list[Run], run: Run, plan: AnyPlan, host: str, *, plann
             own_runs = (*_continued_runs(chain[-1], host, chain[:-1]), chain[-1])
             if _all_undone(own_runs, host, run):
                 del chain[-len(own_runs) :]
-    elif plan.keeps_in_place(host):
+    elif plan.keeps_in_place(host) and plan.change not in RESUMED_IN_PLACE:
         return
     elif not planned or host in run.finished:
-        chain.clear()
+        _end_chain(chain, plan.change)
     elif run.running or host in run.incomplete:
         chain.append(run)
     else:
@@ -314,6 +314,12 @@ def _update_chain(chain: list[Run], run: Run, plan: AnyPlan, host: str, *, plann
             del chain[len(chain) - len(earlier) :]
         else:
             chain.append(run)
+
+
+def _end_chain(chain: list[Run], change: str) -> None:
+    """Remove the runs that a finished ``change`` completes; a reboot, for example, does not complete a removal."""
+    while chain and (change not in RESUMED_IN_PLACE or chain[-1].change == change):
+        chain.pop()
 
 
 def _continued_runs(run: Run, host: str, chain: Sequence[Run]) -> Sequence[Run]:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, Literal
 from pydantic import Field
 
 from scaler.model.base import Value
+from scaler.model.certificates import Renewal
 from scaler.model.inventory import Host, Subject
 from scaler.model.names import NodeName
 from scaler.model.node_marks import Marks
@@ -18,6 +19,9 @@ from scaler.plan.standby import Sizing
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
+
+# The changes that neither add nor remove hosts, and yet leave them incomplete if they are interrupted.
+RESUMED_IN_PLACE = frozenset({"certs renew", "reboot"})
 
 
 class FromModel(Value):
@@ -229,6 +233,7 @@ class Plan(AnyPlan):
     balancer_files: tuple[str, ...] = ()
     endpoint_moves: tuple[EndpointMove, ...] = Field(default=(), exclude_if=lambda moves: not moves)
     reboot: Reboots | None = Field(default=None, exclude_if=lambda value: value is None)
+    renewal: Renewal | None = Field(default=None, exclude_if=lambda renewal: renewal is None)
 
     def host(self, name: str) -> Host:
         """Return the host called ``name``."""
@@ -240,6 +245,8 @@ class Plan(AnyPlan):
         A host that was permanently lost in the meantime is removed by other steps, so the result is another one, too.
         """
         address = str(self.host(name).address)
+        if self.change in RESUMED_IN_PLACE:
+            return (self.change, address)
         if self.leaves and name not in self.joins:
             return ("leaves", self.leaves, address, "dead" if name in self.dead else "living")
         return ("joins", self.makes, address)

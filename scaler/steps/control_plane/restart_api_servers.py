@@ -8,20 +8,13 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from scaler.errors import ScalerError, StepError
+from scaler.errors import StepError
 from scaler.facts import running
 from scaler.steps.base import run_playbook, without
 from scaler.steps.control_plane.api_servers import must_be_ready, why_not_ready
 from scaler.steps.control_plane.place_files import APISERVER
 from scaler.steps.etcd.health import client_urls, peer_url
-from scaler.steps.load_balancers.backends import (
-    disable,
-    enable,
-    enable_if_ready,
-    forget_removed,
-    must_answer,
-    must_serve,
-)
+from scaler.steps.load_balancers.backends import enable_if_ready, forget_removed, out_of_service
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -76,39 +69,25 @@ class ApiServersRestarted:
 
 def _restart(context: StepContext, master: Host, urls: list[str]) -> None:
     installer, play = context.installer.masters, partial(_play_on, context, master)
-    aside = disable(context, master)
-    if not aside:
-        # No other master would answer during the restart, so it would be an outage. The running API server can keep its
-        # old list, as long as one of its members stays.
-        known = running.read_flags(context.ssh, master).etcd_servers
-        if not set(known) & set(urls):
-            raise StepError(
-                f"{master.name}: its API server has no member that stays in --etcd-servers, and cannot be restarted "
-                "without an outage",
-                hint=f"restart it by hand first, which is an outage: systemctl restart {APISERVER}",
-            )
-        installer.write_etcd_servers(context.ssh, play, master, urls, restart=False)
-        context.later[master.name] = (
-            "its API server is not restarted, since the load balancers have no other backend; to apply the new "
-            f"--etcd-servers, run: systemctl restart {APISERVER}"
-        )
-        return
-    try:
-        must_answer(context)
-    except ScalerError:
-        enable(context, aside, master)
-        raise
-    try:
-        installer.write_etcd_servers(context.ssh, play, master, urls, restart=True)
-        must_be_ready(context, master)
-    except ScalerError as e:
-        names = ", ".join(balancer.name for balancer in aside)
+    with out_of_service(context, master) as disabled:
+        if disabled:
+            installer.write_etcd_servers(context.ssh, play, master, urls, restart=True)
+            must_be_ready(context, master)
+            return
+    # No other master would answer during the restart, so it would be an outage. The running API server can keep its old
+    # list, as long as one of its members stays.
+    known = running.read_flags(context.ssh, master).etcd_servers
+    if not set(known) & set(urls):
         raise StepError(
-            f"{master.name}: {e.message}\n{names} send nothing to it until this command is run again", hint=e.hint
-        ) from e
-    enable(context, aside, master)
-    for balancer in aside:
-        must_serve(context, balancer, context.masters)
+            f"{master.name}: its API server has no member that stays in --etcd-servers, and cannot be restarted "
+            "without an outage",
+            hint=f"restart it by hand first, which is an outage: systemctl restart {APISERVER}",
+        )
+    installer.write_etcd_servers(context.ssh, play, master, urls, restart=False)
+    context.later[master.name] = (
+        "its API server is not restarted, since the load balancers have no other backend; to apply the new "
+        f"--etcd-servers, run: systemctl restart {APISERVER}"
+    )
 
 
 def _play_on(context: StepContext, master: Host, playbook: str, variables: dict[str, Any]) -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Any
 
 from scaler.drivers import lb
@@ -15,7 +15,7 @@ from scaler.steps.base import run_playbook
 from scaler.steps.control_plane.api_servers import is_ready
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Sequence
+    from collections.abc import Collection, Iterator, Sequence
 
     from scaler.drivers.lb import Backend, Balancer, BalancerClients, LoadBalancer, Play
     from scaler.model.inventory import Cluster, Host, Settings
@@ -107,20 +107,21 @@ def _leaving_addresses(context: StepContext) -> set[str]:
     return {host.address for host in context.plan.leaving(context.plan.hosts)}
 
 
-def must_serve(context: StepContext, balancer: Balancer, masters: Sequence[Host]) -> None:
+def must_serve(context: StepContext, balancer: Balancer, masters: Sequence[Host], down: Sequence[Host] = ()) -> None:
     """Wait until the load balancer's backends are exactly ``masters``, and the API answers through it.
 
-    All must be up, except leaving masters: a broken API server is a reason to remove one.
+    All must be up, except those known to be ``down``, and leaving ones: a broken API server is a reason to remove one.
     """
     driver, lb_clients = driver_of(context), clients(context)
-    wanted, leaving = {master.address for master in masters}, _leaving_addresses(context)
+    wanted = {master.address for master in masters}
+    leaving = _leaving_addresses(context) | {master.address for master in down}
 
     def problem() -> str:
         try:
             backends = driver.serving(lb_clients, balancer)
             staying = [b for b in backends if b.address not in leaving]
-            if down := [f"{b.address} ({b.reason})" if b.reason else b.address for b in staying if not b.up]:
-                return f"down: {', '.join(down)}"
+            if failing := [f"{b.address} ({b.reason})" if b.reason else b.address for b in staying if not b.up]:
+                return f"down: {', '.join(failing)}"
             if others := {backend.address for backend in backends} ^ wanted:
                 return f"differs in {', '.join(sorted(others))}"
             return driver.probe(lb_clients, balancer)
@@ -129,6 +130,35 @@ def must_serve(context: StepContext, balancer: Balancer, masters: Sequence[Host]
 
     if why := wait_while(context.clock, problem, timeout=UP_SECONDS, every=0.5):
         raise StepError(f"{balancer.name} does not serve {', '.join(m.name for m in masters)}: {why}")
+
+
+@contextmanager
+def out_of_service(context: StepContext, master: Host, down: Sequence[Host] = ()) -> Iterator[bool]:
+    """Disable ``master`` for a restart, then enable it and wait until all masters but those ``down`` are served.
+
+    Yields whether it is disabled, which the only backend is not. After an error, it stays disabled.
+    """
+    aside = {balancer.name: balancer for balancer in disable(context, master)}
+    if not aside:
+        yield False
+        return
+    try:
+        must_answer(context)
+    except ScalerError:
+        enable(context, list(aside.values()), master)
+        raise
+    try:
+        yield True
+    except ScalerError as e:
+        raise StepError(
+            f"{master.name}: {e.message}\n{', '.join(aside)} send nothing to it until this command is run again",
+            hint=e.hint,
+        ) from e
+    enable(context, list(aside.values()), master)
+    at_once = _at_once(driver_of(context))
+    results = run_each(aside, lambda name: must_serve(context, aside[name], context.masters, down), at_once=at_once)
+    for error in filter(None, results.values()):
+        raise error
 
 
 def disable(context: StepContext, master: Host) -> list[Balancer]:
