@@ -15,7 +15,7 @@ from scaler.errors import InputError, PreflightError, ScalerError
 from scaler.gateways.kube import nodes
 from scaler.model.summaries import host_list
 from scaler.plan.membership import RowKind
-from scaler.plan.plan import Plan
+from scaler.plan.plan import RESUMED_IN_PLACE, Plan
 from scaler.plan.recipes.add_node import RUN_ANNOTATION
 from scaler.steps.control_plane import membership
 
@@ -129,7 +129,8 @@ def _context_of(session: Session, run: Run, before: history.EarlierRuns) -> Step
 
 def _joins(context: StepContext, host: Host) -> bool:
     """Return whether the run adds ``host`` to the cluster, and does not remove it."""
-    return not context.plan.leaves or host.name in context.plan.joins
+    plan = context.plan
+    return plan.change not in RESUMED_IN_PLACE and (not plan.leaves or host.name in plan.joins)
 
 
 def _in_use(context: StepContext, hosts: Sequence[Host]) -> dict[str, str]:
