@@ -25,6 +25,8 @@ if TYPE_CHECKING:
 
 # etcd itself refuses a change of members within 5 s (HealthInterval) of an unhealthy moment.
 HOLD_SECONDS = 6.0
+# After a change it is enough that all members agree; the next change waits for HOLD_SECONDS.
+AFTER_CHANGE_SECONDS = 2.0
 TIMEOUT_SECONDS = 30.0
 # For this long after the check before the plan, one second of stability is enough.
 FRESH_SECONDS = 30.0
@@ -199,7 +201,8 @@ def wait_until_stable(
         if stable and _term(stable[-1][1]) != _term(sample):
             stable.clear()
         stable.append((now, sample))
-        return None if now - stable[0][0] >= hold else EtcdRefusal(Reason.UNHEALTHY, "its term keeps changing")
+        needed = min(hold, AFTER_CHANGE_SECONDS) if going and not any(map(sample.at, going)) else hold
+        return None if now - stable[0][0] >= needed else EtcdRefusal(Reason.UNHEALTHY, "its term keeps changing")
 
     if refused := wait_while(clock, refusal, timeout=TIMEOUT_SECONDS + hold, every=1.0):
         raise _unstable_error(refused, going)

@@ -37,8 +37,6 @@ EVERY = 0.5
 # acknowledged in time, but not forever.
 TIMES, MORE_BYTES = 20, 1 << 30
 PROMOTE_SECONDS = 60.0
-# After a promotion it is enough that all members agree. The next membership change waits for as long as etcd requires.
-HOLD_SECONDS = 2.0
 # Prints how many bytes the unit's main process has sent to storage (proc(5)); nothing if it does not run.
 WRITTEN = f"sed -n 's/^write_bytes: //p' /proc/$(systemctl show --property=MainPID {ETCD_UNIT} | cut -d= -f2)/io"
 
@@ -162,7 +160,8 @@ class PromoteMember(Irreversible):
             if why := health.converge(context.clock, partial(_promote, context, url), timeout=PROMOTE_SECONDS):
                 raise StepError(f"etcd does not promote the learner at {url}: {why}")
             health.time_two_voters(context)
-            state = health.wait_until_stable(context.etcd, context.clock, context.own_members, hold=HOLD_SECONDS)
+            hold = health.AFTER_CHANGE_SECONDS
+            state = health.wait_until_stable(context.etcd, context.clock, context.own_members, hold=hold)
             health.report_quorum(context, state, {"voter": host.name})
         return {}
 
