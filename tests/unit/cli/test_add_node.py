@@ -226,5 +226,8 @@ def test_says_when_the_first_certificate_ends_unless_a_job_renews(live: FakeSess
     end = f"{live.fakes.clock.now() + timedelta(days=365):%Y-%m-%d}"
     output = " ".join(invoke_cli("n1", "--yes").output.split())
     assert (output == naming(end, "renew: true", "scaler certs renew")) is noted
-    data = json.loads(invoke_cli("n2", "--yes", "--output", "json").stdout)["data"]
-    assert data.get("renew_before", "").startswith(end) is noted
+
+
+def test_programs_get_the_first_end_of_a_certificate(live: FakeSession) -> None:
+    data = json.loads(invoke_cli("n1", "--yes", "--output", "json").stdout)["data"]
+    assert data["renew_before"].startswith(f"{live.fakes.clock.now() + timedelta(days=365):%Y-%m-%d}")
