@@ -37,7 +37,7 @@ demo: $(BIN)/.installed packages
 	@scripts/demo.sh $(BIN)/scaler $(LAB)
 
 ## make test    every flow: linters, units, clouds on loopback, and the lab's real hosts (takes root)
-test: PACKAGES += zsh
+test: PACKAGES += zsh ipmitool
 test: packages check
 	$(BIN)/python -m pytest tests/lab -m "alone and not long" --durations=5
 	$(BIN)/python -m pytest tests -m "(ansible or cloud or lab) and not alone and not long" -n 2 --dist loadscope --durations=15
@@ -59,7 +59,7 @@ roles: $(BIN)/.installed
 	ANSIBLE_ROLES_PATH=playbooks/roles $(BIN)/ansible-lint --offline --profile production playbooks
 
 ## make long    every other scenario on real hosts; PART=verify runs one part of them (takes root)
-long: PACKAGES += $(OLD) buildah
+long: PACKAGES += $(OLD) buildah ipmitool
 long: $(BIN)/.installed packages
 	$(BIN)/python -m pytest $(if $(PART),$(filter $(PART:%=\%/test_%.py),$(LONG)),$(LONG)) -m long --durations=15
 

@@ -20,6 +20,7 @@ _TMP = ("/tmp", "/var/tmp")  # noqa: S108 - no file is made there
 # Older versions of systemd do not load a unit with another name in User=, like jane.doe.
 _PORTABLE_USER = re.compile(r"[A-Za-z_][-\w]{0,30}", re.ASCII)
 _PASSED_ON = ("SCALER_INVENTORIES", "SCALER_POLL_SECONDS", "SCALER_LAB_DIR")
+_VAULT = "ANSIBLE_VAULT_PASSWORD_FILE"
 
 
 class ServiceUser(NamedTuple):
@@ -34,6 +35,8 @@ class ServiceUser(NamedTuple):
     def settings(self) -> dict[str, str]:
         """Return the environment variables that give the service the same directories and clouds as this command."""
         passed = {n: v for n, v in os.environ.items() if n in _PASSED_ON or n.startswith("SCALER_ENDPOINT_")}
+        if vault := os.environ.get(_VAULT):
+            passed[_VAULT] = str(Path(vault).expanduser().absolute())
         return {STATE_VARIABLE: str(self.state), CACHE_VARIABLE: str(self.cache), **passed}
 
     def unit(self, *, reads: Iterable[Path], writes: Sequence[Path], optional: Path | None = None) -> dict[str, Any]:

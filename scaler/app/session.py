@@ -38,7 +38,7 @@ from scaler.steps.cluster import hooks
 from scaler.steps.cluster import inventory as inventory_steps
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Mapping, Sequence
+    from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
     from scaler.engine.events import Observer
     from scaler.engine.run import Outcome
@@ -46,6 +46,7 @@ if TYPE_CHECKING:
     from scaler.install.masters import Group
     from scaler.model.inventory import Cluster, Host
     from scaler.plan.plan import AnyPlan
+    from scaler.preflight import Finding
 
 
 @dataclass
@@ -66,6 +67,8 @@ class Session(Runner):
     warnings: tuple[str, ...] = ()
     # HOST:PORT of the API, while the kubeconfig names a leaving master that does not answer.
     server: str = ""
+    # For a plan with hosts that are off: their preflight, which runs once they have booted.
+    preflight: Callable[[Sequence[Host]], Sequence[Finding]] | None = None
 
     def __post_init__(self) -> None:
         """Choose the installer; the plan, its steps and copies of this session all use the same one."""
@@ -166,6 +169,7 @@ class Session(Runner):
             own_members=self.own_members(),
             stable_at=self.stable_at,
             answered=self.ssh.answered,
+            preflight=self.preflight,
         )
 
     def context_for_planning(

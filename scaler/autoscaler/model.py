@@ -113,9 +113,13 @@ class NodeReference(Value):
 
 
 class RunResult(Value):
-    """The result of a run: its exit code, the error of each failed host, and the error of the run itself."""
+    """The result of a run: its exit code, the error of each failed host, and the error of the run itself.
+
+    ``unusable`` are the failed hosts that did not boot, or failed preflight afterwards.
+    """
 
     exit_code: int
     failed: dict[str, str] = Field(default={})
+    unusable: tuple[str, ...] = ()
     kind: str = ""
     message: str = ""

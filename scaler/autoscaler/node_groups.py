@@ -320,6 +320,17 @@ def end_batch(snapshot: GroupSnapshot, state: State, result: RunResult, now: dat
         # A request that the autoscaler has reversed in the meantime did not fail. It waits for its own run.
         if request is not None and request.out == (batch.verb == "remove-node"):
             state = _record_failure(state, request, result, batch, now)
+            if host in result.unusable:
+                state = _replace_host(snapshot, state, request)
+    return state
+
+
+def _replace_host(snapshot: GroupSnapshot, state: State, request: MachineRequest) -> State:
+    """Give the request of a host that did not boot to another one, unless all others have failed recently too."""
+    for other in _pick(snapshot, state, request.group, 1):
+        if other.name not in state.troubles:
+            new = MachineRequest(host=other.name, group=request.group, since=request.since)
+            return state.model_copy(update={"wishes": (*_without(state, {request.host}).wishes, new)})
     return state
 
 

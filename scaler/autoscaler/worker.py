@@ -214,7 +214,14 @@ class RequestWorker:
 def result_of(result: CommandResult) -> RunResult:
     """Return how a run ended for the hosts of its batch."""
     failed = {str(host): str(why) for host, why in (result.data.get("failed") or {}).items()}
-    return RunResult(exit_code=result.exit_code, failed=failed, kind=result.error.kind, message=result.error.message)
+    unusable = (result.data.get("measures") or {}).get("unusable", ())
+    return RunResult(
+        exit_code=result.exit_code,
+        failed=failed,
+        unusable=unusable,
+        kind=result.error.kind,
+        message=result.error.message,
+    )
 
 
 def _command(batch: Batch) -> str:

@@ -7,7 +7,7 @@ import pwd
 import sys
 from contextlib import contextmanager
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TypeVar
 
 import typer
 
@@ -31,6 +31,7 @@ if TYPE_CHECKING:
     from scaler.plan.plan import AnyPlan, Plan
     from scaler.plan.pool_plan import PoolPlan
 
+T = TypeVar("T")
 # How many times in a row another run may change the cluster between planning and running.
 _ATTEMPTS = 5
 
@@ -126,7 +127,7 @@ def warn_of_other(report: Report, session: Runner) -> None:
         report.warn(f"another run is changing cluster {session.name}: {session.other.describe(session.clock.now())}")
 
 
-def repeat_if_stale(report: Report, change: Callable[[], None]) -> None:
+def repeat_if_stale(report: Report, change: Callable[[], T]) -> T:
     """Call ``change``, and again if another run changed the cluster between its planning and its run."""
     from scaler.engine.lease import StalePlanError
     from scaler.gateways.clock import SystemClock, retry
@@ -135,7 +136,9 @@ def repeat_if_stale(report: Report, change: Callable[[], None]) -> None:
         report.say("another run changed the cluster meanwhile: planning again")
         return 0
 
-    retry(SystemClock(), change, when=lambda e: isinstance(e, StalePlanError), attempts=_ATTEMPTS, pause=report_retry)
+    return retry(
+        SystemClock(), change, when=lambda e: isinstance(e, StalePlanError), attempts=_ATTEMPTS, pause=report_retry
+    )
 
 
 def present(report: Report, wanted: object, show: Callable[[], None], *, ask: bool) -> None:

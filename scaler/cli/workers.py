@@ -44,13 +44,15 @@ from scaler.cli.run_change import (
     read_inventory,
     repeat_if_stale,
 )
-from scaler.errors import InputError, PartialError
+from scaler.errors import GuardError, InputError, LockedError, PartialError, PreflightError
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
     from scaler.app.workers.scale import WorkerScaleOptions
     from scaler.cli.output.report import Report
+    from scaler.engine.run import Outcome
+    from scaler.plan.plan import Plan
 
 
 _ADD_NODE = """Examples:
@@ -287,7 +289,7 @@ def scale(
 
     When it shrinks, unhealthy nodes are removed first, then those that are cheapest to drain, and zones stay balanced;
     the annotations of autoscalers are respected. A self-managed cluster takes hosts from standby, and returns them
-    there after a reset.
+    there after a reset; hosts with power settings are powered on, and shut down with standby_power: off.
 
     Exit code 0: done. 2: some nodes arrived or left, or some failed their tests. 4: too few hosts pass preflight, or
     too few nodes can be drained. 5: outside the limits, or autoscaled. 15 to 21: errors of the cloud.
@@ -344,18 +346,30 @@ def _require_one_size(pool: str, to: str, workers: str) -> None:
 
 
 def _scale_hosts(report: Report, cluster: str, pool: str | None, size: str, how: WorkerScaleOptions) -> None:
+    from scaler.app.workers import power
     from scaler.app.workers import scale as use_case
     from scaler.cli.output import outcome
 
-    def change() -> None:
+    def change(size: str, how: WorkerScaleOptions) -> tuple[Plan, Outcome | None]:
         with on_hosts(report, read_inventory(report, cluster), f"scale {pool or 'workers'} {size}") as session:
             wanted = use_case.prepare(session, pool, size, how, progress=report.say)
-            run = perform(report, session, wanted)
-            error = None if report.plan_only else outcome.sizing_error(wanted, run)
-            show = partial(outcome.show_sizing, wanted, run, verbose=report.verbose)
-            report.result(outcome.sizing_data(wanted, run), show, error)
+            return wanted, perform(report, session, wanted)
 
-    repeat_if_stale(report, change)
+    wanted, run = repeat_if_stale(report, partial(change, size, how))
+    while run and (unusable := power.unusable(run)):
+        report.say(f"replacing {', '.join(unusable)} from standby")
+        how = how._replace(partial=True, failed={**how.failed, **run.failed})
+        try:
+            more, later = repeat_if_stale(report, partial(change, f"+{len(unusable)}", how))
+        except (PreflightError, GuardError, LockedError) as e:
+            report.warn(f"{', '.join(unusable)} cannot be replaced: {e.message}")
+            break
+        if later is None:
+            break
+        wanted, run = power.combine(wanted, run, more, later)
+    error = None if report.plan_only else outcome.sizing_error(wanted, run)
+    show = partial(outcome.show_sizing, wanted, run, verbose=report.verbose)
+    report.result(outcome.sizing_data(wanted, run), show, error)
 
 
 def prefetch(

@@ -34,6 +34,7 @@ from scaler.model.names import (
     is_address,
     number_as_text,
 )
+from scaler.model.power import Power
 from scaler.model.runtime import NoProxy, Proxy, RegistryMirrors
 from scaler.model.summaries import host_list, shown
 from scaler.model.verify_pods import VerifyPods
@@ -107,6 +108,13 @@ class Host(Subject):
     resolved_ip: Address | None = _IF_SET
     unresolved: str = Field(default="", exclude=True)
     arch: Architecture | None = _IF_SET
+    # Never part of a journal or a plan.
+    power: Power | None = Field(default=None, exclude=True, repr=False)
+
+    @property
+    def off_on_standby(self) -> bool:
+        """Whether the host is shut down after its removal."""
+        return self.power is not None and self.power.standby_power == "off"
 
     @property
     def address(self) -> str:
@@ -384,6 +392,9 @@ class Cluster(Value):
             for key, address in ((host.address, host.address), (host.connection.target, host.connection.address)):
                 if (other := owner.setdefault(key, host.name)) != host.name:
                     raise ValueError(f"address {address} belongs to both {other} and {host.name}")
+            bmc = host.power if host.power and host.power.power != "command" else None
+            if bmc and (other := owner.setdefault(bmc.url, host.name)) != host.name:
+                raise ValueError(f"power_address {bmc.power_address} belongs to both {other} and {host.name}")
         return self
 
 

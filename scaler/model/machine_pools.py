@@ -9,6 +9,7 @@ from pydantic import AfterValidator, BeforeValidator, Field, model_validator
 
 from scaler.model.base import Value
 from scaler.model.names import MAX_NAME, Word
+from scaler.model.power import PowerReading
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -167,6 +168,7 @@ class PoolMachine(Value):
     group: Literal["workers", "standby"]
     failure_domain: str | None = None
     ready: bool | None = None
+    power: PowerReading | None = Field(default=None, exclude_if=lambda reading: reading is None)
 
 
 class PoolStatus(Value):

@@ -9,6 +9,7 @@ from pydantic import Field
 
 from scaler.model.base import AliasedValue, Value
 from scaler.model.holder import Holder
+from scaler.model.power import PowerReading
 
 
 class Unknown(Value):
@@ -236,6 +237,7 @@ class Status(AliasedValue):
     lock: Holder | None = None
     lease: LeaseSnapshot | None = None
     unknown: tuple[Unknown, ...] = ()
+    power: dict[str, PowerReading] = Field(default={}, exclude_if=lambda states: not states)
 
     @property
     def answered(self) -> bool:

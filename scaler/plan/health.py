@@ -58,6 +58,7 @@ def problems(status: Status) -> tuple[Problem, ...]:
         *_membership(status),
         *_clients(status),
         *_installer(status),
+        *_power(status),
         *_runs(status),
         *_unknown(status),
     ]
@@ -399,6 +400,13 @@ def _runs(status: Status) -> Iterator[Problem]:
             message=f"Lease kube-system/scaler of {status.lease.holder} is expired and was not released",
             next="see that its run is over, then: scaler unlock --i-checked",
         )
+
+
+def _power(status: Status) -> Iterator[Problem]:
+    for name, each in status.power.items():
+        if each.why:
+            message = f"{name}: {each.why}"
+            yield Problem(message=message, next=each.next, warning=True, node=name, kind="power", reason=each.next)
 
 
 def _unknown(status: Status) -> Iterator[Problem]:

@@ -51,13 +51,16 @@ class Sizing(Value):
 class StandbyCandidate(NamedTuple):
     """A host on standby and its preflight result: ``refusal`` is why it fails.
 
-    ``begun`` means that an earlier run began to add it: such a host is finished before another one is begun.
+    ``begun`` means that an earlier run began to add it: such a host is finished before another one is begun. A host
+    that is ``off``, or is on and ``silent``, has not had preflight yet.
     """
 
     host: Host
     refusal: str = ""
     warning_count: int = 0
     begun: bool = False
+    off: bool = False
+    silent: bool = False
 
 
 class Picked(NamedTuple):
@@ -115,9 +118,9 @@ def pick(
 ) -> Picked:
     """Choose ``count`` of ``candidates``, or as many as pass preflight; ``workers`` are those that the cluster has.
 
-    Hosts that an earlier run began to add come first. Then each host comes from the failure domain that has the fewest
-    workers at that point; within one domain, the host with the fewest warnings comes first, then the order is by name.
-    A pool gets no more workers than its max.
+    Hosts that an earlier run began to add come first, silent ones last. Each host comes from the failure domain that
+    has the fewest workers at that point; within one domain, running hosts come first, then those with the fewest
+    warnings, then the order is by name. A pool gets no more workers than its max.
     """
     workers, candidates = tuple(workers), tuple(candidates)
     domains, sizes = Counter(h.failure_domain for h in workers), Counter(h.pool for h in workers)
@@ -125,8 +128,8 @@ def pick(
     left = sorted((each for each in candidates if not each.refusal), key=lambda each: natural_key(each.host.name))
     chosen: list[Host] = []
 
-    def rank(each: StandbyCandidate) -> tuple[bool, int, int]:
-        return not each.begun, domains[each.host.failure_domain], each.warning_count
+    def rank(each: StandbyCandidate) -> tuple[int, ...]:
+        return not each.begun, each.silent, domains[each.host.failure_domain], each.off, each.warning_count
 
     while len(chosen) < count and left:
         best = min(left, key=rank)

@@ -35,6 +35,8 @@ MODULES = {
     "hooks_before_add": "steps.cluster.hooks:BEFORE_ADD",
     "hooks_before_drain": "steps.cluster.hooks:BEFORE_DRAIN",
     "hooks_before_remove": "steps.cluster.hooks:BEFORE_REMOVE",
+    "hosts_powered_off": "steps.power.standby:POWER_OFF_HOSTS",
+    "hosts_powered_on": "steps.power.standby:POWER_ON_HOSTS",
     "hosts_prefetched": "steps.workers.prefetch_hosts:PREFETCH_HOSTS",
     "hosts_wiped": "steps.workers.reset_hosts:RESET_HOSTS",
     "inventory_pruned": "steps.cluster.inventory:REMOVE_FROM_INVENTORY",
@@ -77,11 +79,13 @@ MODULES = {
     "pool_sized": "cloud.steps.resize_pool:RESIZE_POOL",
     "pool_trimmed": "cloud.steps.grow_pool:TRIM_POOL",
     "pools_idle": "cloud.steps.replacement:WAIT_FOR_POOLS",
+    "preflight_passed": "steps.power.standby:RUN_PREFLIGHT",
     "replacements_verified": "cloud.steps.grow_pool:VERIFY_REPLACEMENTS",
     "rest_left": "steps.cluster.defer_rest:DEFER_REST",
     "sets_equal": "steps.control_plane.membership:VERIFY_MEMBERSHIP",
     "vip_let_go": "steps.load_balancers.vip:RELEASE_VIP",
     "vip_moved": "steps.load_balancers.vip:MOVE_VIP",
+    "volumes_released": "steps.power.volumes:RELEASE_VOLUMES",
     "worker_installed": "steps.workers.install_worker:INSTALL_WORKER",
 }
 

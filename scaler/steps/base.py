@@ -14,7 +14,7 @@ from scaler.model.roster import Roster
 from scaler.steps.context import Failures, Irreversible, RunContext, Step
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Container, Iterable
+    from collections.abc import Callable, Container, Iterable, Sequence
     from datetime import datetime
     from pathlib import Path
 
@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster, Host
     from scaler.model.verify_pods import VerifyPods
     from scaler.plan.plan import Plan
+    from scaler.preflight import Finding
     from scaler.steps.drain.replacements import Controller
 
 __all__ = ["Failures", "Irreversible", "Step", "StepContext"]
@@ -73,6 +74,9 @@ class StepContext(RunContext):
     # For hosts that reboot: the boot ID before that, and the controllers of their pods before the drain.
     boot_ids: dict[str, str] = field(default_factory=dict)
     controllers: dict[str, list[Controller]] = field(default_factory=dict)
+    # The hosts that this run powered on, and the checks that they could not get before it.
+    powered_on: set[str] = field(default_factory=set)
+    preflight: Callable[[Sequence[Host]], Sequence[Finding]] | None = None
 
     @property
     def api_version(self) -> str:
@@ -98,6 +102,8 @@ class StepContext(RunContext):
         """Restore what a step of an earlier run recorded: its learners and bootstrap tokens."""
         if fact.get("peer_url"):
             self.requested_peer_urls.add(fact["peer_url"])
+        if isinstance(name := fact.get("powered_on"), str):
+            self.powered_on.add(name)
         self.tokens.update(fact.get("tokens", {}))
 
     def clock_difference(self) -> float:

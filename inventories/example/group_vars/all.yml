@@ -83,6 +83,7 @@ api_endpoint: 192.0.2.10:6443
 # written as for kubectl. cpu, memory and resources, like {nvidia.com/gpu: 8, ephemeral-storage: 800Gi}, are the size of
 # a machine, for an autoscaler that needs it while the pool has no Node. For example:
 # {web: {min: 2, max: 10, labels: {disk: ssd}, taints: ["dedicated=web:NoSchedule"], cpu: 8, memory: 32Gi}, batch: {}}
+# A pool, like a host, can also have the power settings of docs/reference/hooks-and-power.md, like power: redfish.
 # pools: {}
 
 # Programs on this machine that run before and after a host is added, drained or removed, with JSON on their standard

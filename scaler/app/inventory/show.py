@@ -47,6 +47,7 @@ def _host(host: Host) -> dict[str, Any]:
         "pool": host.pool,
         "failure_domain": host.failure_domain,
         "variables": without_secrets(host.variables),
+        **({"power": without_secrets(host.power.model_dump(mode="json"))} if host.power else {}),
     }
 
 

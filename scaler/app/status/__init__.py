@@ -12,7 +12,7 @@ from scaler.app.control_plane import api_clients
 from scaler.app.status import api as status_api
 from scaler.app.status import etcd as status_etcd
 from scaler.app.status import hosts as status_hosts
-from scaler.app.status import installer
+from scaler.app.status import installer, pools
 from scaler.app.status.api import ApiSnapshot
 from scaler.app.status.hosts import SECONDS, HostSnapshot
 from scaler.engine import history, lock
@@ -67,7 +67,8 @@ def collect(session: Session) -> Status:
     clients = api_clients.find_clients(session, seen, seconds=max(0.0, end - clock.monotonic()))
     status = _combine(session, api, snapshots, results, queried, left)
     mismatch = installer.compare(cluster, status)
-    return status.model_copy(update={"api_clients": tuple(clients), "installer": mismatch})
+    power = pools.power_states(cluster, {node.name for node in status.nodes or () if node.ready})
+    return status.model_copy(update={"api_clients": tuple(clients), "installer": mismatch, "power": power})
 
 
 def error(status: Status, found: Sequence[Problem]) -> ScalerError | None:

@@ -5,21 +5,41 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Literal
 
 from scaler.app.workers.scale import find_pool
+from scaler.drivers import power
 from scaler.gateways import kube
 from scaler.model.machine_pools import MachinePool, PoolMachine, PoolStatus
+from scaler.model.power import PowerReading
 
 if TYPE_CHECKING:
+    from collections.abc import Container
+
     from scaler.app.session import Session
-    from scaler.model.inventory import Host
+    from scaler.model.inventory import Cluster, Host
+
+_POWER_SECONDS = 10.0
+
+
+def power_states(cluster: Cluster, ready: Container[str]) -> dict[str, PowerReading]:
+    """Return the state of each worker and host on standby with power settings; ``ready`` ones are not queried."""
+    hosts = [host for host in (*cluster.workers, *cluster.standby) if host.power]
+    read = power.read_all(cluster, [host for host in hosts if host.name not in ready], _POWER_SECONDS)
+    return {host.name: read.get(host.name) or PowerReading(state="on") for host in hosts}
 
 
 def inspect(session: Session) -> tuple[PoolStatus, ...]:
     """Return every pool of the cluster, and last the hosts without a pool, if there are any."""
     cluster = session.cluster
     ready = {name: row.ready for name, row in kube.node_rows(session.kube).items()}
+    states = power_states(cluster, {name for name in ready if ready[name]})
 
     def machine(host: Host, group: Literal["workers", "standby"]) -> PoolMachine:
-        return PoolMachine(name=host.name, group=group, failure_domain=host.failure_domain, ready=ready.get(host.name))
+        return PoolMachine(
+            name=host.name,
+            group=group,
+            failure_domain=host.failure_domain,
+            ready=ready.get(host.name),
+            power=states.get(host.name),
+        )
 
     def status(name: str | None, pool: MachinePool) -> PoolStatus:
         working = [machine(host, "workers") for host in cluster.working() if host.pool == name]

@@ -6,6 +6,8 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app import addresses, networks, preflight
 from scaler.app.networks import NetworkSnapshot
+from scaler.app.workers.power import with_power
+from scaler.drivers import power
 from scaler.errors import InputError, PreflightError
 from scaler.gateways import dns, kube
 from scaler.gateways.kube import kubeconfig
@@ -42,12 +44,17 @@ class CheckedPlan(NamedTuple):
 
 
 class Examination(NamedTuple):
-    """Hold the state of each host, the preflight findings, the cluster's network, and how new nodes are built."""
+    """Hold the state of each host, the preflight findings, the cluster's network, and how new nodes are built.
+
+    The hosts that are ``off``, or are on and ``silent``, get their preflight in the run, once they have booted.
+    """
 
     host_states: Mapping[str, NodeState]
     findings: tuple[Finding, ...]
     existing: NetworkSnapshot = NetworkSnapshot()
     build: NodeBuild = add_node.TEMPLATES
+    off: frozenset[str] = frozenset()
+    silent: frozenset[str] = frozenset()
 
 
 def choose(
@@ -100,7 +107,7 @@ def _resolve(cluster: Cluster, new: Host) -> Host:
                     f"{host.name} is in {path} with address {other.address}",
                     hint="choose another name; if the host has a new address, write that into the inventory",
                 )
-            host = host.model_copy(update={"arch": other.arch, "listed_as": other.listed_as})
+            host = host.model_copy(update={"arch": other.arch, "listed_as": other.listed_as, "power": other.power})
         elif other.address == host.address:
             raise InputError(f"address {host.address} is {other.name}'s in {path}")
         elif other.connection.target == host.connection.target:
@@ -153,8 +160,11 @@ def plan_join(session: Session, state: ClusterState, hosts: Sequence[Host], exam
     ]
     joining = [host for host in hosts if examined.host_states[host.name] in _JOINING]
     build = session.installer.workers.complete_build(session, state, joining, examined.build)
+    if to_boot := examined.off | examined.silent:
+        session.checked |= to_boot
+        session.preflight = lambda booted: examine(session, booted, kube.inspect(session.kube), booted=True).findings
     plan = add_node.plan(
-        session.cluster, state, hosts, warnings=warnings, existing=existing.existing_nodes, build=build
+        session.cluster, state, hosts, warnings=warnings, existing=existing.existing_nodes, build=build, to_boot=to_boot
     )
     return plan.model_copy(update={"marks": kept_marks.read(session.kube, joining)})
 
@@ -168,9 +178,17 @@ def replan(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> 
 
 
 def examine(
-    session: Session, hosts: Sequence[Host], state: ClusterState, progress: Callable[[str], None]
+    session: Session,
+    hosts: Sequence[Host],
+    state: ClusterState,
+    progress: Callable[[str], None] = lambda _: None,
+    *,
+    booted: bool = False,
 ) -> Examination:
-    """Verify the binaries, read the network, and probe the hosts that are not workers yet, all in parallel."""
+    """Verify the binaries, read the network, and probe the hosts that are not workers yet, all in parallel.
+
+    Hosts that are off are not probed, unless they should have ``booted`` by now.
+    """
     cluster, workers = session.cluster, session.installer.workers
     states = {host.name: add_node.node_state(host, cluster, state) for host in hosts}
     candidates = [host for host in hosts if states[host.name] is not NodeState.PRESENT]
@@ -192,15 +210,20 @@ def examine(
         progress("examining " + host_list(host.name for host in candidates))
         endpoints = [cluster.settings.api_endpoint, *(f"{master.address}:6443" for master in cluster.masters)]
         ca = kubeconfig.read(cluster.settings.admin_kubeconfig).ca
+        readings = {} if booted else power.read_all(cluster, joining)
+        off = frozenset(name for name, reading in readings.items() if reading.state == "off")
+        running = [host for host in candidates if host.name not in off]
         findings = preflight.inspect(
-            session, candidates, state, ca=ca, endpoints=endpoints, existing=existing, model=model
+            session, running, state, ca=ca, endpoints=endpoints, existing=existing, model=model
         )
+    findings, silent = with_power(findings, readings)
     if joining:
         workers.check_authentication(network.result().proxy.without_tokens)
     # A host that is a node already has a kubelet's files and ports.
     relevant = [f for f in findings if states[f.host] in _JOINING or f.check not in preflight.IGNORED_ON_RUNNING_HOSTS]
-    relevant += preflight.system_findings(workers.refuse_hosts(session.ssh, joining))
-    return Examination(states, tuple(relevant), network.result(), build.result())
+    answering = [host for host in joining if host.name not in off and host.name not in silent]
+    relevant += preflight.system_findings(workers.refuse_hosts(session.ssh, answering))
+    return Examination(states, tuple(relevant), network.result(), build.result(), off, frozenset(silent))
 
 
 def check_version_skew(cluster: Cluster, state: ClusterState) -> None:

@@ -8,6 +8,7 @@ from pydantic import TypeAdapter, ValidationError
 
 from scaler.app import networks
 from scaler.app.leaving_hosts import must_be_lost, must_be_same
+from scaler.drivers import power
 from scaler.engine import unknown_names
 from scaler.engine.pod_evictions import check_drain
 from scaler.errors import InputError
@@ -27,6 +28,7 @@ if TYPE_CHECKING:
 
     from scaler.app.session import Session
     from scaler.model.inventory import Cluster
+    from scaler.model.power import PowerReading
     from scaler.model.state import ClusterState, Node
     from scaler.model.workload import Workload
     from scaler.plan.plan import Plan
@@ -63,6 +65,8 @@ def prepare(  # noqa: PLR0913 - all but two are named
     absent = tuple(name for name in names if name not in {host.name for host in hosts})
     progress("reading " + host_list(names) + " and their pods")
     seen = must_be_lost(session, state, hosts) if dead else must_be_same(session, state, hosts, group="workers")
+    readings = power.read_all(cluster, hosts if dead else ())
+    off = tuple(name for name, reading in readings.items() if reading.state == "off")
     network = networks.may_leave(session, [host.name for host in hosts], state)
     forecast = check_drain(session, state, [host.name for host in hosts], drain, dead=dead, workload=workload)
     entries = session.installer.workers.entries_to_remove(cluster, state, hosts)
@@ -70,7 +74,7 @@ def prepare(  # noqa: PLR0913 - all but two are named
     unknown = unknown_names.warnings(cluster.name, unlisted, "workers", [host.name for host in cluster.workers])
     plan = remove_node.plan(
         cluster,
-        RequestedHosts(hosts, tuple(host.name for host in hosts) if dead else (), absent),
+        RequestedHosts(hosts, tuple(host.name for host in hosts) if dead else (), absent, off),
         seen=seen,
         pods=forecast.pods,
         drain=drain,
@@ -79,6 +83,7 @@ def prepare(  # noqa: PLR0913 - all but two are named
             *unknown,
             *forecast.warnings,
             *_warnings(cluster, state, hosts, dead=dead),
+            *(_lost_warning(host, readings.get(host.name)) for host in hosts if dead and host.name not in off),
             *route_warnings(entries, state, hosts),
         ],
         network=network.leaves_work,
@@ -163,6 +168,13 @@ def _must_be_a_worker(cluster: Cluster, name: str, node: Node | None) -> None:
         raise InputError(f"{name} is a member of etcd", hint=f"scaler remove-etcd {name}")
 
 
+def _lost_warning(host: Host, reading: PowerReading | None) -> str:
+    why = "its pods start elsewhere at once, and would run twice if it is only cut off from the network"
+    if reading:
+        why += f"; {reading.why or f'{power.title(host)} reports that it is on'}, so its volumes are not released early"
+    return f"{host.name} is treated as permanently lost: {why}"
+
+
 def _warnings(cluster: Cluster, state: ClusterState, hosts: Sequence[Host], *, dead: bool) -> list[str]:
     leaving = {host.name for host in hosts}
     warnings = [
@@ -177,9 +189,6 @@ def _warnings(cluster: Cluster, state: ClusterState, hosts: Sequence[Host], *, d
     ]
     if leaving and not any(node.takes_pods for node in state.nodes if node.name not in leaving):
         warnings.append("no node is left that takes pods: evicted pods stay Pending until there is one")
-    if dead:
-        why = "its pods start elsewhere at once, and would run twice if it is only cut off from the network"
-        warnings += [f"{name} is treated as permanently lost: {why}" for name in sorted(leaving)]
     twice = leaving & {host.name for host in cluster.loadbalancers}
     warnings += [f"{name} stays a load balancer" for name in sorted(twice)]
     return warnings

@@ -18,7 +18,7 @@ from scaler.plan.recipes import add_node as recipe
 from scaler.plan.standby import Sizing, StandbyCandidate
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator
+    from collections.abc import Callable, Iterable, Iterator, Mapping
 
     from scaler.app.session import Session
     from scaler.model.inventory import Cluster, Host
@@ -30,13 +30,14 @@ class WorkerScaleOptions(NamedTuple):
     """Hold the options of a scale command.
 
     ``partial`` accepts fewer new workers than requested, ``partial_shrink`` that fewer are removed. ``drain`` and
-    ``max_unavailable`` are for workers to remove.
+    ``max_unavailable`` are for workers to remove. ``failed`` are hosts that are not tried again, with the reason.
     """
 
     partial: bool = False
     drain: Drain = Drain()
     max_unavailable: int = 1
     partial_shrink: bool = False
+    failed: Mapping[str, str] = {}
 
 
 def prepare(
@@ -85,7 +86,11 @@ def find_pool(cluster: Cluster, pool: str | None) -> MachinePool | None:
 
 
 def _examine_standby(
-    session: Session, state: ClusterState, pool: str | None, progress: Callable[[str], None]
+    session: Session,
+    state: ClusterState,
+    pool: str | None,
+    progress: Callable[[str], None],
+    failed: Iterable[tuple[str, str]] = (),
 ) -> tuple[list[StandbyCandidate], add_node.Examination]:
     """Run preflight in parallel on the hosts of ``pool`` on standby, and on its workers without a Node.
 
@@ -94,7 +99,7 @@ def _examine_standby(
     cluster = session.cluster
     unfinished = [host for host in cluster.working(pool) if state.node(host.name) is None]
     hosts = [*unfinished, *cluster.waiting(pool)]
-    refusals = dict(_contradicting(cluster, state, hosts))
+    refusals = dict([*_contradicting(cluster, state, hosts), *failed])
     examined = add_node.examine(session, [host for host in hosts if host.name not in refusals], state, progress)
     doubts = dict.fromkeys((host.name for host in hosts), 0)
     for finding in examined.findings:
@@ -110,6 +115,8 @@ def _examine_standby(
             refusal=refusals.get(host.name, ""),
             warning_count=doubts[host.name],
             begun=host in unfinished or state.node(host.name) is not None,
+            off=host.name in examined.off,
+            silent=host.name in examined.silent,
         )
         for host in hosts
     ], examined
@@ -129,7 +136,7 @@ def _plan_growth(
 ) -> Plan:
     cluster, count = session.cluster, sizing.wanted - sizing.before
     add_node.check_version_skew(cluster, state)
-    candidates, examined = _examine_standby(session, state, sizing.pool, progress)
+    candidates, examined = _examine_standby(session, state, sizing.pool, progress, how.failed.items())
     workers = standby.present_workers(cluster, state, sizing.pool)
     chosen, passed_over = standby.pick(candidates, workers, cluster.settings.pools, count)
     names = [host.name for host in chosen]

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from typing import TYPE_CHECKING, Any
 
 from scaler.cli.output.console import lines, out
+from scaler.model.summaries import by_host, shown
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -18,6 +20,7 @@ _NONE = "<none>"
 
 def row(pool: PoolStatus) -> dict[str, Any]:
     """Return one pool for programs."""
+    states = Counter(machine.power.state for machine in pool.machines if machine.power)
     return {
         "name": pool.name,
         "min": pool.min,
@@ -30,6 +33,7 @@ def row(pool: PoolStatus) -> dict[str, Any]:
         },
         "labels": pool.labels,
         "taints": list(pool.taints),
+        **({"power": {state: states[state] for state in ("on", "off", "unknown")}} if states else {}),
     }
 
 
@@ -40,7 +44,19 @@ def details(pool: PoolStatus) -> dict[str, Any]:
 
 def show_pools(pools: Sequence[PoolStatus]) -> None:
     """Print pools, a line each."""
-    rows = [("pool", "min", "max", "workers", "ready", "standby", "failure domains (workers+standby)")]
+    powered = {machine.name: machine.power for pool in pools for machine in pool.machines if machine.power}
+    rows = [
+        (
+            "pool",
+            "min",
+            "max",
+            "workers",
+            "ready",
+            "standby",
+            *["power"] * bool(powered),
+            "failure domains (workers+standby)",
+        )
+    ]
     for pool in pools:
         counts = row(pool)
         most = "-" if pool.max is None else str(pool.max)
@@ -48,10 +64,13 @@ def show_pools(pools: Sequence[PoolStatus]) -> None:
         domains = {name or _NONE: count for name, count in pool.domains.items()} if any(pool.domains) else {}
         by_domain = "  ".join(f"{name} {working}+{waiting}" for name, (working, waiting) in domains.items())
         counted = (str(counts["workers"]), str(counts["ready"]), str(counts["standby"]))
-        rows.append((pool.name or _NONE, str(pool.min), most, *counted, by_domain))
+        power = ", ".join(f"{count} {state}" for state, count in counts.get("power", {}).items() if count) or "-"
+        rows.append((pool.name or _NONE, str(pool.min), most, *counted, *[power] * bool(powered), by_domain))
     console = out()
     for line in lines(rows):
         console.print(line)
+    if unknown := [(name, f"warning: {name}: {each.why} ({each.next})") for name, each in powered.items() if each.why]:
+        console.print(shown(by_host(unknown)), style="yellow")
 
 
 def show_pool(pool: PoolStatus) -> None:
@@ -64,4 +83,6 @@ def show_pool(pool: PoolStatus) -> None:
     for machine in pool.machines:
         absent = "no node" if machine.group == "workers" else ""
         ready = {True: "Ready", False: "not Ready", None: absent}[machine.ready]
-        console.print("  " + "  ".join(filter(None, [machine.name, machine.group, machine.failure_domain, ready])))
+        power = f"power {machine.power.state}" if machine.power else ""
+        words = [machine.name, machine.group, machine.failure_domain, ready, power]
+        console.print("  " + "  ".join(filter(None, words)))

@@ -41,6 +41,7 @@ PHASES = {
         "replacements_verified": "smoke test",
         "pods_fit": "check that the pods fit",
     },
+    "Boot": {"hosts_powered_on": "power on, wait for SSH", "preflight_passed": "run preflight"},
     "Prepare": {
         "pools_idle": "wait until the cloud has ended its change",
         "pool_limits_lifted": "suspend autoscaling and limits",
@@ -82,7 +83,7 @@ PHASES = {
         "pool_limits_restored": "restore autoscaling and limits",
     },
     "Cordon": {"nodes_cordoned": "stop scheduling pods"},
-    "Drain": {"nodes_drained": "evict pods"},
+    "Drain": {"nodes_drained": "evict pods", "volumes_released": "release volumes"},
     "Stop": {"kubelet_stopped": "kubelet", "control_plane_stopped": "control plane"},
     "Leave etcd": {
         "leader_moved": "hand over if it leads",
@@ -103,6 +104,7 @@ PHASES = {
         "pool_nodes_ready": "wait until the nodes are Ready",
         "pool_nodes_verified": "smoke test",
     },
+    "Power off": {"hosts_powered_off": "shut down"},
     "Hooks": {step: step.removeprefix("hooks_").replace("_", "-") for step in steps.MODULES if "hooks_" in step},
     "Finish": {
         "sets_equal": "verify control-plane membership",
@@ -365,6 +367,7 @@ def _node_changes(
     for name in hosts_of.get("hosts_wiped", ()):
         resets.setdefault(_reset(plan, name, cluster), []).append(name)
     yield from ((names, change) for change, names in resets.items())
+    yield hosts_of.get("hosts_powered_off", ()), "shut down"
 
 
 def _reset(plan: Plan, name: str, cluster: Cluster) -> str:

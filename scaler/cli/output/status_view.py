@@ -204,6 +204,12 @@ def _lines(status: Status) -> Iterator[Text]:
         yield _line("kube-system", ", ".join(f"{w.name} {w.ready}/{w.wanted}" for w in status.workloads))
     yield _certificates(status)
     yield from _worker_certificates(status)
+    if status.power:
+        by_state = {
+            state: [name for name, each in status.power.items() if each.state == state]
+            for state in ("on", "off", "unknown")
+        }
+        yield _line("power", "; ".join(f"{s}: {shown(host_list(names))}" for s, names in by_state.items() if names))
     for run in status.runs:
         what = "is running" if run.running else "is unfinished"
         yield _line("run", f"{run.run} {run.change} {' '.join(run.hosts)} {what}", "" if run.running else BAD)

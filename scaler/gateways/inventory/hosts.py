@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 from pydantic import ValidationError
 
 from scaler.errors import InputError
-from scaler.gateways.inventory import connections, variables
+from scaler.gateways.inventory import connections, power, variables
 from scaler.model.base import input_error
 from scaler.model.endpoints import is_loopback
 from scaler.model.inventory import Host, Settings
@@ -25,7 +25,7 @@ _NODE_NAME, _NODE_IP = "k8s_nodename", ("node_ip", "ip")
 _ARCH = "kubernetes_arch"
 _SAME = re.compile(r"|\{\{\s*ansible_host\s*\}\}")
 # The variables that describe one host, even where the cluster's variables are in a file of their own.
-NAMES = (*_PLACE, _NODE_NAME, *_NODE_IP, _ARCH, *connections.NAMES)
+NAMES = (*_PLACE, _NODE_NAME, *_NODE_IP, _ARCH, *connections.NAMES, *power.NAMES)
 _VARIABLES = {"arch": _ARCH, **{field: names[0] for field, names in connections.VARIABLES.items()}}
 
 
@@ -49,6 +49,7 @@ class Builder:
             "listed_as": "" if node == name else name,
             "connection": {**shared["connection"], "address": connections.address(where, name, values)},
             **_node_ip(where, values),
+            "power": power.build(where, values, self._directory) if "power" in values else None,
         }
         return validate(where, fields, {**_VARIABLES, "node_ip": "node_ip" if "node_ip" in values else "ip"})
 
@@ -67,7 +68,7 @@ class Builder:
 @cache
 def _shared_variables() -> set[str]:
     """Return the variables that a Host keeps, without those that say which machine it is."""
-    own = {_NODE_NAME, *_NODE_IP, *connections.VARIABLES["address"]}
+    own = {_NODE_NAME, *_NODE_IP, *connections.VARIABLES["address"], *power.NAMES}
     return {*NAMES, *variables.types().keys() - Settings.model_fields.keys()} - own
 
 

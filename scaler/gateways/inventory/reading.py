@@ -12,7 +12,7 @@ from pydantic import ValidationError
 
 from scaler.errors import InputError, ScalerError, all_mistakes
 from scaler.gateways import dns
-from scaler.gateways.inventory import ansible, groups, hosts, ignored, limits, sources, static, variables
+from scaler.gateways.inventory import ansible, groups, hosts, ignored, limits, power, sources, static, variables
 from scaler.gateways.inventory.groups import GROUPS
 from scaler.gateways.inventory.sources import OWN_FILE
 from scaler.gateways.local.places import inventory_of
@@ -151,7 +151,7 @@ def _used_variables(found: _RawInventory, mistakes: _Mistakes, *, foreign: bool,
 
     Unknown variables are ``mistakes``; among those of another tool, only typos of scaler's variables are.
     """
-    cluster_wide, own_file = {*Settings.model_fields, *variables.types()}, found.directory / OWN_FILE
+    cluster_wide, own_file = {*Settings.model_fields, *variables.types(), *power.NAMES}, found.directory / OWN_FILE
     known, own = {*cluster_wide, *hosts.NAMES, "kind"}, found.files.own or {}
     if found.files.own is not None:
         places = found.files.own_places
@@ -159,14 +159,14 @@ def _used_variables(found: _RawInventory, mistakes: _Mistakes, *, foreign: bool,
             mistakes.append(variables.unknown_error({name: places[name] for name in wrong}, cluster_wide, own_file))
         known, foreign = set(hosts.NAMES), True
     users = {name: host for host, values in found.hosts.items() for name in values}
-    if wrong := [*variables.typos(users, known), *(() if foreign else variables.unknown(users, known))]:
+    if wrong := [*variables.typos(users, known - power.NAMES), *(() if foreign else variables.unknown(users, known))]:
         mistakes.append(
             variables.unknown_error({name: found.place(name, users[name]) for name in wrong}, known, own_file)
         )
     wanted = set(hosts.NAMES) if only_hosts else known
     own = {name: value for name, value in own.items() if name in cluster_wide}
     used = {host: own | {name: each[name] for name in each.keys() & wanted} for host, each in found.hosts.items()}
-    return ansible.decrypt_variables(found.path, used)
+    return ansible.decrypt_variables(found.path, {host: power.from_pools(each) for host, each in used.items()})
 
 
 def _build_hosts(found: _RawInventory) -> tuple[dict[str, Host], list[InputError]]:

@@ -11,7 +11,7 @@ import yaml
 
 from scaler import assets
 from scaler.errors import InputError
-from scaler.gateways.inventory import connections
+from scaler.gateways.inventory import connections, power
 from scaler.gateways.local.safe_yaml import Loader
 from scaler.model import role_values
 from scaler.model.base import needs_quotes
@@ -49,7 +49,7 @@ def types() -> dict[str, str]:
 @cache
 def all_names() -> frozenset[str]:
     """Return the names of the variables of the cluster, of the roles and of connections."""
-    return frozenset({*Settings.model_fields, *types(), *connections.NAMES, "kind", "pool", "failure_domain", "ip"})
+    return power.NAMES | {*Settings.model_fields, *types(), *connections.NAMES, "kind", "pool", "failure_domain", "ip"}
 
 
 def unknown(names: Iterable[str], known: Collection[str]) -> list[str]:

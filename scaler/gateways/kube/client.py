@@ -198,11 +198,18 @@ class Kube:
         return self._json("PUT", self._path(resource, namespace, name, subresource), f"update {resource} {name}", body)
 
     def patch(
-        self, resource: Resource, name: str, changes: JsonObject, *, namespace: str = "", strategic: bool = False
+        self,
+        resource: Resource,
+        name: str,
+        changes: JsonObject,
+        *,
+        namespace: str = "",
+        strategic: bool = False,
+        subresource: str = "",
     ) -> JsonObject:
         """Merge ``changes`` into an object: None removes a key, and only a ``strategic`` patch merges lists."""
         media = f"application/{'strategic-' if strategic else ''}merge-patch+json"
-        path = self._path(resource, namespace, name)
+        path = self._path(resource, namespace, name, subresource)
         return self._json("PATCH", path, f"patch {resource} {name}", changes, media=media)
 
     def label(self, nodes: Iterable[str], labels: Mapping[str, str | None]) -> None:

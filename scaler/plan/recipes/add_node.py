@@ -17,10 +17,10 @@ from scaler.errors import PreflightError
 from scaler.plan import pod_cidrs
 from scaler.plan.drain.fates import describe_finalizers
 from scaler.plan.plan import ExistingNodes, Plan, StepSpec
-from scaler.plan.recipes import hooks
+from scaler.plan.recipes import hooks, together
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
+    from collections.abc import Container, Iterable, Mapping
 
     from scaler.model.inventory import Cluster, Host
     from scaler.model.state import ClusterState, Node
@@ -112,8 +112,12 @@ def plan(
     warnings: Iterable[str] = (),
     existing: ExistingNodes = NOTHING,
     build: NodeBuild = TEMPLATES,
+    to_boot: Container[str] = (),
 ) -> Plan:
-    """Return the plan that makes ``hosts`` workers; empty if all of them are workers already."""
+    """Return the plan that makes ``hosts`` workers; empty if all of them are workers already.
+
+    The hosts in ``to_boot`` do not answer yet, so preflight is a step of the plan.
+    """
     by_name = {host.name: host for host in hosts}
     host_states: Mapping[str, NodeState] = {name: node_state(host, cluster, state) for name, host in by_name.items()}
     joining = [name for name, host_state in host_states.items() if host_state in {NodeState.NEW, NodeState.UNFINISHED}]
@@ -127,12 +131,14 @@ def plan(
         StepSpec(step=name, hosts=changing if name in _FOR_NODES_TOO else tuple(joining))
         for name in (*node_steps(build, network=existing.works), "inventory_written")
     )
+    booting = [name for name in joining if name in to_boot]
+    boot = (*together(booting, "hosts_powered_on"), *together(joining if booting else (), "preflight_passed"))
     unchanged = f"the existing nodes ({len(state.nodes)}), the load balancers and etcd"
     return Plan(
         change="add-node",
         cluster=cluster.name,
         hosts=tuple(by_name[name] for name in changing),
-        steps=hooks.around(cluster, (spec for spec in specs if spec.hosts), "before-add"),
+        steps=hooks.around(cluster, (spec for spec in (*boot, *specs) if spec.hosts), "before-add"),
         present=tuple(name for name, host_state in host_states.items() if host_state is NodeState.PRESENT),
         warnings=(*warnings, *build.warnings, *_missing_marks(cluster, state, [by_name[name] for name in unlisted])),
         untouched=(build.entries.untouched if build.entries else "") or unchanged,

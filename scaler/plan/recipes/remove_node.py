@@ -1,7 +1,7 @@
 """Remove workers: cordon all of them first, then drain, stop and reset them in batches.
 
     check that new pods start → cordon all nodes → drain, volumes detach → stop the kubelet → delete the Node
-    → reset the host → write the inventory
+    → reset the host → write the inventory → [shut down all hosts]
 
 The kubelet stops before its Node is deleted, or it would register itself again. The volumes detach before the kubelet
 stops, since it is the kubelet that unmounts them. Until the Node is deleted, everything can be rolled back.
@@ -12,7 +12,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.plan.plan import Plan, StepSpec
-from scaler.plan.recipes import hooks
+from scaler.plan.recipes import hooks, together
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
@@ -25,11 +25,15 @@ CHECK = "pods_start"
 
 
 class RequestedHosts(NamedTuple):
-    """The hosts to remove, which of them are permanently lost, and requested names that are already removed."""
+    """The hosts to remove, which of them are permanently lost, and requested names that are already removed.
+
+    ``off`` are the permanently lost ones that are confirmed to be powered off.
+    """
 
     hosts: tuple[Host, ...]
     dead: tuple[str, ...] = ()
     absent: tuple[str, ...] = ()
+    off: tuple[str, ...] = ()
 
 
 def plan(  # noqa: PLR0913 - all but two are named
@@ -53,14 +57,14 @@ def plan(  # noqa: PLR0913 - all but two are named
     batches = [tuple(names[at : at + max_unavailable]) for at in range(0, len(names), max_unavailable)]
     steps = [*pod_start_steps(names, pods, dead=requested.dead)]
     steps += [StepSpec(step="nodes_cordoned", hosts=tuple(names))] if names else []
-    for_each_batch = (
-        "nodes_drained",
-        "kubelet_stopped",
-        "nodes_deleted",
-        *reset_steps(entries, network=network),
-        "inventory_pruned",
-    )
-    steps += [StepSpec(step=step, hosts=batch) for batch in batches for step in for_each_batch]
+    reset = reset_steps(entries, network=network)
+    for batch in batches:
+        steps += together(batch, "nodes_drained")
+        steps += together([name for name in batch if name in requested.off], "volumes_released")
+        steps += together(batch, "kubelet_stopped", "nodes_deleted", *reset, "inventory_pruned")
+    kept_on = {*requested.dead, *(host.name for host in cluster.loadbalancers)}
+    idle = [host.name for host in requested.hosts if host.off_on_standby and host.name not in kept_on]
+    steps += together(idle, "hosts_powered_off")
     return Plan(
         change="remove-node",
         cluster=cluster.name,

@@ -12,6 +12,8 @@ from scaler.autoscaler import node_groups
 from scaler.autoscaler.model import NodeReference, RunResult, State
 from scaler.autoscaler.node_groups import INTERRUPTED, CallRefusedError
 from scaler.autoscaler.worker import result_of
+from scaler.gateways.local.scaler_process import CommandResult, Envelope
+from scaler.steps.power.standby import UNUSABLE
 from tests.fakes.fleet import NOW, Fleet
 
 if TYPE_CHECKING:
@@ -135,6 +137,17 @@ def test_a_failed_host_is_reported_with_its_reason_until_it_is_deleted() -> None
         fleet.inspect(), state, "web", [NodeReference(id=found["web-2"].id, name=found["web-2"].id)], NOW
     )
     assert (state.wishes, node_groups.target(fleet.inspect(), state, "web")) == ((), 2)
+
+
+def test_a_host_that_does_not_boot_is_replaced_until_all_have_failed() -> None:
+    fleet = Fleet(web=3)
+    state = increased(fleet, "web", 1)
+    for name, after in (("web-2", ("web-3", "")), ("web-3", ("web-3", "did not boot"))):
+        data = {"failed": {name: "did not boot"}, "measures": {UNUSABLE: [name]}}
+        ended = result_of(CommandResult(9, Envelope(exit_code=9, data=data)))
+        state = node_groups.end_batch(fleet.inspect(), begun(fleet, state), ended, fleet.now)
+        assert [(request.host, request.error) for request in state.wishes] == [after]
+        assert node_groups.target(fleet.inspect(), state, "web") == 2
 
 
 def test_a_host_that_failed_recently_is_chosen_last() -> None:

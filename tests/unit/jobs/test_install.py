@@ -96,6 +96,14 @@ def test_systemd_calls_the_exposure_of_the_services_ok(place: Path) -> None:
         assert " OK " in done.stdout.splitlines()[-1]
 
 
+def test_a_service_gets_the_file_with_the_vault_password(place: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(place.parent)
+    monkeypatch.setenv("ANSIBLE_VAULT_PASSWORD_FILE", "vault")
+    install(place, known(place, down=DOWN))
+    (service,) = place.glob("*.service")
+    assert f"ANSIBLE_VAULT_PASSWORD_FILE={place.parent}/vault" in values(service.read_text(), "Environment")
+
+
 def test_a_service_runs_the_job_and_may_write_only_its_own_paths(place: Path) -> None:
     action = {"do": "snapshot", "directory": str(place.parent / "50% off")}
     install(place, known(place, snapshot={**SNAPSHOT, "action": action}))

@@ -22,12 +22,14 @@ from scaler.gateways.clock import SystemClock
 from scaler.gateways.ssh import LostError, SshResult
 from scaler.model.etcd import Alarm
 from scaler.model.inventory import Connection, Host
+from scaler.model.power import Power
 from scaler.pki.certificates import SERVER, CertificateSubject, Pair, issue
 from scaler.plan.health import problems
 from scaler.plan.plan import Plan, StepSpec
 from tests.fakes.control_plane import APISERVER, ETCD, FakeControlPlane
 from tests.fakes.kube import TIMEOUT
 from tests.fakes.kubelets import serving_spec
+from tests.messages import naming
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -93,6 +95,21 @@ def test_a_healthy_cluster_has_no_problem(plane: FakeControlPlane) -> None:
         ("lb2", [True, True, True], False),
     ]
     assert (seen.dns.service, seen.dns.endpoints) == ("kube-dns", 2) if seen.dns else False
+
+
+def test_power_states_are_shown_and_a_failing_bmc_is_only_a_warning(plane: FakeControlPlane) -> None:
+    def standby(name: str, number: int, script: str) -> Host:
+        power = Power(power="command", power_command=("sh", "-c", script))
+        return Host(name=name, connection=Connection(address=f"10.0.9.{number}"), power=power)
+
+    session = plane.session()
+    assert "power" not in use_case.collect(session).model_dump()
+    hosts = (standby("s1", 1, """echo '{"power": "off"}'"""), standby("s2", 2, "echo unplugged; exit 1"))
+    session.cluster = session.cluster.model_copy(update={"standby": hosts})
+    seen = use_case.collect(session)
+    assert {name: each.state for name, each in seen.power.items()} == {"s1": "off", "s2": "unknown"}
+    assert (messages(seen), messages(seen, warnings=True)) == ([], [naming("s2", "unplugged")])
+    assert text(view(seen, problems(seen))) == naming("off", "s1", "unknown", "s2")
 
 
 def test_nothing_is_written_and_no_lock_taken(plane: FakeControlPlane, state: Path) -> None:

@@ -1,0 +1,186 @@
+"""Read and switch the power of hosts: by Redfish with sushy, by IPMI with ipmitool, or by the operator's program."""
+
+from __future__ import annotations
+
+import json
+import re
+import time
+from contextlib import closing, suppress
+from http import HTTPStatus
+from ssl import SSLCertVerificationError
+from typing import TYPE_CHECKING, Literal
+
+from scaler import extras
+from scaler.errors import InputError, ScalerError, StepError, UnreachableError
+from scaler.gateways.clock import wait_while
+from scaler.gateways.local import program
+from scaler.gateways.parallel import run_each, timeout_error
+from scaler.model.power import PowerReading
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from scaler.gateways.clock import Clock
+    from scaler.model.inventory import Cluster, Host
+    from scaler.model.power import Power, PowerState
+
+Request = Literal["state", "on", "off"]
+# For one request, and then for the BMC to report the new state.
+SECONDS = 60.0
+EVERY = 2.0
+_AT_ONCE = 50
+_ADDRESS = "check power_address, and the network to the BMC"
+_LOGIN = "check power_user and power_password, and that the user may switch the power"
+
+
+def state(cluster: Cluster, host: Host, seconds: float | None = None) -> PowerState:
+    """Return the power state of ``host``; raises ScalerError if it is unknown, which never means that it is off."""
+    answer = _request(cluster, host, "state", seconds or SECONDS)
+    if answer not in {"on", "off"}:
+        hint = 'make it print {"power": "on"} or {"power": "off"}' if _power(host).power == "command" else _ADDRESS
+        raise StepError(f"{title(host)} reports no power state", hint=hint)
+    return "on" if answer == "on" else "off"
+
+
+def read(cluster: Cluster, host: Host, seconds: float | None = None) -> PowerReading:
+    """Return the power state of ``host``, or why it is unknown."""
+    try:
+        return PowerReading(state=state(cluster, host, seconds))
+    except ScalerError as e:
+        return PowerReading(state="unknown", why=e.message, next=e.hint)
+
+
+def read_all(cluster: Cluster, hosts: Iterable[Host], seconds: float | None = None) -> dict[str, PowerReading]:
+    """Return the power states of those ``hosts`` that have power settings, as far as they are known in ``seconds``."""
+    by_name = {host.name: host for host in hosts if host.power}
+    deadline = time.monotonic() + (seconds or SECONDS)
+
+    def one(name: str) -> PowerReading:
+        if (left := round(deadline - time.monotonic(), 1)) <= 0:
+            return PowerReading(state="unknown", why="not queried: other BMCs are slow to answer", next=_ADDRESS)
+        return read(cluster, by_name[name], left)
+
+    found = run_each(by_name, one, at_once=_AT_ONCE)
+    return {name: reading for name, reading in found.items() if isinstance(reading, PowerReading)}
+
+
+def switch(cluster: Cluster, host: Host, wanted: PowerState) -> None:
+    """Request the state ``wanted``; "off" cuts the power without a shutdown. Raises ScalerError."""
+    _request(cluster, host, wanted, SECONDS)
+
+
+def switch_off(cluster: Cluster, host: Host, clock: Clock) -> None:
+    """Cut the power of ``host``, and wait until it is reported as off. Raises ScalerError."""
+    # Some BMCs refuse to switch off a host that is off.
+    if state(cluster, host) == "on":
+        switch(cluster, host, "off")
+        if wait_while(clock, lambda: read(cluster, host).state != "off", timeout=SECONDS, every=EVERY):
+            raise ignored(host, "off")
+
+
+def ignored(host: Host, wanted: PowerState) -> StepError:
+    """Return the error for a request that was accepted and had no effect."""
+    return StepError(
+        f"{title(host)} accepted the request to power {wanted}, but does not report {wanted} after {SECONDS:g} s",
+        hint="check the machine's power supply and the BMC's event log",
+    )
+
+
+def title(host: Host) -> str:
+    """Return what switches ``host``, for messages."""
+    power = _power(host)
+    return "its power_command" if power.power == "command" else f"its BMC {power.power_address}"
+
+
+def _power(host: Host) -> Power:
+    if host.power is None:
+        raise InputError(f"{host.name} has no power settings", hint="set 'power' for it or its pool in the inventory")
+    return host.power
+
+
+def _request(cluster: Cluster, host: Host, request: Request, seconds: float) -> str:
+    """Return the answer to ``request``. An error has one line of the device's own words, without the password."""
+    power = _power(host)
+
+    def send(_: str) -> str:
+        if power.power == "redfish":
+            return _redfish(power, request, seconds)
+        return (_ipmi if power.power == "ipmi" else _command)(cluster, host, request, seconds)
+
+    # A server that sends byte by byte would outlast the library's timeouts. Programs end before this one.
+    answer = run_each([host.name], send, seconds=seconds + (0 if power.power == "redfish" else 5))[host.name]
+    if isinstance(answer, str):
+        return answer
+    password = power.power_password.get_secret_value()
+    why = program.last_words(answer.message.replace(password, "***") if password else answer.message)
+    what = "report the power state" if request == "state" else f"power {request}"
+    kind = UnreachableError if isinstance(answer, UnreachableError) else StepError
+    hint = answer.hint or ("repair the program" if power.power == "command" else _ADDRESS)
+    raise kind(f"{title(host)} failed to {what}: {why}", hint=hint)
+
+
+def _redfish(power: Power, request: Request, seconds: float) -> str:
+    try:
+        import sushy  # noqa: PLC0415 - an extra
+    except ImportError as e:
+        raise InputError("Redfish needs the package sushy", hint=extras.install_command("redfish")) from e
+    base = f"{power.url.scheme}://{power.url.netloc}"
+    verify = str(power.power_ca) if power.power_ca else not power.power_insecure
+    connector = sushy.connector.Connector(base, verify=verify, server_side_retries=1, default_request_timeout=seconds)
+    # A BMC is not behind the proxy of this machine.
+    connector._session.trust_env = False  # noqa: SLF001
+    # Not a session: a BMC has few, and one that a killed run leaves stays open.
+    login = sushy.auth.BasicAuth(power.power_user.encode(), power.power_password.get_secret_value().encode())
+    try:
+        with closing(connector):
+            system = sushy.Sushy(base, auth=login, connector=connector).get_system(power.url.path or None)
+            if request != "state":
+                system.reset_system(sushy.ResetType.ON if request == "on" else sushy.ResetType.FORCE_OFF)
+    except sushy.exceptions.UnknownDefaultError as e:
+        hint = f"name the system in power_address: {base}/redfish/v1/Systems/ID"
+        raise InputError("it has no system, or several", hint=hint) from e
+    except sushy.exceptions.HTTPError as e:
+        hints = {HTTPStatus.UNAUTHORIZED: _LOGIN, HTTPStatus.FORBIDDEN: _LOGIN, HTTPStatus.NOT_FOUND: _ADDRESS}
+        hint = hints.get(e.status_code, "see the BMC's event log")
+        raise StepError(f"HTTP status {e.status_code}: {e.detail or 'no message'}", hint=hint) from e
+    except sushy.exceptions.ConnectionError as e:
+        cause: BaseException = e
+        while cause.__context__:
+            cause = cause.__context__
+        tls = "set power_ca to the CA of its certificate, or power_insecure: true"
+        why = timeout_error(seconds).message if isinstance(cause, TimeoutError) else str(cause)
+        raise UnreachableError(why, hint=tls if isinstance(cause, SSLCertVerificationError) else _ADDRESS) from e
+    # A machine that is powering off still runs.
+    return "" if system.power_state is None else "off" if system.power_state is sushy.PowerState.OFF else "on"
+
+
+def _ipmi(cluster: Cluster, host: Host, request: Request, seconds: float) -> str:
+    power = _power(host)
+    program.must_exist("power ipmi", "ipmitool", cluster.directory)
+    argv = ["ipmitool", "-I", "lanplus", "-H", str(power.url.hostname), "-p", str(power.url.port or 623)]
+    argv += ["-U", power.power_user, "-E", "-N", "2", "-R", "2", *power.power_ipmi_options]
+    argv += ["chassis", "power", "status" if request == "state" else request]
+    env = {"IPMITOOL_PASSWORD": power.power_password.get_secret_value()}
+    done = program.call(argv, "", timeout=seconds, cwd=cluster.directory, env=env)
+    if done.status != 0:
+        # ipmitool has the same message for a wrong password and for no answer.
+        raise StepError(done.err.strip() or done.out, hint=f"{_ADDRESS}; {_LOGIN}")
+    found = re.search(r"^Chassis Power is (\w+)$", done.out, re.MULTILINE)
+    return found[1] if found else ""
+
+
+def _command(cluster: Cluster, host: Host, request: Request, seconds: float) -> str:
+    power = _power(host)
+    about = {
+        "action": request,
+        "cluster": cluster.name,
+        "host": {**host.model_dump(include={"name", "pool", "failure_domain"}), "address": host.address},
+        **power.model_dump(include={"power_address", "power_user"}),
+    }
+    env = {"SCALER_POWER_PASSWORD": power.power_password.get_secret_value()}
+    done = program.call(power.power_command, about, timeout=seconds, cwd=cluster.directory, env=env)
+    if done.status != 0:
+        raise StepError(f"exit status {done.status}: {done.err.strip() or done.out or 'no output'}")
+    with suppress(ValueError, TypeError, KeyError):
+        return str(json.loads(done.out)["power"])
+    return ""

@@ -1,0 +1,56 @@
+"""Read the power settings of hosts, from their variables and from their pools."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from pydantic import ValidationError
+
+from scaler.errors import InputError
+from scaler.model.base import input_error
+from scaler.model.power import Power
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+NAMES = frozenset(Power.model_fields)
+
+
+def from_pools(values: dict[str, Any]) -> dict[str, Any]:
+    """Return a host's variables with the power settings of its pool, where it has none of its own.
+
+    The pools lose theirs: the cluster's settings are printed and sent to playbooks, and must have no password.
+    """
+    pools = values.get("pools")
+    maps = {name: pool for name, pool in pools.items() if isinstance(pool, dict)} if isinstance(pools, dict) else {}
+    if not all(map(NAMES.isdisjoint, maps.values())):
+        inherited = {name: value for name, value in maps.get(str(values.get("pool")), {}).items() if name in NAMES}
+        rest = {name: _without_power(pool) for name, pool in maps.items()}
+        values = {**inherited, **values, "pools": {**values["pools"], **rest}}
+    # Other tools have variables like power_password too, which need not be decrypted.
+    return _without_power(values) if values.get("power", "none") == "none" and not NAMES.isdisjoint(values) else values
+
+
+def _without_power(values: Mapping[str, Any]) -> dict[str, Any]:
+    return {name: value for name, value in values.items() if name not in NAMES}
+
+
+def build(where: str, values: Mapping[str, Any], directory: Path) -> Power:
+    """Return the power settings in the variables ``values``; no error shows the password."""
+    given = {name: values[name] for name in values.keys() & NAMES}
+    for name in ("power_address", "power_user", "power_password"):
+        text = given.setdefault(name, "")
+        if not isinstance(text, str) or "{{" in text or "\0" in text:
+            raise InputError(
+                f"{where}: {name} is no text, or a Jinja expression, which scaler does not evaluate",
+                hint="put the value itself there, in quotes; encrypt a password with ansible-vault encrypt_string",
+            )
+        # As from echo | ansible-vault encrypt_string.
+        given[name] = text.removesuffix("\n")
+    if isinstance(given.get("power_ca"), str):
+        given["power_ca"] = directory / Path(given["power_ca"]).expanduser()
+    try:
+        return Power.model_validate(given)
+    except ValidationError as e:
+        raise input_error(where, e) from e

@@ -1,0 +1,1 @@
+"""Steps that depend on the power of hosts."""

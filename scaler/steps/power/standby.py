@@ -1,0 +1,169 @@
+"""Power on hosts on standby before they join, and shut them down after they have left.
+
+A host is shut down over SSH, never by its BMC: with a wrong address, that would switch off another machine.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from scaler.drivers import power
+from scaler.errors import ScalerError, StepError, UnreachableError
+from scaler.gateways.clock import wait_while
+from scaler.gateways.ssh import LostError, is_away
+from scaler.steps.base import Irreversible, failures_on, without
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.model.inventory import Host, Settings
+    from scaler.plan.plan import Plan
+    from scaler.steps.base import Failures, StepContext
+
+# The key in a run's measures of the hosts that did not boot, or then failed preflight: others can take their place.
+UNUSABLE = "unusable"
+# A unit that hangs must not keep a host from joining.
+_STARTUP_SECONDS = 60.0
+
+
+class PowerOnHosts:
+    """Ensure that the hosts have booted and answer SSH."""
+
+    title = "Power on hosts"
+    commits = ""
+
+    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
+        """Describe what the step will do."""
+        del plan, settings
+        return ["Power on the host if it is off. Wait until SSH answers, at most for its power_timeout."]
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Switch all hosts on first, then wait for them."""
+        failures = failures_on(hosts, lambda host: _power_on(context, host))
+        began = context.clock.monotonic()
+        failures |= failures_on(without(hosts, failures), lambda host: _wait_for_boot(context, host, began))
+        return _unusable(context, failures)
+
+    def undo(self, context: StepContext, host: Host) -> None:
+        """Shut down a host that this run powered on; one that did not boot stays on, so that its console shows why."""
+        with suppress(ScalerError):
+            if host.name in context.powered_on and not _silence(context, host):
+                POWER_OFF_HOSTS.apply(context, [host])
+
+
+class RunPreflight(Irreversible):
+    """Ensure that the hosts pass preflight, which could not run on all of them before the plan."""
+
+    title = "Run preflight"
+
+    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
+        """Describe what the step will do."""
+        del plan, settings
+        return ["Run the preflight checks of a new worker."]
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Check all hosts, also those that were running: two of them may have the same identity."""
+        if context.preflight is None:
+            raise StepError("the plan was not made in this session", hint="run the same command again")
+        failures: Failures = {}
+        for each in context.preflight(hosts):
+            if not each.warning:
+                found = f"{each.check}: {each.message} ({each.remedy})"
+                failures[each.host] = "; ".join(filter(None, [failures.get(each.host), found]))
+            elif (warning := f"{each.host}: {each.message}") not in context.plan.warnings:
+                context.warn(warning)
+        return _unusable(context, failures)
+
+
+class PowerOffHosts(Irreversible):
+    """Ensure that the hosts on standby with ``standby_power: off`` are off; a failure is left for later."""
+
+    title = "Shut down hosts"
+
+    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
+        """Describe what the step will do."""
+        del plan, settings
+        return ["Run systemctl poweroff on the host if its BMC answers, and wait until that reports it as off."]
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Shut down the hosts as the inventory has them now: one may have got another role since the plan."""
+        names = {host.name for host in hosts}
+        idle = [host for host in context.cluster.waiting() if host.name in names and host.off_on_standby]
+        for name, why in failures_on(idle, lambda host: _shut_down(context, host)).items():
+            context.postpone(name, f"it may still be running: {why}")
+        return {}
+
+
+def _unusable(context: StepContext, failures: Failures) -> Failures:
+    if failures:
+        context.measures[UNUSABLE] = [*context.measures.get(UNUSABLE, ()), *failures]
+    return failures
+
+
+def _timeout(host: Host) -> int:
+    return host.power.power_timeout if host.power else 0
+
+
+def _silence(context: StepContext, host: Host) -> str:
+    """Return why SSH does not answer yet, empty if it does; raises an error that waiting does not end."""
+    try:
+        context.ssh.run(host, ["true"], timeout=20)
+    except UnreachableError as e:
+        if not is_away(e):
+            raise
+        return e.message
+    return ""
+
+
+def _power_on(context: StepContext, host: Host) -> None:
+    if _silence(context, host) and power.state(context.cluster, host) == "off":
+        context.powered_on.add(host.name)
+        context.note({"intent": "power on", "powered_on": host.name})
+        power.switch(context.cluster, host, "on")
+
+
+def _wait_for_boot(context: StepContext, host: Host, began: float) -> None:
+    clock, cluster = context.clock, context.cluster
+    context.say(f"waiting for SSH on {host.name}, at most {_timeout(host)} s")
+
+    def stays_off() -> bool:
+        return power.read(cluster, host).state == "off" and bool(_silence(context, host))
+
+    def is_starting() -> bool:
+        return context.ssh.run(host, ["systemctl", "is-system-running"]).out.strip() in {"initializing", "starting"}
+
+    if wait_while(clock, stays_off, timeout=power.SECONDS, every=power.EVERY):
+        raise power.ignored(host, "on")
+    left = began + _timeout(host) - clock.monotonic()
+    if why := wait_while(clock, lambda: _silence(context, host), timeout=left, every=power.EVERY):
+        raise StepError(
+            f"did not boot within {_timeout(host)} s: {why}",
+            hint=f"see its console, and check that {power.title(host)} switches this machine; or raise power_timeout",
+        )
+    wait_while(clock, is_starting, timeout=_STARTUP_SECONDS, every=1.0)
+
+
+def _shut_down(context: StepContext, host: Host) -> None:
+    cluster, wrong = context.cluster, "check that its power settings are those of this machine"
+    # A host whose BMC does not work could not be powered on again.
+    if power.state(cluster, host) == "off":
+        if not _silence(context, host):
+            raise StepError(f"{power.title(host)} reports that it is off, but SSH answers", hint=wrong)
+        return
+    # The connection is expected to break, and is not waited for.
+    context.answered.discard(host.name)
+    with suppress(LostError):
+        if (result := context.ssh.run(host, ["systemctl", "poweroff"])).status != 0:
+            raise StepError(f"systemctl poweroff failed: {result.err.strip()}", hint="run it there by hand")
+    context.say(f"waiting until {host.name} is off")
+    if wait_while(
+        context.clock, lambda: power.read(cluster, host).state != "off", timeout=_timeout(host), every=power.EVERY
+    ):
+        raise StepError(
+            f"{power.title(host)} does not report off {_timeout(host)} s after the shutdown began",
+            hint=f"see its console, and {wrong}",
+        )
+
+
+POWER_ON_HOSTS, RUN_PREFLIGHT, POWER_OFF_HOSTS = PowerOnHosts(), RunPreflight(), PowerOffHosts()

@@ -1,0 +1,252 @@
+"""Hosts that are off join, and hosts that leave are shut down: a fake cluster, with BMCs by Redfish on loopback."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any
+
+import pytest
+import yaml
+from typer.testing import CliRunner
+
+from scaler.app import session as sessions
+from scaler.app.runs import resume
+from scaler.cli.main import app
+from scaler.drivers import power
+from scaler.engine import history
+from scaler.errors import AbortedError
+from scaler.gateways.inventory import digest
+from scaler.gateways.kube import resources
+from scaler.gateways.ssh import LostError, SshResult
+from scaler.model.power import Power
+from scaler.steps.power.standby import POWER_OFF_HOSTS
+from scaler.steps.power.volumes import OUT_OF_SERVICE
+from tests.fakes import context
+from tests.fakes.leaving import inhabit
+from tests.fakes.session import FakeSession, Opened, facts, session
+from tests.messages import naming
+from tests.servers import bmc
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+    from pathlib import Path
+
+    from scaler.model.inventory import Cluster, Host
+    from tests.fakes.ssh import FakeMachine
+
+NAMES = ("n1", "w1", "s1", "s2", "s3")
+
+
+@dataclass
+class Server(bmc.Box):
+    """A box with the fake ``system`` that SSH reaches."""
+
+    system: FakeMachine | None = None
+    boots: bool = True
+
+    def switch(self, *, on: bool) -> None:
+        super().switch(on=on)
+        assert self.system
+        self.system.unreachable = not (self.running and self.boots)
+
+
+@dataclass
+class Site:
+    live: FakeSession
+    servers: dict[str, Server]
+    shut_down: list[str] = field(default_factory=list)
+
+    def read(self, _: str = "") -> Cluster:
+        """Return the cluster with its groups as the file has them now."""
+        cluster = self.live.cluster
+        groups, known = yaml.safe_load(cluster.hosts_file.read_text())["all"]["children"], cluster.hosts()
+        now = {name: tuple(known[host] for host in groups[name]["hosts"] or ()) for name in ("workers", "standby")}
+        self.live.cluster = cluster.model_copy(update={**now, "hosts_digest": digest(cluster.hosts_file)})
+        return self.live.cluster
+
+    def systemctl(self, host: Host, argv: list[str], _: str) -> SshResult | None:
+        if argv == ["systemctl", "poweroff"]:
+            self.shut_down.append(host.name)
+            self.live.fakes.ssh.machines[host.name].unreachable = True
+            self.servers[host.name].running = self.servers[host.name].ignores
+            raise LostError(f"{host.name}: lost while running systemctl")
+        return SshResult(0, "running\n", "") if argv == ["systemctl", "is-system-running"] else None
+
+    def change(self, name: str, **settings: Any) -> None:
+        host = self.live.cluster.hosts()[name]
+        new = Power.model_validate(dict(host.power or ()) | settings)
+        self.live.cluster = self.live.cluster.with_hosts([host.model_copy(update={"power": new})])
+
+    def lose(self, name: str, *, running: bool) -> None:
+        self.servers[name].running, self.live.fakes.ssh.machines[name].unreachable = running, True
+        status = self.live.fakes.kube.of("Node")[name]["status"]
+        status["conditions"][0]["status"], status["volumesInUse"] = "Unknown", ["kubernetes.io/csi/disk^1"]
+
+    @property
+    def on(self) -> set[str]:
+        return {name for name, server in self.servers.items() if server.running}
+
+
+@pytest.fixture
+def site(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Site]:
+    """The workers n1 and w1; s1 to s3 are on standby, and off."""
+    monkeypatch.setenv("SCALER_STATE_DIR", str(tmp_path / "state"))
+    monkeypatch.setattr("scaler.app.inventories.read_managed", lambda _: None)
+    monkeypatch.setattr(power, "EVERY", 60)
+    servers = {name: Server(running=name in NAMES[:2]) for name in NAMES}
+    with bmc.redfish(tmp_path, servers) as variables:
+        settings = {name: Power(**variables[name], standby_power="off", power_timeout=120) for name in NAMES}
+        hosts = [each.model_copy(update={"power": settings[each.name]}) for each in context.hosts(*NAMES)]
+        live = session(tmp_path, hosts, workers=hosts[:2], standby=hosts[2:])
+        live.fakes.kube.delete(resources.NODES, ["w1"])
+        inhabit(live.fakes, tmp_path, "n1", "w1")
+        live.fakes.ssh.answered.clear()
+        for name, server in servers.items():
+            server.system = live.fakes.ssh.machines[name]
+            server.system.unreachable = not server.running
+        result = Site(live, servers)
+        live.fakes.ssh.programs.append(result.systemctl)
+        monkeypatch.setattr(sessions, "read_cluster", result.read)
+        monkeypatch.setattr(sessions, "opened", lambda _: Opened(live))
+        yield result
+    assert not [path for path in (tmp_path / "state").rglob("*.jsonl") if "s3cret" in path.read_text()]
+
+
+def scaler(line: str) -> tuple[int, dict[str, Any]]:
+    result = CliRunner().invoke(app, [*line.split(), "--cluster", "prod", "--output", "json"])
+    assert "s3cret" not in result.output
+    envelope = json.loads(result.stdout)
+    return result.exit_code, {**envelope["data"], "error": envelope.get("error", {}).get("message")}
+
+
+def steps(data: dict[str, Any]) -> list[str]:
+    return [spec["step"] for spec in data["plan"]["steps"]]
+
+
+def test_a_plan_has_the_boot_and_powers_nothing_on(site: Site) -> None:
+    code, data = scaler("scale --workers +1 --plan")
+    assert (code, steps(data)[:3]) == (0, ["hosts_powered_on", "preflight_passed", "nodes_registered"])
+    assert site.on == {"n1", "w1"}
+
+
+def test_scale_powers_on_only_the_hosts_that_it_needs(site: Site) -> None:
+    code, data = scaler("scale --workers +2 --yes")
+    assert (code, data["added"], site.on) == (0, ["s1", "s2"], {"n1", "w1", "s1", "s2"})
+
+
+def test_a_running_host_is_taken_first_and_a_silent_one_last(site: Site) -> None:
+    site.servers["s1"].running = True
+    site.servers["s3"].switch(on=True)
+    assert "hosts_powered_on" not in steps(scaler("scale --workers +1 --plan")[1])
+    assert [host["name"] for host in scaler("scale --workers +3 --plan")[1]["plan"]["hosts"]] == ["s3", "s2", "s1"]
+
+
+@pytest.mark.parametrize(
+    ("fault", "cause"), [({"boots": False}, "120 s"), ({"ignores": True}, "60 s"), ({"refuses": True}, "409")]
+)
+def test_a_host_that_does_not_boot_is_replaced_and_named(site: Site, fault: dict[str, bool], cause: str) -> None:
+    vars(site.servers["s1"]).update(fault)
+    code, data = scaler("scale --workers +2 --yes")
+    assert (code, data["added"], data["failed"], data["passed_over"]) == (0, ["s2", "s3"], {}, {"s1": naming(cause)})
+    assert naming("s1", "s3", cause) in data["warnings"]
+    assert history.unfinished(history.runs("prod")) == []
+
+
+def test_without_a_replacement_the_result_is_partial(site: Site) -> None:
+    site.servers["s1"].boots = site.servers["s3"].boots = False
+    code, data = scaler("scale --workers +2 --yes")
+    assert (code, data["added"], list(data["failed"]), list(data["passed_over"])) == (2, ["s2"], ["s3"], ["s1"])
+
+
+def test_a_host_that_fails_preflight_after_its_boot_does_not_join_and_is_shut_down(site: Site) -> None:
+    site.live.fakes.ssh.machines["s1"].facts = facts(site.live.cluster.hosts()["s1"], swaps=["/dev/sda2"])
+    code, data = scaler("add-node s1 --yes")
+    assert (code, data["failed"], site.shut_down) == (9, {"s1": naming("swap")}, ["s1"])
+    assert "s1" not in site.live.fakes.playbooks.hosts
+
+
+def test_a_running_host_whose_bmc_reports_off_is_neither_switched_nor_shut_down(site: Site) -> None:
+    system = site.live.fakes.ssh.machines["s1"]
+    system.unreachable, system.facts = False, facts(site.live.cluster.hosts()["s1"], swaps=["/dev/sda2"])
+    assert scaler("add-node s1 --yes")[0] == 9
+    assert (site.servers["s1"].requests, site.shut_down) == ([], [])
+
+
+def test_a_failing_bmc_refuses_only_a_host_that_does_not_answer(site: Site) -> None:
+    site.change("s1", power_password="wrong")
+    code, data = scaler("add-node s1 --yes")
+    assert (code, data["error"]) == (4, naming("s1", 401))
+    site.servers["s1"].switch(on=True)
+    code, data = scaler("add-node s1 --yes")
+    assert (code, data["plan"]["warnings"]) == (0, [naming("s1", 401)])
+
+
+@pytest.mark.parametrize(("standby_power", "shut_down"), [("off", ["n1"]), ("on", [])])
+def test_a_removed_host_is_shut_down_over_ssh(site: Site, standby_power: str, shut_down: list[str]) -> None:
+    site.change("n1", standby_power=standby_power)
+    code, data = scaler("remove-node n1 --yes")
+    assert (code, site.shut_down, site.servers["n1"].requests) == (0, shut_down, [])
+    assert "n1" not in data["later"]
+
+
+def test_a_removed_host_that_is_a_load_balancer_stays_on(site: Site) -> None:
+    site.live.cluster = site.live.cluster.model_copy(update={"loadbalancers": site.live.cluster.workers[:1]})
+    assert "hosts_powered_off" not in steps(scaler("remove-node n1 --plan")[1])
+
+
+@pytest.mark.parametrize("fault", ["refuses the password", "reports off"])
+def test_a_host_stays_on_if_its_bmc_could_not_power_it_on_again(site: Site, fault: str) -> None:
+    if fault == "reports off":
+        site.servers["n1"].running = False
+    else:
+        site.change("n1", power_password="wrong")
+    code, data = scaler("remove-node n1 --yes")
+    assert (code, data["removed"], data["later"], site.shut_down) == (0, ["n1"], {"n1": naming("BMC")}, [])
+
+
+def test_a_bmc_that_reports_on_after_the_shutdown_is_named_and_never_forced(site: Site) -> None:
+    site.servers["n1"].ignores = True
+    code, data = scaler("remove-node n1 --yes")
+    assert (code, data["later"], site.servers["n1"].requests) == (0, {"n1": naming("BMC", "120 s")}, [])
+
+
+def test_a_run_that_ended_before_the_shutdown_is_resumed(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    def killed(*_: object) -> None:
+        raise KeyboardInterrupt
+
+    with monkeypatch.context() as patched:
+        patched.setattr(POWER_OFF_HOSTS, "apply", killed)
+        assert scaler("remove-node n1 --yes")[0] == AbortedError.exit_code
+    code, data = scaler("runs resume --yes")
+    assert (code, steps(data), site.on) == (0, ["hosts_powered_off"], {"w1"})
+    assert resume.unfinished_warning("prod") == ""
+
+
+@pytest.mark.parametrize("bmc_reports", ["off", "on", "nothing"])
+def test_volumes_of_a_lost_host_are_released_only_if_it_is_off(site: Site, bmc_reports: str) -> None:
+    site.lose("n1", running=bmc_reports == "on")
+    if bmc_reports == "nothing":
+        site.change("n1", power_password="wrong")
+    node = site.live.fakes.kube.of("Node")["n1"]
+    code, data = scaler("remove-node n1 --dead --yes")
+    released = (OUT_OF_SERVICE in node["spec"].get("taints", ()), "volumesInUse" not in node["status"])
+    assert (code, released) == (0, (bmc_reports == "off",) * 2)
+    assert (naming("n1", "BMC") in data["plan"]["warnings"]) == (bmc_reports != "off")
+
+
+def test_volumes_stay_if_the_host_was_powered_on_after_the_plan(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    site.lose("n1", running=False)
+    monkeypatch.setattr(site.live, "check", lambda _: vars(site.servers["n1"]).update(running=True))
+    code, data = scaler("remove-node n1 --dead --yes")
+    node = site.live.fakes.kube.of("Node")["n1"]
+    assert (code, list(data["failed"])) == (9, ["n1"])
+    assert (OUT_OF_SERVICE in node["spec"].get("taints", ()), "volumesInUse" in node["status"]) == (False, True)
+
+
+def test_pool_list_counts_the_states_and_queries_no_bmc_of_a_ready_node(site: Site) -> None:
+    for name in ("n1", "s3"):
+        site.change(name, power_password="wrong")
+    assert scaler("pool list")[1]["pools"][0]["power"] == {"on": 2, "off": 2, "unknown": 1}
+    text = CliRunner().invoke(app, ["pool", "list", "--cluster", "prod"]).output
+    assert (text, text) == (naming("2 on", "2 off", "1 unknown"), naming("s3", 401))
