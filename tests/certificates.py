@@ -4,12 +4,17 @@ from __future__ import annotations
 
 from codecs import BOM_UTF8
 from datetime import UTC, datetime, timedelta
+from typing import TYPE_CHECKING
 
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
+from scaler.pki import bundles
 from scaler.pki.certificates import Pair, new_key, pem
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
 
 
 def _key(pair: Pair) -> ec.EllipticCurvePrivateKey:
@@ -35,3 +40,17 @@ def saved_on_windows(*cas: Pair) -> bytes:
     return BOM_UTF8 + "# Zertifizierungsstelle Zürich\n".encode().join(ca.certificate for ca in cas).replace(
         b"\n", b"\r\n"
     )
+
+
+def with_end(certificate: str, cas: Iterable[Pair], ends: datetime) -> str:
+    """Return ``certificate`` as if it was issued a year before ``ends``; as it is, if none of ``cas`` has signed it."""
+    old = x509.load_pem_x509_certificate(certificate.encode())
+    for ca in cas:
+        if bundles.issuer(certificate, ca.certificate):
+            begins = ends - timedelta(days=365)
+            serial = x509.random_serial_number()
+            builder = x509.CertificateBuilder(old.issuer, old.subject, old.public_key(), serial, begins, ends)
+            for extension in old.extensions:
+                builder = builder.add_extension(extension.value, extension.critical)
+            return builder.sign(_key(ca), hashes.SHA256()).public_bytes(serialization.Encoding.PEM).decode()
+    return certificate

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Literal
 
 from scaler.app import addresses, host_checks
+from scaler.app.certs import last_seen
 from scaler.app.control_plane import balancer_files
 from scaler.app.inventories import argument, place_of, read_managed
 from scaler.cloud import session as cloud_session
@@ -197,6 +198,13 @@ class Session(Runner):
             inventory_steps.check_additions(plan, self.cluster)
             if edited := host_checks.must_pass(self.ssh, self.cluster, plan, self.checked):
                 balancer_files.must_be_kept(self.context(plan), self.ssh, edited)
+
+    def run(self, plan: AnyPlan, observers: Iterable[Observer]) -> Outcome:
+        """Run ``plan``; what was last read of the certificates that it renews is outdated then."""
+        outcome = super().run(plan, observers)
+        if isinstance(plan, Plan) and plan.renewal:
+            last_seen.forget(self.cluster, set(outcome.succeeded) - outcome.later.keys())
+        return outcome
 
     def roll_back(
         self,

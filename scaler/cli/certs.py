@@ -8,8 +8,10 @@ from typing import Annotated
 import typer
 
 from scaler.cli import names
-from scaler.cli.options import Cluster, Format, PlanOnly, command_group
+from scaler.cli.options import Cluster, Format, PlanOnly, Verbose, Yes, command_group
 from scaler.cli.output.report import Output, reporting
+from scaler.cli.run_change import on_hosts, perform, read_inventory, repeat_if_stale
+from scaler.errors import InputError
 
 Hosts = Annotated[
     list[str] | None,
@@ -22,6 +24,17 @@ _LIST = """Examples:
 scaler certs list --cluster prod
 
 scaler certs list m1 n7 --cluster prod --verbose"""
+_RENEW = """Examples:
+
+scaler certs renew --cluster prod --plan
+
+scaler certs renew --cluster prod
+
+scaler certs renew n7 --cluster prod --all
+
+scaler certs renew --cluster prod --ca"""
+# The life of a CA.
+_LONGEST_DAYS = 3650
 
 commands = command_group("certs", "List and renew certificates.")
 
@@ -50,6 +63,56 @@ def list_certificates(
         with opened(read_cluster(cluster)) as session:
             found = listing.collect(session, hosts or (), report.say)
         report.result(certs_view.data(found), partial(certs_view.show, found, verbose=verbose), listing.error(found))
+
+
+@commands.command(epilog=_RENEW)
+def renew(
+    cluster: Cluster,
+    hosts: Hosts = None,
+    within: Annotated[str, typer.Option(metavar="DURATION", help="Renew what ends within this time.")] = "90d",
+    everything: Annotated[bool, typer.Option("--all", help="Renew certificates whenever they end.")] = False,
+    ca: Annotated[
+        bool, typer.Option("--ca", help="Also sign CAs again, with the same key, that end within a year.")
+    ] = False,
+    plan: PlanOnly = False,
+    yes: Yes = False,
+    verbose: Verbose = False,
+    output: Format = Output.text,
+) -> None:
+    """Renew certificates, also when they have expired.
+
+    Each keeps its key, subject, names and usages, and lasts a year. Masters restart one at a time, out of the load
+    balancer, and workers in batches; pods keep running. A worker that is off is named, and blocks nothing.
+
+    If certificates have expired and the API does not answer, this command recovers the cluster over SSH.
+
+    Exit code 0: all that is due is renewed, or nothing is. 2: a certificate that ends soon had to be left.
+    """
+    with reporting("certs renew", output, plan=plan, yes=yes, verbose=verbose) as report:
+        from datetime import timedelta
+
+        from scaler.app.certs import renew as use_case
+        from scaler.cli.output import outcome
+        from scaler.model.durations import of_option
+
+        seconds = of_option("--within", within)
+        if within.isdigit():
+            raise InputError(f"--within {within}: has no unit", hint=f"for days, write {within}d")
+        if seconds > timedelta(days=_LONGEST_DAYS).total_seconds():
+            raise InputError(f"--within {within}: more than {_LONGEST_DAYS}d", hint="to renew all, use --all")
+        options = use_case.RenewalOptions(timedelta(seconds=seconds), everything, ca)
+
+        def change() -> None:
+            with on_hosts(
+                report, read_inventory(report, cluster), " ".join(["certs renew", *(hosts or ())])
+            ) as session:
+                wanted = use_case.prepare(session, hosts or (), options, progress=report.say)
+                run = perform(report, session, wanted)
+                left = None if plan else use_case.error(wanted, options, session.cluster, session.clock.now())
+                show = partial(outcome.show, run, verbose=verbose)
+                report.result(outcome.data(wanted, run, {}), show, outcome.error(run, {}) or left)
+
+        repeat_if_stale(report, change)
 
 
 @commands.command("approve", epilog="Example:\n\nscaler certs approve --cluster prod")

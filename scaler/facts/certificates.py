@@ -106,7 +106,7 @@ class HostCertificates(Value):
     def _is_stale(self, name: str, file: _File, entry: ClusterCertificate) -> bool:
         """Return whether a service has started before ``file`` got its certificate, and does not read it again."""
         started, leaf = self.services[name].started, entry.kind == "leaf"
-        if not 0 < started < file.modified <= self.time or name == "pod-routes" or (name == "etcd" and leaf):
+        if not 0 < started < file.modified <= self.time or not needs_restart(name, entry.kind):
             return False
         # The kubelet replaces these itself, and writes its kubeconfig with the CA.
         managed = PurePosixPath(file.path).name.startswith(("kubelet-client-", "kubelet-server-"))
@@ -131,6 +131,14 @@ class HostCertificates(Value):
 
 class _Keys(Value):
     keys: tuple[str, ...] = Field(repr=False)
+
+
+def needs_restart(service: str, kind: str) -> bool:
+    """Return whether a service uses a new certificate of this kind only after a restart.
+
+    Kubernetes' components read some again, but that depends on the version, and open connections keep the old one.
+    """
+    return service != "pod-routes" and (service, kind) != ("etcd", "leaf")
 
 
 def fingerprint(certificate: x509.Certificate) -> str:

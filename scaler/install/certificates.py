@@ -6,13 +6,17 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import ScalerError
 from scaler.facts import certificates as facts
+from scaler.facts.scripts.certificates import text_of
 from scaler.gateways.ssh import on_each
 from scaler.model.certificates import HERE
 from scaler.pki import bundles
+from scaler.pki.renewal import Signer
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Iterator
     from pathlib import Path
+
+    from cryptography import x509
 
     from scaler.facts.certificates import FoundCertificate, HostCertificates
     from scaler.gateways.clock import Clock
@@ -64,3 +68,23 @@ def survey(ssh: Ssh, clock: Clock, cluster: Cluster, hosts: Iterable[Host], reco
         else:
             result.found[name] = each
     return result
+
+
+def signer_for(ssh: Ssh, clock: Clock, cluster: Cluster, read: Survey) -> Signer:
+    """Return the signer of the cluster. It takes no CA from a worker, which anybody with root there could forge."""
+    hosts = [host for host in reversed(control_plane(cluster)) if host.name in read.found]
+    trusted = {HERE, *(host.name for host in hosts)}
+    known = [each for name in trusted for each in read.found[name].certificates if each.entry.source == "file"]
+
+    def find_keys(ca: x509.Certificate) -> Iterator[str]:
+        pki = cluster.settings.pki_dir
+        yield from (text_of(str(path)) for path in sorted([*pki.glob("*.key"), *pki.glob("*key.pem")]))
+        for host in hosts:
+            found = read.found[host.name]
+            if paths := [each.entry.what for each in found.certificates if each.parsed.subject == ca.subject]:
+                stems = [path.rpartition(".")[0] for path in paths]
+                beside = [f"{stem}{ending}" for stem in stems for ending in (".key", "-key.pem")]
+                yield from facts.read_keys(ssh, host, [*found.signing_keys, *beside])
+
+    cas, leaves = ([each.parsed for each in known if each.entry.kind == kind] for kind in ("ca", "leaf"))
+    return Signer(cas, leaves, find_keys, clock.now())

@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from scaler.install.installer import Installer
     from scaler.model.inventory import Cluster, Host
     from scaler.model.verify_pods import VerifyPods
+    from scaler.pki.renewal import Signer
     from scaler.plan.plan import Plan
     from scaler.preflight import Finding
     from scaler.steps.drain.replacements import Controller
@@ -69,6 +70,8 @@ class StepContext(RunContext):
     stable_at: float = float("-inf")
     two_voters_at: float | None = None
     etcd_servers: dict[str, tuple[str, ...]] = field(default_factory=dict)
+    # For a renewal of certificates, once a step needs it.
+    signer: Signer | None = None
     initial_cluster: dict[str, str] = field(default_factory=dict)
     answered: set[str] = field(default_factory=set)
     # For hosts that reboot: the boot ID before that, and the controllers of their pods before the drain.

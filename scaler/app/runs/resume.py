@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.app import init
+from scaler.app.certs import renew
 from scaler.app.control_plane import add as add_members
 from scaler.app.control_plane import remove as remove_members
 from scaler.app.control_plane import replace
@@ -24,6 +25,7 @@ if TYPE_CHECKING:
 # For each change in a journal: the function that plans what such a run has not completed.
 _REPLAN: dict[str, Callable[..., Plan]] = {
     "init": init.replan,
+    "certs renew": renew.replan,
     "add-node": add.replan,
     "remove-node": remove.replan,
     "prefetch": prefetch.replan,

@@ -5,12 +5,28 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from scaler.cli.output.console import lines, out, paragraph
-from scaler.model.summaries import by_host, host_list, shown
+from scaler.model.certificates import HERE
+from scaler.model.summaries import by_host, by_named_host, host_list, shown
 
 if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
     from datetime import datetime
 
-    from scaler.model.certificates import CertificateList, ClusterCertificate
+    from scaler.engine.run import Outcome
+    from scaler.model.certificates import CertificateList, ClusterCertificate, Renewal
+    from scaler.plan.plan import Plan
+
+_ROWS = 30
+# A step without a line here is not named in the short plan.
+_PHASES = {
+    "local_certs_renewed": "This machine: replace files",
+    "control_plane_recovered": "Recover ({hosts}), all at once: replace files, restart the masters that are not ready",
+    "lease_taken": "Wait for the API, and take the Lease",
+    "etcd_snapshot": "Snapshot of etcd",
+    "control_plane_certs_renewed": "Control plane ({hosts}), one at a time: replace files, disable, restart, enable",
+    "worker_certs_renewed": "Workers ({hosts}), in batches: replace files, restart",
+    "renewal_verified": "Verify: start a pod, read its logs",
+}
 
 
 def data(found: CertificateList) -> dict[str, Any]:
@@ -51,3 +67,68 @@ def _note(each: ClusterCertificate, *, served: bool) -> str:
         why = "served, but its file has another" if each.source == "served" else "newer than the process"
         return f"{why}: restart {', '.join(each.stale)}"
     return "CA" if each.kind == "ca" else "served" if served else ""
+
+
+def show_plan(plan: Plan, renewal: Renewal, steps: Iterable[str] | None) -> None:
+    """Print what a renewal does; with ``steps``, these in place of the phases, and each certificate."""
+    console, verbose = out(), steps is not None
+    named = {*renewal.away, *(each.host for each in renewal.left)}
+    warnings = shown(by_named_host((f"warning: {each}" for each in plan.warnings), named), verbose=verbose)
+    if plan.empty:
+        console.print("no certificate is renewed" if named else "no certificate is due: nothing to do")
+    else:
+        resumes = f", the rest of run {plan.resumes}" if plan.resumes else ""
+        console.print(f"Plan: {plan.change} on cluster {plan.cluster}{resumes}", style="bold")
+        for line in _certificates(renewal, verbose=verbose):
+            paragraph(console, line)
+    for line in warnings.splitlines():
+        paragraph(console, line, "yellow")
+    for line in [] if plan.empty else [*(steps or _phases(plan)), *_effects(plan, renewal, verbose=verbose)]:
+        paragraph(console, line)
+
+
+def _certificates(renewal: Renewal, *, verbose: bool) -> Iterator[str]:
+    """Yield the certificates by their place and end; hosts that have the same share a line."""
+    hosts = dict[tuple[str, str], list[str]]()
+    for each in sorted(renewal.due, key=lambda each: (each.ends.date(), each.host != HERE)):
+        what = {"loopback": "the API server's loopback certificate", "ca": f"the CA in {each.what}"}
+        hosts.setdefault((f"{each.ends:%Y-%m-%d}", what.get(each.kind, each.what)), []).append(each.host)
+    yield f"Certificates ({len(renewal.due)}), with their present end:" if hosts else "Certificates: all are in place"
+    rows = [(f"  {ends}", shown(host_list(names), verbose=verbose), what) for (ends, what), names in hosts.items()]
+    yield from lines(rows if verbose else rows[:_ROWS])
+    if rows[_ROWS:] and not verbose:
+        yield f"  and {len(rows) - _ROWS} more lines; --verbose lists them"
+
+
+def _phases(plan: Plan) -> Iterator[str]:
+    hosts = dict[str, list[str]]()
+    for spec in plan.steps:
+        hosts.setdefault(spec.step, []).extend(spec.hosts)
+    yield "Phases:"
+    for number, step in enumerate((step for step in hosts if step in _PHASES), 1):
+        yield f"{number:3}. " + _PHASES[step].format(hosts=shown(host_list(hosts[step])))
+
+
+def _effects(plan: Plan, renewal: Renewal, *, verbose: bool) -> Iterator[str]:
+    hosts = dict[tuple[str, ...], list[str]]()
+    for name, services in renewal.restarts.items():
+        hosts.setdefault(services, []).append(name)
+    yield from ["Restarts:"] if hosts else []
+    yield from (f"  {shown(host_list(names), verbose=verbose)}: {', '.join(each)}" for each, names in hosts.items())
+    yield f"Not changed: {plan.untouched}"
+    recovers = any(spec.step == "control_plane_recovered" for spec in plan.steps)
+    yield "Rollback: " + (
+        "none to expired certificates; after a failure, run the same command again"
+        if recovers
+        else "not automatic, use runs rollback; none once the run has ended"
+    )
+
+
+def renewal_data(renewal: Renewal, outcome: Outcome | None) -> dict[str, Any]:
+    """Return what a run has renewed and what it has left, for programs."""
+    done = {HERE, *outcome.succeeded} - outcome.later.keys() if outcome and outcome.succeeded else set()
+    return {
+        "renewed": [each.model_dump(mode="json", exclude={"reason"}) for each in renewal.due if each.host in done],
+        "not_renewed": [each.model_dump(mode="json") for each in renewal.left],
+        "away": renewal.away,
+    }

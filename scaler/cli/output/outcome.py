@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 from rich.box import SIMPLE
 from rich.table import Table as RichTable
 
+from scaler.cli.output import certs_view
 from scaler.cli.output.console import out, paragraph
 from scaler.errors import PartialError, ScalerError, StepError
 from scaler.model.summaries import as_lines, by_host, by_named_host, host_list, shown
@@ -35,6 +36,7 @@ def data(plan: Plan, outcome: Outcome | None, refused: dict[str, str]) -> dict[s
         "warnings": list(outcome.warnings) if outcome else [],
         "changed": bool(outcome and outcome.succeeded),
         "repaired": [name for name in succeeded if name in plan.present],
+        **(certs_view.renewal_data(plan.renewal, outcome) if plan.renewal else {}),
         **({"prefetched": list(succeeded)} if plan.change == "prefetch" else {}),
     }
 

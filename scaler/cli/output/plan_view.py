@@ -6,7 +6,7 @@ from itertools import groupby
 from typing import TYPE_CHECKING
 
 from scaler import steps
-from scaler.cli.output import replacement_view
+from scaler.cli.output import certs_view, replacement_view
 from scaler.cli.output.console import out, paragraph
 from scaler.engine.undo import has_undo
 from scaler.model.inventory import Cluster
@@ -82,6 +82,15 @@ PHASES = {
         "pool_autoscaling_set": "set autoscaling",
         "pool_limits_restored": "restore autoscaling and limits",
     },
+    "Renew": {
+        "local_certs_renewed": "this machine",
+        "control_plane_recovered": "recover the control plane",
+        "lease_taken": "take the Lease",
+        "control_plane_certs_renewed": "control plane",
+        "worker_certs_renewed": "workers",
+        "renewal_verified": "start a pod",
+        "previous_certs_deleted": "delete the previous certificates",
+    },
     "Cordon": {"nodes_cordoned": "stop scheduling pods"},
     "Drain": {"nodes_drained": "evict pods", "volumes_released": "release volumes"},
     "Stop": {"kubelet_stopped": "kubelet", "control_plane_stopped": "control plane"},
@@ -119,6 +128,9 @@ _PHASE_OF = {step: phase for phase, words in PHASES.items() for step in words}
 
 def show(plan: AnyPlan, cluster: Cluster | CloudCluster, *, verbose: bool = False) -> None:
     """Print ``plan`` to standard output; with ``verbose``, each step in place of the phases, and every host."""
+    if isinstance(plan, Plan) and plan.renewal and isinstance(cluster, Cluster):
+        certs_view.show_plan(plan, plan.renewal, _steps(plan, cluster) if verbose else None)
+        return
     console, planned = out(), {host.name for host in plan.hosts}
     state = "absent" if plan.leaves else "prefetched" if plan.change == "prefetch" else "there"
     for ending, names in groupby(plan.present, lambda name: "" if name in planned else ": nothing to do"):
@@ -255,7 +267,7 @@ def _notes(plan: AnyPlan) -> Iterator[str]:
         yield "note: the cloud chooses which nodes it terminates, and scaler does not drain them"
     if isinstance(plan, Plan) and (built := plan.from_model):
         if built.model.kubelet.serving or built.model.kube_proxy:
-            yield f"note: kubelet serving or kube-proxy certificates expire on {built.expires} and are not renewed"
+            yield f"note: kubelet serving or kube-proxy certificates expire on {built.expires}: scaler certs renew"
         if built.cordoned:
             yield f"note: new nodes stay cordoned, as {built.compared} is"
 

@@ -23,6 +23,7 @@ from scaler.facts.scripts.common import (
     link,
     output,
     processes,
+    read_bytes,
     small_file,
     sockets,
 )
@@ -174,7 +175,7 @@ def services() -> Iterator[Tuple[str, str, Optional[Process], str]]:
 
 def load(path: str) -> Json:
     with contextlib.suppress(ValueError, TypeError):
-        return dict(json.loads(text_of(path)))
+        return dict(json.loads(read_bytes(path).decode()))
     return {}
 
 

@@ -22,7 +22,6 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import httpx2 as httpx
 
-from scaler import assets
 from scaler.errors import InputError
 from scaler.gateways.kube import kubeconfig, pool
 from scaler.gateways.kube.errors import ExpiredError, NoAnswerError, PluginError, SilentServerError
@@ -163,7 +162,7 @@ class ApiConnection:
                     continue
                 denied = response.status_code in {HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN}
                 if denied and (why := kubeconfig.expiry_message(self.path)):
-                    raise ExpiredError(why, hint=f"renew it: {assets.page('how-to/renew-certificates.md')}")
+                    raise ExpiredError(why, hint="renew it; on a self-managed cluster: scaler certs renew")
                 yield response
                 return
 

@@ -191,7 +191,7 @@ class ModelNodes(NodeInstaller):
             "the kubelet's serving certificate": self._model.kubelet.serving,
             "kube-proxy's certificate": self._model.kube_proxy,
         }
-        expiry = f"it expires on {self._source.expires}, and is not renewed"
+        expiry = f"it expires on {self._source.expires}, unless `certs renew` renews it"
         return [
             "Have the cluster sign the kubelet's client certificate, which the kubelet renews.",
             f"Allow the renewal with the ClusterRoleBinding {RENEWAL_BINDING}, which stays.",

@@ -1,0 +1,1 @@
+"""Steps that renew certificates."""

@@ -1,0 +1,101 @@
+"""Restart the services of a host whose certificates were replaced, and verify that they use the new ones."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.errors import StepError
+from scaler.facts.scripts.certificates import SERVICES
+from scaler.facts.scripts.common import CONTROL_PLANE
+from scaler.gateways.clock import wait_while
+from scaler.gateways.ssh import host_script
+from scaler.model.base import Value
+from scaler.steps.certs import files
+from scaler.steps.units import log_excerpt
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from scaler.facts.certificates import HostCertificates
+    from scaler.model.inventory import Host
+    from scaler.steps.base import StepContext
+
+ETCD, APISERVER = "etcd", "kube-apiserver"
+RESTART_SECONDS = 200.0
+SETTLE_SECONDS = 60.0
+
+
+class _Restarted(Value):
+    error: str
+
+
+class Restarts:
+    """The services of a host that are ``pending``: they use previous certificates, or are down."""
+
+    def __init__(self, context: StepContext, host: Host) -> None:
+        self._context, self._host = context, host
+        self._before = found = files.read(context, host)
+        due = files.due_on(context, host.name)
+        users = {
+            n for each in found.certificates if each.entry.fingerprint in found.renewed for n in each.entry.used_by
+        }
+        names = found.stale | set(filter(self.is_down, {*users, *CONTROL_PLANE}))
+        if any(each.entry.kind == "loopback" and each.entry.fingerprint in due for each in found.certificates):
+            names.add(APISERVER)
+        self.pending = [name for name in SERVICES if name in names and found.services[name].unit]
+        self._restarted: list[str] = []
+
+    def is_down(self, name: str) -> bool:
+        """Return whether the service did not run before the restarts."""
+        return name in self._before.services and not self._before.services[name].started
+
+    def restart(self, names: Iterable[str]) -> None:
+        """Restart those of ``names`` that are pending; raises StepError if one that ran does not start again."""
+        for name in [name for name in self.pending if name in set(names)]:
+            self._context.say(f"{self._host.name}: restarting {name}")
+            request, failed = {"name": name, "unit": self._before.services[name].unit}, f"{name} was not restarted"
+            result = host_script.read(
+                self._context.ssh,
+                self._host,
+                "renewal.restart",
+                request,
+                _Restarted,
+                failed=failed,
+                timeout=RESTART_SECONDS,
+            )
+            if result.error and not self.is_down(name):
+                raise StepError(f"{self._host.name}: {failed}: {result.error}{self._log(name)}")
+            self.pending.remove(name)
+            self._restarted.append(name)
+
+    def verify(self) -> None:
+        """Wait until the restarted services run, and handshakes show what their files have.
+
+        Raises StepError for a service that ran before; one that was down may have other faults, and is reported.
+        """
+        if not self._restarted:
+            return
+
+        def faults() -> dict[str, str]:
+            found = files.read(self._context, self._host)
+            return {name: why for name in self._restarted if (why := self._fault(name, found))}
+
+        for name, why in wait_while(self._context.clock, faults, timeout=SETTLE_SECONDS, every=1.0).items():
+            message = f"{self._host.name}: {name} {why} {SETTLE_SECONDS:g} s after its restart{self._log(name)}"
+            if not self.is_down(name):
+                raise StepError(message)
+            self._context.warn(message)
+
+    def _fault(self, name: str, found: HostCertificates) -> str:
+        if name not in found.services or not found.services[name].started:
+            return "does not run"
+        if name in found.stale:
+            return "still uses a previous certificate"
+        return "shows no certificate" if _serves(name, self._before) and not _serves(name, found) else ""
+
+    def _log(self, name: str) -> str:
+        return log_excerpt(self._context, self._host, self._before.services[name].unit)
+
+
+def _serves(name: str, found: HostCertificates) -> bool:
+    return any(each.entry.source == "served" and name in each.entry.used_by for each in found.certificates)

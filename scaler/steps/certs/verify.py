@@ -1,0 +1,113 @@
+"""Verify a renewal: a pod starts, and gives its logs."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.errors import StepError
+from scaler.gateways import kube as api
+from scaler.gateways.clock import wait_while
+from scaler.gateways.kube import ForbiddenError, resources
+from scaler.gateways.parallel import catch_error
+from scaler.pki import approval
+from scaler.steps.base import Irreversible, without
+from scaler.steps.workers.smoke_tests import clean_up, describe_namespace
+from scaler.verify import checks
+from scaler.verify.checks import ClusterFeatures
+from scaler.verify.namespace import RefusedError, ScratchNamespace
+from scaler.verify.peers import candidates
+from scaler.verify.verification import Verification, reasons
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.model.inventory import Host, Settings
+    from scaler.model.state import Node
+    from scaler.plan.plan import Plan
+    from scaler.steps.base import Failures, StepContext
+
+NODE_SECONDS = 90.0
+_TRIED = 3
+_NO_IMAGE = {"ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull"}
+
+
+class VerifyRenewal(Irreversible):
+    """Ensure that the API servers reach a renewed kubelet, and that a pod starts there and gives its logs."""
+
+    title = "Start a pod and read its logs"
+
+    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
+        """Describe what the step will do."""
+        del plan
+        return [
+            "Approve the kubelets' waiting requests for serving certificates, if they are exactly their own.",
+            f"Start a pod of {settings.verify_image} on one node {describe_namespace(settings.verify_pods)}.",
+        ]
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Wait for a node whose kubelet answers, and run the pod there."""
+        renewed = [host.name for host in without(context.plan.hosts, context.later)]
+        masters = {master.name for master in context.masters}
+        preferred = sorted(renewed, key=masters.__contains__)[:_TRIED]
+        found: list[str] = []
+
+        def why_no_node() -> str:
+            _approve_requests(context, renewed)
+            nodes = api.nodes(context.kube, preferred) if preferred else []
+            faults = []
+            for node in nodes or [node for node in candidates(context.kube, (), ()) if node.ready][:_TRIED]:
+                if not (why := _why_unusable(context, node)):
+                    found.append(node.name)
+                    return ""
+                faults.append(f"{node.name}: {why}")
+            return "; ".join(faults)
+
+        if why := wait_while(context.clock, why_no_node, timeout=NODE_SECONDS, every=1.0):
+            raise StepError(f"no node can run a pod: {why}", hint="find the cause: scaler status")
+        why = _run_pod(context, found[0]) if found else ""
+        context.warn("" if found else "no pod was started to verify the renewal: no node is Ready")
+        return {hosts[0].name: why} if why else {}
+
+
+def _approve_requests(context: StepContext, names: Sequence[str]) -> None:
+    requests = [each for each in api.csrs(context.kube) if each.pending]
+    asking = {each.spec.username.removeprefix("system:node:") for each in requests}.intersection(names)
+    if asking:
+        waiting = approval.waiting(requests, api.nodes(context.kube, asking), context.cluster.hosts())
+        context.kube.approve(each.request for each in waiting.values() if not each.refusal)
+
+
+def _why_unusable(context: StepContext, node: Node) -> str:
+    if not node.ready:
+        return f"not Ready: {node.why_not_ready}"
+    error = catch_error(lambda: context.kube.within(5).probe_kubelet(node.name))
+    return error.message if error and not isinstance(error, ForbiddenError) else ""
+
+
+def _run_pod(context: StepContext, node: str) -> str:
+    """Return why no pod gives its logs on ``node``; a policy or a missing image says nothing about certificates."""
+    where = ScratchNamespace(context.kube, context.clock, context.run, context.verify_pods)
+    logs = checks.choose_checks(["logs-answer"])
+    verification = Verification(where, ClusterFeatures(), logs, image=context.verify_image, quick=True)
+    try:
+        verification.begin()
+        (result,) = verification.verify([node], [], lambda _: None)
+        if result.failed and _lacks_image(where):
+            context.warn(f"no pod was started to verify the renewal: {node} cannot pull {context.verify_image}")
+        elif result.failed:
+            return f"{reasons(result)} (if the network plugin has an expired copy of a certificate, restart its pods)"
+    except RefusedError as e:
+        context.warn(f"no pod was started to verify the renewal: {e.message}")
+    finally:
+        clean_up(context)
+    return ""
+
+
+def _lacks_image(where: ScratchNamespace) -> bool:
+    pods = where.kube.get(resources.PODS, namespace=where.namespace)
+    own = (pod.get("status", {}) for pod in pods if pod["metadata"]["name"].startswith(where.prefix))
+    states = (each.get("state", {}) for status in own for each in status.get("containerStatuses", ()))
+    return any(state.get("waiting", {}).get("reason") in _NO_IMAGE for state in states)
+
+
+VERIFY_RENEWAL = VerifyRenewal()
