@@ -13,10 +13,11 @@ RUN sed -E '/^ *--|^--/d; s/ \\$//' /src/requirements.txt >/constraints.txt \
 FROM ${BASE}
 RUN apt-get update \
     && DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends \
-        ca-certificates libnss-wrapper openssh-client python3 \
+        ca-certificates git libnss-wrapper openssh-client python3 tzdata \
     && apt-get clean && rm -rf /var/lib/apt/lists/*
 COPY --from=build /opt/scaler /opt/scaler
 COPY scripts/container.sh /usr/local/bin/scaler-container
+COPY scripts/cronjob.sh /usr/local/bin/scaler-cronjob
 ENV PATH=/opt/scaler/bin:$PATH
 WORKDIR /work
 ENTRYPOINT ["scaler-container"]

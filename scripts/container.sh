@@ -13,4 +13,8 @@ if ! getent passwd "$(id -u)" >/dev/null; then
     export NSS_WRAPPER_PASSWD NSS_WRAPPER_GROUP LD_PRELOAD=libnss_wrapper.so
     { cat /etc/passwd; echo "${USER:-scaler}:x:$(id -u):$(id -g)::$HOME:/bin/sh"; } >"$NSS_WRAPPER_PASSWD"
 fi
+if [ "${1:-}" = --cronjob ]; then
+    shift
+    exec scaler-cronjob "$@"
+fi
 exec scaler "$@"

@@ -47,6 +47,8 @@ jobs:
     # wait_lock: 10m
     # The time limit for the whole run.
     # limit: 2h
+    # Keep the HTML report of each run with the job's record.
+    # report: false
   etcd-snapshot:
     schedule: "*-*-* 00/6:15:00"
     random_delay: 10m

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pwd
+from contextlib import suppress
 from enum import StrEnum
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
@@ -11,9 +13,13 @@ import typer
 from scaler.cli import names
 from scaler.cli.options import Cluster, Format, PlanOnly, command_group
 from scaler.cli.output.report import Output, reporting
+from scaler.errors import InputError
 
 if TYPE_CHECKING:
+    from scaler.cli.output.report import Report
     from scaler.gateways.local.units import SystemdManager
+    from scaler.jobs.cronjob import CronJobOptions
+    from scaler.jobs.service import ClusterJobs
 
 Name = Annotated[str, typer.Argument(metavar="NAME", help="Name of the job in jobs.yaml.", autocompletion=names.jobs)]
 OneOrAll = Annotated[
@@ -23,12 +29,45 @@ Own = Annotated[bool, typer.Option("--user", help="Install for your user's syste
 Directory = Annotated[
     Path | None, typer.Option(help="Write the units to this directory without starting them, for images and packages.")
 ]
+_CRONJOB = "With --as cronjob"
+Image = Annotated[
+    str, typer.Option(metavar="NAME", help="Your build of scaler's container image.", rich_help_panel=_CRONJOB)
+]
+Namespace = Annotated[
+    str,
+    typer.Option(
+        metavar="NAME",
+        help="An existing namespace; by default scaler-jobs-CLUSTER is created.",
+        rich_help_panel=_CRONJOB,
+    ),
+]
+Repository = Annotated[
+    str,
+    typer.Option(
+        metavar="URL",
+        help="Where pods pull and push the inventory; by default its git remote.",
+        rich_help_panel=_CRONJOB,
+    ),
+]
+Remote = Annotated[
+    bool,
+    typer.Option(
+        "--remote", help="The pods run in another cluster; --print rbac gives them access.", rich_help_panel=_CRONJOB
+    ),
+]
+_INSTALL = """Examples:
+
+sudo scaler job install --cluster prod --plan
+
+scaler job install --cluster prod --as cronjob --image registry.example.com/scaler:1"""
 
 
 class Printed(StrEnum):
     """Formats of --print."""
 
     crontab = "crontab"
+    cronjob = "cronjob"
+    rbac = "rbac"
 
 
 commands = command_group("job", "Schedule and run the jobs of a cluster.")
@@ -139,24 +178,33 @@ def history(
         )
 
 
-@commands.command(epilog="Example: sudo scaler job install --cluster prod --plan")
+@commands.command(epilog=_INSTALL)
 def install(
     cluster: Cluster,
     user: Own = False,
     run_as: Annotated[
-        str, typer.Option("--as", metavar="USER", help="User that runs the jobs; by default the one who installs them.")
+        str,
+        typer.Option(
+            "--as",
+            metavar="USER|cronjob",
+            help="User that runs the jobs, by default you; or print CronJobs for Kubernetes.",
+        ),
     ] = "",
     directory: Directory = None,
     printed: Annotated[
-        Printed | None, typer.Option("--print", help="Print crontab lines instead of writing units.")
+        Printed | None, typer.Option("--print", help="Only print crontab lines, CronJobs, or the RBAC for CronJobs.")
     ] = None,
+    image: Image = "",
+    namespace: Namespace = "",
+    repository: Repository = "",
+    remote: Remote = False,
     plan: PlanOnly = False,
     output: Format = Output.text,
 ) -> None:
-    """Install the jobs as systemd timers.
+    """Install the jobs as systemd timers, or print them as CronJobs.
 
     Write hardened services and timers, remove those of deleted jobs, and start the timers. Installing them again
-    changes nothing.
+    changes nothing. With --as cronjob, print a manifest for kubectl apply instead.
 
     Exit code 0: the timers are installed. 3: jobs.yaml is wrong, or you may not write there.
     """
@@ -168,6 +216,21 @@ def install(
         from scaler.jobs import service
 
         known = service.read(cluster)
+        for_pods = any((image, namespace, repository, remote))
+        # A user of that name keeps its timers.
+        if run_as == Printed.cronjob and not printed and (for_pods or not _is_user(run_as)):
+            printed = Printed.cronjob
+        if printed in {Printed.cronjob, Printed.rbac}:
+            from scaler.jobs.cronjob import CronJobOptions
+
+            if user or directory or run_as not in {"", Printed.cronjob}:
+                raise InputError("--user, --directory and --as USER are for systemd timers", hint="leave them out")
+            _print_manifest(report, known, CronJobOptions(image, namespace, repository, remote), printed)
+            return
+        if for_pods:
+            raise InputError(
+                "--image, --namespace, --repository and --remote are for CronJobs", hint="add --as cronjob"
+            )
         service_user = find_user(run_as, own_manager=user)
         if printed:
             lines = job_install.crontab(known, service_user)
@@ -180,6 +243,30 @@ def install(
         if not plan:
             todo = job_install.apply(known, service_user, todo, manager)
         report.result(jobs_view.unit_data(todo, plan=plan), lambda: jobs_view.show_units(todo, plan=plan))
+
+
+def _is_user(name: str) -> bool:
+    with suppress(KeyError):
+        return bool(pwd.getpwnam(name))
+    return False
+
+
+def _print_manifest(report: Report, known: ClusterJobs, options: CronJobOptions, printed: Printed) -> None:
+    from scaler.app.session import read_any
+    from scaler.jobs import cronjob
+
+    build = cronjob.access if printed is Printed.rbac else cronjob.cronjobs
+    manifest = build(known, read_any(known.given), options)
+
+    def show() -> None:
+        typer.echo(manifest.text, nl=False)
+        for command in manifest.commands:
+            # Not wrapped, so that it can be copied.
+            typer.echo(f"next:  apply this with kubectl, then create the Secret with the files:\n{command}", err=True)
+
+    for warning in manifest.warnings:
+        report.warn(warning)
+    report.result({"objects": manifest.objects, "commands": manifest.commands, "warnings": []}, show)
 
 
 @commands.command(epilog="Example: sudo scaler job uninstall --cluster prod")

@@ -24,7 +24,7 @@ RENEWAL_BINDING = "scaler:node-certificate-renewal"
 KUBELET_API_BINDING = "scaler:kubelet-api"
 WEBHOOK = "removed-node.scaler.dev"
 _RBAC = "rbac.authorization.k8s.io"
-_RENEWAL_ROLE = "system:certificates.k8s.io:certificatesigningrequests:selfnodeclient"
+RENEWAL_ROLE = "system:certificates.k8s.io:certificatesigningrequests:selfnodeclient"
 _USER = "system:node:"
 # From these versions on, the API server has admission policies, and tells them the fingerprint of a certificate.
 _POLICIES, _FINGERPRINTS = (1, 30), (1, 32)
@@ -46,7 +46,7 @@ def allow_renewal(kube: Kube, nodes: Collection[str], *, create: bool) -> None:
     """Let the kubelets of ``nodes`` renew their client certificates; ``create`` a missing binding for that."""
     found = kube.find(resources.CLUSTER_ROLE_BINDINGS, RENEWAL_BINDING)
     if found is None and create:
-        kube.apply([role_binding(RENEWAL_BINDING, _RENEWAL_ROLE, "Group", "system:nodes")])
+        kube.apply([role_binding(RENEWAL_BINDING, RENEWAL_ROLE, "Group", "system:nodes")])
     elif found and (listed := _listed_nodes(found)) is not None and not listed >= set(nodes):
         _list_nodes(kube, {*listed, *nodes})
 
@@ -111,7 +111,7 @@ def _listed_nodes(binding: JsonObject) -> set[str] | None:
 
 
 def _list_nodes(kube: Kube, nodes: Iterable[str]) -> None:
-    kube.apply([role_binding(RENEWAL_BINDING, _RENEWAL_ROLE, "User", *(_USER + node for node in sorted(nodes)))])
+    kube.apply([role_binding(RENEWAL_BINDING, RENEWAL_ROLE, "User", *(_USER + node for node in sorted(nodes)))])
 
 
 def _object_name(node: str) -> str:

@@ -68,7 +68,7 @@ class JobRecord(AliasedValue):
 
     ``ran`` has the commands in order. ``resumed`` and ``rolled_back`` are the runs of scaler that the job last resumed
     and rolled back. ``notified`` has each notified target, with the error if the notification failed. ``later`` is what
-    the commands left for the operator to do.
+    the commands left for the operator to do. ``reports`` are the paths of the HTML reports of its runs.
     """
 
     record: Literal["scaler/job/v1"] = "scaler/job/v1"
@@ -89,6 +89,7 @@ class JobRecord(AliasedValue):
     rolled_back: str = ""
     # Left out if it is empty, so that earlier releases can read the record.
     later: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
+    reports: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
     scheduled: bool = False
     pid: int = 0
     ran: tuple[CommandRecord, ...] = ()
@@ -172,11 +173,12 @@ def _as_interrupted(record: JobRecord) -> JobRecord:
 
 
 def write(record: JobRecord, *, keep: int = 0) -> None:
-    """Write the record atomically. With ``keep``, remove all but the newest ``keep`` records."""
+    """Write the record atomically. With ``keep``, remove all but the newest ``keep`` records and their reports."""
     place = directory(record.cluster, record.job)
     write_atomically(place / f"{record.id}.json", record.model_dump_json(indent=1).encode() + b"\n", mode=0o600)
     for path in sorted(place.glob("*.json"))[:-keep] if keep else ():
-        path.unlink(missing_ok=True)
+        for each in (*place.glob(f"{path.stem}.*.html"), path):
+            each.unlink(missing_ok=True)
 
 
 def new_id(now: datetime) -> str:

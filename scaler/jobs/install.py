@@ -29,10 +29,9 @@ if TYPE_CHECKING:
     from scaler.jobs.service import ClusterJobs
 
 # Seconds after a job's limit to stop its command cleanly, read the cluster's status and send notifications.
-_CLEANUP_SECONDS = GRACE_SECONDS + 300
+CLEANUP_SECONDS = GRACE_SECONDS + 300
 # The first version of systemd with LoadCredential=.
 _CREDENTIALS = 247
-_UTC = {"UTC", "Etc/UTC", "Etc/UCT", "Etc/Universal", "Etc/Zulu", "UCT", "Universal", "Zulu"}
 
 
 class UnitChange(NamedTuple):
@@ -97,7 +96,7 @@ def _units(known: ClusterJobs, named: NamedJob, account: ServiceUser, now: datet
         own_manager=account.own_manager,
         credentials=_credentials(named),
         mails=any(isinstance(target, Mail) for target in named.notify),
-        start_seconds=int(job.limit + _CLEANUP_SECONDS),
+        start_seconds=int(job.limit + CLEANUP_SECONDS),
         stop_seconds=int(GRACE_SECONDS),
     )
     timer = render(
@@ -227,7 +226,7 @@ def crontab(known: ClusterJobs, account: ServiceUser) -> str:
                 hint=e.hint or "change its schedule, or install the jobs as systemd timers",
             ) from e
         local_zone = units.own_zone()
-        if named.time_zone != local_zone and not {named.time_zone, local_zone} <= _UTC:
+        if named.time_zone != local_zone and not {named.time_zone, local_zone} <= schedule.UTC_NAMES:
             raise InputError(
                 f"{known.path}: jobs.{named.name}: its time zone is {named.time_zone}, but cron here uses {local_zone}",
                 hint=f"set time_zone: {local_zone}, or install the jobs as systemd timers",

@@ -57,6 +57,7 @@ def text(record: JobRecord) -> str:
     """Return the result of a job in full sentences."""
     lines = [subject(record), record.message, f"next: {record.hint}" if record.hint else ""]
     lines += [f"later: {each}" for each in record.later]
+    lines += [f"report: {each}" for each in record.reports]
     lines.append(f"action: scaler {record.action}")
     if record.ended:
         lines.append(f"began {record.began:%Y-%m-%d %H:%M:%S} UTC, took {record.seconds:.0f} s")

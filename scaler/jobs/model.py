@@ -123,6 +123,7 @@ class Job(Value):
     wait_lock: Seconds = 600
     limit: Seconds = 7200
     keep: int = Field(default=100, ge=1)
+    report: bool = False
     enabled: bool = True
     notify: tuple[Target, ...] | None = None
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from datetime import UTC, datetime, timedelta
 from functools import cache, partial
-from itertools import islice
+from itertools import groupby, islice
 from typing import TYPE_CHECKING
 from zoneinfo import ZoneInfo, available_timezones
 
@@ -86,6 +86,7 @@ _NORMALIZED = re.compile(
 )
 _ITEM = re.compile(r"(\d+)(?:\.\.(\d+))?(?:/(\d+))?")
 _DAY_NAME = re.compile("|".join(_WEEKDAYS))
+UTC_NAMES = frozenset({"UTC", "Etc/UTC", "Etc/UCT", "Etc/Universal", "Etc/Zulu", "UCT", "Universal", "Zulu"})
 # The number of years for which clock changes are computed. Later ones are uncertain, since time zones change.
 YEARS = 5
 _HOUR = timedelta(hours=1)
@@ -142,6 +143,24 @@ def cron(normalized: str) -> str:
     fields = [_ITEM.sub(partial(_range, last=last[name]), found[name]) for name in last]
     week = _DAY_NAME.sub(lambda day: str(_WEEKDAYS.index(day[0]) or 7), found["week"] or "*")
     return " ".join([*fields, week.replace("..", "-")])
+
+
+def for_kubernetes(schedule: str) -> str:
+    """Return a schedule for a CronJob, whose cron has no weekday 7 and reads ``*/2`` as a restriction of the day."""
+    calendar(schedule)
+    fields = CronSim(schedule if is_cron(schedule) else cron(normalize(schedule)), datetime(2026, 1, 1, tzinfo=UTC))
+    days = _cron_list(fields.days, range(1, 32))
+    week = _cron_list((day % 7 for day in fields.weekdays if isinstance(day, int)), range(7))
+    if fields.day_and and "*" not in {days, week}:
+        raise InputError(f"a CronJob cannot express {schedule!r}: it runs if either the day or the weekday matches")
+    times = (_cron_list(fields.minutes, range(60)), _cron_list(fields.hours, range(24)))
+    return " ".join((*times, days, _cron_list(fields.months, range(1, 13)), week))
+
+
+def _cron_list(values: Iterable[int], every: range) -> str:
+    chosen = sorted(set(values))
+    runs = [[value for _, value in run] for _, run in groupby(enumerate(chosen), lambda each: each[1] - each[0])]
+    return "*" if chosen == list(every) else ",".join(f"{r[0]}-{r[-1]}" if r[1:] else str(r[0]) for r in runs)
 
 
 def _range(item: re.Match[str], last: int) -> str:

@@ -9,7 +9,7 @@ from scaler.app.inventories import directory_of
 from scaler.app.session import read_any
 from scaler.errors import InputError, ScalerError
 from scaler.gateways.local.files import write_atomically
-from scaler.jobs import config_file, messages, notify, runner, schedule
+from scaler.jobs import config_file, messages, notify, reports, runner, schedule
 from scaler.jobs import history as job_history
 from scaler.jobs import metrics as job_metrics
 from scaler.model.clouds import BINARY, CloudCluster
@@ -122,6 +122,7 @@ def run(
             last=previous[-1] if previous else None,
         )
         runner.work(job_run, previous)
+        reports.keep(job_run)
         record = _notify(job_run.record, named, clock, say, send)
         job_history.write(record, keep=named.job.keep)
         _write_metrics(known, say)

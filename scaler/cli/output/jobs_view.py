@@ -131,6 +131,8 @@ def show_record(record: JobRecord) -> None:
         out().print(f"job {record.job}: done in {record.seconds:.1f} s: {text}")
     for each in record.later:
         out().print(f"later: {each}", style="yellow")
+    for each in record.reports:
+        out().print(f"report: {each}")
 
 
 def show_next(chosen: Iterable[NamedJob], due: Mapping[str, Sequence[datetime]]) -> None:

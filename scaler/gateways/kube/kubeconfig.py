@@ -68,25 +68,32 @@ def expiry_message(path: Path) -> str:
     return f"the client certificate in {path} expired on {ends:%Y-%m-%d}" if ends < datetime.now(UTC) else ""
 
 
-class _Dumper(yaml.SafeDumper):
+class KubectlDumper(yaml.SafeDumper):
     """Also quote the names that kubectl, unlike PyYAML, would read as a boolean or a number."""
 
 
-_Dumper.add_implicit_resolver("!other", re.compile(r"(y|n|\d+(\.\d*)?e-?\d+|0o\d+|0\d+)$"), None)
+KubectlDumper.add_implicit_resolver("!other", re.compile(r"(y|n|\d+(\.\d*)?e-?\d+|0o\d+|0\d+)$"), None)
 
 
 def render(server: str, ca: str, user: Mapping[str, str], *, cluster: str = "default", name: str = "") -> bytes:
     """Return a kubeconfig with the credentials ``user``, under the user's ``name`` if any; ``ca`` is in base64."""
+    return render_for({"server": server, "certificate-authority-data": ca}, user, cluster=cluster, name=name)
+
+
+def render_for(
+    server: Mapping[str, str], user: Mapping[str, str], *, cluster: str = "default", name: str = ""
+) -> bytes:
+    """Return a kubeconfig like ``render``; ``server`` has all fields of its cluster."""
     context, name = (f"{name}@{cluster}", name) if name else ("default", "default")
     config = {
         "apiVersion": "v1",
         "kind": "Config",
-        "clusters": [{"name": cluster, "cluster": {"server": server, "certificate-authority-data": ca}}],
+        "clusters": [{"name": cluster, "cluster": server}],
         "users": [{"name": name, "user": user}],
         "contexts": [{"name": context, "context": {"cluster": cluster, "user": name}}],
         "current-context": context,
     }
-    return yaml.dump(config, Dumper=_Dumper, sort_keys=False).encode()
+    return yaml.dump(config, Dumper=KubectlDumper, sort_keys=False).encode()
 
 
 def embedded_user(certificate: bytes, key: bytes) -> dict[str, str]:

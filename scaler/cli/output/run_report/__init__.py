@@ -30,7 +30,7 @@ _TICK_SECONDS = (1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 
 _TICKS = 5
 
 
-class Reason(NamedTuple):
+class StepReason(NamedTuple):
     """Why hosts failed in one ``step``, or were left; ``messages`` has their similar messages, by host."""
 
     step: str
@@ -104,11 +104,11 @@ def _moves(hint: str) -> Iterator[NextMove]:
             position = found.end()
 
 
-def _reasons(events: Iterable[Event]) -> list[Reason]:
+def _reasons(events: Iterable[Event]) -> list[StepReason]:
     by_step = defaultdict(list)
     for event in events:
         by_step[event.step] += [(host, hints.for_cluster(event.message)) for host in event.hosts]
-    return [Reason(step, group) for step, messages in by_step.items() for group in similar(messages)]
+    return [StepReason(step, group) for step, messages in by_step.items() for group in similar(messages)]
 
 
 def _ticks(seconds: float) -> list[int]:

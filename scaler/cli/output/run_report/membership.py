@@ -25,7 +25,7 @@ _ROLES = {"workers": "worker", "masters": "master", "etcd": "etcd member"}
 _INCOMPLETE = "incomplete"
 
 
-class MembershipRow(NamedTuple):
+class BeforeAndAfter(NamedTuple):
     """A group, a pool or some hosts, before and after the run."""
 
     subject: str
@@ -33,7 +33,7 @@ class MembershipRow(NamedTuple):
     after: str
 
 
-def rows(run: Run, events: Sequence[Event]) -> list[MembershipRow]:
+def rows(run: Run, events: Sequence[Event]) -> list[BeforeAndAfter]:
     """Return the sizes that the journal knows, then the hosts that were to join or leave."""
     if run.plan is None:
         return []
@@ -41,7 +41,7 @@ def rows(run: Run, events: Sequence[Event]) -> list[MembershipRow]:
     return [*sizes, *_hosts(run, run.plan)]
 
 
-def _groups(run: Run, plan: AnyPlan, events: Sequence[Event]) -> Iterator[MembershipRow]:
+def _groups(run: Run, plan: AnyPlan, events: Sequence[Event]) -> Iterator[BeforeAndAfter]:
     recorded = []
     for event in (event for event in events if KEY in event.data):
         # It may be from another version of scaler.
@@ -53,19 +53,19 @@ def _groups(run: Run, plan: AnyPlan, events: Sequence[Event]) -> Iterator[Member
     if plan.creates_cluster:
         # The inventory names its first hosts before they are members.
         before, after = Roster(), after if run.status == "done" else Roster()
-    yield MembershipRow("Masters", _members(before.masters), _members(after.masters))
-    yield MembershipRow("etcd members", _members(before.etcd), _members(after.etcd))
-    yield MembershipRow("Workers", str(before.workers), str(after.workers))
+    yield BeforeAndAfter("Masters", _members(before.masters), _members(after.masters))
+    yield BeforeAndAfter("etcd members", _members(before.etcd), _members(after.etcd))
+    yield BeforeAndAfter("Workers", str(before.workers), str(after.workers))
 
 
 def _members(names: Sequence[str]) -> str:
     return f"{len(names)} ({', '.join(names)})" if names else "0"
 
 
-def _pools(run: Run, plan: PoolPlan) -> Iterator[MembershipRow]:
-    def row(subject: str, before: object, wanted: object) -> MembershipRow:
+def _pools(run: Run, plan: PoolPlan) -> Iterator[BeforeAndAfter]:
+    def row(subject: str, before: object, wanted: object) -> BeforeAndAfter:
         after = str(wanted) if run.status == "done" else f"unknown; {wanted} planned"
-        return MembershipRow(subject, "unknown" if before is None else str(before), after)
+        return BeforeAndAfter(subject, "unknown" if before is None else str(before), after)
 
     wants = plan.wants
     if replaced := wants.replacement:
@@ -85,14 +85,14 @@ def _pools(run: Run, plan: PoolPlan) -> Iterator[MembershipRow]:
         yield row(f"Nodes of pool {pool}", size + terminated, size)
 
 
-def _hosts(run: Run, plan: AnyPlan) -> Iterator[MembershipRow]:
+def _hosts(run: Run, plan: AnyPlan) -> Iterator[BeforeAndAfter]:
     alike = defaultdict(list)
     for name, origin, goal in _moves(plan):
         before = _INCOMPLETE if plan.resumes or plan.rolls_back or (run.continues or {}).get(name) else origin
         known = {"done": goal, "rolled-back": origin, "failed": before, "unchanged": before}
         known["left"] = "left as it is"
         alike[before, known.get(host_state(run, name), _INCOMPLETE)].append(name)
-    return (MembershipRow(shown(host_list(names)), *states) for states, names in alike.items())
+    return (BeforeAndAfter(shown(host_list(names)), *states) for states, names in alike.items())
 
 
 def _moves(plan: AnyPlan) -> Iterator[tuple[str, str, str]]:

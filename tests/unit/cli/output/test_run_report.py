@@ -2,21 +2,28 @@
 
 from __future__ import annotations
 
+import getpass
 import json
 import os
 import shutil
+import socket
 import stat
 from datetime import UTC, datetime, timedelta
 from html.parser import HTMLParser
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 from xml.etree.ElementTree import Element, TreeBuilder
 
 import pytest
+from typer.testing import CliRunner
 
+from scaler.cli.main import app
 from scaler.cli.output import run_report
 from scaler.cli.output.run_report import membership, timeline
 from scaler.engine import history
 from scaler.gateways.local.process import run as run_program
+from scaler.gateways.local.scaler_process import JOB_VARIABLE, CommandResult, Commands, envelope
+from scaler.jobs import service
+from scaler.jobs.model import Jobs
 from tests.messages import naming
 from tests.released.shape import RELEASES
 from tests.unit.cli.test_runs import envelope_of, invoke_cli, killed, live
@@ -25,6 +32,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
     from pathlib import Path
 
+    from scaler.jobs.history import JobRecord
     from tests.fakes.session import FakeSession
 
 __all__ = ["live"]
@@ -127,7 +135,7 @@ def test_a_resumed_run_leads_to_the_run_that_finished_it(live: FakeSession, tmp_
     assert report(run.name, tmp_path).commands == [f"scaler runs show {later} --cluster prod"]
     page = report(later, tmp_path)
     assert (page.commands, page.lanes) == ([], ["done"])
-    assert page.text("origin") == naming(run.name)
+    assert page.text("origin") == naming(getpass.getuser(), socket.gethostname(), run.name)
     assert (page.rows["Workers"], page.rows["n1, n2"]) == (["1", "3"], ["incomplete", "worker"])
     assert page.rows["Masters"] == ["1 (m1)", "1 (m1)"]
 
@@ -149,6 +157,29 @@ def test_an_unreadable_journal_has_a_report(live: FakeSession, tmp_path: Path) -
     run.path.write_text("not JSON\n")
     assert invoke_cli("runs", "show", run.name, "--html", str(tmp_path / "run.html")).exit_code == 0
     assert Page((tmp_path / "run.html").read_text()).text("failures") == naming(str(run.path))
+
+
+class InProcess:
+    """Run the commands of a job in this process, on the fakes."""
+
+    def run(self, argv: Sequence[str], *, seconds: float) -> CommandResult:
+        del seconds
+        done = CliRunner().invoke(app, argv, env={JOB_VARIABLE: "grow"})
+        return CommandResult(done.exit_code, envelope(done.stdout))
+
+
+def test_a_job_keeps_the_reports_of_its_own_runs_as_long_as_their_record(live: FakeSession, tmp_path: Path) -> None:
+    def run_job(host: str) -> JobRecord:
+        live.clock.sleep(1)
+        job = {"schedule": "daily", "action": {"do": "add-node", "hosts": [host]}, "report": True, "keep": 1}
+        known = service.ClusterJobs("prod", tmp_path, Jobs.model_validate({"jobs": {"grow": job}}))
+        return service.run(known, "grow", live.clock, cast("Commands", InProcess()), lambda _: None)
+
+    first, second = run_job("n1"), run_job("n2")
+    assert [len(record.reports) for record in (first, second)] == [1, 1]
+    (kept,) = (tmp_path / "state/prod/jobs/grow").glob("*.html")
+    assert (str(kept),) == second.reports
+    assert Page(kept.read_text()).text("origin") == naming(second.ran[0].run, "grow")
 
 
 @pytest.mark.parametrize("path", RELEASED, ids=lambda path: path.stem)

@@ -1,0 +1,232 @@
+"""Build the Kubernetes objects that run the jobs of a cluster as CronJobs."""
+
+from __future__ import annotations
+
+import hashlib
+import re
+import shlex
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+import yaml
+
+from scaler import __version__
+from scaler.errors import InputError
+from scaler.gateways.kube import kubeconfig
+from scaler.jobs import schedule
+from scaler.jobs.actions import Certs
+from scaler.jobs.cronjob import files, pod, rbac
+from scaler.jobs.targets import Mail
+from scaler.model.endpoints import join_host_port
+from scaler.model.inventory import Cluster
+from scaler.model.versions import reached
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from scaler.jobs.model import NamedJob
+    from scaler.jobs.service import ClusterJobs
+    from scaler.model.clouds import CloudCluster
+
+JsonObject = dict[str, Any]
+_LABEL = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
+_IMAGE = re.compile(r"[A-Za-z0-9][-._/:@A-Za-z0-9]*")
+_RBAC = "rbac.authorization.k8s.io"
+# To pull the image and the inventory. Without a deadline, a pod that never starts would block all later runs.
+_START_SECONDS = 600
+# The first versions of Kubernetes with these.
+_BATCH_V1, _TIME_ZONES = "1.21", "1.25"
+
+
+class CronJobOptions(NamedTuple):
+    """The options of the command; ``remote`` if the pods run in another cluster than the one that they change."""
+
+    image: str = ""
+    namespace: str = ""
+    repository: str = ""
+    remote: bool = False
+
+
+class Manifest(NamedTuple):
+    """The ``objects`` for one cluster, and the ``commands`` that create the Secrets, which no manifest contains."""
+
+    objects: Sequence[JsonObject]
+    commands: Sequence[str] = ()
+    warnings: Sequence[str] = ()
+
+    @property
+    def text(self) -> str:
+        """Return the objects as YAML for kubectl."""
+        return yaml.dump_all(self.objects, Dumper=_Dumper, sort_keys=False, explicit_start=True, width=120)
+
+
+class _Dumper(kubeconfig.KubectlDumper):
+    def ignore_aliases(self, data: object) -> bool:
+        del data
+        return True
+
+
+_Dumper.add_representer(
+    str, lambda dumper, text: dumper.represent_scalar("tag:yaml.org,2002:str", text, "|" if "\n" in text else None)
+)
+
+
+def cronjobs(known: ClusterJobs, cluster: Cluster | CloudCluster, options: CronJobOptions) -> Manifest:
+    """Return the objects for the cluster in which the jobs run; raises InputError if a pod cannot run one of them."""
+    namespace, image = _namespace(known, options), options.image or f"scaler:{__version__}"
+    if not _IMAGE.fullmatch(image):
+        raise InputError(f"--image {image!r}: not the name of an image", hint="like registry.example.com/scaler:1")
+    found = files.find(known, cluster, options.repository)
+    settings = pod.PodSettings(cluster, found, image, _label(known.cluster), options.remote)
+    version = cluster.settings.kubernetes_version if isinstance(cluster, Cluster) and not options.remote else ""
+    claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "10Gi"}}}
+    objects = [
+        *_own_namespace(known, options),
+        *(() if options.remote else _account(known, cluster, namespace)),
+        _object("v1", "ConfigMap", pod.KUBECONFIG, namespace, data={pod.KUBECONFIG: _kubeconfig(cluster)}),
+        _object("v1", "PersistentVolumeClaim", pod.STATE, namespace, spec=claim),
+        *(_cronjob(known, named, settings, namespace, version) for named in known.jobs.named() if not _renews(named)),
+    ]
+    create = ["kubectl", "--namespace", namespace, "create", "secret", "generic", pod.FILES]
+    create += [f"--from-file={key}={path}" for key, path in found.by_key.items()]
+    apply = f"{shlex.join(create)} --dry-run=client --output yaml | kubectl apply --server-side --filename -"
+    warnings = [*_warnings(known, settings, version)]
+    if not options.image:
+        warnings.append(f"the image is {image}, which no registry has: push yours, and name it with --image")
+    return Manifest(objects, [apply] if found.by_key else [], warnings)
+
+
+def access(known: ClusterJobs, cluster: Cluster | CloudCluster, options: CronJobOptions) -> Manifest:
+    """Return the objects for ``cluster`` itself if its jobs run elsewhere: their account, its rights and its token."""
+    namespace = _namespace(known, options)
+    token = _object("v1", "Secret", pod.TOKEN, namespace, type="kubernetes.io/service-account-token")
+    token["metadata"]["annotations"] = {"kubernetes.io/service-account.name": pod.ACCOUNT}
+    return Manifest([*_own_namespace(known, options), *_account(known, cluster, namespace), token])
+
+
+def _renews(named: NamedJob) -> bool:
+    return isinstance(named.job.action, Certs) and named.job.action.renew
+
+
+def _label(cluster: str) -> str:
+    """Return a DNS label that differs for each cluster, whose name may be longer and have dots."""
+    name = f"scaler-jobs-{cluster}"
+    digest = hashlib.sha256(cluster.encode()).hexdigest()[:8]
+    return name if _LABEL.fullmatch(name) else f"{name.replace('.', '-')[:54]}-{digest}"
+
+
+def _namespace(known: ClusterJobs, options: CronJobOptions) -> str:
+    if options.namespace and not _LABEL.fullmatch(options.namespace):
+        raise InputError(
+            f"--namespace {options.namespace!r}: not the name of a namespace",
+            hint="use at most 63 lower case letters, digits and '-'",
+        )
+    return options.namespace or _label(known.cluster)
+
+
+def _own_namespace(known: ClusterJobs, options: CronJobOptions) -> Iterator[JsonObject]:
+    if not options.namespace:
+        yield _object("v1", "Namespace", _label(known.cluster))
+
+
+def _object(api_version: str, kind: str, name: str, namespace: str = "", **more: object) -> JsonObject:
+    metadata = {"name": name, **({"namespace": namespace} if namespace else {}), "labels": pod.LABELS}
+    return {"apiVersion": api_version, "kind": kind, "metadata": metadata, **more}
+
+
+def _account(known: ClusterJobs, cluster: Cluster | CloudCluster, namespace: str) -> Iterator[JsonObject]:
+    yield _object("v1", "ServiceAccount", pod.ACCOUNT, namespace, automountServiceAccountToken=False)
+    name, subject = _label(known.cluster), {"kind": "ServiceAccount", "name": pod.ACCOUNT, "namespace": namespace}
+    for scope, rules in rbac.rules(cluster, [named.job.action for named in known.jobs.named()]).items():
+        kind = "Role" if scope else "ClusterRole"
+        role = {"apiGroup": _RBAC, "kind": kind, "name": name}
+        yield _object(f"{_RBAC}/v1", kind, name, scope, rules=rules)
+        yield _object(f"{_RBAC}/v1", f"{kind}Binding", name, scope, roleRef=role, subjects=[subject])
+
+
+def _kubeconfig(cluster: Cluster | CloudCluster) -> str:
+    """Return the kubeconfig of the pods. It names the server: applied to another cluster, they cannot change that."""
+    if isinstance(cluster, Cluster):
+        local = cluster.settings.api_host in {"127.0.0.1", "::1", "localhost"}
+        endpoint = join_host_port(cluster.masters[0].address, 6443) if local else cluster.settings.api_endpoint
+        server = {"server": f"https://{endpoint}", "certificate-authority": f"{pod.TOKEN_DIRECTORY}/ca.crt"}
+    else:
+        own = kubeconfig.read(cluster.settings.admin_kubeconfig)
+        server = {"server": own.server, "certificate-authority-data": own.ca_data}
+        server |= {"tls-server-name": own.server_name} if own.server_name else {}
+    return kubeconfig.render_for(server, {"tokenFile": f"{pod.TOKEN_DIRECTORY}/token"}).decode()
+
+
+def _cronjob(
+    known: ClusterJobs, named: NamedJob, settings: pod.PodSettings, namespace: str, version: str
+) -> JsonObject:
+    job, has_zones = named.job, not version or reached(version, _TIME_ZONES)
+    try:
+        due = schedule.for_kubernetes(job.schedule)
+    except InputError as e:
+        hint = e.hint or "change its schedule, or install the jobs as systemd timers"
+        raise InputError(f"{known.path}: jobs.{named.name}: {e.message}", hint=hint) from e
+    if not has_zones and named.time_zone not in schedule.UTC_NAMES:
+        raise InputError(
+            f"{known.path}: jobs.{named.name}: its time zone is {named.time_zone}, and CronJobs have one from "
+            f"Kubernetes {_TIME_ZONES} on; the cluster has {version}",
+            hint="set time_zone: UTC, or run the jobs in a newer cluster with --remote",
+        )
+    deadline = pod.grace_seconds(job) + _START_SECONDS
+    spec = {
+        "schedule": due,
+        **({"timeZone": named.time_zone} if has_zones else {}),
+        "suspend": not job.enabled,
+        "concurrencyPolicy": "Forbid",
+        **({"startingDeadlineSeconds": int(schedule.LATE.total_seconds())} if job.missed == "skip" else {}),
+        "successfulJobsHistoryLimit": 3,
+        "failedJobsHistoryLimit": 5,
+        "jobTemplate": {
+            "spec": {"backoffLimit": 0, "activeDeadlineSeconds": deadline, "template": pod.template(settings, named)}
+        },
+    }
+    api_version = "batch/v1" if not version or reached(version, _BATCH_V1) else "batch/v1beta1"
+    return _object(api_version, "CronJob", named.name, namespace, spec=spec)
+
+
+def _repository_warnings(repository: files.Repository, admin_kubeconfig: Path) -> Iterator[str]:
+    if not re.match(r"[^/]+:", repository.url.removeprefix("file:")):
+        yield f"the repository {repository.url} is a directory: name one that pods can reach with --repository"
+    if not repository.is_pushed:
+        yield f"the pods use the branch {repository.branch} of the remote, and the inventory here differs from it"
+    if admin_kubeconfig in repository.tracked:
+        yield f"{admin_kubeconfig} is in git, so the pods use it in place of their service account"
+
+
+def _warnings(known: ClusterJobs, settings: pod.PodSettings, version: str) -> Iterator[str]:
+    """Yield what works on this machine, and not in a pod without further steps."""
+    cluster, repository, jobs = settings.cluster, settings.files.repository, known.jobs.named()
+    for named in filter(_renews, jobs):
+        yield (
+            f"job {named.name} has no CronJob, since a renewal needs the keys of the CAs and replaces the admin "
+            f"kubeconfig; schedule it on the machine that has them: scaler job run {named.name} --scheduled"
+        )
+    if version and not reached(version, _TIME_ZONES):
+        yield f"Kubernetes {version} reads schedules in the time zone of kube-controller-manager, which must be UTC"
+    for store in {settings.store(named.job) for named in jobs} - {""}:
+        yield (
+            f"binaries is the directory {store}: set it to a mirror, or the pods need the PersistentVolumeClaim "
+            f"{pod.STORE} with a copy of it"
+        )
+    yield from _repository_warnings(repository, cluster.settings.admin_kubeconfig) if repository else ()
+    if missing := [str(path) for path in settings.files.by_key.values() if not path.is_file()]:
+        yield f"the Secret {pod.FILES} needs files that this machine lacks: {', '.join(missing)}"
+    targets = [target for named in jobs for target in named.notify]
+    for name in sorted({each.credential for target in targets for each in target.secrets if each.credential}):
+        if name not in settings.files.by_key:
+            yield f"add the credential {name} to the Secret {pod.FILES}, as the key {name}"
+    programs = [str(target.sendmail) for target in targets if isinstance(target, Mail)]
+    programs += [named.job.guards.no_alert[0] for named in jobs if named.job.guards.no_alert]
+    hooks = [hook.command[0] for hook in cluster.settings.hooks] if isinstance(cluster, Cluster) else []
+    programs += [each for each in hooks if Path(each).is_absolute() or "/" not in each]
+    if programs:
+        yield f"add the programs that the jobs run to the image: {', '.join(dict.fromkeys(programs))}"
+    if known.jobs.metrics:
+        yield "a pod cannot write metrics for node_exporter: alert on the CronJobs with kube-state-metrics"
+    if delayed := [named.name for named in jobs if named.job.random_delay]:
+        yield f"a CronJob has no random_delay: {', '.join(delayed)}"

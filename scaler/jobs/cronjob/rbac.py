@@ -1,0 +1,166 @@
+"""The RBAC rules that the actions of a cluster's jobs need in that cluster, and no others."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from scaler.drivers import cni
+from scaler.gateways.kube import lease, resources
+from scaler.install import node_access
+from scaler.install.workers import API_CLIENT_SIGNER, bootstrap_binding
+from scaler.jobs.actions import AddNode, RemoveNode, VerifyNodes
+from scaler.model.inventory import Cluster
+from scaler.pki.approval import CLIENT_SIGNER, SERVING_SIGNER
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
+
+    from scaler.jobs.actions import Action
+    from scaler.model.clouds import CloudCluster
+
+_SYSTEM = "kube-system"
+_RBAC = "rbac.authorization.k8s.io"
+_CERTIFICATES = "certificates.k8s.io"
+
+
+class Grant(NamedTuple):
+    """Verbs on resources of one API group, both separated by spaces; without ``namespace``, in the whole cluster."""
+
+    verbs: str
+    resources: str
+    group: str = ""
+    namespace: str = ""
+    names: tuple[str, ...] = ()
+
+
+def rules(cluster: Cluster | CloudCluster, actions: Iterable[Action]) -> dict[str, list[dict[str, Any]]]:
+    """Return the rules of a Role by its namespace, and those of the ClusterRole under ""."""
+    verbs = defaultdict[tuple[str, str, tuple[str, ...], str], set[str]](set)
+    for grant in (grant for action in actions for grant in _grants(cluster, action)):
+        for resource in grant.resources.split():
+            verbs[grant.namespace, grant.group, grant.names, resource].update(grant.verbs.split())
+    alike = defaultdict(list)
+    for (namespace, group, names, resource), allowed in sorted(verbs.items()):
+        alike[namespace, group, names, tuple(sorted(allowed))].append(resource)
+    found = defaultdict(list)
+    for (namespace, group, names, same), plurals in alike.items():
+        named = {"resourceNames": list(names)} if names else {}
+        found[namespace].append({"apiGroups": [group], "resources": plurals, **named, "verbs": list(same)})
+    return found
+
+
+def _grants(cluster: Cluster | CloudCluster, action: Action) -> Iterator[Grant]:
+    # Every job reads the cluster's status at its end.
+    yield Grant("get list", "nodes")
+    yield Grant("list", "services endpoints", namespace=_SYSTEM)
+    yield Grant("list", "deployments daemonsets", "apps", _SYSTEM)
+    yield Grant("get list", "leases", "coordination.k8s.io", _SYSTEM)
+    if isinstance(cluster, Cluster):
+        yield Grant("list", "certificatesigningrequests", _CERTIFICATES)
+    if action.changes or isinstance(action, VerifyNodes):
+        yield from _smoke_tests(cluster.settings.verify_pods.namespace or "")
+    if isinstance(action, VerifyNodes):
+        yield from _full_verification(cluster.settings.verify_pods.namespace or "")
+    if not action.changes:
+        return
+    yield from _change()
+    if not isinstance(action, AddNode):
+        yield from _drain()
+    if isinstance(cluster, Cluster):
+        yield from _own_nodes(cluster)
+        yield from _removed_nodes("get" if isinstance(action, AddNode) else "get create patch")
+        yield from () if isinstance(action, RemoveNode) else _join(cluster)
+    else:
+        yield Grant("get", "configmaps", namespace=_SYSTEM)
+
+
+def _smoke_tests(namespace: str) -> Iterator[Grant]:
+    yield Grant("get list", "namespaces")
+    if not namespace:
+        yield Grant("create delete", "namespaces")
+        yield Grant("update", "namespaces/finalize")
+        yield Grant("list", "apiservices", "apiregistration.k8s.io")
+    yield Grant("get", "nodes/proxy")
+    yield Grant("create get list watch delete", "pods", namespace=namespace)
+    yield Grant("create get list delete", "services", namespace=namespace)
+    # From Kubernetes 1.35 on, a WebSocket needs both verbs.
+    yield Grant("create get", "pods/exec pods/portforward", namespace=namespace)
+    yield Grant("get", "pods/log", namespace=namespace)
+    yield Grant("list", "events limitranges resourcequotas", namespace=namespace)
+    yield Grant("list", "deployments statefulsets", "apps", namespace)
+    yield Grant("list", "endpointslices", "discovery.k8s.io", namespace)
+    yield Grant("create list delete", "networkpolicies", "networking.k8s.io", namespace)
+
+
+def _full_verification(namespace: str) -> Iterator[Grant]:
+    yield Grant("list", "services")
+    yield Grant("list", "daemonsets", "apps")
+    yield Grant("list", "storageclasses", "storage.k8s.io")
+    yield Grant("create list delete", "configmaps secrets persistentvolumeclaims", namespace=namespace)
+    yield Grant("create get patch delete", "deployments statefulsets", "apps", namespace)
+
+
+def _change() -> Iterator[Grant]:
+    yield Grant("create", "leases", "coordination.k8s.io", lease.NAMESPACE)
+    yield Grant("update", "leases", "coordination.k8s.io", lease.NAMESPACE, (lease.NAME,))
+    # Journals and bootstrap tokens: their names differ in each run.
+    yield Grant("create get list update patch delete", "secrets", namespace=_SYSTEM)
+    yield Grant("watch patch delete", "nodes")
+    yield Grant("get list", "pods")
+
+
+def _drain() -> Iterator[Grant]:
+    yield Grant("create", "pods/eviction")
+    yield Grant("watch delete", "pods")
+    yield Grant("list", "events persistentvolumes")
+    yield Grant("get", "replicationcontrollers")
+    yield Grant("get", "replicasets deployments statefulsets daemonsets", "apps")
+    yield Grant("get list", "jobs", "batch")
+    yield Grant("list", "poddisruptionbudgets", "policy")
+    yield Grant("list", "volumeattachments", "storage.k8s.io")
+
+
+def _own_nodes(cluster: Cluster) -> Iterator[Grant]:
+    yield Grant("get list delete", "certificatesigningrequests", _CERTIFICATES)
+    # The labels of hosts on standby.
+    yield Grant("create get patch delete", "configmaps", namespace=_SYSTEM)
+    name = cluster.settings.cni
+    if name not in {"routed", "none"}:
+        yield Grant("get", "configmaps pods/log")
+        yield Grant("get", "daemonsets", "apps")
+        yield Grant("list", "events")
+    yield from (Grant("get delete", kind.plural, kind.group) for kind in cni.driver_for(name).node_kinds)
+    if name == "calico":
+        group = "crd.projectcalico.org"
+        yield Grant("list", "bgpconfigurations felixconfigurations globalnetworkpolicies ipamconfigs ippools", group)
+        yield Grant("get list delete", "bgppeers blockaffinities ipamblocks ipamhandles", group)
+        yield Grant("create patch", "bgppeers", group)
+
+
+def _removed_nodes(verbs: str) -> Iterator[Grant]:
+    """Yield the rights for the objects that keep removed nodes out; a node that joins loses them."""
+    for kind in (resources.WEBHOOKS, resources.ADMISSION_POLICIES, resources.ADMISSION_POLICY_BINDINGS):
+        yield Grant(f"{verbs} delete", kind.plural, kind.group)
+    yield Grant("get", "clusterrolebindings", _RBAC, names=(node_access.KUBELET_API_BINDING,))
+    yield from _binding(node_access.RENEWAL_BINDING, node_access.RENEWAL_ROLE)
+
+
+def _join(cluster: Cluster) -> Iterator[Grant]:
+    yield Grant("create", "nodes")
+    yield Grant("create watch", "certificatesigningrequests", _CERTIFICATES)
+    yield Grant("update", "certificatesigningrequests/approval", _CERTIFICATES)
+    adopted = cluster.settings.worker_model is not None
+    signers = (CLIENT_SIGNER, SERVING_SIGNER, *([API_CLIENT_SIGNER] if adopted else []))
+    yield Grant("approve", "signers", _CERTIFICATES, names=signers)
+    binding = bootstrap_binding()
+    yield from _binding(binding["metadata"]["name"], binding["roleRef"]["name"])
+    # RBAC cannot limit this to names; it allows only the roles that the account may bind.
+    yield Grant("create", "clusterrolebindings", _RBAC)
+    if adopted:
+        yield Grant("create", "subjectaccessreviews", "authorization.k8s.io")
+
+
+def _binding(name: str, role: str) -> Iterator[Grant]:
+    yield Grant("get patch", "clusterrolebindings", _RBAC, names=(name,))
+    yield Grant("bind", "clusterroles", _RBAC, names=(role,))

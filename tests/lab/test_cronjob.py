@@ -1,0 +1,240 @@
+"""Jobs run as CronJobs, in the project's image and with the rights that scaler prints for them."""
+
+from __future__ import annotations
+
+import base64
+import json
+import os
+import shlex
+import shutil
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+
+import pytest
+
+from scaler.app.session import read_cluster
+from scaler.gateways.local.process import run
+from scaler.lab import lab
+from scaler.lab.tools import wait_until
+from tests.lab.conftest import NAME, Cluster, create_cluster
+from tests.lab.image import TAG, built
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+    from pathlib import Path
+
+pytestmark = [pytest.mark.lab, pytest.mark.long]
+
+# The node that runs the pods.
+HOST = "n1"
+VOLUMES = ("scaler-state", "scaler-store")
+POD_USER = "65532:65532"
+
+
+@pytest.fixture(scope="module")
+def home(cluster: Cluster, tmp_path_factory: pytest.TempPathFactory) -> Cluster:
+    """The cluster that runs the pods. SCALER_TEST_IMAGE names an archive of the image, which is then not built."""
+    archive = cluster.where.root / "shared" / "scaler.tar"
+    archive.unlink(missing_ok=True)
+    if given := os.environ.get("SCALER_TEST_IMAGE"):
+        shutil.copy(given, archive)
+    else:
+        with built(tmp_path_factory.mktemp("image")) as image:
+            image.save(archive)
+    cluster.have_workers(HOST)
+    cluster.hosts[HOST].exec(["ctr", "--namespace=k8s.io", "images", "import", "/srv/shared/scaler.tar"], timeout=600)
+    archive.unlink()
+    return cluster
+
+
+@dataclass
+class CronJobs:
+    """The jobs of ``target`` in ``home``. The inventory's remote is on the pods' volume, where both sides reach it."""
+
+    home: Cluster
+    target: Cluster
+    checkout: Path
+
+    @property
+    def namespace(self) -> str:
+        return f"scaler-jobs-{self.target.where.name}"
+
+    @property
+    def shared(self) -> Path:
+        return self.home.where.root / "shared" / "cronjob"
+
+    @property
+    def remote(self) -> Path:
+        return self.shared / "scaler-state" / "remote.git"
+
+    def git(self, *argv: str) -> str:
+        return run(["git", "-C", str(self.checkout), "-c", "user.name=ops", "-c", "user.email=ops@lab", *argv]).out
+
+    def kubectl(self, *argv: str, stdin: str = "") -> str:
+        return self.home.kubectl("--namespace", self.namespace, *argv, stdin=stdin)
+
+    def scaler(self, *argv: str) -> dict[str, Any]:
+        done = self.target.scaler(*argv, "--cluster", str(self.checkout), "--output", "json")
+        assert done.status == 0, done
+        data: dict[str, Any] = json.loads(done.out)["data"]
+        return data
+
+    def prepare(self, host: str) -> None:
+        """Put the inventory into git, with jobs that add and remove ``host``, and create the volumes."""
+        shutil.copytree(self.target.where.inventory, self.checkout)
+        grow = {"schedule": "* * * * *", "action": {"do": "add-node", "hosts": [host]}, "report": True}
+        shrink = {"schedule": "0 0 1 1 *", "action": {"do": "remove-node", "hosts": [host]}, "enabled": False}
+        (self.checkout / "jobs.yaml").write_text(json.dumps({"jobs": {"grow": grow, "shrink": shrink}}))
+        (self.checkout / ".gitignore").write_text("pki/\nadmin.kubeconfig\n")
+        for words in ("init --initial-branch=main", "add .", "commit --message=Begin"):
+            self.git(*words.split())
+        self.git("init", "--bare", str(self.remote))
+        self.git("remote", "add", "origin", str(self.remote))
+        self.git("push", "--set-upstream", "origin", "main")
+        run(["chown", "--recursive", POD_USER, str(self.remote)])
+        store = read_cluster(self.target.where.name).settings.binaries
+        run(["cp", "--recursive", "--dereference", "--link", store, str(self.shared / "scaler-store")])
+        self.home.kubectl("create", "namespace", self.namespace)
+        claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+        objects = [{"kind": "PersistentVolumeClaim", "metadata": {"name": "scaler-store"}, "spec": claim}]
+        node = {"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "In", "values": [HOST]}]}
+        for name in VOLUMES:
+            spec = {
+                "accessModes": ["ReadWriteOnce"],
+                "capacity": {"storage": "10Gi"},
+                "claimRef": {"namespace": self.namespace, "name": name},
+                "local": {"path": f"/srv/shared/cronjob/{name}"},
+                "nodeAffinity": {"required": {"nodeSelectorTerms": [node]}},
+            }
+            objects.append({"kind": "PersistentVolume", "metadata": {"name": name}, "spec": spec})
+        self.kubectl("apply", "--filename=-", stdin=as_list([{"apiVersion": "v1", **each} for each in objects]))
+
+    def install(self, *, remote: bool) -> None:
+        """Follow the manual: apply what scaler prints, and run the command that it names."""
+        options = ("--as", "cronjob", "--image", TAG, "--repository", "/state/remote.git", *["--remote"] * remote)
+        printed = self.scaler("job", "install", *options)
+        (command,) = printed["commands"]
+        create, apply = (shlex.split(part)[1:] for part in command.split(" | "))
+        self.home.kubectl(*apply, stdin=self.home.kubectl(*create))
+        if remote:
+            self._copy_token()
+        # The version of Kubernetes in ``home`` is unknown to scaler with --remote, and may be older than it assumes.
+        if remote and "cronjobs" not in self.home.kubectl("get", "--raw", "/apis/batch/v1"):
+            for each in (each for each in printed["objects"] if each["kind"] == "CronJob"):
+                each["apiVersion"] = "batch/v1beta1"
+        self.home.kubectl("apply", "--validate=false", "--filename=-", stdin=as_list(printed["objects"]))
+
+    def _copy_token(self) -> None:
+        access = self.scaler("job", "install", "--print", "rbac", "--namespace", "default")["objects"]
+        self.target.kubectl("apply", "--filename=-", stdin=as_list(access))
+
+        def data() -> dict[str, str]:
+            found: dict[str, str] = json.loads(self.target.kubectl("get", "secret/scaler-token", "-ojson")).get(
+                "data", {}
+            )
+            return found
+
+        wait_until(lambda: "token" in data(), "the token is issued", timeout=60)
+        values = [f"--from-literal={key}={base64.b64decode(data()[key]).decode()}" for key in ("token", "ca.crt")]
+        self.kubectl("create", "secret", "generic", "scaler-token", *values)
+
+    def finish(self, job: str) -> None:
+        """Wait until the pod of ``job`` has succeeded; the CronJob starts no other."""
+
+        def pods() -> list[dict[str, Any]]:
+            found = json.loads(self.kubectl("get", "pods", "--output=json"))["items"]
+            return [each for each in found if each["metadata"]["name"].startswith(job)]
+
+        wait_until(lambda: bool(pods()), f"CronJob {job} creates a pod", timeout=120)
+        self.kubectl("patch", "cronjob", job, '--patch={"spec": {"suspend": true}}')
+        name = pods()[0]["metadata"]["name"]
+        wait_until(lambda: pods()[0]["status"]["phase"] in {"Succeeded", "Failed"}, f"pod {name} ends", timeout=600)
+        log = self.kubectl("logs", name)
+        assert (pods()[0]["status"]["phase"], "warning" in log, "cannot" in log) == ("Succeeded", False, False), log
+        run(["chown", "--recursive", "0:0", str(self.remote)])
+        self.git("pull", "--ff-only")
+        run(["chown", "--recursive", POD_USER, str(self.remote)])
+        shutil.copy(self.checkout / "hosts.yml", self.target.inventory)
+
+    def remove(self) -> None:
+        self.home.kubectl("delete", "namespace", self.namespace, "--ignore-not-found", "--wait=false")
+        self.home.kubectl("delete", "persistentvolume", *VOLUMES, "--ignore-not-found")
+        self.target.kubectl(
+            "delete",
+            "clusterrole,clusterrolebinding,role,rolebinding",
+            self.namespace,
+            "-nkube-system",
+            "--ignore-not-found",
+        )
+        self.target.kubectl("delete", "serviceaccount/scaler", "secret/scaler-token", "--ignore-not-found")
+        shutil.rmtree(self.shared, ignore_errors=True)
+
+
+def as_list(objects: list[dict[str, Any]]) -> str:
+    return json.dumps({"apiVersion": "v1", "kind": "List", "items": objects})
+
+
+@contextmanager
+def cronjobs(home: Cluster, target: Cluster, host: str, directory: Path) -> Iterator[CronJobs]:
+    jobs = CronJobs(home, target, directory / "checkout")
+    try:
+        jobs.prepare(host)
+        yield jobs
+    finally:
+        jobs.remove()
+
+
+def assert_added(jobs: CronJobs, host: str) -> None:
+    """The node takes pods, git has the change, and the run is known on the pods' volume and on this machine."""
+    assert not jobs.target.nodes()[host]["spec"].get("unschedulable")
+    assert host in {each.name for each in read_cluster(str(jobs.checkout)).workers}
+    newest = jobs.scaler("runs", "list")["runs"][0]
+    assert (newest["job"], newest["hosts"], newest["status"]) == ("grow", [host], "done")
+    assert newest["run"] in jobs.git("log", "-1")
+    (report,) = (jobs.shared / "scaler-state").glob(f"scaler/*/jobs/grow/*.{newest['run']}.html")
+    assert jobs.namespace in report.read_text()
+
+
+def test_a_cronjob_adds_a_node_to_its_own_cluster_and_one_with_a_token_removes_it(
+    home: Cluster, tmp_path: Path
+) -> None:
+    with cronjobs(home, home, "n2", tmp_path) as jobs:
+        jobs.install(remote=False)
+        jobs.finish("grow")
+        assert_added(jobs, "n2")
+        (jobs.checkout / "jobs.yaml").write_text(
+            (jobs.checkout / "jobs.yaml").read_text().replace("* * * * *", "0 0 1 1 *")
+        )
+        jobs.install(remote=True)
+        jobs.kubectl("create", "job", "shrink-now", "--from=cronjob/shrink")
+        jobs.finish("shrink")
+        assert "n2" not in home.nodes()
+        assert "n2" in {each.name for each in read_cluster(str(jobs.checkout)).standby}
+
+
+@contextmanager
+def connected(home: Cluster, target: Cluster) -> Iterator[None]:
+    """Route between two labs. Both have the same pod network, so the pods get the address of their node."""
+    bridges = (home.where.bridge, target.where.bridge)
+    masquerade = ["POSTROUTING", "-t", "nat", "-d", str(target.hosts["m1"].subnet), "-j", "MASQUERADE"]
+    with ExitStack() as undo:
+        for source, destination in (bridges, bridges[::-1]):
+            rule = ["FORWARD", "-i", source, "-o", destination, "-j", "ACCEPT"]
+            run(["iptables", "-w", "-I", *rule])
+            undo.callback(run, ["iptables", "-w", "-D", *rule])
+        home.hosts[HOST].exec(["iptables", "-w", "-I", *masquerade])
+        undo.callback(home.hosts[HOST].exec, ["iptables", "-w", "-D", *masquerade])
+        yield
+
+
+def test_a_cronjob_adds_a_node_to_a_second_cluster(home: Cluster, tmp_path: Path) -> None:
+    name = f"{NAME}-far"
+    try:
+        target = create_cluster(name, tmp_path / "state", keep=False, up=("--workers", "1"))
+        with connected(home, target), cronjobs(home, target, "n1", tmp_path) as jobs:
+            jobs.install(remote=True)
+            jobs.finish("grow")
+            assert_added(jobs, "n1")
+    finally:
+        lab.down(name)
