@@ -160,7 +160,10 @@ class Engine:
             causes=self._causes,
         )
         status, message = ("failed", "some hosts failed") if self._failed else ("done", "done")
-        self._send("run-ended", hosts=outcome.succeeded, message=message, data={"status": status})
+        notes = [f"warning: {each}" for each in outcome.warnings]
+        notes += [f"later: {name}: {why}" for name, why in outcome.later.items()]
+        data = {"status": status, **({"notes": notes} if notes else {})}
+        self._send("run-ended", hosts=outcome.succeeded, message=message, data=data)
         return outcome
 
     def _succeeded(self) -> tuple[str, ...]:

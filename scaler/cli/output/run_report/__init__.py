@@ -66,6 +66,7 @@ def render(cluster: str, run: Run, known: History, now: datetime) -> str:
     for lane in lanes:
         counts[lane.state] += len(lane.hosts)
     later = sorted(set(known.changed_later(run).values())) if run.status != "done" else []
+    notes = run.end.data.get("notes") if run.end else None
     template = _environment().get_template("run.html.j2")
     return template.render(
         cluster=cluster,
@@ -73,6 +74,7 @@ def render(cluster: str, run: Run, known: History, now: datetime) -> str:
         counts=counts,
         later=[known.runs[name] for name in later],
         moves=list(_moves(known.next_step(run) or _after_complete_run(run, later))),
+        notes=[hints.for_cluster(str(each)) for each in notes] if isinstance(notes, list) else [],
         failures=_reasons(event for event in events if event.kind == "host-failed"),
         left=_reasons(event for event in events if event.kind == "host-left"),
         continued=sorted({name for names in (run.continues or {}).values() for name in names}),

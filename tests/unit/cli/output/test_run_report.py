@@ -24,6 +24,7 @@ from scaler.gateways.local.process import run as run_program
 from scaler.gateways.local.scaler_process import JOB_VARIABLE, CommandResult, Commands, envelope
 from scaler.jobs import service
 from scaler.jobs.model import Jobs
+from scaler.steps.base import StepContext
 from tests.messages import naming
 from tests.released.shape import RELEASES
 from tests.unit.cli.test_runs import envelope_of, invoke_cli, killed, live
@@ -145,6 +146,15 @@ def test_a_rollback_shows_the_steps_that_it_undid(live: FakeSession, tmp_path: P
     page = report(envelope_of("runs", "rollback", run.name, "--yes")["data"]["run"], tmp_path)
     assert (page.lanes, page.rows["n1"]) == (["rolled-back"], ["incomplete", "not a member"])
     assert page.text("rollback") == naming("n1", "Register")
+
+
+def test_a_successful_run_names_what_it_left_for_later(
+    live: FakeSession, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    del live
+    monkeypatch.setattr(StepContext, "finish", lambda context: context.postpone("lb1", "it does not answer"))
+    page = report(envelope_of("add-node", "n1", "--yes")["data"]["run"], tmp_path)
+    assert page.text("next") == naming("lb1", "it does not answer")
 
 
 def test_a_file_that_cannot_be_written_is_an_error_of_input(live: FakeSession, tmp_path: Path) -> None:
