@@ -284,7 +284,9 @@ def fronted(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 @pytest.fixture(scope="session")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    up = ("--workers", str(len(WORKERS)), *(("--python", f"n2={OLDEST_PYTHON}") if OLDEST_PYTHON else ()))
+    # A host of a kept lab keeps the Python that it was created with.
+    old = OLDEST_PYTHON and not (keep_labs() and Lab(NAME).host_dir("n2").exists())
+    up = ("--workers", str(len(WORKERS)), *(("--python", f"n2={OLDEST_PYTHON}") if old else ()))
     try:
         yield create_cluster(NAME, tmp_path_factory.mktemp("state"), keep=keep_labs(), up=up)
     finally:
