@@ -99,6 +99,7 @@ def ipmi(machine: Wired) -> Iterator[dict[str, Any]]:
         return 0
 
     server = bmc.Bmc({USER: PASSWORD}, port=0, address="127.0.0.1")
+    server.port = server.serversocket.getsockname()[1]
     server.get_power_state = lambda: int(machine.running)
     server.power_on, server.power_off = lambda: switch(on=True), lambda: switch(on=False)
     stop = threading.Event()
@@ -109,11 +110,9 @@ def ipmi(machine: Wired) -> Iterator[dict[str, Any]]:
 
     thread = threading.Thread(target=listen, daemon=True)
     thread.start()
-    address = f"127.0.0.1:{server.serversocket.getsockname()[1]}"
     try:
-        # pyghmi has only this cipher suite, and does not answer the request for its list.
         login = {"power_user": USER, "power_password": PASSWORD, "power_ipmi_options": ["-C", "3"]}
-        yield {"power": "ipmi", "power_address": address, **login}
+        yield {"power": "ipmi", "power_address": f"127.0.0.1:{server.port}", **login}
     finally:
         stop.set()
         thread.join()
