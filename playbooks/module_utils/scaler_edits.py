@@ -100,9 +100,10 @@ class Written:
     def before_removal(self, names: List[str]) -> List[str]:
         """Keep a copy of each edited text file among ``names``, except credentials; return the notices."""
         notices = []
-        for name in filter(self.is_edited, names):
+        for name in names:
             path = Path(name)
-            if not is_text(path):
+            # In this order, no binary is read to its end.
+            if not (is_text(path) and self.is_edited(name)):
                 continue
             private = self.files[name].get("secret") and not path.stat().st_mode & 0o044
             if private or _CREDENTIAL.search(path.read_bytes()):

@@ -528,6 +528,8 @@ class FakeControlPlane:
             case ["cat", "/etc/nginx/nginx.conf"]:
                 servers = self.balancers[host.name].servers.values()
                 return SshResult(0, "".join(f"  server {address}:6443 max_fails=1;\n" for address in servers), "")
+            case ["test", "-e", "/var/lib/scaler/loadbalancer.json"]:
+                return SshResult(int(host.name not in self.balancers), "", "")
             case ["cat", "/var/lib/scaler/master.json"] if machine.claim:
                 return SshResult(0, json.dumps({"claim": machine.claim}), "")
             case ["ip", "-json", "address", "show"]:

@@ -96,6 +96,8 @@ class FakeSsh:
                 return SshResult(
                     0 if there else 1, machine.files.get(path, ""), "" if there else f"cat: {path}: no such file"
                 )
+            case ["test", "-e", path]:
+                return SshResult(int(path not in machine.files), "", "")
             case ["ls", "-A", path]:
                 return machine.listed(path)
             case ["sh", "-c", script, "sh", _] if "getenforce" in script:

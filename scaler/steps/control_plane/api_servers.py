@@ -17,6 +17,7 @@ if TYPE_CHECKING:
 
 READY_SECONDS = 60.0
 READY_TIMES = 3
+_EVERY = 0.25
 
 
 def client_for(context: StepContext, host: Host) -> Kube:
@@ -39,10 +40,12 @@ def must_be_ready(context: StepContext, host: Host) -> None:
     latest = deque(["no answer yet"] * READY_TIMES, maxlen=READY_TIMES)
 
     def last_failure() -> str:
+        # Failed probes are repeated sooner.
+        context.clock.sleep(0 if latest[0] else 1.0 - _EVERY)
         latest.appendleft(why_not_ready(context, host))
         return next(filter(None, latest), "")
 
-    if why := wait_while(context.clock, last_failure, timeout=READY_SECONDS, every=1.0):
+    if why := wait_while(context.clock, last_failure, timeout=READY_SECONDS, every=_EVERY):
         raise StepError(
             f"{host.name}: its API server is not ready after {READY_SECONDS:g} s: {why}"
             + log_excerpt(context, host, "kube-apiserver.service")

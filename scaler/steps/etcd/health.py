@@ -28,6 +28,7 @@ HOLD_SECONDS = 6.0
 # After a change it is enough that all members agree; the next change waits for HOLD_SECONDS.
 AFTER_CHANGE_SECONDS = 2.0
 TIMEOUT_SECONDS = 30.0
+EVERY_SECONDS, _SHORTEST_PAUSE = 1.0, 0.1
 # For this long after the check before the plan, one second of stability is enough.
 FRESH_SECONDS = 30.0
 # How many log entries a voting member may lag behind: one or two writes of every active client.
@@ -188,11 +189,14 @@ def wait_until_stable(
     alone do not count. Raises UnstableError if etcd is not stable within half a minute, or at once if waiting cannot
     help. If a host refuses the login, that error is raised.
     """
-    end = clock.monotonic() + TIMEOUT_SECONDS
+    end, pause = clock.monotonic() + TIMEOUT_SECONDS, 0.0
     stable: list[tuple[float, EtcdState]] = []  # The samples since the last refusal or election, with their times.
 
     def refusal() -> EtcdRefusal | None:
-        sample, now = _inspect(etcd, ours, going), clock.monotonic()
+        nonlocal pause
+        clock.sleep(pause)
+        began, sample, now = clock.monotonic(), _inspect(etcd, ours, going), clock.monotonic()
+        pause = EVERY_SECONDS
         if isinstance(sample, EtcdRefusal):
             if sample.reason in _PERMANENT or now >= end:
                 raise _unstable_error(sample, going)
@@ -202,9 +206,12 @@ def wait_until_stable(
             stable.clear()
         stable.append((now, sample))
         needed = min(hold, AFTER_CHANGE_SECONDS) if going and not any(map(sample.at, going)) else hold
-        return None if now - stable[0][0] >= needed else EtcdRefusal(Reason.UNHEALTHY, "its term keeps changing")
+        left = stable[0][0] + needed - now
+        # The last sample ends when the time is over, not up to a second later.
+        pause = min(pause, max(left - (now - began), _SHORTEST_PAUSE))
+        return None if left <= 0 else EtcdRefusal(Reason.UNHEALTHY, "its term keeps changing")
 
-    if refused := wait_while(clock, refusal, timeout=TIMEOUT_SECONDS + hold, every=1.0):
+    if refused := wait_while(clock, refusal, timeout=TIMEOUT_SECONDS + hold, every=0):
         raise _unstable_error(refused, going)
     return stable[-1][1]
 
@@ -235,7 +242,7 @@ def _inspect(etcd: Etcd, ours: Collection[int], going: Collection[str] | None) -
     return refusal or state
 
 
-def converge(clock: Clock, attempt: Callable[[], str], *, timeout: float, every: float = 1.0) -> str:
+def converge(clock: Clock, attempt: Callable[[], str], *, timeout: float, every: float = 0.25) -> str:
     """Repeat ``attempt`` until it returns no reason; return the last reason, which is empty on success.
 
     Only a StepError ends it early. After any other error, a request was refused for now or its response was lost: each

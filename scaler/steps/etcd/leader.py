@@ -134,7 +134,7 @@ class MoveEtcdLeader(Irreversible):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Move the leadership, and verify that the leader has changed."""
         for host in hosts:
-            if why := converge(context.clock, partial(_move, context, host), timeout=MOVE_SECONDS, every=0.5):
+            if why := converge(context.clock, partial(_move, context, host), timeout=MOVE_SECONDS):
                 raise StepError(f"{host.name} still leads etcd, or no member does, after {MOVE_SECONDS:g} s: {why}")
         return {}
 

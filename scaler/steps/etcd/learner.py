@@ -168,7 +168,7 @@ class StartLearner(Irreversible):
             _set_start_timeout(context, host, _UNLIMITED)
             if failures := install_hosts(context, [host], [ETCD_UNIT], start_seconds=UNIT_SECONDS):
                 raise StepError(f"{host.name}: {failures[host.name]}")
-            if why := converge(context.clock, partial(_why_unstarted, context, host), timeout=START_SECONDS, every=0.5):
+            if why := converge(context.clock, partial(_why_unstarted, context, host), timeout=START_SECONDS):
                 raise StepError(
                     f"{host.name}: its etcd member has not started after {START_SECONDS:g} s: {why}"
                     + log_excerpt(context, host, ETCD_UNIT)

@@ -128,7 +128,7 @@ def must_serve(context: StepContext, balancer: Balancer, masters: Sequence[Host]
         except ScalerError as e:
             return e.message or e.kind
 
-    if why := wait_while(context.clock, problem, timeout=UP_SECONDS, every=0.5):
+    if why := wait_while(context.clock, problem, timeout=UP_SECONDS, every=0.25):
         raise StepError(f"{balancer.name} does not serve {', '.join(m.name for m in masters)}: {why}")
 
 

@@ -33,6 +33,7 @@ _PLAYBOOKS = {
     "loadbalancers": "loadbalancer_remove.yml",
     "etcd": "etcd_remove.yml",
 }
+_BALANCER_RECEIPT = "/var/lib/scaler/loadbalancer.json"
 _HOLDS = {
     "workers": "its kubelet's client certificate",
     "masters": "its certificates and keys, those of the cluster's service accounts too",
@@ -83,6 +84,7 @@ class ResetHosts(Irreversible):
             variables[name]["scaler_detach"] = found.variables
         for group in _RESET_AS[plan.leaves or "workers"]:
             left = [host for host in existing if host.name not in failures]
+            left = _with_load_balancer(context, left) if group == "loadbalancers" else left
             results: dict[str, HostRun] = {}
             failures |= (
                 run_playbook(context, _PLAYBOOKS[group], group, left, variables, results=results) if left else {}
@@ -95,6 +97,12 @@ class ResetHosts(Irreversible):
                 if plan.leaves == "etcd" and host.name not in failures:
                     detach_host.report_member(context, host)
         return failures
+
+
+def _with_load_balancer(context: StepContext, hosts: Sequence[Host]) -> list[Host]:
+    """Return the hosts on which scaler may have installed a load balancer; most masters need no playbook for it."""
+    absent = on_each(hosts, lambda host: context.ssh.run(host, ["test", "-e", _BALANCER_RECEIPT]).status == 1)
+    return [host for host in hosts if absent[host.name] is not True]
 
 
 def _data_left(context: StepContext) -> str:

@@ -6,8 +6,9 @@ import pytest
 
 from scaler.errors import GuardError, StepError
 from scaler.gateways.etcd import EtcdError
-from scaler.steps.etcd.promote import HOLD_SECONDS, PROMOTE_SECONDS
+from scaler.steps.etcd.health import AFTER_CHANGE_SECONDS
 from scaler.steps.etcd.promote import PROMOTE_MEMBER as STEP
+from scaler.steps.etcd.promote import PROMOTE_SECONDS
 from tests.fakes.control_plane import FakeControlPlane
 
 if TYPE_CHECKING:
@@ -47,7 +48,7 @@ def test_the_learner_is_promoted_and_the_new_quorum_is_reported_and_recorded(the
 
 def test_etcd_is_stable_before_the_step_ends(there: FakeControlPlane) -> None:
     STEP.apply(there.context, [M2])
-    assert there.fakes.clock.monotonic() >= HOLD_SECONDS > 0
+    assert there.fakes.clock.monotonic() >= AFTER_CHANGE_SECONDS > 0
 
 
 def test_a_learner_that_is_not_in_sync_yet_is_promoted_once_it_is(there: FakeControlPlane) -> None:

@@ -3,6 +3,8 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING
 
+import pytest
+
 from scaler.gateways.ssh import SshResult
 from scaler.steps.workers.reset_hosts import RESET_HOSTS as STEP
 from tests.fakes.leaving import leaving
@@ -95,8 +97,10 @@ def test_a_host_that_scaler_did_not_install_keeps_its_files_which_is_reported(tm
     assert "did not install it" in fakes.context.later["n1"]
 
 
-def test_a_master_loses_its_workers_files_first(tmp_path: Path) -> None:
+@pytest.mark.parametrize("more", [[], ["loadbalancer"]])
+def test_a_master_loses_its_workers_files_first(tmp_path: Path, more: list[str]) -> None:
     fakes = leaving(tmp_path, "n1")
+    fakes.ssh.machines["n1"].files |= {f"/var/lib/scaler/{name}.json": "{}" for name in more}
     fakes.context.plan = fakes.context.plan.model_copy(update={"leaves": "masters"})
     ran: list[str] = []
 
@@ -106,7 +110,7 @@ def test_a_master_loses_its_workers_files_first(tmp_path: Path) -> None:
 
     fakes.playbooks.fail = failing
     assert STEP.apply(fakes.context, fakes.hosts) == {}
-    assert ran == ["worker_remove.yml", "master_remove.yml", "loadbalancer_remove.yml"]
+    assert ran == [f"{name}_remove.yml" for name in ("worker", "master", *more)]
 
 
 def test_a_host_that_goes_on_standby_fills_its_cache_before_the_reset(tmp_path: Path) -> None:
