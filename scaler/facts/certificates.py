@@ -110,7 +110,8 @@ class HostCertificates(Value):
             return False
         # The kubelet replaces these itself, and writes its kubeconfig with the CA.
         managed = PurePosixPath(file.path).name.startswith(("kubelet-client-", "kubelet-server-"))
-        by_hand = leaf and not managed and file.modified > started + _LATER_SECONDS
+        shown = {script.fingerprint(each.certificate) for each in self.services[name].served}
+        by_hand = leaf and not managed and entry.fingerprint not in shown and file.modified > started + _LATER_SECONDS
         return by_hand or entry.fingerprint in self.renewed
 
     def _served(self, stored: list[FoundCertificate]) -> Iterator[FoundCertificate]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from datetime import datetime
+from functools import cached_property
 from typing import Literal
 
 from pydantic import Field
@@ -70,3 +71,11 @@ class Renewal(Value):
     restarts: dict[str, tuple[str, ...]] = Field(default={})
     left: tuple[DueCertificate, ...] = ()
     away: dict[str, str] = Field(default={})
+
+    @cached_property
+    def fingerprints(self) -> dict[str, set[str]]:
+        """Return the fingerprints of the due certificates, by host."""
+        found = dict[str, set[str]]()
+        for each in self.due:
+            found.setdefault(each.host, set()).add(each.fingerprint)
+        return found

@@ -118,10 +118,12 @@ def unit_text(files: List[Dict[str, str]]) -> str:
     return re.sub(r"\$\{(\w+)\}", lambda found: variables.get(found.group(1), ""), text)
 
 
-def is_wanted(unit: str) -> bool:
-    """Return whether a unit runs, tries to, or starts at the next boot."""
-    state = output("systemctl", "show", "--property=ActiveState,UnitFileState", unit)
-    return bool(re.search(r"(?m)^(ActiveState=(active|activating|deactivating|failed)|UnitFileState=enabled)$", state))
+def unit_state(unit: str) -> Tuple[bool, Optional[Process]]:
+    """Return whether a unit runs, tries to, or starts at the next boot; and its main process."""
+    state = output("systemctl", "show", "--property=ActiveState,UnitFileState,MainPID", unit)
+    wanted = re.search(r"(?m)^(ActiveState=(active|activating|deactivating|failed)|UnitFileState=enabled)$", state)
+    pid = re.search(r"(?m)^MainPID=([1-9]\d*)$", state)
+    return bool(wanted), Process(pid.group(1)) if pid else None
 
 
 def start_time(process: Process) -> float:
@@ -142,15 +144,15 @@ def handshake(address: str, port: int, name: Optional[str], client: List[str]) -
     return ""
 
 
-def served(process: Process, etcd_client: List[str]) -> Iterator[Json]:
+def served(service: str, process: Process, etcd_client: List[str]) -> Iterator[Json]:
     """Yield what a process shows on each of its ports; an API server also has a certificate for calls to itself."""
     own = set(process.open_files())
     ports = {each.port: each.address for each in sorted(sockets(LISTEN)) if each.name in own}
     for port, bound in sorted(ports.items()):
         address = "127.0.0.1" if bound in ("0.0.0.0", "::") else bound  # noqa: S104
-        for name in [None, "apiserver-loopback-client"] if process.name == "kube-apiserver" else [None]:
+        for name in [None, "apiserver-loopback-client"] if service == "kube-apiserver" else [None]:
             # With TLS 1.2, etcd ends the handshake of a client that has no certificate.
-            pem = handshake(address, port, name, etcd_client if process.name == "etcd" else [])
+            pem = handshake(address, port, name, etcd_client if service == "etcd" else [])
             if pem:
                 yield {"address": address, "port": port, "loopback": bool(name), "certificate": pem}
 
@@ -167,7 +169,11 @@ def services() -> Iterator[Tuple[str, str, Optional[Process], str]]:
         if not (process or files):
             unit = unit_that_starts(name)
             files = unit_files(unit) if unit else []
-        if process or (files and is_wanted(unit)):
+        wanted = bool(process)
+        if files and not process:
+            # Its process may have another name, like that of an interpreter.
+            wanted, process = unit_state(unit)
+        if wanted:
             yield name, unit, process, unit_text(files)
         elif name in in_pods and name in COMPONENTS:
             yield name, "", in_pods[name], ""
@@ -205,7 +211,7 @@ def read(others: List[str], etcd_client: List[str]) -> Json:
         found[name] = {
             "unit": unit,
             "started": start_time(process) if process else 0,
-            "served": list(served(process, etcd_client)) if process and name in SERVERS else [],
+            "served": list(served(name, process, etcd_client)) if process and name in SERVERS else [],
         }
     return dict(read_files(paths, others, RECORDS), services=found, signing_keys=keys)
 

@@ -34,9 +34,7 @@ def read(context: StepContext, host: Host | None) -> HostCertificates:
 
 def due_on(context: StepContext, name: str) -> set[str]:
     """Return the fingerprints of the certificates that the plan renews on the host called ``name``."""
-    return (
-        {each.fingerprint for each in context.plan.renewal.due if each.host == name} if context.plan.renewal else set()
-    )
+    return context.plan.renewal.fingerprints.get(name, set()) if context.plan.renewal else set()
 
 
 def signer_of(context: StepContext) -> Signer:

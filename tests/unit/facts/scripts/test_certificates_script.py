@@ -93,6 +93,15 @@ def test_certificates_of_running_and_of_stopped_services_are_found_without_keys(
     assert "PRIVATE KEY" not in machine.output
 
 
+def test_a_service_runs_also_if_its_process_has_another_name(machine: ThisMachine, tmp_path: Path) -> None:
+    (tmp_path / "units/pod-routes.service").write_text("ExecStart=/usr/bin/python3 /opt/pod-routes\n")
+    with (tmp_path / "bin/systemctl").open("a") as program:
+        program.write(f'[ "$3" != pod-routes.service ] || printf "ActiveState=active\\nMainPID={os.getpid()}\\n"\n')
+    services = facts.inspect(machine, host("m1", 1), settings(tmp_path)).services
+    started = {name: bool(each.started) for name, each in services.items()}
+    assert started == {"etcd": False, "kube-apiserver": True, "pod-routes": True}
+
+
 def test_a_process_that_serves_another_certificate_than_its_file_is_stale(machine: ThisMachine, tmp_path: Path) -> None:
     before = read(machine, tmp_path)["file", "CN=ssl/serving.pem"].entry.serial
     (tmp_path / "ssl/serving.pem").write_bytes(pair("ssl/serving.pem"))
