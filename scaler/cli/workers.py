@@ -346,9 +346,9 @@ def _require_one_size(pool: str, to: str, workers: str) -> None:
 
 
 def _scale_hosts(report: Report, cluster: str, pool: str | None, size: str, how: WorkerScaleOptions) -> None:
-    from scaler.app.workers import power
     from scaler.app.workers import scale as use_case
     from scaler.cli.output import outcome
+    from scaler.steps.power.standby import UNUSABLE
 
     def change(size: str, how: WorkerScaleOptions) -> tuple[Plan, Outcome | None]:
         with on_hosts(report, read_inventory(report, cluster), f"scale {pool or 'workers'} {size}") as session:
@@ -356,7 +356,7 @@ def _scale_hosts(report: Report, cluster: str, pool: str | None, size: str, how:
             return wanted, perform(report, session, wanted)
 
     wanted, run = repeat_if_stale(report, partial(change, size, how))
-    while run and (unusable := power.unusable(run)):
+    while run and (unusable := run.measures.get(UNUSABLE)):
         report.say(f"replacing {', '.join(unusable)} from standby")
         how = how._replace(partial=True, failed={**how.failed, **run.failed})
         try:
@@ -366,7 +366,7 @@ def _scale_hosts(report: Report, cluster: str, pool: str | None, size: str, how:
             break
         if later is None:
             break
-        wanted, run = power.combine(wanted, run, more, later)
+        wanted, run = use_case.combine(wanted, run, more, later)
     error = None if report.plan_only else outcome.sizing_error(wanted, run)
     show = partial(outcome.show_sizing, wanted, run, verbose=report.verbose)
     report.result(outcome.sizing_data(wanted, run), show, error)

@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING, Literal
 from scaler import extras
 from scaler.errors import InputError, ScalerError, StepError, UnreachableError
 from scaler.gateways.clock import wait_while
-from scaler.gateways.local import program
-from scaler.gateways.parallel import run_each, timeout_error
+from scaler.gateways.local import process
+from scaler.gateways.parallel import run_each
 from scaler.model.power import PowerReading
 
 if TYPE_CHECKING:
@@ -74,8 +74,13 @@ def switch_off(cluster: Cluster, host: Host, clock: Clock) -> None:
     # Some BMCs refuse to switch off a host that is off.
     if state(cluster, host) == "on":
         switch(cluster, host, "off")
-        if wait_while(clock, lambda: read(cluster, host).state != "off", timeout=SECONDS, every=EVERY):
+        if not wait_until_off(cluster, host, clock, SECONDS):
             raise ignored(host, "off")
+
+
+def wait_until_off(cluster: Cluster, host: Host, clock: Clock, seconds: float) -> bool:
+    """Return whether ``host`` is reported as off within ``seconds``."""
+    return not wait_while(clock, lambda: read(cluster, host).state != "off", timeout=seconds, every=EVERY)
 
 
 def ignored(host: Host, wanted: PowerState) -> StepError:
@@ -112,7 +117,7 @@ def _request(cluster: Cluster, host: Host, request: Request, seconds: float) -> 
     if isinstance(answer, str):
         return answer
     password = power.power_password.get_secret_value()
-    why = program.last_words(answer.message.replace(password, "***") if password else answer.message)
+    why = process.last_words(answer.message.replace(password, "***") if password else answer.message)
     what = "report the power state" if request == "state" else f"power {request}"
     kind = UnreachableError if isinstance(answer, UnreachableError) else StepError
     hint = answer.hint or ("repair the program" if power.power == "command" else _ADDRESS)
@@ -126,7 +131,8 @@ def _redfish(power: Power, request: Request, seconds: float) -> str:
         raise InputError("Redfish needs the package sushy", hint=extras.install_command("redfish")) from e
     base = f"{power.url.scheme}://{power.url.netloc}"
     verify = str(power.power_ca) if power.power_ca else not power.power_insecure
-    connector = sushy.connector.Connector(base, verify=verify, server_side_retries=1, default_request_timeout=seconds)
+    limits = {"server_side_retries": 1, "connect_timeout": 10, "default_request_timeout": seconds + 1}
+    connector = sushy.connector.Connector(base, verify=verify, **limits)
     # A BMC is not behind the proxy of this machine.
     connector._session.trust_env = False  # noqa: SLF001
     # Not a session: a BMC has few, and one that a killed run leaves stays open.
@@ -148,20 +154,18 @@ def _redfish(power: Power, request: Request, seconds: float) -> str:
         while cause.__context__:
             cause = cause.__context__
         tls = "set power_ca to the CA of its certificate, or power_insecure: true"
-        why = timeout_error(seconds).message if isinstance(cause, TimeoutError) else str(cause)
-        raise UnreachableError(why, hint=tls if isinstance(cause, SSLCertVerificationError) else _ADDRESS) from e
+        raise UnreachableError(str(cause), hint=tls if isinstance(cause, SSLCertVerificationError) else _ADDRESS) from e
     # A machine that is powering off still runs.
     return "" if system.power_state is None else "off" if system.power_state is sushy.PowerState.OFF else "on"
 
 
 def _ipmi(cluster: Cluster, host: Host, request: Request, seconds: float) -> str:
     power = _power(host)
-    program.must_exist("power ipmi", "ipmitool", cluster.directory)
+    process.must_exist("power ipmi", "ipmitool", cluster.directory)
     argv = ["ipmitool", "-I", "lanplus", "-H", str(power.url.hostname), "-p", str(power.url.port or 623)]
     argv += ["-U", power.power_user, "-E", "-N", "2", "-R", "2", *power.power_ipmi_options]
     argv += ["chassis", "power", "status" if request == "state" else request]
-    env = {"IPMITOOL_PASSWORD": power.power_password.get_secret_value()}
-    done = program.call(argv, "", timeout=seconds, cwd=cluster.directory, env=env)
+    done = process.call(argv, "", seconds, cluster.directory, IPMITOOL_PASSWORD=power.power_password.get_secret_value())
     if done.status != 0:
         # ipmitool has the same message for a wrong password and for no answer.
         raise StepError(done.err.strip() or done.out, hint=f"{_ADDRESS}; {_LOGIN}")
@@ -171,14 +175,10 @@ def _ipmi(cluster: Cluster, host: Host, request: Request, seconds: float) -> str
 
 def _command(cluster: Cluster, host: Host, request: Request, seconds: float) -> str:
     power = _power(host)
-    about = {
-        "action": request,
-        "cluster": cluster.name,
-        "host": {**host.model_dump(include={"name", "pool", "failure_domain"}), "address": host.address},
-        **power.model_dump(include={"power_address", "power_user"}),
-    }
+    about: dict[str, object] = {"action": request, "cluster": cluster.name, "host": host.for_programs}
+    about |= power.model_dump(include={"power_address", "power_user"})
     env = {"SCALER_POWER_PASSWORD": power.power_password.get_secret_value()}
-    done = program.call(power.power_command, about, timeout=seconds, cwd=cluster.directory, env=env)
+    done = process.call(power.power_command, about, seconds, cluster.directory, **env)
     if done.status != 0:
         raise StepError(f"exit status {done.status}: {done.err.strip() or done.out or 'no output'}")
     with suppress(ValueError, TypeError, KeyError):

@@ -11,7 +11,7 @@ from pydantic import BeforeValidator, Field, JsonValue, SecretStr, model_validat
 from scaler.model import versions
 from scaler.model.base import Value
 from scaler.model.endpoints import join_host_port
-from scaler.model.hooks import Hooks
+from scaler.model.hooks import Hook
 from scaler.model.machine_pools import Carried, LabelValue, MachinePool, PoolName, labels_and_taints
 from scaler.model.names import (
     Address,
@@ -110,6 +110,11 @@ class Host(Subject):
     arch: Architecture | None = _IF_SET
     # Never part of a journal or a plan.
     power: Power | None = Field(default=None, exclude=True, repr=False)
+
+    @property
+    def for_programs(self) -> dict[str, object]:
+        """What the operator's programs get to know of the host."""
+        return {"name": self.name, "pool": self.pool, "failure_domain": self.failure_domain, "address": self.address}
 
     @property
     def off_on_standby(self) -> bool:
@@ -223,7 +228,7 @@ class Settings(Value):
     lease_seconds: int = Field(default=60, ge=12)
     reconnect_seconds: int = Field(default=60, ge=0)
     pools: dict[PoolName, MachinePool] = Field(default={})
-    hooks: Hooks = Field(default=(), exclude_if=lambda hooks: not hooks)
+    hooks: tuple[Hook, ...] = Field(default=(), exclude_if=lambda hooks: not hooks)
     worker_model: Path | None = None
     masters_from_reference: bool = False
     masters_are_nodes: bool = True

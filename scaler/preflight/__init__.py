@@ -100,6 +100,14 @@ def examine(subject: NewHost) -> list[Finding]:
     ]
 
 
+def refusals(findings: Iterable[Finding]) -> dict[str, str]:
+    """Return why each host fails preflight."""
+    found: dict[str, str] = {}
+    for each in (each for each in findings if not each.warning):
+        found[each.host] = "; ".join(filter(None, [found.get(each.host), f"{each.check}: {each.message}"]))
+    return found
+
+
 def as_text(findings: Iterable[Finding]) -> str:
     """Return the findings as text, one line for each; its summary folds those that many hosts have."""
     lines = []

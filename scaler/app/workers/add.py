@@ -6,9 +6,8 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app import addresses, networks, preflight
 from scaler.app.networks import NetworkSnapshot
-from scaler.app.workers.power import with_power
 from scaler.drivers import power
-from scaler.errors import InputError, PreflightError
+from scaler.errors import InputError, PreflightError, UnreachableError
 from scaler.gateways import dns, kube
 from scaler.gateways.kube import kubeconfig
 from scaler.gateways.parallel import Threads
@@ -17,7 +16,7 @@ from scaler.model.summaries import host_list
 from scaler.plan.recipes import add_node
 from scaler.plan.recipes.add_node import NodeBuild, NodeState
 from scaler.plan.refused import must_be_possible
-from scaler.preflight import as_text
+from scaler.preflight import Finding, as_text, refusals
 from scaler.steps.workers import kept_marks
 
 if TYPE_CHECKING:
@@ -25,9 +24,9 @@ if TYPE_CHECKING:
 
     from scaler.app.session import Session
     from scaler.model.inventory import Cluster, Host
+    from scaler.model.power import PowerReading
     from scaler.model.state import ClusterState
     from scaler.plan.plan import Plan
-    from scaler.preflight import Finding
 
 
 GROUPS = ("masters", "etcd", "loadbalancers", "workers", "standby")
@@ -140,11 +139,7 @@ def prepare(
     check_version_skew(cluster, state)
     examined = examine(session, hosts, state, progress)
     candidates = [host for host in hosts if examined.host_states[host.name] is not NodeState.PRESENT]
-    findings = examined.findings
-    refused: dict[str, str] = {}
-    for f in findings:
-        if not f.warning:
-            refused[f.host] = "; ".join([*filter(None, [refused.get(f.host)]), f"{f.check}: {f.message}"])
+    findings, refused = examined.findings, refusals(examined.findings)
     if refused and (not keep_going or set(refused) >= {host.name for host in candidates}):
         raise PreflightError(as_text(findings), hint="nothing was changed" + _keep_going_hint(refused, candidates))
     accepted = [host for host in hosts if host.name not in refused]
@@ -216,14 +211,26 @@ def examine(
         findings = preflight.inspect(
             session, running, state, ca=ca, endpoints=endpoints, existing=existing, model=model
         )
-    findings, silent = with_power(findings, readings)
+    findings, silent = _with_power(findings, readings)
     if joining:
         workers.check_authentication(network.result().proxy.without_tokens)
     # A host that is a node already has a kubelet's files and ports.
     relevant = [f for f in findings if states[f.host] in _JOINING or f.check not in preflight.IGNORED_ON_RUNNING_HOSTS]
     answering = [host for host in joining if host.name not in off and host.name not in silent]
     relevant += preflight.system_findings(workers.refuse_hosts(session.ssh, answering))
-    return Examination(states, tuple(relevant), network.result(), build.result(), off, frozenset(silent))
+    return Examination(states, tuple(relevant), network.result(), build.result(), off, silent)
+
+
+def _with_power(found: list[Finding], readings: Mapping[str, PowerReading]) -> tuple[list[Finding], frozenset[str]]:
+    """Return the findings of preflight with those of BMCs, and the hosts that are on and may still be booting."""
+    away = {each.host for each in found if each.check == UnreachableError.kind}
+    silent = frozenset(name for name, each in readings.items() if each.state == "on" and name in away)
+    found = [each for each in found if each.host not in silent]
+    for name, each in readings.items():
+        if why := "it is on, but SSH does not answer yet" if name in silent else each.why:
+            fails = name in away and name not in silent
+            found.append(Finding(check="power", host=name, message=why, remedy=each.next, warning=not fails))
+    return found, silent
 
 
 def check_version_skew(cluster: Cluster, state: ClusterState) -> None:

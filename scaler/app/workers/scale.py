@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+from collections import Counter
+from dataclasses import replace
 from typing import TYPE_CHECKING, NamedTuple
 
+from scaler import preflight
 from scaler.app.workers import add as add_node
 from scaler.app.workers import remove as remove_node
 from scaler.engine.pod_evictions import read_workload
@@ -16,11 +19,13 @@ from scaler.plan.node_choice.choose import apply_choice
 from scaler.plan.plan import Drain, Plan
 from scaler.plan.recipes import add_node as recipe
 from scaler.plan.standby import Sizing, StandbyCandidate
+from scaler.steps.power.standby import UNUSABLE
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping
 
     from scaler.app.session import Session
+    from scaler.engine.run import Outcome
     from scaler.model.inventory import Cluster, Host
     from scaler.model.machine_pools import MachinePool
     from scaler.model.state import ClusterState
@@ -101,14 +106,8 @@ def _examine_standby(
     hosts = [*unfinished, *cluster.waiting(pool)]
     refusals = dict([*_contradicting(cluster, state, hosts), *failed])
     examined = add_node.examine(session, [host for host in hosts if host.name not in refusals], state, progress)
-    doubts = dict.fromkeys((host.name for host in hosts), 0)
-    for finding in examined.findings:
-        if finding.warning:
-            doubts[finding.host] += 1
-        else:
-            refusals[finding.host] = "; ".join(
-                filter(None, [refusals.get(finding.host), f"{finding.check}: {finding.message}"])
-            )
+    refusals |= preflight.refusals(examined.findings)
+    doubts = Counter(finding.host for finding in examined.findings if finding.warning)
     return [
         StandbyCandidate(
             host,
@@ -149,6 +148,27 @@ def _plan_growth(
         lines.append(f"{sizing.short} of {count} are missing: no more hosts on standby pass preflight")
     plan = add_node.plan_join(session, state, chosen, examined)
     return plan.model_copy(update={"sizing": sizing, "warnings": (*plan.warnings, *lines)})
+
+
+def combine(plan: Plan, outcome: Outcome, more: Plan, later: Outcome) -> tuple[Plan, Outcome]:
+    """Return two runs as one: the hosts of ``more`` have replaced as many of the unusable ones of ``plan``."""
+    replaced = dict(zip(outcome.measures[UNUSABLE], (host.name for host in more.hosts), strict=False))
+    notes = [f"{old} is replaced by {new}: {outcome.failed[old]}" for old, new in replaced.items()]
+    sizing = plan.sizing and plan.sizing.model_copy(
+        update={"passed_over": plan.sizing.passed_over | {old: outcome.failed[old] for old in replaced}}
+    )
+    whole = plan.model_copy(
+        update={"hosts": (*plan.hosts, *more.hosts), "steps": (*plan.steps, *more.steps), "sizing": sizing}
+    )
+    return whole, replace(
+        later,
+        succeeded=(*outcome.succeeded, *later.succeeded),
+        failed={name: why for name, why in outcome.failed.items() if name not in replaced} | later.failed,
+        left=outcome.left | later.left,
+        later=outcome.later | later.later,
+        warnings=(*outcome.warnings, *notes, *later.warnings),
+        seconds={s: outcome.seconds.get(s, 0) + later.seconds.get(s, 0) for s in outcome.seconds | later.seconds},
+    )
 
 
 def _refuse(sizing: Sizing, names: list[str], count: int, *, partial: bool) -> None:

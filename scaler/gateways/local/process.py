@@ -3,12 +3,18 @@
 from __future__ import annotations
 
 import errno
+import json
 import os
+import selectors
+import shutil
 import signal
 import subprocess
+import tempfile
+import time
+from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.errors import ScalerError
+from scaler.errors import InputError, ScalerError
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
@@ -18,6 +24,7 @@ if TYPE_CHECKING:
 # Ansible only starts in a UTF-8 locale that this machine has, and the output of other programs is read in English. The
 # user's own locale may be missing here: ssh sends its name from a laptop to any server.
 LOCALE = {"LC_ALL": "C.UTF-8"}
+_KEPT_BYTES, _SHOWN_CHARACTERS = 1 << 16, 400
 
 
 class Completed(NamedTuple):
@@ -94,6 +101,63 @@ def run(
         why = (completed.err.strip() or completed.out.strip() or "no output").splitlines()
         raise ProcessError(argv, f"exit status {completed.status}: {' / '.join(why[-5:])}", completed)
     return completed
+
+
+def must_exist(what: str, program: str, directory: Path) -> None:
+    """Raise InputError unless ``program`` can be run in ``directory``."""
+    if not shutil.which(directory.absolute() / program if "/" in program else program):
+        hint = f"install it, or correct the inventory; a relative path starts at {directory}"
+        raise InputError(f"{what}: {program} is not an executable file on this machine", hint=hint)
+
+
+def call(argv: Sequence[str], request: object, timeout: float, cwd: Path, **env: str) -> Completed:
+    """Run a program of the operator with ``request`` as JSON; keep only the end of its output.
+
+    Raises ProcessError, without its arguments, which can have a token. A timeout or an abort also ends its children.
+    """
+    pipe, env = subprocess.PIPE, {**os.environ, **LOCALE, **env}
+    with tempfile.TemporaryFile() as stdin:
+        os.pwrite(stdin.fileno(), json.dumps(request).encode() + b"\n", 0)
+        try:
+            child = subprocess.Popen(
+                argv, stdin=stdin, stdout=pipe, stderr=pipe, cwd=cwd, env=env, start_new_session=True
+            )
+        except OSError as e:
+            raise NotStartedError(argv[:1], f"cannot be run on this machine: {e.strerror}") from e
+    with child:
+        try:
+            return _wait(child, time.monotonic() + timeout)
+        except subprocess.TimeoutExpired as e:
+            raise ProcessError(argv[:1], f"timed out after {timeout:g} s") from e
+        finally:
+            for number in (signal.SIGTERM, signal.SIGKILL) if child.poll() is None else ():
+                with suppress(ProcessLookupError, PermissionError, subprocess.TimeoutExpired):
+                    os.killpg(child.pid, number)
+                    child.wait(2)
+
+
+def _wait(child: subprocess.Popen[bytes], deadline: float) -> Completed:
+    """Read until the program has ended; a daemon that it started may keep the pipes open."""
+    kept = {pipe.fileno(): b"" for pipe in (child.stdout, child.stderr) if pipe}
+    with selectors.DefaultSelector() as selector:
+        for pipe in kept:
+            selector.register(pipe, selectors.EVENT_READ)
+        ended = False
+        while selector.get_map() and not ended and time.monotonic() < deadline:
+            ended = child.poll() is not None
+            for key, _ in selector.select(0 if ended else 0.1):
+                if data := os.read(key.fd, 1 << 20):
+                    kept[key.fd] = (kept[key.fd] + data)[-_KEPT_BYTES:]
+                else:
+                    selector.unregister(key.fd)
+    status = child.wait(max(0.0, deadline - time.monotonic()))
+    return Completed(status, *(data.decode(errors="replace") for data in kept.values()))
+
+
+def last_words(text: str) -> str:
+    """Return the end of a program's or a device's ``text`` as one line, without control characters."""
+    line = " ".join("".join(each if each.isprintable() else " " for each in text).split())
+    return line if len(line) <= _SHOWN_CHARACTERS else f"…{line[-_SHOWN_CHARACTERS:]}"
 
 
 def send_if(pid: int, number: int, holds: Callable[[], bool]) -> bool:

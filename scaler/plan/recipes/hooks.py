@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Literal
+from typing import TYPE_CHECKING, Any, get_args
 
+from scaler.model.hooks import BeforeAction
 from scaler.plan.plan import StepSpec
 
 if TYPE_CHECKING:
@@ -13,11 +14,7 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Cluster
 
 # The step of a before-hook also runs the hooks for its undo.
-UNDO: dict[HookAction, HookAction] = {
-    "before-add": "undo-add",
-    "before-drain": "undo-drain",
-    "before-remove": "undo-remove",
-}
+UNDO: dict[str, Any] = {action: action.replace("before", "undo") for action in get_args(BeforeAction)}
 # The steps that follow a complete change: the cluster's state does not show whether they ran.
 AFTERWARDS = frozenset({"hooks_after_add", "hooks_after_remove", "hooks_after_reboot", "hosts_powered_off"})
 _AFTER: dict[str, HookAction] = {
@@ -35,9 +32,7 @@ def at(cluster: Cluster, action: HookAction, names: Sequence[str]) -> tuple[Step
     return (StepSpec(step=step, hosts=tuple(names), hooks=hooks),) if names and (hooks or undone) else ()
 
 
-def around(
-    cluster: Cluster, steps: Iterable[StepSpec], first: Literal["before-add", "before-remove"] | None = None
-) -> tuple[StepSpec, ...]:
+def around(cluster: Cluster, steps: Iterable[StepSpec], first: BeforeAction | None = None) -> tuple[StepSpec, ...]:
     """Return ``steps`` with hooks: ``first`` for all hosts, those around each drain, and those after the inventory."""
     steps = tuple(steps)
     result = [*at(cluster, first, [*dict.fromkeys(name for spec in steps for name in spec.hosts)])] if first else []

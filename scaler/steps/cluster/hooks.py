@@ -4,31 +4,26 @@ from __future__ import annotations
 
 import json
 from contextlib import suppress
-from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from scaler.errors import ScalerError
 from scaler.gateways.kube import nodes
-from scaler.gateways.local import program
-from scaler.gateways.local.process import ProcessError
+from scaler.gateways.local import process
 from scaler.plan.recipes.hooks import UNDO
 from scaler.steps.base import Irreversible
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from scaler.model.hooks import HookAction
+    from scaler.model.hooks import Hook, HookAction
     from scaler.model.inventory import Cluster, Host, Settings
     from scaler.plan.plan import Plan
     from scaler.steps.base import Failures, StepContext
 
 
-@dataclass
 class _RunHooks:
-    action: HookAction
-
-    def __post_init__(self) -> None:
-        self.title = f"Run {self.action} hooks"
+    def __init__(self, action: HookAction) -> None:
+        self.action, self.title = action, f"Run {action} hooks"
 
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Name each hook; its arguments can have a token."""
@@ -70,29 +65,25 @@ def check_programs(plan: Plan, cluster: Cluster) -> None:
     names = {name for spec in plan.steps for name in spec.hooks}
     for hook in cluster.settings.hooks:
         if hook.name in names:
-            program.must_exist(f"hook {hook.name}", hook.command[0], cluster.directory)
+            process.must_exist(f"hook {hook.name}", hook.command[0], cluster.directory)
 
 
 def _run(context: StepContext, action: HookAction, hosts: Sequence[Host]) -> Iterator[tuple[str, str]]:
     """Yield each host for which a hook fails, with the reason. One program runs at a time: it may edit a file."""
     hooks = [hook for hook in context.cluster.settings.hooks if action in hook.at]
     # A hook that hangs would take its timeout again for each host.
-    broken: dict[str, str] = {}
+    broken: dict[Hook, str] = {}
     for host in hosts if hooks else ():
         request = _request(context, action, host)
         for hook in hooks:
-            status, why = None, broken.get(hook.name, "")
-            if not why:
-                context.say(f"{host.name}: hook {hook.name}")
-                try:
-                    done = program.call(
-                        hook.command, request, timeout=hook.timeout, cwd=context.cluster.directory, env={}
-                    )
-                except ProcessError as e:
-                    why, broken[hook.name] = e.message, f"skipped after its failure for {host.name}: {e.message}"
-                else:
-                    status = done.status
-                    why = f"exit status {status}: {program.last_words(done.err.strip() or done.out) or 'no output'}"
+            status, why = None, broken.get(hook, "")
+            context.say(f"{host.name}: hook {hook.name}")
+            try:
+                if not why:
+                    status, out, err = process.call(hook.command, request, hook.timeout, context.cluster.directory)
+                    why = f"exit status {status}: {process.last_words(err.strip() or out) or 'no output'}"
+            except process.ProcessError as e:
+                why, broken[hook] = e.message, f"skipped after its failure for {host.name}: {e.message}"
             context.note({"hook": hook.name, "action": action, "host": host.name, "status": status})
             if status == 0:
                 continue
@@ -113,19 +104,8 @@ def _request(context: StepContext, action: HookAction, host: Host) -> dict[str, 
     with suppress(ScalerError):
         for node in () if plan.without_api else nodes(context.kube, [host.name]):
             labels = node.metadata.labels
-    return {
-        "action": action,
-        "cluster": cluster.name,
-        "change": plan.change,
-        "run": context.run,
-        "host": {
-            **host.model_dump(include={"name", "pool", "failure_domain"}),
-            "address": host.address,
-            "group": group,
-            "dead": host.name in plan.dead,
-            "labels": labels,
-        },
-    }
+    about = {**host.for_programs, "group": group, "dead": host.name in plan.dead, "labels": labels}
+    return {"action": action, "cluster": cluster.name, "change": plan.change, "run": context.run, "host": about}
 
 
 BEFORE_ADD, AFTER_ADD = HooksBefore("before-add"), HooksAfter("after-add")

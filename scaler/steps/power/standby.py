@@ -12,6 +12,7 @@ from scaler.drivers import power
 from scaler.errors import ScalerError, StepError, UnreachableError
 from scaler.gateways.clock import wait_while
 from scaler.gateways.ssh import LostError, is_away
+from scaler.preflight import refusals
 from scaler.steps.base import Irreversible, failures_on, without
 
 if TYPE_CHECKING:
@@ -66,14 +67,11 @@ class RunPreflight(Irreversible):
         """Check all hosts, also those that were running: two of them may have the same identity."""
         if context.preflight is None:
             raise StepError("the plan was not made in this session", hint="run the same command again")
-        failures: Failures = {}
-        for each in context.preflight(hosts):
-            if not each.warning:
-                found = f"{each.check}: {each.message} ({each.remedy})"
-                failures[each.host] = "; ".join(filter(None, [failures.get(each.host), found]))
-            elif (warning := f"{each.host}: {each.message}") not in context.plan.warnings:
-                context.warn(warning)
-        return _unusable(context, failures)
+        findings = context.preflight(hosts)
+        for warning in (f"{each.host}: {each.message}" for each in findings if each.warning):
+            context.warn("" if warning in context.plan.warnings else warning)
+        helpful = (each.model_copy(update={"message": f"{each.message} ({each.remedy})"}) for each in findings)
+        return _unusable(context, refusals(helpful))
 
 
 class PowerOffHosts(Irreversible):
@@ -157,13 +155,8 @@ def _shut_down(context: StepContext, host: Host) -> None:
         if (result := context.ssh.run(host, ["systemctl", "poweroff"])).status != 0:
             raise StepError(f"systemctl poweroff failed: {result.err.strip()}", hint="run it there by hand")
     context.say(f"waiting until {host.name} is off")
-    if wait_while(
-        context.clock, lambda: power.read(cluster, host).state != "off", timeout=_timeout(host), every=power.EVERY
-    ):
-        raise StepError(
-            f"{power.title(host)} does not report off {_timeout(host)} s after the shutdown began",
-            hint=f"see its console, and {wrong}",
-        )
+    if not power.wait_until_off(cluster, host, context.clock, _timeout(host)):
+        raise StepError(f"{power.title(host)} does not report off after {_timeout(host)} s", hint=wrong)
 
 
 POWER_ON_HOSTS, RUN_PREFLIGHT, POWER_OFF_HOSTS = PowerOnHosts(), RunPreflight(), PowerOffHosts()

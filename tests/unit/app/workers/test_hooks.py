@@ -195,7 +195,7 @@ def test_a_resumed_run_runs_the_hook_that_follows_the_inventory(tmp_path: Path, 
 
 @pytest.mark.parametrize(
     "hooks",
-    [[hook("true", "before-boot")], [hook("true")], [LOG, LOG], [{**LOG, "command": "a b"}], [{**LOG, "timeout": 0}]],
+    [[hook("true", "before-boot")], [hook("true")], [{**LOG, "command": "a b"}], [{**LOG, "timeout": 0}]],
 )
 def test_a_wrong_hook_is_a_mistake_in_the_inventory(tmp_path: Path, hooks: list[dict[str, Any]]) -> None:
     with pytest.raises(ValidationError) as refused:
