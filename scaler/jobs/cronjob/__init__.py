@@ -89,11 +89,12 @@ def cronjobs(known: ClusterJobs, cluster: Cluster | CloudCluster, options: CronJ
     ]
     create = ["kubectl", "--namespace", namespace, "create", "secret", "generic", pod.FILES]
     create += [f"--from-file={key}={path}" for key, path in found.by_key.items()]
-    apply = f"{shlex.join(create)} --dry-run=client --output yaml | kubectl apply --server-side --filename -"
+    # Not scaler's kubectl: the pods may run in another cluster. On the server, so that no annotation has the secrets.
+    pipeline = ([*create, "--dry-run=client", "--output=yaml"], ["kubectl", "apply", "--server-side", "--filename=-"])
     warnings = [*_warnings(known, settings, version)]
     if not options.image:
         warnings.append(f"the image is {image}, which no registry has: push yours, and name it with --image")
-    return Manifest(objects, [apply] if found.by_key else [], warnings)
+    return Manifest(objects, [" | ".join(map(shlex.join, pipeline))] if found.by_key else [], warnings)
 
 
 def access(known: ClusterJobs, cluster: Cluster | CloudCluster, options: CronJobOptions) -> Manifest:
