@@ -49,6 +49,13 @@ jobs:
     # limit: 2h
     # Keep the HTML report of each run with the job's record.
     # report: false
+  # kernels:
+  #   schedule: "Sun 02:00"
+  #   action: {do: reboot, all: true, if_required: true}
+  #   limit: 6h
+  # repair:
+  #   schedule: "*:0/5"
+  #   action: {do: repair, after: 10m, max_unhealthy: 20%}
   etcd-snapshot:
     schedule: "*-*-* 00/6:15:00"
     random_delay: 10m

@@ -43,6 +43,11 @@ def hosts(ctx: typer.Context) -> list[str]:
     return _names(ctx, partial(_hosts, group=_GROUPS.get(ctx.info_name or "")))
 
 
+def standby(ctx: typer.Context) -> list[str]:
+    """Return the hosts on standby."""
+    return _names(ctx, partial(_hosts, group="standby"))
+
+
 def pools(ctx: typer.Context) -> list[str]:
     """Return the pools of a self-managed cluster."""
     return _names(ctx, lambda directory: _read(directory / _VARIABLES)["pools"])

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Annotated
+from functools import partial
+from typing import Annotated
 
 import typer
 
@@ -11,6 +12,7 @@ from scaler.cli.options import (
     AllowPending,
     Cluster,
     DaemonSets,
+    Dead,
     EmptyDir,
     Force,
     Format,
@@ -24,22 +26,37 @@ from scaler.cli.options import (
     drain_of,
 )
 from scaler.cli.output.report import Output, reporting
-from scaler.cli.run_change import change_pools
+from scaler.cli.rounds import change_in_rounds
+from scaler.cli.run_change import change_hosts, change_pools
 from scaler.errors import InputError
-
-if TYPE_CHECKING:
-    from scaler.model.inventory import Cluster as OwnCluster
 
 _EXAMPLES = """Examples:
 
-scaler replace-node ip-10-0-0-17 --cluster prod-eks --plan
+scaler replace-node n2 --cluster prod --plan
+
+scaler replace-node n2 n7 --dead --cluster prod
+
+scaler replace-node --outdated --pool web --cluster prod
 
 scaler replace-node ip-10-0-0-17 --cluster prod-eks --verify --timeout 10m"""
 
 
 def replace_node(
-    old: Annotated[str, typer.Argument(metavar="OLD", help="The node to replace.", autocompletion=names.hosts)],
     cluster: Cluster,
+    old: Annotated[str, typer.Argument(metavar="[OLD]", help="The node to replace.", autocompletion=names.hosts)] = "",
+    new: Annotated[
+        str,
+        typer.Argument(
+            metavar="[NEW]",
+            help="Self-managed cluster: the new host; by default one on standby with OLD's pool and failure domain.",
+            autocompletion=names.standby,
+        ),
+    ] = "",
+    outdated: Annotated[
+        bool, typer.Option("--outdated", help="Self-managed cluster: replace workers older than kubernetes_version.")
+    ] = False,
+    pool: Annotated[str, typer.Option(help="With --outdated: only this pool.", autocompletion=names.pools)] = "",
+    dead: Dead = False,
     verify: VerifyFirst = False,
     autoscaler: KeepAutoscaler = None,
     timeout: Timeout = "300",
@@ -53,12 +70,13 @@ def replace_node(
     verbose: Verbose = False,
     output: Format = Output.text,
 ) -> None:
-    """Replace a node of a managed cluster by a new machine.
+    """Replace a worker by another machine.
 
-    The new node is Ready before the old one is drained and terminated. The pool keeps its size and its limits.
+    The new node is Ready before the old one is drained. On a self-managed cluster it gets the old one's labels and
+    taints, and the old host returns to standby. On a managed cluster the pool keeps its size and its limits.
 
-    Exit code 0: done. 4: a pod needs a drain option, nothing was changed. 9: the node could not be drained. 13 to 21:
-    errors of the cloud.
+    Exit code 0: done. 2: the new node joined, the old one stays. 4: a check failed, nothing was changed. 9: a step
+    failed. 13 to 21: errors of the cloud.
     """
     with reporting("replace-node", output, plan=plan, yes=yes, verbose=verbose) as report:
         from scaler.app.inventories import read_managed
@@ -75,22 +93,29 @@ def replace_node(
             respect_annotations=respect_annotations,
         )
         known = read_managed(cluster)
+        if bool(old) == outdated or (pool and old) or (dead and outdated):
+            raise InputError("specify either OLD [NEW] [--dead], or --outdated [--pool POOL]", hint="see --help")
         if known is None:
-            from scaler.app.session import read_cluster
+            from scaler.app.workers import replace
 
-            raise _only_managed(read_cluster(cluster), old)
+            if autoscaler:
+                raise InputError("--autoscaler is for managed clusters", hint="leave it out")
+            if outdated:
+                prepare = partial(replace.next_outdated, pool=pool or None, drain=drain, progress=report.say)
+                change_in_rounds(report, cluster, "replace-node --outdated", prepare)
+                return
+            request = replace.WorkerReplacement(old, new, drain, dead)
+            change_hosts(
+                report, cluster, f"replace-node {old}", lambda s: replace.prepare(s, request, progress=report.say)
+            )
+            return
+        if new or dead or outdated:
+            raise InputError(
+                f"cluster {known.name} is of kind {known.settings.kind}: NEW, --dead and --outdated are not for it",
+                hint="the cloud creates the new machine; for another version, use pool replace",
+            )
         how = ReplaceOptions(drain, verify=verify, autoscaler=autoscaler or "")
         change_pools(report, known, f"replace-node {old}", lambda session: use_case.replace_node(session, old, how))
-
-
-def _only_managed(cluster: OwnCluster, old: str) -> InputError:
-    """Return the error for a self-managed cluster, with a host on standby from the pool of ``old`` if there is one."""
-    pool = next((host.pool for host in cluster.workers if host.name == old), None)
-    new = next((host.name for host in cluster.standby if host.pool == pool), "HOST")
-    return InputError(
-        f"cluster {cluster.name} is of kind binary, and replace-node is for managed clusters",
-        hint=f"add the new node first: scaler add-node {new}; then remove the old one: scaler remove-node {old}",
-    )
 
 
 def register(app: typer.Typer) -> None:

@@ -27,6 +27,7 @@ _SYNONYMS = {
 # The sections of scaler --help, in their order.
 SECTIONS = {
     "Workers": ("add-node", "remove-node", "replace-node", "scale", "prefetch", "pool"),
+    "Maintain": ("reboot", "repair"),
     "Control plane": ("add-master", "remove-master", "replace-master", "add-etcd", "remove-etcd", "snapshot", "certs"),
     "Inspect": ("status", "verify", "lint", "runs", "unlock", "kubectl"),
     "Automate": ("job", "autoscaler"),

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from typing import Annotated, ClassVar, Literal
 
-from pydantic import Field, model_validator
+from pydantic import BeforeValidator, Field, model_validator
 
 from scaler.model.base import Value
 from scaler.model.durations import Seconds
-from scaler.model.names import NodeName, Word
+from scaler.model.names import NUMBER_OR_SHARE, NodeName, Word
 from scaler.model.paths import AbsolutePath
 
 
 class BaseAction(Value):
-    """An action; ``changes`` is true if it may add or remove nodes."""
+    """An action; ``changes`` is true if it may add, remove or reboot nodes."""
 
     do: str
     changes: ClassVar[bool] = False
@@ -75,6 +75,37 @@ class RemoveNode(_DrainingAction):
     hosts: tuple[NodeName, ...] = Field(min_length=1)
 
 
+class Reboot(_DrainingAction):
+    """Reboot named hosts, the workers of a pool, or all hosts."""
+
+    do: Literal["reboot"]
+    hosts: tuple[NodeName, ...] = ()
+    pool: Word | None = None
+    all: bool = False
+    if_required: bool = False
+    skip_unhealthy: bool = False
+    max_unavailable: int | None = Field(default=None, ge=1)
+    run: str | None = Field(default=None, pattern=r"^[^\x00]+$")
+    run_timeout: Seconds | None = Field(default=None, ge=1)
+    boot_timeout: Seconds | None = Field(default=None, ge=1)
+
+    @model_validator(mode="after")
+    def _has_one_selection(self) -> Reboot:
+        if bool(self.hosts) + bool(self.pool) + self.all != 1:
+            raise ValueError("use either hosts: [NAME], or pool: NAME, or all: true")
+        return self
+
+
+class Repair(_DrainingAction):
+    """Reboot or replace workers that are NotReady."""
+
+    do: Literal["repair"]
+    pool: Word | None = None
+    after: Seconds | None = Field(default=None, ge=1)
+    max_unhealthy: Annotated[str, Field(pattern=f"^({NUMBER_OR_SHARE})$"), BeforeValidator(str)] | None = None
+    boot_timeout: Seconds | None = Field(default=None, ge=1)
+
+
 class VerifyNodes(BaseAction):
     """Run smoke tests on the named nodes, or on all."""
 
@@ -120,6 +151,6 @@ class Certs(BaseAction):
 
 
 Action = Annotated[
-    Scale | AddNode | RemoveNode | VerifyNodes | ShowStatus | SaveSnapshot | Certs,
+    Scale | AddNode | RemoveNode | Reboot | Repair | VerifyNodes | ShowStatus | SaveSnapshot | Certs,
     Field(discriminator="do"),
 ]

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.jobs.actions import AddNode, Certs, RemoveNode, SaveSnapshot, Scale, ShowStatus, VerifyNodes
+from scaler.jobs.actions import AddNode, Certs, Reboot, RemoveNode, Repair, SaveSnapshot, Scale, ShowStatus, VerifyNodes
 
 if TYPE_CHECKING:
+    from collections.abc import Iterator
+
     from scaler.jobs.actions import Action
 
 
@@ -54,6 +56,8 @@ def _arguments(action: Action) -> tuple[str, ...]:  # noqa: PLR0911 - one for ea
             return ("add-node", *action.hosts, *(("--keep-going",) if action.keep_going else ()))
         case RemoveNode():
             return ("remove-node", *action.hosts, *_drain_options(action))
+        case Reboot() | Repair():
+            return (action.do, *getattr(action, "hosts", ()), *_named_options(action))
         case VerifyNodes():
             return ("verify", *action.hosts)
         case SaveSnapshot():
@@ -63,6 +67,12 @@ def _arguments(action: Action) -> tuple[str, ...]:  # noqa: PLR0911 - one for ea
             return ("certs", "renew", "--within", f"{action.renew_days}d") if action.renew else ("certs", "list")
         case ShowStatus():
             return ("status",)
+
+
+def _named_options(action: Action) -> Iterator[str]:
+    """Yield an option for each key that is set; it has the key's name."""
+    for key, value in action.model_dump(exclude={"do", "hosts"}, exclude_defaults=True).items():
+        yield f"--{key.replace('_', '-')}" + ("" if value is True else f"={value}")
 
 
 def _scale_options(action: Scale) -> tuple[str, ...]:

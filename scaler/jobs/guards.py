@@ -42,15 +42,17 @@ def outside_window(window: Window | None, now: datetime, zone: str) -> str:
 
 
 class NodeChange(NamedTuple):
-    """How many nodes a plan adds and removes."""
+    """How many nodes a plan adds, removes and reboots; the most that it reboots at a time are ``down``."""
 
     added: int = 0
     removed: int = 0
+    rebooted: int = 0
+    down: int = 0
 
     @property
     def nodes(self) -> int:
-        """Return how many nodes it adds or removes."""
-        return self.added + self.removed
+        """Return how many nodes it changes."""
+        return self.added + self.removed + self.rebooted
 
 
 class UnfinishedRun(Protocol):
@@ -78,6 +80,9 @@ def planned_change(data: Mapping[str, Any]) -> NodeChange:
         return NodeChange(max(0, size - before), max(0, before - size))
     acted_on = {host for step in plan.get("steps") or () for host in step["hosts"]}
     hosts = [host["name"] for host in plan.get("hosts") or () if host["name"] in acted_on]
+    if plan.get("reboot"):
+        drained = (len(step["hosts"]) for step in plan["steps"] if step["step"] == "nodes_drained")
+        return NodeChange(rebooted=len(hosts), down=max(drained, default=0))
     if not plan.get("leaves"):
         return NodeChange(added=len(hosts))
     joins = set(plan.get("joins") or ())
@@ -125,10 +130,8 @@ def exceeds_max_change(guards: Guards, planned: NodeChange) -> str:
     """Return why the change is larger than ``max_change`` allows, or an empty string if it is not."""
     if guards.max_change is None or planned.nodes <= guards.max_change:
         return ""
-    return (
-        f"it would change {planned.nodes} nodes (add {planned.added}, remove {planned.removed}), "
-        f"and max_change is {guards.max_change}"
-    )
+    what = f"reboot {planned.rebooted}" if planned.rebooted else f"add {planned.added}, remove {planned.removed}"
+    return f"it would change {planned.nodes} nodes ({what}), and max_change is {guards.max_change}"
 
 
 def below_min_ready(guards: Guards, planned: NodeChange, health: Health | None) -> str:
@@ -137,10 +140,11 @@ def below_min_ready(guards: Guards, planned: NodeChange, health: Health | None) 
         return ""
     if health is None or health.ready is None:
         return f"the number of Ready nodes is unknown, and min_ready is {guards.min_ready}"
-    left = health.ready - planned.removed
+    left = health.ready - planned.removed - planned.down
     if left >= guards.min_ready:
         return ""
     leaving = f", {planned.removed} of them would leave" if planned.removed else ""
+    leaving += f", {planned.down} of them would reboot at a time" if planned.down else ""
     return f"{health.ready} nodes are Ready{leaving}, and min_ready is {guards.min_ready}"
 
 

@@ -87,9 +87,10 @@ class JobRecord(AliasedValue):
     removed: tuple[str, ...] = ()
     resumed: str = ""
     rolled_back: str = ""
-    # Left out if it is empty, so that earlier releases can read the record.
+    # Left out if they are empty, so that earlier releases can read the record.
     later: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
     reports: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
+    rebooted: tuple[str, ...] = Field(default=(), exclude_if=lambda value: not value)
     scheduled: bool = False
     pid: int = 0
     ran: tuple[CommandRecord, ...] = ()

@@ -47,7 +47,7 @@ def is_wanted(record: JobRecord, when: tuple[When, ...]) -> bool:
 
 def subject(record: JobRecord) -> str:
     """Return the result of a job in one line."""
-    hosts = {"added": record.added, "removed": record.removed}
+    hosts = {"added": record.added, "removed": record.removed, "rebooted": record.rebooted}
     changed = " ".join(f"{verb} {', '.join(names)}" for verb, names in hosts.items() if names)
     code = f" (exit code {record.exit_code})" if record.exit_code else ""
     return f"scaler: job {record.job} on {record.cluster}: {record.result}{code}" + (f": {changed}" if changed else "")

@@ -28,7 +28,7 @@ from scaler.jobs import argv as job_argv
 from scaler.jobs import certificates, schedule
 from scaler.jobs import guards as job_guards
 from scaler.jobs import history as job_history
-from scaler.jobs.actions import Certs, ShowStatus
+from scaler.jobs.actions import Certs, Reboot, ShowStatus
 from scaler.jobs.history import CommandRecord, JobRecord, Totals
 from scaler.model.certificates import CertificateList
 from scaler.model.durations import as_text
@@ -113,7 +113,7 @@ def begin(
         id=job_history.new_id(now),
         job=named.name,
         cluster=cluster,
-        action=" ".join(argv),
+        action=shlex.join(argv),
         began=now,
         scheduled=scheduled,
         pid=os.getpid(),
@@ -182,6 +182,9 @@ def _check_guards(run: JobRun) -> None:
 
 def _resume(run: JobRun) -> None:
     """Resume the runs that earlier runs of this job left incomplete."""
+    if isinstance(run.named.job.action, Reboot):
+        # Its command continues them. After a resume, it would reboot all hosts again.
+        return
     for name in job_guards.own_runs(_unfinished(run), run.named.name):
         run.say(f"resuming incomplete run {name} of this job first")
         result = _call(run, job_argv.resume(name, str(run.directory)))
@@ -358,9 +361,9 @@ def _wait_for_retry(run: JobRun, seconds: float) -> bool:
 def _record_changes(run: JobRun, result: CommandResult) -> None:
     """Record what a command changed."""
     data = result.data
-    added = tuple(dict.fromkeys((*run.record.added, *(data.get("added") or ()))))
-    removed = tuple(dict.fromkeys((*run.record.removed, *(data.get("removed") or ()))))
-    run.note(added=added, removed=removed, changed=run.record.changed or bool(data.get("changed")))
+    keys = ("added", "removed", "rebooted")
+    hosts = {key: tuple(dict.fromkeys((*getattr(run.record, key), *(data.get(key) or ())))) for key in keys}
+    run.note(**hosts, changed=run.record.changed or bool(data.get("changed")))
 
 
 def _read_health(run: JobRun) -> None:

@@ -28,6 +28,8 @@ _PATH = re.compile(r"/[-._/A-Za-z0-9]*")
 _DOMAIN = _NODE_NAME
 _BROADCAST = ipaddress.IPv4Address("255.255.255.255")
 MAX_NAME = 63
+# A number of nodes, like 3, or their share, like 20%.
+NUMBER_OR_SHARE = "([1-9][0-9]{0,5})|([1-9][0-9]?|100)%"
 # By the output of ``uname -m``.
 ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64", "arm64": "arm64"}
 

@@ -9,7 +9,9 @@ from scaler.app.certs import renew
 from scaler.app.control_plane import add as add_members
 from scaler.app.control_plane import remove as remove_members
 from scaler.app.control_plane import replace
+from scaler.app.reboot import rolling
 from scaler.app.workers import add, prefetch, remove
+from scaler.app.workers import replace as replace_worker
 from scaler.engine import history
 from scaler.errors import InputError
 from scaler.plan.plan import Plan
@@ -28,6 +30,8 @@ _REPLAN: dict[str, Callable[..., Plan]] = {
     "certs renew": renew.replan,
     "add-node": add.replan,
     "remove-node": remove.replan,
+    "replace-node": replace_worker.replan,
+    "reboot": rolling.replan,
     "prefetch": prefetch.replan,
     "add-master": add_members.replan_masters,
     "add-etcd": add_members.replan_members,

@@ -82,7 +82,10 @@ def prepare(
         {host.name: history.merge_steps(earlier(host.name), own.get(host.name, ())) for host in intended.hosts}
         for earlier, own in ((before.begun, run.begun), (before.completed, run.completed))
     )
-    hosts = [host for host in intended.hosts if begun[host.name]]
+    # A host whose reboot is complete has nothing to roll back.
+    hosts = [
+        host for host in intended.hosts if begun[host.name] and not (intended.reboot and host.name in run.finished)
+    ]
     keeps = {name: why for name in begun if (why := commit_reason(intended, begun[name], completed[name]))}
     keeps |= {
         name: f"run {later} has taken it over: scaler runs show {later}"

@@ -44,6 +44,7 @@ def prepare(  # noqa: PLR0913 - all but two are named
     max_unavailable: int,
     dead: bool,
     to_standby: bool = False,
+    joining: bool = False,
     state: ClusterState | None = None,
     workload: Workload | None = None,
     progress: Callable[[str], None],
@@ -52,7 +53,7 @@ def prepare(  # noqa: PLR0913 - all but two are named
 
     The cluster and its pods are read, unless ``state`` and the ``workload`` of all nodes are given. With ``dead``, the
     hosts are not inspected: each one must be unreachable and not Ready. With ``to_standby``, the hosts return to
-    standby. Raises InputError and PreflightError.
+    standby. With ``joining``, a node is added before. Raises InputError and PreflightError.
     """
     cluster = session.cluster
     names = [host.name if (host := cluster.host_named(name)) else name for name in names]
@@ -68,7 +69,8 @@ def prepare(  # noqa: PLR0913 - all but two are named
     readings = power.read_all(cluster, hosts if dead else ())
     off = tuple(name for name, reading in readings.items() if reading.state == "off")
     network = networks.may_leave(session, [host.name for host in hosts], state)
-    forecast = check_drain(session, state, [host.name for host in hosts], drain, dead=dead, workload=workload)
+    leaving = [host.name for host in hosts]
+    forecast = check_drain(session, state, leaving, drain, dead=dead, joining=joining, workload=workload)
     entries = session.installer.workers.entries_to_remove(cluster, state, hosts)
     unlisted = [name for name in absent if name not in cluster.hosts()]
     unknown = unknown_names.warnings(cluster.name, unlisted, "workers", [host.name for host in cluster.workers])

@@ -108,6 +108,16 @@ PHASES = {
         "pool_instances_removed": "terminate the instance",
         "pool_deleted": "delete the pool with its machines",
     },
+    "Reboot": {
+        "nodes_cordoned_for_reboot": "cordon",
+        "hosts_out_of_service": "take out of service",
+        "command_run": "run the command",
+        "reboot_requested": "reboot",
+        "hosts_booted": "wait for a new boot ID",
+        "hosts_in_service": "put in service",
+        "nodes_uncordoned": "uncordon",
+    },
+    "Fence": {"hosts_fenced": "cut the power"},
     "Scale": {
         "pool_sized": "resize the pool",
         "pool_nodes_ready": "wait until the nodes are Ready",
@@ -133,6 +143,9 @@ def show(plan: AnyPlan, cluster: Cluster | CloudCluster, *, verbose: bool = Fals
         return
     console, planned = out(), {host.name for host in plan.hosts}
     state = "absent" if plan.leaves else "prefetched" if plan.change == "prefetch" else "there"
+    reboots = plan.reboot if isinstance(plan, Plan) else None
+    state = "rebooted" if reboots else state
+    _print(["no host needs a reboot: nothing to do"] if reboots and plan.empty and not plan.present else [])
     for ending, names in groupby(plan.present, lambda name: "" if name in planned else ": nothing to do"):
         present = list(names)
         console.print(f"{_names(present, verbose=verbose)} {'are' if present[1:] else 'is'} {state} already{ending}")
@@ -148,7 +161,8 @@ def show(plan: AnyPlan, cluster: Cluster | CloudCluster, *, verbose: bool = Fals
     if plan.empty:
         return
     _print(_notes(plan), "yellow")
-    _print(_steps(plan, cluster) if verbose else _phases(plan))
+    _print(_steps(plan, cluster) if verbose else _reboot_order(plan) if reboots else _phases(plan))
+    _print([f"Command: {reboots.command}"] if reboots and reboots.command else [])
     if isinstance(plan, Plan) and isinstance(cluster, Cluster) and not plan.creates_cluster:
         _section("Changes on existing hosts:", _changes(plan, plan.steps, cluster, verbose=verbose))
     _print([f"Not changed: {plan.untouched}"] if plan.untouched else [])
@@ -215,7 +229,7 @@ def _result(plan: AnyPlan, cluster: Cluster | CloudCluster, arrow: str) -> Itera
                 after = before - leaving | joining
                 yield f"{'etcd members' if name == 'etcd' else name} {len(before)} {arrow} {len(after)}"
         else:
-            yield "no host joins or leaves"
+            yield f"{_count(len(plan.hosts), 'host')} rebooted" if plan.reboot else "no host joins or leaves"
 
 
 def _pool_result(plan: PoolPlan, arrow: str) -> Iterator[str]:
@@ -310,6 +324,21 @@ def _phases(plan: AnyPlan) -> Iterator[str]:
         yield f"{number:3}. {phase}{only}{serial}: {', '.join(words)}"
 
 
+def _reboot_order(plan: AnyPlan) -> Iterator[str]:
+    """Yield a line for the hosts that follow each other with the same steps, and in batches of the same size."""
+    words, size = {host.name: list[str]() for host in plan.hosts}, dict[str, int]()
+    own = {"nodes_drained": "drain", "leader_moved": "move etcd's leader"}
+    for spec in plan.steps:
+        for name in spec.hosts:
+            words[name].append(own.get(spec.step) or _words(plan, _PHASE_OF[spec.step], spec))
+            size[name] = len(spec.hosts)
+    yield "Order:"
+    for number, ((done, at_once), hosts) in enumerate(groupby(words, lambda name: (words[name], size[name])), 1):
+        names = list(hosts)
+        batches = f", {at_once} at a time" if names[1:] else ""
+        yield f"{number:3}. {_names(names)}{batches}: {', '.join(filter(None, done))}"
+
+
 def _words(plan: AnyPlan, phase: str, spec: StepSpec) -> str:
     dead = set(spec.hosts) <= set(plan.dead)
     if phase == "Hooks":
@@ -361,7 +390,8 @@ def _control_plane_changes(
     if "leader_moved" in hosts_of:
         yield staying, "pause the API server for less than a second, if etcd's leader moves"
     if settings.vip:
-        holders = [host.name for host in cluster.loadbalancers if host.name in hosts_of.get("vip_moved", ())]
+        moving = (*hosts_of.get("vip_moved", ()), *hosts_of.get("hosts_out_of_service", ()))
+        holders = [host.name for host in cluster.loadbalancers if host.name in moving]
         yield holders, f"stop Keepalived; VIP {settings.vip} moves to another load balancer"
     for move in plan.endpoint_moves if "endpoint_moved" in hosts_of else ():
         yield ["this machine"], f"change {move.setting} from {move.old} to {move.new}"

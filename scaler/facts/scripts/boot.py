@@ -1,11 +1,15 @@
-"""Read a host's packet filter, and the settings that a reboot applies."""
+"""Read a host's packet filter, its current boot, and the settings that a reboot applies."""
 
 import glob
 import os
 import re
-from typing import Dict, Iterable, Iterator, List
+import shutil
+import subprocess
+from typing import Dict, Iterable, Iterator, List, Optional
 
 from scaler.facts.scripts.common import (
+    COMPONENTS,
+    PROGRAMS_IN,
     Json,
     output,
     read_text,
@@ -89,4 +93,30 @@ def read(names_of_sysctls: Iterable[str]) -> Json:
     return {
         "boot": {"swaps": list(swaps()), "sysctls": sysctls(names_of_sysctls), "modules": blocked_modules()},
         "firewall": {"rules": rules(), "dropping": dropping_chains()},
+    }
+
+
+def reboot_required() -> Optional[bool]:
+    """Return whether the system asks for a reboot; None if it has no way to."""
+    if os.path.exists("/run/reboot-required") or os.path.exists("/run/reboot-needed"):
+        return True
+    program = shutil.which("needs-restarting", path=PROGRAMS_IN)
+    if program:
+        return {0: False, 1: True}.get(subprocess.call([program, "-r"], stdout=subprocess.DEVNULL))
+    return False if shutil.which("dpkg") or shutil.which("zypper") else None
+
+
+def current(*, ask: bool) -> Json:
+    units = [name + ".service" for name in (*COMPONENTS, "haproxy", "nginx", "kube-lb")]
+    shown = output("systemctl", "show", "--property=Id,ActiveState,UnitFileState", *units).split("\n\n")
+    states = [dict(line.partition("=")[::2] for line in unit.splitlines()) for unit in shown]
+    return {
+        "boot_id": read_text("/proc/sys/kernel/random/boot_id").strip(),
+        "machine_id": read_text("/etc/machine-id").strip(),
+        "stopping": output("systemctl", "is-system-running").strip() == "stopping",
+        "required": reboot_required() if ask else None,
+        "disabled": [
+            s["Id"] for s in states if (s.get("ActiveState"), s.get("UnitFileState")) == ("active", "disabled")
+        ],
+        "swaps": [] if lines("/proc/swaps")[1:] else list(swaps()),
     }

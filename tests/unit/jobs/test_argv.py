@@ -32,6 +32,18 @@ ACTIONS: dict[str, tuple[dict[str, Any], str]] = {
         {"do": "remove-node", "hosts": ["n1"], "delete_emptydir_data": True},
         "remove-node n1 --delete-emptydir-data --cluster prod --yes --output json",
     ),
+    "reboot": (
+        {"do": "reboot", "hosts": ["n1"], "if_required": True, "run": "-x;y", "boot_timeout": "5m", "force": True},
+        "reboot n1 --force --if-required --run=-x;y --boot-timeout=300 --cluster prod --yes --output json",
+    ),
+    "reboot all": (
+        {"do": "reboot", "all": True, "max_unavailable": 1, "skip_unhealthy": True, "run_timeout": 9},
+        "reboot --all --skip-unhealthy --max-unavailable=1 --run-timeout=9 --cluster prod --yes --output json",
+    ),
+    "repair": (
+        {"do": "repair", "pool": "web", "after": "5m", "max_unhealthy": 2, "timeout": 60},
+        "repair --timeout=60 --pool=web --after=300 --max-unhealthy=2 --cluster prod --yes --output json",
+    ),
     "verify": ({"do": "verify", "hosts": ["n1"]}, "verify n1 --cluster prod --output json"),
     "status": ({"do": "status"}, "status --cluster prod --output json"),
     "certs": ({"do": "certs", "warn_days": 9}, "certs list --cluster prod --output json"),

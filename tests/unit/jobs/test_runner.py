@@ -265,6 +265,24 @@ def test_resumes_its_own_incomplete_run_first(bench: Bench) -> None:
     assert bench.scaler.commands == ["runs resume", "scale", "status"]
 
 
+def test_a_reboot_is_continued_by_its_command_alone_and_recorded(bench: Bench) -> None:
+    unfinished("20260301-010000-aaaa", job="down", change="reboot")()
+    bench.scaler.answers["reboot"] = [success(rebooted=["n1"], changed=True)]
+    record = bench.run(action={"do": "reboot", "all": True})
+    assert (record.result, record.rebooted, bench.scaler.commands) == ("done", ("n1",), ["reboot", "status"])
+
+
+@pytest.mark.parametrize(
+    ("guards", "result"),
+    [({"max_change": 2}, "refused"), ({"min_ready": 3}, "refused"), ({"max_change": 3, "min_ready": 2}, "done")],
+)
+def test_guards_count_rebooted_nodes_and_those_down_at_a_time(bench: Bench, guards: Any, result: str) -> None:
+    steps = [{"step": "nodes_drained", "hosts": hosts} for hosts in (["n1"], ["n2", "n3"])]
+    plan = {"hosts": [{"name": name} for name in ("n1", "n2", "n3")], "steps": steps, "reboot": {"command": ""}}
+    bench.scaler.answers["reboot --plan"] = [success(plan=plan)]
+    assert bench.run(action={"do": "reboot", "all": True}, guards=guards).result == result
+
+
 def test_a_failed_resume_fails_the_job(bench: Bench) -> None:
     run = "20260301-010000-aaaa"
     unfinished(run, job="down")()

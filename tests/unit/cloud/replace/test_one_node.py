@@ -5,19 +5,11 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import pytest
-from typer.testing import CliRunner
 
-from scaler.app import inventories
-from scaler.app import session as sessions
-from scaler.cli.main import app
 from scaler.model.pools import Autoscaling
-from tests.fakes import context
-from tests.fakes.session import session
 from tests.unit.cloud.replace.test_whole_pool import unfinished, with_pods
 
 if TYPE_CHECKING:
-    from pathlib import Path
-
     from tests.fakes.managed import Managed
 
 REPLACE = ("replace-node", "web-2", "--yes")
@@ -83,12 +75,6 @@ def test_nodes_that_a_later_run_added_are_not_taken_for_surplus(managed: Managed
     assert (managed.layout(), unfinished()) == ({"web": (6, "aabbcc")}, [])
 
 
-def test_a_self_managed_cluster_gets_the_two_commands(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    spare = context.hosts("n1")
-    cluster = session(tmp_path, spare, standby=spare, workers=(context.host("w1", 2),)).cluster
-    monkeypatch.setattr(inventories, "read_managed", lambda _: None)
-    monkeypatch.setattr(sessions, "read_cluster", lambda _: cluster)
-    result = CliRunner().invoke(app, ["replace-node", "w1", "--cluster", "prod", "--output", "json"])
-    assert result.exit_code == 3
-    assert "scaler add-node n1 --cluster prod" in result.stdout
-    assert "scaler remove-node w1 --cluster prod" in result.stdout
+@pytest.mark.parametrize("argv", [("--outdated",), ("old", "new"), ("old", "--dead")])
+def test_what_only_own_hosts_have_is_refused(managed: Managed, argv: tuple[str, ...]) -> None:
+    managed.scaler("replace-node", *argv, "--yes", exit_code=3)

@@ -1,0 +1,1 @@
+"""Reboot hosts, and repair workers that are not Ready."""

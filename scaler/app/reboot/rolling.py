@@ -1,0 +1,154 @@
+"""Plan the reboot of hosts, and what earlier runs have left of it."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from datetime import timedelta
+from functools import cache
+from typing import TYPE_CHECKING
+
+from scaler.app.reboot import checks
+from scaler.app.reboot.checks import RebootRequest
+from scaler.app.workers.scale import find_pool
+from scaler.engine import history
+from scaler.engine.pod_evictions import check_drain, read_workload
+from scaler.errors import InputError
+from scaler.gateways import kube
+from scaler.model.state import ClusterState, Condition
+from scaler.model.summaries import host_list
+from scaler.plan.drain import obstacles
+from scaler.plan.drain.forecast import Forecast, forecast
+from scaler.plan.plan import Drain, Plan, Reboots, RecordedIdentity
+from scaler.plan.recipes import reboot
+from scaler.plan.recipes.remove_node import pod_start_steps
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Iterator, Sequence
+
+    from scaler.app.session import Session
+    from scaler.model.inventory import Cluster, Host
+    from scaler.model.state import Node
+
+# For this long, the same command continues a run that did not reboot all its hosts. Later, it reboots all again.
+CONTINUED_FOR = timedelta(days=1)
+# The pods of a batch are first packed into this many other nodes, so that a batch costs the same in a large cluster.
+_SAMPLE = 16
+
+
+def choose(cluster: Cluster, names: Sequence[str], pool: str | None) -> tuple[Host, ...]:
+    """Return the hosts called ``names``, or the workers of ``pool``, or else all hosts that are not on standby."""
+    find_pool(cluster, pool)
+    groups = (cluster.working(), cluster.loadbalancers, cluster.etcd, cluster.masters)
+    members = {host.name: host for group in groups for host in group}
+    chosen = {}
+    for name in names:
+        if (host := cluster.host_named(name)) is None or host.name not in members:
+            why = "is on standby" if host else f"is not in {cluster.hosts_file}"
+            raise InputError(f"{name} {why}", hint="hosts of the cluster: " + host_list(members))
+        chosen[host.name] = host
+    return tuple(chosen.values() if names else cluster.working(pool) if pool else members.values())
+
+
+def prepare(session: Session, request: RebootRequest, *, progress: Callable[[str], None]) -> Plan:
+    """Inspect the hosts and their pods, and return the plan; nothing is changed.
+
+    If the last reboot of these hosts did not finish, the plan continues it.
+    """
+    runs = history.runs(session.cluster.name)
+    names = {host.name for host in choose(session.cluster, request.names, request.pool)}
+    since = session.clock.now() - CONTINUED_FOR
+    unfinished = [run for name, run in _last_reboots(runs).items() if name in names and name not in run.finished]
+    last = max(unfinished, key=lambda run: run.order, default=None)
+    if not (last and last.plan and last.last and checks.is_reboot_with(last, request.reboots.command)):
+        return _plan(session, request, runs, set(), progress)
+    done = {*last.finished, *last.plan.present} if last.last.at > since and not request.if_required else set()
+    plan = _plan(session, request, runs, done, progress)
+    return plan.model_copy(update={"resumes": last.name if names >= set(last.hosts) else ""})
+
+
+def replan(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:
+    """Inspect the cluster again, and return a plan for what an earlier run's ``plan`` has not completed."""
+    runs, how = history.runs(session.cluster.name), plan.reboot or Reboots()
+    last, members = _last_reboots(runs), {host.name for host in choose(session.cluster, (), None)}
+    names = tuple(host.name for host in plan.hosts if host.name in members)
+    done = {name for name in names if name in last[name].finished}
+    if not names:
+        return plan.model_copy(update={"hosts": (), "steps": (), "warnings": ()})
+    if how.command and any(last[name].is_copy for name in names):
+        raise InputError(
+            "another machine began this reboot, and the shared journal does not have the command of its --run",
+            hint=f"continue with: scaler reboot {' '.join(n for n in names if n not in done)} --run COMMAND",
+        )
+    drained = {name for spec in plan.steps if spec.step == "nodes_drained" for name in spec.hosts}
+    request = RebootRequest(names, None, how, plan.drain or Drain(), were_ready=frozenset(drained))
+    rest = _plan(session, request, runs, done, progress)
+    return rest.model_copy(update={"present": tuple(dict.fromkeys((*plan.present, *rest.present)))})
+
+
+def _last_reboots(runs: Sequence[history.Run]) -> dict[str, history.Run]:
+    return {name: run for run in runs if run.plan and run.change == reboot.CHANGE for name in run.hosts}
+
+
+def _plan(
+    session: Session,
+    request: RebootRequest,
+    runs: Sequence[history.Run],
+    done: Collection[str],
+    progress: Callable[[str], None],
+) -> Plan:
+    cluster, wanted = session.cluster, choose(session.cluster, request.names, request.pool)
+    progress(f"reading cluster {cluster.name}")
+    state = kube.inspect(session.kube)
+    hosts = [host for host in wanted if host.name not in done]
+    progress("reading " + host_list(host.name for host in hosts))
+    found = checks.inspect(session, state, hosts, history.chains(runs), request)
+    how = request.reboots.model_copy(update={"boot_ids": found.boot_ids})
+    batches = reboot.batches(cluster, found.names, found.begun, how.max_unavailable)
+    nodes = {name: node for name in found.names if (node := state.node(name))}
+    ready = {name for name, node in nodes.items() if node.ready} - found.rebooted
+    drain = request.drain.model_copy(update={"nodes_return": True})
+    # Later batches find the nodes in service that an earlier run left cordoned.
+    later = tuple(_in_service(node) if node.name in found.begun else node for node in state.nodes)
+    drained = [names for batch in batches if (names := [name for name in batch if name in ready])]
+    forecasts = [*_forecasts(session, ClusterState(server_version=state.server_version, nodes=later), drained, drain)]
+    obstacles.refuse([each for result in forecasts for each in result.obstacles])
+    pods = [pod for result in forecasts for pod in result.pods]
+    states, by_name = reboot.RebootStates(nodes, ready, found.rebooted), {host.name: host for host in hosts}
+    return Plan(
+        change=reboot.CHANGE,
+        cluster=cluster.name,
+        hosts=tuple(by_name[name] for batch in batches for name in batch),
+        steps=(
+            *(pod_start_steps(batches[0], pods) if batches and not found.begun else ()),
+            *(spec for batch in batches for spec in reboot.steps(cluster, batch, states, how)),
+        ),
+        present=tuple(host.name for host in wanted if host.name in done),
+        warnings=tuple(dict.fromkeys((*found.warnings, *(text for result in forecasts for text in result.warnings)))),
+        on_failure="undo",
+        makes="",
+        drain=drain,
+        seen={n: RecordedIdentity(uid=e.metadata.uid, machine_id=e.status.info.machine_id) for n, e in nodes.items()},
+        pods=tuple(pods),
+        reboot=how,
+    )
+
+
+def _in_service(node: Node) -> Node:
+    taints = tuple(taint for taint in node.spec.taints if not taint.key.startswith("node.kubernetes.io/"))
+    spec = node.spec.model_copy(update={"unschedulable": False, "taints": taints})
+    status = node.status.model_copy(update={"conditions": (Condition(type="Ready"),)})
+    return node.model_copy(update={"spec": spec, "status": status})
+
+
+def _forecasts(session: Session, state: ClusterState, batches: Sequence[list[str]], drain: Drain) -> Iterator[Forecast]:
+    """Yield the forecast of each batch's drain, with all other nodes in service; pods are read once for all."""
+    if len(batches) <= 1:
+        yield from (check_drain(session, state, batch, drain) for batch in batches)
+        return
+    names = [name for batch in batches for name in batch]
+    own = read_workload(session, state, names)
+    everything = cache(lambda: own if len(names) == len(state.nodes) else read_workload(session, state))
+    for batch in batches:
+        sample = {name: own.pods[name] for name in (*names[:_SAMPLE], *batch)}
+        result = forecast(replace(own, pods=sample), batch, drain)
+        yield result if result.fits else forecast(everything(), batch, drain)

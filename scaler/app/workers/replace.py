@@ -1,0 +1,142 @@
+"""Replace a worker with another host."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, NamedTuple
+
+from scaler.app.workers import add, remove
+from scaler.app.workers.scale import find_pool
+from scaler.engine import history
+from scaler.errors import InputError, PreflightError
+from scaler.gateways import kube
+from scaler.model import node_marks, versions
+from scaler.model.summaries import as_lines, host_list
+from scaler.plan.plan import Drain, Plan
+from scaler.plan.recipes import replace_node
+from scaler.plan.standby import natural_key
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from scaler.app.session import Session
+    from scaler.model.inventory import Cluster, Host
+    from scaler.model.state import ClusterState
+
+
+class WorkerReplacement(NamedTuple):
+    """The worker to replace, and the name of the new host; without one, it is taken from standby."""
+
+    old: str
+    new: str = ""
+    drain: Drain = Drain()
+    dead: bool = False
+
+
+def prepare(session: Session, request: WorkerReplacement, *, progress: Callable[[str], None]) -> Plan:
+    """Inspect the worker, its pods and the new host, and return one plan; nothing is changed."""
+    cluster = session.cluster
+    old = cluster.host_named(request.old)
+    name = old.name if old else request.old
+    state = kube.inspect(session.kube)
+    begun = _begun(cluster, state).get(name)
+    named = add.choose(cluster, [request.new])[0] if request.new else begun
+    if named and named.name == name:
+        raise InputError(f"{name} cannot replace itself", hint=f"to reboot it: scaler reboot {name}")
+    if named and named != begun and named in cluster.workers and state.node(named.name):
+        raise InputError(
+            f"{named.name} is a worker already: {name} would be removed without a replacement",
+            hint=f"scaler remove-node {name}; or name a host on standby",
+        )
+    removal = remove.prepare(
+        session,
+        [name],
+        drain=request.drain,
+        max_unavailable=1,
+        dead=request.dead,
+        to_standby=not request.dead and old not in cluster.loadbalancers,
+        state=state,
+        joining=not (named and named in cluster.workers),
+        progress=progress,
+    )
+    if removal.empty:
+        raise InputError(f"{name} is not a worker", hint="workers: " + host_list(h.name for h in cluster.working()))
+    addition = _addition(session, [named] if named else spares(cluster, removal.hosts[0]), removal.hosts[0], progress)
+    node = state.node(name)
+    return replace_node.plan(addition, removal, node_marks.shared([node]) if node else node_marks.Marks())
+
+
+def replan(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:
+    """Inspect the cluster again, and return a plan for what an earlier run's ``plan`` has not completed."""
+    workers = {host.name for host in session.cluster.workers}
+    old = [h.name for h in plan.leaving(plan.hosts) if h.name in workers or kube.nodes(session.kube, [h.name])]
+    if not old:
+        return plan.model_copy(update={"hosts": (), "steps": (), "joins": (), "warnings": ()})
+    request = WorkerReplacement(old[0], "".join(plan.joins), plan.drain or Drain(), bool(plan.dead))
+    return prepare(session, request, progress=progress)
+
+
+def next_outdated(
+    session: Session, done: Sequence[Plan], *, pool: str | None, drain: Drain, progress: Callable[[str], None]
+) -> Plan:
+    """Return the plan for the next worker with a kubelet older than ``kubernetes_version``; may be empty."""
+    find_pool(session.cluster, pool)
+    cluster, state = session.cluster, kube.inspect(session.kube)
+    wanted = cluster.settings.kubernetes_version
+    add.check_version_skew(cluster, state)
+    old = {n.name for n in state.nodes if () < versions.parts(n.status.info.kubelet_version) < versions.parts(wanted)}
+    names = [host.name for host in cluster.working(pool) if host.name in old]
+    if not names:
+        return Plan(change=replace_node.CHANGE, cluster=cluster.name, hosts=(), steps=())
+    # One whose replacement has begun is finished first, or another host would be taken from standby.
+    begun = _begun(cluster, state)
+    names.sort(key=lambda name: name not in begun)
+    added = [name for each in done for name in each.joins]
+    plan = prepare(session, WorkerReplacement(names[0], drain=drain), progress=progress)
+    if stale := old & {*added, plan.from_model.compared if plan.from_model else ""}:
+        raise PreflightError(
+            f"new nodes get the kubelet of {', '.join(sorted(stale))}, which is older than {wanted}",
+            hint="upgrade one worker by hand, then copy its model: scaler adopt --refresh --reference NODE",
+        )
+    rest = [f"then one at a time, likewise: {host_list(names[1:])}"] if names[1:] else []
+    return plan.model_copy(update={"warnings": (*plan.warnings, *rest)})
+
+
+def spares(cluster: Cluster, old: Host) -> list[Host]:
+    """Return the hosts on standby that are like ``old``; raises PreflightError if there is none."""
+    found = [host for host in cluster.waiting() if (host.pool, host.failure_domain) == (old.pool, old.failure_domain)]
+    if not found:
+        raise PreflightError(
+            f"no host on standby has the pool ({old.pool or 'none'}) and the failure domain "
+            f"({old.failure_domain or 'none'}) of {old.name}",
+            hint=f"put one on standby, or name another: scaler replace-node {old.name} HOST",
+        )
+    # One that was replaced, or that failed as a replacement, is the last choice.
+    runs = (run for run in history.runs(cluster.name) if run.change == replace_node.CHANGE)
+    used = {name: number for number, run in enumerate(runs) for name in run.hosts}
+    return sorted(found, key=lambda host: (used.get(host.name, -1), natural_key(host.name)))
+
+
+def _addition(session: Session, hosts: Sequence[Host], old: Host, progress: Callable[[str], None]) -> Plan:
+    """Return the plan that adds the first of ``hosts`` that passes preflight."""
+    refusals: list[str] = []
+    for host in hosts:
+        try:
+            plan = add.prepare(session, [host], keep_going=False, progress=progress).plan
+        except PreflightError as e:
+            refusals.append(e.message)
+        else:
+            passed_over = (f"passed over: {why.splitlines()[0]}" for why in refusals)
+            return plan.model_copy(update={"warnings": (*plan.warnings, *passed_over)})
+    hint = f"repair that, or name another host: scaler replace-node {old.name} HOST; nothing was changed"
+    raise PreflightError(as_lines(refusals), hint=hint)
+
+
+def _begun(cluster: Cluster, state: ClusterState) -> dict[str, Host]:
+    """Return the hosts that earlier runs have added, or begun to add, by the worker that each has yet to replace."""
+    new, known = dict[str, str](), cluster.hosts()
+    for run in history.runs(cluster.name):
+        joins = run.plan.joins if run.plan and run.change == replace_node.CHANGE else ()
+        new |= {old: name for name in joins for old in run.hosts if old != name}
+        for name in run.finished if run.plan and run.plan.leaves else ():
+            new.pop(name, None)
+    return {old: known[name] for old, name in new.items() if name in known and state.node(name)}

@@ -1,0 +1,142 @@
+"""``scaler reboot`` and ``scaler repair``."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+import typer
+
+from scaler.cli import names
+from scaler.cli.options import (
+    AllowPending,
+    Cluster,
+    Commit,
+    EmptyDir,
+    Force,
+    Format,
+    PlanOnly,
+    Timeout,
+    Verbose,
+    Yes,
+    drain_of,
+)
+from scaler.cli.output.report import Output, reporting
+from scaler.cli.rounds import change_in_rounds
+from scaler.cli.run_change import change_hosts
+from scaler.errors import InputError
+
+_REBOOT = """Examples:
+
+scaler reboot n2 n3 --cluster prod
+
+scaler reboot --all --if-required --cluster prod --plan
+
+scaler reboot --pool web --max-unavailable 3 --run 'apt-get update && apt-get -y upgrade' --cluster prod"""
+_REPAIR = """Examples:
+
+scaler repair --cluster prod --plan
+
+scaler repair --pool web --after 15m --max-unhealthy 2 --cluster prod --yes"""
+_Pool = Annotated[str, typer.Option(help="Only the workers of this pool.", autocompletion=names.pools)]
+_BootTimeout = Annotated[str, typer.Option(metavar="DURATION", help="How long a host may take to boot.")]
+
+
+def reboot(
+    cluster: Cluster,
+    hosts: Annotated[
+        list[str], typer.Argument(metavar="HOST...", help="Names in the inventory.", autocompletion=names.hosts)
+    ] = [],  # noqa: B006 - never changed
+    pool: _Pool = "",
+    everything: Annotated[bool, typer.Option("--all", help="All hosts that are not on standby.")] = False,
+    if_required: Annotated[
+        bool, typer.Option("--if-required", help="Only hosts whose system asks for a reboot.")
+    ] = False,
+    skip_unhealthy: Annotated[
+        bool, typer.Option("--skip-unhealthy", help="Leave out hosts that cannot reboot now, instead of refusing.")
+    ] = False,
+    run: Annotated[
+        str, typer.Option(metavar="COMMAND", help="Shell line to run as root after the drain; it must be repeatable.")
+    ] = "",
+    run_timeout: Annotated[str, typer.Option(metavar="DURATION", help="Timeout for --run on one host.")] = "30m",
+    boot_timeout: _BootTimeout = "15m",
+    max_unavailable: Annotated[int, typer.Option(min=1, help="Workers to reboot at a time, after the first.")] = 1,
+    timeout: Timeout = "300",
+    force: Force = False,
+    delete_emptydir_data: EmptyDir = False,
+    allow_pending: AllowPending = False,
+    plan: PlanOnly = False,
+    yes: Yes = False,
+    verbose: Verbose = False,
+    output: Format = Output.text,
+) -> None:
+    """Reboot hosts without an outage.
+
+    Drain, reboot, smoke test and uncordon: one worker first, then the others, then masters and etcd members one at a
+    time. The first failure stops the rest. The same command continues, and reboots no host twice.
+
+    Exit code 0: all are rebooted. 2: some are. 4: a host is unhealthy, or a pod needs a drain option. 5: the API or
+    etcd's quorum would be lost. 9: the first host failed.
+    """
+    with reporting("reboot", output, plan=plan, yes=yes, verbose=verbose) as report:
+        from scaler.app.reboot import checks, rolling
+        from scaler.model.durations import of_option
+        from scaler.plan.plan import Reboots
+
+        if bool(hosts) + bool(pool) + everything != 1:
+            raise InputError("specify either hosts, or --pool, or --all", hint="scaler reboot --all --plan")
+        how = Reboots(
+            command=run,
+            command_timeout=of_option("--run-timeout", run_timeout),
+            boot_timeout=of_option("--boot-timeout", boot_timeout),
+            max_unavailable=max_unavailable,
+        )
+        drain = drain_of(timeout, force=force, delete_emptydir_data=delete_emptydir_data, allow_pending=allow_pending)
+        request = checks.RebootRequest(tuple(hosts), pool or None, how, drain, if_required, skip_unhealthy)
+        doing = f"reboot {' '.join(hosts) or pool or '--all'}"
+        change_hosts(report, cluster, doing, lambda session: rolling.prepare(session, request, progress=report.say))
+
+
+def repair(
+    cluster: Cluster,
+    pool: _Pool = "",
+    after: Annotated[str, typer.Option(metavar="DURATION", help="How long a worker must have been NotReady.")] = "10m",
+    max_unhealthy: Annotated[
+        str, typer.Option(metavar="N|N%", help="Repair nothing if more workers than this are NotReady.")
+    ] = "20%",
+    boot_timeout: _BootTimeout = "15m",
+    timeout: Timeout = "300",
+    force: Force = False,
+    delete_emptydir_data: EmptyDir = False,
+    allow_pending: AllowPending = False,
+    commit: Commit = False,
+    plan: PlanOnly = False,
+    yes: Yes = False,
+    verbose: Verbose = False,
+    output: Format = Output.text,
+) -> None:
+    """Reboot or replace workers that are NotReady.
+
+    Reboot each once; replace it from standby if it does not recover, or fails again within a day. Cordoned nodes and
+    those with the annotation scaler.dev/no-repair are skipped. A host that does not answer needs power settings.
+
+    Exit code 0: nothing is left to repair now. 2: some are repaired. 4: a worker needs an operator. 5: too many
+    workers are NotReady. 9: a replacement failed.
+    """
+    with reporting("repair", output, plan=plan, yes=yes, verbose=verbose, commit=commit) as report:
+        from scaler.app.reboot import repair as use_case
+        from scaler.model.durations import of_option
+
+        use_case.limit(max_unhealthy, 0)
+        drain = drain_of(timeout, force=force, delete_emptydir_data=delete_emptydir_data, allow_pending=allow_pending)
+        how = use_case.RepairOptions(
+            pool or None, of_option("--after", after), max_unhealthy, of_option("--boot-timeout", boot_timeout), drain
+        )
+        change_in_rounds(
+            report, cluster, "repair", lambda session, done: use_case.next_plan(session, how, done, progress=report.say)
+        )
+
+
+def register(app: typer.Typer) -> None:
+    """Add the commands."""
+    app.command("reboot", epilog=_REBOOT, no_args_is_help=True)(reboot)
+    app.command("repair", epilog=_REPAIR)(repair)

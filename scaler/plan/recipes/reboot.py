@@ -1,0 +1,64 @@
+"""Reboot hosts: one worker, then the others in batches, then the hosts of the control plane one at a time.
+
+    cordon → drain → [disable in the load balancers, move the VIP] → run the command → [move etcd's leader]
+    → reboot → wait for a new boot ID → [enable in the load balancers] → smoke test → uncordon
+
+Workers come first, so that a bad kernel shows on a host that the cluster can spare.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, NamedTuple
+
+from scaler.plan.recipes import hooks, only_if, together
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Sequence
+
+    from scaler.model.inventory import Cluster
+    from scaler.plan.plan import Reboots, StepSpec
+
+CHANGE, REPAIR = "reboot", "repair"
+REPAIRED_ANNOTATION = "scaler.dev/rebooted-for-repair"
+
+
+class RebootStates(NamedTuple):
+    """The hosts that have a Node, those that can be drained, and those that an earlier run has rebooted."""
+
+    nodes: Collection[str]
+    ready: Collection[str]
+    rebooted: Collection[str]
+
+
+def control_plane(cluster: Cluster) -> set[str]:
+    """Return the hosts on which the API depends."""
+    return {host.name for host in (*cluster.masters, *cluster.etcd, *cluster.loadbalancers)}
+
+
+def batches(cluster: Cluster, names: Sequence[str], begun: Collection[str], size: int) -> list[tuple[str, ...]]:
+    """Return the hosts that reboot together; those that an earlier run has ``begun`` are finished first."""
+    single, found = control_plane(cluster), list[tuple[str, ...]]()
+    for part, first in (([n for n in names if n in begun], len(names)), ([n for n in names if n not in begun], 1)):
+        workers = tuple(name for name in part if name not in single)
+        found += [workers[:first], *(workers[at : at + size] for at in range(first, len(workers), size))]
+        found += [(name,) for name in part if name in single]
+    return [batch for batch in found if batch]
+
+
+def steps(cluster: Cluster, batch: Sequence[str], states: RebootStates, how: Reboots) -> tuple[StepSpec, ...]:
+    """Return the steps for the hosts of one batch."""
+    nodes = [name for name in batch if name in states.nodes]
+    running = [name for name in batch if name not in states.rebooted]
+    serves = not control_plane(cluster).isdisjoint(batch)
+    return (
+        *together(nodes, "nodes_cordoned_for_reboot"),
+        *hooks.around(cluster, together([name for name in running if name in states.ready], "nodes_drained")),
+        *together(running, *only_if(serves, "hosts_out_of_service")),
+        # A host whose reboot was requested before has run it.
+        *together([name for name in running if name not in how.boot_ids], *only_if(how.command, "command_run")),
+        *together(running, *only_if(any(host.name in batch for host in cluster.etcd), "leader_moved")),
+        *together(running, "reboot_requested"),
+        *together(batch, "hosts_booted", *only_if(serves, "hosts_in_service")),
+        *together(nodes, "join_verified", "nodes_uncordoned"),
+        *hooks.at(cluster, "after-reboot", batch),
+    )

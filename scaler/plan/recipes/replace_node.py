@@ -1,0 +1,36 @@
+"""Replace a worker by another in one plan: the old one is cordoned only after the new one is in service."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from scaler.model.node_marks import Marks
+    from scaler.plan.plan import Plan
+
+CHANGE = "replace-node"
+
+
+def plan(addition: Plan, removal: Plan, carried: Marks) -> Plan:
+    """Return both plans as one, in which the new node gets the ``carried`` labels and taints; either may be empty."""
+    marks = {
+        host.name: addition.marks[host.name] | carried if host.name in addition.marks else carried
+        for host in addition.hosts
+    }
+    joined = [f"{name} has joined already, in an earlier run of this replacement" for name in addition.present]
+    of_removal = {name: getattr(removal, name) for name in ("leaves", "dead", "drain", "seen", "pods", "to_standby")}
+    return addition.model_copy(
+        update={
+            **of_removal,
+            "change": CHANGE,
+            "hosts": (*addition.hosts, *removal.hosts),
+            "steps": (*addition.steps, *removal.steps),
+            "present": removal.present,
+            "warnings": (*joined, *addition.warnings, *removal.warnings),
+            "untouched": removal.untouched,
+            "on_failure": "undo",
+            "joins": tuple(host.name for host in addition.hosts),
+            "marks": removal.marks | {name: each for name, each in marks.items() if each.words},
+            "entries": addition.entries or removal.entries,
+        }
+    )

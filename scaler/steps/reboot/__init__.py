@@ -1,0 +1,1 @@
+"""Steps that reboot hosts which stay in the cluster."""

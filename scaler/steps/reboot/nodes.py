@@ -1,0 +1,79 @@
+"""Cordon nodes for their reboot, and uncordon them afterwards; a cordon that is not this reboot's stays."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from scaler.errors import StepError
+from scaler.gateways.kube import nodes, pods
+from scaler.plan.plan import Drain
+from scaler.steps.base import Irreversible, failures_on
+from scaler.steps.drain import replacements
+from scaler.steps.drain.cordon import CORDON_NODES, CordonNodes
+from scaler.steps.etcd.health import converge
+from scaler.steps.host_identity import LEAVING_ANNOTATION
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from scaler.model.inventory import Host, Settings, Subject
+    from scaler.plan.plan import Plan
+    from scaler.steps.base import Failures, StepContext
+
+
+class CordonForReboot(CordonNodes):
+    """Ensure that the nodes are cordoned, and count the working pods of the controllers that have pods there."""
+
+    def apply(self, context: Any, hosts: Sequence[Subject]) -> Failures:  # noqa: ANN401 - a StepContext
+        """Cordon the nodes, except those that an operator or another change has cordoned."""
+        found = {node.name: node for node in nodes(context.kube, [host.name for host in hosts])}
+        ours = [
+            host
+            for host in hosts
+            if (node := found.get(host.name))
+            and (
+                not node.spec.unschedulable
+                or context.is_ours(node.metadata.annotations.get(LEAVING_ANNOTATION, ""), node.name)
+            )
+        ]
+        for host in ours:
+            lasting = [pod for pod in pods.on_node(context.kube, host.name) if pod.spec.restart_policy == "Always"]
+            context.controllers[host.name] = replacements.controllers(
+                context.kube, [p for p in lasting if not p.mirror]
+            )
+        return super().apply(context, ours) if ours else {}
+
+
+CORDON_FOR_REBOOT = CordonForReboot()
+
+
+class UncordonAfterReboot(Irreversible):
+    """Ensure that the nodes take pods again, and that pods which waited for them are Ready before the next drain."""
+
+    title = "Uncordon nodes"
+
+    def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
+        """Describe what the step will do."""
+        del plan, settings
+        return ["Uncordon the node if scaler cordoned it. Wait until its workloads have as many Ready pods as before."]
+
+    def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
+        """Uncordon all nodes, then wait for each one's workloads."""
+        seconds = (context.plan.drain or Drain()).timeout
+
+        def wait(host: Host) -> None:
+            def missing() -> str:
+                before = context.controllers.get(host.name, [])
+                left = replacements.incomplete(context.kube, before, context.warn, allow_pending=False)
+                return ", ".join(f"{each.owner.kind} {each.namespace}/{each.owner.name}" for each in left)
+
+            if owners := converge(context.clock, missing, timeout=seconds):
+                why = f"{seconds} s after it was uncordoned, fewer pods are Ready than before its reboot: {owners}"
+                raise StepError(why, hint="see scaler kubectl -- get pods --all-namespaces")
+
+        for host in hosts:
+            CORDON_NODES.undo(context, host)
+        return failures_on(hosts, wait)
+
+
+UNCORDON_AFTER_REBOOT = UncordonAfterReboot()

@@ -1,0 +1,169 @@
+"""Hosts reboot, are replaced and are repaired."""
+
+from __future__ import annotations
+
+import json
+from contextlib import contextmanager
+from typing import TYPE_CHECKING, Any
+
+import pytest
+
+from scaler.lab.tools import wait_until
+from tests.lab.conftest import keep_labs
+from tests.lab.test_workloads import MARK, budget, create, deployment, manifest, places
+from tests.lab.writing import SELDOM, writing
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from tests.lab.conftest import Cluster
+
+pytestmark = pytest.mark.lab
+
+WORKERS, MASTERS = ("n1", "n2", "n3"), ("m1", "m2", "m3")
+# The clients move with the drains too, so they count on storage that all hosts share.
+CLIENT = """
+trap 'exit 0' TERM
+while :; do get "$0:8080" 10 >> /shared/answers || echo "$(date +%T) $(hostname)" >> /shared/failures; sleep 0.2; done
+"""
+COUNTER = "[Service]\nType=oneshot\nExecStart=sh -c 'cat /proc/sys/kernel/random/boot_id >> /root/boots'\n"
+
+
+def count_boots(cluster: Cluster, *names: str) -> None:
+    for name in names:
+        host = cluster.hosts[name]
+        host.exec(["tee", "/etc/systemd/system/boots.service"], stdin=COUNTER)
+        host.exec(["sh", "-c", ": > /root/boots; systemctl add-wants multi-user.target boots.service"])
+
+
+def boots(cluster: Cluster, name: str) -> int:
+    """Return how many boot IDs the host has had since ``count_boots``, and stop counting."""
+    script = "cat /root/boots; rm /root/boots /etc/systemd/system/boots.service /etc/systemd/system/*/boots.service"
+    return len(set(cluster.hosts[name].exec(["sh", "-c", script]).out.split()))
+
+
+def cordoned(cluster: Cluster) -> list[str]:
+    return [name for name, node in cluster.nodes().items() if node["spec"].get("unschedulable")]
+
+
+def is_ready(cluster: Cluster, name: str) -> bool:
+    return any((c["type"], c["status"]) == ("Ready", "True") for c in cluster.nodes()[name]["status"]["conditions"])
+
+
+@contextmanager
+def under_requests(cluster: Cluster) -> Iterator[dict[str, list[str]]]:
+    """Request a Service from pods until the block is left; the result has the ``answers`` and the ``failures``."""
+    shared = cluster.where.root / "shared"
+    for name in ("answers", "failures"):
+        (shared / name).write_text("")
+    web, client = deployment("web", terminationGracePeriodSeconds=30), deployment("client")
+    web["spec"]["replicas"] = 2
+    web["spec"]["template"]["spec"]["containers"][0] |= {
+        "command": ["serve", "8080"],
+        "readinessProbe": {"tcpSocket": {"port": 8080}, "periodSeconds": 2, "timeoutSeconds": 10},
+        # kube-proxy learns only after the eviction that the pod ends.
+        "lifecycle": {"preStop": {"exec": {"command": ["sleep", "8"]}}},
+    }
+    found: dict[str, list[str]] = {}
+    try:
+        service = manifest("v1", "Service", "web", selector={"app": "web"}, ports=[{"port": 8080}])
+        create(cluster, web, service, budget("web", "web", maxUnavailable=1))
+        wait_until(lambda: len(places(cluster, "web")) == 2, "web runs", timeout=120)
+        address = cluster.kubectl("get", "service", "web", "-o", "jsonpath={.spec.clusterIP}")
+        pod = client["spec"]["template"]["spec"]
+        pod |= {"terminationGracePeriodSeconds": 15, "volumes": [{"name": "s", "hostPath": {"path": "/srv/shared"}}]}
+        mounts = [{"name": "s", "mountPath": "/shared"}]
+        pod["containers"][0] |= {"command": ["sh", "-c", CLIENT, address], "volumeMounts": mounts}
+        create(cluster, client)
+        wait_until(lambda: bool((shared / "answers").read_text()), "the client is answered", timeout=120)
+        (shared / "failures").write_text("")
+        yield found
+        found |= {name: (shared / name).read_text().splitlines() for name in ("answers", "failures")}
+    finally:
+        cluster.kubectl("delete", "deployments,services,pdb", "-l", f"test={MARK['test']}")
+
+
+def test_a_worker_runs_a_command_and_reboots_if_its_system_asks(cluster: Cluster) -> None:
+    cluster.have_workers("n1")
+    host = cluster.hosts["n1"]
+    count_boots(cluster, "n1")
+    host.exec(["touch", "/run/reboot-required"])
+    code, result = cluster.change("reboot", "--all", "--if-required", "--run", 'echo "it\'s $(id -u)"')
+    assert (code, result["data"]["rebooted"], boots(cluster, "n1"), cordoned(cluster)) == (0, ["n1"], 1, []), result
+    assert host.exec(["sh", "-c", "cat /var/log/scaler-reboot.log; rm /var/log/scaler-reboot.log"]).out == "it's 0\n"
+    assert cluster.change("reboot", "--all", "--if-required")[1]["data"]["changed"] is False
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("command", "why"), [("seq 999999; exit 100", "999999"), ("sleep 600", "2 s")])
+def test_a_command_that_fails_or_hangs_reboots_nothing(cluster: Cluster, command: str, why: str) -> None:
+    cluster.have_workers("n1")
+    count_boots(cluster, "n1")
+    code, result = cluster.change("reboot", "n1", "--run", command, "--run-timeout", "2")
+    assert (code, boots(cluster, "n1"), cordoned(cluster)) == (9, 0, []), result
+    assert why in result["data"]["failed"]["n1"][:200]
+
+
+@pytest.mark.long
+def test_a_job_reboots_a_broken_worker_and_replaces_it_when_it_breaks_again(cluster: Cluster) -> None:
+    cluster.have_workers("n1")
+    cluster.kubectl("label", "node", "n1", "team=a")
+    count_boots(cluster, "n1")
+    jobs = cluster.where.inventory / "jobs.yaml"
+    action = {"do": "repair", "after": "1s", "boot_timeout": "45s"}
+    jobs.write_text(json.dumps({"jobs": {"repair": {"schedule": "*:0/5", "action": action}}}))
+
+    def break_and_repair() -> Any:
+        cluster.hosts["n1"].exec(["systemctl", "stop", "kubelet"])
+        wait_until(lambda: not is_ready(cluster, "n1"), "n1 is not Ready", timeout=120)
+        done = cluster.scaler("job", "run", "repair", "--cluster", cluster.where.name, "--output", "json")
+        assert done.status == 0, done.out
+        return json.loads(done.out)["data"]
+
+    try:
+        assert (break_and_repair()["rebooted"], is_ready(cluster, "n1")) == (["n1"], True)
+        record = break_and_repair()
+        assert (record["removed"], boots(cluster, "n1")) == (["n1"], 1), record
+        (new,) = record["added"]
+        assert cluster.nodes()[new]["metadata"]["labels"]["team"] == "a"
+    finally:
+        jobs.unlink()
+        cluster.kubectl("label", "nodes", "--all", "team-")
+        stored = cluster.kubectl("-n", "kube-system", "get", "configmaps", "-o", "name").split()
+        for name in (name for name in stored if name.startswith("configmap/scaler-standby-n1-")):
+            cluster.kubectl("-n", "kube-system", "delete", name)
+
+
+def kill_after_reboot_of(cluster: Cluster, name: str, *argv: str) -> None:
+    process = cluster.start(*argv, "--cluster", cluster.where.name, "--yes", "--output", "jsonl")
+    events = []
+    with process:
+        for line in process.stdout or ():
+            events.append(event := json.loads(line))
+            if (event.get("kind"), event.get("step"), event.get("hosts")) == ("step-intent", "hosts_booted", [name]):
+                process.kill()
+                return
+    pytest.fail(f"the run ended before {name} rebooted: {events[-1:]}")
+
+
+@pytest.mark.long
+def test_three_masters_and_three_workers_reboot_once_each_though_the_run_is_killed(cluster: Cluster) -> None:
+    cluster.have_workers(*WORKERS, *(cluster.nodes().keys() & {"m2", "m3"}))
+    code, result = cluster.change("add-master", "m2", "m3")
+    assert code == 0, result
+    count_boots(cluster, *WORKERS, *MASTERS)
+    try:
+        with under_requests(cluster) as requests, writing(cluster.where, "reboot", pace=SELDOM) as written:
+            kill_after_reboot_of(cluster, "n2", "reboot", "--all")
+            kill_after_reboot_of(cluster, "m1", "runs", "resume")
+            code, result = cluster.change("reboot", "--all")
+            assert (code, result["data"]["rebooted"]) == (0, [*MASTERS]), result
+        print(len(requests["answers"]), "requests;", written.figures)  # noqa: T201
+        assert ([boots(cluster, name) for name in (*WORKERS, *MASTERS)], cordoned(cluster)) == ([1] * 6, [])
+        assert (written.figures["lost"], written.figures["failures"], requests["failures"]) == ([], [], [])
+        assert min(written.figures["written"], len(requests["answers"])) > written.figures["seconds"]
+        status = cluster.scaler("status", "--cluster", cluster.where.name)
+        assert status.status == 0, status.out
+    finally:
+        if not keep_labs():
+            cluster.change("remove-master", "m2", "m3")
