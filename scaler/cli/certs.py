@@ -116,13 +116,18 @@ def renew(
 
 
 @commands.command("approve", epilog="Example:\n\nscaler certs approve --cluster prod")
-def approve_requests(cluster: Cluster, plan: PlanOnly = False, output: Format = Output.text) -> None:
+def approve_requests(
+    cluster: Cluster,
+    plan: PlanOnly = False,
+    verbose: Annotated[bool, typer.Option("--verbose", "-v", help="Name each request.")] = False,
+    output: Format = Output.text,
+) -> None:
     """Approve the kubelets' pending requests for serving certificates.
 
     Kubernetes never approves them, and without a valid certificate kubectl logs and exec fail on a node. A request is
     approved only if it comes from a node of the inventory, and has exactly that node's name and address.
     """
-    with reporting("certs approve", output) as report:
+    with reporting("certs approve", output, verbose=verbose) as report:
         from scaler.app.certs import serving
         from scaler.app.session import opened, read_cluster
         from scaler.cli.output import requests_view
@@ -130,4 +135,5 @@ def approve_requests(cluster: Cluster, plan: PlanOnly = False, output: Format = 
         with opened(read_cluster(cluster)) as session:
             report.say("reading the certificate requests")
             found = serving.approve(session, plan_only=plan)
-        report.result(requests_view.data(found, plan_only=plan), partial(requests_view.show, found, plan_only=plan))
+        show = partial(requests_view.show, found, plan_only=plan, verbose=verbose)
+        report.result(requests_view.data(found, plan_only=plan), show)

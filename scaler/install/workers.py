@@ -47,7 +47,7 @@ if TYPE_CHECKING:
 CACHE = "/var/cache/scaler"
 SIGN_SECONDS = 20.0
 API_CLIENT_SIGNER = "kubernetes.io/kube-apiserver-client"
-# The measure of a run that has the first end of the certificates that the cluster signed for it.
+# The measure of a run that has the first end, in Unix time, of the certificates that the cluster signed for it.
 CERTIFICATES_END = "certificates_end"
 TOKEN_MINUTES = 15
 _HOSTS_PER_MINUTE = 20
@@ -470,7 +470,7 @@ def sign_requests(context: JoinContext, names: Collection[str], what: str) -> di
             hint="the controller manager needs --cluster-signing-cert-file and --cluster-signing-key-file",
         )
     signed = bundles.certificates(b"".join(base64.b64decode(each.status.certificate) for each in csrs))
-    if ends := [each.not_valid_after_utc.isoformat() for each in signed]:
+    if ends := [int(each.not_valid_after_utc.timestamp()) for each in signed]:
         context.measures[CERTIFICATES_END] = min(*ends, context.measures.get(CERTIFICATES_END, ends[0]))
     return {each.metadata.name: each.status.certificate for each in csrs}
 

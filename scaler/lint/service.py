@@ -313,7 +313,7 @@ def _check_expiry(host: str, unit: collect.Unit, now: datetime, *, always: bool)
                 check="expiry",
                 file=path,
                 line=0,
-                message=f"certificate {'expired' if ends < now else 'expires'} on {ends:%Y-%m-%d}, without renewal",
+                message=f"certificate {'expired' if ends < now else 'expires'} on {ends:%Y-%m-%d}",
                 instead="a new certificate: scaler certs renew",
                 error=ends < now,
                 at=unit.version,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import datetime
+from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
 from scaler.app.certs import last_seen
@@ -24,7 +24,7 @@ def first_end(cluster: Cluster, outcome: Outcome | None) -> datetime | None:
     admin = bundles.certificates(kubeconfig.client_certificate(cluster.settings.admin_kubeconfig))
     return min(
         [
-            datetime.fromisoformat(outcome.measures[CERTIFICATES_END]),
+            datetime.fromtimestamp(outcome.measures[CERTIFICATES_END], UTC),
             *(each.not_valid_after_utc for each in admin),
             *(each.ends for each in last_seen.read(cluster) if each.host not in outcome.succeeded),
         ]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from scaler.cli.output.console import out, paragraph
-from scaler.model.summaries import host_list
+from scaler.model.summaries import host_list, shown
 
 if TYPE_CHECKING:
     from scaler.app.certs.serving import ServingRequests
@@ -16,10 +16,12 @@ def data(found: ServingRequests, *, plan_only: bool) -> dict[str, Any]:
     return {"approved": found.matching, "later": found.refused, "changed": bool(found.matching) and not plan_only}
 
 
-def show(found: ServingRequests, *, plan_only: bool) -> None:
+def show(found: ServingRequests, *, plan_only: bool, verbose: bool) -> None:
     """Print the nodes whose requests are approved, and why the others are not."""
     if found.matching:
-        out().print(f"{'would approve' if plan_only else 'approved'} the requests of {host_list(found.matching)}")
+        verb, each = "would approve" if plan_only else "approved", found.matching.items()
+        which = ", ".join(f"{node} ({name})" for node, name in each) if verbose else shown(host_list(found.matching))
+        paragraph(out(), f"{verb} the requests of {which}")
     elif not found.refused:
         out().print("no kubelet waits for a serving certificate: nothing to do")
     for name, why in found.refused.items():
