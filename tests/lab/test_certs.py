@@ -52,7 +52,7 @@ FIND = r"""
 import glob, json, os, re, sys
 found = {}
 for top in ("/etc/kubernetes/**/*", "/etc/etcd/**/*", "/var/lib/kube*/*", "/var/lib/kubelet/pki/*",
-            "/root/.kube/config", "/root/admin.kubeconfig"):
+            "/etc/kubeasz/**/*", "/root/.kube/config", "/root/admin.kubeconfig"):
     for path in filter(os.path.isfile, glob.glob(top, recursive=True)):
         text = open(path, errors="replace").read()
         if re.search("BEGIN CERTIFICATE|authority-data", text) and not re.search(r"-20\d\d-|kubelet.crt", path):
@@ -222,7 +222,10 @@ def test_one_command_recovers_the_cluster_when_all_have_expired_and_all_connecti
 
 
 def test_killed_at_each_event_the_renewal_is_resumed_to_the_same_end(site: Site) -> None:
-    """Each resumed run is killed at the first event that no run before it has had."""
+    """Each resumed run is killed at the first event that no run before it has had.
+
+    On kubeasz, whose masters are disabled in files, only the event at which the first one is disabled counts.
+    """
     if site.kind not in {"own", "kubeasz"}:
         pytest.skip("one cluster for each way to disable a master")
     site.end_in(7)
@@ -233,14 +236,15 @@ def test_killed_at_each_event_the_renewal_is_resumed_to_the_same_end(site: Site)
             for event in map(json.loads, process.stdout):
                 assert event.get("ok", True), event
                 key = str([event.get(name) for name in ("kind", "step", "hosts", "message")])
-                if event.get("step") and key not in seen:
+                counts = site.kind == "own" or ("kube-apiserver" in key and not seen)
+                if event.get("step") and key not in seen and counts:
                     seen.add(key)
                     process.send_signal(signal.SIGKILL)
                     break
         if not site.does("runs", "list", "--unfinished")["runs"]:
             break
         argv = ["runs", "resume"]
-    assert len(seen) > 20
+    assert len(seen) > (20 if site.kind == "own" else 0)
     must_be_renewed(site, before)
 
 

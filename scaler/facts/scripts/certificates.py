@@ -146,15 +146,16 @@ def handshake(address: str, port: int, name: Optional[str], client: List[str]) -
 
 def served(service: str, process: Process, etcd_client: List[str]) -> Iterator[Json]:
     """Yield what a process shows on each of its ports; an API server also has a certificate for calls to itself."""
-    own = set(process.open_files())
-    ports = {each.port: each.address for each in sorted(sockets(LISTEN)) if each.name in own}
-    for port, bound in sorted(ports.items()):
-        address = "127.0.0.1" if bound in ("0.0.0.0", "::") else bound  # noqa: S104
+    own, shown = set(process.open_files()), set()
+    for each in sorted(each for each in sockets(LISTEN) if each.name in own):
+        address = "127.0.0.1" if each.address in ("0.0.0.0", "::") else each.address  # noqa: S104
         for name in [None, "apiserver-loopback-client"] if service == "kube-apiserver" else [None]:
             # With TLS 1.2, etcd ends the handshake of a client that has no certificate.
-            pem = handshake(address, port, name, etcd_client if service == "etcd" else [])
-            if pem:
-                yield {"address": address, "port": port, "loopback": bool(name), "certificate": pem}
+            pem = handshake(address, each.port, name, etcd_client if service == "etcd" else [])
+            # A port may have TLS at one address, and none at another.
+            if pem and (each.port, pem) not in shown:
+                shown.add((each.port, pem))
+                yield {"address": address, "port": each.port, "loopback": bool(name), "certificate": pem}
 
 
 def services() -> Iterator[Tuple[str, str, Optional[Process], str]]:
