@@ -131,8 +131,8 @@ class Cluster:
         return done.status, json.loads(done.out)
 
     def have_workers(self, *names: str, leaving: tuple[str, ...] = ()) -> None:
-        """Let exactly ``names`` be nodes beside the master, by scaler itself; ``leaving`` is said to those that go."""
-        there = set(self.nodes()) - {"m1"}
+        """Let exactly ``names`` be nodes beside the masters, by scaler itself; ``leaving`` is said to those that go."""
+        there = {name for name in self.nodes() if not name.startswith("m")}
         # A test that was cut short may leave a Node whose host is empty.
         for name in [name for name in there if not self._has_kubelet(name)]:
             self.kubectl("delete", "node", name)

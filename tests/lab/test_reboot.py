@@ -148,7 +148,7 @@ def kill_after_reboot_of(cluster: Cluster, name: str, *argv: str) -> None:
 
 @pytest.mark.long
 def test_three_masters_and_three_workers_reboot_once_each_though_the_run_is_killed(cluster: Cluster) -> None:
-    cluster.have_workers(*WORKERS, *(cluster.nodes().keys() & {"m2", "m3"}))
+    cluster.have_workers(*WORKERS)
     code, result = cluster.change("add-master", "m2", "m3")
     assert code == 0, result
     count_boots(cluster, *WORKERS, *MASTERS)
