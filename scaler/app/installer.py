@@ -194,7 +194,7 @@ class Tracker:
             change.host.name: (run, change)
             for run in (history.runs(self._cluster.name) if named or plan.present else ())
             if isinstance(run.plan, Plan)
-            for change in self._plan_changes(run.plan, run.completed)
+            for change in self._plan_changes(self._as_listed(run.plan) if run.is_copy else run.plan, run.completed)
         }
         return {
             name: change
@@ -202,6 +202,12 @@ class Tracker:
             if run.name in named
             or (name in plan.present and change.joins is not bool(plan.leaves) and (self._path or run.end is None))
         }
+
+    def _as_listed(self, plan: Plan) -> Plan:
+        """Return a ``plan`` that was read from the cluster with the inventory's hosts: it may add no others."""
+        known = self._cluster.hosts()
+        hosts = (known.get(host.name, host) for host in plan.hosts if host.name in known or plan.leaving([host]))
+        return plan.model_copy(update={"hosts": tuple(hosts)})
 
     def _plan_changes(self, plan: Plan, steps: Mapping[str, Collection[str]]) -> Iterator[HostChange]:
         """Yield the hosts of ``plan`` that have joined or left once they have completed ``steps``."""

@@ -12,6 +12,7 @@ from scaler.cli.options import (
     AllowEven,
     AllowPending,
     Cluster,
+    Commit,
     DaemonSets,
     Dead,
     EmptyDir,
@@ -100,6 +101,7 @@ def add_master(
     allow_even: AllowEven = False,
     plan: PlanOnly = False,
     yes: Yes = False,
+    commit: Commit = False,
     verbose: Verbose = False,
     output: Format = Output.text,
 ) -> None:
@@ -114,7 +116,7 @@ def add_master(
     """
     from scaler.app.inventories import read_managed
 
-    with reporting("add-master", output, plan=plan, yes=yes, verbose=verbose) as report:
+    with reporting("add-master", output, plan=plan, yes=yes, verbose=verbose, commit=commit) as report:
         managed = read_managed(cluster)
         if managed is not None:
             from scaler.cloud import pools
@@ -156,6 +158,7 @@ def remove_master(
     dead: Dead = False,
     plan: PlanOnly = False,
     yes: Yes = False,
+    commit: Commit = False,
     verbose: Verbose = False,
     output: Format = Output.text,
 ) -> None:
@@ -168,7 +171,7 @@ def remove_master(
     """
     from scaler.app.control_plane import remove as use_case
 
-    with reporting("remove-master", output, plan=plan, yes=yes, verbose=verbose) as report:
+    with reporting("remove-master", output, plan=plan, yes=yes, verbose=verbose, commit=commit) as report:
         drain = drain_of(
             timeout,
             force=force,
@@ -210,6 +213,7 @@ def replace_master(
     dead: Dead = False,
     plan: PlanOnly = False,
     yes: Yes = False,
+    commit: Commit = False,
     verbose: Verbose = False,
     output: Format = Output.text,
 ) -> None:
@@ -223,7 +227,7 @@ def replace_master(
     from scaler.app.control_plane import replace as use_case
     from scaler.app.workers.add import choose
 
-    with reporting("replace-master", output, plan=plan, yes=yes, verbose=verbose) as report:
+    with reporting("replace-master", output, plan=plan, yes=yes, verbose=verbose, commit=commit) as report:
         drain = drain_of(
             timeout,
             force=force,
@@ -252,6 +256,7 @@ def add_etcd(
     allow_even: AllowEven = False,
     plan: PlanOnly = False,
     yes: Yes = False,
+    commit: Commit = False,
     verbose: Verbose = False,
     output: Format = Output.text,
 ) -> None:
@@ -266,7 +271,7 @@ def add_etcd(
     from scaler.app.control_plane import add as use_case
     from scaler.app.workers.add import choose
 
-    with reporting("add-etcd", output, plan=plan, yes=yes, verbose=verbose) as report:
+    with reporting("add-etcd", output, plan=plan, yes=yes, verbose=verbose, commit=commit) as report:
         new = host_by_address(hosts, name=name, user=user, port=port, key=key, node_ip=node_ip)
         doing = f"add-etcd {new.name if new else ' '.join(hosts)}"
 
@@ -287,6 +292,7 @@ def remove_etcd(
     dead: Dead = False,
     plan: PlanOnly = False,
     yes: Yes = False,
+    commit: Commit = False,
     verbose: Verbose = False,
     output: Format = Output.text,
 ) -> None:
@@ -299,7 +305,7 @@ def remove_etcd(
     """
     from scaler.app.control_plane import remove as use_case
 
-    with reporting("remove-etcd", output, plan=plan, yes=yes, verbose=verbose) as report:
+    with reporting("remove-etcd", output, plan=plan, yes=yes, verbose=verbose, commit=commit) as report:
         change_hosts(
             report,
             cluster,

@@ -125,9 +125,9 @@ def _members(inside: dict[str, Any], group: str = "") -> Iterator[tuple[str, str
 
 
 def _runs(directory: Path) -> Iterable[str]:
-    from scaler.engine.journal import run_names
+    from scaler.engine.journal import journal_paths
 
-    return sorted(run_names(_read(directory / _VARIABLES)["cluster_name"]), reverse=True)
+    return sorted({path.stem for path in journal_paths(_read(directory / _VARIABLES)["cluster_name"])}, reverse=True)
 
 
 def _read(path: Path) -> dict[str, Any]:

@@ -7,18 +7,19 @@ import pwd
 import sys
 from contextlib import contextmanager
 from functools import partial
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING, TypeVar, cast
 
 import typer
 
 from scaler.cli.output import hints
 from scaler.cli.output.report import Output
-from scaler.errors import AbortedError, InputError
+from scaler.errors import AbortedError, InputError, ScalerError
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping
 
     from scaler.app.installer import Tracker
+    from scaler.app.runs.commit import Committer
     from scaler.app.session import Session
     from scaler.cli.output.report import Report
     from scaler.cloud.session import CloudSession
@@ -45,15 +46,18 @@ def read_inventory(report: Report, cluster: str) -> Cluster:
 
 
 @contextmanager
-def on_hosts(report: Report, known: Cluster, doing: str) -> Iterator[Session]:
+def on_hosts(report: Report, known: Cluster, doing: str, *, of_a_run: bool = False) -> Iterator[Session]:
     """Hold the lock of a self-managed cluster, and connect to it.
 
-    ``doing`` is the command that is shown to others while the cluster is locked.
+    ``doing`` is the command that is shown to others while the cluster is locked; with ``of_a_run``, it resumes an
+    earlier run or rolls it back.
     """
+    from scaler.app.runs.checkout import explaining_refusals
     from scaler.app.session import changing
 
-    with changing(known, doing) as session:
-        warn_of_unfinished(report, known.name)
+    with changing(known, doing) as session, explaining_refusals(session):
+        if not of_a_run:
+            warn_of_unfinished(report, known.name)
         warn_of_other(report, session)
         for warning in session.warnings:
             report.warn(warning)
@@ -91,9 +95,10 @@ def in_cloud(report: Report, known: CloudCluster, doing: str) -> Iterator[CloudS
     from scaler.engine.lock import locked
 
     with locked(known.name, doing):
-        warn_of_unfinished(report, known.name)
         session = CloudSession(known)
-        session.begin_planning()
+        # The last run may have left the rebalancing of zones suspended, although it is finished.
+        session.begin_planning(newest=1)
+        warn_of_unfinished(report, known.name)
         warn_of_other(report, session)
         yield session
 
@@ -121,8 +126,16 @@ def warn_of_unfinished(report: Report, cluster: str) -> None:
         report.say(f"warning: {incomplete}")
 
 
+def warn_of_unshared(report: Report, session: Runner) -> None:
+    """Warn, once, if the journals in the cluster could not be read."""
+    if session.shared and session.shared.warning and session.shared.warning not in report.warnings:
+        report.warn(session.shared.warning)
+
+
 def warn_of_other(report: Report, session: Runner) -> None:
-    """Warn that another run changes the cluster: the plan is for the state before that run has ended."""
+    """Warn if other machines' runs are unknown, or one of them changes the cluster: the plan may be outdated."""
+    if session.has_api:
+        warn_of_unshared(report, session)
     if session.other:
         report.warn(f"another run is changing cluster {session.name}: {session.other.describe(session.clock.now())}")
 
@@ -203,6 +216,7 @@ def perform(report: Report, session: Runner, wanted: AnyPlan) -> Outcome | None:
     from scaler.engine import pod_admission
 
     runs, tracker, update = not report.plan_only and not wanted.empty, track_installer(session, wanted), None
+    committer = check_inventory(report, session, wanted)
     try:
         session.check(wanted)
         update = tracker.planned() if tracker and not wanted.empty else None
@@ -216,8 +230,27 @@ def perform(report: Report, session: Runner, wanted: AnyPlan) -> Outcome | None:
     if report.plan_only:
         announce(report, update)
         return None
-    with observe(report, tracker) as observers:
+    with observe(report, tracker, committer) as observers:
         return session.run(wanted, observers) if runs else None
+
+
+def check_inventory(report: Report, session: Runner, wanted: AnyPlan) -> Committer | None:
+    """Refuse an inventory that is out of date, or that --commit cannot commit; return the observer for --commit."""
+    from scaler.plan.plan import Plan
+
+    if not isinstance(wanted, Plan):
+        return None
+    from scaler.app.runs import checkout
+
+    checkout.must_be_current(cast("Session", session), wanted)
+    if not report.commit:
+        return None
+    from scaler.app.runs.commit import Committer
+
+    committer = Committer(session.cluster, wanted)
+    for warning in committer.warnings():
+        report.warn(warning)
+    return committer
 
 
 def show_plan(report: Report, wanted: AnyPlan, session: Runner, update: Update | None = None) -> None:
@@ -248,11 +281,15 @@ def track_installer(session: Runner, wanted: AnyPlan) -> Tracker | None:
 
 
 @contextmanager
-def observe(report: Report, tracker: Tracker | None) -> Iterator[list[Observer]]:
-    """Yield the observers of a run; however it ends, the installer's inventory is then edited or reported."""
+def observe(report: Report, tracker: Tracker | None, committer: Committer | None = None) -> Iterator[list[Observer]]:
+    """Yield the observers of a run; however it ends, the installer's inventory is updated, then committed."""
     from scaler.cli.output.progress import ProgressPrinter
 
     try:
-        yield [*([tracker] if tracker else []), ProgressPrinter(report)]
+        yield [*(each for each in (tracker, committer) if each), ProgressPrinter(report)]
     finally:
         report.installer = tracker.finish() if tracker else None
+        try:
+            report.committed = committer.commit() if committer else ""
+        except ScalerError as e:
+            report.commit_error = e

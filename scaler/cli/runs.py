@@ -11,19 +11,21 @@ from typing import TYPE_CHECKING, Annotated, TypeVar
 import typer
 
 from scaler.cli import names
-from scaler.cli.options import Cluster, Format, PlanOnly, Verbose, Yes, command_group
+from scaler.cli.options import Cluster, Commit, Format, PlanOnly, Verbose, Yes, command_group
 from scaler.cli.output.report import Output, reporting
 from scaler.cli.run_change import (
     announce,
     change_pools,
+    check_inventory,
     confirm,
     in_cloud,
     observe,
+    on_hosts,
     present,
     repeat_if_stale,
     show_plan,
     track_installer,
-    warn_of_other,
+    warn_of_unshared,
 )
 from scaler.errors import InputError
 
@@ -46,6 +48,7 @@ Run = Annotated[
 Html = Annotated[
     Path | None, typer.Option(metavar="FILE", help="Write a report with a timeline to this file, for a browser.")
 ]
+Local = Annotated[bool, typer.Option("--local", help="Do not contact the cluster: only what this machine knows.")]
 
 _UNLOCK = """Examples:
 
@@ -65,41 +68,39 @@ def list_runs(
     count: Annotated[
         int | None, typer.Option(min=1, metavar="N", help="Only the newest N runs; by default all.")
     ] = None,
+    local: Local = False,
     output: Format = Output.text,
 ) -> None:
     """List the runs on a cluster, the newest first.
 
-    They are read from the journals in this machine's state directory. Nothing is contacted.
+    The runs of other machines are read from the cluster's API. If that does not answer, the list has what this machine
+    knows.
     """
     with reporting("runs list", output) as report:
-        from scaler.app.session import read_any
         from scaler.cli.output import runs_view
         from scaler.engine import history
 
-        name = read_any(cluster).name
-        all_runs = history.runs(name)
+        name, all_runs = _read_runs(report, cluster, local=local)
         known = history.History(all_runs)
         matching = (known.unfinished() if unfinished else all_runs)[::-1]
         listed = matching[:count]
-        data = {"runs": [runs_view.data(run, known) for run in listed]}
+        data = {"runs": [runs_view.data(run, known) for run in listed], "warnings": []}
         report.result(data, lambda: runs_view.show_list(name, listed, known))
         if output is Output.text and any(known.is_unfinished(run) for run in matching[len(listed) :]):
             report.warn("an older run is unfinished: scaler runs list --unfinished")
 
 
 @commands.command(epilog="Example: scaler runs show 20260301-0200 --cluster prod --html report.html")
-def show(run: Run, cluster: Cluster, html: Html = None, output: Format = Output.text) -> None:
+def show(run: Run, cluster: Cluster, html: Html = None, local: Local = False, output: Format = Output.text) -> None:
     """Show a run: its plan, events, errors and next step.
 
-    Nothing is contacted.
+    The run of another machine is read from the cluster's API.
     """
     with reporting("runs show", output) as report:
-        from scaler.app.session import read_any
         from scaler.cli.output import runs_view
         from scaler.engine import history
 
-        name = read_any(cluster).name
-        all_runs = history.runs(name)
+        name, all_runs = _read_runs(report, cluster, local=local)
         found, known = history.find(all_runs, run), history.History(all_runs)
         data = {} if output is Output.text else runs_view.details(found, known)
         if html:
@@ -111,6 +112,24 @@ def show(run: Run, cluster: Cluster, html: Html = None, output: Format = Output.
             report.result(data, lambda: runs_view.show(found, known))
 
 
+def _read_runs(report: Report, cluster: str, *, local: bool) -> tuple[str, list[history.Run]]:
+    """Return the name of a cluster and its runs."""
+    from scaler.app.session import any_opened, read_any
+    from scaler.engine import history
+
+    known = read_any(cluster)
+    if local:
+        return known.name, history.runs(known.name)
+    with any_opened(known) as session:
+        return known.name, _all_runs(report, session)
+
+
+def _all_runs(report: Report, session: Runner) -> list[history.Run]:
+    found = session.all_runs()
+    warn_of_unshared(report, session)
+    return found
+
+
 @commands.command(epilog="Example: scaler runs resume --cluster prod")
 def resume(
     cluster: Cluster,
@@ -119,17 +138,18 @@ def resume(
     ] = "",
     plan: PlanOnly = False,
     yes: Yes = False,
+    commit: Commit = False,
     verbose: Verbose = False,
     output: Format = Output.text,
 ) -> None:
-    """Resume an incomplete run.
+    """Resume an incomplete run, of this or of another machine.
 
     Read the cluster's state, plan what is missing, and do that as a new run. The exit codes are those of the
     original command.
     """
-    with reporting("runs resume", output, plan=plan, yes=yes, verbose=verbose) as report:
+    with reporting("runs resume", output, plan=plan, yes=yes, verbose=verbose, commit=commit) as report:
         from scaler.app.runs import resume as use_case
-        from scaler.app.session import changing, read_any
+        from scaler.app.session import read_any
         from scaler.cli.output import outcome as outcome_view
         from scaler.model.clouds import CloudCluster
 
@@ -138,8 +158,7 @@ def resume(
             if isinstance(known, CloudCluster):
                 _resume_pools(report, known, run)
                 return
-            with changing(known, f"runs resume {run}".rstrip()) as session:
-                warn_of_other(report, session)
+            with on_hosts(report, known, f"runs resume {run}".rstrip(), of_a_run=True) as session:
                 inspect = partial(use_case.plan_resume, session, progress=report.say)
                 wanted, outcome = _resume_run(report, session, run, inspect)
                 error = outcome_view.error(outcome, {})
@@ -165,12 +184,12 @@ def _resume_run(
 ) -> tuple[P, Outcome | None]:
     """Plan what is missing of a run with ``inspect``, confirm it, and do it as a new run; return both."""
     from scaler.app.runs import resume as use_case
-    from scaler.engine import history
 
-    all_runs = history.runs(session.name)
+    all_runs = _all_runs(report, session)
     old = use_case.find_resumable(all_runs, name)
     report.say(f"run {old.name}: {old.change} {' '.join(old.hosts)}, {old.status}")
     wanted = inspect(old, all_runs)
+    committer = check_inventory(report, session, wanted)
     tracker, update, outcome = track_installer(session, wanted), None, None
     try:
         update = tracker.planned() if tracker else None
@@ -183,7 +202,7 @@ def _resume_run(
     if report.plan_only:
         announce(report, update)
     else:
-        with observe(report, tracker) as observers:
+        with observe(report, tracker, committer) as observers:
             outcome = session.run(wanted, observers)
     if wanted.empty:
         report.say(f"nothing of run {old.name} is missing")
@@ -196,6 +215,7 @@ def rollback(
     cluster: Cluster,
     plan: PlanOnly = False,
     yes: Yes = False,
+    commit: Commit = False,
     verbose: Verbose = False,
     output: Format = Output.text,
 ) -> None:
@@ -206,10 +226,10 @@ def rollback(
 
     Exit code 0: everything is rolled back. 2: some hosts are not. 9: none is.
     """
-    with reporting("runs rollback", output, plan=plan, yes=yes, verbose=verbose) as report:
+    with reporting("runs rollback", output, plan=plan, yes=yes, verbose=verbose, commit=commit) as report:
         from scaler.app.inventories import read_managed
         from scaler.app.runs import rollback as use_case
-        from scaler.app.session import changing, read_cluster
+        from scaler.app.session import read_cluster
         from scaler.cli.output import plan_view, runs_view
         from scaler.engine import history
 
@@ -219,16 +239,16 @@ def rollback(
 
         def change() -> None:
             known = read_cluster(cluster)
-            with changing(known, f"runs rollback {run}") as session:
-                warn_of_other(report, session)
-                all_runs = history.runs(known.name)
+            with on_hosts(report, known, f"runs rollback {run}", of_a_run=True) as session:
+                all_runs = _all_runs(report, session)
                 found = history.find(all_runs, run)
                 ready = use_case.prepare(session, found, all_runs, progress=report.say)
+                committer = check_inventory(report, session, ready.plan)
                 asks = not plan and bool(ready.rolled_back)
                 present(report, ready, partial(plan_view.show_rollback, ready, known, verbose=verbose), ask=asks)
                 outcome = None
                 if not plan:
-                    with observe(report, track_installer(session, ready.plan)) as observers:
+                    with observe(report, track_installer(session, ready.plan), committer) as observers:
                         outcome = use_case.roll_back(session, ready, observers)
                 data = runs_view.rollback_data(ready, outcome)
                 show = partial(runs_view.show_rolled_back, outcome)
@@ -241,7 +261,7 @@ def _plan_pool_rollback(session: CloudSession, name: str) -> PoolPlan:
     from scaler.cloud.replace import runs as replacements
     from scaler.engine import history
 
-    all_runs = history.runs(session.name)
+    all_runs = session.all_runs()
     return replacements.plan_rollback(session, history.find(all_runs, name), all_runs)
 
 
@@ -256,7 +276,7 @@ def prune(
     yes: Yes = False,
     output: Format = Output.text,
 ) -> None:
-    """Delete the journals of old finished runs.
+    """Delete the journals of old finished runs on this machine.
 
     With both --older-than and --keep, a run is deleted only if both allow it. The newest run, unfinished runs, and the
     runs that a remaining run needs for a resume or a rollback are always kept. Nothing is contacted.
@@ -266,6 +286,7 @@ def prune(
         from scaler.cli.output import runs_view
         from scaler.engine import history, lock
         from scaler.engine import prune as engine_prune
+        from scaler.engine.shared import index
         from scaler.model import durations
 
         if older_than is None and keep is None:
@@ -287,6 +308,7 @@ def prune(
             if deleted:
                 confirm(report, yes=yes)
                 engine_prune.delete(pruning.delete)
+                index.forget(name, [each.name for each in pruning.delete])
         data = runs_view.pruning_data(pruning, deleted=deleted)
         report.result(data, partial(runs_view.show_pruned, pruning, deleted=deleted))
 

@@ -12,6 +12,7 @@ from scaler.cli.options import (
     AllowPending,
     Autoscaler,
     Cluster,
+    Commit,
     DaemonSets,
     EmptyDir,
     Force,
@@ -115,6 +116,7 @@ def add_node(
     verify: Verify = False,
     plan: PlanOnly = False,
     yes: Yes = False,
+    commit: Commit = False,
     verbose: Verbose = False,
     output: Format = Output.text,
 ) -> None:
@@ -125,7 +127,7 @@ def add_node(
 
     Exit code 0: all nodes joined. 2: some did. 4: a host failed preflight, nothing was changed.
     """
-    with reporting("add-node", output, plan=plan, yes=yes, verbose=verbose) as report:
+    with reporting("add-node", output, plan=plan, yes=yes, verbose=verbose, commit=commit) as report:
         from scaler.app.inventories import read_managed
 
         found = read_managed(cluster)
@@ -190,6 +192,7 @@ def remove_node(
     autoscaler: Autoscaler = None,
     plan: PlanOnly = False,
     yes: Yes = False,
+    commit: Commit = False,
     verbose: Verbose = False,
     output: Format = Output.text,
 ) -> None:
@@ -202,7 +205,7 @@ def remove_node(
     """
     from scaler.app.inventories import read_managed
 
-    with reporting("remove-node", output, plan=plan, yes=yes, verbose=verbose) as report:
+    with reporting("remove-node", output, plan=plan, yes=yes, verbose=verbose, commit=commit) as report:
         drain = drain_of(
             timeout,
             force=force,
@@ -282,6 +285,7 @@ def scale(
     max_unavailable: Annotated[int, typer.Option(min=1, help="Maximum number of nodes to drain in parallel.")] = 1,
     plan: PlanOnly = False,
     yes: Yes = False,
+    commit: Commit = False,
     verbose: Verbose = False,
     output: Format = Output.text,
 ) -> None:
@@ -294,7 +298,7 @@ def scale(
     Exit code 0: done. 2: some nodes arrived or left, or some failed their tests. 4: too few hosts pass preflight, or
     too few nodes can be drained. 5: outside the limits, or autoscaled. 15 to 21: errors of the cloud.
     """
-    with reporting("scale", output, plan=plan, yes=yes, verbose=verbose) as report:
+    with reporting("scale", output, plan=plan, yes=yes, verbose=verbose, commit=commit) as report:
         from scaler.app.inventories import read_managed
         from scaler.app.workers import scale as use_case
         from scaler.cloud import scale as cloud_scale

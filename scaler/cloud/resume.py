@@ -90,7 +90,8 @@ def _plan_rest(
         return pools.autoscale(session, wants.pool, low=bounds.min, high=bounds.max, off=off)
     if plan.change == recipes.MASTERS:
         # The step skips machines that are masters already, and waits for all of them.
-        return plan
+        step = StepSpec(step="cloud_masters_added", hosts=tuple(host.name for host in plan.hosts))
+        return plan.model_copy(update={"steps": (step,), "without_api": False})
     raise InputError(f"{plan.change} cannot be resumed")
 
 
@@ -100,7 +101,9 @@ def _plan_rest_of_deletion(session: CloudSession, plan: PoolPlan, drain: Drain) 
         return pools.delete(session, pool.id, drain)
     remaining = (StepSpec(step="pool_deleted", hosts=(plan.hosts[-1].name,)),)
     units = tuple(host for host in plan.hosts if host.what == "pool")
-    return plan.model_copy(update={"hosts": units, "steps": remaining if pool else (), "seen": {}, "pods": ()})
+    return plan.model_copy(
+        update={"hosts": units, "steps": remaining if pool else (), "seen": {}, "pods": (), "without_api": False}
+    )
 
 
 def _replacement_warnings(session: CloudSession, first: Wants, rest: Wants) -> list[str]:

@@ -64,6 +64,7 @@ def collect(session: CloudSession) -> CloudStatus:
         "the pools": lambda: session.cloud.pools(),  # noqa: PLW0108 - an error in creating the driver is reported too
         "the nodes": lambda: nodes(session.kube),
         "the API's version": lambda: api_version(session.kube),
+        "the journals": session.download_journals,
         "the lease": lambda: lease.summary(session.kube.get(resources.LEASES, namespace="kube-system")),
     }
     results = run_each(work, lambda what: work[what](), seconds=SECONDS)

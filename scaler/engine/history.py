@@ -9,6 +9,7 @@ import os
 import shlex
 from collections import defaultdict
 from dataclasses import dataclass, field
+from datetime import UTC, datetime
 from functools import cached_property
 from itertools import takewhile
 from typing import TYPE_CHECKING, Any
@@ -16,19 +17,21 @@ from typing import TYPE_CHECKING, Any
 from pydantic import ValidationError
 
 from scaler import steps
-from scaler.engine.journal import Reader, is_open, runs_dir
+from scaler.engine.journal import Reader, copies_dir, is_open, journal_paths
+from scaler.engine.shared import index
 from scaler.engine.undo import commit_reason, has_undo
 from scaler.errors import InputError
+from scaler.gateways.kube import journals
 from scaler.model.status import RunSnapshot
 from scaler.plan.plan import RESUMED_IN_PLACE, AnyPlan, Plan
 from scaler.plan.pool_plan import PoolPlan
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping, Sequence
-    from datetime import datetime
     from pathlib import Path
 
     from scaler.engine.events import Event
+    from scaler.engine.shared.index import IndexEntry
     from scaler.steps.context import RunContext
 
 # The journal format that this scaler writes and can resume.
@@ -45,7 +48,8 @@ class Run:
     ``begun``, ``completed`` and ``undoing`` are the steps that were started, that succeeded, and whose undo was
     started, by host. ``failed`` are the hosts that failed, ``left`` those on which a step was not undone, both with the
     reason. ``is_blank`` means that the process ended before the run started. ``is_copy`` marks a journal that was read
-    from the cluster, where anyone who may write Secrets can have changed it.
+    from the cluster, where anyone who may write Secrets can have changed it. ``position`` and ``settled`` are from its
+    entry in the index of shared journals. ``count`` is the number of its events.
     """
 
     path: Path
@@ -53,6 +57,9 @@ class Run:
     problem: str = ""
     is_blank: bool = False
     is_copy: bool = False
+    position: datetime | None = None
+    settled: bool = False
+    count: int = 0
     change: str = "?"
     plan: AnyPlan | None = None
     first: Event | None = None
@@ -69,7 +76,7 @@ class Run:
         """Add the next event of the journal to the summary."""
         if self.first is None:
             self.first = event = self._start(event)
-        self.last = event
+        self.last, self.count = event, self.count + 1
         by_host = {"step-intent": self.begun, "step-done": self.completed, "undo-intent": self.undoing}
         if event.kind in by_host:
             for host in event.hosts:
@@ -107,9 +114,9 @@ class Run:
         return self.path.stem
 
     @cached_property
-    def order(self) -> tuple[str, str]:
-        """Return the sort key: the start time, then the name."""
-        return (self.began.isoformat() if self.began else "", self.name)
+    def order(self) -> tuple[datetime, str]:
+        """Return the sort key: the position among the cluster's runs or else the start time, then the name."""
+        return (self.position or self.began or datetime.min.replace(tzinfo=UTC), self.name)
 
     @property
     def began(self) -> datetime | None:
@@ -208,6 +215,9 @@ class Run:
             return _RUN_AGAIN
         away = shlex.join(["mv", str(self.path), f"{self.path}.checked"])
         first = _RUN_AGAIN if self.hosts else "check the cluster: scaler status"
+        if self.is_copy:
+            delete = f"scaler kubectl -- -n {journals.NAMESPACE} delete secret {journals.name_of(self.name)}"
+            return f"{first}; if nothing is missing, delete the journal: {delete}"
         return f"{first}; if nothing is missing, set the journal aside: {away}"
 
     def must_be_understood(self) -> AnyPlan:
@@ -229,10 +239,26 @@ class Run:
 def runs(cluster: str) -> list[Run]:
     """Return all runs on ``cluster``, oldest first, including those whose journal cannot be read."""
     while True:
-        found = [read(path) for path in sorted(runs_dir(cluster).glob("*.jsonl"))]
+        found = [read(path) for path in journal_paths(cluster)]
         # If journals were pruned meanwhile, a run may have been read without the later one that finished it.
         if all(os.path.lexists(run.path) for run in found):
-            return sorted(found, key=lambda run: run.order)
+            return _merged(found, copies_dir(cluster), index.read(cluster))
+
+
+def _merged(found: Iterable[Run], copies: Path, entries: Mapping[str, IndexEntry]) -> list[Run]:
+    """Return one journal of each run, oldest first: this machine's own, unless only the copy has all events."""
+    chosen: dict[str, Run] = {}
+    for run in found:
+        run.is_copy = run.path.parent == copies
+        if entry := entries.get(run.name):
+            run.position, run.settled = entry.order, entry.settled
+            if run.is_copy:
+                run.running = entry.running and run.end is None
+                run.problem, run.is_blank = entry.problem or run.problem, run.is_blank and not entry.problem
+        own = chosen.setdefault(run.name, run)
+        if not (own.running or own.status == "done" or run.problem) and (own.problem or run.count > own.count):
+            chosen[run.name] = run
+    return sorted(chosen.values(), key=lambda run: run.order)
 
 
 def read(path: Path) -> Run:
@@ -306,7 +332,7 @@ def _update_chain(chain: list[Run], run: Run, plan: AnyPlan, host: str, *, plann
     elif not planned or host in run.finished:
         _end_chain(chain, plan.change)
     elif run.running or host in run.incomplete:
-        chain.append(run)
+        chain += [] if run.settled else [run]
     else:
         # A run that undid only its own steps, or failed before its first one, leaves the earlier runs incomplete.
         earlier = _continued_runs(run, host, chain)
@@ -449,7 +475,7 @@ class History:
 
     def incomplete_hosts(self, run: Run) -> set[str]:
         """Return the hosts that are incomplete now, and that ``run`` is responsible for."""
-        if run.running:
+        if run.running or run.settled:
             return set()
         if run.plan is None:
             return set() if run.status == "done" else set(run.hosts) - self.finished_later(run).keys()
@@ -458,7 +484,7 @@ class History:
     def is_unfinished(self, run: Run) -> bool:
         """Return whether ``run`` left hosts incomplete, or may have: its journal has neither its hosts nor success."""
         unknown = run.plan is None and not run.hosts and not run.is_blank and run.status not in {"done", "running"}
-        return unknown or bool(self.incomplete_hosts(run))
+        return (unknown and not run.settled) or bool(self.incomplete_hosts(run))
 
     def unfinished(self) -> list[Run]:
         """Return the runs that left hosts incomplete and were not taken over by a later run."""
@@ -509,7 +535,7 @@ def unfinished(all_runs: Sequence[Run]) -> list[Run]:
 
 
 def summaries(cluster: str) -> tuple[RunSnapshot, ...]:
-    """Return the runs on this cluster that are incomplete or still running, from this machine's journals."""
+    """Return the runs on this cluster that are incomplete or still running, from the journals and copies here."""
     known = History(runs(cluster))
     return tuple(
         RunSnapshot(

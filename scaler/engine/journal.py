@@ -53,8 +53,19 @@ def runs_dir(cluster: str) -> Path:
     return state_dir() / cluster / "runs"
 
 
+def copies_dir(cluster: str) -> Path:
+    """Return where the journals are that were read from ``cluster`` itself."""
+    return state_dir() / cluster / "shared"
+
+
+def journal_paths(cluster: str) -> list[Path]:
+    """Return the journals of this machine and the copies of others, by the names of their runs."""
+    paths = (*runs_dir(cluster).glob("*.jsonl"), *copies_dir(cluster).glob("*.jsonl"))
+    return sorted(paths, key=lambda path: path.name)
+
+
 def run_names(cluster: str) -> set[str]:
-    """Return the names of the runs that have a journal on this machine."""
+    """Return the names of the runs whose journal this machine has written."""
     return {path.stem for path in runs_dir(cluster).glob("*.jsonl")}
 
 
@@ -104,7 +115,7 @@ def _parse_event(line: bytes) -> Event | None:
 
 def read_facts(cluster: str) -> Iterator[dict[str, Any]]:
     """Yield the facts that the steps of all runs on ``cluster`` recorded, oldest run first."""
-    for path in sorted(runs_dir(cluster).glob("*.jsonl")):
+    for path in journal_paths(cluster):
         yield from (event.data for event in Reader(path) if event.kind == "step-fact")
 
 

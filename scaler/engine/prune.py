@@ -11,7 +11,7 @@ from scaler.errors import ScalerError
 from scaler.gateways.local.files import fsync_directory
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Collection, Mapping, Sequence
 
     from scaler.engine.history import Run
 
@@ -27,11 +27,33 @@ def choose(all_runs: Sequence[Run], *, ended_before: datetime | None, keep: int)
     """Return the runs that ended before a time and are not among the newest ``keep``, unless they are still needed."""
     beyond = all_runs[: max(0, len(all_runs) - keep)]
     old = {run.name: run for run in beyond if ended_before is None or _end_time(run) < ended_before}
+    # A Lease that was not released is taken over only if its holder has a journal here.
+    reasons = _reasons(all_runs, old, {run.name: "it is the newest run" for run in all_runs[-1:]})
+    return Pruning(
+        delete=tuple(run for name, run in old.items() if name not in reasons),
+        kept={name: reasons[name] for name in old if name in reasons},
+    )
+
+
+def needed(all_runs: Sequence[Run]) -> set[str]:
+    """Return the runs that are unfinished, and those that these need."""
+    return set(_reasons(all_runs, {run.name: run for run in all_runs}, {}))
+
+
+def related_to(names: Collection[str], all_runs: Sequence[Run]) -> set[str]:
+    """Return ``names``, and the runs that continued, finished or rolled back one of the result, or the reverse."""
+    related, found = _related(all_runs), set(names)
+    pending = list(found)
+    for name in pending:
+        pending += related[name] - found
+        found |= related[name]
+    return found
+
+
+def _reasons(all_runs: Sequence[Run], old: Mapping[str, Run], given: Mapping[str, str]) -> dict[str, str]:
+    """Return why runs are kept: for a ``given`` reason, for their own, or for one that stays and is not ``old``."""
     known = History(all_runs)
-    reasons = {run.name: why for run in all_runs if (why := _reason_to_keep(run, known))}
-    if all_runs:
-        # A Lease that was not released is taken over only if its holder has a journal here.
-        reasons.setdefault(all_runs[-1].name, "it is the newest run")
+    reasons = {**given, **{run.name: why for run in all_runs if (why := _reason_to_keep(run, known))}}
     related = _related(all_runs)
     staying = [run for run in all_runs if run.name in reasons or run.name not in old]
     for run in staying:
@@ -40,10 +62,7 @@ def choose(all_runs: Sequence[Run], *, ended_before: datetime | None, keep: int)
             if name in old and name not in reasons:
                 reasons[name] = f"run {run.name} needs it"
                 staying.append(old[name])
-    return Pruning(
-        delete=tuple(run for name, run in old.items() if name not in reasons),
-        kept={name: reasons[name] for name in old if name in reasons},
-    )
+    return reasons
 
 
 def _end_time(run: Run) -> datetime:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import secrets
 import socket
 from contextlib import ExitStack, closing, contextmanager, suppress
+from dataclasses import replace
 from datetime import UTC, datetime
 from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol
@@ -15,6 +16,8 @@ from scaler.engine.interrupts import Interrupts
 from scaler.engine.journal import Journal, is_open, run_names, runs_dir
 from scaler.engine.lease import Lease, hold_lease
 from scaler.engine.run import Engine, Outcome
+from scaler.engine.shared import download
+from scaler.engine.shared.upload import Uploader
 from scaler.errors import ScalerError
 from scaler.gateways.kube import lease as leases
 from scaler.gateways.local.process import alive
@@ -22,8 +25,9 @@ from scaler.gateways.local.process import alive
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
 
-    from scaler.engine.events import Observer
+    from scaler.engine.events import Kind, Observer
     from scaler.engine.history import EarlierRuns
+    from scaler.engine.shared.download import SharedJournals
     from scaler.gateways.clock import Clock
     from scaler.gateways.kube import Kube
     from scaler.gateways.kube.lease import Held
@@ -39,13 +43,14 @@ class Runner(Protocol):
     """Connect to one cluster of any kind and run plans on it.
 
     ``planned_at`` is the version of the cluster's Lease before planning started: each later holder changes it.
-    ``other`` is the run that held it then, if any.
+    ``other`` is the run that held it then, if any. ``shared`` are the journals that the cluster had then.
     """
 
     cluster: Any
     clock: Clock
     planned_at: str | None = None
     other: Held | None = None
+    shared: SharedJournals | None = None
 
     @property
     def name(self) -> str:
@@ -59,15 +64,36 @@ class Runner(Protocol):
     def context(self, plan: AnyPlan, run: str = "") -> RunContext:
         """Return the context for the steps of ``plan``; without the name of a ``run``, only for reading."""
 
-    def begin_planning(self) -> None:
-        """Record the version of the Lease and its holder, before planning reads the cluster's state."""
+    def begin_planning(self, *, newest: int = 0) -> None:
+        """Record the version of the Lease and its holder, and download journals, before planning reads the cluster."""
         try:
             seen = leases.read(self.kube)
             self.planned_at = seen.version
             self.other = seen.held if seen.held and not self._has_ended(seen.held) else None
-        except ScalerError:
+        except ScalerError as e:
             # Planning itself reports an API that does not answer.
-            self.planned_at = _UNKNOWN
+            self.planned_at, self.shared = _UNKNOWN, download.SharedJournals(error=e)
+        else:
+            self.download_journals(newest=newest)
+
+    @property
+    def has_api(self) -> bool:
+        """Return whether the API answered when planning started."""
+        return self.planned_at != _UNKNOWN
+
+    def download_journals(self, *, newest: int = 0) -> SharedJournals:
+        """Copy the journals of unfinished runs and of the ``newest`` to this machine; an error is in the result."""
+        try:
+            self.shared = download.download(self.kube, self.clock, self.name, newest=newest)
+        except ScalerError as e:
+            self.shared = download.SharedJournals(error=e)
+        return self.shared
+
+    def all_runs(self) -> list[history.Run]:
+        """Return all runs of all machines, oldest first; ``shared`` has the reason if some may be missing."""
+        if self.has_api:
+            self.download_journals(newest=download.ALL)
+        return history.runs(self.name)
 
     def check(self, plan: AnyPlan) -> None:
         """Raise an error if it is already known that a step of ``plan`` cannot succeed; nothing is changed."""
@@ -101,7 +127,19 @@ class Runner(Protocol):
         with interrupts.listening(), closing(Journal(self.name, run, f"{process.user}@{process.host}")) as journal:
             lock.note_run(self.name, run)
             with self._fenced(plan, run, context, observers):
-                return act(Engine(context, [journal, *observers], interrupts, run=run, before=before))
+                uploader = Uploader(self.name, context, journal, self.shared)
+                try:
+                    outcome = act(Engine(context, [journal, uploader, *observers], interrupts, run=run, before=before))
+                except ScalerError:
+                    self._notify(observers, "notice", run, uploader.warning and f"warning: {uploader.warning}")
+                    raise
+                return replace(outcome, warnings=(*outcome.warnings, *filter(None, [uploader.warning])))
+
+    def _notify(self, observers: Iterable[Observer], kind: Kind, run: str, message: str) -> None:
+        """Send a ``message``, if there is one, after the last event of ``run``."""
+        for observer in observers if message else ():
+            with suppress(Exception):  # the run has ended: its outcome is more important
+                observer.on_event(Event(kind=kind, at=self.clock.now(), run=run, message=message))
 
     @contextmanager
     def _fenced(self, plan: AnyPlan, run: str, context: RunContext, observers: Iterable[Observer]) -> Iterator[None]:
@@ -109,11 +147,7 @@ class Runner(Protocol):
         names = " ".join(host.name for host in plan.hosts)
         holder = lock.this_process(f"{plan.change} {names}", self.clock.now(), run)
         seconds = self.cluster.settings.lease_seconds
-
-        def warn(message: str) -> None:
-            for observer in observers:
-                with suppress(Exception):  # the run has ended: its outcome is more important
-                    observer.on_event(Event(kind="lease-left", at=self.clock.now(), run=run, message=message))
+        warn = partial(self._notify, observers, "lease-left", run)
 
         def take(planned_at: str | None) -> None:
             lease = Lease(self.kube, self.clock, self.name, holder, seconds, planned_at)

@@ -566,6 +566,15 @@ def test_another_process_can_poll_an_operation(server: AksServer, aks: Cloud, cl
     assert request.query["api-version"] == ["2016-03-30"]
 
 
+def test_the_token_is_not_sent_to_the_url_of_an_edited_operation(server: AksServer, aks: Cloud) -> None:
+    server.put("web", 1)
+    operation = aks.set_size(read_pool(aks), 2)
+    # The same server under another origin, so that it would record the request.
+    url = operation.more["url"].replace("https://", "https://other@")
+    assert wait_for_end(aks, operation.model_copy(update={"more": {"url": url}})).state == "done"
+    assert server.requests("Operations_Get") == []
+
+
 def test_reports_a_partial_resize_with_the_reason(server: AksServer, aks: Cloud) -> None:
     server.put("web", 2)
     server.faults.sold_out = 3

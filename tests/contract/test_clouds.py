@@ -197,6 +197,13 @@ def test_a_run_that_timed_out_is_resumed(rig: Rig) -> None:
     assert rig.sizes() == [5]
 
 
+def test_another_machine_resumes_a_run_without_a_second_request(rig: Rig) -> None:
+    rig.time_out_a_run()
+    rig.environment["SCALER_STATE_DIR"] = str(rig.home / "another-controller")
+    assert rig.resume()["data"]["changed"] is True
+    assert rig.sizes() == [5]
+
+
 def test_refuses_to_resume_if_the_pool_was_resized_since(rig: Rig) -> None:
     rig.time_out_a_run()
     rig.provider.fleet.finish_all()
@@ -204,6 +211,8 @@ def test_refuses_to_resume_if_the_pool_was_resized_since(rig: Rig) -> None:
     mine = rig.environment["SCALER_STATE_DIR"]
     rig.environment["SCALER_STATE_DIR"] = str(rig.home / "another-controller")
     rig.run("scale", "--pool", "web", "--to", "8", "--yes")
+    # As if an older release had done that.
+    rig.api.nodes.clear_journals()
     rig.environment["SCALER_STATE_DIR"] = mine
     envelope = rig.run("runs", "resume", "--yes", exit_code=15)
     assert "now it has 8" in envelope["error"]["message"]

@@ -96,6 +96,10 @@ class FakeKube(Kube):
     def of(self, kind: str) -> dict[str, JsonObject]:
         return {name: item for (k, _, name), item in self.objects.items() if k == kind}
 
+    def tokens(self) -> set[str]:
+        """Return the names of the Secrets, except those with journals."""
+        return {name for name in self.of("Secret") if not name.startswith("scaler-run-")}
+
     def add_node(self, name: str, **changes: Any) -> JsonObject:
         item = node(name, **changes)
         self._store(item)

@@ -100,6 +100,14 @@ class FakeSession(Session):
     def etcd(self) -> Etcdctl:
         return cast("Etcdctl", self.fakes.etcd)
 
+    def read_inventory(self) -> None:
+        """Take the workers and the hosts on standby from the disk, as a new command does."""
+        content, known = self.cluster.hosts_file.read_bytes(), self.cluster.hosts()
+        groups = yaml.safe_load(content)["all"]["children"]
+        listed = {name: (groups.get(name) or {}).get("hosts") or () for name in ("workers", "standby")}
+        update = {group: tuple(known[name] for name in names if name in known) for group, names in listed.items()}
+        self.cluster = self.cluster.model_copy(update={**update, "hosts_digest": hashlib.sha256(content).hexdigest()})
+
     def etcd_on(self, host: Host) -> Etcd:
         return FakeMemberDoor(self.fakes.etcd, host.address)
 

@@ -196,7 +196,12 @@ class Cluster:
         for name in self.kubectl("-n", "kube-system", "get", "configmaps", "-o", "name").split():
             if name.startswith("configmap/scaler-standby-"):
                 self.kubectl("-n", "kube-system", "delete", name)
+        self.forget_shared_runs()
         self.inventory.write_bytes(self.baseline)
+
+    def forget_shared_runs(self) -> None:
+        """Delete the journals in the cluster, so that a test with a new state directory finds no earlier runs."""
+        self.kubectl("-n", "kube-system", "delete", "secrets", "--selector=scaler.dev/journal", "--wait=false")
 
     def fresh(self, *names: str) -> None:
         """Make ``names`` empty hosts again, but for those on which scaler has left nothing since they were that."""
@@ -246,6 +251,8 @@ def create_cluster(name: str, state: Path, *, keep: bool, up: tuple[str, ...] = 
         fresh.write_text(json.dumps({host: cluster._traces(host) for host in cluster.hosts}))
         run([SCALER, "init", "--cluster", name, "--yes"], timeout=300, env=cluster.environment)
         shutil.copy2(cluster.inventory, baseline)
+    else:
+        cluster.forget_shared_runs()
     cluster.baseline, cluster.untouched = baseline.read_bytes(), json.loads(fresh.read_text())
     return cluster
 

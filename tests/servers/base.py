@@ -176,10 +176,15 @@ class ApiNodes:
         self._http.post(_CONFIG_MAPS, json=status).raise_for_status()
 
     def clear(self) -> None:
-        """Delete all Nodes, the Lease of runs and what an autoscaler wrote, so that the next test finds nothing."""
+        """Delete all Nodes, the Lease and the journals of runs, and what an autoscaler wrote, for the next test."""
         self._http.delete("/api/v1/nodes").raise_for_status()
+        self.clear_journals()
         self._http.delete(f"{_CONFIG_MAPS}/{_STATUS}")
         self._http.delete("/apis/coordination.k8s.io/v1/namespaces/kube-system/leases")
+
+    def clear_journals(self) -> None:
+        """Delete the Secrets of runs."""
+        self._http.delete("/api/v1/namespaces/kube-system/secrets", params={"labelSelector": "scaler.dev/journal"})
 
 
 _CONFIG_MAPS, _STATUS = "/api/v1/namespaces/kube-system/configmaps", "cluster-autoscaler-status"

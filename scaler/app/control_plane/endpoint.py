@@ -130,7 +130,13 @@ def _of_incomplete_runs(cluster: Cluster, leaving: Sequence[Host]) -> Iterator[E
     for host in leaving:
         for run in by_host.get(host.name, ()):
             if isinstance(run.plan, Plan):
-                yield from (move for move in run.plan.endpoint_moves if move.master == host.name)
+                moves = (move for move in run.plan.endpoint_moves if move.master == host.name)
+                yield from (move for move in moves if not run.is_copy or leaves_master(cluster, move))
+
+
+def leaves_master(cluster: Cluster, move: EndpointMove) -> bool:
+    """Return whether the old server of ``move`` is its master, by the inventory."""
+    return bool(_master_at(cluster, move.old, [host for host in cluster.masters if host.name == move.master]))
 
 
 def _failures(session: Session, servers: Sequence[str]) -> Mapping[str, str]:

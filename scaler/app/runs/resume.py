@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING
 
 from scaler.app import init
@@ -10,10 +11,12 @@ from scaler.app.control_plane import add as add_members
 from scaler.app.control_plane import remove as remove_members
 from scaler.app.control_plane import replace
 from scaler.app.reboot import rolling
+from scaler.app.runs import copies
 from scaler.app.workers import add, prefetch, remove
 from scaler.app.workers import replace as replace_worker
 from scaler.engine import history
-from scaler.errors import InputError
+from scaler.engine.lease import UNLOCK
+from scaler.errors import InputError, LockedError
 from scaler.plan.plan import Plan
 from scaler.plan.recipes.hooks import AFTERWARDS
 
@@ -57,6 +60,11 @@ def find_resumable(all_runs: Sequence[Run], name: str) -> Run:
     else:
         unfinished = history.unfinished(all_runs)
         unfinished = [run for run in unfinished if not run.problem] or unfinished
+        if not unfinished and (running := [run for run in all_runs if run.running and run.is_copy]):
+            raise LockedError(
+                f"run {running[0].name} of {running[0].operator or 'another machine'} still holds the cluster's lease",
+                hint=f"wait until it has ended; if its process no longer exists: {UNLOCK}",
+            )
         if not unfinished:
             raise InputError("no run is unfinished", hint="list all runs: scaler runs list")
         if len(unfinished) > 1:
@@ -83,7 +91,8 @@ def plan_resume(session: Session, run: Run, all_runs: Sequence[Run], *, progress
     if not isinstance(intended, Plan):
         raise InputError(f"run {run.name} changed pools of a managed cluster")
     others = history.changed_later(run, all_runs)
-    hosts = [_current_host(session.cluster, host) for host in intended.hosts if host.name not in others]
+    current = partial(_listed_host, plan=intended) if run.is_copy else _current_host
+    hosts = [current(session.cluster, host) for host in intended.hosts if host.name not in others]
     if not hosts and intended.hosts:
         later = sorted(set(others.values()))
         raise InputError(f"run {run.name} was taken over by {', '.join(later)}", hint=f"scaler runs show {later[-1]}")
@@ -115,6 +124,18 @@ def _with_last_steps(missing: Plan, intended: Plan, run: Run, hosts: Sequence[Ho
         "dead": (*missing.dead, *(name for name in intended.dead if name in owed)),
     }
     return missing.model_copy(update=update) if last else missing
+
+
+def _listed_host(cluster: Cluster, host: Host, *, plan: Plan) -> Host:
+    """Return ``host`` of a journal from the cluster as the inventory has it; a removal uses only the names of hosts."""
+    known = cluster.hosts().get(host.name)
+    if (why := copies.why_unknown(cluster, host)) and (known or not plan.leaving([host])):
+        raise InputError(
+            f"{why}, and a journal from the cluster cannot name other hosts",
+            hint=f"git pull; or, if the host is yours, put it under '{cluster.group_name('standby')}' with address "
+            f"{host.address} and run the same command again",
+        )
+    return known or host
 
 
 def _current_host(cluster: Cluster, host: Host) -> Host:

@@ -9,6 +9,7 @@ import json
 from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple
 
+from scaler.app.runs import copies
 from scaler.engine import history
 from scaler.engine.undo import commit_reason
 from scaler.errors import InputError, PreflightError, ScalerError
@@ -92,7 +93,14 @@ def prepare(
         for name, later in history.changed_later(run, all_runs).items()
         if begun[name] and later not in _rollbacks(all_runs)
     }
+    if _has_copy(run, before):
+        refused = {
+            host.name: copies.why_not_undone(session.cluster, intended, host, begun[host.name]) for host in hosts
+        }
+        keeps = {name: why for name, why in refused.items() if why} | keeps
     context = _context_of(session, run, before)
+    allowed = {host.name: host for host in context.plan.hosts}
+    hosts = [allowed.get(host.name, host) for host in hosts]
     joining = [host for host in hosts if _joins(context, host) and host.name not in keeps]
     if joining:
         progress("reading " + host_list(host.name for host in joining))
@@ -117,13 +125,20 @@ def roll_back(session: Session, prepared: PreparedRollback, observers: Iterable[
     return session.roll_back(context, prepared.plan, prepared.begun, prepared.keeps, observers)
 
 
+def _has_copy(run: Run, before: history.EarlierRuns) -> bool:
+    return any(each.is_copy for each in (run, *before.all_runs()))
+
+
 def _rollbacks(all_runs: Sequence[Run]) -> set[str]:
     return {run.name for run in all_runs if run.change == history.ROLLBACK}
 
 
 def _context_of(session: Session, run: Run, before: history.EarlierRuns) -> StepContext:
     """Return the context of ``run``, with the facts that it and the runs ``before`` it recorded."""
-    context = session.context(run.must_be_understood(), run.name)
+    plan = run.must_be_understood()
+    if run.is_copy and isinstance(plan, Plan):
+        plan = copies.from_inventory(session, plan)
+    context = session.context(plan, run.name)
     before.restore_into(context)
     for fact in run.facts:
         context.recall(fact)

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from scaler.drivers import cni
 from scaler.drivers.cni import CniClients
+from scaler.engine.shared.download import download
 from scaler.errors import ScalerError, UnreachableError
 from scaler.gateways.kube import KubeError, NoAnswerError, SilentServerError, UnauthorizedError, csrs, nodes, resources
 from scaler.gateways.parallel import Threads, catch_error, run_each
@@ -63,6 +64,7 @@ def inspect(session: Session, seen: ApiSnapshot) -> None:
     reads: dict[str, Callable[[], Any]] = {
         "requests": lambda: csrs(kube),
         "system": lambda: kube.get(_SYSTEM, namespace="kube-system"),
+        "journals": lambda: download(kube, session.clock, cluster.name),
         "network": lambda: (
             cni.driver_for(cluster.settings.cni).read(CniClients(cluster, kube, session.ssh, session.etcd)).way
         ),

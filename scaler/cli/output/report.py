@@ -60,6 +60,9 @@ class Report:
         self.warnings: list[str] = []
         # What the change means for the installer that built the cluster; any result ends with it, even an error.
         self.installer: Update | None = None
+        # The ID of the commit that --commit made, or why it failed.
+        self.committed = ""
+        self.commit_error: ScalerError | None = None
         self._console: Console | None = None
 
     @property
@@ -105,9 +108,14 @@ class Report:
 
         An ``error`` ends the command with its exit code.
         """
+        if error and self.commit_error:
+            self.warn(self.commit_error.with_hint)
+        error = error or self.commit_error
         if self.output is Output.text:
             try:
                 show()
+                if self.committed:
+                    typer.echo(f"committed the inventory as {self.committed[:12]}; to share it: git push")
                 for name, why in self._later().items():
                     # Not wrapped, so that its lines can be copied.
                     typer.secho(f"later: {name}: {hints.for_cluster(why)}", fg="yellow")
@@ -130,6 +138,8 @@ class Report:
         """Return the envelope for programs."""
         if "warnings" in data:
             data = {**data, "warnings": [*self.warnings, *data["warnings"]]}
+        if self.commit:
+            data = {**data, "commit": self.committed or None}
         if self.installer:
             later = {**data.get("later", {}), **self._later()}
             data = {**data, "later": later, "installer": hints.in_data(self.installer.model_dump(), key="later")}

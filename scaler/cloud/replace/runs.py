@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 def replace_pool(session: CloudSession, ref: str, new: PoolSpec, size: int | None, options: ReplaceOptions) -> PoolPlan:
     """Return the plan that replaces the pool ``ref`` by the ``new`` one; change nothing."""
-    all_runs = history.runs(session.name)
+    all_runs = session.all_runs()
     run, replacement = _unfinished(
         all_runs, lambda each: bool(each.new and each.new.name == new.name) and ref in {each.pool.id, each.pool.name}
     )
@@ -45,7 +45,7 @@ def replace_pool(session: CloudSession, ref: str, new: PoolSpec, size: int | Non
 
 def replace_node(session: CloudSession, name: str, options: ReplaceOptions) -> PoolPlan:
     """Return the plan that replaces the node ``name`` by a new machine of its pool; change nothing."""
-    all_runs = history.runs(session.name)
+    all_runs = session.all_runs()
     run, replacement = _unfinished(all_runs, lambda each: each.node == name)
     if run is None or replacement is None or replacement.pool.name in history.changed_later(run, all_runs):
         replacement = one_node.begin(session, name)

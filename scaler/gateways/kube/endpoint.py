@@ -43,15 +43,24 @@ def change(cluster: Cluster, setting: Setting, old: str, new: str, *, write: boo
         raise InputError(f"{e.filename or setting} cannot be changed: {e.strerror}") from e
 
 
-def _with_variable(cluster: Cluster, old: str, new: str) -> dict[Path, str]:
-    """Return the new text of each file from which a host gets ``api_endpoint``."""
+def files_with_variable(cluster: Cluster) -> list[Path]:
+    """Return the files from which hosts get ``api_endpoint``; raises InputError if scaler cannot edit one."""
+    return [Path(place.rpartition(":")[0]) for place in _places(cluster)]
+
+
+def _places(cluster: Cluster) -> list[str]:
     files = Sources(cluster.hosts_file, cluster.directory)
     hosts = cluster.hosts().values()
     places = {files.own_places.get("api_endpoint") or files.place("api_endpoint", h.listed_as or h.name) for h in hosts}
     if "" in places:
         raise InputError(f"api_endpoint is in no file of {cluster.hosts_file} that scaler can edit")
+    return sorted(places)
+
+
+def _with_variable(cluster: Cluster, old: str, new: str) -> dict[Path, str]:
+    """Return the new text of each file from which a host gets ``api_endpoint``."""
     changed: dict[Path, str] = {}
-    for place in sorted(places):
+    for place in _places(cluster):
         name, _, line = place.rpartition(":")
         content = changed.get(Path(name)) or text.read(Path(name))
         edited = with_variable(content, int(line), old, new)

@@ -275,9 +275,9 @@ def test_tokens_and_namespaces_of_all_runs_are_deleted(live: FakeSession) -> Non
     first = killed(live, workers(live, "n1"), "worker_installed", "n1")
     live.fakes.kube.add("Namespace", verification_namespace(first.name))
     second = killed(live, resuming(live), "worker_installed", "n1")
-    assert len(live.fakes.kube.of("Secret")) == 1
+    assert len(live.fakes.kube.tokens()) == 1
     rolled_back(live, second)
-    assert set(live.fakes.kube.of("Secret")) == set()
+    assert live.fakes.kube.tokens() == set()
     assert verification_namespace(first.name) not in live.fakes.kube.of("Namespace")
 
 

@@ -1,6 +1,5 @@
 from __future__ import annotations
 
-import hashlib
 import json
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
@@ -40,8 +39,7 @@ def live(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> FakeSession:
     @contextmanager
     def client(_: Cluster) -> Iterator[FakeSession]:
         fake.clock.sleep(1)
-        digest = hashlib.sha256(fake.cluster.hosts_file.read_bytes()).hexdigest()
-        fake.cluster = fake.cluster.model_copy(update={"hosts_digest": digest})
+        fake.read_inventory()
         yield fake
 
     monkeypatch.setenv("SCALER_STATE_DIR", str(tmp_path / "state"))

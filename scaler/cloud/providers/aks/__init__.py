@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import logging
 from typing import TYPE_CHECKING, Any, ClassVar, TypeVar
-from urllib.parse import urlsplit
+from urllib.parse import urljoin, urlsplit
 
 from azure.core import MatchConditions
 from azure.core.exceptions import ResourceNotFoundError
@@ -56,6 +56,7 @@ class AksCloud:
         self._calls = context.make_calls(api.translate)
         self._where = (context.cluster.resource_group, context.cluster.cluster_id)
         self._client = _client(context, context.cluster)
+        self._origin = urljoin(self._client._client.format_url("/"), "/").lower()  # noqa: SLF001 - the SDK chooses it
 
     def pools(self) -> tuple[Pool, ...]:
         """Return all pools; AKS lists machines only pool by pool."""
@@ -299,7 +300,8 @@ class AksCloud:
 
     def _status(self, url: str) -> dict[str, Any] | None:
         """Read an operation by its URL, which Azure has signed; None if it does not exist (any more)."""
-        if not url:
+        # The URL may be from a journal that somebody has edited, and the request has the operator's token.
+        if not url.lower().startswith(self._origin):
             return None
         response = self._send_get(url)
         return None if response.status_code == _NOT_FOUND else _json(response)

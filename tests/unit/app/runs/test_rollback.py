@@ -72,7 +72,8 @@ def test_a_worker_is_reset_completely_before_it_is_uncordoned(live: FakeSession,
     assert live.fakes.kube.of("Node").keys() == {"m1", "w1"}
     assert live.fakes.playbooks.hosts == {}
     kept = {kind for kind, _, _ in set(live.fakes.kube.objects) - before}
-    assert kept <= {"ClusterRoleBinding", "CertificateSigningRequest", "Lease"}
+    assert kept <= {"ClusterRoleBinding", "CertificateSigningRequest", "Lease", "Secret"}
+    assert not live.fakes.kube.tokens()
     assert history.unfinished(history.runs("prod")) == []
 
 
@@ -152,7 +153,7 @@ def test_only_the_bootstrap_token_of_the_run_is_deleted(live: FakeSession) -> No
     run = killed(live, 2, "n1")
     live.fakes.kube.add("Secret", "bootstrap-token-zzzzzz", "kube-system")
     rolled_back(live, run)
-    assert set(live.fakes.kube.of("Secret")) == {"bootstrap-token-zzzzzz"}
+    assert live.fakes.kube.tokens() == {"bootstrap-token-zzzzzz"}
 
 
 def test_the_objects_of_its_smoke_tests_are_deleted(live: FakeSession) -> None:
