@@ -13,7 +13,7 @@ CONTROLLERS ?= 3.12/2.20 3.13/2.21 3.14/2.21 3.15/2.22
 unexport PYTHONDONTWRITEBYTECODE
 
 # What the lab and the tests take from Debian: programs that make hosts, and what builds theirs where none are downloaded.
-PACKAGES := mmdebstrap systemd-container iproute2 iptables ipset nftables e2fsprogs openssh-client util-linux mount procps \
+PACKAGES := git mmdebstrap systemd-container iproute2 iptables ipset nftables e2fsprogs openssh-client util-linux mount procps \
     golang-go gcc libc6-dev libseccomp-dev python3-venv git
 # What the build of Kubernetes 1.20 takes besides.
 OLD := dpkg-dev golang-github-modern-go-reflect2-dev

@@ -1,15 +1,23 @@
-"""A controller that is killed after each event of its journal, and resumed, ends as one that nobody interrupted."""
+"""A controller that is killed after each event of its journal, and resumed, ends as one that nobody interrupted.
+
+Each resume of add-master comes from a new controller, which has only a copy of the inventory with the credentials.
+"""
 
 from __future__ import annotations
 
 import json
 import re
 import secrets
+import shutil
 import signal
+import tempfile
+from dataclasses import replace
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import pytest
 
+from scaler.gateways.clock import SystemClock, wait_while
 from scaler.lab import lab
 from tests.lab.conftest import Cluster, create_cluster, keep_labs
 from tests.lab.masters import Masters, differences, members
@@ -35,12 +43,25 @@ CHANGES = {
     "remove-master": ("m3", "--allow-even"),
     "add-master": ("m3",),
 }
+# A new controller waits twice as long before it may take over.
+LEASE_SECONDS = 15
 
 INVERSE = {
     "add-node": ("remove-node", "n1"),
     "remove-master": ("add-master", "m3"),
     "add-master": ("remove-master", "m3", "--allow-even"),
 }
+
+
+class Controller(NamedTuple):
+    """A machine that runs scaler: the cluster with its state directory, and its copy of the inventory."""
+
+    cluster: Cluster
+    inventory: Path
+
+    @property
+    def option(self) -> tuple[str, str]:
+        return "--cluster", str(self.inventory)
 
 
 class Endings(NamedTuple):
@@ -102,9 +123,11 @@ def killed(cluster: Cluster, verb: str) -> tuple[dict[str, Any], list[tuple[str,
     """Make a change, kill it at the first event at which it was not killed before, resume it, until it is through."""
     at: list[tuple[str, ...]] = []
     argv: tuple[str, ...] = (verb, *CHANGES[verb])
+    moves = verb == "add-master"
+    controller = new_controller(cluster) if moves else Controller(cluster, cluster.where.inventory)
     while True:
         last = ""
-        with cluster.start(*argv, "--cluster", NAME, "--yes", "--output", "jsonl") as process:
+        with controller.cluster.start(*argv, *controller.option, "--yes", "--output", "jsonl") as process:
             assert process.stdout is not None
             for line in process.stdout:
                 last, event = line, json.loads(line)
@@ -115,15 +138,41 @@ def killed(cluster: Cluster, verb: str) -> tuple[dict[str, Any], list[tuple[str,
                     break
         if process.returncode != -signal.SIGKILL:
             assert process.returncode == 0, last
-            return end_state(cluster), at
-        if not unfinished(cluster):
-            return end_state(cluster), at
-        argv = ("runs", "resume")
+            break
+        successor = new_controller(cluster) if moves else controller
+        if moves:
+            unlock(successor)
+        if not unfinished(successor):
+            break
+        controller, argv = successor, ("runs", "resume")
+    # As git push and git pull would.
+    cluster.inventory.write_bytes((controller.inventory / "hosts.yml").read_bytes())
+    return end_state(cluster), at
 
 
-def unfinished(cluster: Cluster) -> list[Any]:
+def new_controller(cluster: Cluster) -> Controller:
+    """Return a controller with an empty state directory, and the inventory from before the change at another path."""
+    home = Path(tempfile.mkdtemp(prefix="controller-", dir=cluster.state))
+    inventory = shutil.copytree(cluster.where.inventory, home / "checkout")
+    with (inventory / "group_vars" / "all.yml").open("a") as variables:
+        variables.write(f"lease_seconds: {LEASE_SECONDS}\n")
+    environment = {**cluster.environment, "SCALER_STATE_DIR": str(home / "state")}
+    return Controller(replace(cluster, state=home / "state", environment=environment), inventory)
+
+
+def unlock(controller: Controller) -> None:
+    """Release the Lease of a killed run, once it has expired."""
+
+    def refusal() -> str:
+        done = controller.cluster.scaler("unlock", "--i-checked", *controller.option)
+        return done.err if done.status else ""
+
+    assert not wait_while(SystemClock(), refusal, timeout=8 * LEASE_SECONDS, every=2)
+
+
+def unfinished(controller: Controller) -> list[Any]:
     """Return the runs that left something half-way; one that is killed behind its last step has not."""
-    output = cluster.scaler("runs", "list", "--unfinished", "--cluster", NAME, "--output", "json")
+    output = controller.cluster.scaler("runs", "list", "--unfinished", *controller.option, "--output", "json")
     assert output.status == 0, output
     return list(json.loads(output.out)["data"]["runs"])
 
@@ -149,6 +198,20 @@ def seen(cluster: Cluster, request: pytest.FixtureRequest) -> Endings:
         through(cluster, *INVERSE[verb])
         ends, at = killed(cluster, verb)
     return Endings(whole, ends, at, written)
+
+
+@pytest.mark.parametrize("step", ["master_staged", "apiserver_rehearsed", "learner_started"])
+def test_another_controller_rolls_add_master_back(cluster: Cluster, step: str) -> None:
+    before, first, second = through(cluster, *INVERSE["add-master"]), new_controller(cluster), new_controller(cluster)
+    with first.cluster.start("add-master", "m3", *first.option, "--yes", "--output", "jsonl") as process:
+        events = map(json.loads, process.stdout or ())
+        run = next(each["run"] for each in events if (each.get("kind"), each.get("step")) == ("step-done", step))
+        process.kill()
+    unlock(second)
+    done = second.cluster.scaler("runs", "rollback", run, *second.option, "--yes")
+    assert done.status == 0, done
+    assert (differences(before, end_state(cluster)), unfinished(new_controller(cluster))) == ([], [])
+    through(cluster, "add-master", "m3")
 
 
 def test_it_ends_like_an_uninterrupted_run(seen: Endings) -> None:

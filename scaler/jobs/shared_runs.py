@@ -1,0 +1,38 @@
+"""Decide whether a job may resume a run, or roll it back, whose journal is from the cluster and names the job.
+
+Nobody confirms that plan, and anyone who may write Secrets can have written the journal.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.jobs import guards
+from scaler.plan.pool_plan import PoolPlan
+
+if TYPE_CHECKING:
+    from scaler.jobs.model import Job
+    from scaler.plan.plan import AnyPlan
+
+# The changes that an action makes, if it is not only the one of its own name.
+_CHANGES = {
+    "scale": {"scale", "add-node", "remove-node"},
+    "certs": {"certs renew"},
+    "repair": {"reboot", "replace-node", "remove-node"},
+}
+_DRAIN_OPTIONS = ("force", "delete_emptydir_data", "allow_pending")
+
+
+def why_foreign(job: Job, plan: AnyPlan) -> str:
+    """Return why ``job`` cannot have made ``plan``; empty if it can."""
+    action = job.action
+    if not action.makes_run or plan.change not in _CHANGES.get(action.do, {action.do}):
+        return f"it is a run of {plan.change}"
+    named = getattr(action, "hosts", ())
+    if named and (others := [host.name for host in plan.hosts if host.name not in named]):
+        return f"it changes {', '.join(others)}"
+    if options := [name for name in _DRAIN_OPTIONS if getattr(plan.drain, name, False) > getattr(action, name, False)]:
+        return f"it has {', '.join(options)}"
+    if isinstance(plan, PoolPlan) and plan.change == "scale" and plan.wants.size != getattr(action, "to", None):
+        return f"it scales a pool to {plan.wants.size}"
+    return guards.exceeds_max_change(job.guards, guards.planned_change({"plan": plan.to_json()}))
