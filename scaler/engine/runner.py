@@ -133,7 +133,9 @@ class Runner(Protocol):
                 except ScalerError:
                     self._notify(observers, "notice", run, uploader.warning and f"warning: {uploader.warning}")
                     raise
-                return replace(outcome, warnings=(*outcome.warnings, *filter(None, [uploader.warning])))
+                measures = {**outcome.measures, "shared_journal_seconds": round(uploader.seconds, 3)}
+                warnings = (*outcome.warnings, *filter(None, [uploader.warning]))
+                return replace(outcome, measures=measures, warnings=warnings)
 
     def _notify(self, observers: Iterable[Observer], kind: Kind, run: str, message: str) -> None:
         """Send a ``message``, if there is one, after the last event of ``run``."""

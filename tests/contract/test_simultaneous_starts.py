@@ -15,7 +15,6 @@ from scaler.engine.runner import Runner
 from scaler.errors import LockedError
 from scaler.gateways.clock import SystemClock
 from scaler.gateways.kube import Kube, journals
-from scaler.plan.plan import AnyPlan
 from scaler.steps.context import RunContext
 from tests.fakes import context
 
@@ -24,6 +23,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from scaler.engine.events import Event
+    from scaler.plan.plan import AnyPlan
     from tests.servers.kubernetes import ApiServer
 
 pytestmark = pytest.mark.cloud

@@ -21,7 +21,7 @@ _NEW_MEMBER = {("joins", "masters"), ("joins", "etcd")}
 _CHANGES_WITH = {
     **dict.fromkeys(("nodes_registered", "worker_installed", "model_installed", "network_joined"), _NEW_NODE),
     **dict.fromkeys(("master_staged", "learner_added"), _NEW_MEMBER),
-    "entries_added": _NEW_NODE | _NEW_MEMBER,
+    **dict.fromkeys(("entries_added", "hooks_before_add"), _NEW_NODE | _NEW_MEMBER),
     "apiserver_rehearsed": {("joins", "masters")},
     **dict.fromkeys(("balancers_without", "control_plane_stopped", "vip_moved"), frozenset({("leaves", "masters")})),
 }

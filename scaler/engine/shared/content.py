@@ -22,6 +22,7 @@ if TYPE_CHECKING:
 NOT_SHARED = "(not shared)"
 # The characters of one message, and of those of all hosts together.
 _LONGEST, _ALL_MESSAGES = 2000, 400_000
+_NOTES = 200
 # A run that resumes another reads these again, from the inventory and the cluster.
 _LOCAL_FIELDS = ("pods", "from_model", "from_master", "balancer_files", "follows")
 _CONTROL = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f]")
@@ -41,6 +42,8 @@ class Filter:
             self._secrets = {each for host in data.get("hosts", ()) for each in secrets_in(host.get("variables"))}
             self._longest = max(100, min(_LONGEST, _ALL_MESSAGES // max(1, len(event.hosts))))
             data = _shared_plan(data, self._message)
+        elif event.kind == "run-ended" and "notes" in data:
+            data = {**data, "notes": [self._message(note) for note in data["notes"][:_NOTES]]}
         fields = event.model_dump(exclude_defaults=True) | {"data": data, "message": self._message(event.message)}
         return Event(**_printable(fields)).model_dump_json(exclude_defaults=True).encode() + b"\n"
 

@@ -33,6 +33,7 @@ class SharedJournals:
 
     stored: Mapping[str, StoredJournal] = field(default_factory=dict)
     error: ScalerError | None = None
+    seconds: float = 0.0
 
     @property
     def forbidden(self) -> bool:
@@ -55,7 +56,7 @@ def download(kube: Kube, clock: Clock, cluster: str, *, newest: int = 0) -> Shar
 
     Raises ScalerError if the journals cannot be listed.
     """
-    kube = kube.within(_REQUEST_SECONDS)
+    kube, began = kube.within(_REQUEST_SECONDS), clock.monotonic()
     stored = journals.list_stored(kube)
     try:
         _update_copies(kube, clock, cluster, stored, newest)
@@ -63,7 +64,7 @@ def download(kube: Kube, clock: Clock, cluster: str, *, newest: int = 0) -> Shar
         return SharedJournals(stored, e)
     except OSError as e:
         return SharedJournals(stored, ScalerError(f"{copies_dir(cluster)} cannot be written: {e.strerror}"))
-    return SharedJournals(stored)
+    return SharedJournals(stored, seconds=clock.monotonic() - began)
 
 
 def _update_copies(kube: Kube, clock: Clock, cluster: str, stored: Mapping[str, StoredJournal], newest: int) -> None:

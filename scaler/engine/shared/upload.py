@@ -80,7 +80,8 @@ class _SharedForm:
 class Uploader:
     """An observer that stores what the ``journal``, the observer before it, has written.
 
-    ``shared`` is what the cluster had when planning started, if that was read.
+    ``shared`` is what the cluster had when planning started, if that was read. ``seconds`` is the time that all requests
+    for journals have taken, including those.
     """
 
     def __init__(self, cluster: str, context: RunContext, journal: Journal, shared: SharedJournals | None) -> None:
@@ -91,6 +92,7 @@ class Uploader:
         self._version, self._order = "", context.clock.now()
         self._error: ScalerError | None = None
         self._tried_at = -math.inf
+        self.seconds = shared.seconds if shared else 0.0
         self._has_api = not context.plan.creates_cluster
 
     @property
@@ -105,7 +107,9 @@ class Uploader:
     def on_event(self, event: Event) -> None:
         """Upload the journal if ``event`` comes before a change, or ends the run."""
         if not (self._shared and self._shared.forbidden) and self._journal.recorded:
+            began = self._clock.monotonic()
             self._share(event)
+            self.seconds += self._clock.monotonic() - began
         if event.kind == "step-fact" and "intent" in event.data:
             # The step is about to act, and may have waited for longer than the Lease is valid.
             self._context.fence()
