@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from scaler.cli import names
-from scaler.cli.options import Cluster, Format, PlanOnly, command_group
+from scaler.cli.options import Cluster, Commit, Format, PlanOnly, command_group
 from scaler.cli.output.report import Output, reporting
 from scaler.errors import InputError
 
@@ -112,6 +112,7 @@ def run(
     scheduled: Annotated[
         bool, typer.Option("--scheduled", help="For timers: a time that occurs twice on the clock runs the job once.")
     ] = False,
+    commit: Commit = False,
     output: Format = Output.text,
 ) -> None:
     """Run a job now, as its timer does.
@@ -127,7 +128,7 @@ def run(
         from scaler.jobs import service
 
         known = service.read(cluster)
-        record = service.run(known, name, SystemClock(), Commands(name), report.say, scheduled=scheduled)
+        record = service.run(known, name, SystemClock(), Commands(name), report.say, scheduled=scheduled, commit=commit)
         report.result(jobs_view.data(record), lambda: jobs_view.show_record(record), service.error(record))
 
 

@@ -13,6 +13,7 @@ from scaler.errors import InputError
 from scaler.gateways.ansible.templates import render
 from scaler.gateways.local import scaler_process, units
 from scaler.gateways.local.scaler_process import GRACE_SECONDS
+from scaler.gateways.local.git import WorkTree
 from scaler.jobs import schedule
 from scaler.jobs import service as jobs
 from scaler.jobs.actions import Certs, SaveSnapshot
@@ -114,7 +115,8 @@ def _job_arguments(known: ClusterJobs, named: NamedJob) -> list[str]:
 
 
 def _writable_paths(known: ClusterJobs, named: NamedJob, account: ServiceUser) -> list[Path]:
-    places = (account.state, account.cache, known.directory, known.jobs.metrics, _snapshots(named))
+    repository = WorkTree(known.directory).repository if named.job.commit else None
+    places = (account.state, account.cache, known.directory, known.jobs.metrics, _snapshots(named), repository)
     action = named.job.action
     renewed = known.credential_directories if isinstance(action, Certs) and action.renew else ()
     return [*filter(None, places), *(path for path in renewed if not path.is_relative_to(known.directory))]

@@ -125,6 +125,7 @@ class Job(Value):
     keep: int = Field(default=100, ge=1)
     report: bool = False
     enabled: bool = True
+    commit: bool = False
     notify: tuple[Target, ...] | None = None
 
     @model_validator(mode="after")

@@ -25,7 +25,7 @@ from scaler.gateways.clock import wait_while
 from scaler.gateways.local.process import ProcessError
 from scaler.gateways.local.process import run as run_program
 from scaler.jobs import argv as job_argv
-from scaler.jobs import certificates, schedule
+from scaler.jobs import certificates, schedule, shared_runs
 from scaler.jobs import guards as job_guards
 from scaler.jobs import history as job_history
 from scaler.jobs.actions import Certs, Reboot, ShowStatus
@@ -54,6 +54,7 @@ _RESULTS: tuple[tuple[type[ScalerError], Result], ...] = (
     (BusyError, "busy"),
     (AbortedError, "aborted"),
 )
+_COMMITTING = {"scale", "add-node", "remove-node", "repair", "runs"}
 
 
 class ForwardedInterrupts(Interrupts):
@@ -159,7 +160,16 @@ def _cluster(run: JobRun) -> str:
 
 
 def _unfinished(run: JobRun) -> list[history.Run]:
-    return history.unfinished(history.runs(run.cluster))
+    """Return the unfinished runs; raises GuardError if one from the cluster names this job, but is not its change."""
+    found = history.unfinished(history.runs(run.cluster))
+    for each in found:
+        claimed = each.is_copy and each.job == run.named.name
+        if claimed and each.plan and (why := shared_runs.why_foreign(run.named.job, each.plan)):
+            raise GuardError(
+                f"run {each.name} of another machine names this job, but {why}",
+                hint=f"check it, and finish it by hand: scaler runs show {each.name} --cluster {_cluster(run)}",
+            )
+    return found
 
 
 def _check_guards(run: JobRun) -> None:
@@ -311,6 +321,8 @@ def _roll_back(run: JobRun, error: ScalerError) -> None:
 
 def _call(run: JobRun, argv: Sequence[str]) -> CommandResult:
     """Run a command. If another run has locked the cluster, wait for it as long as the job allows."""
+    if run.named.job.commit and argv[0] in _COMMITTING:
+        argv = (*argv, "--commit")
     while True:
         if run.interrupts.count:
             raise AbortedError(f"stopped before scaler {argv[0]}")

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler import errors
 from scaler.app.inventories import directory_of
-from scaler.app.session import read_any
+from scaler.app.session import any_opened, read_any
 from scaler.errors import InputError, ScalerError
 from scaler.gateways.local.files import write_atomically
 from scaler.jobs import config_file, messages, notify, reports, runner, schedule
@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from scaler.jobs.history import JobRecord
     from scaler.jobs.model import Jobs, NamedJob
     from scaler.jobs.targets import Target
+    from scaler.model.inventory import Cluster
 
 
 class ClusterJobs(NamedTuple):
@@ -36,6 +37,7 @@ class ClusterJobs(NamedTuple):
     installer_directory: Path | None = None
     # Where a renewal replaces files.
     credential_directories: tuple[Path, ...] = ()
+    inventory: Cluster | CloudCluster | None = None
 
     @property
     def path(self) -> Path:
@@ -62,7 +64,7 @@ def read(cluster: str) -> ClusterJobs:
         () if isinstance(found, CloudCluster) else (found.settings.admin_kubeconfig, found.settings.pki_dir / "ca.crt")
     )
     places = tuple(dict.fromkeys(path.resolve().parent for path in own if path.parent.is_dir()))
-    return ClusterJobs(found.name, directory, jobs, cluster, edited.resolve().parent if edited else None, places)
+    return ClusterJobs(found.name, directory, jobs, cluster, edited.resolve().parent if edited else None, places, found)
 
 
 def expressions(known: ClusterJobs, named: NamedJob) -> tuple[str, ...]:
@@ -102,11 +104,18 @@ def run(
     say: Callable[[str], None],
     *,
     scheduled: bool = False,
+    commit: bool = False,
     send: Callable[[Target, JobRecord, Clock], None] = notify.notify,
 ) -> JobRecord:
     """Run the job, save its record and send the notifications. Raise BusyError if it is running already."""
     named = known.find(name)
+    if commit:
+        named = named.model_copy(update={"job": named.job.model_copy(update={"commit": True})})
     with job_history.locked(known.cluster, name):
+        if known.inventory:
+            # The guards need the unfinished runs of all machines. The job's commands report an error of this.
+            with any_opened(known.inventory) as session:
+                session.download_journals()
         interrupted = job_history.mark_interrupted(known.cluster, name)
         for record in interrupted:
             job_history.write(_notify(record, named, clock, say, send))

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 _CHANGES = {
     "scale": {"scale", "add-node", "remove-node"},
     "certs": {"certs renew"},
-    "repair": {"reboot", "replace-node", "remove-node"},
+    "repair": {"repair", "reboot", "replace-node"},
 }
 _DRAIN_OPTIONS = ("force", "delete_emptydir_data", "allow_pending")
 

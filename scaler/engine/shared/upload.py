@@ -80,8 +80,8 @@ class _SharedForm:
 class Uploader:
     """An observer that stores what the ``journal``, the observer before it, has written.
 
-    ``shared`` is what the cluster had when planning started, if that was read. ``seconds`` is the time that all requests
-    for journals have taken, including those.
+    ``shared`` is what the cluster had when planning started, if that was read. ``seconds`` is the time that all
+    requests for journals have taken, including those.
     """
 
     def __init__(self, cluster: str, context: RunContext, journal: Journal, shared: SharedJournals | None) -> None:

@@ -36,6 +36,11 @@ class WorkTree:
         if not self.tracked([file]):
             raise InputError(f"--commit: git does not track {file}", hint="add and commit it, or leave --commit out")
 
+    @property
+    def repository(self) -> Path:
+        """The directory to which a commit writes."""
+        return (self.root / self._git("rev-parse", "--git-common-dir").out.removesuffix("\n")).resolve()
+
     def tracked(self, files: Iterable[Path]) -> list[Path]:
         """Return those of ``files`` that git tracks here."""
         inside = (file for file in files if file.is_relative_to(self.root))

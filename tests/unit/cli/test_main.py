@@ -65,7 +65,7 @@ def run(place: Path, *argv: str, **environment: str) -> subprocess.CompletedProc
     ids=lambda each: " ".join(f"{name}={value}" for name, value in each.items()) or "empty",
 )
 def test_an_inventory_is_read_in_any_environment(place: Path, environment: dict[str, str]) -> None:
-    done = run(place, "runs", "list", **environment)
+    done = run(place, "runs", "list", "--local", **environment)
     assert (done.returncode, done.stderr) == (0, "")
     assert not (place / "~").exists()
 
