@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Literal, NamedTuple
 from scaler.errors import InputError
 from scaler.gateways.ansible.templates import render
 from scaler.gateways.local import scaler_process, units
-from scaler.gateways.local.scaler_process import GRACE_SECONDS
 from scaler.gateways.local.git import WorkTree
+from scaler.gateways.local.scaler_process import GRACE_SECONDS
 from scaler.jobs import schedule
 from scaler.jobs import service as jobs
 from scaler.jobs.actions import Certs, SaveSnapshot

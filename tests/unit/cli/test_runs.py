@@ -14,6 +14,7 @@ from scaler.app.workers import add as add_node
 from scaler.cli.main import app
 from scaler.engine import history
 from scaler.errors import ScalerError
+from scaler.gateways import inventory
 from tests.fakes import context
 from tests.fakes.session import FakeSession, session
 from tests.messages import naming
@@ -143,7 +144,7 @@ def test_a_run_that_another_took_over_is_not_resumed(live: FakeSession) -> None:
 
 def test_where_nothing_is_missing_any_more_that_is_noted_without_a_question(live: FakeSession) -> None:
     run = killed(live, 6, "n1")
-    live.cluster = live.cluster.model_copy(update={"workers": (*live.cluster.workers, NEW[0]), "standby": NEW[1:]})
+    inventory.move(live.cluster, NEW[:1], "workers")
     result = envelope_of("runs", "resume")
     assert (result["exit_code"], result["data"]["present"], result["data"]["changed"]) == (0, ["n1"], False)
     assert envelope_of("runs", "list", "--unfinished")["data"]["runs"] == []

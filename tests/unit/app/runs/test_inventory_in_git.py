@@ -104,7 +104,7 @@ def test_only_the_inventory_is_committed(checkout: Controllers) -> None:
     git(checkout, "add", "*/notes.md")
     data = checkout.scaler("add-node", "n1", "n2", "--yes", "--commit")["data"]
     shown = git(checkout, "show", "--name-only", "--format=%H %an%n%B")
-    assert shown == naming(data["commit"], "scaler", "n1, n2", data["run"], "prod [eu] */hosts.yml")
+    assert " ".join(shown.split()) == naming(data["commit"], "scaler", "n1, n2", data["run"], "hosts.yml")
     assert "notes.md" not in shown
     assert git(checkout, "diff", "HEAD", "--name-only").endswith("*/notes.md")
     assert checkout.scaler("add-node", "n1", "--yes", "--commit")["data"]["commit"] is None

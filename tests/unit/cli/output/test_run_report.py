@@ -165,7 +165,7 @@ def test_a_file_that_cannot_be_written_is_an_error_of_input(live: FakeSession, t
 def test_an_unreadable_journal_has_a_report(live: FakeSession, tmp_path: Path) -> None:
     run = killed(live, 1, "n1")
     run.path.write_text("not JSON\n")
-    assert invoke_cli("runs", "show", run.name, "--html", str(tmp_path / "run.html")).exit_code == 0
+    assert invoke_cli("runs", "show", run.name, "--local", "--html", str(tmp_path / "run.html")).exit_code == 0
     assert Page((tmp_path / "run.html").read_text()).text("failures") == naming(str(run.path))
 
 
