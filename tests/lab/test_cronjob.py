@@ -8,13 +8,15 @@ import os
 import shlex
 import shutil
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
 from scaler.app.session import read_cluster
+from scaler.gateways.clock import SystemClock, wait_while
 from scaler.gateways.local.process import run
+from scaler.jobs.history import JobRecord
 from scaler.lab import lab
 from scaler.lab.tools import wait_until
 from tests.lab.conftest import NAME, Cluster, create_cluster
@@ -55,6 +57,7 @@ class CronJobs:
     home: Cluster
     target: Cluster
     checkout: Path
+    records: list[JobRecord] = field(default_factory=list)
 
     @property
     def namespace(self) -> str:
@@ -79,6 +82,9 @@ class CronJobs:
         assert done.status == 0, done
         data: dict[str, Any] = json.loads(done.out)["data"]
         return data
+
+    def run_of(self, record: JobRecord) -> dict[str, Any]:
+        return self.scaler("runs", "show", record.ran[-1].run)
 
     def prepare(self, host: str) -> None:
         """Put the inventory into git, with jobs that add and remove ``host``, and create the volumes."""
@@ -119,11 +125,7 @@ class CronJobs:
         self.home.kubectl(*apply, stdin=self.home.kubectl(*create))
         if remote:
             self._copy_token()
-        # The version of Kubernetes in ``home`` is unknown to scaler with --remote, and may be older than it assumes.
-        if remote and "cronjobs" not in self.home.kubectl("get", "--raw", "/apis/batch/v1"):
-            for each in (each for each in printed["objects"] if each["kind"] == "CronJob"):
-                each["apiVersion"] = "batch/v1beta1"
-        self.home.kubectl("apply", "--validate=false", "--filename=-", stdin=as_list(printed["objects"]))
+        self.home.kubectl("apply", "--filename=-", stdin=as_list(printed["objects"]))
 
     def _copy_token(self) -> None:
         access = self.scaler("job", "install", "--print", "rbac", "--namespace", "default")["objects"]
@@ -146,12 +148,20 @@ class CronJobs:
             found = json.loads(self.kubectl("get", "pods", "--output=json"))["items"]
             return [each for each in found if each["metadata"]["name"].startswith(job)]
 
-        wait_until(lambda: bool(pods()), f"CronJob {job} creates a pod", timeout=120)
+        def is_active() -> bool:
+            return pods()[0]["status"]["phase"] not in {"Succeeded", "Failed"}
+
+        assert not wait_while(SystemClock(), lambda: not pods(), timeout=120, every=2)
         self.kubectl("patch", "cronjob", job, '--patch={"spec": {"suspend": true}}')
         name = pods()[0]["metadata"]["name"]
-        wait_until(lambda: pods()[0]["status"]["phase"] in {"Succeeded", "Failed"}, f"pod {name} ends", timeout=600)
-        log = self.kubectl("logs", name)
-        assert (pods()[0]["status"]["phase"], "warning" in log, "cannot" in log) == ("Succeeded", False, False), log
+        pending = wait_while(SystemClock(), lambda: pods()[0]["status"]["phase"] == "Pending", timeout=90, every=2)
+        assert not pending, self.kubectl("get", "events")
+        wait_while(SystemClock(), is_active, timeout=600, every=2)
+        assert pods()[0]["status"]["phase"] == "Succeeded", self.kubectl("logs", name)
+        (path,) = (self.shared / "scaler-state").glob(f"scaler/*/jobs/{job}/*.json")
+        record = JobRecord.model_validate_json(path.read_bytes())
+        assert record.health, self.kubectl("logs", name)
+        self.records.append(record)
         run(["chown", "--recursive", "0:0", str(self.remote)])
         self.git("pull", "--ff-only")
         run(["chown", "--recursive", POD_USER, str(self.remote)])
@@ -181,6 +191,13 @@ def cronjobs(home: Cluster, target: Cluster, host: str, directory: Path) -> Iter
     try:
         jobs.prepare(host)
         yield jobs
+        # A right that is missing for a part of the status, or of a step, does not fail the job.
+        assert [(each.later, each.health.problems) for each in jobs.records if each.health] == [((), ())] * len(
+            jobs.records
+        )
+        assert [run["events"][-1]["data"] for run in map(jobs.run_of, jobs.records)] == [{"status": "done"}] * len(
+            jobs.records
+        )
     finally:
         jobs.remove()
 

@@ -14,7 +14,7 @@ from scaler import __version__
 from scaler.errors import InputError
 from scaler.gateways.kube import kubeconfig
 from scaler.jobs import schedule
-from scaler.jobs.actions import Certs
+from scaler.jobs.actions import Certs, Reboot
 from scaler.jobs.cronjob import files, pod, rbac
 from scaler.jobs.targets import Mail
 from scaler.model.endpoints import join_host_port
@@ -91,7 +91,7 @@ def cronjobs(known: ClusterJobs, cluster: Cluster | CloudCluster, options: CronJ
     create += [f"--from-file={key}={path}" for key, path in found.by_key.items()]
     # Not scaler's kubectl: the pods may run in another cluster. On the server, so that no annotation has the secrets.
     pipeline = ([*create, "--dry-run=client", "--output=yaml"], ["kubectl", "apply", "--server-side", "--filename=-"])
-    warnings = [*_warnings(known, settings, version)]
+    warnings = [*_warnings(known, settings, version), *_lacking(known, settings)]
     if not options.image:
         warnings.append(f"the image is {image}, which no registry has: push yours, and name it with --image")
     return Manifest(objects, [" | ".join(map(shlex.join, pipeline))] if found.by_key else [], warnings)
@@ -200,15 +200,27 @@ def _repository_warnings(repository: files.Repository, admin_kubeconfig: Path) -
 
 
 def _warnings(known: ClusterJobs, settings: pod.PodSettings, version: str) -> Iterator[str]:
-    """Yield what works on this machine, and not in a pod without further steps."""
-    cluster, repository, jobs = settings.cluster, settings.files.repository, known.jobs.named()
+    """Yield what a timer can do, and a CronJob cannot."""
+    jobs = known.jobs.named()
     for named in filter(_renews, jobs):
         yield (
             f"job {named.name} has no CronJob, since a renewal needs the keys of the CAs and replaces the admin "
             f"kubeconfig; schedule it on the machine that has them: scaler job run {named.name} --scheduled"
         )
+    rebooting = [named.name for named in jobs if isinstance(named.job.action, Reboot)]
+    if rebooting and not settings.remote:
+        yield f"job {rebooting[0]} cannot drain the node that its own pod is on: run it elsewhere with --remote"
     if version and not reached(version, _TIME_ZONES):
         yield f"Kubernetes {version} reads schedules in the time zone of kube-controller-manager, which must be UTC"
+    if known.jobs.metrics:
+        yield "a pod cannot write metrics for node_exporter: alert on the CronJobs with kube-state-metrics"
+    if delayed := [named.name for named in jobs if named.job.random_delay]:
+        yield f"a CronJob has no random_delay: {', '.join(delayed)}"
+
+
+def _lacking(known: ClusterJobs, settings: pod.PodSettings) -> Iterator[str]:
+    """Yield what this machine has, and a pod only after further steps."""
+    cluster, repository, jobs = settings.cluster, settings.files.repository, known.jobs.named()
     for store in {settings.store(named.job) for named in jobs} - {""}:
         yield (
             f"binaries is the directory {store}: set it to a mirror, or the pods need the PersistentVolumeClaim "
@@ -221,13 +233,17 @@ def _warnings(known: ClusterJobs, settings: pod.PodSettings, version: str) -> It
     for name in sorted({each.credential for target in targets for each in target.secrets if each.credential}):
         if name not in settings.files.by_key:
             yield f"add the credential {name} to the Secret {pod.FILES}, as the key {name}"
-    programs = [str(target.sendmail) for target in targets if isinstance(target, Mail)]
-    programs += [named.job.guards.no_alert[0] for named in jobs if named.job.guards.no_alert]
-    hooks = [hook.command[0] for hook in cluster.settings.hooks] if isinstance(cluster, Cluster) else []
-    programs += [each for each in hooks if Path(each).is_absolute() or "/" not in each]
-    if programs:
+    if programs := list(_programs(cluster, jobs)):
         yield f"add the programs that the jobs run to the image: {', '.join(dict.fromkeys(programs))}"
-    if known.jobs.metrics:
-        yield "a pod cannot write metrics for node_exporter: alert on the CronJobs with kube-state-metrics"
-    if delayed := [named.name for named in jobs if named.job.random_delay]:
-        yield f"a CronJob has no random_delay: {', '.join(delayed)}"
+
+
+def _programs(cluster: Cluster | CloudCluster, jobs: Sequence[NamedJob]) -> Iterator[str]:
+    """Yield the programs that the jobs run, except those in the inventory's directory."""
+    yield from (str(target.sendmail) for named in jobs for target in named.notify if isinstance(target, Mail))
+    yield from (named.job.guards.no_alert[0] for named in jobs if named.job.guards.no_alert)
+    if isinstance(cluster, Cluster) and any(named.job.action.changes for named in jobs):
+        powers = [host.power for host in cluster.hosts().values() if host.power]
+        commands = [*(hook.command for hook in cluster.settings.hooks), *(each.power_command for each in powers)]
+        yield from (argv[0] for argv in commands if argv and (Path(argv[0]).is_absolute() or "/" not in argv[0]))
+        drivers = {"ipmi": "ipmitool", "redfish": "the extra redfish"}
+        yield from (drivers[each.power] for each in powers if each.power in drivers)

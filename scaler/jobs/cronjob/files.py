@@ -12,11 +12,13 @@ from urllib.parse import urlsplit
 
 from scaler.errors import InputError
 from scaler.gateways.local.process import run
+from scaler.jobs.actions import Reboot
 from scaler.model.inventory import Cluster
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from scaler.jobs.model import Job
     from scaler.jobs.service import ClusterJobs
     from scaler.model.clouds import CloudCluster
 
@@ -57,6 +59,11 @@ class PodFiles:
             key = f"_{key}"
 
 
+def moves_hosts(cluster: Cluster | CloudCluster, job: Job) -> bool:
+    """Return whether ``job`` may add or remove hosts, and so writes the inventory."""
+    return isinstance(cluster, Cluster) and job.action.changes and not isinstance(job.action, Reboot)
+
+
 def must_be_mountable(path: Path) -> None:
     """Raise InputError if a pod cannot have a file at ``path``."""
     if _NO_PATH.search(str(path)):
@@ -69,7 +76,7 @@ def find(known: ClusterJobs, cluster: Cluster | CloudCluster, url: str) -> PodFi
     Raises InputError if a job writes the inventory, and that is not in git: the change would be lost with the pod.
     """
     repository = _repository(cluster.hosts_file if isinstance(cluster, Cluster) else known.path, url)
-    writers = [each.name for each in known.jobs.named() if each.job.action.changes and isinstance(cluster, Cluster)]
+    writers = [each.name for each in known.jobs.named() if moves_hosts(cluster, each.job)]
     if not repository and (writers or url):
         why = (
             f"job {writers[0]} writes it, and the change would be lost with its pod"
@@ -138,6 +145,7 @@ def _credentials(cluster: Cluster | CloudCluster) -> Iterator[Path]:
     if any(not each.key and not each.password for each in connections):
         keys = [Path.home() / ".ssh" / name for name in _DEFAULT_KEYS]
         yield next((key for key in keys if key.exists()), keys[0])
+    yield from (host.power.power_ca for host in cluster.hosts().values() if host.power and host.power.power_ca)
     yield from sorted(settings.pki_dir.glob("*.crt"))
     model = sorted(settings.worker_model.rglob("*")) if settings.worker_model else []
     yield from filter(Path.is_file, [settings.binaries_manifest, *model])

@@ -10,7 +10,7 @@ from scaler.engine.journal import STATE_VARIABLE
 from scaler.gateways.local.places import CACHE_VARIABLE
 from scaler.jobs import secrets
 from scaler.jobs.actions import SaveSnapshot
-from scaler.jobs.cronjob.files import VAULT_VARIABLE, must_be_mountable
+from scaler.jobs.cronjob.files import VAULT_VARIABLE, moves_hosts, must_be_mountable
 from scaler.jobs.install import CLEANUP_SECONDS
 from scaler.model.inventory import Cluster
 
@@ -56,7 +56,8 @@ class PodSettings(NamedTuple):
 
     def store(self, job: Job) -> str:
         """Return the directory of the binaries if ``job`` needs them, and cannot download them."""
-        source = self.cluster.settings.binaries if isinstance(self.cluster, Cluster) and job.action.changes else ""
+        needed = moves_hosts(self.cluster, job)
+        source = self.cluster.settings.binaries if isinstance(self.cluster, Cluster) and needed else ""
         return "" if source.startswith(("http://", "https://")) else source.removeprefix("file://")
 
 
@@ -68,7 +69,7 @@ def grace_seconds(job: Job) -> int:
 def template(settings: PodSettings, named: NamedJob) -> JsonObject:
     """Return the pod template of a job."""
     directory = settings.in_pod(settings.cluster.directory)
-    commit = ["--commit"] if settings.files.repository and named.job.action.changes else []
+    commit = ["--commit"] if moves_hosts(settings.cluster, named.job) else []
     arguments = ["--cronjob", "job", "run", named.name, "--cluster", str(directory), "--scheduled", *commit]
     volumes, mounts = zip(*_volumes(settings, named.job), strict=True)
     container = {

@@ -9,7 +9,7 @@ from scaler.drivers import cni
 from scaler.gateways.kube import lease, resources
 from scaler.install import node_access
 from scaler.install.workers import API_CLIENT_SIGNER, bootstrap_binding
-from scaler.jobs.actions import AddNode, RemoveNode, VerifyNodes
+from scaler.jobs.actions import AddNode, Reboot, RemoveNode, VerifyNodes
 from scaler.model.inventory import Cluster
 from scaler.pki.approval import CLIENT_SIGNER, SERVING_SIGNER
 
@@ -69,6 +69,9 @@ def _grants(cluster: Cluster | CloudCluster, action: Action) -> Iterator[Grant]:
         yield from _drain()
     if isinstance(cluster, Cluster):
         yield from _own_nodes(cluster)
+        if isinstance(action, Reboot):
+            yield Grant("get", "endpoints", namespace="default", names=("kubernetes",))
+            return
         yield from _removed_nodes("get" if isinstance(action, AddNode) else "get create patch")
         yield from () if isinstance(action, RemoveNode) else _join(cluster)
     else:
@@ -125,6 +128,9 @@ def _own_nodes(cluster: Cluster) -> Iterator[Grant]:
     yield Grant("get list delete", "certificatesigningrequests", _CERTIFICATES)
     # The labels of hosts on standby.
     yield Grant("create get patch delete", "configmaps", namespace=_SYSTEM)
+    if any(host.power for host in cluster.hosts().values()):
+        # The volumes of a host that was switched off.
+        yield Grant("patch", "nodes/status")
     name = cluster.settings.cni
     if name not in {"routed", "none"}:
         yield Grant("get", "configmaps pods/log")
