@@ -24,7 +24,18 @@ def keep(run: JobRun) -> None:
         if each.job != record.job or each.is_copy or not each.began or each.began < record.began:
             continue
         path = job_history.directory(run.cluster, record.job) / f"{record.id}.{each.name}.html"
-        argv = ("runs", "show", each.name, "--html", str(path), "--cluster", str(run.directory), "--output", "json")
+        argv = (
+            "runs",
+            "show",
+            each.name,
+            "--local",
+            "--html",
+            str(path),
+            "--cluster",
+            str(run.directory),
+            "--output",
+            "json",
+        )
         try:
             why = run.commands.run(argv, seconds=_SECONDS).message
         except ScalerError as e:
