@@ -11,6 +11,7 @@ from scaler.cli import names
 from scaler.cli.options import (
     AllowPending,
     Cluster,
+    Commit,
     DaemonSets,
     Dead,
     EmptyDir,
@@ -65,6 +66,7 @@ def replace_node(
     allow_pending: AllowPending = False,
     respect_annotations: RespectAnnotations = False,
     ignore_daemonsets: DaemonSets = True,
+    commit: Commit = False,
     plan: PlanOnly = False,
     yes: Yes = False,
     verbose: Verbose = False,
@@ -78,7 +80,7 @@ def replace_node(
     Exit code 0: done. 2: the new node joined, the old one stays. 4: a check failed, nothing was changed. 9: a step
     failed. 13 to 21: errors of the cloud.
     """
-    with reporting("replace-node", output, plan=plan, yes=yes, verbose=verbose) as report:
+    with reporting("replace-node", output, plan=plan, yes=yes, verbose=verbose, commit=commit) as report:
         from scaler.app.inventories import read_managed
         from scaler.cloud.replace import runs as use_case
         from scaler.cloud.replace.recipe import ReplaceOptions

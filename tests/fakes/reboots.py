@@ -1,4 +1,4 @@
-"""Machines of a fake control plane that reboot, and a BMC for each."""
+"""Machines of a fake control plane that reboot."""
 
 from __future__ import annotations
 
@@ -84,14 +84,16 @@ class FakeReboots:
     def _pass_time(self) -> None:
         now = self.clock.monotonic()
         for name, (at, units) in list(self._down.items()):
-            if now >= at and name not in self.stuck | self.off and self._down.pop(name, None):
+            if now >= at and name not in self.stuck | self.off:
+                self._down.pop(name, None)
                 self._reports_at[name] = now + KUBELET_SECONDS
                 machine = self.plane.machines[name]
                 machine.units |= units
                 if ETCD in units:
                     self.plane.etcd.start(name, machine.host.address)
         for name, at in list(self._reports_at.items()):
-            if now >= at and self._reports_at.pop(name, None) and (node := self.kube.of("Node").get(name)):
+            if now >= at and (node := self.kube.of("Node").get(name)):
+                self._reports_at.pop(name, None)
                 node["status"]["nodeInfo"]["bootID"] = self.boot_id(name)
                 self.set_ready(name, "False" if name in self.sick else "True")
 

@@ -112,12 +112,14 @@ def _plan(
         replace.spares(session.cluster, host)
         steps = ("hosts_fenced",)
     old = {} if answers else {host.name: node.status.info.boot_id}
+    cut = "" if answers else " and does not answer SSH, so its power is cut without a shutdown"
+    then = "then it is replaced" if again else "if it does not recover, it is replaced"
     return Plan(
         change=reboot.REPAIR,
         cluster=session.cluster.name,
         hosts=(host,),
         steps=together([host.name], *steps),
-        warnings=(f"{host.name} is not Ready ({node.why_not_ready}); if it does not recover, it is replaced",),
+        warnings=(f"{host.name} is not Ready ({node.why_not_ready}){cut}; {then}",),
         on_failure="stop",
         makes="",
         seen={host.name: RecordedIdentity(uid=node.metadata.uid, machine_id=node.status.info.machine_id)},

@@ -271,7 +271,8 @@ def test_if_required_takes_only_hosts_that_ask_and_finishes_one_that_no_longer_d
 def test_an_unhealthy_host_refuses_the_command_unless_it_is_skipped(fleet_of: Fleet, fault: str) -> None:
     fleet = fleet_of()
     fleet.facts = {name: {"required": True} for name in WORKERS}
-    fleet.facts["w2"] |= {"another machine": {"machine_id": "other"}, "cannot say": {"required": None}}.get(fault, {})
+    fleet.facts["w2"]["machine_id"] = "other" if fault == "another machine" else "machine-w2"
+    fleet.facts["w2"]["required"] = None if fault == "cannot say" else True
     fleet.off = {"w2"} if fault == "unreachable" else set()
     fleet.set_ready("w2", str(fault != "not Ready"))
     ended = reboot("--all", "--if-required")
