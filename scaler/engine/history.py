@@ -408,6 +408,7 @@ class EarlierRuns:
                 return found.commits if done else f"it may be done: {found.title}; the next run finds out"
         # If the new plan lacks steps that these runs started, another machine may have resumed and completed them.
         further = set().union(*(run.steps_to_undo(host) for run in self.runs[host])) - set(self.planned[host])
+        further.discard("hosts_powered_on")  # no sign of that: a host that runs by now needs no such step
         return "its state is ahead of this machine's runs; runs rollback checks it first" if further else ""
 
     def restore_into(self, context: RunContext) -> None:

@@ -79,7 +79,8 @@ def input_error(
         value = finding["input"]
         # The input of a finding about a whole model is all its fields; the message names those that matter.
         has_input = finding["type"] != "missing" and not (isinstance(value, dict) and finding["type"] == "value_error")
-        given = f" (given: {_without_logins(value)})" if has_input else ""
+        mistyped_password = finding["type"] == "extra_forbidden" and re.search("power|pas+w", path.rpartition(".")[2])
+        given = f" (given: {_without_logins(value)})" if has_input and not mistyped_password else ""
         message = message_of(finding)
         if value is None and finding["type"].endswith("_type"):
             message, given = "has no value", ""

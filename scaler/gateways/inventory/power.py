@@ -12,28 +12,32 @@ from scaler.model.base import input_error
 from scaler.model.power import Power
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Iterator, Mapping
 
 NAMES = frozenset(Power.model_fields)
 
 
-def from_pools(values: dict[str, Any]) -> dict[str, Any]:
-    """Return a host's variables with the power settings of its pool, where it has none of its own.
+def from_pools(hosts: Mapping[str, dict[str, Any]]) -> Iterator[tuple[str, dict[str, Any]]]:
+    """Yield each host's variables with the power settings of its pool, where it has none of its own.
 
     The pools lose theirs: the cluster's settings are printed and sent to playbooks, and must have no password.
     """
-    pools = values.get("pools")
-    maps = {name: pool for name, pool in pools.items() if isinstance(pool, dict)} if isinstance(pools, dict) else {}
-    if not all(map(NAMES.isdisjoint, maps.values())):
-        inherited = {name: value for name, value in maps.get(str(values.get("pool")), {}).items() if name in NAMES}
-        rest = {name: _without_power(pool) for name, pool in maps.items()}
-        values = {**inherited, **values, "pools": {**values["pools"], **rest}}
-    # Other tools have variables like power_password too, which need not be decrypted.
-    return _without_power(values) if values.get("power", "none") == "none" and not NAMES.isdisjoint(values) else values
+    # Mostly all hosts share one value.
+    shared = {id(pools): pools for each in hosts.values() if isinstance(pools := each.get("pools"), dict)}
+    stripped = {key: {name: _without_power(pool) for name, pool in pools.items()} for key, pools in shared.items()}
+    stripped = {key: pools for key, pools in stripped.items() if pools != shared[key]}
+    for host, values in hosts.items():
+        if pools := stripped.get(id(values.get("pools"))):
+            pool = values["pools"].get(str(values.get("pool")))
+            inherited = {name: pool[name] for name in NAMES if isinstance(pool, dict) and name in pool}
+            values = {**inherited, **values, "pools": pools}  # noqa: PLW2901
+        # Other tools have variables like power_password too, which need not be decrypted.
+        unused = values.get("power", "none") == "none" and not NAMES.isdisjoint(values)
+        yield host, _without_power(values) if unused else values
 
 
-def _without_power(values: Mapping[str, Any]) -> dict[str, Any]:
-    return {name: value for name, value in values.items() if name not in NAMES}
+def _without_power(values: Any) -> Any:  # noqa: ANN401 - not validated yet
+    return {name: value for name, value in values.items() if name not in NAMES} if isinstance(values, dict) else values
 
 
 def build(where: str, values: Mapping[str, Any], directory: Path) -> Power:

@@ -166,7 +166,7 @@ def _used_variables(found: _RawInventory, mistakes: _Mistakes, *, foreign: bool,
     wanted = set(hosts.NAMES) if only_hosts else known
     own = {name: value for name, value in own.items() if name in cluster_wide}
     used = {host: own | {name: each[name] for name in each.keys() & wanted} for host, each in found.hosts.items()}
-    return ansible.decrypt_variables(found.path, {host: power.from_pools(each) for host, each in used.items()})
+    return ansible.decrypt_variables(found.path, dict(power.from_pools(used)))
 
 
 def _build_hosts(found: _RawInventory) -> tuple[dict[str, Host], list[InputError]]:

@@ -20,7 +20,7 @@ from scaler.gateways.inventory import digest
 from scaler.gateways.kube import resources
 from scaler.gateways.ssh import LostError, SshResult
 from scaler.model.power import Power
-from scaler.steps.power.standby import POWER_OFF_HOSTS
+from scaler.steps.power.standby import POWER_OFF_HOSTS, RUN_PREFLIGHT
 from scaler.steps.power.volumes import OUT_OF_SERVICE
 from tests.fakes import context
 from tests.fakes.leaving import inhabit
@@ -120,6 +120,10 @@ def scaler(line: str) -> tuple[int, dict[str, Any]]:
     return result.exit_code, {**envelope["data"], "error": envelope.get("error", {}).get("message")}
 
 
+def killed(*_: object) -> None:
+    raise KeyboardInterrupt
+
+
 def steps(data: dict[str, Any]) -> list[str]:
     return [spec["step"] for spec in data["plan"]["steps"]]
 
@@ -164,6 +168,17 @@ def test_a_host_that_fails_preflight_after_its_boot_does_not_join_and_is_shut_do
     code, data = scaler("add-node s1 --yes")
     assert (code, data["failed"], site.shut_down) == (9, {"s1": naming("swap")}, ["s1"])
     assert "s1" not in site.live.fakes.playbooks.hosts
+
+
+def test_a_resumed_run_that_fails_shuts_down_what_the_first_one_powered_on(
+    site: Site, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with monkeypatch.context() as patched:
+        patched.setattr(RUN_PREFLIGHT, "apply", killed)
+        assert scaler("add-node s1 --yes")[0] == AbortedError.exit_code
+    site.live.fakes.playbooks.fails["worker_install.yml", "s1"] = "no space left"
+    code, data = scaler("runs resume --yes")
+    assert (code, data["left"], site.shut_down, site.servers["s1"].requests) == (9, {}, ["s1"], [True])
 
 
 def test_a_running_host_whose_bmc_reports_off_is_neither_switched_nor_shut_down(site: Site) -> None:
@@ -212,9 +227,6 @@ def test_a_bmc_that_reports_on_after_the_shutdown_is_named_and_never_forced(site
 
 
 def test_a_run_that_ended_before_the_shutdown_is_resumed(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
-    def killed(*_: object) -> None:
-        raise KeyboardInterrupt
-
     with monkeypatch.context() as patched:
         patched.setattr(POWER_OFF_HOSTS, "apply", killed)
         assert scaler("remove-node n1 --yes")[0] == AbortedError.exit_code

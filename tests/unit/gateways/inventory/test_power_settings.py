@@ -53,11 +53,13 @@ def test_a_password_comes_from_the_vault(tmp_path: Path, monkeypatch: pytest.Mon
     (tmp_path / "key").write_text("key")
     monkeypatch.setenv("ANSIBLE_VAULT_PASSWORD_FILE", str(tmp_path / "key"))
     encrypted = run([str(Path(sys.executable).with_name("ansible-vault")), "encrypt_string"], stdin=f"{PASSWORD}\n").out
-    variables = write(tmp_path, {"power_address": "bmc-1"}) / "group_vars" / "all.yml"
-    variables.write_text(variables.read_text().replace(PASSWORD, encrypted.rstrip()))
-    settings = inventory.read(tmp_path).standby[0].power
-    assert settings
-    assert settings.power_password.get_secret_value() == PASSWORD
+    write(tmp_path, {"power_address": "bmc-1"}, {"power_address": "bmc-2", "power_password": PASSWORD})
+    for file in (tmp_path / "group_vars" / "all.yml", tmp_path / "hosts.yml"):
+        file.write_text(file.read_text().replace(PASSWORD, encrypted.rstrip().replace("\n", "\n    ")))
+    cluster = inventory.read(tmp_path)
+    inventory.move(cluster, cluster.standby, "workers")
+    found = [host.power.power_password.get_secret_value() for host in inventory.read(tmp_path).workers if host.power]
+    assert (found, PASSWORD in cluster.hosts_file.read_text()) == ([PASSWORD] * 2, False)
 
 
 def test_nothing_that_is_printed_or_journaled_has_the_password(tmp_path: Path) -> None:
@@ -89,6 +91,12 @@ def test_a_wrong_setting_is_named_without_the_password(tmp_path: Path, own: dict
         inventory.read(write(tmp_path, {"power_address": "bmc-1", **own}))
     assert raised.value.message == naming(named)
     assert PASSWORD not in raised.value.with_hint
+
+
+def test_a_mistyped_key_of_a_pool_is_named_without_the_password(tmp_path: Path) -> None:
+    with pytest.raises(InputError) as raised:
+        inventory.read(write(tmp_path, {}, pool={"power_pasword": PASSWORD}))
+    assert (raised.value.message, PASSWORD in raised.value.message) == (naming("power_pasword"), False)
 
 
 def test_two_hosts_with_one_bmc_are_refused(tmp_path: Path) -> None:
