@@ -34,8 +34,9 @@ def change_in_rounds(
             wanted = prepare(session, [plan for plan, _ in rounds])
             if any(wanted.steps == plan.steps for plan, _ in rounds):
                 raise StepError(f"{wanted.hosts[-1].name}: the last run had no lasting effect", hint="scaler status")
-            before = report.installer
+            before, committed = report.installer, report.committed
             rounds.append((wanted, perform(report, session, wanted)))
+            report.committed = report.committed or committed
             # The installer's inventory needs the lines of all rounds.
             if before:
                 now = report.installer

@@ -109,7 +109,7 @@ def _plan(
         if answers or _is_off(session, host):
             request = replace.WorkerReplacement(host.name, drain=how.drain, dead=not answers)
             return replace.prepare(session, request, progress=progress)
-        replace.spares(session.cluster, host)
+        replace.spares(session, host)
         steps = ("hosts_fenced",)
     old = {} if answers else {host.name: node.status.info.boot_id}
     cut = "" if answers else " and does not answer SSH, so its power is cut without a shutdown"

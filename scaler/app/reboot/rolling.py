@@ -54,7 +54,7 @@ def prepare(session: Session, request: RebootRequest, *, progress: Callable[[str
 
     If the last reboot of these hosts did not finish, the plan continues it.
     """
-    runs = history.runs(session.cluster.name)
+    runs = session.all_runs()
     names = {host.name for host in choose(session.cluster, request.names, request.pool)}
     since = session.clock.now() - CONTINUED_FOR
     unfinished = [run for name, run in _last_reboots(runs).items() if name in names and name not in run.finished]
@@ -68,7 +68,7 @@ def prepare(session: Session, request: RebootRequest, *, progress: Callable[[str
 
 def replan(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:
     """Inspect the cluster again, and return a plan for what an earlier run's ``plan`` has not completed."""
-    runs, how = history.runs(session.cluster.name), plan.reboot or Reboots()
+    runs, how = session.all_runs(), plan.reboot or Reboots()
     last, members = _last_reboots(runs), {host.name for host in choose(session.cluster, (), None)}
     names = tuple(host.name for host in plan.hosts if host.name in members)
     done = {name for name in names if name in last[name].finished}

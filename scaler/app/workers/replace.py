@@ -6,7 +6,6 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.app.workers import add, remove
 from scaler.app.workers.scale import find_pool
-from scaler.engine import history
 from scaler.errors import InputError, PreflightError
 from scaler.gateways import kube
 from scaler.model import node_marks, versions
@@ -19,7 +18,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from scaler.app.session import Session
-    from scaler.model.inventory import Cluster, Host
+    from scaler.model.inventory import Host
     from scaler.model.state import ClusterState
 
 
@@ -38,7 +37,7 @@ def prepare(session: Session, request: WorkerReplacement, *, progress: Callable[
     old = cluster.host_named(request.old)
     name = old.name if old else request.old
     state = kube.inspect(session.kube)
-    begun = _begun(cluster, state).get(name)
+    begun = _begun(session, state).get(name)
     named = add.choose(cluster, [request.new])[0] if request.new else begun
     if named and named.name == name:
         raise InputError(f"{name} cannot replace itself", hint=f"to reboot it: scaler reboot {name}")
@@ -60,7 +59,7 @@ def prepare(session: Session, request: WorkerReplacement, *, progress: Callable[
     )
     if removal.empty:
         raise InputError(f"{name} is not a worker", hint="workers: " + host_list(h.name for h in cluster.working()))
-    addition = _addition(session, [named] if named else spares(cluster, removal.hosts[0]), removal.hosts[0], progress)
+    addition = _addition(session, [named] if named else spares(session, removal.hosts[0]), removal.hosts[0], progress)
     node = state.node(name)
     return replace_node.plan(addition, removal, node_marks.shared([node]) if node else node_marks.Marks())
 
@@ -88,7 +87,7 @@ def next_outdated(
     if not names:
         return Plan(change=replace_node.CHANGE, cluster=cluster.name, hosts=(), steps=())
     # One whose replacement has begun is finished first, or another host would be taken from standby.
-    begun = _begun(cluster, state)
+    begun = _begun(session, state)
     names.sort(key=lambda name: name not in begun)
     added = [name for each in done for name in each.joins]
     plan = prepare(session, WorkerReplacement(names[0], drain=drain), progress=progress)
@@ -101,9 +100,9 @@ def next_outdated(
     return plan.model_copy(update={"warnings": (*plan.warnings, *rest)})
 
 
-def spares(cluster: Cluster, old: Host) -> list[Host]:
+def spares(session: Session, old: Host) -> list[Host]:
     """Return the hosts on standby that are like ``old``; raises PreflightError if there is none."""
-    found = [host for host in cluster.waiting() if (host.pool, host.failure_domain) == (old.pool, old.failure_domain)]
+    found = [h for h in session.cluster.waiting() if (h.pool, h.failure_domain) == (old.pool, old.failure_domain)]
     if not found:
         raise PreflightError(
             f"no host on standby has the pool ({old.pool or 'none'}) and the failure domain "
@@ -111,7 +110,7 @@ def spares(cluster: Cluster, old: Host) -> list[Host]:
             hint=f"put one on standby, or name another: scaler replace-node {old.name} HOST",
         )
     # One that was replaced, or that failed as a replacement, is the last choice.
-    runs = (run for run in history.runs(cluster.name) if run.change == replace_node.CHANGE)
+    runs = (run for run in session.all_runs() if run.change == replace_node.CHANGE)
     used = {name: number for number, run in enumerate(runs) for name in run.hosts}
     return sorted(found, key=lambda host: (used.get(host.name, -1), natural_key(host.name)))
 
@@ -131,10 +130,10 @@ def _addition(session: Session, hosts: Sequence[Host], old: Host, progress: Call
     raise PreflightError(as_lines(refusals), hint=hint)
 
 
-def _begun(cluster: Cluster, state: ClusterState) -> dict[str, Host]:
+def _begun(session: Session, state: ClusterState) -> dict[str, Host]:
     """Return the hosts that earlier runs have added, or begun to add, by the worker that each has yet to replace."""
-    new, known = dict[str, str](), cluster.hosts()
-    for run in history.runs(cluster.name):
+    new, known = dict[str, str](), session.cluster.hosts()
+    for run in session.all_runs():
         joins = run.plan.joins if run.plan and run.change == replace_node.CHANGE else ()
         new |= {old: name for name in joins for old in run.hosts if old != name}
         for name in run.finished if run.plan and run.plan.leaves else ():

@@ -67,7 +67,7 @@ class UncordonAfterReboot(Irreversible):
                 left = replacements.incomplete(context.kube, before, context.warn, allow_pending=False)
                 return ", ".join(f"{each.owner.kind} {each.namespace}/{each.owner.name}" for each in left)
 
-            if owners := converge(context.clock, missing, timeout=seconds):
+            if owners := converge(context.clock, missing, timeout=seconds, every=1.0):
                 why = f"{seconds} s after it was uncordoned, fewer pods are Ready than before its reboot: {owners}"
                 raise StepError(why, hint="see scaler kubectl -- get pods --all-namespaces")
 

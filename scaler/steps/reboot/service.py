@@ -44,7 +44,7 @@ def why_needed(context: StepContext, host: Host) -> str:
 
 def must_be_spared(context: StepContext, host: Host) -> None:
     """Wait a moment until the cluster can do without ``host``; raises GuardError if it cannot."""
-    if why := converge(context.clock, partial(why_needed, context, host), timeout=TIMEOUT_SECONDS):
+    if why := converge(context.clock, partial(why_needed, context, host), timeout=TIMEOUT_SECONDS, every=1.0):
         raise GuardError(f"it cannot reboot now: {why}", hint="repair that first; see scaler status")
 
 
@@ -94,7 +94,7 @@ class PutInService(Irreversible):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Wait for each of its roles."""
         for host in hosts:
-            if why := converge(context.clock, partial(_put_back, context, host), timeout=BACK_SECONDS):
+            if why := converge(context.clock, partial(_put_back, context, host), timeout=BACK_SECONDS, every=1.0):
                 why = f"it does not serve after {BACK_SECONDS:g} s: {why}"
                 raise StepError(why, hint=f"run systemctl --failed on {host.name}")
             MOVE_VIP.undo(context, host)

@@ -11,6 +11,7 @@ from scaler.facts import boot
 from scaler.gateways.ssh import SshResult
 from scaler.steps.host_identity import LEAVING_ANNOTATION
 from tests.fakes.control_plane import APISERVER, KEEPALIVED, FakeControlPlane
+from tests.fakes.controllers import Controllers
 from tests.fakes.reboots import FakeReboots
 from tests.messages import naming
 from tests.unit.cli.test_add_master import invoke_cli, opened, run_json
@@ -207,6 +208,22 @@ def test_the_drain_hooks_run_and_a_refusal_stops_the_reboots(fleet_of: Fleet, tm
     assert (list(reboot("--all")["data"]["failed"]), fleet.log, fleet.cordoned()) == (["w2"], ["w1"], set())
     actions = [json.loads(line)["action"] for line in (tmp_path / "log").read_text().splitlines()]
     assert actions == ["before-drain", "after-drain", "after-reboot", "before-drain"]
+
+
+@pytest.mark.parametrize("run", [(), ("--run", "true")], ids=["resume", "the same command"])
+def test_another_machine_continues_and_reboots_no_host_twice(
+    fleet_of: Fleet, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, run: tuple[str, ...]
+) -> None:
+    fleet = fleet_of()
+    machines = Controllers(tmp_path, monkeypatch, fleet.plane.session)
+    machines.kill(lambda _: len(fleet.log) == 2, "reboot", "--all", *run)
+    machines.take_over("second")
+    # The command of --run is not in the shared journal.
+    machines.scaler("runs", "resume", "--yes", exit_code=3 if run else 0)
+    if run:
+        machines.scaler("reboot", "--all", *run, "--yes")
+    assert fleet.log == WORKERS
+    assert_unharmed(fleet)
 
 
 def test_a_rollback_uncordons_a_host_that_was_not_rebooted_and_ends_the_run(fleet_of: Fleet) -> None:
