@@ -132,7 +132,7 @@ class Cluster:
 
     def have_workers(self, *names: str, leaving: tuple[str, ...] = ()) -> None:
         """Let exactly ``names`` be nodes beside the masters, by scaler itself; ``leaving`` is said to those that go."""
-        there = {name for name in self.nodes() if not name.startswith("m")}
+        there = set(self.nodes()) - {master.name for master in read_cluster(self.where.name).masters}
         # A test that was cut short may leave a Node whose host is empty.
         for name in [name for name in there if not self._has_kubelet(name)]:
             self.kubectl("delete", "node", name)
