@@ -235,7 +235,8 @@ def test_killed_at_each_event_the_renewal_is_resumed_to_the_same_end(site: Site)
             assert process.stdout
             for event in map(json.loads, process.stdout):
                 assert event.get("ok", True), event
-                key = str([event.get(name) for name in ("kind", "step", "hosts", "message")])
+                host = event.get("hosts") if event.get("step") == "control_plane_certs_renewed" else ""
+                key = str([host, *(event.get(name) for name in ("kind", "step", "message"))])
                 counts = site.kind == "own" or ("kube-apiserver" in key and not seen)
                 if event.get("step") and key not in seen and counts:
                     seen.add(key)
@@ -251,7 +252,7 @@ def test_killed_at_each_event_the_renewal_is_resumed_to_the_same_end(site: Site)
 def test_a_ca_is_signed_again_and_hosts_join_and_leave_afterwards(site: Site) -> None:
     site.end_in(20, cas=True)
     before = site.certificates()
-    assert site.does("certs", "renew", "--yes", code=2)["run"] is None
+    assert site.does("certs", "renew", "--plan")["plan"]["renewal"]["due"] == []
     site.does("certs", "renew", "--ca", "--yes")
     must_be_renewed(site, before)
     ca = site.files()[""][str(site.inventory / "admin.kubeconfig")]

@@ -16,12 +16,12 @@ from scaler.facts.scripts.certificates import SERVICES
 from scaler.gateways.clock import wait_while
 from scaler.install.certificates import control_plane, signer_for, survey
 from scaler.model.certificates import HERE, DueCertificate, Renewal
-from scaler.model.summaries import by_host, host_list
+from scaler.model.summaries import by_host, host_list, shown
 from scaler.pki.certificates import BACKDATE, LEAF_LIFE
 from scaler.plan.recipes import renew_certificates
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterator, Sequence
+    from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
     from datetime import datetime
 
     from scaler.app.session import Session
@@ -35,6 +35,7 @@ if TYPE_CHECKING:
 # A host whose clock is further behind would find a new certificate "not yet valid".
 CLOCK_SECONDS = BACKDATE.total_seconds() / 2
 _API_SECONDS = 3.0
+_NAMED = 4
 _RENEW_CA = "scaler certs renew --ca"
 
 
@@ -229,7 +230,7 @@ def _diagnose(session: Session, selection: _Selection, changed: Collection[str])
     hopeless = [each for each in selection.left.values() if each.ends < selection.now and each.host in expired]
     if hopeless and not (broken or HERE in expired & set(changed)):
         raise PreflightError(
-            f"the API does not answer: {why}\n" + by_host((each.host, _left_warning(each)) for each in hopeless),
+            "\n".join([f"the API does not answer: {why}", *_why_left(hopeless)]),
             hint="nothing was changed",
         )
     if others := [name for name in members if name in expired and name not in changed]:
@@ -245,12 +246,20 @@ def _diagnose(session: Session, selection: _Selection, changed: Collection[str])
     return broken, True
 
 
-def _left_warning(each: DueCertificate) -> str:
-    return f"{each.host}: {each.what} ends on {each.ends:%Y-%m-%d} and is not renewed: {each.reason}"
+def _why_left(left: Iterable[DueCertificate]) -> Iterator[str]:
+    """Yield a sentence for each reason; the plan has each certificate."""
+    by_reason = dict[str, list[DueCertificate]]()
+    for each in left:
+        by_reason.setdefault(each.reason, []).append(each)
+    for reason, own in by_reason.items():
+        paths = list(dict.fromkeys(each.what for each in own))
+        named = ", ".join(paths[:_NAMED]) + (f" and {len(paths) - _NAMED} more" if paths[_NAMED:] else "")
+        hosts, ends = shown(host_list(each.host for each in own)), min(each.ends for each in own)
+        yield f"not renewed, first end {ends:%Y-%m-%d}: {named} on {hosts}: {reason}"
 
 
 def _left_warnings(renewal: Renewal) -> Iterator[str]:
-    yield from map(_left_warning, renewal.left)
+    yield from _why_left(renewal.left)
     yield from (f"{name} is left out: {why.removeprefix(f'{name}: ')}" for name, why in renewal.away.items())
 
 
