@@ -165,7 +165,10 @@ def services() -> Iterator[Tuple[str, str, Optional[Process], str]]:
     in_pods = {each.name: each for each in every if each.in_container() and each.namespace("net") == network}
     for name in SERVICES:
         process = running.get(name)
-        unit = process.unit() if process else name + ".service"
+        unit = process.unit() if process else ""
+        if not (process and process.read("cmdline")):
+            # With an expired certificate, a process may end at any moment, and has no unit then.
+            process, unit = None, name + ".service"
         files = unit_files(unit) if unit else []
         if not (process or files):
             unit = unit_that_starts(name)

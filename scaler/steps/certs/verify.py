@@ -49,24 +49,36 @@ class VerifyRenewal(Irreversible):
         renewed = [host.name for host in without(context.plan.hosts, context.later)]
         masters = {master.name for master in context.masters}
         preferred = sorted(renewed, key=masters.__contains__)[:_TRIED]
-        found: list[str] = []
+        nodes: list[Node] = []
 
-        def why_no_node() -> str:
+        def faults() -> list[str]:
             _approve_requests(context, renewed)
-            nodes = api.nodes(context.kube, preferred) if preferred else []
-            faults = []
-            for node in nodes or [node for node in candidates(context.kube, (), ()) if node.ready][:_TRIED]:
-                if not (why := _why_unusable(context, node)):
-                    found.append(node.name)
-                    return ""
-                faults.append(f"{node.name}: {why}")
-            return "; ".join(faults)
+            nodes[:] = api.nodes(context.kube, preferred) if preferred else []
+            return _move_usable_first(context, nodes)
 
-        if why := wait_while(context.clock, why_no_node, timeout=NODE_SECONDS, every=1.0):
-            raise StepError(f"no node can run a pod: {why}", hint="find the cause: scaler status")
-        why = _run_pod(context, found[0]) if found else ""
-        context.warn("" if found else "no pod was started to verify the renewal: no node is Ready")
-        return {hosts[0].name: why} if why else {}
+        why = wait_while(context.clock, faults, timeout=NODE_SECONDS, every=1.0)
+        if not any(node.ready for node in nodes):
+            # These hosts are no nodes, or were not Ready before either.
+            context.warn("; ".join(why))
+            nodes[:] = [node for node in candidates(context.kube, (), ()) if node.ready][:_TRIED]
+            why = _move_usable_first(context, nodes) if nodes else why
+        if why:
+            raise StepError(f"no node can run a pod: {'; '.join(why)}", hint="find the cause: scaler status")
+        if not nodes:
+            context.warn("no pod was started to verify the renewal: no node is Ready")
+        failure = _run_pod(context, nodes[0].name) if nodes else ""
+        return {hosts[0].name: failure} if failure else {}
+
+
+def _move_usable_first(context: StepContext, nodes: list[Node]) -> list[str]:
+    """Put a node that can run a pod at the head of ``nodes``; if there is none, return the reason for each."""
+    faults = []
+    for node in nodes:
+        if not (why := _why_unusable(context, node)):
+            nodes.sort(key=lambda other: other is not node)
+            return []
+        faults.append(f"node {node.name} {why}")
+    return faults
 
 
 def _approve_requests(context: StepContext, names: Sequence[str]) -> None:
@@ -79,9 +91,11 @@ def _approve_requests(context: StepContext, names: Sequence[str]) -> None:
 
 def _why_unusable(context: StepContext, node: Node) -> str:
     if not node.ready:
-        return f"not Ready: {node.why_not_ready}"
+        return f"is not Ready: {node.why_not_ready}"
     error = catch_error(lambda: context.kube.within(5).probe_kubelet(node.name))
-    return error.message if error and not isinstance(error, ForbiddenError) else ""
+    return (
+        f"does not answer the API servers: {error.message}" if error and not isinstance(error, ForbiddenError) else ""
+    )
 
 
 def _run_pod(context: StepContext, node: str) -> str:

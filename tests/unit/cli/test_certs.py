@@ -182,6 +182,15 @@ def test_a_worker_that_is_lost_during_the_run_blocks_nothing(build: Build) -> No
     must_be_renewed(cluster)
 
 
+def test_a_node_that_is_not_ready_is_a_warning_and_a_kubelet_that_does_not_answer_a_failure(build: Build) -> None:
+    cluster = build(masters=1)
+    cluster.fakes.kube.add_node("w1", address="10.0.0.41", ready=False)
+    cluster.fakes.clock.sleep(1)
+    assert ["w1" in each for each in renew("w1", "--all")["warnings"]] == [True]
+    cluster.fakes.kube.kubelet_fails = lambda _: "tls: internal error"
+    assert list(renew("w2", "--all", code=9)["failed"]) == ["w2"]
+
+
 def test_leaves_that_end_with_their_ca_are_not_renewed_every_night(build: Build) -> None:
     cluster = build(masters=1)
     cluster.end_in(20, cas=True)
@@ -260,6 +269,8 @@ def test_a_failure_stops_the_run_and_a_rollback_restores_every_byte(build: Build
     data = renew(*argv, code=9)
     assert (list(data["failed"]), cluster.restarts[-1]) == ([failing[0]], failing)
     cluster.fails.clear()
+    for words in (("runs", "rollback", data["run"], "--plan"), ("runs", "resume", "--plan", "-v")):
+        assert invoke_cli(*words).exit_code == 0
     result = run("runs", "rollback", data["run"], "--yes")
     assert result["exit_code"] == 0, result
     assert (cluster.files(), cluster.loaded) == (before, loaded)

@@ -12,6 +12,7 @@ import pytest
 
 from scaler.facts import certificates as facts
 from scaler.facts.scripts import certificates as script
+from scaler.facts.scripts.common import Process
 from scaler.facts.scripts.components import PLACES
 from scaler.pki import bundles
 from scaler.pki.certificates import CLIENT, SERVER, CertificateSubject, issue, new_ca
@@ -100,6 +101,18 @@ def test_a_service_runs_also_if_its_process_has_another_name(machine: ThisMachin
     services = facts.inspect(machine, host("m1", 1), settings(tmp_path)).services
     started = {name: bool(each.started) for name, each in services.items()}
     assert started == {"etcd": False, "kube-apiserver": True, "pod-routes": True}
+
+
+def test_a_process_that_ends_while_it_is_read_is_a_unit_that_is_down(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    ended = Process("0")
+    monkeypatch.setattr(script, "processes", lambda _: [])
+    monkeypatch.setattr(script, "components", lambda _: {"etcd": ended})
+    monkeypatch.setattr(script, "unit_files", lambda name: [{"text": str(tmp_path)}] * (name == "etcd.service"))
+    monkeypatch.setattr(script, "unit_that_starts", lambda _: "")
+    monkeypatch.setattr(script, "unit_state", lambda _: (True, None))
+    assert [each[:3] for each in script.services()] == [("etcd", "etcd.service", None)]
 
 
 def test_a_process_that_serves_another_certificate_than_its_file_is_stale(machine: ThisMachine, tmp_path: Path) -> None:
