@@ -56,7 +56,7 @@ class AksCloud:
         self._calls = context.make_calls(api.translate)
         self._where = (context.cluster.resource_group, context.cluster.cluster_id)
         self._client = _client(context, context.cluster)
-        self._origin = urljoin(self._client._client.format_url("/"), "/").lower()  # noqa: SLF001 - the SDK chooses it
+        self._origin = urljoin(self._client._config.base_url, "/").lower()  # noqa: SLF001 - the SDK chooses it
 
     def pools(self) -> tuple[Pool, ...]:
         """Return all pools; AKS lists machines only pool by pool."""
