@@ -103,6 +103,11 @@ def plan_resume(session: Session, run: Run, all_runs: Sequence[Run], *, progress
             hint="run the same command again: it continues from the cluster's state",
         )
     missing: Plan = replan(session, intended.model_copy(update={"hosts": tuple(hosts)}), progress=progress)
+    if run.is_copy:
+        # These steps are not planned again, and a hook may delete a machine.
+        last = [(spec.step, name) for spec in intended.steps if spec.step in AFTERWARDS for name in spec.hosts]
+        foreign = {name for step, name in last if not copies.belongs_to(intended, step, name)}
+        hosts = [host for host in hosts if host.name not in foreign and not copies.why_unknown(session.cluster, host)]
     return _with_last_steps(missing, intended, run, hosts).model_copy(update={"resumes": run.name})
 
 

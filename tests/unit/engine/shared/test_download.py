@@ -12,7 +12,9 @@ import pytest
 from scaler.engine import history
 from scaler.engine.shared import content
 from scaler.errors import InputError
+from scaler.gateways import inventory
 from scaler.gateways.kube import journals
+from tests.fakes import context
 from tests.fakes.control_plane import FakeControlPlane
 from tests.fakes.controllers import Controllers, before
 from tests.messages import naming
@@ -124,6 +126,16 @@ def test_a_forged_run_undoes_nothing_on_a_host_in_service(
     rollback = machines.scaler("runs", "rollback", run, "--yes", exit_code=9)["data"]
     assert list(rollback["left"]) == [host]
     assert "undo-intent" not in {event["kind"] for event in machines.events(rollback["run"])}
+
+
+def test_a_forged_run_does_not_run_the_hooks_of_a_removal_on_a_worker(machines: Controllers) -> None:
+    run = machines.kill(before("inventory_written"), "add-node", "n1")
+    events = machines.events(run)
+    events[0]["data"]["steps"] += [{"step": "hooks_after_remove", "hosts": ["n1"]}]
+    machines.overwrite(run, events)
+    inventory.move(machines.connect().cluster, context.hosts("n1"), "workers")
+    machines.take_over("second", pull=True)
+    assert machines.scaler("runs", "resume", "--plan")["data"]["plan"]["steps"] == []
 
 
 def test_the_own_journal_counts_unless_it_is_behind_the_shared_one(machines: Controllers, run: str) -> None:
