@@ -55,6 +55,14 @@ Remote = Annotated[
         "--remote", help="The pods run in another cluster; --print rbac gives them access.", rich_help_panel=_CRONJOB
     ),
 ]
+HostNetwork = Annotated[
+    bool | None,
+    typer.Option(
+        "--host-network/--no-host-network",
+        help="The pods use their node's address; by default if they run in a cluster with cni routed.",
+        rich_help_panel=_CRONJOB,
+    ),
+]
 _INSTALL = """Examples:
 
 sudo scaler job install --cluster prod --plan
@@ -199,6 +207,7 @@ def install(
     namespace: Namespace = "",
     repository: Repository = "",
     remote: Remote = False,
+    host_network: HostNetwork = None,
     plan: PlanOnly = False,
     output: Format = Output.text,
 ) -> None:
@@ -217,7 +226,7 @@ def install(
         from scaler.jobs import service
 
         known = service.read(cluster)
-        for_pods = any((image, namespace, repository, remote))
+        for_pods = any((image, namespace, repository, remote, host_network))
         # A user of that name keeps its timers.
         if run_as == Printed.cronjob and not printed and (for_pods or not _is_user(run_as)):
             printed = Printed.cronjob
@@ -226,11 +235,12 @@ def install(
 
             if user or directory or run_as not in {"", Printed.cronjob}:
                 raise InputError("--user, --directory and --as USER are for systemd timers", hint="leave them out")
-            _print_manifest(report, known, CronJobOptions(image, namespace, repository, remote), printed)
+            _print_manifest(report, known, CronJobOptions(image, namespace, repository, remote, host_network), printed)
             return
         if for_pods:
             raise InputError(
-                "--image, --namespace, --repository and --remote are for CronJobs", hint="add --as cronjob"
+                "--image, --namespace, --repository, --remote and --host-network are for CronJobs",
+                hint="add --as cronjob",
             )
         service_user = find_user(run_as, own_manager=user)
         if printed:

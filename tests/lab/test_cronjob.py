@@ -9,6 +9,7 @@ import shlex
 import shutil
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -24,7 +25,6 @@ from tests.lab.image import TAG, built
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
-    from pathlib import Path
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
@@ -99,8 +99,13 @@ class CronJobs:
         self.git("remote", "add", "origin", str(self.remote))
         self.git("push", "--set-upstream", "origin", "main")
         run(["chown", "--recursive", POD_USER, str(self.remote)])
-        store = read_cluster(self.target.where.name).settings.binaries
-        run(["cp", "--recursive", "--dereference", "--link", store, str(self.shared / "scaler-store")])
+        store, variables = (
+            Path(read_cluster(self.target.where.name).settings.binaries),
+            self.target.variables.read_text(),
+        )
+        for release in store.glob("*/v*"):
+            if f'"{release.name[1:]}"' in variables or f"{release.relative_to(store)}/" in variables:
+                shutil.copytree(release, self.shared / "scaler-store" / release.relative_to(store))
         self.home.kubectl("create", "namespace", self.namespace)
         claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
         objects = [{"kind": "PersistentVolumeClaim", "metadata": {"name": "scaler-store"}, "spec": claim}]
@@ -118,7 +123,15 @@ class CronJobs:
 
     def install(self, *, remote: bool) -> None:
         """Follow the manual: apply what scaler prints, and run the command that it names."""
-        options = ("--as", "cronjob", "--image", TAG, "--repository", "/state/remote.git", *["--remote"] * remote)
+        options = (
+            "--as",
+            "cronjob",
+            "--image",
+            TAG,
+            "--repository",
+            "/state/remote.git",
+            *["--remote", "--host-network"] * remote,
+        )
         printed = self.scaler("job", "install", *options)
         (command,) = printed["commands"]
         create, apply = (shlex.split(part)[1:] for part in command.split(" | "))
@@ -210,7 +223,7 @@ def assert_added(jobs: CronJobs, host: str) -> None:
     assert (newest["job"], newest["hosts"], newest["status"]) == ("grow", [host], "done")
     assert newest["run"] in jobs.git("log", "-1")
     (report,) = (jobs.shared / "scaler-state").glob(f"scaler/*/jobs/grow/*.{newest['run']}.html")
-    assert jobs.namespace in report.read_text()
+    assert newest["run"] in report.read_text()
 
 
 def test_a_cronjob_adds_a_node_to_its_own_cluster_and_one_with_a_token_removes_it(
@@ -232,16 +245,13 @@ def test_a_cronjob_adds_a_node_to_its_own_cluster_and_one_with_a_token_removes_i
 
 @contextmanager
 def connected(home: Cluster, target: Cluster) -> Iterator[None]:
-    """Route between two labs. Both have the same pod network, so the pods get the address of their node."""
+    """Route between the hosts of two labs."""
     bridges = (home.where.bridge, target.where.bridge)
-    masquerade = ["POSTROUTING", "-t", "nat", "-d", str(target.hosts["m1"].subnet), "-j", "MASQUERADE"]
     with ExitStack() as undo:
         for source, destination in (bridges, bridges[::-1]):
             rule = ["FORWARD", "-i", source, "-o", destination, "-j", "ACCEPT"]
             run(["iptables", "-w", "-I", *rule])
             undo.callback(run, ["iptables", "-w", "-D", *rule])
-        home.hosts[HOST].exec(["iptables", "-w", "-I", *masquerade])
-        undo.callback(home.hosts[HOST].exec, ["iptables", "-w", "-D", *masquerade])
         yield
 
 

@@ -45,6 +45,7 @@ class CronJobOptions(NamedTuple):
     namespace: str = ""
     repository: str = ""
     remote: bool = False
+    host_network: bool | None = None
 
 
 class Manifest(NamedTuple):
@@ -77,11 +78,14 @@ def cronjobs(known: ClusterJobs, cluster: Cluster | CloudCluster, options: CronJ
     if not _IMAGE.fullmatch(image):
         raise InputError(f"--image {image!r}: not the name of an image", hint="like registry.example.com/scaler:1")
     found = files.find(known, cluster, options.repository)
-    settings = pod.PodSettings(cluster, found, image, _label(known.cluster), options.remote)
+    # This CNI does not masquerade, so load balancers and hosts on standby have no route back to a pod.
+    routed = isinstance(cluster, Cluster) and not options.remote and cluster.settings.cni == "routed"
+    host_network = routed if options.host_network is None else options.host_network
+    settings = pod.PodSettings(cluster, found, image, _label(known.cluster), options.remote, host_network)
     version = cluster.settings.kubernetes_version if isinstance(cluster, Cluster) and not options.remote else ""
     claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "10Gi"}}}
     objects = [
-        *_own_namespace(known, options),
+        *_own_namespace(known, options, privileged=host_network),
         *(() if options.remote else _account(known, cluster, namespace)),
         _object("v1", "ConfigMap", pod.KUBECONFIG, namespace, data={pod.KUBECONFIG: _kubeconfig(cluster)}),
         _object("v1", "PersistentVolumeClaim", pod.STATE, namespace, spec=claim),
@@ -92,6 +96,8 @@ def cronjobs(known: ClusterJobs, cluster: Cluster | CloudCluster, options: CronJ
     # Not scaler's kubectl: the pods may run in another cluster. On the server, so that no annotation has the secrets.
     pipeline = ([*create, "--dry-run=client", "--output=yaml"], ["kubectl", "apply", "--server-side", "--filename=-"])
     warnings = [*_warnings(known, settings, version), *_lacking(known, settings)]
+    if host_network and options.namespace:
+        warnings.append(f"the pods use the network of their node, which namespace {namespace} must allow")
     if not options.image:
         warnings.append(f"the image is {image}, which no registry has: push yours, and name it with --image")
     return Manifest(objects, [" | ".join(map(shlex.join, pipeline))] if found.by_key else [], warnings)
@@ -125,9 +131,12 @@ def _namespace(known: ClusterJobs, options: CronJobOptions) -> str:
     return options.namespace or _label(known.cluster)
 
 
-def _own_namespace(known: ClusterJobs, options: CronJobOptions) -> Iterator[JsonObject]:
+def _own_namespace(known: ClusterJobs, options: CronJobOptions, *, privileged: bool = False) -> Iterator[JsonObject]:
     if not options.namespace:
-        yield _object("v1", "Namespace", _label(known.cluster))
+        namespace = _object("v1", "Namespace", _label(known.cluster))
+        level = {"pod-security.kubernetes.io/enforce": "privileged"} if privileged else {}
+        namespace["metadata"]["labels"] = pod.LABELS | level
+        yield namespace
 
 
 def _object(api_version: str, kind: str, name: str, namespace: str = "", **more: object) -> JsonObject:

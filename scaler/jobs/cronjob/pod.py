@@ -42,6 +42,7 @@ class PodSettings(NamedTuple):
     image: str
     hostname: str
     remote: bool
+    host_network: bool
 
     @property
     def checkout(self) -> Path:
@@ -97,7 +98,9 @@ def template(settings: PodSettings, named: NamedJob) -> JsonObject:
         "spec": {
             "restartPolicy": "Never",
             "terminationGracePeriodSeconds": grace_seconds(named.job),
+            # The next pod takes over the Lease of one that was killed, if it has the same host name and volume.
             "hostname": settings.hostname,
+            **({"hostNetwork": True, "dnsPolicy": "ClusterFirstWithHostNet"} if settings.host_network else {}),
             **({} if settings.remote else {"serviceAccountName": ACCOUNT}),
             "automountServiceAccountToken": False,
             "enableServiceLinks": False,

@@ -161,6 +161,15 @@ def test_pods_in_another_cluster_get_no_rights_there(inventory: Path) -> None:
     assert {"ServiceAccount/scaler", "ClusterRole/scaler-jobs-example", "Secret/scaler-token"} <= there.keys()
 
 
+def test_pods_use_their_nodes_network_where_hosts_have_no_route_to_them(inventory: Path) -> None:
+    in_git(inventory)
+    choices = ((), ("--no-host-network",), ("--remote",), ("--remote", "--host-network"))
+    found = [objects(inventory, "--as", "cronjob", *each) for each in choices]
+    assert ["hostNetwork" in pod_of(each["CronJob/up"]) for each in found] == [True, False, False, True]
+    labels = [each["Namespace/scaler-jobs-example"]["metadata"]["labels"] for each in found]
+    assert ["privileged" in each.values() for each in labels] == [True, False, False, True]
+
+
 def test_an_old_cluster_gets_its_version_of_cronjobs_and_refuses_a_time_zone(inventory: Path) -> None:
     variables = inventory / "group_vars/all.yml"
     variables.write_text(variables.read_text().replace('"1.28.15"', '"1.20.2"'))

@@ -107,7 +107,7 @@ def _moves(hint: str) -> Iterator[NextMove]:
 
 
 def _reasons(events: Iterable[Event]) -> list[StepReason]:
-    by_step = defaultdict(list)
+    by_step = defaultdict[str, list[tuple[str, str]]](list)
     for event in events:
         by_step[event.step] += [(host, hints.for_cluster(event.message)) for host in event.hosts]
     return [StepReason(step, group) for step, messages in by_step.items() for group in similar(messages)]
