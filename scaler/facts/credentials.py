@@ -9,7 +9,6 @@ from pathlib import PurePosixPath
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import yaml
-from cryptography.hazmat.primitives import hashes
 
 from scaler.gateways.ssh import host_script
 from scaler.model.base import Value
@@ -18,6 +17,8 @@ from scaler.pki.names import rights
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
+
+    from cryptography import x509
 
     from scaler.facts.node_parts import Parts
     from scaler.gateways.ssh import Ssh
@@ -90,13 +91,12 @@ def inspect(ssh: Ssh, host: Host, parts: Parts, identity: ClusterIdentity, *, sp
     return judge(_read(ssh, host, parts, *OF_OTHERS), parts, identity, spared=spared)
 
 
-def fingerprints(ssh: Ssh, host: Host, parts: Parts, user: str) -> list[str]:
-    """Return the SHA-256 of each certificate of ``user`` on ``host``, in a file of its own or in a kubeconfig."""
+def certificates_of(ssh: Ssh, host: Host, parts: Parts, user: str) -> set[x509.Certificate]:
+    """Return the certificates of ``user`` on ``host``, in files of their own or in kubeconfigs."""
     files = _read(ssh, host, parts)
     configs = filter(None, (_parse_kubeconfig(path, text, files) for path, text in files.items()))
     found = bundles.certificates("\n".join([*files.values(), *(pem for each in configs for pem, _ in each.users)]))
-    own = (each for each in found if f"CN={user}" in {name.rfc4514_string() for name in each.subject})
-    return sorted({each.fingerprint(hashes.SHA256()).hex() for each in own})
+    return {each for each in found if f"CN={user}" in {name.rfc4514_string() for name in each.subject}}
 
 
 def _read(ssh: Ssh, host: Host, parts: Parts, *more: str) -> dict[str, str]:

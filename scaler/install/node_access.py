@@ -8,14 +8,15 @@ from __future__ import annotations
 
 import json
 from contextlib import suppress
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.gateways.kube import ForbiddenError, UnknownResourceError, node_metadata, resources
+from scaler.gateways.kube import ForbiddenError, KubeError, UnknownResourceError, node_metadata, resources
 from scaler.gateways.kube.resources import ADMISSION_POLICIES, ADMISSION_POLICY_BINDINGS, WEBHOOKS
 from scaler.model import versions
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+    from collections.abc import Collection, Iterable, Sequence
+    from datetime import datetime
 
     from scaler.gateways.kube import JsonObject, Kube
 
@@ -23,12 +24,45 @@ RENEWAL_BINDING = "scaler:node-certificate-renewal"
 # Only init creates it. On any other cluster, another installer may add a node with the name of a removed one.
 KUBELET_API_BINDING = "scaler:kubelet-api"
 WEBHOOK = "removed-node.scaler.dev"
+# Its value is the Unix time from which no denied certificate is valid; empty if that is unknown.
+_LABEL = "scaler.dev/removed-node"
+# The kinds of each form of a denial, in the order of their deletion.
+_FORMS = ((WEBHOOKS,), (ADMISSION_POLICY_BINDINGS, ADMISSION_POLICIES))
+_PRUNED_AT_ONCE = 20
 _RBAC = "rbac.authorization.k8s.io"
 RENEWAL_ROLE = "system:certificates.k8s.io:certificatesigningrequests:selfnodeclient"
 _USER = "system:node:"
 # From these versions on, the API server has admission policies, and tells them the fingerprint of a certificate.
 _POLICIES, _FINGERPRINTS = (1, 30), (1, 32)
+_MACHINE = "object.?status.?nodeInfo.?machineID.orValue('')"
 _CREDENTIAL = "request.userInfo.?extra[?'authentication.kubernetes.io/credential-id'].orValue([])"
+
+
+class RemovedNode(NamedTuple):
+    """A removed node, and when its certificates end; None if that is unknown.
+
+    Where its name cannot be denied, the ``fingerprints`` of its certificates are, or else the ID of its ``machine``.
+    """
+
+    name: str
+    until: datetime | None = None
+    fingerprints: Sequence[str] = ()
+    machine: str = ""
+
+
+class Means(NamedTuple):
+    """What a cluster can deny: ``names`` only if no other installer adds nodes."""
+
+    names: bool
+    policies: bool
+    fingerprints: bool
+
+
+def read_means(kube: Kube) -> Means:
+    """Return what the cluster can deny."""
+    version = versions.minor(kube.version())
+    own = kube.find(resources.CLUSTER_ROLE_BINDINGS, KUBELET_API_BINDING) is not None
+    return Means(names=own, policies=version >= _POLICIES, fingerprints=version >= _FINGERPRINTS)
 
 
 def role_binding(name: str, role: str, kind: str, *subjects: str) -> JsonObject:
@@ -54,7 +88,7 @@ def allow_renewal(kube: Kube, nodes: Collection[str], *, create: bool) -> None:
 def admit(kube: Kube, nodes: Collection[str]) -> bool:
     """Undo ``deny`` for ``nodes``; return whether one was denied. The API servers notice that within seconds."""
     names, denied = [_object_name(node) for node in nodes], False
-    for kinds in ((WEBHOOKS,), (ADMISSION_POLICY_BINDINGS, ADMISSION_POLICIES)) if names else ():
+    for kinds in _FORMS if names else ():
         # A user who may not read these has not created them.
         with suppress(UnknownResourceError, ForbiddenError):
             found = [each["metadata"]["name"] for each in kube.get(kinds[-1], names)]
@@ -66,41 +100,39 @@ def admit(kube: Kube, nodes: Collection[str]) -> bool:
     return denied
 
 
-def deny(
-    kube: Kube,
-    nodes: Collection[str],
-    *,
-    members: Iterable[str],
-    lost_machines: Mapping[str, str],
-    fingerprints: Callable[[str], Sequence[str]],
-) -> None:
-    """Deny the removed ``nodes`` as much as the cluster can without locking out a node of another installer.
-
-    ``members`` keep their renewal, like all Nodes. ``lost_machines`` are the machine IDs of permanently lost nodes, and
-    ``fingerprints`` reads those of the client certificates on any other node's host.
-    """
-    version = versions.minor(kube.version())
-    by_name = kube.find(resources.CLUSTER_ROLE_BINDINGS, KUBELET_API_BINDING) is not None
+def deny(kube: Kube, means: Means, nodes: Sequence[RemovedNode], *, members: Iterable[str]) -> None:
+    """Deny ``nodes`` as much as the cluster can; ``members`` keep their renewal, like all Nodes."""
     objects: list[JsonObject] = []
     may_renew = False
     for node in nodes:
-        if by_name and version >= _POLICIES:
+        if means.names and means.policies:
             objects += _policy(node, "true")
-        elif not by_name and version >= _FINGERPRINTS and (known := fingerprints(node)):
-            credentials = json.dumps([f"X509SHA256={each}" for each in known])
+        elif node.fingerprints:
+            credentials = json.dumps([f"X509SHA256={each}" for each in node.fingerprints])
             objects += _policy(node, f"{_CREDENTIAL}.exists(id, id in {credentials})")
         else:
             may_renew = True
-            if by_name:
+            if means.names:
                 objects.append(_webhook(node))
-            elif version >= _POLICIES and (machine := lost_machines.get(node)):
-                objects += _policy(node, f"object.?status.?nodeInfo.?machineID.orValue('') == {json.dumps(machine)}")
+            elif means.policies and node.machine:
+                objects += _policy(node, f"{_MACHINE} == {json.dumps(node.machine)}")
     if may_renew and (binding := kube.find(resources.CLUSTER_ROLE_BINDINGS, RENEWAL_BINDING)):
         # RBAC cannot exclude a user from a group, so the binding names each of the others.
         listed = _listed_nodes(binding)
         allowed = {node.name for node in node_metadata(kube)} if listed is None else listed
-        _list_nodes(kube, {*allowed, *members} - set(nodes))
+        _list_nodes(kube, {*allowed, *members} - {node.name for node in nodes})
     kube.apply(objects)
+
+
+def prune(kube: Kube, now: datetime) -> None:
+    """Delete some of the denials whose certificates have ended."""
+    for kinds in _FORMS:
+        with suppress(KubeError):
+            found = (each["metadata"] for each in kube.get(kinds[-1], labels=_LABEL, metadata_only=True))
+            ends = {each["name"]: each["labels"][_LABEL] for each in found}
+            ended = [name for name, end in ends.items() if end.isdecimal() and int(end) < now.timestamp()]
+            for kind in kinds:
+                kube.delete(kind, ended[:_PRUNED_AT_ONCE])
 
 
 def _listed_nodes(binding: JsonObject) -> set[str] | None:
@@ -118,8 +150,9 @@ def _object_name(node: str) -> str:
     return f"scaler-removed-{node}"
 
 
-def _object(resource: resources.Resource, node: str, **fields: object) -> JsonObject:
-    metadata = {"name": _object_name(node), "labels": {"scaler.dev/removed-node": ""}}
+def _object(resource: resources.Resource, node: RemovedNode, **fields: object) -> JsonObject:
+    until = str(int(node.until.timestamp())) if node.until else ""
+    metadata = {"name": _object_name(node.name), "labels": {_LABEL: until}}
     return {"apiVersion": resource.api_version, "kind": resource.kind, "metadata": metadata, **fields}
 
 
@@ -132,14 +165,14 @@ def _creation(resource: resources.Resource) -> JsonObject:
     }
 
 
-def _policy(node: str, condition: str) -> list[JsonObject]:
+def _policy(node: RemovedNode, condition: str) -> list[JsonObject]:
     """Return the objects that deny the user of ``node`` Nodes and certificate requests if ``condition`` holds."""
-    name = _object_name(node)
-    message = f"the node {node} was removed from the cluster; add it again with scaler, or delete this policy"
+    name, user = _object_name(node.name), json.dumps(_USER + node.name)
+    message = f"the node {node.name} was removed from the cluster; add it again with scaler, or delete this policy"
     spec = {
         "failurePolicy": "Ignore",
         "matchConstraints": {"resourceRules": [_creation(resources.NODES), _creation(resources.CSRS)]},
-        "matchConditions": [{"name": "node", "expression": f"request.userInfo.username == {json.dumps(_USER + node)}"}],
+        "matchConditions": [{"name": "node", "expression": f"request.userInfo.username == {user}"}],
         "validations": [{"expression": f"!({condition})", "message": message, "reason": "Forbidden"}],
     }
     return [
@@ -148,12 +181,12 @@ def _policy(node: str, condition: str) -> list[JsonObject]:
     ]
 
 
-def _webhook(node: str) -> JsonObject:
+def _webhook(node: RemovedNode) -> JsonObject:
     """Return a webhook whose Service does not exist, so that it fails for the Node that a kubelet of ``node`` sends."""
     webhook = {
         "name": WEBHOOK,
         "rules": [_creation(resources.NODES)],
-        "objectSelector": {"matchLabels": {"kubernetes.io/hostname": node}},
+        "objectSelector": {"matchLabels": {"kubernetes.io/hostname": node.name}},
         "clientConfig": {"service": {"namespace": "kube-system", "name": "scaler-has-removed-this-node"}},
         "failurePolicy": "Fail",
         "timeoutSeconds": 1,

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+from datetime import timedelta
 from typing import TYPE_CHECKING
+
+from cryptography.hazmat.primitives import hashes
 
 from scaler.errors import ScalerError
 from scaler.facts import credentials, node_parts
 from scaler.gateways.kube import KubeError
 from scaler.install import node_access
+from scaler.install.node_access import Means, RemovedNode
 from scaler.steps.host_identity import recorded_identity
 
 if TYPE_CHECKING:
@@ -16,28 +20,39 @@ if TYPE_CHECKING:
     from scaler.model.inventory import Host
     from scaler.steps.base import StepContext
 
+# Longer than the certificates that scaler issues, and than those that a controller manager signs by default.
+_DENIED_FOR = timedelta(days=366)
+
 
 def keep_out(context: StepContext, hosts: Sequence[Host]) -> None:
     """Deny the kubelets of ``hosts`` their Nodes and new certificates; if the API refuses that, only warn."""
-    by_name, plan, cluster = {host.name: host for host in hosts}, context.plan, context.cluster
-
-    def fingerprints(name: str) -> Sequence[str]:
-        if name in plan.dead or not plan.leaves:
-            return ()
-        try:
-            parts = node_parts.inspect(context.ssh, by_name[name])
-            return credentials.fingerprints(context.ssh, by_name[name], parts, f"system:node:{name}")
-        except ScalerError as e:
-            context.warn(f"a copy of {name}'s certificate can still create its Node: {e.message}")
-            return ()
-
+    cluster, kube = context.cluster, context.kube
+    members = {host.name for host in (*cluster.masters, *cluster.workers)} - {host.name for host in context.plan.hosts}
     try:
-        node_access.deny(
-            context.kube,
-            by_name,
-            members={host.name for host in (*cluster.masters, *cluster.workers)} - {host.name for host in plan.hosts},
-            lost_machines={name: recorded_identity(plan, name).machine_id for name in plan.dead},
-            fingerprints=fingerprints,
-        )
+        means = node_access.read_means(kube)
+        node_access.deny(kube, means, [_identify(context, means, host) for host in hosts], members=members)
     except KubeError as e:
-        context.warn(f"{', '.join(by_name)}: its certificate may still create its Node, and be renewed: {e.message}")
+        names = ", ".join(host.name for host in hosts)
+        context.warn(f"{names}: its certificate may still create its Node, and be renewed: {e.message}")
+    else:
+        node_access.prune(kube, context.clock.now())
+
+
+def _identify(context: StepContext, means: Means, host: Host) -> RemovedNode:
+    name, plan = host.name, context.plan
+    if means.names:
+        flags = (each.variables.get("kube_controller_manager_extra_args") for each in context.cluster.masters)
+        other_duration = any("signing-duration" in flag for each in flags if isinstance(each, dict) for flag in each)
+        return RemovedNode(name, None if other_duration else context.clock.now() + _DENIED_FOR)
+    if name in plan.dead:
+        return RemovedNode(name, machine=recorded_identity(plan, name).machine_id)
+    if not (means.fingerprints and plan.leaves):
+        return RemovedNode(name)
+    try:
+        parts = node_parts.inspect(context.ssh, host)
+        found = credentials.certificates_of(context.ssh, host, parts, f"system:node:{name}")
+    except ScalerError as e:
+        context.warn(f"a copy of {name}'s certificate can still create its Node: {e.message}")
+        return RemovedNode(name)
+    until = max((each.not_valid_after_utc for each in found), default=None)
+    return RemovedNode(name, until, sorted(each.fingerprint(hashes.SHA256()).hex() for each in found))

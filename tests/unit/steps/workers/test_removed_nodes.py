@@ -14,6 +14,7 @@ from scaler.install import node_access
 from scaler.pki import bundles
 from scaler.pki.certificates import CLIENT, CertificateSubject, issue, new_ca
 from scaler.steps.workers.delete_nodes import DELETE_NODES
+from scaler.steps.workers.keep_out import keep_out
 from scaler.steps.workers.register_nodes import REGISTER_NODES
 from tests.fakes.clock import BEGIN
 from tests.fakes.kube import Status
@@ -112,6 +113,23 @@ def test_an_older_adopted_cluster_lets_its_installer_use_the_name(tmp_path: Path
     fakes = cluster(tmp_path, "1.29.0", own=False, dead=True)
     assert DELETE_NODES.apply(fakes.context, fakes.hosts) == {}
     assert (denials(fakes), renewing(fakes)) == (set(), {"m1", "n2", "w1"})
+
+
+@pytest.mark.parametrize("version", ["1.20.0", "1.37.0"])
+@pytest.mark.parametrize(
+    ("days", "flags", "stays"), [(365, {}, True), (367, {}, False), (367, {"cluster-signing-duration": "87600h"}, True)]
+)
+def test_a_later_removal_deletes_a_denial_whose_certificates_have_ended(
+    tmp_path: Path, version: str, days: int, flags: dict[str, str], *, stays: bool
+) -> None:
+    fakes = cluster(tmp_path, version, own=True)
+    known, variables = fakes.context.cluster, {"kube_controller_manager_extra_args": flags}
+    fakes.context.cluster = known.with_hosts([known.masters[0].model_copy(update={"variables": variables})])
+    DELETE_NODES.apply(fakes.context, fakes.hosts)
+    fakes.clock.sleep(days * 86400)
+    keep_out(fakes.context, [known.hosts()["n2"]])
+    expected = {"scaler-removed-n2", *["scaler-removed-n1"] * stays}
+    assert {frozenset(fakes.kube.of(kind)) for kind in denials(fakes)} == {frozenset(expected)}
 
 
 def test_a_node_that_stays_is_not_denied(tmp_path: Path) -> None:
