@@ -72,7 +72,7 @@ def _grants(cluster: Cluster | CloudCluster, action: Action) -> Iterator[Grant]:
         if isinstance(action, Reboot):
             yield Grant("get", "endpoints", namespace="default", names=("kubernetes",))
             return
-        yield from _removed_nodes("get" if isinstance(action, AddNode) else "get create patch")
+        yield from _removed_nodes("get" if isinstance(action, AddNode) else "get list create patch")
         yield from () if isinstance(action, RemoveNode) else _join(cluster)
     else:
         yield Grant("get", "configmaps", namespace=_SYSTEM)

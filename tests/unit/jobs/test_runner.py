@@ -447,7 +447,7 @@ def listed(*days: int, away: Sequence[str] = ()) -> dict[str, Any]:
 
 def test_expiring_certificates_fail_a_certs_job(bench: Bench) -> None:
     bench.scaler.answers["certs list"] = [success(**listed(20))]
-    bench.scaler.answers["status"] = [failed(4, "cluster prod is unhealthy", **STATUS)]
+    bench.scaler.answers["status"] = [failed(4, "cluster prod is unhealthy", "", **STATUS)]
     record = bench.run(action={"do": "certs", "warn_days": 30})
     assert (record.result, record.exit_code) == ("failed", 4)
     assert (record.message, record.hint) == (naming(30, "proxy.crt", "n0", 20), naming("scaler certs renew"))

@@ -141,8 +141,7 @@ def test_a_node_that_stays_is_not_denied(tmp_path: Path) -> None:
 
 
 def test_a_refused_policy_is_a_warning_and_the_removal_continues(tmp_path: Path) -> None:
-    fakes, warnings = cluster(tmp_path, "1.37.0", own=True), list[str]()
-    fakes.context.warn = warnings.append
+    fakes = cluster(tmp_path, "1.37.0", own=True)
     fakes.kube.refuse = lambda each: "not for you" if each.kind == POLICY else None
     assert DELETE_NODES.apply(fakes.context, fakes.hosts) == {}
-    assert warnings == [naming("n1", "not for you")]
+    assert fakes.context.warnings == [naming("n1", "not for you")]
