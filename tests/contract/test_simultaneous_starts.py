@@ -14,7 +14,8 @@ from scaler.engine import history
 from scaler.engine.runner import Runner
 from scaler.errors import LockedError
 from scaler.gateways.clock import SystemClock
-from scaler.gateways.kube import Kube, journals
+from scaler.gateways.kube import Kube, journals, nodes
+from scaler.plan.plan import RecordedIdentity
 from scaler.steps.context import RunContext
 from tests.fakes import context
 
@@ -44,16 +45,14 @@ class Controller(Runner):
         return RunContext(run=run, plan=plan, kube=self._kube, clock=self.clock)
 
     def on_event(self, event: Event) -> None:
-        self.record(f"{event.run} {event.kind}")
-
-    def record(self, line: str) -> None:
         with self._log.open("a") as file:
-            file.write(f"{line}\n")
+            file.write(f"{event.run} {event.kind}\n")
 
 
 def compete(name: str, kubeconfig: Path, directory: Path, barrier: Barrier, rounds: int) -> None:
     os.environ["SCALER_STATE_DIR"] = str(directory / name)
-    plan = context.plan(context.hosts("n1"), "nodes_cordoned", "nodes_cordoned", on_failure="stop", makes="")
+    seen = {node.name: RecordedIdentity(uid=node.metadata.uid) for node in nodes(Kube.connect(kubeconfig))}
+    plan = context.plan(context.hosts("n1"), "nodes_cordoned", "nodes_cordoned", makes="", seen=seen)
     for number in range(rounds):
         controller = Controller(kubeconfig, directory / f"{number}.log")
         barrier.wait()

@@ -12,7 +12,7 @@ import pytest
 from scaler import assets
 from scaler.app.service_user import find_user
 from scaler.errors import InputError
-from scaler.gateways.local import units
+from scaler.gateways.local import process, units
 from scaler.jobs import config_file
 from scaler.jobs import install as job_install
 from scaler.jobs.model import Jobs
@@ -191,6 +191,17 @@ def test_a_removed_job_keeps_its_service_while_it_runs(place: Path) -> None:
     Manager.running.clear()
     assert install(place, known(place)) == [("remove", "scaler-job-prod_down.service")]
     assert list(place.iterdir()) == []
+
+
+def test_a_job_that_commits_may_write_to_the_repository_above_its_inventory(place: Path) -> None:
+    jobs = known(place, down={**DOWN, "commit": True})
+    (directory := place.parent / "checkout" / "prod").mkdir(parents=True)
+    (directory / "hosts.yml").touch()
+    for argv in (["init"], ["add", "."]):
+        process.run(["git", *argv], cwd=directory.parent)
+    install(place, jobs._replace(directory=directory))
+    (service,) = place.glob("*.service")
+    assert f"{directory.parent}/.git" in values(service.read_text(), "ReadWritePaths")
 
 
 def test_what_install_did_not_write_is_left_alone(place: Path) -> None:
