@@ -113,7 +113,7 @@ def _wanted(
     open_since = [each.summary.order for each in stored.values() if each.needed]
     open_since += [run.order[0] for run in history.unfinished(local)]
     since = min(open_since, default=None)
-    for place, each in enumerate(reversed(stored.values())):
+    for place, each in enumerate(reversed([*stored.values()])):
         run = here.get(each.run)
         if run is None:
             requested = place < newest and not entries[each.run].pruned

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import pytest
 
@@ -13,6 +13,7 @@ from tests.fakes.controllers import Controllers, before
 from tests.messages import naming
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
     from pathlib import Path
 
 
@@ -72,7 +73,7 @@ def test_a_change_that_an_older_release_has_reverted_is_not_demanded(machines: C
     ],
 )
 def test_a_checkout_without_a_change_of_the_control_plane_is_refused(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, change: tuple[str, str], other: tuple[str, str], layout: dict
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, change: tuple[str, str], other: tuple[str, str], layout: Any
 ) -> None:
     machines = Controllers(tmp_path, monkeypatch, FakeControlPlane(tmp_path, "m4", "m5", **layout).session)
     machines.scaler(*change, "--allow-even", "--yes")
@@ -129,12 +130,13 @@ def test_what_cannot_be_committed_is_refused_before_the_change(
     checkout: Controllers, monkeypatch: pytest.MonkeyPatch, fault: str
 ) -> None:
     repository = checkout.directory.parent / ".git"
-    {
+    faults: dict[str, Callable[[], object]] = {
         "no repository": lambda: repository.rename(repository.with_name("away")),
         "not tracked": lambda: git(checkout, "rm", "--cached", "*/hosts.yml"),
         "merge": (repository / "MERGE_HEAD").touch,
         "no git": lambda: monkeypatch.setenv("PATH", str(checkout.directory)),
-    }[fault]()
+    }
+    faults[fault]()
     checkout.scaler("add-node", "n1", "--yes", "--commit", exit_code=3)
     assert "n1" not in checkout.kube.of("Node")
 

@@ -162,7 +162,8 @@ def places(value: Any) -> Iterator[tuple[Any, Any]]:
 
 
 def test_any_edited_value_is_refused_or_understood(machines: Controllers, run: str) -> None:
-    values = (None, True, -1, 1.5, "", "n2", "\ud800", "0001-01-01T00:00:00+23:00", [], [[]], ["w1"], {}, {"a": {}})
+    values: list[Any] = [None, True, -1, 1.5, "", "n2", "\ud800", "0001-01-01T00:00:00+23:00"]
+    values += [[], [[]], ["w1"], {}, {"a": {}}]
     original, choice, accepted = json.dumps(machines.events(run)), random.Random(37).choice, 0  # noqa: S311 - seeded
     machines.runs()
     for _ in range(300):

@@ -17,6 +17,7 @@ from scaler.engine.shared.content import Filter
 from scaler.errors import LockedError
 from scaler.gateways.kube import journals
 from scaler.gateways.kube.journals import JournalSummary, StoredJournal
+from scaler.steps import find as find_step
 from tests.fakes import context
 from tests.fakes.clock import BEGIN, FakeClock
 from tests.fakes.control_plane import FakeControlPlane
@@ -59,7 +60,7 @@ def three_kept(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_both_journals_are_current_before_each_step_and_fact(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     plane = FakeControlPlane(tmp_path, "m3", masters=2)
-    machines, lags = Controllers(tmp_path, monkeypatch, plane.session), {}
+    machines, lags = Controllers(tmp_path, monkeypatch, plane.session), dict[str, set[int]]()
 
     def compare(event: Event) -> None:
         lag = history.runs("prod")[-1].count - len(machines.events(event.run))
@@ -218,7 +219,7 @@ def test_init_uploads_once_the_api_answers(machines: Controllers, monkeypatch: p
     live, seen = machines.connect(), {}
     steps = ("pki_made", "master_installed", "api_answers", "cluster_objects")
     for step in steps:
-        monkeypatch.setattr(type(history.steps.find(step)), "apply", lambda *_: {})
+        monkeypatch.setattr(type(find_step(step)), "apply", lambda *_: {})
 
     class Observer:
         def on_event(self, event: Event) -> None:
@@ -236,7 +237,7 @@ def test_no_variable_key_or_token_is_uploaded(machines: Controllers, monkeypatch
     variables = {"kubelet_environment": ["VAULT_TOKEN=plain-words"], "containerd_proxy": "http://me:hunter22@proxy"}
     host = live.cluster.standby[0].model_copy(update={"variables": variables})
     output = "cannot use plain-words or hunter22\nabcdef.0123456789abcdef\n-----BEGIN PRIVATE KEY-----\nMIIE"
-    monkeypatch.setattr(type(history.steps.find("worker_installed")), "apply", lambda *_: {"n1": output})
+    monkeypatch.setattr(type(find_step("worker_installed")), "apply", lambda *_: {"n1": output})
     run = live.run(context.plan([host], "nodes_registered", "credentials_issued", "worker_installed"), []).run
     (token,) = [each["stringData"]["token-secret"] for each in machines.kube.ever if "stringData" in each]
     stored = json.dumps([machines.secret(run)["metadata"], machines.events(run)])
