@@ -12,14 +12,13 @@ from benchmarks.samples import CURRENT, RELEASE
 from scaler.errors import LabError
 from scaler.lab import lab
 from scaler.lab.layout import Lab
-from tests.lab.writing import Pace, writing
+from tests.lab.writing import FULL, writing
 
 if TYPE_CHECKING:
     from benchmarks.samples import Recorder, Sample
 
 LAB = "bench-ha"
 _SHAPE = ("--masters", "3", "--loadbalancers", "2", "--vip", "--workers", "0")
-_PACE = Pace(every=0.02, patience=1, per_connection=10)
 
 
 def measure(recorder: Recorder, rounds: int, *, release: bool, keep: bool) -> None:
@@ -52,7 +51,7 @@ def measure(recorder: Recorder, rounds: int, *, release: bool, keep: bool) -> No
 
 def _during_writes(scaler: Scaler, verb: str, *argv: str) -> Sample:
     wait_until_idle()
-    with writing(Lab(scaler.lab), f"bench-{verb}", pace=_PACE) as written:
+    with writing(Lab(scaler.lab), f"bench-{verb}", pace=FULL) as written:
         sample, _, events = scaler.change(verb, *argv)
     if not written.figures:
         raise LabError(f"{verb} took {sample.seconds:.1f} s, but the writer ended without its figures; see above")

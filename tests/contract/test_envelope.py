@@ -37,6 +37,7 @@ DATA: dict[str, type] = {
     "later": dict,
     "warnings": list,
     "repaired": list,
+    "renew_before": str,
 }
 PLAN = {"change", "cluster", "hosts", "steps", "present", "warnings", "untouched", "on_failure", "makes"}
 PLAN |= {"leaves", "joins", "dead", "drain", "seen", "pods", "allow_even", "resumes", "rolls_back"}

@@ -11,7 +11,7 @@ import pytest
 from scaler.lab.tools import wait_until
 from tests.lab.conftest import keep_labs
 from tests.lab.test_workloads import MARK, budget, create, deployment, manifest, places
-from tests.lab.writing import SELDOM, writing
+from tests.lab.writing import FULL, writing
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -153,7 +153,7 @@ def test_three_masters_and_three_workers_reboot_once_each_though_the_run_is_kill
     assert code == 0, result
     count_boots(cluster, *WORKERS, *MASTERS)
     try:
-        with under_requests(cluster) as requests, writing(cluster.where, "reboot", pace=SELDOM) as written:
+        with under_requests(cluster) as requests, writing(cluster.where, "reboot", pace=FULL) as written:
             kill_after_reboot_of(cluster, "n2", "reboot", "--all")
             kill_after_reboot_of(cluster, "m1", "runs", "resume")
             code, result = cluster.change("reboot", "--all")

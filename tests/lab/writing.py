@@ -34,6 +34,8 @@ class Pace(NamedTuple):
     per_connection: int = 1
 
 
+# What "no write lost" means: 50 writes a second, each answered within a second.
+FULL = Pace(every=0.02, patience=1, per_connection=10)
 # The processors are those of the cluster too.
 OFTEN = Pace(0.04, 1)
 # Where how long a write took does not count: leaves the processors to what is tried.
