@@ -87,7 +87,7 @@ class Signer:
     def _key(self, ca: x509.Certificate) -> Key | None:
         with self._guard:
             if ca not in self._keys:
-                keys = filter(None, map(_load_key, self._find_keys(ca)))
+                keys = (key for text in self._find_keys(ca) if (key := _load_key(text)))
                 self._keys[ca] = next((key for key in keys if key.public_key() == ca.public_key()), None)
             return self._keys[ca]
 

@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
 import pytest
-from scaler_edits import Written
+from scaler_edits import Written  # type: ignore[import-not-found]
 
 from scaler.facts.scripts import renewal
 from scaler.facts.scripts.certificates import fingerprint
