@@ -44,7 +44,7 @@ def home(cluster: Cluster, tmp_path_factory: pytest.TempPathFactory) -> Cluster:
     else:
         with built(tmp_path_factory.mktemp("image")) as image:
             image.save(archive)
-    cluster.have_workers(HOST, *(cluster.nodes().keys() - {"m1", "n2"}))
+    cluster.have_workers(HOST)
     cluster.hosts[HOST].exec(["ctr", "--namespace=k8s.io", "images", "import", "/srv/shared/scaler.tar"], timeout=600)
     archive.unlink()
     return cluster

@@ -156,14 +156,12 @@ def _join(cluster: Cluster) -> Iterator[Grant]:
     yield Grant("create", "nodes")
     yield Grant("create watch", "certificatesigningrequests", _CERTIFICATES)
     yield Grant("update", "certificatesigningrequests/approval", _CERTIFICATES)
-    adopted = cluster.settings.worker_model is not None
-    signers = (CLIENT_SIGNER, SERVING_SIGNER, *([API_CLIENT_SIGNER] if adopted else []))
-    yield Grant("approve", "signers", _CERTIFICATES, names=signers)
+    yield Grant("approve", "signers", _CERTIFICATES, names=(CLIENT_SIGNER, SERVING_SIGNER, API_CLIENT_SIGNER))
     binding = bootstrap_binding()
     yield from _binding(binding["metadata"]["name"], binding["roleRef"]["name"])
     # RBAC cannot limit this to names; it allows only the roles that the account may bind.
     yield Grant("create", "clusterrolebindings", _RBAC)
-    if adopted:
+    if cluster.settings.worker_model:
         yield Grant("create", "subjectaccessreviews", "authorization.k8s.io")
 
 

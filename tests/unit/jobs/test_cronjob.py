@@ -281,6 +281,9 @@ def assert_allowed(live: FakeSession, verb: str) -> None:
     kube.requests.clear()
     assert envelope_of(verb, "n1", "--yes")["data"]["changed"]
     assert {request[:5] for request in kube.requests if request.kind and not is_allowed(request)} == set()
+    # An admission plugin checks this right.
+    signers = {name for rule in rules[""] if "approve" in rule["verbs"] for name in rule["resourceNames"]}
+    assert {each.body["spec"]["signerName"] for each in kube.requests if each.subresource == "approval"} <= signers
 
 
 def test_the_rules_for_add_node_allow_all_its_requests(live: FakeSession) -> None:
