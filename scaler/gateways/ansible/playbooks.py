@@ -42,6 +42,8 @@ _OTHER_TYPE = re.compile(r"(?i)|~|null|yes|no|on|off|true|false|[-+]?\.(inf|nan)
 _INHERITED = re.compile(
     r"HOME|USER|LOGNAME|SHELL|TMPDIR|TZ|LANG|LC_\w+|XDG_\w+|LD_LIBRARY_PATH|PYTHON\w+|OPENSSL_\w+|SSH_AUTH_SOCK"
     r"|KRB5CCNAME|KRB5_CONFIG|OBJC_DISABLE_INITIALIZE_FORK_SAFETY|SCALER_\w+_DIR|RUNNER_(OMIT|ONLY_FAILED)_EVENTS"
+    # In the container image, ssh finds its user by these.
+    r"|LD_PRELOAD|NSS_WRAPPER_\w+"
     r"|ANSIBLE_(?!\w*(PASS|TOKEN|SECRET))\w+"
 )
 

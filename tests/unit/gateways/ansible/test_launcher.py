@@ -64,11 +64,12 @@ def test_playbooks_run_at_once_as_forks_of_one_process(playbooks: RunnerPlaybook
 def test_ansible_gets_no_secret_of_the_environment(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "a-cloud-key")
     monkeypatch.setenv("SSH_AUTH_SOCK", "the-agent")
+    monkeypatch.setenv("NSS_WRAPPER_PASSWD", "the-containers-users")
     with private_directory() as private, closing(RunnerPlaybooks(private, private)) as own:
         script = f"env > {tmp_path}/task; cat {private}/*/artifacts/*/command > {tmp_path}/artifact"
         assert run(own, playbook(tmp_path / "play.yml", script)).failure == ""
     for text in ((tmp_path / name).read_text() for name in ("task", "artifact")):
-        assert ("the-agent" in text, "a-cloud-key" in text) == (True, False)
+        assert ("the-agent" in text, "the-containers-users" in text, "a-cloud-key" in text) == (True, True, False)
 
 
 def test_a_failed_task_is_reported_with_its_output(playbooks: RunnerPlaybooks, tmp_path: Path) -> None:
