@@ -30,7 +30,7 @@ from scaler.pki.certificates import Pair, is_ca
 from tests.certificates import with_end
 from tests.lab import foreign
 from tests.lab.conftest import SCALER, create_hosts, keep_labs
-from tests.lab.writing import SELDOM, writing
+from tests.lab.writing import FULL, writing
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -201,7 +201,7 @@ def test_certificates_that_end_in_a_week_are_renewed_and_no_write_is_lost(site: 
     assert {f"{each.serial_number:X}" for each in before.values()} <= {each["serial"] for each in listed}
     # The load balancers of kubeasz are on its nodes.
     local = {"on": site.hosts["n1"], "endpoint": "127.0.0.1:6443"} if site.kind == "kubeasz" else dict[str, Any]()
-    with writing(site.lab, "renewal", pace=SELDOM, inventory=site.inventory, **local) as written:
+    with writing(site.lab, "renewal", pace=FULL, inventory=site.inventory, **local) as written:
         assert site.does("certs", "renew", "--yes")["warnings"] == []
     assert (written.figures["lost"], written.figures["failures"]) == ([], []), written.figures
     assert written.figures["written"] > written.figures["seconds"]
