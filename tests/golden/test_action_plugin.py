@@ -128,15 +128,16 @@ def test_only_what_a_host_lacks_is_sent_ahead(
 def test_the_host_is_contacted_only_when_the_sender_has_ended(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     made, lock = acting(tmp_path, monkeypatch, files=[], sent_ahead=True), tmp_path / "sending"
     monkeypatch.setattr(made, "_low_level_execute_command", lambda _: {})
-    contacts = list[bool]()
-    with lock.open("w") as sender:
-        fcntl.flock(sender, fcntl.LOCK_EX)
-        flock = fcntl.flock
-        # The sender ends when the plugin begins to wait.
-        monkeypatch.setattr(fcntl, "flock", lambda *lock: sender.close() or flock(*lock))
-        monkeypatch.setattr(HostModule, "act", lambda *_: contacts.append(sender.closed) or {})
-        made.run(task_vars={"scaler_sending": str(lock)})
-    assert contacts == [True]
+    sender, flock = lock.open("w"), fcntl.flock
+    flock(sender, fcntl.LOCK_EX)
+
+    def end_sender_and_lock(*arguments: Any) -> None:
+        sender.close()
+        flock(*arguments)
+
+    monkeypatch.setattr(fcntl, "flock", end_sender_and_lock)
+    monkeypatch.setattr(HostModule, "act", lambda *_: {"sender_has_ended": sender.closed})
+    assert made.run(task_vars={"scaler_sending": str(lock)})["sender_has_ended"]
 
 
 def test_only_binaries_are_brought_ahead_of_time_and_nothing_is_rendered(

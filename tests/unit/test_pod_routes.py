@@ -123,7 +123,7 @@ def test_nodes_are_listed_only_once(script: dict[str, Any], monkeypatch: pytest.
     def event(kind: str, data: object) -> object:
         return {"type": kind, "object": data}
 
-    responses = {
+    responses: dict[tuple[str, str], list[object]] = {
         ("list", ""): [{"items": [node(1, "1")], "metadata": {"continue": "more"}}],
         ("list", "more"): [{"items": [node(2, "2")], "metadata": {"resourceVersion": "5"}}],
         ("watch", "5"): [
