@@ -37,8 +37,8 @@ DATA: dict[str, type] = {
     "later": dict,
     "warnings": list,
     "repaired": list,
-    "renew_before": str,
 }
+ADDED = {**DATA, "renew_before": str}
 PLAN = {"change", "cluster", "hosts", "steps", "present", "warnings", "untouched", "on_failure", "makes"}
 PLAN |= {"leaves", "joins", "dead", "drain", "seen", "pods", "allow_even", "resumes", "rolls_back"}
 PLAN |= {"without_api", "to_standby", "sizing", "follows", "marks", "from_model", "from_master", "entries"}
@@ -81,7 +81,7 @@ def test_success() -> None:
     output = envelope(add_node("n1", "n2", "--yes"))
     assert output["exit_code"] == 0
     data = output["data"]
-    assert {key: type(value) for key, value in data.items()} == DATA
+    assert {key: type(value) for key, value in data.items()} == ADDED
     assert set(data["plan"]) == PLAN
     assert data["added"] == ["n1", "n2"]
     assert data["changed"] is True
@@ -104,7 +104,7 @@ def test_partial(live: FakeSession) -> None:
     assert (output["exit_code"], output["error"]["kind"]) == (2, "partial")
     assert output["data"]["added"] == ["n1"]
     assert output["data"]["failed"] == {"n2": "no room"}
-    assert {key: type(value) for key, value in output["data"].items()} == DATA
+    assert {key: type(value) for key, value in output["data"].items()} == ADDED
 
 
 def test_all_failed(live: FakeSession) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import math
 import os
 import socket
 import subprocess
@@ -45,8 +46,8 @@ exec "$@"
 
 
 class _Login(paramiko.ServerInterface):
-    def __init__(self, path: str) -> None:
-        self._path = path
+    def __init__(self, path: str, max_sessions: float) -> None:
+        self._path, self._free = path, max_sessions
 
     def get_allowed_auths(self, username: str) -> str:
         del username
@@ -58,6 +59,9 @@ class _Login(paramiko.ServerInterface):
 
     def check_channel_request(self, kind: str, chanid: int) -> int:
         del kind, chanid
+        if self._free < 1:
+            return paramiko.common.OPEN_FAILED_CONNECT_FAILED
+        self._free -= 1
         return paramiko.common.OPEN_SUCCEEDED
 
     def check_channel_exec_request(self, channel: paramiko.Channel, command: bytes) -> bool:
@@ -80,6 +84,7 @@ class _Login(paramiko.ServerInterface):
             errors.join()
         # A round trip: paramiko confirms the command in another thread, and the channel must not close before that.
         channel.get_transport().global_request("keepalive@openssh.com")
+        self._free += 1
         channel.send_exit_status(process.returncode)
         channel.close()
 
@@ -98,7 +103,7 @@ def _copy(source: IO[bytes], target: Callable[[bytes], None]) -> None:
 
 
 @contextmanager
-def sshd(directory: Path) -> Iterator[Host]:
+def sshd(directory: Path, max_sessions: float = math.inf) -> Iterator[Host]:
     """Serve until the end; ``known_hosts`` in ``directory`` has the key, ``bin`` there has sudo."""
     programs = directory / "bin"
     programs.mkdir()
@@ -115,7 +120,7 @@ def sshd(directory: Path) -> Iterator[Host]:
                 while True:
                     transport = paramiko.Transport(listener.accept()[0])
                     transport.add_server_key(key)
-                    transport.start_server(threading.Event(), _Login(str(programs)))
+                    transport.start_server(threading.Event(), _Login(str(programs), max_sessions))
                     transports.append(transport)
 
         threading.Thread(target=serve, daemon=True).start()

@@ -12,7 +12,7 @@ import secrets
 import shlex
 import socket
 import time
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeVar
 
 import paramiko
@@ -41,6 +41,8 @@ BUSY_TIMEOUT = 30.0
 _DNS = "correct the name, or add it to DNS"
 _KEY = "give a private key with --key or ansible_ssh_private_key_file; one with a passphrase through ssh-agent"
 _BLOCK = 1 << 20
+# How many connections one command tries while other threads take their sessions.
+_CONNECTIONS = 10
 # The timeout of a copy that receives no data.
 _STREAM_SECONDS = 60.0
 # PAM delays the response to a wrong password.
@@ -143,6 +145,10 @@ class _NoChannelError(paramiko.SSHException):
     """The host did not open a channel, so no command was started."""
 
 
+class _ChannelRefusedError(_NoChannelError):
+    """The connection works, but the host allows no more channels on it (MaxSessions)."""
+
+
 class _Client(paramiko.SSHClient):
     """A client with a separate error for commands that were not started."""
 
@@ -153,10 +159,13 @@ class _Client(paramiko.SSHClient):
         transport = self.get_transport()
         if transport is None:
             raise _NoChannelError("no connection")
+        deadline = time.monotonic() + self.seconds
         try:
-            channel = transport.open_session(timeout=self.seconds)
+            channel = isolated(transport.open_session(timeout=self.seconds))
         except (paramiko.SSHException, EOFError, OSError) as e:
-            raise _NoChannelError(_why(e)) from e
+            # Not by the type of the error: paramiko keeps one for all threads.
+            refused = transport.is_active() and time.monotonic() < deadline
+            raise (_ChannelRefusedError if refused else _NoChannelError)(_why(e)) from e
         channel.settimeout(timeout)
         channel.exec_command(command)
         return channel.makefile_stdin("wb", -1), channel.makefile("r", -1), channel.makefile_stderr("r", -1)
@@ -206,16 +215,14 @@ class ParamikoSsh:
         Raises LostError if the connection was lost after the command may have started: only repeat a command that can
         run twice. Raises other kinds of UnreachableError, also for host keys, login and sudo, if it did not start.
         """
-        client = self._client(host)
         line, before = _as_root(host.connection, argv)
         try:
             try:
-                writer, reader, errors = client.exec_command(line, timeout=timeout)
+                writer, reader, errors = self._start(host, line, timeout)
             except _NoChannelError:
                 # No command was started. The connection may be broken without an error: try once with a new one.
                 self._forget(host)
-                client = self._client(host)
-                writer, reader, errors = client.exec_command(line, timeout=timeout)
+                writer, reader, errors = self._start(host, line, timeout)
             _send(writer, before + stdin)
             out = reader.read().decode(errors="replace")
             err = errors.read().decode(errors="replace")
@@ -249,7 +256,7 @@ class ParamikoSsh:
         partial = target.with_name(f".{target.name}.partial")
         found = hashlib.sha256()
         try:
-            writer, reader, _ = self._client(host).exec_command(line, timeout=_STREAM_SECONDS)
+            writer, reader, _ = self._start(host, line, _STREAM_SECONDS)
             _send(writer, before)
             _skip_greeting(reader)
             with os.fdopen(os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as file:
@@ -283,6 +290,14 @@ class ParamikoSsh:
         """Close all connections."""
         self._clients.close()
         self._jumps.close()
+
+    def _start(self, host: Host, line: str, timeout: float) -> tuple[Any, Any, Any]:
+        """Start ``line``; on a new connection if the present one is full, which stays open for its commands."""
+        for _ in range(_CONNECTIONS):
+            with suppress(_ChannelRefusedError):
+                return self._client(host).exec_command(line, timeout=timeout)
+            self._clients.retire(host.name)
+        raise _NoChannelError("sshd refuses sessions; see MaxSessions")
 
     def _forget(self, host: Host) -> None:
         if client := self._clients.retire(host.name):
