@@ -141,6 +141,9 @@ def killed(cluster: Cluster, verb: str) -> tuple[dict[str, Any], list[tuple[str,
             break
         successor = new_controller(cluster) if moves else controller
         if moves:
+            # The rollbacks below wait for a whole Lease; here that would be most of the time.
+            shorter = json.dumps({"spec": {"leaseDurationSeconds": 1}})
+            cluster.kubectl("-n", "kube-system", "patch", "lease", "scaler", "--type=merge", f"--patch={shorter}")
             unlock(successor)
         if not unfinished(successor):
             break
