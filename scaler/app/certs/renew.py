@@ -185,8 +185,8 @@ class _Selection:
     def _why_not(self, each: FoundCertificate) -> str:
         if not self._signer.can_sign(each.parsed):
             return self._no_key(each)
-        end = self._signer.end(each.parsed)
-        if end < self.now + LEAF_LIFE and end < max(self.now, each.entry.ends) + timedelta(days=1):
+        end, day = self._signer.end(each.parsed), timedelta(days=1)
+        if end < self.now + LEAF_LIFE - day and end < max(self.now, each.entry.ends) + day:
             return f"no certificate outlasts its CA, which ends on {end:%Y-%m-%d}: {_RENEW_CA}"
         return ""
 

@@ -109,6 +109,18 @@ def test_what_ends_in_a_week_is_renewed_with_the_same_key_and_names_and_without_
     assert any(each["kind"] == "Pod" for each in cluster.fakes.kube.ever)
 
 
+def test_all_includes_certificates_of_today(build: Build, monkeypatch: pytest.MonkeyPatch) -> None:
+    cluster = build(masters=1)
+    clock, now = cluster.fakes.clock, cluster.fakes.clock.now
+
+    def running_time() -> object:
+        clock.sleep(0.001)
+        return now()
+
+    monkeypatch.setattr(clock, "now", running_time)
+    assert renew("w1", "--all")["not_renewed"] == []
+
+
 def test_only_the_named_host_is_changed(build: Build) -> None:
     cluster = build()
     before = cluster.files()
