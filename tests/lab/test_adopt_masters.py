@@ -13,7 +13,7 @@ from scaler.lab.layout import Lab
 from scaler.lab.layouts import LabLayout
 from scaler.lab.tools import wait_until
 from tests.lab.foreign import NAME, Files, Foreign, adopted, changed
-from tests.lab.writing import Pace, writing
+from tests.lab.writing import FULL, writing
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -47,9 +47,7 @@ def cluster(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFac
 def no_write_lost(cluster: Foreign, what: str) -> Iterator[None]:
     local, prefix = LOCAL.get(cluster.layout, ""), f"{cluster.layout}-{what}"
     on = cluster.hosts["n1"] if local else None
-    with writing(
-        Lab(NAME), prefix, on=on, endpoint=local, pace=Pace(0.02, 1, 10), inventory=cluster.home / "prod"
-    ) as done:
+    with writing(Lab(NAME), prefix, on=on, endpoint=local, pace=FULL, inventory=cluster.home / "prod") as done:
         yield
     assert (done.figures["failures"], done.figures["lost"]) == ([], []), done.figures
     assert done.figures["written"] > 40 * done.figures["seconds"], done.figures
