@@ -41,16 +41,11 @@ def warnings(by_dns: Cluster, by_nodes: Cluster) -> list[str]:
     return [by_host(found.items())] if len(found) > FEW else list(found.values())
 
 
-def control_plane(cluster: Cluster) -> tuple[Host, ...]:
-    """Return the hosts whose addresses are in certificates, in etcd's members and in load balancers."""
-    return (*cluster.masters, *cluster.etcd, *cluster.loadbalancers)
-
-
 def needed_by(plan: Plan, cluster: Cluster) -> list[Host]:
     """Return the hosts whose addresses ``plan`` writes somewhere."""
     groups = {plan.makes, plan.leaves} - {""}
     if groups - {"workers"}:
-        return [*plan.hosts, *control_plane(cluster)]
+        return [*plan.hosts, *cluster.control_plane.values()]
     own = [host for host in plan.hosts if groups and host.name not in plan.dead]
     backends = plan.makes and not plan.leaves and cluster.settings.balancer_on_each_node
     return [*own, *(cluster.masters if backends else ())]

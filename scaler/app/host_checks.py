@@ -76,7 +76,7 @@ def _changes_control_plane(plan: Plan) -> bool:
 
 def _check(ssh: Ssh, cluster: Cluster, plan: Plan, host: Host) -> _Result:
     # A host that leaves gets no new configuration.
-    configured = _changes_control_plane(plan) and host not in plan.leaving(plan.hosts)
+    configured = _changes_control_plane(plan) and host not in plan.leaving
     worker = host.name not in {each.name for each in (*cluster.masters, *cluster.etcd, *plan.hosts)}
     programs = components.balancer_programs(cluster, host, worker=worker) if configured else []
     new_balancer = bool(programs) and plan.change == init.CHANGE

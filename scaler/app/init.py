@@ -53,7 +53,7 @@ def prepare(session: Session, *, progress: Callable[[str], None]) -> Plan:
     cluster = session.cluster
     check_extra_files(cluster.settings)
     plan = build_plan(cluster)
-    addresses.must_be_known(addresses.control_plane(cluster))
+    addresses.must_be_known(cluster.control_plane.values())
     of_master = binaries_for(cluster.settings, cluster.masters, master_binaries, worker_binaries)
     # kubectl applies the manifests.
     kubectl = [kubectl_binary(cluster.settings)] if cluster.settings.network_manifests else []

@@ -206,7 +206,7 @@ class Tracker:
     def _as_listed(self, plan: Plan) -> Plan:
         """Return a ``plan`` that was read from the cluster with the inventory's hosts: it may add no others."""
         known = self._cluster.hosts()
-        hosts = (known.get(host.name, host) for host in plan.hosts if host.name in known or plan.leaving([host]))
+        hosts = (known.get(host.name, host) for host in plan.hosts if host.name in known or plan.removes(host))
         return plan.model_copy(update={"hosts": tuple(hosts)})
 
     def _plan_changes(self, plan: Plan, steps: Mapping[str, Collection[str]]) -> Iterator[HostChange]:
@@ -214,7 +214,7 @@ class Tracker:
         cluster = self._cluster
         for host in plan.hosts:
             done = set(steps.get(host.name, ()))
-            if plan.leaving([host]):
+            if plan.removes(host):
                 roles = roles_of(cluster, plan.leaves) if done & _LEFT else ()
                 if "masters" in roles and (self._path or any(each.name == host.name for each in cluster.workers)):
                     roles = (*roles, "workers")
@@ -228,7 +228,7 @@ class Tracker:
                 yield self._change(plan, host, tuple(dict.fromkeys(roles)))
 
     def _change(self, plan: Plan, host: Host, roles: tuple[str, ...]) -> HostChange:
-        joins, user = not plan.leaving([host]), host.connection.user
+        joins, user = not plan.removes(host), host.connection.user
         member = self._session.installer.masters.member_name(host) if joins and "etcd" in roles else ""
         other_user = any(each.connection.user != user for each in self._cluster.masters[:1])
         return HostChange(

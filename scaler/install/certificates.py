@@ -46,7 +46,7 @@ class Survey(NamedTuple):
         return list(filter(is_own, every))
 
 
-def control_plane(cluster: Cluster) -> list[Host]:
+def etcd_and_masters(cluster: Cluster) -> list[Host]:
     """Return the members of etcd that are no masters, then the masters."""
     masters = {host.name for host in cluster.masters}
     return [*(host for host in cluster.etcd if host.name not in masters), *cluster.masters]
@@ -62,7 +62,7 @@ def survey(ssh: Ssh, clock: Clock, cluster: Cluster, hosts: Iterable[Host], reco
         result.offsets[host.name] = max(0.0, before - found.time, found.time - clock.now().timestamp())
         return found
 
-    for name, each in on_each([*control_plane(cluster), *hosts], read).items():
+    for name, each in on_each([*etcd_and_masters(cluster), *hosts], read).items():
         if isinstance(each, ScalerError):
             result.away[name] = each
         else:
@@ -72,7 +72,7 @@ def survey(ssh: Ssh, clock: Clock, cluster: Cluster, hosts: Iterable[Host], reco
 
 def signer_for(ssh: Ssh, clock: Clock, cluster: Cluster, read: Survey) -> Signer:
     """Return the signer of the cluster. It takes no CA from a worker, which anybody with root there could forge."""
-    hosts = [host for host in reversed(control_plane(cluster)) if host.name in read.found]
+    hosts = [host for host in reversed(etcd_and_masters(cluster)) if host.name in read.found]
     trusted = {HERE, *(host.name for host in hosts)}
     known = [each for name in trusted for each in read.found[name].certificates if each.entry.source == "file"]
 

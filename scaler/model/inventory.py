@@ -329,6 +329,11 @@ class Cluster(Value):
         masters = {host.name for host in self.masters}
         return all(host.name in masters for host in self.etcd)
 
+    @property
+    def control_plane(self) -> dict[str, Host]:
+        """Return the hosts on which the API depends, by name: masters, members of etcd and load balancers."""
+        return {host.name: host for host in (*self.masters, *self.etcd, *self.loadbalancers)}
+
     def hosts(self) -> dict[str, Host]:
         """Return every host of the inventory by its name."""
         return {host.name: host for group in _GROUPS for host in getattr(self, group)}
@@ -357,7 +362,7 @@ class Cluster(Value):
 
     def waiting(self, pool: str | None = None) -> tuple[Host, ...]:
         """Return the hosts on standby of ``pool``, or all, without masters, etcd members and load balancers."""
-        busy = {host.name for group in (self.masters, self.etcd, self.loadbalancers) for host in group}
+        busy = self.control_plane
         return _of_pool(pool, [host for host in self.standby if host.name not in busy])
 
     def working(self, pool: str | None = None) -> tuple[Host, ...]:

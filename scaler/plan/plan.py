@@ -260,9 +260,14 @@ class Plan(AnyPlan):
         """Return the hosts that this plan adds."""
         return [host for host in self.hosts if self.makes and (not self.leaves or host.name in self.joins)]
 
-    def leaving(self, hosts: Iterable[Host]) -> list[Host]:
-        """Return those of ``hosts`` that this plan removes."""
-        return [host for host in hosts if self.leaves and host.name not in self.joins]
+    @property
+    def leaving(self) -> list[Host]:
+        """Return the hosts that this plan removes."""
+        return [host for host in self.hosts if self.removes(host)]
+
+    def removes(self, host: Host) -> bool:
+        """Return whether this plan removes ``host``, which is one of its hosts."""
+        return bool(self.leaves) and host.name not in self.joins
 
     def reachable(self, hosts: Iterable[Host]) -> list[Host]:
         """Return those of ``hosts`` that may be contacted."""

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from scaler.app.certs import last_seen
 from scaler.engine.journal import state_dir
 from scaler.errors import InputError, PartialError, PreflightError, UnreachableError
-from scaler.install.certificates import control_plane, survey
+from scaler.install.certificates import etcd_and_masters, survey
 from scaler.model.certificates import HERE, CertificateList
 from scaler.model.summaries import host_list
 
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 def choose_hosts(cluster: Cluster, names: Sequence[str]) -> list[Host]:
     """Return the named hosts, or all that have certificates: the control plane first."""
-    members = {host.name: host for host in (*control_plane(cluster), *cluster.workers)}
+    members = {host.name: host for host in (*etcd_and_masters(cluster), *cluster.workers)}
     chosen = set()
     for name in names:
         host = cluster.host_named(name)

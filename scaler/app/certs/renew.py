@@ -14,7 +14,7 @@ from scaler.errors import GuardError, InputError, PartialError, PreflightError, 
 from scaler.facts.certificates import needs_restart
 from scaler.facts.scripts.certificates import SERVICES
 from scaler.gateways.clock import wait_while
-from scaler.install.certificates import control_plane, signer_for, survey
+from scaler.install.certificates import etcd_and_masters, signer_for, survey
 from scaler.model.certificates import HERE, DueCertificate, Renewal
 from scaler.model.summaries import by_host, host_list, shown
 from scaler.pki.certificates import BACKDATE, LEAF_LIFE
@@ -72,7 +72,7 @@ def error(plan: Plan, options: RenewalOptions, cluster: Cluster, now: datetime) 
     """Return an error if a certificate that ends soon stays, or if a host of the control plane was not read."""
     renewal = plan.renewal or Renewal()
     urgent = [each.host for each in renewal.left if each.ends < now + options.within]
-    unread = [host.name for host in control_plane(cluster) if host.name in renewal.away]
+    unread = [host.name for host in etcd_and_masters(cluster) if host.name in renewal.away]
     if not urgent and not unread:
         return None
     return PartialError(
@@ -85,7 +85,7 @@ def _plan(
     session: Session, hosts: Sequence[Host], options: RenewalOptions, progress: Callable[[str], None], *, named: bool
 ) -> Plan:
     cluster = session.cluster
-    progress("reading the certificates of " + host_list(host.name for host in (*control_plane(cluster), *hosts)))
+    progress("reading the certificates of " + host_list(host.name for host in (*etcd_and_masters(cluster), *hosts)))
     read = survey(session.ssh, session.clock, cluster, hosts, state_dir() / cluster.name)
     away = _unusable_hosts(cluster, read)
     chosen = {HERE, *(host.name for host in hosts)} - away.keys()
@@ -118,7 +118,7 @@ def _unusable_hosts(cluster: Cluster, read: Survey) -> dict[str, str]:
         for name, offset in read.offsets.items()
         if offset > CLOCK_SECONDS
     }
-    if wrong := [clocks[host.name] for host in control_plane(cluster) if host.name in clocks]:
+    if wrong := [clocks[host.name] for host in etcd_and_masters(cluster) if host.name in clocks]:
         raise PreflightError("\n".join(wrong), hint="set up chrony or systemd-timesyncd on both; nothing was changed")
     return {name: e.with_hint for name, e in read.away.items()} | clocks
 
@@ -219,7 +219,7 @@ def _diagnose(session: Session, selection: _Selection, changed: Collection[str])
 
     Raises an error if it does not, and the renewal would not bring it back.
     """
-    members, found = [host.name for host in control_plane(session.cluster)], selection.read.found
+    members, found = [host.name for host in etcd_and_masters(session.cluster)], selection.read.found
     expired = selection.expired() & {HERE, *members}
     probe = session.kube.within(_API_SECONDS).why_not_ready
     why = wait_while(session.clock, probe, timeout=0 if expired else _API_SECONDS, every=1)

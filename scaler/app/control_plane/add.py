@@ -36,7 +36,7 @@ def plan_repair(session: Session, change: str, hosts: Sequence[Host], progress: 
     session.require_local_files()
     cluster = session.cluster
     must_be_possible(cluster, change)
-    addresses.must_be_known(addresses.control_plane(cluster))
+    addresses.must_be_known(cluster.control_plane.values())
     progress(f"reading cluster {cluster.name}: masters, load balancers, etcd for {etcd_health.HOLD_SECONDS:g} s")
     etcd_health.wait_until_stable(session.etcd, session.clock, session.own_members())
     context = session.context_for_planning(change)

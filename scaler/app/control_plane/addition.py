@@ -61,7 +61,7 @@ def inspect(
     session.require_local_files()
     cluster = session.cluster
     must_be_possible(cluster, _COMMANDS[becomes])
-    addresses.must_be_known([*hosts, *lost, *addresses.control_plane(cluster)])
+    addresses.must_be_known([*hosts, *lost, *cluster.control_plane.values()])
     installer = session.installer.masters
     installer.check_local_files(cluster, hosts, becomes, session.clock.now())
     if why := etcd_versions.refusal(cluster.settings.etcd_version):

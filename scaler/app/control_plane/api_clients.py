@@ -75,7 +75,7 @@ def may_leave(
         endpoint_addresses=endpoint.addresses_of(cluster.settings.api_host),
         balancers={each.name for each in lb.driver_for(cluster.settings.loadbalancer).balancers(cluster) if each.host},
     )
-    needed = {host.name for host in (*cluster.masters, *cluster.etcd, *cluster.loadbalancers)} | departure.connected()
+    needed = cluster.control_plane.keys() | departure.connected()
     if dead or not all(each.api_port for each in masters.values()):
         # No node is connected to an API server that is down.
         needed |= {node.name for node in state.nodes if not node.ready}

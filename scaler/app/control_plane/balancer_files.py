@@ -47,7 +47,7 @@ def add_to_plan(context: StepContext, ssh: Ssh) -> Plan:
 def must_be_kept(context: StepContext, ssh: Ssh, edited: Collection[str]) -> None:
     """Raise PreflightError if a load balancer on the ``edited`` hosts refuses the masters that the plan leaves."""
     plan, cluster = context.plan, context.cluster
-    driver, leaving = lb.driver_for(cluster.settings.loadbalancer), plan.leaving(plan.hosts)
+    driver, leaving = lb.driver_for(cluster.settings.loadbalancer), plan.leaving
     names = {name for spec in plan.steps if spec.step == "balancers_rehearsed" for name in spec.hosts}
     masters = [host for host in (*cluster.masters, *map(plan.host, sorted(names))) if host not in leaving]
     balancers = [balancer for balancer in driver.balancers(cluster) if balancer.name in edited]

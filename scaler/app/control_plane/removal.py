@@ -73,7 +73,7 @@ def inspect(
     session.require_local_files()
     cluster = session.cluster
     must_be_possible(cluster, COMMANDS[group])
-    addresses.must_be_known(addresses.control_plane(cluster))
+    addresses.must_be_known(cluster.control_plane.values())
     names = [host.name if (host := cluster.host_named(name)) else name for name in names]
     hosts = choose(cluster, names, group)
     absent = tuple(name for name in names if name not in {host.name for host in hosts})

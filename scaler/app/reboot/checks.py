@@ -75,7 +75,7 @@ def inspect(
         if why := _why_busy(earlier[name], how.reboots.command if name in boot_ids else None) or why:
             unhealthy[name] = why
     # While an earlier run's host is down, the others are checked only when it is their turn.
-    single = reboot.control_plane(session.cluster)
+    single = session.cluster.control_plane.keys()
     serving = [h for h in hosts if h.name in single - unhealthy.keys()] if single.isdisjoint(rebooted) else []
     context = session.context_for_planning(reboot.CHANGE) if serving else None
     needed = {host.name: why for host in serving if context and (why := why_needed(context, host))}

@@ -101,7 +101,7 @@ def _plan(
     session: Session, host: Host, node: Node, how: RepairOptions, progress: Callable[[str], None], *, again: bool
 ) -> Plan:
     """Return the plan that reboots the host; or if it has failed ``again``, that switches it off or replaces it."""
-    if host.name in reboot.control_plane(session.cluster):
+    if host.name in session.cluster.control_plane:
         raise PreflightError("it is also an etcd member or a load balancer", hint=f"scaler reboot {host.name}")
     answers = _answers(session, host, node)
     steps: tuple[str, ...] = ("reboot_requested", "hosts_booted")

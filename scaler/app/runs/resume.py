@@ -134,7 +134,7 @@ def _with_last_steps(missing: Plan, intended: Plan, run: Run, hosts: Sequence[Ho
 def _listed_host(cluster: Cluster, host: Host, *, plan: Plan) -> Host:
     """Return ``host`` of a journal from the cluster as the inventory has it; a removal uses only the names of hosts."""
     known = cluster.hosts().get(host.name)
-    if (why := copies.why_unknown(cluster, host)) and (known or not plan.leaving([host])):
+    if (why := copies.why_unknown(cluster, host)) and (known or not plan.removes(host)):
         raise InputError(
             f"{why}, and a journal from the cluster cannot name other hosts",
             hint=f"git pull; or, if the host is yours, put it under '{cluster.group_name('standby')}' with address "

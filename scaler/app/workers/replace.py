@@ -67,7 +67,7 @@ def prepare(session: Session, request: WorkerReplacement, *, progress: Callable[
 def replan(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:
     """Inspect the cluster again, and return a plan for what an earlier run's ``plan`` has not completed."""
     workers = {host.name for host in session.cluster.workers}
-    old = [h.name for h in plan.leaving(plan.hosts) if h.name in workers or kube.nodes(session.kube, [h.name])]
+    old = [h.name for h in plan.leaving if h.name in workers or kube.nodes(session.kube, [h.name])]
     if not old:
         return plan.model_copy(update={"hosts": (), "steps": (), "joins": (), "warnings": ()})
     request = WorkerReplacement(old[0], "".join(plan.joins), plan.drain or Drain(), bool(plan.dead))

@@ -213,7 +213,7 @@ def _result(plan: AnyPlan, cluster: Cluster | CloudCluster, arrow: str) -> Itera
     if isinstance(plan, PoolPlan):
         yield from _pool_result(plan, arrow)
     elif isinstance(plan, Plan) and isinstance(cluster, Cluster):
-        leaving = {host.name for host in plan.leaving(plan.hosts)}
+        leaving = {host.name for host in plan.leaving}
         joining = {host.name for host in plan.hosts} - leaving
         if plan.creates_cluster:
             yield f"masters 0 {arrow} 1, etcd members 0 {arrow} 1"
@@ -376,7 +376,7 @@ def _control_plane_changes(
     from scaler.drivers import lb
 
     settings, driver = cluster.settings, lb.driver_for(cluster.settings.loadbalancer)
-    leaving = {host.name for host in plan.leaving(plan.hosts)}
+    leaving = {host.name for host in plan.leaving}
     staying = [master.name for master in cluster.masters if master.name not in leaving]
     if "balancers_without" in hosts_of or ("balancers_updated" in hosts_of and not _adds_etcd(plan)):
         files = ", ".join(plan.balancer_files) or driver.configuration

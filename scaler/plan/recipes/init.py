@@ -44,7 +44,7 @@ def plan(cluster: Cluster, *, network: bool = False) -> Plan:
     return Plan(
         change=CHANGE,
         cluster=cluster.name,
-        hosts=tuple({h.name: h for h in (*cluster.masters, *cluster.etcd, *cluster.loadbalancers)}.values()),
+        hosts=tuple(cluster.control_plane.values()),
         steps=tuple(StepSpec(step=name, hosts=member if name == "etcd_installed" else master) for name in runbook),
         warnings=() if cluster.settings.coredns_image else (_NO_DNS,),
         untouched="no other host is contacted",

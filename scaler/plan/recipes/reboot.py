@@ -30,14 +30,9 @@ class RebootStates(NamedTuple):
     rebooted: Collection[str]
 
 
-def control_plane(cluster: Cluster) -> set[str]:
-    """Return the hosts on which the API depends."""
-    return {host.name for host in (*cluster.masters, *cluster.etcd, *cluster.loadbalancers)}
-
-
 def batches(cluster: Cluster, names: Sequence[str], begun: Collection[str], size: int) -> list[tuple[str, ...]]:
     """Return the hosts that reboot together; those that an earlier run has ``begun`` are finished first."""
-    single, found = control_plane(cluster), list[tuple[str, ...]]()
+    single, found = cluster.control_plane, list[tuple[str, ...]]()
     for part, first in (([n for n in names if n in begun], len(names)), ([n for n in names if n not in begun], 1)):
         workers = tuple(name for name in part if name not in single)
         found += [workers[:first], *(workers[at : at + size] for at in range(first, len(workers), size))]
@@ -49,7 +44,7 @@ def steps(cluster: Cluster, batch: Sequence[str], states: RebootStates, how: Reb
     """Return the steps for the hosts of one batch."""
     nodes = [name for name in batch if name in states.nodes]
     running = [name for name in batch if name not in states.rebooted]
-    serves = not control_plane(cluster).isdisjoint(batch)
+    serves = any(name in cluster.control_plane for name in batch)
     return (
         *together(nodes, "nodes_cordoned_for_reboot"),
         *hooks.around(cluster, together([name for name in running if name in states.ready], "nodes_drained")),

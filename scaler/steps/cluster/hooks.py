@@ -98,7 +98,7 @@ def _run(context: StepContext, action: HookAction, hosts: Sequence[Host]) -> Ite
 def _request(context: StepContext, action: HookAction, host: Host) -> dict[str, object]:
     cluster, plan = context.cluster, context.plan
     roles = (group for group in ("masters", "etcd") if any(host.name == each.name for each in getattr(cluster, group)))
-    group: str = (plan.leaves if plan.leaving([host]) else plan.makes) or next(roles, "workers")
+    group: str = (plan.leaves if plan.removes(host) else plan.makes) or next(roles, "workers")
     labels = cluster.carried_by(host, master=group != "workers").labels
     # A hook must also run while the API is down.
     with suppress(ScalerError):

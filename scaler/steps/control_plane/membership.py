@@ -92,7 +92,7 @@ class MembershipConsistent(Irreversible):
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Read the membership until it is consistent, for at most SECONDS; skip what was left for later."""
-        leaving = context.plan.leaving(hosts)
+        leaving = [host for host in hosts if context.plan.removes(host)]
 
         def differences() -> list[str]:
             table = inspect(context, removed=leaving)

@@ -42,7 +42,7 @@ class ApiServersRestarted:
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Restart the API servers that run with another list."""
-        leaving = context.plan.leaving(hosts)
+        leaving = [host for host in hosts if context.plan.removes(host)]
         forget_removed(context, leaving)
         enable_if_ready(context, leaving)
         leaving_urls = {peer_url(host) for host in leaving}
@@ -60,7 +60,7 @@ class ApiServersRestarted:
 
     def undo(self, context: StepContext, host: Host) -> None:
         """Keep the lists, which are valid though incomplete; raises StepError if a disabled master is not ready."""
-        away = [host, *context.plan.leaving(context.plan.hosts)]
+        away = [host, *context.plan.leaving]
         enable_if_ready(context, away)
         for master in without(context.masters, {each.name for each in away}):
             if why := why_not_ready(context, master):

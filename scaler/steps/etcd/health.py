@@ -311,7 +311,7 @@ class WaitForEtcd(Irreversible):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Wait until etcd is stable; one second is enough if this was checked just before the plan."""
         fresh = context.clock.monotonic() - context.stable_at < FRESH_SECONDS
-        leaving = context.plan.leaving(hosts)
+        leaving = [host for host in hosts if context.plan.removes(host)]
         wait_until_stable(
             context.etcd,
             context.clock,

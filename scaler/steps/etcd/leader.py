@@ -157,7 +157,7 @@ def _move(context: StepContext, host: Host) -> str:
 
 def _successor(context: StepContext, state: EtcdState, own: Member) -> Member:
     """Return the healthy voting member with the highest applied index, preferably one that stays."""
-    leaving = {peer_url(host) for host in context.plan.leaving(context.plan.hosts)}
+    leaving = {peer_url(host) for host in context.plan.leaving}
     candidates = [m for m in state.voting_members if m.id != own.id and m.id in state.healthy]
     if not candidates:
         raise StepError(f"{own.called} leads etcd and no other voting member is healthy")

@@ -104,7 +104,7 @@ def vip_holder_last(context: StepContext, balancers: Sequence[Balancer]) -> list
 
 
 def _leaving_addresses(context: StepContext) -> set[str]:
-    return {host.address for host in context.plan.leaving(context.plan.hosts)}
+    return {host.address for host in context.plan.leaving}
 
 
 def must_serve(context: StepContext, balancer: Balancer, masters: Sequence[Host], down: Sequence[Host] = ()) -> None:

@@ -176,7 +176,7 @@ class RemoveFromLoadBalancers:
         """Add the host to the backends again, unless it is permanently lost."""
         if host.name in context.plan.dead:
             return
-        leaving = context.plan.leaving(context.plan.hosts)
+        leaving = context.plan.leaving
         # Another leaving master that is stopped is added by its own rollback, if it has one.
         away = {each.name for each in leaving if each.name != host.name and not is_ready(context, each)}
         masters = [*without(context.masters, {host.name, *away}), host]

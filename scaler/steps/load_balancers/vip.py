@@ -161,7 +161,7 @@ def shares_vip(cluster: Cluster, host: Host) -> bool:
 def _staying_balancers(context: StepContext, holder: Host) -> list[Host]:
     """Return the load balancers that may take the VIP over from ``holder``, and do not leave."""
     plan = context.plan
-    away = {host.name for host in (holder, *plan.leaving(plan.hosts))}
+    away = {host.name for host in (holder, *plan.leaving)}
     return without(plan.reachable(context.cluster.loadbalancers), away)
 
 

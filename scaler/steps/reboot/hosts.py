@@ -13,6 +13,7 @@ from scaler.drivers import power
 from scaler.errors import StepError, UnreachableError
 from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import nodes
+from scaler.gateways.local.process import last_words
 from scaler.gateways.ssh import is_away
 from scaler.plan.plan import Reboots
 from scaler.plan.recipes.reboot import REPAIR, REPAIRED_ANNOTATION
@@ -85,7 +86,7 @@ class RunCommand:
             result = context.ssh.run(host, ["sh", "-c", RUN, "run", *words], timeout=2 * how.command_timeout + 90)
             if result.status != 0:
                 late = f"did not end within {how.command_timeout} s" if result.status in _TIMED_OUT else ""
-                last = " ".join("".join(c if c.isprintable() else " " for c in result.out + result.err).split())
+                last = last_words(result.out + result.err)
                 why = f"the command {late or f'exited with {result.status}'}: {last or 'no output'}"
                 raise StepError(why, hint=f"see {LOG} on {host.name}")
 

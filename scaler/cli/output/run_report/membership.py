@@ -104,4 +104,4 @@ def _moves(plan: AnyPlan) -> Iterator[tuple[str, str, str]]:
         yield from ((host.name, "not a member", "member") for host in plan.hosts if host.name in planned)
     elif isinstance(plan, Plan):
         yield from ((host.name, "not a member", _ROLES[plan.makes]) for host in plan.joining)
-        yield from ((host.name, _ROLES[plan.leaves], "removed") for host in plan.leaving(plan.hosts))
+        yield from ((host.name, _ROLES[plan.leaves], "removed") for host in plan.leaving)
