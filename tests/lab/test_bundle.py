@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler import assets
+from scaler.gateways.local import zstd
 from scaler.gateways.local.process import run
 
 if TYPE_CHECKING:
@@ -45,9 +46,9 @@ def own_playbook(path: Path, task: str) -> Path:
 def test_a_wrong_byte_on_the_way_changes_nothing(cluster: Cluster, tmp_path: Path) -> None:
     manifest = (cluster.where.inventory / "binaries.sha256").read_text().splitlines()
     kubelet = next(line.split()[0] for line in manifest if f"/v{cluster.kubernetes}/" in line and "/kubelet" in line)
-    packed = tmp_path / "packed" / f"{kubelet}.gz"
-    packed.parent.mkdir()
-    packed.write_bytes(gzip.compress(b"not the kubelet"))
+    (tmp_path / "packed").mkdir()
+    for suffix, compress in (("gz", gzip.compress), ("zst", zstd.compress)):
+        (tmp_path / "packed" / f"{kubelet}.{suffix}").write_bytes(compress(b"not the kubelet"))
     before = cluster.tree("n1")
     output = play(cluster, assets.PLAYBOOKS / "worker_install.yml", "--limit", "n1", SCALER_CACHE_DIR=str(tmp_path))
     assert recap(output, "n1")["failed"] == 1
