@@ -153,6 +153,13 @@ class Contract:
             kube.apply([document(CONFIG_MAPS, "a", namespace, data={"k": value}), service])
             assert kube.get(CONFIG_MAPS, ["a"], namespace=namespace)[0]["data"] == {"k": value}
 
+    def test_apply_keeps_both_protocols_of_a_port(self, kube: Kube, namespace: str) -> None:
+        ports = [{"name": protocol.lower(), "port": 53, "protocol": protocol} for protocol in ("UDP", "TCP")]
+        for _ in range(2):
+            kube.apply([document(resources.SERVICES, "dns", namespace, spec={"ports": ports})])
+        (service,) = kube.get(resources.SERVICES, ["dns"], namespace=namespace)
+        assert [each["protocol"] for each in service["spec"]["ports"]] == ["UDP", "TCP"]
+
     def test_a_write_to_an_old_version_is_refused(self, kube: Kube, namespace: str) -> None:
         (old,) = kube.create([document(CONFIG_MAPS, "a", namespace, data={"k": "1"})])
         new = kube.replace({**old, "data": {"k": "2"}})

@@ -172,8 +172,23 @@ def merge(target: JsonObject, patch: JsonObject, *, strategic: bool) -> None:
                     old.append(item)
                 else:
                     merge(same, item, strategic=True)
+        elif strategic and key == "ports":
+            replaces = {"$patch": "replace"}
+            target[key] = [each for each in value if each != replaces] if replaces in value else _by_port(old, value)
         else:
             target[key] = value
+
+
+def _by_port(old: list[JsonObject] | None, new: list[JsonObject]) -> list[JsonObject]:
+    """Merge ports as the API server does: into the first with the same number, whatever its protocol."""
+    ports = old or []
+    for item in new:
+        number = "port" if "port" in item else "containerPort"
+        if same := next((each for each in ports if each[number] == item[number]), None):
+            same.update(item)
+        else:
+            ports.append(item)
+    return ports
 
 
 class Frames:

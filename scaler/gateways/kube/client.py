@@ -188,7 +188,9 @@ class Kube:
                 with suppress(errors.AlreadyExistsError):
                     self.create([body])
                     return
-            self.patch(resource, name, body, namespace=namespace, strategic=resource in resources.STABLE)
+            strategic = resource in resources.STABLE
+            changes = _replacing_ports(body) if strategic else body
+            self.patch(resource, name, changes, namespace=namespace, strategic=strategic)
 
         _try_each(apply_one, objects)
 
@@ -475,6 +477,15 @@ class Kube:
 
 def _several(resource: Resource | tuple[Resource, ...]) -> tuple[Resource, ...]:
     return (resource,) if isinstance(resource, Resource) else resource
+
+
+def _replacing_ports(part: Any, key: str = "") -> Any:  # noqa: ANN401 - any JSON value
+    """Return a strategic patch that replaces lists of ports: merged by number, 53/UDP and 53/TCP would be one."""
+    if isinstance(part, dict):
+        return {name: _replacing_ports(value, name) for name, value in part.items()}
+    if isinstance(part, list):
+        return [*part, {"$patch": "replace"}] if key == "ports" else list(map(_replacing_ports, part))
+    return part
 
 
 def _try_each(request: Callable[[T], R], subjects: Iterable[T]) -> list[R]:
