@@ -19,7 +19,9 @@ pytestmark = [pytest.mark.lab, pytest.mark.long]
 @pytest.fixture(autouse=True)
 def _pristine(cluster: Cluster) -> Iterator[None]:
     cluster.pristine()
+    keys = cluster.where.known_hosts.read_bytes()
     yield
+    cluster.where.known_hosts.write_bytes(keys)
     cluster.pristine()
 
 
@@ -71,14 +73,10 @@ def test_another_node_ip_among_the_kubelets_flags_is_refused_in_the_plan(cluster
 
 
 def test_a_host_given_by_its_address_gets_the_inventorys_key_and_is_trusted_as_advised(cluster: Cluster) -> None:
-    address, known_hosts = str(cluster.hosts["n4"].address), cluster.where.known_hosts
-    before = known_hosts.read_text()
-    for path in (cluster.inventory, known_hosts):
+    address = str(cluster.hosts["n4"].address)
+    for path in (cluster.inventory, cluster.where.known_hosts):
         path.write_text("".join(line for line in path.read_text().splitlines(keepends=True) if address not in line))
-    try:
-        argv = address, "--name", "worker-04", "--plan"
-        follow(cluster, cluster.add(*argv)[1]["error"]["message"], "trust")
-        code, output = cluster.add(*argv)
-        assert code == 0, output["error"]
-    finally:
-        known_hosts.write_text(before)
+    argv = address, "--name", "worker-04", "--plan"
+    follow(cluster, cluster.add(*argv)[1]["error"]["message"], "trust")
+    code, output = cluster.add(*argv)
+    assert code == 0, output["error"]
