@@ -66,6 +66,8 @@ def test_lint_names_the_request_and_how_to_approve_it(silent: Cluster) -> None:
 
 
 def test_a_node_joins_though_the_only_worker_cannot_be_its_peer(silent: Cluster) -> None:
+    # The namespace in which n1 was tested is deleted in the background, and the APIService would block that.
+    wait_until(lambda: "scaler-verify" not in silent.kubectl("get", "namespaces"), "it is deleted", timeout=60)
     silent.kubectl("create", "-f", "-", stdin=json.dumps(SERVICE))
     code, envelope = silent.add("n2")
     assert (code, envelope["data"]["added"]) == (0, ["n2"]), envelope
