@@ -32,7 +32,9 @@ NAME = "killed"
 UP = ("--vip", "--loadbalancers", "2", "--masters", "3", "--workers", "1")
 JOURNALLED = {"run-started", "step-intent", "step-fact", "step-done", "run-ended"}
 # Keys and what is signed with them are created again each time; receipts and the claim name their run.
-REISSUED = (".key", ".crt", ".kubeconfig", ".pem")
+REISSUED = (".key", ".crt", ".kubeconfig", ".pem", "/controller-manager.conf", "/scheduler.conf")
+# Copies that shadow-utils keep, and the kubelet's checkpoints, which name the pods of the last smoke tests.
+NOT_SCALERS = ("-", "_pods_state")
 # It names the network of the host's pods, and a Node that is created again gets another.
 NETWORK = "/etc/cni/net.d/10-routed.conflist"
 # As kubelet names its certificates: by when it got them.
@@ -87,7 +89,7 @@ def end_state(cluster: Cluster) -> dict[str, Any]:
 def _files(cluster: Cluster, name: str) -> dict[str, Any]:
     found = {}
     for path, seen in cluster.tree(name).items():
-        if path.endswith("-") or path.startswith(OF_A_RUN):
+        if path.endswith(NOT_SCALERS) or path.startswith(OF_A_RUN):
             continue
         kept = seen[1:] if path.endswith(REISSUED) and isinstance(seen, list) else seen
         found[DATED.sub("", path)] = DATED.sub("", kept) if isinstance(kept, str) else kept
