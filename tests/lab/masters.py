@@ -108,6 +108,8 @@ class Masters:
         for name in cluster.nodes():
             if name.startswith("m") and name != "m1":
                 cluster.kubectl("delete", "node", name)
+        # The API server of a host that was reset stays an endpoint until its lease ends.
+        wait_until(lambda: len(self._endpoints()) == 1, "m1 is the only endpoint", timeout=60)
 
     def _put_back(self) -> None:
         """Give the hosts that stay the files they had, and have them read."""
