@@ -177,12 +177,13 @@ _GRPC = ApiCheck("probe-grpc", "probes", lambda _: Absent("gRPC probes are not t
 def fetch(address: str, what: str, port: int = PORT) -> str:
     """Return a line that fetches the whole body from ``address``.
 
-    It retries, since a new Service may take seconds until it works on every node.
+    It retries, since a new Service may take seconds until it works on every node. A connection that was opened before
+    that never succeeds, so the first try gets only one second.
     """
-    get = f"printf 'GET /body HTTP/1.0\\r\\n\\r\\n' | nc -w 3 {address} {port} 2>/dev/null | wc -c"
+    get = f"printf 'GET /body HTTP/1.0\\r\\n\\r\\n' | nc -w $w {address} {port} 2>/dev/null | wc -c"
     return (
-        f"end=$(($(date +%s) + {TIMEOUT_SECONDS})); "
-        f'until n=$({get}); [ "$n" -ge {BODY_BYTES} ] && exit 0; [ "$(date +%s)" -ge $end ]; do sleep 0.1; done; '
+        f"w=1; end=$(($(date +%s) + {TIMEOUT_SECONDS})); "
+        f'until n=$({get}); [ "$n" -ge {BODY_BYTES} ] && exit 0; [ "$(date +%s)" -ge $end ]; do w=3; sleep 0.1; done; '
         f"echo {shlex.quote(what)} sent $n of {BODY_BYTES} bytes; exit 1"
     )
 

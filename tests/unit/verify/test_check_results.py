@@ -332,7 +332,7 @@ def test_a_load_balancer_is_probed_once_it_has_an_address() -> None:
     service = context.kube.add("Service", "balanced", "default", spec={}, status={"loadBalancer": {}})
     assert inspect("load-balancer", context) == naming("LoadBalancer", "60 s")
     service["status"]["loadBalancer"] = {"ingress": [{"ip": "192.0.2.1"}]}
-    context.answers = lambda _part, _container, script: "" if "nc -w 3 192.0.2.1 8080" in script else "wrong address"
+    context.answers = lambda _part, _container, script: "" if " 192.0.2.1 8080 " in script else "wrong address"
     assert inspect("load-balancer", context) == ""
 
 
