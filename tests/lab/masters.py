@@ -48,6 +48,12 @@ def voters(cluster: Cluster, *, on: str = "m1") -> set[str]:
     return {name for name, member in members(cluster, on=on).items() if not member.get("isLearner")}
 
 
+def endpoints(cluster: Cluster) -> list[str]:
+    """Return the addresses of the API servers that the Service ``kubernetes`` has."""
+    data = json.loads(cluster.kubectl("get", "endpoints", "kubernetes", "-o", "json"))
+    return sorted(a["ip"] for subset in data.get("subsets", ()) for a in subset["addresses"])
+
+
 def lead(cluster: Cluster, name: str) -> None:
     """Make ``name`` etcd's leader."""
     wanted = members(cluster)[name]["ID"]
@@ -109,7 +115,7 @@ class Masters:
             if name.startswith("m") and name != "m1":
                 cluster.kubectl("delete", "node", name)
         # The API server of a host that was reset stays an endpoint until its lease ends.
-        wait_until(lambda: len(self._endpoints()) == 1, "m1 is the only endpoint", timeout=60)
+        wait_until(lambda: len(endpoints(self.cluster)) == 1, "m1 is the only endpoint", timeout=60)
 
     def _put_back(self) -> None:
         """Give the hosts that stay the files they had, and have them read."""
@@ -166,17 +172,13 @@ class Masters:
             "processes": dict(zip(hosts, processes, strict=True)),
             "members": members(self.cluster, on=self.on),
             "nodes": sorted(self.cluster.nodes()),
-            "endpoints": self._endpoints(),
+            "endpoints": endpoints(self.cluster),
             "inventory": self.cluster.inventory.read_bytes(),
         }
 
     def _tree(self, host: str) -> dict[str, Any]:
         # shadow-utils keep a copy of the account files beside them.
         return {path: state for path, state in self.cluster.tree(host).items() if not path.endswith("-")}
-
-    def _endpoints(self) -> list[str]:
-        data = json.loads(self.cluster.kubectl("get", "endpoints", "kubernetes", "-o", "json"))
-        return sorted(a["ip"] for subset in data.get("subsets", ()) for a in subset["addresses"])
 
 
 def differences(before: Any, after: Any, where: str = "") -> list[str]:

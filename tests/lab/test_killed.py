@@ -20,7 +20,7 @@ import pytest
 from scaler.gateways.clock import SystemClock, wait_while
 from scaler.lab import lab
 from tests.lab.conftest import Cluster, create_cluster, keep_labs
-from tests.lab.masters import Masters, differences, members
+from tests.lab.masters import Masters, differences, endpoints, members
 from tests.lab.writing import SELDOM, Written, writing
 
 if TYPE_CHECKING:
@@ -81,7 +81,7 @@ def end_state(cluster: Cluster) -> dict[str, Any]:
         "files": {name: _files(cluster, name) for name in cluster.hosts},
         "members": {name: bool(listing.get("isLearner")) for name, listing in members(cluster).items()},
         "nodes": {name: _node(listing) for name, listing in cluster.nodes().items()},
-        "endpoints": _endpoints(cluster),
+        "endpoints": endpoints(cluster),
         "inventory": cluster.inventory.read_text(),
     }
 
@@ -107,11 +107,6 @@ def _node(node: dict[str, Any]) -> dict[str, Any]:
         "closed": node["spec"].get("unschedulable", False),
         "ready": [c["status"] for c in node["status"]["conditions"] if c["type"] == "Ready"],
     }
-
-
-def _endpoints(cluster: Cluster) -> list[str]:
-    data = json.loads(cluster.kubectl("get", "endpoints", "kubernetes", "-o", "json"))
-    return sorted(a["ip"] for subset in data.get("subsets", ()) for a in subset["addresses"])
 
 
 def through(cluster: Cluster, verb: str, *more: str) -> dict[str, Any]:

@@ -44,7 +44,7 @@ def steps(cluster: Cluster, batch: Sequence[str], states: RebootStates, how: Reb
     """Return the steps for the hosts of one batch."""
     nodes = [name for name in batch if name in states.nodes]
     running = [name for name in batch if name not in states.rebooted]
-    serves = any(name in cluster.control_plane for name in batch)
+    serves = not cluster.control_plane.keys().isdisjoint(batch)
     return (
         *together(nodes, "nodes_cordoned_for_reboot"),
         *hooks.around(cluster, together([name for name in running if name in states.ready], "nodes_drained")),
