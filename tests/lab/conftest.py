@@ -132,6 +132,9 @@ class Cluster:
 
     def have_workers(self, *names: str, leaving: tuple[str, ...] = ()) -> None:
         """Let exactly ``names`` be nodes beside the masters, by scaler itself; ``leaving`` is said to those that go."""
+        # A test may have added a host under another name.
+        if self.nodes().keys() - self.hosts.keys():
+            self.pristine()
         there = set(self.nodes()) - {master.name for master in read_cluster(self.where.name).masters}
         # A test that was cut short may leave a Node whose host is empty.
         for name in [name for name in there if not self._has_kubelet(name)]:
