@@ -8,13 +8,15 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from scaler.lab import lab
 from scaler.lab.tools import wait_until
-from tests.lab.conftest import keep_labs
+from tests.lab.conftest import create_cluster
 from tests.lab.test_workloads import MARK, budget, create, deployment, manifest, places
 from tests.lab.writing import FULL, writing
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
+    from pathlib import Path
 
     from tests.lab.conftest import Cluster
 
@@ -146,24 +148,32 @@ def kill_after_reboot_of(cluster: Cluster, name: str, *argv: str) -> None:
     pytest.fail(f"the run ended before {name} rebooted: {events[-1:]}")
 
 
-@pytest.mark.long
-def test_three_masters_and_three_workers_reboot_once_each_though_the_run_is_killed(cluster: Cluster) -> None:
-    cluster.have_workers(*WORKERS)
-    code, result = cluster.change("add-master", "m2", "m3")
-    assert code == 0, result
-    count_boots(cluster, *WORKERS, *MASTERS)
+@pytest.fixture
+def six_hosts(tmp_path: Path) -> Iterator[Cluster]:
+    """Three workers, and three masters that are their own load balancers."""
+    name, up = "reboot", ("--vip", "--loadbalancers", "0", "--masters", "3", "--workers", "3")
     try:
-        with under_requests(cluster) as requests, writing(cluster.where, "reboot", pace=FULL) as written:
-            kill_after_reboot_of(cluster, "n2", "reboot", "--all")
-            kill_after_reboot_of(cluster, "m1", "runs", "resume")
-            code, result = cluster.change("reboot", "--all")
-            assert (code, result["data"]["rebooted"]) == (0, [*MASTERS]), result
-        print(len(requests["answers"]), "requests;", written.figures)  # noqa: T201
-        assert ([boots(cluster, name) for name in (*WORKERS, *MASTERS)], cordoned(cluster)) == ([1] * 6, [])
-        assert (written.figures["lost"], written.figures["failures"], requests["failures"]) == ([], [], [])
-        assert min(written.figures["written"], len(requests["answers"])) > written.figures["seconds"]
-        status = cluster.scaler("status", "--cluster", cluster.where.name)
-        assert status.status == 0, status.out
+        cluster = create_cluster(name, tmp_path, keep=False, up=up)
+        cluster.have_workers(*WORKERS)
+        code, result = cluster.change("add-master", "m2", "m3")
+        assert code == 0, result
+        yield cluster
     finally:
-        if not keep_labs():
-            cluster.change("remove-master", "m2", "m3")
+        lab.down(name)
+
+
+@pytest.mark.long
+def test_three_masters_and_three_workers_reboot_once_each_though_the_run_is_killed(six_hosts: Cluster) -> None:
+    cluster = six_hosts
+    count_boots(cluster, *WORKERS, *MASTERS)
+    with under_requests(cluster) as requests, writing(cluster.where, "reboot", pace=FULL) as written:
+        kill_after_reboot_of(cluster, "n2", "reboot", "--all")
+        kill_after_reboot_of(cluster, "m1", "runs", "resume")
+        code, result = cluster.change("reboot", "--all")
+        assert (code, result["data"]["rebooted"]) == (0, [*MASTERS]), result
+    print(len(requests["answers"]), "requests;", written.figures)  # noqa: T201
+    assert ([boots(cluster, name) for name in (*WORKERS, *MASTERS)], cordoned(cluster)) == ([1] * 6, [])
+    assert (written.figures["lost"], written.figures["failures"], requests["failures"]) == ([], [], [])
+    assert min(written.figures["written"], len(requests["answers"])) > written.figures["seconds"]
+    status = cluster.scaler("status", "--cluster", cluster.where.name)
+    assert status.status == 0, status.out
