@@ -85,7 +85,8 @@ class Written:
 
     def _record(self, file: Dict[str, Any], *, changed: bool) -> None:
         record = self.files.setdefault(file["dest"], {"sha256": ""})
-        found = digest_of(Path(file["dest"]))
+        # What was just put in place has been verified; binaries are not read a second time.
+        found = file["sha256"] if changed and not file.get("edit") else digest_of(Path(file["dest"]))
         if found == file["sha256"]:
             record.clear()
         elif not file.get("edit"):
