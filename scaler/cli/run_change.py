@@ -120,7 +120,7 @@ def require_managed(cluster: str) -> CloudCluster:
 
 def warn_of_unfinished(report: Report, cluster: str) -> None:
     """Warn of an incomplete earlier run; no reason to refuse, since every command reads the cluster's state."""
-    from scaler.app.runs.resume import unfinished_warning
+    from scaler.engine.history import unfinished_warning
 
     if incomplete := unfinished_warning(cluster):
         report.say(f"warning: {incomplete}")

@@ -550,3 +550,12 @@ def summaries(cluster: str) -> tuple[RunSnapshot, ...]:
         for run in known.runs.values()
         if run.running or known.is_unfinished(run)
     )
+
+
+def unfinished_warning(cluster: str) -> str:
+    """Return the warning to show before a change if earlier runs are unfinished, else an empty string."""
+    return "\n".join(
+        f"run {run.run} ({' '.join([run.change, *run.hosts])}) is unfinished: {run.next}"
+        for run in summaries(cluster)
+        if not run.running
+    )

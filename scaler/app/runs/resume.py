@@ -44,15 +44,6 @@ _REPLAN: dict[str, Callable[..., Plan]] = {
 }
 
 
-def unfinished_warning(cluster: str) -> str:
-    """Return the warning to show before a change if earlier runs are unfinished, else an empty string."""
-    return "\n".join(
-        f"run {run.run} ({' '.join([run.change, *run.hosts])}) is unfinished: {run.next}"
-        for run in history.summaries(cluster)
-        if not run.running
-    )
-
-
 def find_resumable(all_runs: Sequence[Run], name: str) -> Run:
     """Return the run called ``name``, or without a name the unfinished one; refuse a run that needs no resume."""
     if name:

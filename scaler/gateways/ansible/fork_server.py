@@ -22,6 +22,7 @@ from ansible.plugins import loader
 from scaler import assets
 from scaler.gateways.ansible import host_modules, templates
 from scaler.gateways.inventory.variables import types
+from scaler.model import versions
 
 
 def main() -> None:
@@ -48,15 +49,15 @@ def _preload() -> None:
     modules = [path.stem for path in (assets.PLAYBOOKS / "library").glob("*.py")]
     plugins = {
         loader.action_loader: modules,
-        loader.become_loader: ["sudo"],
-        loader.connection_loader: ["ssh"],
         loader.inventory_loader: ["yaml"],
-        loader.shell_loader: ["sh"],
         loader.strategy_loader: ["linear"],
     }
     for kind, names in plugins.items():
         for name in names:
             kind.get(name, class_only=True)
+    # Each playbook loads all of these. Not the callbacks: that of ansible-runner reads the run's environment.
+    for kind in (loader.become_loader, loader.connection_loader, loader.shell_loader, loader.vars_loader):
+        list(kind.all(class_only=True))
     loader.filter_loader.get("default")
     loader.test_loader.get("match")
     for module in modules:
@@ -65,6 +66,7 @@ def _preload() -> None:
         templates.variables_of(template)
         templates.environment().get_template(template)
     types()
+    versions.facts()
     # A collection in a fork would write to all these objects, and so copy their memory.
     gc.freeze()
     gc.enable()

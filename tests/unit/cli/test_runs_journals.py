@@ -14,7 +14,6 @@ from typer.testing import CliRunner
 
 from scaler import assets
 from scaler.app import session as sessions
-from scaler.app.runs.resume import unfinished_warning
 from scaler.cli.main import app
 from scaler.engine import history, journal, lock
 from scaler.engine.events import Event
@@ -204,7 +203,7 @@ REMOVAL: dict[str, Any] = {
 )
 def test_a_rollback_is_offered_only_if_it_is_possible(more: dict[str, Any], step: str, *, offered: bool) -> None:
     write("a", 1, plan("n1", **more), ("step-intent", {"step": step, "hosts": ("n1",)}))
-    for hint in (data("show", "a")["next"], unfinished_warning(CLUSTER), history.summaries(CLUSTER)[0].next):
+    for hint in (data("show", "a")["next"], history.unfinished_warning(CLUSTER), history.summaries(CLUSTER)[0].next):
         assert "scaler runs resume a" in hint
         assert ("runs rollback" in hint) == offered
 

@@ -11,7 +11,6 @@ import yaml
 from typer.testing import CliRunner
 
 from scaler.app import session as sessions
-from scaler.app.runs import resume
 from scaler.cli.main import app
 from scaler.drivers import power
 from scaler.engine import history
@@ -232,7 +231,7 @@ def test_a_run_that_ended_before_the_shutdown_is_resumed(site: Site, monkeypatch
         assert scaler("remove-node n1 --yes")[0] == AbortedError.exit_code
     code, data = scaler("runs resume --yes")
     assert (code, steps(data), site.on) == (0, ["hosts_powered_off"], {"w1"})
-    assert resume.unfinished_warning("prod") == ""
+    assert history.unfinished_warning("prod") == ""
 
 
 @pytest.mark.parametrize("bmc_reports", ["off", "on", "nothing"])
