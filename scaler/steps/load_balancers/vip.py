@@ -29,6 +29,8 @@ if TYPE_CHECKING:
 KEEPALIVED = "keepalived.service"
 # Keepalived notifies the others when it stops, so they do not wait for missing advertisements.
 SECONDS = 15.0
+# Keepalived with the highest priority takes the VIP once its checks have passed, after three advertisements.
+RETURN_SECONDS = 10.0
 LOOPBACK = "lo"
 NO_VIP = "There is nothing to do: the cluster has no VIP."
 
@@ -84,17 +86,17 @@ def _start_forwarding(context: StepContext, host: Host, others: Sequence[Host]) 
     return "; ".join(f"{name}: {why}" for name, why in errors.items() if why)
 
 
-def _stop_forwarding(context: StepContext, host: Host, others: Sequence[Host]) -> None:
-    """Undo what ``_start_forwarding`` did, if anything; the run reports what could not be undone."""
+def _stop_forwarding(context: StepContext, host: Host, *, to: Sequence[Host], on: Sequence[Host]) -> None:
+    """Undo what ``_start_forwarding`` did, if anything; the run reports for ``host`` what could not be undone."""
     vip = context.cluster.settings.vip or ""
     argv = [vip, str(context.cluster.settings.api_port)]
     errors = {
-        host.name: _run_for_interface(context, host, LET_GO),
-        **on_each(others, lambda other: _run_script(context, other, SEND_NOTHING_ON, argv)),
+        **on_each(to, lambda each: _run_for_interface(context, each, LET_GO)),
+        **on_each(on, lambda each: _run_script(context, each, SEND_NOTHING_ON, argv)),
     }
     left = "; ".join(f"{name}: {why}" for name, why in errors.items() if why)
     if left:
-        context.postpone(host.name, f"packets for the VIP may still be forwarded to it: {left}")
+        context.postpone(host.name, f"packets for the VIP may still be forwarded: {left}")
 
 
 def _run_for_interface(context: StepContext, host: Host, script: str) -> str:
@@ -144,10 +146,22 @@ class MoveVip:
 
     def undo(self, context: StepContext, host: Host) -> None:
         """Start Keepalived again; its priority decides whether the VIP returns to this host."""
-        if shares_vip(context.cluster, host):
+        if not shares_vip(context.cluster, host):
+            return
+        others = _staying_balancers(context, host)
+        _stop_forwarding(context, host, to=[host], on=others)
+        holds = on_each(others, lambda each: _holds_vip(context, each))
+        holder = next((each for each in others if holds[each.name] is True), None)
+        try:
+            # A host that loses the VIP can neither answer nor reset its open requests: their clients would wait.
+            forwards = holder is not None and not _start_forwarding(context, holder, [host])
             start(context, host, KEEPALIVED)
-            _stop_forwarding(context, host, _staying_balancers(context, host))
+            if forwards:
+                wait_while(context.clock, lambda: not _holds_vip(context, host), timeout=RETURN_SECONDS, every=0.2)
             must_answer(context)
+        finally:
+            # A run that was killed here may have left the VIP on any of them.
+            _stop_forwarding(context, host, to=others, on=[host])
 
 
 def shares_vip(cluster: Cluster, host: Host) -> bool:
@@ -206,7 +220,7 @@ class ReleaseVip(Irreversible):
         """Undo the settings that kept open connections working."""
         for host in hosts:
             if shares_vip(context.cluster, host):
-                _stop_forwarding(context, host, _staying_balancers(context, host))
+                _stop_forwarding(context, host, to=[host], on=_staying_balancers(context, host))
         return {}
 
 

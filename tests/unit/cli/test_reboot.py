@@ -101,6 +101,17 @@ def test_each_shape_of_control_plane_keeps_serving(fleet_of: Fleet, shape: dict[
         assert all(KEEPALIVED in fleet.plane.machines[name].units for name in fleet.plane.balancers)
 
 
+def test_open_requests_are_answered_while_the_vip_may_return(fleet_of: Fleet) -> None:
+    plane = fleet_of(masters=3, workers=0, vip=True, balancers=2).plane
+    runs: dict[str, bool] = {}
+    plane.heard.append(lambda: runs.update({plane.events[-1]: KEEPALIVED in plane.machines["lb1"].units}))
+    assert reboot("lb1")["exit_code"] == 0
+    assert [runs.get(event) for event in ("hold lb2", "send on lb1")] == [False, False]
+    assert [runs.get(event) for event in ("let go lb2", "send nothing on lb1")] == [True, True]
+    # Two hosts that forward to each other would pass packets back and forth.
+    assert plane.events.index("send nothing on lb2") < plane.events.index("send on lb1")
+
+
 @pytest.mark.parametrize(
     ("shape", "name"),
     [

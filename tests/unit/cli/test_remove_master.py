@@ -337,7 +337,7 @@ def test_the_vip_moves_with_a_warning_if_connections_cannot_be_kept(balancing_ma
     balancing_masters.no_handover = 1
     data = removed("remove-master", "m1", "--allow-even")
     assert balancing_masters.holder == "m2"
-    assert "packets for the VIP may still be forwarded to it: m1: no TEE target" in data["later"]["m1"]
+    assert "packets for the VIP may still be forwarded: m1: no TEE target" in data["later"]["m1"]
 
 
 def test_where_the_vip_does_not_move_nothing_else_is_begun(balancing_masters: FakeControlPlane) -> None:
