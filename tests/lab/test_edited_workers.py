@@ -59,17 +59,17 @@ def test_add_master_removes_a_former_master_from_an_edited_load_balancer(cluster
 
 def test_a_playbook_by_hand_keeps_refuses_or_overwrites_as_allowed(cluster: Cluster) -> None:
     cluster.have_workers("n1")
-    append(cluster, "n1", KUBELET, "podPidsLimit: 4096\n")
+    append(cluster, "n1", KUBELET, "registryBurst: 20\n")
     address = re.findall(r"server m1 (\S+):6443", read(cluster, "n1", KUBE_LB))[0]
     masters = json.dumps({"lb_masters": [{"name": "m1", "address": address}]})
     playbook, options = assets.PLAYBOOKS / "worker_install.yml", ("--limit", "n1", "-e", masters)
     assert recap(play(cluster, playbook, *options), "n1")["failed"] == 0
     refused = play(cluster, playbook, *options, "-e", "kubelet_max_pods=99")
-    assert (recap(refused, "n1")["failed"], "-podPidsLimit: 4096" in refused) == (1, True)
-    assert "podPidsLimit" in read(cluster, "n1", KUBELET)
+    assert (recap(refused, "n1")["failed"], "-registryBurst: 20" in refused) == (1, True)
+    assert "registryBurst" in read(cluster, "n1", KUBELET)
     assert recap(play(cluster, playbook, *options, "-e", f"overwrite_files={KUBELET}"), "n1")["failed"] == 0
-    assert "podPidsLimit" not in read(cluster, "n1", KUBELET)
-    assert cluster.hosts["n1"].exec(["grep", "-rl", "podPidsLimit", "/var/lib/scaler/saved"]).out
+    assert "registryBurst" not in read(cluster, "n1", KUBELET)
+    assert cluster.hosts["n1"].exec(["grep", "-rl", "registryBurst", "/var/lib/scaler/saved"]).out
 
 
 def test_a_removal_keeps_copies_and_the_host_can_join_again(cluster: Cluster) -> None:
