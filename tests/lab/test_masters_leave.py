@@ -15,7 +15,7 @@ from scaler.lab import lab
 from scaler.lab.images import PAUSE_TAG
 from scaler.lab.tools import wait_until
 from tests.lab.conftest import Cluster, create_cluster, keep_labs
-from tests.lab.masters import Masters, equal, holds_vip, lead, voters
+from tests.lab.masters import Masters, endpoints, equal, holds_vip, lead, voters
 from tests.lab.writing import Written, writing
 
 if TYPE_CHECKING:
@@ -93,7 +93,7 @@ def test_another_load_balancer_has_the_vip(left: Left) -> None:
 
 
 def test_the_service_kubernetes_does_not_name_it(left: Left) -> None:
-    assert left.cluster.hosts["m1"].address not in left.masters._endpoints()
+    assert str(left.cluster.hosts["m1"].address) not in endpoints(left.cluster)
 
 
 def test_its_host_is_as_a_fresh_one(left: Left) -> None:
@@ -135,7 +135,7 @@ def test_a_master_that_cannot_be_drained_is_restored(left: Left) -> None:
     assert not written.figures["failures"], written.figures
     assert voters(cluster, on="m2") == {"m2", "m3"}
     assert not cluster.nodes()["m3"]["spec"].get("unschedulable")
-    assert str(cluster.hosts["m3"].address) in map(str, left.masters._endpoints())
+    assert str(cluster.hosts["m3"].address) in endpoints(cluster)
 
 
 def test_a_lost_master_leaves_etcd_while_the_api_is_down_and_the_rest_once_it_answers(left: Left) -> None:
