@@ -8,6 +8,7 @@ import shutil
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
@@ -260,6 +261,16 @@ def create_cluster(name: str, state: Path, *, keep: bool, up: tuple[str, ...] = 
     return cluster
 
 
+@contextmanager
+def running_cluster(name: str, state: Path, *, keep: bool = False, up: tuple[str, ...] = ()) -> Iterator[Cluster]:
+    """Create a cluster as ``create_cluster`` does; without ``keep``, remove its lab afterwards."""
+    try:
+        yield create_cluster(name, state, keep=keep, up=up)
+    finally:
+        if not keep:
+            lab.down(name)
+
+
 # What measures how long a write waits (marker ``alone``) comes first, while nothing else stands on the machine.
 # Each begins with the masters that the one before it leaves, since one more takes minutes.
 ALONE = ("test_etcd_grows", "test_masters_grow", "test_api_clients", "test_leader_leaves", "test_master_faults")
@@ -285,11 +296,8 @@ def keep_labs() -> bool:
 def fronted(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     """A cluster behind two HAProxies with a VIP, for tests that add masters; with as many of them as the last left."""
     up = ("--vip", "--loadbalancers", "2", "--masters", "4", "--workers", "0")
-    try:
-        yield create_cluster(FRONTED, tmp_path_factory.mktemp("state"), keep=keep_labs(), up=up)
-    finally:
-        if not keep_labs():
-            lab.down(FRONTED)
+    with running_cluster(FRONTED, tmp_path_factory.mktemp("state"), keep=keep_labs(), up=up) as cluster:
+        yield cluster
 
 
 @pytest.fixture(scope="session")
@@ -297,8 +305,5 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     # A host of a kept lab keeps the Python that it was created with.
     old = OLDEST_PYTHON and not (keep_labs() and Lab(NAME).host_dir("n2").exists())
     up = ("--workers", str(len(WORKERS)), *(("--python", f"n2={OLDEST_PYTHON}") if old else ()))
-    try:
-        yield create_cluster(NAME, tmp_path_factory.mktemp("state"), keep=keep_labs(), up=up)
-    finally:
-        if not keep_labs():
-            lab.down(NAME)
+    with running_cluster(NAME, tmp_path_factory.mktemp("state"), keep=keep_labs(), up=up) as cluster:
+        yield cluster

@@ -7,8 +7,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from scaler.lab import lab
-from tests.lab.conftest import create_cluster, keep_labs
+from tests.lab.conftest import keep_labs, running_cluster
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -55,11 +54,8 @@ def networked(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathF
     """A cluster with one master and the network, brought by init."""
     network = request.param
     up = ("--workers", "3", "--loadbalancers", "0", "--network", network, *NETWORKS[network])
-    try:
-        yield create_cluster(network, tmp_path_factory.mktemp("state"), keep=keep_labs(), up=up)
-    finally:
-        if not keep_labs():
-            lab.down(network)
+    with running_cluster(network, tmp_path_factory.mktemp("state"), keep=keep_labs(), up=up) as cluster:
+        yield cluster
 
 
 def left(cluster: Cluster, name: str) -> list[str]:

@@ -13,7 +13,7 @@ import yaml
 from scaler.app.session import read_cluster
 from scaler.lab.tools import wait_until
 from scaler.pki.certificates import CLIENT, CertificateSubject, Pair, issue
-from tests.lab.conftest import NAME, create_cluster
+from tests.lab.conftest import NAME, running_cluster
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -104,13 +104,10 @@ def test_a_broken_worker_leaves_and_returns_with_its_labels(cluster: Cluster) ->
 
 
 def test_a_master_whose_kubelet_has_stopped_is_replaced(tmp_path: Path) -> None:
-    cluster = create_cluster("broken", tmp_path, keep=False, up=("--masters", "2", "--workers", "0"))
-    try:
+    with running_cluster("broken", tmp_path, up=("--masters", "2", "--workers", "0")) as cluster:
         run_pod_on(cluster, "m1")
         cluster.hosts["m1"].exec(["systemctl", "stop", "kubelet"])
         wait_until(lambda: "NotReady" in cluster.kubectl("get", "node", "m1"), "m1 is NotReady", timeout=120)
         code, result = cluster.change("replace-master", "m1", "m2")
         assert code == 0, result["error"]
         assert (list(cluster.nodes()), node_of_pod(cluster)) == (["m2"], "m2")
-    finally:
-        cluster.scaler("lab", "down", "--name", "broken")

@@ -18,9 +18,8 @@ from scaler.app.session import read_cluster
 from scaler.gateways.clock import SystemClock, wait_while
 from scaler.gateways.local.process import run
 from scaler.jobs.history import JobRecord
-from scaler.lab import lab
 from scaler.lab.tools import wait_until
-from tests.lab.conftest import NAME, Cluster, create_cluster
+from tests.lab.conftest import NAME, Cluster, running_cluster
 from tests.lab.image import TAG, built
 
 if TYPE_CHECKING:
@@ -257,11 +256,11 @@ def connected(home: Cluster, target: Cluster) -> Iterator[None]:
 
 def test_a_cronjob_adds_a_node_to_a_second_cluster(home: Cluster, tmp_path: Path) -> None:
     name = f"{NAME}-far"
-    try:
-        target = create_cluster(name, tmp_path / "state", keep=False, up=("--workers", "1"))
-        with connected(home, target), cronjobs(home, target, "n1", tmp_path) as jobs:
-            jobs.install(remote=True)
-            jobs.finish("grow")
-            assert_added(jobs, "n1")
-    finally:
-        lab.down(name)
+    with (
+        running_cluster(name, tmp_path / "state", up=("--workers", "1")) as target,
+        connected(home, target),
+        cronjobs(home, target, "n1", tmp_path) as jobs,
+    ):
+        jobs.install(remote=True)
+        jobs.finish("grow")
+        assert_added(jobs, "n1")

@@ -9,8 +9,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler import assets
-from scaler.lab import lab
-from tests.lab.conftest import NAME, create_cluster
+from tests.lab.conftest import NAME, running_cluster
 from tests.lab.test_bundle import play, recap
 from tests.lab.test_edited_files import INGRESS, append, read
 
@@ -32,10 +31,8 @@ def copy_of(cluster: Cluster, path: str, warnings: list[str]) -> str:
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     name, up = f"{NAME}-worker", ("--loadbalancer", "local", "--loadbalancers", "0", "--workers", "1")
-    try:
-        yield create_cluster(name, tmp_path_factory.mktemp("state"), keep=False, up=up)
-    finally:
-        lab.down(name)
+    with running_cluster(name, tmp_path_factory.mktemp("state"), up=up) as cluster:
+        yield cluster
 
 
 def test_a_join_names_the_copy_of_the_one_file_that_somebody_changed(cluster: Cluster) -> None:

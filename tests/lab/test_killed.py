@@ -18,8 +18,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import pytest
 
 from scaler.gateways.clock import SystemClock, wait_while
-from scaler.lab import lab
-from tests.lab.conftest import Cluster, create_cluster, keep_labs
+from tests.lab.conftest import Cluster, keep_labs, running_cluster
 from tests.lab.masters import Masters, differences, endpoints, members
 from tests.lab.writing import SELDOM, Written, writing
 
@@ -179,13 +178,9 @@ def unfinished(controller: Controller) -> list[Any]:
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    try:
-        cluster = create_cluster(NAME, tmp_path_factory.mktemp("state"), keep=keep_labs(), up=UP)
+    with running_cluster(NAME, tmp_path_factory.mktemp("state"), keep=keep_labs(), up=UP) as cluster:
         Masters(cluster).at(3)
         yield cluster
-    finally:
-        if not keep_labs():
-            lab.down(NAME)
 
 
 @pytest.fixture(scope="module", params=CHANGES)

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import pytest
 
-from scaler.lab import cgroups, lab
-from tests.lab.conftest import create_cluster
+from scaler.lab import cgroups
+from tests.lab.conftest import running_cluster
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -108,11 +108,8 @@ def test_what_is_planted_is_found_with_host_and_line_while_it_runs_on(cluster: C
 
 
 def test_what_a_later_version_breaks_is_found_before_it_comes(tmp_path: Path) -> None:
-    try:
-        cluster = create_cluster("older", tmp_path, keep=False, up=("--kubernetes", "1.30", "--workers", "0"))
+    with running_cluster("older", tmp_path, up=("--kubernetes", "1.30", "--workers", "0")) as cluster:
         cluster.hosts[HOST].exec(["sed", "-i", "/^kind:/a featureGates: {CPUManager: true}", CONFIG])
         line = int(cluster.hosts[HOST].exec(["sed", "-n", "/CPUManager/=", CONFIG]).out)
         linted = lint(cluster, HOST, "--for", "1.33")
         assert (linted.code, linted.errors(), linted.errors("1.33")) == (4, set(), {(HOST, CONFIG, line, "gates")})
-    finally:
-        lab.down("older")

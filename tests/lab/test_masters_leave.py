@@ -11,10 +11,9 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import pytest
 
-from scaler.lab import lab
 from scaler.lab.images import PAUSE_TAG
 from scaler.lab.tools import wait_until
-from tests.lab.conftest import Cluster, create_cluster, keep_labs
+from tests.lab.conftest import Cluster, keep_labs, running_cluster
 from tests.lab.masters import Masters, endpoints, equal, holds_vip, lead, voters
 from tests.lab.writing import Written, writing
 
@@ -61,8 +60,7 @@ class Left(NamedTuple):
 @pytest.fixture(scope="module")
 def left(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Left]:
     """Let m1, which leads and has the highest priority for the VIP, leave a cluster of three."""
-    try:
-        cluster = create_cluster(NAME, tmp_path_factory.mktemp("state"), keep=keep_labs(), up=SHAPE)
+    with running_cluster(NAME, tmp_path_factory.mktemp("state"), keep=keep_labs(), up=SHAPE) as cluster:
         masters = Masters(cluster)
         code, envelope = cluster.change("add-master", "m2", "m3")
         assert code == 0, envelope
@@ -72,9 +70,6 @@ def left(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Left]:
             code, envelope = cluster.change("remove-master", "m1", "--allow-even")
         masters.on = "m2"
         yield Left(masters, cluster, code, envelope, written)
-    finally:
-        if not keep_labs():
-            lab.down(NAME)
 
 
 def test_the_leader_is_removed_and_membership_is_consistent(left: Left) -> None:

@@ -14,7 +14,7 @@ from scaler.lab import lab
 from scaler.lab.layout import Lab
 from scaler.lab.tools import wait_until
 from scaler.model.network import REFLECTOR_LABEL
-from tests.lab.conftest import SCALER, create_cluster, keep_labs
+from tests.lab.conftest import SCALER, create_cluster, keep_labs, running_cluster
 from tests.lab.routes import STATIC, right, routes
 
 if TYPE_CHECKING:
@@ -30,11 +30,8 @@ MESHED, REFLECTED = "meshed", "reflected"
 @pytest.fixture(scope="module")
 def meshed(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     up = ("--workers", "2", "--loadbalancers", "0", "--set", "cni_routing=bgp-mesh")
-    try:
-        yield create_cluster(MESHED, tmp_path_factory.mktemp("state"), keep=keep_labs(), up=up)
-    finally:
-        if not keep_labs():
-            lab.down(MESHED)
+    with running_cluster(MESHED, tmp_path_factory.mktemp("state"), keep=keep_labs(), up=up) as cluster:
+        yield cluster
 
 
 @pytest.fixture(scope="module")

@@ -7,8 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler.app.session import read_cluster
-from scaler.lab import lab
-from tests.lab.conftest import create_cluster
+from tests.lab.conftest import running_cluster
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -21,10 +20,7 @@ HARDENED = "printf 'umask 027\\necho Welcome\\n' > /root/.bashrc; mkdir -p /var/
 
 
 def test_a_master_joins_and_leaves(tmp_path: Path) -> None:
-    try:
-        cluster = create_cluster(
-            NAME, tmp_path, keep=False, up=("--masters", "2", "--workers", "0", "--loadbalancers", "0")
-        )
+    with running_cluster(NAME, tmp_path, up=("--masters", "2", "--workers", "0", "--loadbalancers", "0")) as cluster:
         assert read_cluster(NAME).loadbalancers == ()
         cluster.hosts["m2"].exec(["sh", "-ec", HARDENED])
         code, result = cluster.change("add-master", "m2", "--allow-even")
@@ -33,5 +29,3 @@ def test_a_master_joins_and_leaves(tmp_path: Path) -> None:
         assert (code, list(cluster.nodes())) == (0, ["m1"]), result["error"]
         assert cluster.hosts["m2"].exec(["ls", "-A", "/var/lib/etcd"]).out.split() == ["lost+found"]
         assert cluster.hosts["m2"].address.exploded not in cluster.hosts["m1"].exec(["cat", LISTS]).out
-    finally:
-        lab.down(NAME)

@@ -8,9 +8,8 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from scaler.lab import lab
 from scaler.lab.tools import wait_until
-from tests.lab.conftest import create_cluster
+from tests.lab.conftest import running_cluster
 from tests.lab.test_workloads import MARK, budget, create, deployment, manifest, places
 from tests.lab.writing import FULL, writing
 
@@ -152,14 +151,11 @@ def kill_after_reboot_of(cluster: Cluster, name: str, *argv: str) -> None:
 def six_hosts(tmp_path: Path) -> Iterator[Cluster]:
     """Three workers, and three masters that are their own load balancers."""
     name, up = "reboot", ("--vip", "--loadbalancers", "0", "--masters", "3", "--workers", "3")
-    try:
-        cluster = create_cluster(name, tmp_path, keep=False, up=up)
+    with running_cluster(name, tmp_path, up=up) as cluster:
         cluster.have_workers(*WORKERS)
         code, result = cluster.change("add-master", "m2", "m3")
         assert code == 0, result
         yield cluster
-    finally:
-        lab.down(name)
 
 
 @pytest.mark.long

@@ -8,9 +8,8 @@ import re
 
 import pytest
 
-from scaler.lab import lab
 from scaler.model import versions
-from tests.lab.conftest import create_cluster
+from tests.lab.conftest import running_cluster
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
@@ -21,8 +20,7 @@ RELEASES = os.environ.get("RELEASES", "").split() or ["1.20", "1.30", "1.34", ".
 def test_nodes_and_masters_are_added_and_removed(release: str, tmp_path_factory: pytest.TempPathFactory) -> None:
     name = f"k{release.replace('.', '-')}"
     up = ("--kubernetes", release, "--masters", "3", "--workers", "2")
-    try:
-        cluster = create_cluster(name, tmp_path_factory.mktemp("state"), keep=False, up=up)
+    with running_cluster(name, tmp_path_factory.mktemp("state"), up=up) as cluster:
         variables = cluster.variables.read_text()
         cluster.variables.write_text(f"{variables}verify_pods: {{container: {{securityContext: {{runAsUsr: 7}}}}}}\n")
         assert re.search("unknown field.*runAsUsr", str(cluster.add("n1", "--plan")))
@@ -39,5 +37,3 @@ def test_nodes_and_masters_are_added_and_removed(release: str, tmp_path_factory:
             code, envelope = cluster.change(verb, *argv)
             assert code == 0, json.dumps(envelope["error"])
         assert sorted(cluster.nodes()) == ["m1", "m2", "n2"]
-    finally:
-        lab.down(name)
