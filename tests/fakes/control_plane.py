@@ -188,6 +188,8 @@ class FakeControlPlane:
         self.vip_moves = True
         # The exit status of what lets connections outlive the VIP's move.
         self.no_handover = 0
+        # Whether the pause of the API servers for a new etcd leader fails, and how it ends.
+        self.no_pause, self.pause_ends = 0, "freed"
         self.keeps_lease: set[str] = set()
         self.certificate = ""
         self._guard = threading.Condition()
@@ -543,11 +545,11 @@ class FakeControlPlane:
                 self._did(f"{did} {host.name}")
                 return SshResult(self.no_handover, "", "no TEE target" if self.no_handover else "")
             case [_, "-c", script] if script == leader.HOLD:
-                return SshResult(0, "freed", "")
+                return SshResult(0, self.pause_ends, "")
             case ["sh", "-c", _, "hold", name]:
                 if name == "held":
                     self._did(f"freeze {host.name}")
-                return SshResult(0, "", "")
+                return SshResult(self.no_pause, "", "")
             case ["rm", "-f", path, _] if path.startswith(leader.PLACE):
                 self._did(f"free {host.name}")
                 return SshResult(0, "", "")

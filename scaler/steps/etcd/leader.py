@@ -87,14 +87,14 @@ def pause_api_servers(context: StepContext, hosts: Sequence[Host]) -> Iterator[N
         try:
             failures = _run_on_all(context, hosts, AWAIT, "ready") or _run_on_all(context, hosts, HOLD_NOW, "held")
             if failures:
-                context.say(f"writes may fail while etcd's leader changes: {failures}")
+                context.warn(f"writes may fail while etcd's leader changes: {failures}")
             yield
         finally:
             on_each(hosts, lambda host: context.ssh.run(host, ["rm", "-f", f"{PLACE}/hold", f"{PLACE}/ready"]))
         late = [name for name, future in holding.items() if future.result() == "late"]
     if late:
-        context.say(
-            f"the leader changed after the API servers' pause of {PAUSE_SECONDS:g} s had ended: {', '.join(late)}"
+        context.warn(
+            f"writes may have failed: etcd's leader changed after the pause of {PAUSE_SECONDS:g} s on {', '.join(late)}"
         )
 
 

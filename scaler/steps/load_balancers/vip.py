@@ -70,11 +70,17 @@ $table -F SCALER-VIP && $table -X SCALER-VIP
 """
 
 
-def _start_forwarding(context: StepContext, host: Host, others: Sequence[Host]) -> str:
-    """Keep open connections through ``host`` when the VIP moves to one of ``others``; return why not if it fails.
+def _start_forwarding(context: StepContext, host: Host, others: Sequence[Host]) -> bool:
+    """Keep open connections through ``host`` when the VIP moves to one of ``others``; return whether that works.
 
-    Then the VIP still moves, by Keepalived alone, and open connections may break.
+    Otherwise the VIP still moves, by Keepalived alone.
     """
+    if why := _set_up_forwarding(context, host, others):
+        context.warn(f"connections through {host.name} may break when the VIP moves: {why}")
+    return not why
+
+
+def _set_up_forwarding(context: StepContext, host: Host, others: Sequence[Host]) -> str:
     vip = context.cluster.settings.vip or ""
     if ipaddress.ip_address(vip).version != 4:  # noqa: PLR2004 - IPv4
         return "connections are forwarded for IPv4 only"
@@ -136,9 +142,7 @@ class MoveVip:
         leaving = [host for host in hosts if shares_vip(context.cluster, host)]
         # The holder is the last, so that the VIP moves once and connections are forwarded to that host.
         for host in sorted(leaving, key=lambda each: _holds_vip(context, each)):
-            why = _start_forwarding(context, host, _staying_balancers(context, host))
-            if why:
-                context.say(f"connections through {host.name} may break when the VIP moves: {why}")
+            _start_forwarding(context, host, _staying_balancers(context, host))
             stop(context, host, KEEPALIVED)
             _must_have_moved(context, host)
             must_answer(context)
@@ -154,7 +158,7 @@ class MoveVip:
         holder = next((each for each in others if holds[each.name] is True), None)
         try:
             # A host that loses the VIP can neither answer nor reset its open requests: their clients would wait.
-            forwards = holder is not None and not _start_forwarding(context, holder, [host])
+            forwards = holder is not None and _start_forwarding(context, holder, [host])
             start(context, host, KEEPALIVED)
             if forwards:
                 wait_while(context.clock, lambda: not _holds_vip(context, host), timeout=RETURN_SECONDS, every=0.2)

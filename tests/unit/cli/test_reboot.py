@@ -112,6 +112,13 @@ def test_open_requests_are_answered_while_the_vip_may_return(fleet_of: Fleet) ->
     assert plane.events.index("send nothing on lb2") < plane.events.index("send on lb1")
 
 
+def test_each_move_of_the_vip_reports_connections_that_cannot_be_kept(fleet_of: Fleet) -> None:
+    fleet_of(masters=3, workers=0, vip=True, balancers=2).plane.no_handover = 1
+    printed = invoke_cli("reboot", "lb1", "--yes").output
+    for name in ("lb1", "lb2"):
+        assert f"connections through {name} may break when the VIP moves: {name}: no TEE target" in printed
+
+
 @pytest.mark.parametrize(
     ("shape", "name"),
     [

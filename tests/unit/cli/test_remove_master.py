@@ -105,6 +105,21 @@ def test_the_api_servers_that_stay_are_held_while_the_leader_changes(
     assert {"free m2", "free m3"} <= set(plane.events[at:])
 
 
+@pytest.mark.parametrize(
+    ("fault", "value", "warning"),
+    [
+        ("no_pause", 1, "writes may fail while etcd's leader changes: m"),
+        ("pause_ends", "late", "writes may have failed: etcd's leader changed after the pause of 0.4 s on m"),
+    ],
+)
+def test_a_leader_that_moves_without_the_pause_is_a_warning(
+    plane: FakeControlPlane, fault: str, value: object, warning: str
+) -> None:
+    setattr(plane, fault, value)
+    (found,) = removed("remove-master", "m1", "--allow-even")["warnings"]
+    assert found.startswith(warning)
+
+
 def test_the_other_api_servers_restart_before_its_backends_are_removed(plane: FakeControlPlane) -> None:
     removed("remove-master", "m1", "--allow-even")
     starts = [number for number, event in enumerate(plane.events) if event.startswith("start")]
@@ -337,6 +352,7 @@ def test_the_vip_moves_with_a_warning_if_connections_cannot_be_kept(balancing_ma
     balancing_masters.no_handover = 1
     data = removed("remove-master", "m1", "--allow-even")
     assert balancing_masters.holder == "m2"
+    assert "connections through m1 may break when the VIP moves: m1: no TEE target" in data["warnings"][0]
     assert "packets for the VIP may still be forwarded: m1: no TEE target" in data["later"]["m1"]
 
 
