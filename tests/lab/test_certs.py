@@ -155,9 +155,11 @@ def decoded(data: str) -> str:
 def site(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
     home, kind = tmp_path_factory.mktemp("home"), request.param
     if kind in {"kubeasz", "hard-way"}:
-        shape = ["--masters", "2", "--workers", "2", *(["--loadbalancer", "haproxy"] if kind == "hard-way" else [])]
+        # The masters of hard-way are no nodes. A new worker copies the routes between nodes, so there have to be two.
+        workers, front = ("3", ["--loadbalancer", "haproxy"]) if kind == "hard-way" else ("2", [])
+        shape = ["--masters", "2", "--workers", workers, *front]
         with foreign.adopted(LabLayout(kind), home, shape, ["--masters", "3"]) as found:
-            found.put_on_standby("m3", "n2")
+            found.put_on_standby("m3", f"n{workers}")
             yield Site(kind, Lab(foreign.NAME), found.hosts, home / "prod", found.environment)
         return
     if not keep_labs():
@@ -259,6 +261,7 @@ def test_a_ca_is_signed_again_and_hosts_join_and_leave_afterwards(site: Site) ->
     published = ["kubectl", "--cluster", str(site.inventory), "--", "get", "cm", "kube-root-ca.crt", "-o", "yaml"]
     line = decoded(DATA.findall(ca)[0][1]).splitlines()[-2]
     wait_until(lambda: line in run([SCALER, *published], env=site.environment).out, "pods get the new CA", timeout=60)
-    warnings = [site.does(*argv, "--yes")["warnings"] for argv in (("add-master", "m3"), ("add-node", "n2"))]
+    spare = max(name for name in site.hosts if name.startswith("n"))
+    warnings = [site.does(*argv, "--yes")["warnings"] for argv in (("add-master", "m3"), ("add-node", spare))]
     warnings.append(site.does("remove-node", "n1", "--yes", "--delete-emptydir-data")["warnings"])
     assert [each for some in warnings for each in some if "changed" in each] == []
