@@ -1,6 +1,6 @@
 """Certificates are renewed on real hosts: on scaler's own cluster, on one of the release 6564a39, and on adopted ones.
 
-Each cluster has two masters and a worker, and is built once; its tests run in the order of this file.
+Each cluster has two masters, and is built once; its tests run in the order of this file.
 """
 
 from __future__ import annotations
@@ -43,7 +43,6 @@ pytestmark = [pytest.mark.lab, pytest.mark.long]
 
 NAME = os.environ.get("SCALER_TEST_LAB", "") + "renewal"
 RELEASE = "6564a39"
-MEMBERS = ("m1", "m2", "n1")
 UNITS = "etcd kube-apiserver kube-controller-manager kube-scheduler kubelet kube-proxy pod-routes"
 PEM = re.compile(r"-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----\n?")
 DATA = re.compile(r"((?:certificate|authority)-data: )(\S+)")
@@ -87,6 +86,15 @@ class Site(NamedTuple):
     inventory: Path
     environment: dict[str, str]
 
+    @property
+    def spare(self) -> str:
+        """The worker that has not joined."""
+        return max(name for name in self.hosts if name.startswith("n"))
+
+    @property
+    def members(self) -> list[str]:
+        return ["m1", "m2", *(name for name in self.hosts if name.startswith("n") and name != self.spare)]
+
     def start(self, *argv: str, output: str = "json") -> subprocess.Popen[str]:
         words = [SCALER, *argv, "--cluster", str(self.inventory), "--output", output]
         return subprocess.Popen(words, stdout=subprocess.PIPE, text=True, env={**os.environ, **self.environment})
@@ -101,8 +109,8 @@ class Site(NamedTuple):
         own = [self.inventory / "admin.kubeconfig", *self.inventory.glob("pki/*.crt")]
         own += self.inventory.glob("layout/worker/files/**/ca.pem")
         with ThreadPoolExecutor() as pool:
-            found = pool.map(lambda name: json.loads(self.hosts[name].exec(["python3", "-c", FIND]).out), MEMBERS)
-            return {"": {str(path): path.read_text() for path in own}, **dict(zip(MEMBERS, found, strict=True))}
+            found = pool.map(lambda name: json.loads(self.hosts[name].exec(["python3", "-c", FIND]).out), self.members)
+            return {"": {str(path): path.read_text() for path in own}, **dict(zip(self.members, found, strict=True))}
 
     def certificates(self) -> dict[tuple[str, str, bool], x509.Certificate]:
         """Return the certificates by host, path and whether it is a CA's."""
@@ -140,7 +148,7 @@ class Site(NamedTuple):
                 self.hosts[host].exec(["python3", "-c", WRITE], stdin=json.dumps(new))
 
     def handshakes(self) -> dict[tuple[str, int], x509.Certificate]:
-        ports = [(name, port) for name in MEMBERS[:2] for port in (2379, 2380, 6443)] + [("n1", 10250)]
+        ports = [(name, port) for name in ("m1", "m2") for port in (2379, 2380, 6443)] + [("n1", 10250)]
         return {
             (name, port): bundles.certificates(ssl.get_server_certificate((str(self.hosts[name].address), port)))[0]
             for name, port in ports
@@ -213,7 +221,7 @@ def test_certificates_that_end_in_a_week_are_renewed_and_no_write_is_lost(site: 
 def test_one_command_recovers_the_cluster_when_all_have_expired_and_all_connections_are_cut(site: Site) -> None:
     site.end_in(-1)
     before = site.certificates()
-    for name in MEMBERS:
+    for name in site.members:
         cut = f"for unit in {UNITS}; do systemctl kill -s KILL $unit; systemctl try-restart --no-block $unit; done; :"
         site.hosts[name].exec(["sh", "-c", cut])
     site.does("certs", "list", code=4)
@@ -261,7 +269,6 @@ def test_a_ca_is_signed_again_and_hosts_join_and_leave_afterwards(site: Site) ->
     published = ["kubectl", "--cluster", str(site.inventory), "--", "get", "cm", "kube-root-ca.crt", "-o", "yaml"]
     line = decoded(DATA.findall(ca)[0][1]).splitlines()[-2]
     wait_until(lambda: line in run([SCALER, *published], env=site.environment).out, "pods get the new CA", timeout=60)
-    spare = max(name for name in site.hosts if name.startswith("n"))
-    warnings = [site.does(*argv, "--yes")["warnings"] for argv in (("add-master", "m3"), ("add-node", spare))]
+    warnings = [site.does(*argv, "--yes")["warnings"] for argv in (("add-master", "m3"), ("add-node", site.spare))]
     warnings.append(site.does("remove-node", "n1", "--yes", "--delete-emptydir-data")["warnings"])
     assert [each for some in warnings for each in some if "changed" in each] == []
