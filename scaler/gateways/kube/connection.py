@@ -270,6 +270,10 @@ def _tls(ca: bytes, key_pair: bytes, *, verify: bool) -> ssl.SSLContext:
     context = ssl.create_default_context(cadata=ca.decode("ascii", "ignore") or None)
     # As Go does: accept CAs without the extensions that RFC 5280 demands, and an intermediate CA without its root.
     context.verify_flags = context.verify_flags & ~ssl.VERIFY_X509_STRICT | ssl.VERIFY_X509_PARTIAL_CHAIN
+    # httpcore sets this for each connection. OpenSSL then frees the previous value, which another thread may be copying
+    # into its handshake.
+    context.set_alpn_protocols(["http/1.1"])
+    context.set_alpn_protocols = lambda _: None  # type: ignore[method-assign, assignment]
     if not verify:
         context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     if key_pair:

@@ -28,6 +28,7 @@ from scaler.gateways.kube import (
     connection,
     kubeconfig,
     pool,
+    resources,
 )
 from scaler.gateways.parallel import run_each
 from tests.fakes.clock import FakeClock
@@ -162,6 +163,17 @@ def test_presents_a_client_certificate_of_the_kubeconfig_or_a_plugin(
     connect(kubeconfig.embedded_user(certificate, key)).version()
     connect(plugin(tmp_path, clientCertificateData=certificate.decode(), clientKeyData=key.decode())).version()
     assert server.requests == [("/version", None, True)] * 2
+
+
+def test_a_new_connection_does_not_change_the_tls_context_that_other_threads_read(
+    connect: Any, server: Server, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    changes: list[list[str]] = []
+    monkeypatch.setattr(ssl.SSLContext, "set_alpn_protocols", lambda _, protocols: changes.append(protocols))
+    connection._tls.cache_clear()
+    for _ in range(3):
+        connect().patch(resources.NODES, "n1", {})
+    assert (len(set(server.ports)), changes) == (3, [["http/1.1"]])
 
 
 @pytest.mark.parametrize(
