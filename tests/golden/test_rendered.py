@@ -274,7 +274,17 @@ def test_containerds_file_is_toml_that_its_version_reads_without_a_word(minor: s
 @pytest.mark.parametrize(("version", "local"), [("", False), ("1.6.20", False), ("2.3.8", True)])
 def test_images_are_imported_without_the_transfer_service_where_ctr_has_the_flag(version: str, *, local: bool) -> None:
     text = render("images/scaler-images.service.j2", **{**VALUES, "containerd_version": version})
-    assert ("import --local /" in text) == local
+    assert ("import --local\n" in text) == local
+
+
+@pytest.mark.parametrize(("size", "flags"), [(100 << 20, ["--no-unpack"]), ((100 << 20) + 1, [])])
+def test_only_large_images_are_unpacked_at_once(tmp_path: Path, size: int, flags: list[str]) -> None:
+    text = render("images/scaler-images.service.j2", **{**VALUES, "images_ctr": "echo ctr", "images": ["a.tar"]})
+    (line,) = re.findall(r"(?m)^ExecStart=(.*)", text.replace("/var/lib/scaler/images", str(tmp_path)))
+    with (tmp_path / "a.tar").open("wb") as archive:
+        archive.truncate(size)
+    words = run(shlex.split(line.replace("$$", "$").replace("%%", "%"))).out.split()[1:]
+    assert [word for word in words if word != "--local"] == ["-n", "k8s.io", "images", "import", *flags, archive.name]
 
 
 def test_a_containerd_of_the_distribution_gets_a_file_that_all_versions_read() -> None:

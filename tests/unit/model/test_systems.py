@@ -78,4 +78,4 @@ def test_nginx_and_the_import_of_images_have_the_systems_paths(name: str) -> Non
     assert f"include {system.nginx_modules};\n" in config
     assert f"user {system.nginx_user};\n" in config
     unit = render("images/scaler-images.service.j2", **{**VALUES, **found})
-    assert f"ExecStart={system.ctr} -n k8s.io" in unit
+    assert f".tar {system.ctr} -n k8s.io" in unit
