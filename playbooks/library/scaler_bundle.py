@@ -114,8 +114,20 @@ SCOPE_SECONDS = 5.0
 # Unpacking, SHA-256 and writes run without Python's lock.
 THREADS = 4
 PACKED_BLOCK = 1 << 16
-# Binaries are flushed piece by piece: an etcd member on the same disk waits behind all that is flushed at once.
+# Binaries are flushed piece by piece: what else uses the disk waits behind all that is flushed at once. An etcd member
+# holds up the cluster's writes meanwhile, so beside one the pieces are smaller, and there is only one thread.
 FLUSH_BYTES = 4 << 20
+FLUSH_BYTES_BESIDE_ETCD = 1 << 20
+PROCESSES = Path("/proc")
+
+
+def runs_etcd() -> bool:
+    """Return whether an etcd member runs on this host."""
+    for name in PROCESSES.glob("[0-9]*"):
+        with contextlib.suppress(OSError):
+            if read(name / "comm") == "etcd\n":
+                return True
+    return False
 
 
 def in_cache(digest: str) -> bool:
@@ -474,18 +486,19 @@ class Bundle:
             lacking = [file["dest"] for file in files if file["sha256"] not in {*self.here, *members}]
             if lacking:
                 self.fail(f"the archive lacks {', '.join(lacking)}")
+            threads, piece = (1, FLUSH_BYTES_BESIDE_ETCD) if runs_etcd() else (THREADS, FLUSH_BYTES)
 
             def fill(file: Dict[str, Any]) -> str:
                 digest = file["sha256"]
                 here = digest in self.here
                 blocks = blocks_of(installed.get(digest, CACHE / digest)) if here else unpacked(members[digest])
-                return write_file(self.staged[file["dest"]], file, blocks)
+                return write_file(self.staged[file["dest"]], file, blocks, piece)
 
             for file in files:
                 self.create(file)
             # The largest first, so that all threads end at about the same time.
             files = sorted(files, key=lambda file: -members[file["sha256"]].size if file["sha256"] in members else 0)
-            with ThreadPoolExecutor(THREADS) as pool:
+            with ThreadPoolExecutor(threads) as pool:
                 digests = list(pool.map(fill, files))
             for file, digest in zip(files, digests):
                 self.must_match(file, digest)
@@ -770,16 +783,17 @@ def remove_users(names: List[str]) -> None:
         run(["userdel", name])
 
 
-def write_file(path: Path, file: Dict[str, Any], blocks: Iterable[bytes]) -> str:
+def write_file(path: Path, file: Dict[str, Any], blocks: Iterable[bytes], piece: int = FLUSH_BYTES) -> str:
     """Write and flush ``blocks`` to ``path``, with the mode and owner of ``file``; return their SHA-256."""
     found, flushed = hashlib.sha256(), 0
     with open(os.open(path, os.O_WRONLY | os.O_NOFOLLOW), "wb") as out:
         for block in blocks:
             found.update(block)
-            out.write(block)
-            if out.tell() - flushed >= FLUSH_BYTES:
-                flushed = out.tell()
-                os.fdatasync(out.fileno())
+            for start in range(0, len(block), piece):
+                out.write(block[start : start + piece])
+                if out.tell() - flushed >= piece:
+                    flushed = out.tell()
+                    os.fdatasync(out.fileno())
         os.fchmod(out.fileno(), int(file["mode"], 8))
         os.fchown(out.fileno(), *owner_of(file))
         out.flush()

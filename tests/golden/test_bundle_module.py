@@ -466,6 +466,21 @@ def test_zstandard_is_unpacked_and_verified(
 
 
 @pytest.mark.usefixtures("cache")
+@pytest.mark.parametrize(("process", "flushed"), [("etcd", [1, 2, 3, 4, 5]), ("etcdctl", [4])])
+def test_beside_etcd_a_binary_is_flushed_in_smaller_pieces(
+    tmp_path: Path, asked: Any, monkeypatch: pytest.MonkeyPatch, process: str, flushed: list[int]
+) -> None:
+    text, installed, sizes = "x" * (5 << 20), tmp_path / "kubelet", list[int]()
+    installed.write_text(text)
+    (tmp_path / "proc" / "7").mkdir(parents=True)
+    (tmp_path / "proc" / "7" / "comm").write_text(f"{process}\n")
+    monkeypatch.setattr("scaler_bundle.PROCESSES", tmp_path / "proc")
+    monkeypatch.setattr(os, "fdatasync", lambda descriptor: sizes.append(os.fstat(descriptor).st_size >> 20))
+    assert asked(binary(installed, text))["changed"] is True
+    assert sizes == flushed
+
+
+@pytest.mark.usefixtures("cache")
 def test_a_host_that_cannot_load_libzstd_requests_gzip(
     tmp_path: Path, asked: Any, by_zstd: tuple[str, Path], monkeypatch: pytest.MonkeyPatch
 ) -> None:
