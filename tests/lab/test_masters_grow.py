@@ -166,3 +166,8 @@ def test_a_balancer_that_dies_is_replaced_by_the_other(grown: Grown) -> None:
     finally:
         for host in cluster.hosts.values():
             host.power_on()
+    if grown.kind != "local":
+        # Connections break when the VIP returns, and the next test may count them.
+        vip_at = {name: name == holder for name in ("lb1", "lb2")}
+        wait_until(lambda: {name: holds_vip(cluster, name) for name in vip_at} == vip_at, "the VIP is back", timeout=60)
+    wait_until(lambda: cluster.kubectl("get", "--raw", "/readyz").strip() == "ok", "the API answers", timeout=30)
