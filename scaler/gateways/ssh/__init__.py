@@ -21,7 +21,7 @@ from scaler.errors import IntegrityError, ScalerError, UnreachableError
 from scaler.gateways.clock import retry
 from scaler.gateways.parallel import run_each
 from scaler.gateways.ssh.known_hosts import keys_of
-from scaler.gateways.ssh.shared import SharedClients, isolated
+from scaler.gateways.ssh.shared import SharedClients, is_open, isolated
 from scaler.model.endpoints import split_host_port
 from scaler.model.inventory import DEFAULT_PYTHON
 
@@ -338,10 +338,11 @@ class ParamikoSsh:
             _set_options(client)
         return client
 
-    def _through(self, host: Host) -> paramiko.Channel | None:
+    def _through(self, host: Host, *, again: bool = True) -> paramiko.Channel | None:
         """Return a channel to ``host`` through its jump host, None if it has none; both accept the same key.
 
-        All hosts share one connection there: MaxSessions does not count such channels.
+        All hosts share one connection there: MaxSessions does not count such channels. If it turns out to be lost, a
+        new one is tried, unless ``again`` is false.
         """
         connection = host.connection
         if connection.jump is None:
@@ -351,23 +352,28 @@ class ParamikoSsh:
             jump = self._jumps.get(_jump_login(connection), lambda: self._connect_to_jump(connection, where))
         except ScalerError as e:
             raise type(e)(f"{host.name}: {e.message}", hint=e.hint) from e
-        transport = jump.get_transport()
-        if transport is None:
-            raise UnreachableError(f"{host.name}: {where} closed the connection", hint="check sshd there")
         began = time.monotonic()
         try:
-            channel = transport.open_channel(
-                "direct-tcpip", (connection.address, connection.port), ("127.0.0.1", 0), timeout=CONNECT_TIMEOUT
-            )
+            return _channel_to(connection, jump)
         except (OSError, paramiko.SSHException, EOFError) as e:
             if time.monotonic() - began >= CONNECT_TIMEOUT:
                 # Without an answer it is unknown which of the two hosts was lost.
                 self._jumps.retire(_jump_login(connection))
+            elif again and not (isinstance(e, paramiko.SSHException) and is_open(jump)):
+                jump.close()
+                return self._through(host, again=False)
             raise UnreachableError(
                 f"{host.name}: {where} does not reach {connection.address}:{connection.port}: {_why(e)}",
                 hint="check the host's name or address there, its port and sshd",
             ) from e
-        return isolated(channel)
+
+
+def _channel_to(connection: Connection, jump: paramiko.SSHClient) -> paramiko.Channel:
+    transport = jump.get_transport()
+    if transport is None:
+        raise EOFError("the connection is closed")
+    target = connection.address, connection.port
+    return isolated(transport.open_channel("direct-tcpip", target, ("127.0.0.1", 0), timeout=CONNECT_TIMEOUT))
 
 
 def _jump_login(connection: Connection) -> tuple[object, ...]:

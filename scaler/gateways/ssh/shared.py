@@ -28,7 +28,7 @@ class SharedClients:
         own: Future[SSHClient] = Future()
         with self._guard:
             attempt = self._logins.get(key)
-            if attempt is None or (attempt.done() and (attempt.exception() or not _is_open(attempt.result()))):
+            if attempt is None or (attempt.done() and (attempt.exception() or not is_open(attempt.result()))):
                 attempt = self._logins[key] = own
         if attempt is own:
             try:
@@ -37,7 +37,7 @@ class SharedClients:
                 own.set_exception(e)
                 raise
             with self._guard:
-                self._opened = [*filter(_is_open, self._opened), client]
+                self._opened = [*filter(is_open, self._opened), client]
             own.set_result(client)
         return attempt.result()
 
@@ -90,6 +90,7 @@ class _UntilClosed:
                     raise
 
 
-def _is_open(client: SSHClient) -> bool:
+def is_open(client: SSHClient) -> bool:
+    """Return whether the connection works, as far as paramiko has noticed."""
     transport = client.get_transport()
     return bool(transport and transport.is_active())

@@ -10,6 +10,7 @@ import threading
 from contextlib import closing
 from pathlib import Path
 from typing import TYPE_CHECKING
+from unittest.mock import Mock
 
 import paramiko
 import pytest
@@ -87,6 +88,20 @@ def test_a_lost_connection_to_the_jump_host_is_opened_again(ssh: ParamikoSsh, ju
     ssh.run(target, ["true"])
     jump.disconnect()
     assert ssh.run(target, ["true"]) == OK
+    assert len(jump.connections) == 2
+
+
+@pytest.mark.parametrize("noticed", ["by the request", "before the answer"])
+def test_a_connection_that_is_lost_as_a_channel_opens_is_opened_again(
+    ssh: ParamikoSsh, jump: JumpHost, target: Host, monkeypatch: pytest.MonkeyPatch, noticed: str
+) -> None:
+    ssh.run(target, ["true"])
+    if noticed == "by the request":
+        monkeypatch.setattr(ssh._through(target).get_transport().packetizer, "write_all", Mock(side_effect=EOFError))
+    else:
+        first = jump.connections[0]
+        monkeypatch.setattr(first.server_object, "check_channel_direct_tcpip_request", lambda *_: first.sock.close())
+    assert ssh.run(like(target, "w2"), ["true"]) == OK
     assert len(jump.connections) == 2
 
 
