@@ -17,8 +17,9 @@ if TYPE_CHECKING:
 
 # Short, so that a host that has used up its CPU quota waits only for milliseconds.
 _PERIOD_US = 10_000
-# The maximum CPU weights of v1 and v2, for the lab as a whole. Other programs have 1024 (v1) or 100 (v2) by default.
-_WEIGHTS = {"cpu.shares": 262144, "cpu.weight": 10_000}
+# The CPU weight of the lab as a whole in v1 and v2: 16 times that of another program. The kernel's threads that write
+# the hosts' disks are such programs. With a much higher weight they starve, and etcd's fsync takes up to 0.2 s.
+_WEIGHTS = {"cpu.shares": 16 * 1024, "cpu.weight": 16 * 100}
 _V2_CONTROLLERS = ("cpu", "cpuset", "io", "memory", "pids")
 
 
