@@ -81,7 +81,16 @@ def with_scaler(bed: Bed, hosts: Sequence[NspawnHost]) -> Sample:
     sample, data, events = bed.scaler.change("add-node", *(host.name for host in hosts))
     join = journals.done_at(events, "join_verified") - max(map(_first_start, hosts)) if data["run"] else 0.0
     sample.figures |= {"before_join": sample.seconds - join, "bytes": data["measures"].get("payload_bytes", 0)}
+    if data["run"]:
+        sample.figures |= {"join": join, "import": min(map(_import_seconds, hosts))}
     return sample
+
+
+def _import_seconds(host: NspawnHost) -> float:
+    """Return how long containerd took to import the images of ``host``."""
+    moments = [f"--property={name}TimestampMonotonic" for name in ("InactiveExit", "ActiveEnter")]
+    began, ended = sorted(map(int, host.exec(["systemctl", "show", "--value", *moments, "scaler-images"]).out.split()))
+    return (ended - began) / 1e6
 
 
 def _first_start(host: NspawnHost) -> float:

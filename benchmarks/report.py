@@ -61,11 +61,14 @@ def _workers(results: Results) -> Report:
     def column(count: str) -> dict[str, str]:
         ssh, scaler, plain, again = (results.median(case, count) for case in ("ssh", "scaler", "plain", "again"))
         before_join, sent = (results.median("scaler", count, figure) for figure in ("before_join", "bytes"))
+        imported, join = (results.median("scaler", count, figure) for figure in ("import", "join"))
         return {
             "": _counted(int(count), "worker"),
             "raw ssh": _seconds(ssh),
             "`add-node`": _seconds(scaler),
             "`add-node` without the join": _seconds(before_join),
+            "in `add-node`: containerd imports the images": _seconds(imported),
+            "in `add-node`: the join": _seconds(join),
             "`add-node` again, nothing to change": _seconds(again),
             "plain playbook": _seconds(plain),
             "plain playbook without the join": _seconds(results.median("plain", count, "before_join")),

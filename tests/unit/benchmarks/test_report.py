@@ -64,6 +64,12 @@ def test_ratios_are_those_of_medians() -> None:
     assert ["add-node without the join ÷ raw ssh", "2.50", "1.50"] in rows(WORKERS)
 
 
+def test_the_time_of_containerd_and_kubernetes_is_shown() -> None:
+    measured = results("workers", {"scaler": {"4": runs(30, **{"import": 4, "join": 9})}})
+    assert ["in add-node: containerd imports the images", "4.0 s"] in rows(measured)
+    assert ["in add-node: the join", "9.0 s"] in rows(measured)
+
+
 def test_the_figures_come_with_their_conditions() -> None:
     assert report.markdown(WORKERS).startswith("Kubernetes 1.37.3; 2 cores; 3 rounds; load average 0.0 to 2.0.")
 
