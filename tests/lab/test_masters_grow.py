@@ -156,13 +156,17 @@ def test_adding_them_again_changes_nothing(grown: Grown) -> None:
 def test_a_balancer_that_dies_is_replaced_by_the_other(grown: Grown) -> None:
     """The VIP moves, with local balancers the API server they are on: the API answers within ten seconds."""
     cluster = grown.cluster
+
+    def is_ready() -> bool:
+        return cluster.kubectl("get", "--raw", "/readyz").strip() == "ok"
+
     if grown.kind == "local":
         cluster.hosts["m2"].kill()
     else:
         holder = next(name for name in ("lb1", "lb2") if holds_vip(cluster, name))
         cluster.hosts[holder].kill()
     try:
-        wait_until(lambda: cluster.kubectl("get", "--raw", "/readyz").strip() == "ok", "the API answers", timeout=10)
+        wait_until(is_ready, "the API answers", timeout=10)
     finally:
         for host in cluster.hosts.values():
             host.power_on()
@@ -170,4 +174,4 @@ def test_a_balancer_that_dies_is_replaced_by_the_other(grown: Grown) -> None:
         # Connections break when the VIP returns, and the next test may count them.
         vip_at = {name: name == holder for name in ("lb1", "lb2")}
         wait_until(lambda: {name: holds_vip(cluster, name) for name in vip_at} == vip_at, "the VIP is back", timeout=60)
-    wait_until(lambda: cluster.kubectl("get", "--raw", "/readyz").strip() == "ok", "the API answers", timeout=30)
+    wait_until(is_ready, "the API answers", timeout=30)
