@@ -25,7 +25,7 @@ def _volume_claim(context: CheckContext) -> str | Absent:
         return f"a pod with a claim of StorageClass {context.target.facts.storage_class}: {why}"
     # Drivers such as hostPath and NFS ignore fsGroup, so the volume may be one that only root can write to.
     mounted = "grep -q ' /claim [^ ]* rw[, ]' /proc/mounts && echo here || echo it is mounted read-only"
-    script = f"if [ -w /claim ]; then echo here > /claim/it && sync && cat /claim/it; else {mounted}; fi"
+    script = f"if [ -w /claim ]; then echo here > /claim/it && sync /claim/it && cat /claim/it; else {mounted}; fi"
     output = context.run("claimed", script).strip()
     return "" if output == "here" else f"the claimed volume cannot be written: {output}"
 
