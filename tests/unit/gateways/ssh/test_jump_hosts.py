@@ -95,9 +95,10 @@ def test_a_lost_connection_to_the_jump_host_is_opened_again(ssh: ParamikoSsh, ju
 def test_a_connection_that_is_lost_as_a_channel_opens_is_opened_again(
     ssh: ParamikoSsh, jump: JumpHost, target: Host, monkeypatch: pytest.MonkeyPatch, noticed: str
 ) -> None:
-    ssh.run(target, ["true"])
+    channel = ssh._through(target)
+    assert channel
     if noticed == "by the request":
-        monkeypatch.setattr(ssh._through(target).get_transport().packetizer, "write_all", Mock(side_effect=EOFError))
+        monkeypatch.setattr(channel.get_transport().packetizer, "write_all", Mock(side_effect=EOFError))
     else:
         first = jump.connections[0]
         monkeypatch.setattr(first.server_object, "check_channel_direct_tcpip_request", lambda *_: first.sock.close())
