@@ -88,9 +88,7 @@ def with_scaler(bed: Bed, hosts: Sequence[NspawnHost]) -> Sample:
 
 def _import_seconds(host: NspawnHost) -> float:
     """Return how long containerd took to import the images of ``host``."""
-    moments = [f"--property={name}TimestampMonotonic" for name in ("InactiveExit", "ActiveEnter")]
-    began, ended = sorted(map(int, host.exec(["systemctl", "show", "--value", *moments, "scaler-images"]).out.split()))
-    return (ended - began) / 1e6
+    return _moment(host, "scaler-images", "ActiveEnter") - _moment(host, "scaler-images", "InactiveExit")
 
 
 def _first_start(host: NspawnHost) -> float:
@@ -121,13 +119,13 @@ def plain(bed: Bed, hosts: Sequence[NspawnHost], proxy: Path) -> Sample:
         seconds = time.monotonic() - began
     if done.status != 0:
         raise LabError(f"the plain playbook failed:\n{done.out[-4000:]}{done.err}")
-    started = max(_kubelet_started(host) for host in hosts)
+    started = max(_moment(host, "kubelet", "ExecMainStart") for host in hosts)
     return Sample(seconds=seconds, load=load, figures={"before_join": started - began})
 
 
-def _kubelet_started(host: NspawnHost) -> float:
-    """Return when the kubelet of ``host`` started, by the clock that this machine and its hosts share."""
-    argv = ["systemctl", "show", "--value", "--property=ExecMainStartTimestampMonotonic", "kubelet.service"]
+def _moment(host: NspawnHost, service: str, event: str) -> float:
+    """Return when ``event`` last happened to ``service``, by the clock that this machine and its hosts share."""
+    argv = ["systemctl", "show", "--value", f"--property={event}TimestampMonotonic", f"{service}.service"]
     return int(host.exec(argv).out) / 1e6
 
 
