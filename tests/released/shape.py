@@ -21,6 +21,15 @@ def assert_keeps(name: str, output: dict[str, Any], release: str = "b388adc") ->
     assert not found, f"{name} has not all that {release} printed:\n" + "\n".join(found)
 
 
+def contains(whole: Any, part: Any) -> bool:
+    """Return whether ``whole`` has each key of ``part`` with its value."""
+    if isinstance(part, dict):
+        return all(key in whole and contains(whole[key], value) for key, value in part.items())
+    if isinstance(part, list):
+        return len(whole) == len(part) and all(map(contains, whole, part))
+    return bool(whole == part)
+
+
 def lost(shape: Any, value: Any, place: str = "") -> list[str]:
     """Return where ``value`` does not have ``shape``."""
     if shape is None:

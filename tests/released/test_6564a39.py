@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import shutil
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import pytest
 import yaml
@@ -14,7 +14,7 @@ from scaler.gateways import inventory
 from scaler.install.reference import stored
 from scaler.model.inventory import Host
 from tests.released.conftest import scaler
-from tests.released.shape import RELEASES, assert_keeps
+from tests.released.shape import RELEASES, assert_keeps, contains
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -30,13 +30,6 @@ pytestmark = pytest.mark.ansible
 def _places(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     for variable, name in (("SCALER_STATE_DIR", "state"), ("SCALER_INVENTORIES", "inventories")):
         monkeypatch.setenv(variable, str(shutil.copytree(RELEASE / name, tmp_path / name)))
-
-
-def contains(whole: Any, part: Any) -> bool:
-    """Return whether ``whole`` has each key of ``part`` with its value."""
-    if isinstance(part, dict):
-        return all(key in whole and contains(whole[key], value) for key, value in part.items())
-    return bool(whole == part)
 
 
 @pytest.mark.parametrize(
