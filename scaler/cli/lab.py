@@ -16,7 +16,7 @@ from scaler.lab.networks import LabNetwork
 from scaler.lab.roles import LabBalancer
 
 if TYPE_CHECKING:
-    from scaler.lab.host import NspawnHost
+    from scaler.lab.machine import LabMachine
 
 Name = Annotated[
     str,
@@ -84,6 +84,14 @@ def up(
     ssh_network: Annotated[
         bool, typer.Option("--ssh-network", help="Give the hosts a second network, the only one on which sshd listens.")
     ] = False,
+    vm: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="HOST,…",
+            help="Workers that are virtual machines with Debian's kernel, like n1,n2. Without KVM they are emulated, "
+            "and each needs a free processor.",
+        ),
+    ] = None,
     python: Annotated[
         list[str] | None,
         typer.Option(
@@ -147,7 +155,7 @@ def up(
             Lab(name),
             layout,
             {"--etcd": etcd, "--loadbalancer": loadbalancer, "--vip": vip, "--set": variables}
-            | {"--network": network is not LabNetwork.routed, "--subnets": subnets > 1},
+            | {"--network": network is not LabNetwork.routed, "--subnets": subnets > 1, "--vm": vm},
         )
         loadbalancers = 0 if installer and not (vip or loadbalancer) else loadbalancers
         shape = roles.Shape(masters, loadbalancers, workers, etcd, loadbalancer or LabBalancer.haproxy, vip)
@@ -155,6 +163,12 @@ def up(
             raise InputError("--ssh-network and --subnets 2 do not go together", hint="make a lab for each")
         wanted = shape.names()
         interpreters = pythons.requested(python or (), wanted)
+        vms = shape.virtual_machines(vm or ())
+        if both := [host for host in vms if host in interpreters]:
+            raise InputError(
+                f"{', '.join(both)}: a virtual machine has Debian's Python",
+                hint="give --python only to containers, like --python m1=3.6",
+            )
         given = network.variables() | assignments(variables or ())
         inventory.must_agree(Lab(name), balancer=loadbalancer, vip=vip, given=given)
         store = cache_dir() / "store"
@@ -163,7 +177,7 @@ def up(
         versions = inventory.requested_versions(Lab(name), requested)
         if installer is LabLayout.kubeadm:
             versions["kubeadm"] = versions["kubernetes"]
-        lab.require_tools()
+        lab.require_tools(vms=bool(vms))
         component_store.fill(store, versions, progress=report.say)
         hosts = lab.up(
             name,
@@ -174,6 +188,7 @@ def up(
             subnets=subnets,
             ssh_network=ssh_network,
             pythons=interpreters,
+            vms=vms,
         )
         if installer:
             build.ensure(Lab(name), hosts, installer, store, versions, report.say, vip=vip)
@@ -223,12 +238,8 @@ def ssh(context: typer.Context, host: HostName, name: Name = "lab") -> None:
     """
     with reporting("lab ssh", Output.text):
         from scaler.lab import lab
-        from scaler.lab.layout import Lab
 
-        where = Lab(name)
-        found = _host(lab.find_hosts(name), host)
-        argv = ["ssh", "-i", str(where.client_key), "-o", f"UserKnownHostsFile={where.known_hosts}"]
-        argv += ["-o", "StrictHostKeyChecking=yes", f"root@{found.ssh_address}", *context.args]
+        argv = [*_host(lab.find_hosts(name), host).ssh_command, *context.args]
         os.execvp("ssh", argv)  # noqa: S606 - the terminal becomes ssh's own
 
 
@@ -283,7 +294,7 @@ def do(
         report.result({"host": host, "done": verb}, lambda: typer.echo(f"{host}: {verb} done"))
 
 
-def _host(hosts: tuple[NspawnHost, ...], name: str) -> NspawnHost:
+def _host(hosts: tuple[LabMachine, ...], name: str) -> LabMachine:
     from scaler.errors import InputError
 
     found = next((host for host in hosts if host.name == name), None)

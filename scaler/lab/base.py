@@ -16,7 +16,7 @@ from scaler.lab.disk import unmount_below
 from scaler.lab.tools import do
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Mapping, Sequence
 
 
 SECONDS = 1800
@@ -94,6 +94,15 @@ if [ -e /proc/sys/net/bridge ]; then sysctl -qw net.bridge.bridge-nf-call-iptabl
 exit 0
 """
 
+LOGIN_FILES = {
+    "etc/ssh/sshd_config.d/scaler-lab.conf": (
+        "HostKey /etc/ssh/ssh_host_ed25519_key\nPermitRootLogin prohibit-password\nPasswordAuthentication no\n"
+        "UseDNS no\nMaxStartups 100\nMaxSessions 100\n"
+    ),
+    # sudo resets the environment, but a shifted clock must apply under sudo too.
+    "etc/sudoers.d/scaler-lab": "ops ALL=(ALL:ALL) NOPASSWD: ALL\nDefaults env_file=/etc/environment\n",
+    "etc/environment": "",
+}
 _FILES = {
     "usr/local/sbin/scaler-lab-early": _EARLY,
     "etc/systemd/system/scaler-lab-early.service": """\
@@ -112,13 +121,7 @@ WantedBy=sysinit.target
 """,
     # Limit the time to stop units, so that a host powers off before a test times out.
     "etc/systemd/system.conf.d/scaler-lab.conf": "[Manager]\nDefaultTimeoutStopSec=15s\n",
-    "etc/ssh/sshd_config.d/scaler-lab.conf": (
-        "HostKey /etc/ssh/ssh_host_ed25519_key\nPermitRootLogin prohibit-password\nPasswordAuthentication no\n"
-        "UseDNS no\nMaxStartups 100\nMaxSessions 100\n"
-    ),
-    # sudo resets the environment, but a shifted clock must apply under sudo too.
-    "etc/sudoers.d/scaler-lab": "ops ALL=(ALL:ALL) NOPASSWD: ALL\nDefaults env_file=/etc/environment\n",
-    "etc/environment": "",
+    **LOGIN_FILES,
     # No name server: DNS queries must not leave this machine or wait for a timeout.
     "etc/resolv.conf": "",
 }
@@ -153,12 +156,31 @@ def recipe(release: str) -> str:
 
 def base_path(cache: Path, release: str) -> Path:
     """Return the path of the image for this recipe, whether or not it exists yet."""
-    return cache / "lab" / f"base-{hashlib.sha256(recipe(release).encode()).hexdigest()[:12]}"
+    return image_path(cache, recipe(release))
+
+
+def image_path(cache: Path, content: str) -> Path:
+    """Return the path of the image whose recipe is ``content``."""
+    return cache.absolute() / "lab" / f"base-{hashlib.sha256(content.encode()).hexdigest()[:12]}"
 
 
 def ensure_base(cache: Path, release: str, progress: Callable[[str], None]) -> Path:
-    """Build the image unless it exists. An interrupted build leaves nothing that looks like a complete image."""
-    base = base_path(cache.absolute(), release)
+    """Build the image of the containers unless it exists."""
+
+    def build(rootfs: Path) -> None:
+        progress(f"building the hosts' base image, Debian {release}, from this machine's mirror (once, about a minute)")
+        hooks = [f"--essential-hook={hook}" for hook in _NO_DAEMONS]
+        bootstrap(rootfs, release, _PACKAGES.split(), "--variant=minbase", *hooks)
+        configure(rootfs, _REMOVED, _FILES)
+        (rootfs / "usr/local/sbin/scaler-lab-early").chmod(0o755)
+        do(["systemctl", f"--root={rootfs}", "--quiet", "disable", *_UNITS_OFF.split()])
+        do(["systemctl", f"--root={rootfs}", "--quiet", "enable", "scaler-lab-early.service"])
+
+    return ensure_image(base_path(cache, release), build)
+
+
+def ensure_image(base: Path, build: Callable[[Path], None]) -> Path:
+    """Build the image ``base`` unless it exists. An interrupted build leaves nothing that looks like an image."""
     if base.is_dir():
         return base
     base.parent.mkdir(parents=True, exist_ok=True)
@@ -169,30 +191,25 @@ def ensure_base(cache: Path, release: str, progress: Callable[[str], None]) -> P
         for rest in base.parent.glob(".base-*.tmp"):
             unmount_below(rest)
             shutil.rmtree(rest)
-        progress(f"building the hosts' base image, Debian {release}, from this machine's mirror (once, about a minute)")
         work = Path(tempfile.mkdtemp(prefix=".base-", suffix=".tmp", dir=base.parent))
-        hooks = [f"--essential-hook={hook}" for hook in _NO_DAEMONS]
-        bootstrap(work / "rootfs", release, _PACKAGES.split(), "--variant=minbase", *hooks)
-        _configure(work / "rootfs")
+        build(work / "rootfs")
         (work / "rootfs").replace(base)
         shutil.rmtree(work)
     return base
 
 
-def _configure(rootfs: Path) -> None:
-    for pattern in _REMOVED:
+def configure(rootfs: Path, removed: Sequence[str], files: Mapping[str, str]) -> None:
+    """Delete the paths that match ``removed`` in a new image, write ``files``, and create the users."""
+    for pattern in removed:
         for path in rootfs.glob(pattern):
             path.unlink() if path.is_symlink() or path.is_file() else shutil.rmtree(path)
     (rootfs / "etc/apt/apt.conf.d/99mmdebstrap").unlink(missing_ok=True)
-    for name, text in _FILES.items():
+    for name, text in files.items():
         path = rootfs / name
         path.unlink(missing_ok=True)
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(text)
-    (rootfs / "usr/local/sbin/scaler-lab-early").chmod(0o755)
     (rootfs / "etc/sudoers.d/scaler-lab").chmod(0o440)
     for user, uid in USERS.items():
         do(["chroot", str(rootfs), "useradd", "--create-home", "--shell=/bin/bash", f"--uid={uid}", user])
-    do(["systemctl", f"--root={rootfs}", "--quiet", "disable", *_UNITS_OFF.split()])
-    do(["systemctl", f"--root={rootfs}", "--quiet", "enable", "scaler-lab-early.service"])
     rootfs.chmod(0o755)

@@ -7,12 +7,17 @@ import os
 import re
 from dataclasses import dataclass
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from scaler.lab.tools import do, wait_until
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
 
 # Directories of the host that are on the disk itself: overlayfs does not work on overlayfs, and etcd needs a real file
 # system.
 REAL = {"containerd": "/var/lib/containerd", "kubelet": "/var/lib/kubelet", "etcd": "/var/lib/etcd"}
+_NEEDS_LOOP = "the lab needs loop devices and ext4 on this machine (modprobe loop)"
 
 
 @dataclass(frozen=True)
@@ -58,6 +63,19 @@ class Disk:
             layers = f"lowerdir={self.base},upperdir={self.mount / 'upper'},workdir={self.mount / 'work'}"
             do(["mount", "-t", "overlay", "overlay", "-o", layers, str(self.root)])
         return new
+
+    @contextlib.contextmanager
+    def copy_of_base(self) -> Iterator[None]:
+        """Create the image as a full copy of the base image, mounted at ``root`` until the block ends."""
+        self.detach()
+        self.root.mkdir(parents=True, exist_ok=True)
+        new = self._new_image("-d", str(self.base), "-E", "lazy_itable_init=0")
+        do(["mount", "-o", "loop", str(new), str(self.root)], hint=_NEEDS_LOOP)
+        try:
+            yield
+        finally:
+            self.detach()
+        new.replace(self.image)
 
     def seeded(self) -> None:
         """Record that all of the host's own files are on the disk."""
@@ -105,21 +123,20 @@ class Disk:
         return stat.f_bavail * stat.f_bsize
 
     def _format(self) -> None:
+        # No journal: the disk is temporary, and need not survive a power failure of this machine.
+        self._new_image("-O", "^has_journal", "-E", "lazy_itable_init=1,nodiscard").replace(self.image)
+
+    def _new_image(self, *features: str) -> Path:
         new = self.image.with_suffix(".new")
         new.unlink(missing_ok=True)
         with new.open("xb") as image:
             image.truncate(self.size)
-        # No journal: the disk is temporary, and need not survive a power failure of this machine.
-        features = ["-m", "0", "-O", "^has_journal", "-E", "lazy_itable_init=1,nodiscard"]
-        do(["mkfs.ext4", "-q", "-F", *features, str(new)])
-        new.replace(self.image)
+        do(["mkfs.ext4", "-q", "-F", "-m", "0", *features, str(new)], timeout=600)
+        return new
 
     def _attach(self) -> None:
         do(["e2fsck", "-p", str(self.image)], timeout=300, check=False)
-        do(
-            ["mount", "-o", "loop,noatime,noinit_itable,nobarrier", str(self.image), str(self.mount)],
-            hint="the lab needs loop devices and ext4 on this machine (modprobe loop)",
-        )
+        do(["mount", "-o", "loop,noatime,noinit_itable,nobarrier", str(self.image), str(self.mount)], hint=_NEEDS_LOOP)
 
 
 def mounts_below(directory: Path) -> list[Path]:

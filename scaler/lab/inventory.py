@@ -21,6 +21,7 @@ from scaler.lab.leaf import SUMS
 from scaler.lab.network import POD_NETWORK
 from scaler.lab.networks import LabNetwork, manifest
 from scaler.lab.roles import ETCD, LOADBALANCER, MASTER, LabBalancer, Shape, role_of
+from scaler.lab.vm.host import has_kvm
 from scaler.model.component_versions import DISTRIBUTION, VARIABLES, choose, newest
 from scaler.model.versions import has_field
 
@@ -28,11 +29,13 @@ if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
     from pathlib import Path
 
-    from scaler.lab.host import NspawnHost
     from scaler.lab.layout import Lab
+    from scaler.lab.machine import LabMachine
 
 NOTHING: Mapping[str, str] = MappingProxyType({})
 _ON_CGROUP_V1 = ("KubeletConfiguration", "failCgroupV1")
+_VARIABLES = "group_vars/all.yml"
+_EMULATED = "\n# Emulated machines are slow.\ntimeout_factor: 10\n"
 API_PORT = 6443
 # The port of load balancers that run on the masters, where the API servers already use API_PORT.
 SHARED_API_PORT = 8443
@@ -40,7 +43,7 @@ SHARED_API_PORT = 8443
 
 def write(
     lab: Lab,
-    hosts: Sequence[NspawnHost],
+    hosts: Sequence[LabMachine],
     store: Path,
     versions: Mapping[str, str],
     shape: Shape,
@@ -54,6 +57,7 @@ def write(
     directory = lab.inventory
     _manifest(directory / "binaries.sha256", store)
     if (directory / "hosts.yml").exists():
+        _separate_machines(directory, hosts, versions)
         _extend(directory / "hosts.yml", hosts)
         return directory
     balancers, masters, etcd = (_of(hosts, role) for role in (LOADBALANCER, MASTER, ETCD))
@@ -76,24 +80,48 @@ def write(
         "vip": vip,
         "api_endpoint": f"{vip or front.address}:{port}",
         **{variable: versions.get(name, "") for name, variable in VARIABLES.items()},
-        "on_cgroup_v1": not cgroups.unified() and has_field(versions["kubernetes"], *_ON_CGROUP_V1),
         "key": lab.client_key,
         "known_hosts": lab.known_hosts,
         "store": store,
         "images": images(store, versions),
     }
+    manifest.write(network, directory, store, versions, str(POD_NETWORK))
+    write_atomically(directory / _VARIABLES, _with(_render(_VARIABLES, versions, values), given).encode())
+    _separate_machines(directory, hosts, versions)
+    # Write hosts.yml last: an inventory that has it is complete.
+    write_atomically(directory / "hosts.yml", _render("hosts.yml", versions, values).encode())
+    return directory
+
+
+def _render(name: str, versions: Mapping[str, str], values: Mapping[str, object] = NOTHING) -> str:
     env = jinja2.Environment(  # noqa: S701 - YAML, no HTML
         loader=jinja2.FileSystemLoader(assets.INVENTORIES / "lab"),
         undefined=jinja2.StrictUndefined,
         trim_blocks=True,
         keep_trailing_newline=True,
     )
-    manifest.write(network, directory, store, versions, str(POD_NETWORK))
-    # Write hosts.yml last: an inventory that has it is complete.
-    for name in ("group_vars/all.yml", "hosts.yml"):
-        text = env.get_template(f"{name}.j2").render(**values)
-        write_atomically(directory / name, (_with(text, given) if name != "hosts.yml" else text).encode())
-    return directory
+    on_cgroup_v1 = not cgroups.unified() and has_field(versions["kubernetes"], *_ON_CGROUP_V1)
+    return env.get_template(f"{name}.j2").render(on_cgroup_v1=on_cgroup_v1, **values)
+
+
+def _separate_machines(directory: Path, hosts: Sequence[LabMachine], versions: Mapping[str, str]) -> None:
+    """In a lab with virtual machines, move the variables for containers to the host_vars of each container.
+
+    A variable to which the operator gave another value stays, for all hosts.
+    """
+    if not any(host.spec.vm for host in hosts):
+        return
+    for_containers = _render("container.yml", versions).splitlines()
+    lines = (directory / _VARIABLES).read_text(encoding="utf-8").splitlines()
+    for_all = [line for line in lines if line not in for_containers]
+    names = {line.partition(":")[0] for line in for_all}
+    for path in (directory / "host_vars" / f"{host.name}.yml" for host in hosts if not host.spec.vm):
+        own = path.read_text(encoding="utf-8").splitlines() if path.exists() else []
+        known = names | {line.partition(":")[0] for line in own}
+        added = [line for line in for_containers if line.partition(":")[0] not in known]
+        write_atomically(path, "\n".join([*own, *added, ""]).encode())
+    slow = "" if has_kvm() or "timeout_factor" in names else _EMULATED
+    write_atomically(directory / _VARIABLES, ("\n".join(for_all).rstrip() + "\n" + slow).encode())
 
 
 def images(store: Path, versions: Mapping[str, str]) -> list[str]:
@@ -121,7 +149,7 @@ def requested_versions(lab: Lab, requested: Mapping[str, str]) -> dict[str, str]
 
 
 def _variables(lab: Lab) -> dict[str, Any]:
-    text = (lab.inventory / "group_vars" / "all.yml").read_text(encoding="utf-8")
+    text = (lab.inventory / _VARIABLES).read_text(encoding="utf-8")
     parsed: dict[str, Any] = YAML(typ="safe", pure=True).load(text)
     return parsed
 
@@ -147,7 +175,7 @@ def _with(text: str, given: Mapping[str, str]) -> str:
 
 def must_agree(lab: Lab, *, balancer: LabBalancer | None, vip: bool, given: Mapping[str, str] = NOTHING) -> None:
     """Raise InputError if the options differ from the lab's existing inventory, which is never created again."""
-    path = lab.inventory / "group_vars" / "all.yml"
+    path = lab.inventory / _VARIABLES
     if not (lab.inventory / "hosts.yml").exists():
         return
     result = _variables(lab)
@@ -161,11 +189,11 @@ def must_agree(lab: Lab, *, balancer: LabBalancer | None, vip: bool, given: Mapp
         raise InputError(f"lab {lab.name} is there already, with {has} ({path})", hint="take it down first")
 
 
-def _of(hosts: Sequence[NspawnHost], role: str) -> list[NspawnHost]:
+def _of(hosts: Sequence[LabMachine], role: str) -> list[LabMachine]:
     return [host for host in hosts if role_of(host.name) == role]
 
 
-def _addresses(host: NspawnHost) -> dict[str, str]:
+def _addresses(host: LabMachine) -> dict[str, str]:
     return {"ansible_host": str(host.ssh_address)} | ({"node_ip": str(host.address)} if host.spec.ssh_address else {})
 
 
@@ -179,7 +207,7 @@ def _manifest(path: Path, store: Path) -> None:
     write_atomically(path, "".join(lines).encode())
 
 
-def _extend(path: Path, hosts: Sequence[NspawnHost]) -> None:
+def _extend(path: Path, hosts: Sequence[LabMachine]) -> None:
     yaml = YAML()
     yaml.preserve_quotes = True
     yaml.indent(mapping=2, sequence=4, offset=2)

@@ -20,11 +20,15 @@ from scaler.lab.keys import ensure_key
 from scaler.lab.layout import CGROUP_ROOT, DEFAULT_PARENT, RUNTIME, Lab, check_name
 from scaler.lab.record import LabRecord
 from scaler.lab.tools import wait_until
+from scaler.lab.vm import image
+from scaler.lab.vm.host import QEMU, VirtualMachine
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping, Sequence
+    from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
     from ipaddress import IPv4Address, IPv4Network
     from pathlib import Path
+
+    from scaler.lab.machine import LabMachine
 
 T = TypeVar("T")
 
@@ -80,9 +84,10 @@ def up(  # noqa: PLR0913 - the options of a lab
     subnets: int = 1,
     ssh_network: bool = False,
     pythons: Mapping[str, Path] | None = None,
-) -> tuple[NspawnHost, ...]:
+    vms: Collection[str] = (),
+) -> tuple[LabMachine, ...]:
     """Create the lab and ``hosts``, and return them when all answer on SSH. Existing hosts stay as they are."""
-    require_tools()
+    require_tools(vms=bool(vms))
     lab = Lab(name)
     for host in hosts:
         check_name(host, "host")
@@ -90,11 +95,14 @@ def up(  # noqa: PLR0913 - the options of a lab
         known = record.load(lab)
         # A host's disk needs the base image with which it was created. Only a new lab uses a newer recipe.
         base = known.base if known and known.base.is_dir() else ensure_base(cache, RELEASES[debian], progress)
+        vm_base = known.vm_base if known else None
+        if (vms or vm_base) and not (vm_base and vm_base.is_dir()):
+            vm_base = image.ensure(cache, RELEASES[debian], progress)
         with _machine_locked():
             known = known or LabRecord(
                 subnet=_free_subnet(lab), base=base, disk_bytes=disk_bytes, subnets=subnets, ssh_network=ssh_network
             )
-            known = known.model_copy(update={"base": base}).with_hosts(hosts, pythons)
+            known = known.model_copy(update={"base": base, "vm_base": vm_base}).with_hosts(hosts, pythons, vms)
             record.save(lab, known)
             share(lab.root)
             progress(f"bridge {lab.bridge}, {known.subnet}")
@@ -107,7 +115,9 @@ def up(  # noqa: PLR0913 - the options of a lab
         _write_known_hosts(lab, every)
         wanted = [host for host in every if host.name in set(hosts)]
 
-        def switch_on(host: NspawnHost) -> None:
+        def switch_on(host: LabMachine) -> None:
+            if host.spec.vm and not host.running:
+                progress(f"booting {host.name}; its console: {host.console}")
             host.power_on()
             progress(f"{host.name} answers on {host.ssh_address}")
 
@@ -115,7 +125,7 @@ def up(  # noqa: PLR0913 - the options of a lab
     return tuple(wanted)
 
 
-def find_hosts(name: str) -> tuple[NspawnHost, ...]:
+def find_hosts(name: str) -> tuple[LabMachine, ...]:
     """Return every host of a lab. Raise LabError if there is no such lab."""
     lab = Lab(name)
     known = record.load(lab)
@@ -130,7 +140,7 @@ def status(name: str) -> LabStatus:
     known = record.load(lab)
     hosts = _hosts(lab, known) if known else ()
 
-    def inspect(host: NspawnHost) -> HostStatus:
+    def inspect(host: LabMachine) -> HostStatus:
         leader = host.leader
         return HostStatus(host.name, host.address, host.running, leader, leader is not None and host.answers())
 
@@ -152,7 +162,7 @@ def down(name: str, progress: Callable[[str], None] = lambda _: None) -> None:
         # bridge.
         with contextlib.suppress(LabError):
             if known := record.load(lab):
-                _all_at_once(NspawnHost.kill, _hosts(lab, known))
+                _all_at_once(lambda host: host.kill(), _hosts(lab, known))
         cgroups.kill(lab.cgroup)
         cgroups.remove(lab.cgroup)
         progress("all hosts are off")
@@ -171,9 +181,11 @@ def down(name: str, progress: Callable[[str], None] = lambda _: None) -> None:
     progress(f"lab {name} removed")
 
 
-def _hosts(lab: Lab, known: LabRecord) -> tuple[NspawnHost, ...]:
+def _hosts(lab: Lab, known: LabRecord) -> tuple[LabMachine, ...]:
     return tuple(
-        NspawnHost(lab, spec, part, Disk(lab.host_dir(spec.name), known.disk_bytes, known.base))
+        VirtualMachine(lab, spec, part, Disk(lab.host_dir(spec.name), known.disk_bytes, known.vm_base))
+        if spec.vm and known.vm_base
+        else NspawnHost(lab, spec, part, Disk(lab.host_dir(spec.name), known.disk_bytes, known.base))
         for spec in known.hosts
         for part in known.parts
         if spec.address in part
@@ -187,14 +199,14 @@ def _free_subnet(lab: Lab) -> IPv4Network:
     return network.pick_subnet([*network.machine_networks(), *(other.subnet for other in others)])
 
 
-def _write_known_hosts(lab: Lab, hosts: Sequence[NspawnHost]) -> None:
+def _write_known_hosts(lab: Lab, hosts: Sequence[LabMachine]) -> None:
     lines = [f"{host.name},{host.ssh_address} {' '.join(host.public_key.split()[:2])}\n" for host in hosts]
     new = lab.known_hosts.with_suffix(".new")
     new.write_text("".join(lines))
     new.replace(lab.known_hosts)
 
 
-def _all_at_once(verb: Callable[[NspawnHost], T], hosts: Sequence[NspawnHost]) -> list[T]:
+def _all_at_once(verb: Callable[[LabMachine], T], hosts: Sequence[LabMachine]) -> list[T]:
     with Threads(len(hosts)) as pool:
         return list(pool.map(verb, hosts))
 
@@ -204,10 +216,11 @@ def _require_root() -> None:
         raise LabError("a lab needs root: it creates mounts, bridges and hosts", hint="run it with sudo")
 
 
-def require_tools() -> None:
+def require_tools(*, vms: bool = False) -> None:
     """Raise LabError if this user cannot create a lab, or if a program for it is missing."""
     _require_root()
-    if missing := sorted({package for program, package in _NEEDS.items() if shutil.which(program) is None}):
+    needs = _NEEDS | ({QEMU: "qemu-system-x86"} if vms else {})
+    if missing := sorted({package for program, package in needs.items() if shutil.which(program) is None}):
         raise LabError(f"not installed on this machine: {', '.join(missing)}", hint=f"apt install {' '.join(missing)}")
 
 

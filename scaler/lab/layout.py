@@ -32,7 +32,7 @@ class LabHost:
     """What never changes for a host: its name, IP address and MAC address.
 
     ``ssh_address`` is its address on a second network for SSH. ``python`` is the interpreter of this machine that
-    replaces the host's own.
+    replaces the host's own. With ``vm`` it is a virtual machine, otherwise a container.
     """
 
     name: str
@@ -40,6 +40,7 @@ class LabHost:
     mac: str
     ssh_address: IPv4Address | None = None
     python: Path | None = None
+    vm: bool = False
 
 
 @dataclass(frozen=True)

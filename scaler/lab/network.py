@@ -90,7 +90,9 @@ def ensure(lab: Lab, subnets: Sequence[IPv4Network]) -> None:
 def remove(lab: Lab) -> None:
     """Remove what ``ensure`` created. What all labs share is removed with the last lab."""
     if exists(lab.bridge) and _is_ours(lab):
-        do(["ip", "link", "delete", lab.bridge])
+        for tap in list(Path("/sys/class/net", lab.bridge).glob("lower_*/tun_flags")):
+            delete_link(tap.parent.name.removeprefix("lower_"))
+        delete_link(lab.bridge)
     if exists(lab.bridge):
         return
     for rule in _rules(lab.bridge):
@@ -111,6 +113,19 @@ def exists(link: str) -> bool:
 def set_link(link: str, *, up: bool) -> None:
     """Set a network interface up or down."""
     do(["ip", "link", "set", link, "up" if up else "down"])
+
+
+def add_tap(link: str, bridge: str) -> None:
+    """Create the network interface of a virtual machine unless it exists, and connect it to ``bridge``."""
+    if not exists(link):
+        do(["ip", "tuntap", "add", link, "mode", "tap"], hint="virtual machines need tap devices (modprobe tun)")
+    do(["ip", "link", "set", link, "master", bridge, "up"])
+
+
+def delete_link(link: str) -> None:
+    """Delete a network interface if it exists."""
+    if exists(link):
+        do(["ip", "link", "delete", link])
 
 
 def _rules(bridge: str) -> tuple[list[str], ...]:

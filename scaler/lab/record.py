@@ -14,7 +14,7 @@ from scaler.lab.layout import LabHost, place
 from scaler.lab.roles import WORKER, role_of
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Collection, Mapping, Sequence
 
     from scaler.lab.layout import Lab
 
@@ -26,6 +26,7 @@ class LabRecord(BaseModel):
 
     subnet: IPv4Network
     base: Path
+    vm_base: Path | None = None
     disk_bytes: int
     subnets: int = 1
     ssh_network: bool = False
@@ -36,7 +37,9 @@ class LabRecord(BaseModel):
         """Return the subnet, or its two halves: for more workers, or for SSH. This machine is their router."""
         return tuple(self.subnet.subnets(int(self.subnets > 1 or self.ssh_network)))
 
-    def with_hosts(self, names: Sequence[str], pythons: Mapping[str, Path] | None = None) -> LabRecord:
+    def with_hosts(
+        self, names: Sequence[str], pythons: Mapping[str, Path] | None = None, vms: Collection[str] = ()
+    ) -> LabRecord:
         """Return the record with ``names`` added. New hosts get the next address, existing ones keep theirs."""
         hosts, pythons = list(self.hosts), pythons or {}
         if others := [host.name for host in hosts if pythons.get(host.name, host.python) != host.python]:
@@ -44,11 +47,19 @@ class LabRecord(BaseModel):
                 f"{', '.join(others)}: created with another Python",
                 hint="give it only to new hosts, like --python n4=3.6, or take the lab down first",
             )
+        if others := [host.name for host in hosts if host.name in vms and not host.vm]:
+            raise InputError(
+                f"{', '.join(others)}: created as a container",
+                hint="give --vm only new hosts, like --workers 4 --vm n4, or take the lab down first",
+            )
+        if vms and self.ssh_network:
+            raise InputError("--vm and --ssh-network do not go together", hint="make a lab for each")
         for name in names:
             if all(host.name != name for host in hosts):
                 part = self.parts[self.subnets - 1 if role_of(name) == WORKER and name[-1] in "02468" else 0]
                 ssh_address = place(name, self.parts[-1], len(hosts)).address if self.ssh_network else None
-                hosts.append(replace(place(name, part, len(hosts)), ssh_address=ssh_address, python=pythons.get(name)))
+                new = place(name, part, len(hosts))
+                hosts.append(replace(new, ssh_address=ssh_address, python=pythons.get(name), vm=name in vms))
         return self.model_copy(update={"hosts": tuple(hosts)})
 
 

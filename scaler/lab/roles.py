@@ -4,8 +4,12 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from enum import StrEnum
+from typing import TYPE_CHECKING
 
 from scaler.errors import InputError
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
 
 MASTER = "master"
 LOADBALANCER = "load balancer"
@@ -51,6 +55,17 @@ class Shape:
         """Return the names of all hosts."""
         counts = (("lb", self.loadbalancers), ("m", self.masters), ("e", self.etcd), ("n", self.workers))
         return [f"{prefix}{number}" for prefix, count in counts for number in range(1, count + 1)]
+
+    def virtual_machines(self, lists: Iterable[str]) -> list[str]:
+        """Return the hosts that ``lists`` name, each with commas; raises InputError if one is no worker."""
+        names = [name.strip().lower() for each in lists for name in each.split(",") if name.strip()]
+        workers = [name for name in self.names() if role_of(name) == WORKER]
+        if others := [name for name in names if name not in workers]:
+            raise InputError(
+                f"--vm {','.join(others)}: only workers can be virtual machines",
+                hint=f"the workers are: {', '.join(workers) or 'none'}; --workers sets their number",
+            )
+        return names
 
 
 def role_of(name: str) -> str:

@@ -1,0 +1,1 @@
+"""Lab hosts that are virtual machines, with a kernel of their own."""
