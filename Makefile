@@ -59,7 +59,7 @@ roles: $(BIN)/.installed
 	ANSIBLE_ROLES_PATH=playbooks/roles $(BIN)/ansible-lint --offline --profile production playbooks
 
 ## make long    every other scenario on real hosts; PART=verify runs one part of them (takes root)
-long: PACKAGES += $(OLD) buildah chromium ipmitool
+long: PACKAGES += $(OLD) buildah chromium ipmitool qemu-system-x86
 long: $(BIN)/.installed packages
 	$(BIN)/python -m pytest $(if $(PART),$(filter $(PART:%=\%/test_%.py),$(LONG)),$(LONG)) -m long --durations=15
 

@@ -25,7 +25,7 @@ from scaler.lab.tools import within
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from scaler.lab.host import NspawnHost
+    from scaler.lab.machine import LabMachine
 
 _NAMESPACE_SECONDS = 60.0
 _IDLE_SECONDS = 15.0
@@ -69,7 +69,7 @@ class Bed:
         YAML().dump(tree, file)
         return file.getvalue()
 
-    def ssh(self, host: NspawnHost) -> list[str]:
+    def ssh(self, host: LabMachine) -> list[str]:
         """Return the argv of a plain ssh to ``host``, without its command."""
         options = {
             "UserKnownHostsFile": self.lab.known_hosts,
@@ -81,11 +81,11 @@ class Bed:
         given = [word for key, value in options.items() for word in ("-o", f"{key}={value}")]
         return ["ssh", "-F", "/dev/null", "-i", str(self.lab.client_key), *given, f"root@{host.address}"]
 
-    def use(self, hosts: Sequence[NspawnHost]) -> None:
+    def use(self, hosts: Sequence[LabMachine]) -> None:
         """Note that ``hosts`` are about to be changed."""
         self._used |= {host.name for host in hosts}
 
-    def reset(self, hosts: Sequence[NspawnHost]) -> None:
+    def reset(self, hosts: Sequence[LabMachine]) -> None:
         """Let ``hosts`` be freshly installed, and unknown to the cluster; the inventory stays as it is."""
         used = [host for host in hosts if host.name in self._used]
         reinstall(used)
@@ -107,13 +107,13 @@ class Bed:
         return any(space["metadata"]["name"].startswith("scaler-verify-") for space in spaces)
 
 
-def reinstall(hosts: Sequence[NspawnHost]) -> None:
+def reinstall(hosts: Sequence[LabMachine]) -> None:
     """Give ``hosts`` new disks, and wait until they have booted."""
     with ThreadPoolExecutor() as pool:
         list(pool.map(_reinstall, hosts))
 
 
-def _reinstall(host: NspawnHost) -> None:
+def _reinstall(host: LabMachine) -> None:
     try:
         host.reset()
     except LabError:

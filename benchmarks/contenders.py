@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from benchmarks.bed import Bed
-    from scaler.lab.host import NspawnHost
+    from scaler.lab.machine import LabMachine
 
 _PLAIN = Path(__file__).with_name("plain")
 _TARGET = "/var/lib/floor"
@@ -57,7 +57,7 @@ def collect(bed: Bed, directory: Path) -> Assets:
     return Assets(bundle, proxy)
 
 
-def floor(bed: Bed, hosts: Sequence[NspawnHost], bundle: Path) -> Sample:
+def floor(bed: Bed, hosts: Sequence[LabMachine], bundle: Path) -> Sample:
     """Unpack the worker's files by one ssh a host, all at once."""
     for host in hosts:
         host.exec(["mkdir", "-p", _TARGET])
@@ -75,7 +75,7 @@ def floor(bed: Bed, hosts: Sequence[NspawnHost], bundle: Path) -> Sample:
     return Sample(seconds=seconds, load=load, figures={"bytes": bundle.stat().st_size * len(hosts)})
 
 
-def with_scaler(bed: Bed, hosts: Sequence[NspawnHost]) -> Sample:
+def with_scaler(bed: Bed, hosts: Sequence[LabMachine]) -> Sample:
     """Add ``hosts`` by scaler; its join is from the last kubelet's start to the end of the smoke tests."""
     bed.use(hosts)
     sample, data, events = bed.scaler.change("add-node", *(host.name for host in hosts))
@@ -86,19 +86,19 @@ def with_scaler(bed: Bed, hosts: Sequence[NspawnHost]) -> Sample:
     return sample
 
 
-def _import_seconds(host: NspawnHost) -> float:
+def _import_seconds(host: LabMachine) -> float:
     """Return how long containerd took to import the images of ``host``."""
     return _moment(host, "scaler-images", "ActiveEnter") - _moment(host, "scaler-images", "InactiveExit")
 
 
-def _first_start(host: NspawnHost) -> float:
+def _first_start(host: LabMachine) -> float:
     """Return when the kubelet of ``host`` first started, by the clock that this machine and its hosts share."""
     argv = ["journalctl", "-u", "kubelet.service", "_PID=1", "-o", "json", "--output-fields=MESSAGE", "--no-pager"]
     lines = [json.loads(line) for line in host.exec(argv).out.splitlines()]
     return next(int(t["__REALTIME_TIMESTAMP"]) for t in lines if t["MESSAGE"].startswith("Started ")) / 1e6
 
 
-def plain(bed: Bed, hosts: Sequence[NspawnHost], proxy: Path) -> Sample:
+def plain(bed: Bed, hosts: Sequence[LabMachine], proxy: Path) -> Sample:
     """Add ``hosts`` by the plain playbook; its join is what comes after the last kubelet's start."""
     bed.use(hosts)
     with tempfile.TemporaryDirectory(prefix="scaler-bench-") as name:
@@ -123,13 +123,13 @@ def plain(bed: Bed, hosts: Sequence[NspawnHost], proxy: Path) -> Sample:
     return Sample(seconds=seconds, load=load, figures={"before_join": started - began})
 
 
-def _moment(host: NspawnHost, service: str, event: str) -> float:
+def _moment(host: LabMachine, service: str, event: str) -> float:
     """Return when ``event`` last happened to ``service``, by the clock that this machine and its hosts share."""
     argv = ["systemctl", "show", "--value", f"--property={event}TimestampMonotonic", f"{service}.service"]
     return int(host.exec(argv).out) / 1e6
 
 
-def _inventory(bed: Bed, hosts: Sequence[NspawnHost], work: Path, proxy: Path) -> dict[str, Any]:
+def _inventory(bed: Bed, hosts: Sequence[LabMachine], work: Path, proxy: Path) -> dict[str, Any]:
     settings = bed.cluster.settings
     # A Go template's braces would be taken for Jinja's.
     pending = '{% raw %}{{range .items}}{{if not .status}}{{.metadata.name}}{{"\\n"}}{{end}}{{end}}{% endraw %}'

@@ -13,12 +13,13 @@
         state: "{{ scaler_model.state | default('present') }}"
         store: "{{ scaler_model.store }}"
         receipt: /var/lib/scaler/worker.json
+        kernel: true
         sent_ahead: true
         claim: "{{ scaler_claim | default({}) }}"
         wipe: "{{ _filled.worker + scaler_model.wipe | default([]) }}"
         # Some installers have the CNI plugins among other programs.
         filled_by_pods: "{{ _filled.network | reject('in', [] if '/cni' in cni_bin_dir else [cni_bin_dir]) | list }}"
-        directories: "{{ ['/usr/libexec/kubernetes/kubelet-plugins/volume/exec'] + scaler_model.directories | default([]) }}"
+        directories: "{{ _created_by_node + scaler_model.directories | default([]) }}"
         files: "{{ scaler_model.files }}"
         units: "{{ scaler_model.units | default([]) }}"
       register: _worker_bundle

@@ -53,10 +53,11 @@
         store: "{{ scaler_store | default(binaries) }}"
         manifest: "{{ binaries_manifest | default(inventory_dir ~ '/binaries.sha256') }}"
         receipt: /var/lib/scaler/worker.json
+        kernel: true
         wipe: "{{ _filled.worker }}"
         filled_by_pods: "{{ _filled.network }}"
-        # The kubelet's directory for volume plugins, and the directories in which network daemons install theirs.
-        directories: [/usr/libexec/kubernetes/kubelet-plugins/volume/exec, /etc/cni/net.d, "{{ cni_bin_dir }}"]
+        # Network daemons install their files in the last two.
+        directories: "{{ _created_by_node + ['/etc/cni/net.d', cni_bin_dir] }}"
         sent_ahead: true
         claim: "{{ scaler_claim | default({}) }}"
         files: >-

@@ -17,6 +17,7 @@
         state: absent
         claim: "{{ scaler_claim | default({}) }}"
         receipt: /var/lib/scaler/worker.json
+        kernel: true
         before:
           - ["{{ bin_dir }}/kube-proxy", "--cleanup"]
           - [/usr/bin/python3, "{{ bin_dir }}/pod-routes", "--clean"]

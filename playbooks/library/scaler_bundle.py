@@ -44,6 +44,8 @@ options:
         elements: str}
   pods: {description: 'With absent, whether pods and their packet filter chains are removed too', type: bool,
          default: true}
+  kernel: {description: 'With present the kernel settings of a node are recorded, with absent they are restored',
+           type: bool, default: false}
   before: {description: 'With absent, commands to run once the units have stopped', type: list, elements: list,
            default: []}
   operation: {description: Name of this change of this host; one that is asked for again is not done again, type: str,
@@ -68,6 +70,7 @@ missing: {description: Digests the host needs and has not got, returned: when so
 edits: {description: Files that were changed by hand and have no C(edit), returned: when nothing was done for them,
         type: list, elements: dict}
 notices: {description: What became of files that were changed by hand, returned: success, type: list, elements: str}
+stays: {description: What stays of a node on its host, returned: with absent, type: list, elements: str}
 zstd: {description: Whether the archive may have Zstandard files besides gzip files, returned: with missing, type: bool}
 payload_bytes: {description: Bytes of the archive that was sent, returned: success, type: int}
 """
@@ -98,6 +101,7 @@ from typing import Any, Collection, Dict, Iterable, Iterator, List, NamedTuple, 
 import scaler_zstd
 from scaler_digests import BLOCK, KNOWN, digest_of
 from scaler_edits import Written, is_plain, is_text
+from scaler_kernel import record_kernel, restore_kernel
 from scaler_module import NOT_FOUND, TIMED_OUT, Module, read, remove, run
 from scaler_networks import remove_networks
 from scaler_pods import end_pods, mounts_below, remove_containers, unmount
@@ -423,9 +427,13 @@ class Bundle:
             self.fail(f"cannot write to this host: {e.strerror} ({e.filename}); every old file is as it was")
 
     def state(self) -> Dict[str, Any]:
-        """Return the state of the directories that the units, and the pods, will fill."""
+        """Return the state of the directories that the units, and the pods, will fill, and of the kernel."""
         by_units, by_pods = self.module.params["wipe"], self.module.params["filled_by_pods"]
-        return {**state_of([*by_units, *by_pods]), "wipe": by_units, "filled_by_pods": by_pods}
+        state = {**state_of([*by_units, *by_pods]), "wipe": by_units, "filled_by_pods": by_pods}
+        if self.module.params["kernel"]:
+            contents = [file.get("content", "") for file in self.files if file["dest"].startswith("/etc/sysctl")]
+            state["kernel"] = record_kernel(base64.b64decode(each).decode(errors="replace") for each in contents)
+        return state
 
     def make_users(self) -> None:
         """Make the system users that files will belong to."""
@@ -721,6 +729,7 @@ class Bundle:
             remove_networks(self.module.params["networks"])
         remove(KNOWN)
         before = receipt.get("before", {"paths": {}, "mounts": []})
+        stays = restore_kernel(before.get("kernel")) if self.module.params["kernel"] else []
         # Receipts of older versions do not have the state of these.
         known = [each for each in self.module.params["filled_by_pods"] if each in before.get("filled_by_pods", ())]
         for directory in dict.fromkeys((*self.module.params["wipe"], *before.get("wipe", ()), *known)):
@@ -739,7 +748,7 @@ class Bundle:
         with contextlib.suppress(OSError):
             # Another bundle's receipt may be in it.
             self.receipt.parent.rmdir()
-        self.module.exit_json(changed=True, changed_files=sorted(files), units=units, notices=notices)
+        self.module.exit_json(changed=True, changed_files=sorted(files), units=units, notices=notices, stays=stays)
 
     def stop(self, units: List[Dict[str, Any]]) -> Set[str]:
         """Stop the units, the last one first, and the pods' containers once no kubelet starts them; return those."""

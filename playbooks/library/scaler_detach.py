@@ -28,6 +28,7 @@ EXAMPLES = r"""
 RETURN = r"""
 changed_files: {description: Credentials that were, or would be, deleted, returned: success, type: list, elements: str}
 leftovers: {description: Those of O(leftovers) where something is, returned: success, type: list, elements: str}
+stays: {description: What else stays of the node, returned: success, type: list, elements: str}
 routes: {description: Destinations of all routes, returned: success, type: list, elements: str}
 """
 
@@ -35,6 +36,7 @@ import os
 from pathlib import Path
 from typing import List
 
+from scaler_kernel import restore_kernel
 from scaler_module import Module, run
 from scaler_networks import remove_networks
 from scaler_pods import (
@@ -80,9 +82,11 @@ def detach(module: Module) -> None:
 def main(module: Module) -> None:
     """Run the module."""
     there = [path for path in module.params["credentials"] if os.path.lexists(path)]
+    stays = []
     if not module.check_mode:
         detach(module)
+        stays = restore_kernel(None)
         for path in there:
             Path(path).unlink()
     left = [path for path in module.params["leftovers"] if is_left(Path(path))]
-    module.exit_json(changed=True, changed_files=there, leftovers=left, routes=routes())
+    module.exit_json(changed=True, changed_files=there, leftovers=left, routes=routes(), stays=stays)

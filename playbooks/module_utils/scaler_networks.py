@@ -16,7 +16,10 @@ LINKS = re.compile(
 )
 # The bridge that CNI's plugin makes for flannel's pods.
 BRIDGE = "cni0"
-SETS = re.compile(r"cali[46]\S+|cilium_\S+")
+SETS = re.compile(
+    r"cali[46]\S+|cilium_\S+"
+    r"|KUBE-(?:6-)?(?:CLUSTER-IP|LOOP-BACK|EXTERNAL-IP|LOAD-BALANCER|NODE-PORT|HEALTH-CHECK|IPVS-IPS)\S*"
+)
 TABLES = re.compile(r"table (\w+ (?:calico|flannel-ipv[46]|kube-proxy))")
 # How Cilium has named its programs: by file, later by function.
 PROGRAMS = re.compile(r"pref (\d+) bpf .*handle (\S+) (?:bpf_(?:netdev|network|host|lxc|overlay)|cil_|cilium)")

@@ -13,7 +13,7 @@ from scaler.errors import PreflightError, ScalerError, UnreachableError
 from scaler.gateways.ssh import host_script, on_each
 from scaler.gateways.ssh.addresses import interface_of
 from scaler.model.facts import SystemFacts
-from scaler.plan.recipes import init
+from scaler.plan.recipes import init, prepare_hosts
 from scaler.preflight import Finding, as_text, components, firewall, system
 
 if TYPE_CHECKING:
@@ -55,8 +55,10 @@ def must_pass(ssh: Ssh, cluster: Cluster, plan: Plan, checked: set[str]) -> list
     is left to the steps: some can do without it.
     """
     hosts = [host for host in affected_hosts(cluster, plan) if host.name not in checked]
-    findings, edited = [], []
-    for name, result in on_each(hosts, lambda host: _check(ssh, cluster, plan, host)).items():
+    findings, edited, prepared = [], [], prepare_hosts.planned(plan)
+    for name, result in on_each(
+        hosts, lambda host: _check(ssh, cluster, plan, host, prepare=host.name in prepared)
+    ).items():
         if isinstance(result, UnreachableError):
             continue
         if isinstance(result, ScalerError):
@@ -70,11 +72,19 @@ def must_pass(ssh: Ssh, cluster: Cluster, plan: Plan, checked: set[str]) -> list
     return edited
 
 
+def missing_balancers(ssh: Ssh, cluster: Cluster, plan: Plan) -> list[Finding]:
+    """Return the findings about programs of load balancers that scaler can install on the hosts of ``plan``."""
+    hosts = plan.hosts if _changes_control_plane(plan) else ()
+    # must_pass reports the hosts that cannot be read.
+    results = on_each(hosts, lambda host: _check(ssh, cluster, plan, host, prepare=True)).values()
+    return [each for result in results if isinstance(result, _Result) for each in result.findings if each.preparation]
+
+
 def _changes_control_plane(plan: Plan) -> bool:
     return bool({plan.makes, plan.leaves} & _CONTROL_PLANE) or changes_balancers(plan)
 
 
-def _check(ssh: Ssh, cluster: Cluster, plan: Plan, host: Host) -> _Result:
+def _check(ssh: Ssh, cluster: Cluster, plan: Plan, host: Host, *, prepare: bool) -> _Result:
     # A host that leaves gets no new configuration.
     configured = _changes_control_plane(plan) and host not in plan.leaving
     worker = host.name not in {each.name for each in (*cluster.masters, *cluster.etcd, *plan.hosts)}
@@ -88,7 +98,10 @@ def _check(ssh: Ssh, cluster: Cluster, plan: Plan, host: Host) -> _Result:
         peers = [each.address for each in cluster.loadbalancers if each.name != host.name and cluster.settings.vip]
         ports = {f"{cluster.settings.api_port}/tcp": clients, "vrrp": peers}
         found["firewalld"] = firewall.closed_ports(facts.firewalld, interface_of(ssh, host, host.address), ports)
-    findings = [Finding(check=check, host=host.name, **each._asdict()) for check in found for each in found[check]]
+    if host not in plan.joining:
+        # scaler installs no packages on hosts that are in service.
+        found["balancer"] = (each._replace(preparation=None) for each in found["balancer"])
+    findings = [each.as_finding(check, host.name, prepare=prepare) for check in found for each in found[check]]
     return _Result(findings, facts.edited)
 
 

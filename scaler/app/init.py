@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from scaler.app.session import Session
     from scaler.model.inventory import Cluster, Host
     from scaler.plan.plan import Plan
+    from scaler.preflight import Finding
 
 # Preflight checks that compare a host with its cluster. ``existing`` finds what earlier installations left.
 _OF_CLUSTERS = frozenset({"leftovers", "network"})
@@ -58,24 +59,22 @@ def prepare(session: Session, *, progress: Callable[[str], None]) -> Plan:
     # kubectl applies the manifests.
     kubectl = [kubectl_binary(cluster.settings)] if cluster.settings.network_manifests else []
     session.store.verify((*of_master, *binaries_for(cluster.settings, cluster.etcd, etcd_binaries), *kubectl), progress)
-    session.check(plan)
+    session.check(preflight.with_preparation(session, plan, ()))
     own = must_be_new(session, plan, progress=progress)
     progress("checking the hosts")
-    warnings = [*plan.warnings, *pki.warnings(cluster.settings), *_run_preflight(session, own)]
-    return plan.model_copy(update={"warnings": tuple(warnings)})
+    findings = _run_preflight(session, own)
+    warnings = [*plan.warnings, *pki.warnings(cluster.settings), *preflight.must_pass(findings)]
+    return preflight.with_preparation(session, plan, findings).model_copy(update={"warnings": tuple(warnings)})
 
 
-def _run_preflight(session: Session, own: Collection[str]) -> list[str]:
-    """Return the warnings about the new master and the new member of etcd, except hosts in ``own``, which are set up.
-
-    Raises PreflightError if one fails.
-    """
+def _run_preflight(session: Session, own: Collection[str]) -> list[Finding]:
+    """Return the findings about the new master and member of etcd, except hosts in ``own``, which are set up."""
     cluster = session.cluster
     check = partial(preflight.inspect, session, state=NO_CLUSTER, ca=b"", endpoints=())
     findings = check([host for host in cluster.masters if host.name not in own], becomes="masters")
     if not cluster.own_etcd:
         findings += check([host for host in cluster.etcd if host.name not in own], becomes="etcd")
-    return preflight.must_pass([finding for finding in findings if finding.check not in _OF_CLUSTERS])
+    return [finding for finding in findings if finding.check not in _OF_CLUSTERS]
 
 
 def build_plan(cluster: Cluster) -> Plan:

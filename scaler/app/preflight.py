@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import hashlib
 from contextlib import suppress
+from functools import partial
 from typing import TYPE_CHECKING, Literal
 
 from scaler import preflight
-from scaler.app import addresses
+from scaler.app import addresses, host_checks
 from scaler.app.networks import NetworkSnapshot
 from scaler.errors import PreflightError, ScalerError
 from scaler.gateways.local.elf import glibc_needed
@@ -16,15 +17,17 @@ from scaler.install.binaries import worker_binaries
 from scaler.install.reference import binaries
 from scaler.install.workers import node_ca
 from scaler.model import versions
+from scaler.plan.recipes import prepare_hosts
 from scaler.preflight import Finding, NewHost, probe
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
+    from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 
     from scaler.app.session import Session
     from scaler.model.inventory import Host
     from scaler.model.state import ClusterState
     from scaler.model.worker_model import WorkerModel
+    from scaler.plan.plan import Plan
 
     Group = Literal["workers", "masters", "etcd"]
 
@@ -37,7 +40,7 @@ def system_findings(errors: Mapping[str, ScalerError]) -> list[Finding]:
 # Checks whose findings are ignored on a host that already runs components of the cluster.
 IGNORED_ON_RUNNING_HOSTS = frozenset(
     {"leftovers", "ports", "routes", "network", "proxy", "units", "model", "images", "firewall", "reboot"}
-    | {"balancer", "container", "firewalld", "network_manager"}
+    | {"balancer", "container", "firewalld", "ufw", "network_manager"}
 )
 
 
@@ -73,12 +76,22 @@ def inspect(  # noqa: PLR0913 - all but three are named
             probed[host.name] = result
     seen = existing()
     digest = hashlib.sha256(_installed_ca(session, ca, becomes, model)).hexdigest()
+
+    def recheck(subject: NewHost, checks: Collection[str]) -> list[Finding]:
+        facts, clock = read(subject.host)
+        found = preflight.examine(subject._replace(facts=facts, clock=clock), prepare=True)
+        return [finding for finding in found if finding.check in checks]
+
     for host in hosts:
         if host.name in probed:
             others = tuple((o, probed[o.name].facts) for o in hosts if o.name in probed and o.name != host.name)
             facts, clock = probed[host.name]
             about = (session.cluster, state, others, digest, becomes, seen.network, seen.proxy, model)
-            findings += preflight.examine(NewHost(host, facts, clock, *about, _glibc(session, host, becomes, model)))
+            subject = NewHost(host, facts, clock, *about, _glibc(session, host, becomes, model))
+            found = preflight.examine(subject, prepare=session.may_prepare)
+            if checks := {finding.check for finding in found if finding.preparation}:
+                session.rechecks[host.name] = partial(recheck, subject, {*checks, "reboot"})
+            findings += found
     return findings
 
 
@@ -114,4 +127,12 @@ def must_pass(findings: Sequence[Finding]) -> list[str]:
     """Return the warnings in ``findings``; raise PreflightError if a host fails preflight."""
     if any(not finding.warning for finding in findings):
         raise PreflightError(preflight.as_text(findings), hint="nothing was changed")
-    return [f"{finding.host}: {finding.message}" for finding in findings]
+    return preflight.warnings_in(findings)
+
+
+def with_preparation(session: Session, plan: Plan, findings: Iterable[Finding], to_boot: Collection[str] = ()) -> Plan:
+    """Return ``plan`` with the step that prepares its hosts, if that is allowed and a host may need it."""
+    if not session.may_prepare:
+        return plan
+    of_balancers = host_checks.missing_balancers(session.ssh, session.cluster, plan)
+    return prepare_hosts.add_step(plan, preflight.preparations([*findings, *of_balancers]), to_boot)

@@ -70,6 +70,9 @@ class Session(Runner):
     server: str = ""
     # For a plan with hosts that are off: their preflight, which runs once they have booted.
     preflight: Callable[[Sequence[Host]], Sequence[Finding]] | None = None
+    # The option --prepare; and for each host that needs a preparation, the checks to repeat afterwards.
+    prepare: bool = False
+    rechecks: dict[str, Callable[[], Sequence[Finding]]] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
         """Choose the installer; the plan, its steps and copies of this session all use the same one."""
@@ -85,6 +88,11 @@ class Session(Runner):
                 self.cluster = addresses.from_nodes(cluster, self.kube)
             self.routes.add(self.cluster.hosts().values())
         self.warnings = tuple(addresses.warnings(cluster, self.cluster))
+
+    @property
+    def may_prepare(self) -> bool:
+        """Return whether scaler may turn swap off and install packages on new hosts."""
+        return self.prepare or self.cluster.settings.prepare_hosts
 
     @property
     def kube(self) -> Kube:
@@ -171,6 +179,7 @@ class Session(Runner):
             stable_at=self.stable_at,
             answered=self.ssh.answered,
             preflight=self.preflight,
+            rechecks=self.rechecks,
         )
 
     def context_for_planning(

@@ -25,6 +25,7 @@ from scaler.cli.options import (
     NodeIp,
     Nodes,
     PlanOnly,
+    Prepare,
     SshPort,
     Timeout,
     User,
@@ -99,6 +100,7 @@ def add_master(
     key: Key = None,
     node_ip: NodeIp = "",
     allow_even: AllowEven = False,
+    prepare_hosts: Prepare = False,
     plan: PlanOnly = False,
     yes: Yes = False,
     commit: Commit = False,
@@ -117,6 +119,7 @@ def add_master(
     from scaler.app.inventories import read_managed
 
     with reporting("add-master", output, plan=plan, yes=yes, verbose=verbose, commit=commit) as report:
+        report.prepare = prepare_hosts
         managed = read_managed(cluster)
         if managed is not None:
             from scaler.cloud import pools
@@ -211,6 +214,7 @@ def replace_master(
     ignore_daemonsets: DaemonSets = True,
     keep_cordon: KeepCordon = False,
     dead: Dead = False,
+    prepare_hosts: Prepare = False,
     plan: PlanOnly = False,
     yes: Yes = False,
     commit: Commit = False,
@@ -228,6 +232,7 @@ def replace_master(
     from scaler.app.workers.add import choose
 
     with reporting("replace-master", output, plan=plan, yes=yes, verbose=verbose, commit=commit) as report:
+        report.prepare = prepare_hosts
         drain = drain_of(
             timeout,
             force=force,
@@ -350,13 +355,19 @@ def snapshot(
 
 
 def init(
-    cluster: Cluster, plan: PlanOnly = False, yes: Yes = False, verbose: Verbose = False, output: Format = Output.text
+    cluster: Cluster,
+    prepare_hosts: Prepare = False,
+    plan: PlanOnly = False,
+    yes: Yes = False,
+    verbose: Verbose = False,
+    output: Format = Output.text,
 ) -> None:
     """Create a cluster's first master from an inventory.
 
     Its etcd and load balancers are created too. What exists already is kept, so run the command again after a failure.
     """
     with reporting("init", output, plan=plan, yes=yes, verbose=verbose) as report:
+        report.prepare = prepare_hosts
         from scaler.app import init as use_case
         from scaler.app.session import opened, read_cluster
         from scaler.cli.output import outcome as outcome_view

@@ -52,6 +52,9 @@ Yes = Annotated[bool, typer.Option("--yes", "-y", help="Do not prompt for confir
 Verbose = Annotated[bool, typer.Option("--verbose", "-v", help="Show each step of the plan, and all progress.")]
 Commit = Annotated[bool, typer.Option("--commit", help="Commit the change of the inventory with git; no push.")]
 PlanOnly = Annotated[bool, typer.Option("--plan", help="Show what would be done, change nothing.")]
+Prepare = Annotated[
+    bool, typer.Option("--prepare", help="Turn swap off and install missing packages on new hosts, as the plan lists.")
+]
 Nodes = Annotated[list[str], typer.Argument(metavar="NODE...", help="Names of the nodes.", autocompletion=names.hosts)]
 Timeout = Annotated[str, typer.Option(metavar="DURATION", help="Timeout for draining one node: 300, 5m, 1h30m.")]
 Force = Annotated[

@@ -15,6 +15,7 @@ from scaler.cli.options import (
     Force,
     Format,
     PlanOnly,
+    Prepare,
     Timeout,
     Verbose,
     Yes,
@@ -109,6 +110,7 @@ def repair(
     delete_emptydir_data: EmptyDir = False,
     allow_pending: AllowPending = False,
     commit: Commit = False,
+    prepare_hosts: Prepare = False,
     plan: PlanOnly = False,
     yes: Yes = False,
     verbose: Verbose = False,
@@ -123,6 +125,7 @@ def repair(
     workers are NotReady. 9: a replacement failed.
     """
     with reporting("repair", output, plan=plan, yes=yes, verbose=verbose, commit=commit) as report:
+        report.prepare = prepare_hosts
         from scaler.app.reboot import repair as use_case
         from scaler.model.durations import of_option
 

@@ -19,6 +19,7 @@ from scaler.cli.options import (
     Format,
     KeepAutoscaler,
     PlanOnly,
+    Prepare,
     RespectAnnotations,
     Timeout,
     Verbose,
@@ -67,6 +68,7 @@ def replace_node(
     respect_annotations: RespectAnnotations = False,
     ignore_daemonsets: DaemonSets = True,
     commit: Commit = False,
+    prepare_hosts: Prepare = False,
     plan: PlanOnly = False,
     yes: Yes = False,
     verbose: Verbose = False,
@@ -81,6 +83,7 @@ def replace_node(
     failed. 13 to 21: errors of the cloud.
     """
     with reporting("replace-node", output, plan=plan, yes=yes, verbose=verbose, commit=commit) as report:
+        report.prepare = prepare_hosts
         from scaler.app.inventories import read_managed
         from scaler.cloud.replace import runs as use_case
         from scaler.cloud.replace.recipe import ReplaceOptions

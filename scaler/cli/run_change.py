@@ -56,6 +56,7 @@ def on_hosts(report: Report, known: Cluster, doing: str, *, of_a_run: bool = Fal
     from scaler.app.session import changing
 
     with changing(known, doing) as session, explaining_refusals(session):
+        session.prepare = report.prepare
         if not of_a_run:
             warn_of_unfinished(report, known.name)
         warn_of_other(report, session)
@@ -94,6 +95,8 @@ def in_cloud(report: Report, known: CloudCluster, doing: str) -> Iterator[CloudS
     from scaler.cloud.session import CloudSession
     from scaler.engine.lock import locked
 
+    if report.prepare:
+        report.warn(f"--prepare has no effect: the cloud sets up the machines of cluster {known.name}")
     with locked(known.name, doing):
         session = CloudSession(known)
         # The last run may have left the rebalancing of zones suspended, although it is finished.

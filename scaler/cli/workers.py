@@ -24,6 +24,7 @@ from scaler.cli.options import (
     NodeIp,
     Nodes,
     PlanOnly,
+    Prepare,
     RespectAnnotations,
     Rollback,
     SshPort,
@@ -114,6 +115,7 @@ def add_node(
     autoscaler: Autoscaler = None,
     rollback: Rollback = False,
     verify: Verify = False,
+    prepare_hosts: Prepare = False,
     plan: PlanOnly = False,
     yes: Yes = False,
     commit: Commit = False,
@@ -128,6 +130,7 @@ def add_node(
     Exit code 0: all nodes joined. 2: some did. 4: a host failed preflight, nothing was changed.
     """
     with reporting("add-node", output, plan=plan, yes=yes, verbose=verbose, commit=commit) as report:
+        report.prepare = prepare_hosts
         from scaler.app.inventories import read_managed
 
         found = read_managed(cluster)
@@ -283,6 +286,7 @@ def scale(
     ignore_daemonsets: DaemonSets = True,
     keep_cordon: KeepCordon = False,
     max_unavailable: Annotated[int, typer.Option(min=1, help="Maximum number of nodes to drain in parallel.")] = 1,
+    prepare_hosts: Prepare = False,
     plan: PlanOnly = False,
     yes: Yes = False,
     commit: Commit = False,
@@ -299,6 +303,7 @@ def scale(
     too few nodes can be drained. 5: outside the limits, or autoscaled. 15 to 21: errors of the cloud.
     """
     with reporting("scale", output, plan=plan, yes=yes, verbose=verbose, commit=commit) as report:
+        report.prepare = prepare_hosts
         from scaler.app.inventories import read_managed
         from scaler.app.workers import scale as use_case
         from scaler.cloud import scale as cloud_scale

@@ -212,6 +212,7 @@ class Settings(Value):
     binaries_manifest: Path
     known_hosts: Path
     master_is_worker: bool = False
+    prepare_hosts: bool = False
     loadbalancer: Word = "haproxy"
     kube_apiserver_files: dict[RemotePath, Path] = Field(default={})
     etcd_files: dict[RemotePath, Path] = Field(default={})
@@ -354,7 +355,9 @@ class Cluster(Value):
 
     def variables_of(self, host: Host) -> dict[str, JsonValue]:
         """Return the roles' variables of ``host``; one from the command line has none, and gets the first master's."""
-        return host.variables or self.masters[0].variables
+        if host.variables or not self.masters[0].variables:
+            return host.variables
+        return self.hosts().get(host.name, self.masters[0]).variables
 
     def carried_by(self, host: Host, *, master: bool = False) -> Carried:
         """Return the labels and taints for the Node of ``host``; a master can have a failure domain, but no pool."""

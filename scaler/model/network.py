@@ -21,6 +21,7 @@ MODULES = {
     "ipip": "NET_IPIP",
     "nf_conntrack": "NF_CONNTRACK",
     "nf_tables": "NF_TABLES",
+    "overlay": "OVERLAY_FS",
     "vxlan": "VXLAN",
     "geneve": "GENEVE",
     "wireguard": "WIREGUARD",

@@ -13,6 +13,7 @@ _SEVERAL_WORDS = frozenset({"keepalived_python", "lb_bind", "nginx_user", "pod_r
 _LOCAL = ("_pki", "_kubeconfig", "ca_certificate")
 _WITH_ENVIRONMENT = ("kubelet", "etcd", "kube_apiserver", "kube_controller_manager", "kube_scheduler")
 _VARIABLE = (re.compile(r"""[A-Za-z_]\w*=.*|(["'])[A-Za-z_]\w*=.*\1""", re.ASCII), "NAME=VALUE")
+_CHOICES = {"cgroup_driver": ("cgroupfs", "systemd")}
 # The form of each entry of a list, and its description.
 _ENTRIES = {
     **{f"{role}_environment": _VARIABLE for role in _WITH_ENVIRONMENT},
@@ -26,6 +27,8 @@ def problem(name: str, value: object) -> str:
     Mappings of fields and flags are not restricted, since they are quoted. The value is not part of the message: it may
     have a password.
     """
+    if name in _CHOICES and value not in _CHOICES[name]:
+        return f"must be {' or '.join(_CHOICES[name])}"
     if isinstance(value, str):
         return _of_text(name, value)
     if not isinstance(value, list):

@@ -9,6 +9,7 @@ import yaml
 from scaler import assets
 from scaler.model import versions
 from scaler.model.base import Value
+from scaler.model.preparation import Preparation
 
 TABLE = assets.PLAYBOOKS / "roles" / "cluster" / "defaults" / "main.yml"
 DEFAULT = "debian"
@@ -53,6 +54,12 @@ def find_system(os_id: str, os_version: str = "") -> OperatingSystem:
     system = systems()[family(os_id) or DEFAULT]
     has_no_dnf = family(os_id) == "rhel" and versions.parts(os_version)[:1] == (7,)
     return system.model_copy(update={"install": ("yum", *system.install[1:])}) if has_no_dnf else system
+
+
+def installation(os_id: str, purpose: str) -> Preparation | None:
+    """Return the preparation that installs the packages for ``purpose``; None if their names are not known."""
+    packages = find_system(os_id).packages.get(purpose) if family(os_id) else None
+    return Preparation(packages=packages) if packages else None
 
 
 def is_old_python(version: str) -> bool:

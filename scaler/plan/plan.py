@@ -12,6 +12,7 @@ from scaler.model.certificates import Renewal
 from scaler.model.inventory import Host, Subject
 from scaler.model.names import NodeName
 from scaler.model.node_marks import Marks
+from scaler.model.preparation import Preparation
 from scaler.model.worker_model import WorkerModel
 from scaler.plan.endpoint import EndpointMove
 from scaler.plan.pods import Leaving
@@ -71,6 +72,11 @@ class StepSpec(Value):
     step: str
     hosts: tuple[str, ...]
     hooks: tuple[str, ...] = Field(default=(), exclude_if=lambda hooks: not hooks)
+    preparations: dict[str, Preparation] = Field(default={}, exclude_if=lambda by_host: not by_host)
+
+    def __hash__(self) -> int:
+        """Hash without ``preparations``, which is a dict."""
+        return hash((self.step, self.hosts))
 
 
 class Drain(Value):

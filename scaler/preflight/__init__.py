@@ -10,20 +10,27 @@ from scaler.model.base import Value
 from scaler.model.facts import HostFacts
 from scaler.model.inventory import Cluster, Host
 from scaler.model.network import Network
+from scaler.model.preparation import Preparation
 from scaler.model.proxy import ExistingProxy
 from scaler.model.state import ClusterState
 from scaler.model.summaries import by_host
 from scaler.model.worker_model import WorkerModel
 
+_OFFER = "scaler fixes this with --prepare or prepare_hosts: true"
+
 
 class Finding(Value):
-    """A problem on a host, and what to do about it; a warning does not fail preflight."""
+    """A problem on a host, and what to do about it; a warning does not fail preflight.
+
+    With a ``preparation``, scaler solves the problem itself: it neither fails preflight, nor is it shown as a warning.
+    """
 
     check: str
     host: str
     message: str
     remedy: str = ""
     warning: bool = False
+    preparation: Preparation | None = None
 
 
 class NewHost(NamedTuple):
@@ -57,6 +64,11 @@ class NewHost(NamedTuple):
         return own if isinstance(own, dict) else {}
 
     @property
+    def cgroup_driver(self) -> str:
+        """Return the cgroup driver of the host's kubelet and containerd."""
+        return str(self.cluster.variables_of(self.host).get("cgroup_driver", self.cluster.settings.cgroup_driver))
+
+    @property
     def is_node(self) -> bool:
         """Return whether a kubelet will run on the host."""
         return self.becomes == "workers" or (self.becomes == "masters" and self.cluster.settings.masters_are_nodes)
@@ -79,6 +91,17 @@ class Violation(NamedTuple):
     message: str
     remedy: str = ""
     warning: bool = False
+    # The remedy, if scaler can apply it.
+    preparation: Preparation | None = None
+
+    def as_finding(self, check: str, host: str, *, prepare: bool) -> Finding:
+        """Return the finding about ``host``; with ``prepare``, scaler may apply the remedy."""
+        fields = self._asdict()
+        if self.preparation and prepare:
+            fields["warning"] = True
+        elif self.preparation:
+            fields |= {"preparation": None, "message": f"{self.message} ({_OFFER})"}
+        return Finding(check=check, host=host, **fields)
 
 
 class Check(NamedTuple):
@@ -89,11 +112,11 @@ class Check(NamedTuple):
     of_nodes: bool = False
 
 
-def examine(subject: NewHost) -> list[Finding]:
+def examine(subject: NewHost, *, prepare: bool = False) -> list[Finding]:
     """Return the findings about ``subject`` of the ``CHECKS`` of all modules, by the name of their check."""
     checks = [check for checks in find_modules(__name__, "CHECKS").values() for check in checks]
     return [
-        Finding(check=check.name, host=subject.host.name, **violation._asdict())
+        violation.as_finding(check.name, subject.host.name, prepare=prepare)
         for check in sorted(checks, key=lambda check: check.name)
         if subject.is_node or not check.of_nodes
         for violation in check.inspect(subject)
@@ -108,10 +131,24 @@ def refusals(findings: Iterable[Finding]) -> dict[str, str]:
     return found
 
 
+def warnings_in(findings: Iterable[Finding]) -> list[str]:
+    """Return the warnings among ``findings`` as a plan shows them."""
+    return [f"{each.host}: {each.message}" for each in findings if each.warning and not each.preparation]
+
+
+def preparations(findings: Iterable[Finding]) -> dict[str, Preparation]:
+    """Return the preparation of each host that needs one."""
+    found: dict[str, Preparation] = {}
+    for each in findings:
+        if each.preparation:
+            found[each.host] = found.get(each.host, Preparation()) | each.preparation
+    return found
+
+
 def as_text(findings: Iterable[Finding]) -> str:
     """Return the findings as text, one line for each; its summary folds those that many hosts have."""
     lines = []
-    for finding in findings:
+    for finding in (each for each in findings if not each.preparation):
         mark = "warning" if finding.warning else "refused"
         remedy = f" → {finding.remedy}" if finding.remedy else ""
         message = finding.message.removeprefix(f"{finding.host}: ")

@@ -18,7 +18,7 @@ DEFAULT = "/opt/cni/bin"
 
 def files(cluster: Cluster) -> list[str]:
     """Return the paths where plugins may be: in the inventory's directory, and where packages install them."""
-    directories = {directory_of(cluster, host) for host in cluster.hosts().values()} | {DEFAULT}
+    directories = {str(host.variables.get("cni_bin_dir", DEFAULT)) for host in cluster.hosts().values()} | {DEFAULT}
     directories |= {system.cni_dir for system in systems.systems().values()}
     return [f"{each}/{plugin}" for each in sorted(directories) for plugin in cni.PLUGINS]
 
@@ -43,7 +43,10 @@ def _check(subject: NewHost) -> Iterator[Violation]:
     else:
         install = system.install_command("cni_plugins")
         remedy = f"set cni_plugins_version, or {install} and set cni_bin_dir: {system.cni_dir}"
-    yield Violation(f"{directory} has no CNI plugin {', '.join(missing)}: pods could not start", remedy)
+    preparation = systems.installation(subject.facts.os_id, "cni_plugins") if directory == system.cni_dir else None
+    yield Violation(
+        f"{directory} has no CNI plugin {', '.join(missing)}: pods could not start", remedy, preparation=preparation
+    )
 
 
 CHECKS = [Check("cni_plugins", _check, of_nodes=True)]

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.model import systems, versions
 from scaler.model.endpoints import routable_ipv6
+from scaler.model.preparation import Preparation
 from scaler.plan import skew
 from scaler.preflight import Check, NewHost, Violation
 
@@ -33,7 +34,11 @@ def balancer_violations(facts: SystemFacts) -> Iterator[Violation]:
     for name, version in facts.balancers.items():
         if not version:
             install = systems.find_system(facts.os_id, facts.os_version).install_command(name)
-            yield Violation(f"/usr/sbin/{name} is not installed, or does not run", install)
+            yield Violation(
+                f"/usr/sbin/{name} is not installed, or does not run",
+                install,
+                preparation=systems.installation(facts.os_id, name),
+            )
         elif versions.parts(version) < versions.parts(_OLDEST_BALANCERS[name]):
             yield Violation(
                 f"has {name} {version}, {_OLDEST_BALANCERS[name]} or newer is needed",
@@ -48,7 +53,12 @@ def _check_model(subject: NewHost) -> Iterator[Violation]:
         return
     for path, package in model.packages.items():
         if path not in facts.files:
-            yield Violation(f"{path} is missing, which {model.reference} uses", f"install the package {package}")
+            installable = systems.family(facts.os_id) and package[:1].isalnum()
+            yield Violation(
+                f"{path} is missing, which {model.reference} uses",
+                f"install the package {package}",
+                preparation=Preparation(packages=(package,)) if installable else None,
+            )
     if model.kubelet.uses_hostname and facts.hostname.lower() != host.name:
         yield Violation(
             f"its host name is {facts.hostname}, and this cluster's kubelets register with their host name",

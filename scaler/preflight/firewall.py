@@ -1,4 +1,4 @@
-"""Check that iptables, nftables and firewalld on the host let the cluster's packets pass."""
+"""Check that iptables, nftables, ufw and firewalld on the host let the cluster's packets pass."""
 
 from __future__ import annotations
 
@@ -14,6 +14,7 @@ if TYPE_CHECKING:
     from scaler.model.firewalld import Firewalld
 
 _KUBELET_PORT = 10250
+_UFW = ":ufw-user-input "
 # The default ports of tunnels, by their kernel module.
 _TUNNELS = {"ipip": "4", "vxlan": "8472/udp", "geneve": "6081/udp", "wireguard": "51820/udp"}
 _OWN_TUNNELS = {"calico": {"vxlan": "4789/udp"}, "cilium": {"wireguard": "51871/udp"}}
@@ -44,16 +45,24 @@ def _iptables(subject: NewHost) -> Iterator[Violation]:
             # firewalld wrote these, and its own check has the remedies that last.
             continue
         who = f"{source}, which is loaded at boot," if source.startswith("/") else source
+        # ufw replaces rules that were added with iptables.
+        ufw = _UFW in rules
+        who = "ufw" if ufw else who
         if bridged and (rule := dropped_by(rules, "FORWARD", Packet(pods, pods, link.name))):
             yield Violation(
                 f"{who} drops the packets of pods: {rule}",
-                f"add -I FORWARD -s {pods} -j ACCEPT and the same with -d, also to the rules that are loaded at boot",
+                f"ufw route allow from {pods} && ufw route allow to {pods}"
+                if ufw
+                else f"add -I FORWARD -s {pods} -j ACCEPT and the same with -d, also to the rules that are loaded "
+                "at boot",
             )
         for master in masters:
             if rule := dropped_by(rules, "INPUT", Packet(master.address, host.address, link.name, _KUBELET_PORT)):
                 yield Violation(
                     f"{who} keeps the API server on {master.name} from the kubelet's port {_KUBELET_PORT}: {rule}",
-                    "accept that TCP port from the masters, also in the rules that are loaded at boot",
+                    _ufw_allow((each.address for each in masters), _KUBELET_PORT)
+                    if ufw
+                    else "accept that TCP port from the masters, also in the rules that are loaded at boot",
                 )
                 break
 
@@ -78,6 +87,23 @@ def _violation(message: str, command: str, *, warning: bool) -> Violation:
     return Violation(f"{message}; to allow it: {command}", warning=True) if warning else Violation(message, command)
 
 
+def _check_ufw(subject: NewHost) -> Iterator[Violation]:
+    """Check that ufw lets other hosts reach the ports that the check ``firewall`` does not cover."""
+    address, link = subject.host.address, subject.facts.link_of(subject.host.address)
+    rules = next((each for each in subject.facts.firewall.rules.values() if _UFW in each), "")
+    if not rules or link is None or ":" in address:
+        return
+    for name, clients in _clients_by_port(subject).items():
+        port = int(name.removesuffix("/tcp"))
+        others = (each for each in dict.fromkeys(clients) if each != address and port != _KUBELET_PORT)
+        if dropped := [each for each in others if dropped_by(rules, "INPUT", Packet(each, address, link.name, port))]:
+            yield Violation(f"ufw drops connections of the cluster to port {port}", _ufw_allow(dropped, port))
+
+
+def _ufw_allow(clients: Iterable[str], port: int) -> str:
+    return " && ".join(f"ufw allow proto tcp from {client} to any port {port}" for client in clients)
+
+
 def _check_firewalld(subject: NewHost) -> Iterator[Violation]:
     """Check that firewalld lets other hosts reach the host's components, and forwards the packets of pods."""
     firewalld, link = subject.facts.firewalld, subject.facts.link_of(subject.host.address)
@@ -87,7 +113,15 @@ def _check_firewalld(subject: NewHost) -> Iterator[Violation]:
         yield Violation("firewalld is enabled, and its zones cannot be read: it may reject packets", warning=True)
         return
     interface, cluster = link.name if link else "", subject.cluster
-    own = subject.host.address
+    yield from closed_ports(firewalld, interface, _clients_by_port(subject))
+    if subject.is_node:
+        nodes = _addresses((host.address for host in (*cluster.masters, *cluster.workers)), subject.host.address)
+        yield from _of_pods(subject, firewalld, interface, nodes)
+
+
+def _clients_by_port(subject: NewHost) -> dict[str, Sequence[str]]:
+    """Return the TCP ports of the host's components, each with the addresses of the hosts that connect to it."""
+    cluster, own = subject.cluster, subject.host.address
     everyone = _addresses((host.address for host in cluster.hosts().values()), own)
     masters = _addresses((host.address for host in cluster.masters), own)
     members = _addresses((host.address for host in cluster.etcd), own)
@@ -100,9 +134,7 @@ def _check_firewalld(subject: NewHost) -> Iterator[Violation]:
         ports |= {"2379/tcp": masters, "2380/tcp": members}
     if subject.is_node:
         ports |= {"10250/tcp": masters} | {f"{port}/tcp": nodes for port in subject.network.needs.ports}
-    yield from closed_ports(firewalld, interface, ports)
-    if subject.is_node:
-        yield from _of_pods(subject, firewalld, interface, nodes)
+    return ports
 
 
 def _addresses(addresses: Iterable[str], own: str) -> list[str]:
@@ -137,4 +169,8 @@ def _of_pods(subject: NewHost, firewalld: Firewalld, interface: str, nodes: Sequ
         )
 
 
-CHECKS = [Check("firewall", _check_firewall, of_nodes=True), Check("firewalld", _check_firewalld)]
+CHECKS = [
+    Check("firewall", _check_firewall, of_nodes=True),
+    Check("firewalld", _check_firewalld),
+    Check("ufw", _check_ufw),
+]

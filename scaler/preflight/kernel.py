@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import PurePosixPath
 from typing import TYPE_CHECKING
 
 from scaler.model import versions
+from scaler.model.preparation import Preparation
 from scaler.preflight import Check, NewHost, Violation
 
 if TYPE_CHECKING:
@@ -14,7 +16,12 @@ if TYPE_CHECKING:
 SYSCTLS = ("net.ipv4.ip_forward", "net.bridge.bridge-nf-call-iptables")
 # Without one of these the kubelet stops at once ("cgroups not enabled").
 CONTROLLERS = {1: {"cpu", "cpuacct", "cpuset", "memory", "devices", "freezer"}, 2: {"cpu", "cpuset", "memory", "pids"}}
+# The default of host_modules.
+HOST_MODULES = ["overlay", "br_netfilter", "nf_conntrack"]
 
+_LISTED = re.compile(r"(?m)^[ \t]*([\w-]+)")
+_MODPROBE = re.compile(r"(?m)^ExecStart(?:Pre)?=\S*modprobe (.*)")
+_SWAP_OFF = Preparation(swap_off=True)
 _BOOT = "boot it with systemd.unified_cgroup_hierarchy=1"
 _OWN_SYSCTLS = "/etc/sysctl.d/90-kubernetes.conf"
 
@@ -27,17 +34,43 @@ def _check_kernel(subject: NewHost) -> Iterator[Violation]:
     if lacking:
         yield Violation(f"the kernel lacks cgroup controllers: {', '.join(sorted(lacking))}", "enable them at boot")
     if "overlay" not in facts.filesystems:
-        yield Violation("the overlay file system is not available", "modprobe overlay")
+        yield from _not_loaded(subject, "overlay", "the overlay file system is not available")
     for name in SYSCTLS:
-        if facts.sysctls.get(name) == "absent":
-            module = " (modprobe br_netfilter)" if "bridge" in name else ""
-            yield Violation(
-                f"sysctl {name} is not there{module}", "load the module, and at boot by /etc/modules-load.d"
-            )
+        if facts.sysctls.get(name) == "absent" and "bridge" in name:
+            yield from _not_loaded(subject, "br_netfilter", f"sysctl {name} is not there")
+        elif facts.sysctls.get(name) == "absent":
+            yield Violation(f"sysctl {name} is not there", "mount /proc/sys, or use a whole machine")
         if facts.sysctls.get(name) == "read-only":
             yield Violation(f"sysctl {name} cannot be written", "make /proc/sys writable, or use a whole machine")
     if not facts.resolv_conf:
         yield Violation("/etc/resolv.conf is missing; pods could not start", "create it")
+
+
+def _not_loaded(subject: NewHost, module: str, effect: str) -> Iterator[Violation]:
+    """Yield a violation about a ``module`` that is not loaded, unless the join will load it."""
+    if subject.facts.container:
+        yield Violation(effect, f"run on the machine of this container: modprobe {module}")
+    elif subject.facts.modules.get(module) != "there":
+        yield Violation(
+            effect, f"install the kernel's modules or reboot into a new kernel: modprobe {module} must work"
+        )
+    elif module not in _loaded_at_join(subject):
+        by_hand = f"modprobe {module} && echo {module} > /etc/modules-load.d/{module}.conf"
+        yield Violation(effect, by_hand if subject.model else f"add {module} to host_modules, or run there: {by_hand}")
+
+
+def _loaded_at_join(subject: NewHost) -> set[str]:
+    """Return the modules that the host's new files load: host_modules, or the lists and units of the worker model."""
+    if subject.model:
+        patterns = (
+            (_LISTED if path.startswith("/etc/modules") else _MODPROBE, text)
+            for path, text in subject.model.texts.items()
+        )
+        names = [name for pattern, text in patterns for line in pattern.findall(text) for name in line.split()]
+    else:
+        given = subject.cluster.variables_of(subject.host).get("host_modules")
+        names = given if isinstance(given, list) else HOST_MODULES
+    return {str(name).replace("-", "_") for name in names}
 
 
 def _old_kernel(subject: NewHost) -> Iterator[Violation]:
@@ -62,7 +95,10 @@ def _check_swap(subject: NewHost) -> Iterator[Violation]:
     """Check that swap is off, since the kubelet refuses to start with it."""
     if subject.facts.swaps and subject.kubelet_config.get("failSwapOn") is not False:
         yield Violation(
-            f"swap is on: {', '.join(subject.facts.swaps)}", "swapoff -a, and take it out of fstab (or disable zram)"
+            f"swap is on: {', '.join(subject.facts.swaps)}",
+            "swapoff -a, and take it out of fstab (or disable zram)",
+            # The swap that a container sees is that of its machine.
+            preparation=None if subject.facts.container else _SWAP_OFF,
         )
 
 
@@ -73,6 +109,7 @@ def _check_reboot(subject: NewHost) -> Iterator[Violation]:
         yield Violation(
             f"swap is off now, but the kubelet would not start after a reboot: {', '.join(boot.swaps)}",
             "comment out that line, or disable that unit",
+            preparation=_SWAP_OFF,
         )
     for name, path in boot.sysctls.items():
         own = [each for each, text in subject.model.texts.items() if name in text] if subject.model else [_OWN_SYSCTLS]

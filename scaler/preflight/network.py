@@ -180,7 +180,15 @@ def _check_proxy(subject: NewHost) -> Iterator[Violation]:
             f"kube_proxy_mode is {mode}, and {subject.network.way} replaces kube-proxy",
             "set kube_proxy_mode: none",
         )
-    version = settings.kubernetes_version
+    own = subject.cluster.variables_of(subject.host).get("kube_proxy_config")
+    if isinstance(own, dict) and subject.gets_own_files and mode != "none":
+        mode = str(own.get("mode") or mode)
+    yield from _proxy_needs(subject, mode, scheduler)
+
+
+def _proxy_needs(subject: NewHost, mode: str, scheduler: str) -> Iterator[Violation]:
+    """Yield a violation for everything that kube-proxy lacks on the host in ``mode``."""
+    version = subject.cluster.settings.kubernetes_version
     if why := proxy.refusal(mode, version):
         yield Violation(why, "choose another mode")
     if why := proxy.misreads(mode, version, subject.facts.nft):
@@ -200,9 +208,11 @@ def _missing_program(subject: NewHost, program: str, why: str, *, warning: bool 
     """
     facts, system = subject.facts, systems.find_system(subject.facts.os_id, subject.facts.os_version)
     if facts.programs is not None and program not in facts.programs:
-        known = program in system.packages
-        remedy = system.install_command(program) if known else "install the distribution's package"
-        yield Violation(f"{program} is not installed, {why}", remedy, warning)
+        purpose = "bird" if program == "birdc" else program
+        remedy = system.install_command(purpose) if purpose in system.packages else "install the distribution's package"
+        yield Violation(
+            f"{program} is not installed, {why}", remedy, warning, systems.installation(facts.os_id, purpose)
+        )
 
 
 def _unmet_needs(subject: NewHost, needs: Needs) -> Iterator[Violation]:

@@ -32,7 +32,11 @@ def _check_runtime(subject: NewHost) -> Iterator[Violation]:
     version = subject.facts.containerd if distribution else settings.containerd_version or ""
     if not version:
         install = systems.find_system(subject.facts.os_id, subject.facts.os_version).install_command("containerd")
-        yield Violation("containerd is not installed", f"{install}; or set runtime_source: store")
+        yield Violation(
+            "containerd is not installed",
+            f"{install}; or set runtime_source: store",
+            preparation=systems.installation(subject.facts.os_id, "containerd"),
+        )
         return
     if not versions.parts(version):
         yield Violation("containerd --version prints no version", "see whether containerd runs there at all")

@@ -105,7 +105,7 @@ def _of_node(subject: NewHost) -> dict[str, dict[str, _Own]]:
     host, settings = subject.host, subject.cluster.settings
     name = _Own((host.name,), "k8s_nodename for the host")
     domain = _Own((settings.cluster_domain,), "cluster_domain")
-    driver = _Own((settings.cgroup_driver,), "cgroup_driver, which containerd gets too")
+    driver = _Own((subject.cgroup_driver,), "cgroup_driver, which containerd gets too")
     mode = {"mode": _Own((settings.kube_proxy_mode,), "kube_proxy_mode")} if settings.kube_proxy_mode else {}
     return {
         "kubelet_extra_args": {

@@ -90,7 +90,7 @@ def _check_container(subject: NewHost) -> Iterator[Violation]:
     }
     advised = {
         "kube_proxy_conntrack_min: 0": conntrack and own.get("kube_proxy_conntrack_min") != 0,
-        "cgroup_driver: cgroupfs": settings.cgroup_driver != "cgroupfs",
+        "cgroup_driver: cgroupfs": subject.cgroup_driver != "cgroupfs",
         "host_modules: []": own.get("host_modules") != [],
     }
     lines = ", ".join(line for line, missing in (fatal | advised).items() if missing)

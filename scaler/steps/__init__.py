@@ -45,6 +45,7 @@ MODULES = {
     "hosts_powered_off": "steps.power.standby:POWER_OFF_HOSTS",
     "hosts_powered_on": "steps.power.standby:POWER_ON_HOSTS",
     "hosts_prefetched": "steps.workers.prefetch_hosts:PREFETCH_HOSTS",
+    "hosts_prepared": "steps.workers.prepare_hosts:PREPARE_HOSTS",
     "hosts_wiped": "steps.workers.reset_hosts:RESET_HOSTS",
     "inventory_pruned": "steps.cluster.inventory:REMOVE_FROM_INVENTORY",
     "inventory_written": "steps.cluster.inventory:WRITE_INVENTORY",

@@ -80,6 +80,8 @@ class StepContext(RunContext):
     # The hosts that this run powered on, and the checks that they could not get before it.
     powered_on: set[str] = field(default_factory=set)
     preflight: Callable[[Sequence[Host]], Sequence[Finding]] | None = None
+    # By host: the preflight checks that asked for a preparation.
+    rechecks: dict[str, Callable[[], Sequence[Finding]]] = field(default_factory=dict)
 
     @property
     def api_version(self) -> str:
@@ -210,3 +212,6 @@ def _report_notices(context: StepContext, done: dict[str, HostRun]) -> None:
         for task in result.results.values():
             for notice in task.get("notices", ()):
                 context.warn(f"{name}: {notice}")
+            if stays := task.get("stays"):
+                context.measures.setdefault("left_on_hosts", {})[name] = stays
+                context.say(f"{name} keeps {'; '.join(stays)}")

@@ -31,7 +31,7 @@ def detach(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.Captu
     module = importlib.import_module("scaler_detach")
     for name in ("remove_containers", "end_pods"):
         monkeypatch.setattr(module, name, set)
-    for name in ("remove_chains", "remove_networks"):
+    for name in ("remove_chains", "remove_networks", "restore_kernel"):
         monkeypatch.setattr(module, name, lambda _: [])
     monkeypatch.setattr(module, "CLEANING", ())
     monkeypatch.setenv("PATH", os.environ["PATH"])

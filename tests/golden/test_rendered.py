@@ -324,3 +324,9 @@ def test_coredns_forwards_only_if_it_has_upstream_servers() -> None:
         objects = {each["kind"]: each for each in YAML(typ="safe", pure=True).load_all(text)}
         assert objects["ConfigMap"]["data"]["Corefile"].count("forward . ") == lines
         assert objects["Service"]["spec"]["clusterIP"] == "10.96.0.10"
+
+
+@pytest.mark.parametrize("restricted", [False, True])
+def test_containerd_is_protected_from_the_oom_killer_where_it_can_be(*, restricted: bool) -> None:
+    unit = render("containerd/containerd.service.j2", **VALUES | {"containerd_restrict_oom_score_adj": restricted})
+    assert ("OOMScoreAdjust=-999" in unit.splitlines()) is not restricted

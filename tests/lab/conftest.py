@@ -26,7 +26,7 @@ from tests.pythons import OLDEST_PYTHON
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from scaler.lab.host import NspawnHost
+    from scaler.lab.machine import LabMachine
 
 # Two processes that share the tests have a lab each.
 NAME = os.environ.get("SCALER_TEST_LAB", "test") + os.environ.get("PYTEST_XDIST_WORKER", "")
@@ -95,7 +95,7 @@ class Cluster:
 
     where: Lab
     state: Path
-    hosts: dict[str, NspawnHost]
+    hosts: dict[str, LabMachine]
     baseline: bytes = b""
     untouched: dict[str, dict[str, Any]] = field(default_factory=dict)
     environment: dict[str, str] = field(default_factory=dict)

@@ -18,8 +18,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
 
-    from scaler.lab.host import NspawnHost
     from scaler.lab.layouts import LabLayout
+    from scaler.lab.machine import LabMachine
 
 NAME = f"{os.environ.get('SCALER_TEST_LAB', '')}adopt"
 # The text of each file, or the checksum of a large one, without what running programs write by themselves.
@@ -46,7 +46,7 @@ class Foreign(NamedTuple):
     """A cluster that scaler did not build, and the directory in which its user works."""
 
     layout: LabLayout
-    hosts: dict[str, NspawnHost]
+    hosts: dict[str, LabMachine]
     home: Path
 
     @property

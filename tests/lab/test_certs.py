@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 
     from cryptography import x509
 
-    from scaler.lab.host import NspawnHost
+    from scaler.lab.machine import LabMachine
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
 
@@ -82,7 +82,7 @@ class Site(NamedTuple):
 
     kind: str
     lab: Lab
-    hosts: dict[str, NspawnHost]
+    hosts: dict[str, LabMachine]
     inventory: Path
     environment: dict[str, str]
 

@@ -13,7 +13,7 @@ from scaler.lab.tools import wait_until
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from scaler.lab.host import NspawnHost
+    from scaler.lab.machine import LabMachine
     from tests.lab.conftest import Cluster
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
@@ -72,11 +72,11 @@ class Left(NamedTuple):
     trees: dict[str, dict[str, Any]]
     directories: str
 
-    def host(self, name: str) -> NspawnHost:
+    def host(self, name: str) -> LabMachine:
         return self.cluster.hosts[name]
 
 
-def shell(host: NspawnHost, script: str, stdin: str = "") -> str:
+def shell(host: LabMachine, script: str, stdin: str = "") -> str:
     return host.exec(["sh", "-c", script], stdin=stdin).out
 
 

@@ -31,7 +31,7 @@ from tests.lab.conftest import SCALER, Cluster, create_cluster, keep_labs
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from scaler.lab.host import NspawnHost
+    from scaler.lab.machine import LabMachine
 
 pytestmark = pytest.mark.long
 
@@ -47,7 +47,7 @@ class Controller:
     """The host that runs the jobs, and the receiver of their notifications."""
 
     cluster: Cluster
-    host: NspawnHost
+    host: LabMachine
     receiver: HTTPServer
 
     @property

@@ -22,7 +22,7 @@ from scaler.lab.tools import wait_until
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from scaler.lab.host import NspawnHost
+    from scaler.lab.machine import LabMachine
 
 pytestmark = [
     pytest.mark.lab,
@@ -61,7 +61,7 @@ def _is_nspawn(process: Path) -> bool:
     return False
 
 
-def ssh(host: NspawnHost, command: str, *, user: str = "root", check: bool = True) -> Completed:
+def ssh(host: LabMachine, command: str, *, user: str = "root", check: bool = True) -> Completed:
     options = [
         "BatchMode=yes",
         "StrictHostKeyChecking=yes",
@@ -75,39 +75,39 @@ def ssh(host: NspawnHost, command: str, *, user: str = "root", check: bool = Tru
 
 
 @pytest.fixture(scope="module")
-def hosts() -> Iterator[tuple[NspawnHost, ...]]:
+def hosts() -> Iterator[tuple[LabMachine, ...]]:
     lab.down(NAME)
     yield lab.up(NAME, ["m1", "w1"], cache=CACHE)
     lab.down(NAME)
 
 
 @pytest.fixture
-def m1(hosts: tuple[NspawnHost, ...]) -> NspawnHost:
+def m1(hosts: tuple[LabMachine, ...]) -> LabMachine:
     hosts[0].power_on()
     return hosts[0]
 
 
 @pytest.fixture
-def w1(hosts: tuple[NspawnHost, ...]) -> NspawnHost:
+def w1(hosts: tuple[LabMachine, ...]) -> LabMachine:
     hosts[1].power_on()
     return hosts[1]
 
 
-def test_a_host_answers_ssh(m1: NspawnHost) -> None:
+def test_a_host_answers_ssh(m1: LabMachine) -> None:
     assert ssh(m1, "hostname").out == "m1\n"
 
 
-def test_a_host_comes_up_without_a_failed_unit(m1: NspawnHost) -> None:
+def test_a_host_comes_up_without_a_failed_unit(m1: LabMachine) -> None:
     assert ssh(m1, "systemctl is-system-running --wait").out == "running\n"
     assert ssh(m1, "systemctl is-active containerd haproxy nginx keepalived", check=False).out == "inactive\n" * 4
 
 
-def test_one_user_may_sudo_without_a_password_and_the_other_not(m1: NspawnHost) -> None:
+def test_one_user_may_sudo_without_a_password_and_the_other_not(m1: LabMachine) -> None:
     assert ssh(m1, "sudo -n id -un", user="ops").out == "root\n"
     assert ssh(m1, "sudo -n id -un", user="nosudo", check=False).status != 0
 
 
-def test_hosts_reach_each_other_and_nothing_else(m1: NspawnHost, w1: NspawnHost) -> None:
+def test_hosts_reach_each_other_and_nothing_else(m1: LabMachine, w1: LabMachine) -> None:
     assert ssh(m1, f"ping -c1 -W2 {w1.address}").status == 0
     # A pod's and a service's address, which no host of this lab carries.
     for address in ("10.244.9.9", "10.96.0.1"):
@@ -117,13 +117,13 @@ def test_hosts_reach_each_other_and_nothing_else(m1: NspawnHost, w1: NspawnHost)
     assert ["ACCEPT" in fence[0], "REJECT" in fence[1], len(fence)] == [True, True, 2]
 
 
-def test_every_host_has_numbers_of_its_own(m1: NspawnHost, w1: NspawnHost) -> None:
+def test_every_host_has_numbers_of_its_own(m1: LabMachine, w1: LabMachine) -> None:
     numbers = "cat /etc/machine-id /etc/scaler-lab/product_uuid /sys/class/net/host0/address"
     assert not set(ssh(m1, numbers).out.split()) & set(ssh(w1, numbers).out.split())
 
 
 @pytest.mark.long
-def test_a_killed_host_comes_back_with_its_address_and_key(m1: NspawnHost) -> None:
+def test_a_killed_host_comes_back_with_its_address_and_key(m1: LabMachine) -> None:
     ssh(m1, "echo kept > /root/file; sync")
     before = ssh(m1, "cat /etc/machine-id").out
     m1.kill()
@@ -134,7 +134,7 @@ def test_a_killed_host_comes_back_with_its_address_and_key(m1: NspawnHost) -> No
 
 
 @pytest.mark.long
-def test_a_host_powers_off_cleanly(m1: NspawnHost) -> None:
+def test_a_host_powers_off_cleanly(m1: LabMachine) -> None:
     m1.stop()
     assert not m1.running
     assert "Reached target" in m1.console.read_text()
@@ -142,7 +142,7 @@ def test_a_host_powers_off_cleanly(m1: NspawnHost) -> None:
 
 
 @pytest.mark.long
-def test_a_host_reboots_by_itself_and_from_outside(m1: NspawnHost) -> None:
+def test_a_host_reboots_by_itself_and_from_outside(m1: LabMachine) -> None:
     first = ssh(m1, "cut -d' ' -f1 /proc/1/stat; systemctl show -P UserspaceTimestampMonotonic").out
     m1.reboot()
     second = ssh(m1, "cut -d' ' -f1 /proc/1/stat; systemctl show -P UserspaceTimestampMonotonic").out
@@ -154,7 +154,7 @@ def test_a_host_reboots_by_itself_and_from_outside(m1: NspawnHost) -> None:
     assert ssh(m1, "hostname").out == "m1\n"
 
 
-def test_a_reset_host_is_pristine_and_keeps_its_key(m1: NspawnHost) -> None:
+def test_a_reset_host_is_pristine_and_keeps_its_key(m1: LabMachine) -> None:
     ssh(m1, "touch /root/file /var/lib/etcd/file")
     identity = ssh(m1, "cat /etc/machine-id").out
     started = time.monotonic()
@@ -166,7 +166,7 @@ def test_a_reset_host_is_pristine_and_keeps_its_key(m1: NspawnHost) -> None:
 
 
 @pytest.mark.long
-def test_a_host_can_be_reset_while_another_one_made_later_runs(m1: NspawnHost, w1: NspawnHost) -> None:
+def test_a_host_can_be_reset_while_another_one_made_later_runs(m1: LabMachine, w1: LabMachine) -> None:
     assert w1.running
     w1.reboot()
     m1.reset()
@@ -175,7 +175,7 @@ def test_a_host_can_be_reset_while_another_one_made_later_runs(m1: NspawnHost, w
 
 
 @pytest.mark.long
-def test_a_cut_host_does_not_answer_and_a_mended_one_does(m1: NspawnHost) -> None:
+def test_a_cut_host_does_not_answer_and_a_mended_one_does(m1: LabMachine) -> None:
     m1.cut()
     assert not m1.answers()
     assert m1.exec(["hostname"]).out == "m1\n"
@@ -184,7 +184,7 @@ def test_a_cut_host_does_not_answer_and_a_mended_one_does(m1: NspawnHost) -> Non
 
 
 @pytest.mark.long
-def test_a_cut_port_is_silent_and_others_answer(m1: NspawnHost) -> None:
+def test_a_cut_port_is_silent_and_others_answer(m1: LabMachine) -> None:
     m1.cut_port(22)
     assert not m1.answers()
     m1.mend_port(22)
@@ -192,7 +192,7 @@ def test_a_cut_port_is_silent_and_others_answer(m1: NspawnHost) -> None:
 
 
 @pytest.mark.long
-def test_a_full_disk_is_full_inside_and_not_outside(m1: NspawnHost) -> None:
+def test_a_full_disk_is_full_inside_and_not_outside(m1: LabMachine) -> None:
     outside = os.statvfs(m1.directory)
     m1.fill(leave_bytes=8 * MIB)
     for directory in ("/root", "/var/lib/etcd", "/var/lib/containerd", "/var/lib/kubelet"):
@@ -208,7 +208,7 @@ def test_a_full_disk_is_full_inside_and_not_outside(m1: NspawnHost) -> None:
 
 
 @pytest.mark.long
-def test_a_shifted_clock_is_seen_over_ssh(m1: NspawnHost) -> None:
+def test_a_shifted_clock_is_seen_over_ssh(m1: LabMachine) -> None:
     def skew(command: str, user: str) -> float:
         return float(ssh(m1, command, user=user).out) - time.time()
 
@@ -221,7 +221,7 @@ def test_a_shifted_clock_is_seen_over_ssh(m1: NspawnHost) -> None:
 
 
 @pytest.mark.long
-def test_containers_run_on_a_host(m1: NspawnHost) -> None:
+def test_containers_run_on_a_host(m1: LabMachine) -> None:
     script = """
         set -e
         mkdir -p /etc/containerd
@@ -242,7 +242,7 @@ def test_containers_run_on_a_host(m1: NspawnHost) -> None:
 
 @pytest.mark.alone
 @pytest.mark.long
-def test_up_twice_changes_nothing(hosts: tuple[NspawnHost, ...]) -> None:
+def test_up_twice_changes_nothing(hosts: tuple[LabMachine, ...]) -> None:
     for host in hosts:
         host.power_on()
     before, state = [host.leader for host in hosts], machine()
@@ -256,7 +256,7 @@ def test_up_twice_changes_nothing(hosts: tuple[NspawnHost, ...]) -> None:
 
 
 @pytest.mark.long
-def test_a_host_that_was_destroyed_comes_back_at_its_address(w1: NspawnHost) -> None:
+def test_a_host_that_was_destroyed_comes_back_at_its_address(w1: LabMachine) -> None:
     w1.destroy()
     assert not w1.directory.exists()
     again = lab.up(NAME, ["w1"], cache=CACHE)[0]

@@ -13,7 +13,7 @@ from tests.lab.conftest import NAME
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from scaler.lab.host import NspawnHost
+    from scaler.lab.machine import LabMachine
     from tests.lab.conftest import Cluster
 
 pytestmark = pytest.mark.lab
@@ -24,7 +24,7 @@ HOLD = "[Service]\nExecStartPre=/bin/sh -c 'until [ -e /run/let-go ]; do sleep 0
 
 
 @pytest.fixture
-def held(cluster: Cluster) -> Iterator[NspawnHost]:
+def held(cluster: Cluster) -> Iterator[LabMachine]:
     """An empty host whose installation stands still at its last unit until it is let go."""
     cluster.pristine()
     host = cluster.hosts["n1"]
@@ -35,17 +35,17 @@ def held(cluster: Cluster) -> Iterator[NspawnHost]:
     host.mend()
 
 
-def state(host: NspawnHost, unit: str) -> str:
+def state(host: LabMachine, unit: str) -> str:
     return host.exec(["systemctl", "show", "-P", "ActiveState", unit], check=False).out.strip()
 
 
-def units_of_ours(host: NspawnHost) -> list[str]:
+def units_of_ours(host: LabMachine) -> list[str]:
     output = host.exec(["systemctl", "list-units", "--all", "--plain", "--no-legend", "scaler-*.scope"]).out
     return [line.split()[0] for line in output.splitlines()]
 
 
 @pytest.mark.long
-def test_a_change_survives_a_cut_link_and_is_applied_once(cluster: Cluster, held: NspawnHost) -> None:
+def test_a_change_survives_a_cut_link_and_is_applied_once(cluster: Cluster, held: LabMachine) -> None:
     argv = ["add-node", "n1", "--cluster", NAME, "--yes", "--output", "jsonl"]
     event: dict[str, Any] = {}
     during: dict[str, str] = {}

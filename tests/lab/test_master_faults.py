@@ -25,7 +25,7 @@ from tests.lab.writing import SELDOM, writing
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-    from scaler.lab.host import NspawnHost
+    from scaler.lab.machine import LabMachine
 
 pytestmark = [pytest.mark.lab, pytest.mark.alone]
 
@@ -46,7 +46,7 @@ def _mended(masters: Masters) -> Iterator[None]:
         host.power_on()
 
 
-def drop_in(host: NspawnHost, unit: str, text: str) -> Callable[[], None]:
+def drop_in(host: LabMachine, unit: str, text: str) -> Callable[[], None]:
     """Give ``unit`` of ``host`` a drop-in; return what takes it away."""
     place = f"/etc/systemd/system/{unit}.d"
     host.exec(["mkdir", "-p", place])
@@ -95,12 +95,12 @@ def _none(_: object) -> None:
     return None
 
 
-def _serves(balancer: NspawnHost) -> bool:
+def _serves(balancer: LabMachine) -> bool:
     return balancer.exec(["systemctl", "is-active", "--quiet", "haproxy"], check=False).status == 0
 
 
 @contextmanager
-def slow(host: NspawnHost, rate: str) -> Iterator[None]:
+def slow(host: LabMachine, rate: str) -> Iterator[None]:
     """Let no more than ``rate`` come to ``host`` over its cable."""
     link = host.lab.link(host.spec)
     run(["tc", "qdisc", "add", "dev", link, "root", "tbf", "rate", rate, "burst", "64kb", "latency", "200ms"])
@@ -398,7 +398,7 @@ def _raise_corrupt(cluster: Cluster) -> None:
 
 
 @contextmanager
-def etcd_configured(host: NspawnHost, line: str) -> Iterator[None]:
+def etcd_configured(host: LabMachine, line: str) -> Iterator[None]:
     """Let the host's etcd run with one line more in its configuration."""
     path = "/etc/etcd/etcd.conf"
     before = host.exec(["cat", path]).out

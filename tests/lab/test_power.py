@@ -24,7 +24,7 @@ from tests.servers import bmc
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from scaler.lab.host import NspawnHost
+    from scaler.lab.machine import LabMachine
     from tests.lab.conftest import Cluster
 
 pytestmark = [pytest.mark.lab, pytest.mark.long]
@@ -45,7 +45,7 @@ pools:
 class Cable:
     """Connects a BMC to a host of the lab; a BMC does not wait for the boot."""
 
-    def __init__(self, host: NspawnHost) -> None:
+    def __init__(self, host: LabMachine) -> None:
         self._host = host
 
     @property

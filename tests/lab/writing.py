@@ -19,8 +19,8 @@ from scaler.lab import cgroups
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from scaler.lab.host import NspawnHost
     from scaler.lab.layout import Lab
+    from scaler.lab.machine import LabMachine
 
 SCRIPT = Path(__file__).with_name("writer_script.py")
 
@@ -63,7 +63,7 @@ def writing(
     lab: Lab,
     prefix: str,
     *,
-    on: NspawnHost | None = None,
+    on: LabMachine | None = None,
     endpoint: str = "",
     pace: Pace = OFTEN,
     inventory: Path | None = None,

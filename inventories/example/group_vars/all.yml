@@ -216,7 +216,7 @@ runc_version: "1.1.5"
 # prefetch_packages: [containerd]
 
 # Cgroup driver of containerd and kubelet: systemd or cgroupfs. Use cgroupfs if systemd does not manage the cgroup tree,
-# as on a host that is a container.
+# as on a host that is a container. It can differ between hosts.
 # cgroup_driver: systemd
 
 # Image of the sandbox container that every pod has. Change it to a registry that hosts reach, or to one of images.
@@ -298,8 +298,11 @@ runc_version: "1.1.5"
 # nginx_user: www-data
 # nginx_modules: /etc/nginx/modules-enabled/*.conf
 
+# Turn swap off and install missing packages on new hosts, like --prepare. Otherwise preflight refuses such a host.
+# prepare_hosts: false
+
 # Kernel modules loaded at boot on workers. Use [] if modules cannot be loaded, as on a host that is a container.
-# host_modules: [overlay, br_netfilter]
+# host_modules: [overlay, br_netfilter, nf_conntrack]
 
 # Further lines for /etc/sysctl.d/90-kubernetes.conf on workers, like "vm.max_map_count = 262144".
 # host_sysctls: []

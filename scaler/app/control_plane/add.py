@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from scaler.app import addresses
+from scaler.app import addresses, preflight
 from scaler.app.control_plane import addition
 from scaler.errors import InputError, PreflightError
 from scaler.plan import membership as rows
@@ -96,7 +96,7 @@ def plan_new_masters(
     away = {host.name for host in lost}
     voters, backends = snapshot.table.hosts_of(RowKind.VOTERS) - away, snapshot.table.hosts_of(RowKind.BACKENDS) - away
     states = {host.name: add_master.master_state(host, session.cluster, voters, backends) for host in hosts}
-    return add_master.plan(
+    plan = add_master.plan(
         session.cluster,
         snapshot.state,
         hosts,
@@ -107,6 +107,7 @@ def plan_new_masters(
         existing=snapshot.existing,
         build=snapshot.build,
     )
+    return preflight.with_preparation(session, plan, snapshot.findings)
 
 
 def replan_masters(session: Session, plan: Plan, *, progress: Callable[[str], None]) -> Plan:

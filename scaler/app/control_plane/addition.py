@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from scaler.model.state import ClusterState
     from scaler.plan.membership import MembershipTable
     from scaler.plan.plan import ExistingNodes
+    from scaler.preflight import Finding
 
 
 _COMMANDS = {"masters": "add-master", "etcd": "add-etcd"}
@@ -43,6 +44,7 @@ class ClusterSnapshot(NamedTuple):
     warnings: tuple[str, ...]
     existing: ExistingNodes
     build: MasterBuild
+    findings: tuple[Finding, ...]
 
 
 def inspect(
@@ -165,7 +167,7 @@ def _inspect_cluster(
     findings = [f for f in findings if not (f.host in runs and f.check in preflight.IGNORED_ON_RUNNING_HOSTS)]
     warnings += [*build.warnings, *network.warnings, *preflight.must_pass(findings), *running.check(addition)]
     existing = network._replace(profile=running.profile).existing_nodes
-    return ClusterSnapshot(state, table, tuple(warnings), existing, build)
+    return ClusterSnapshot(state, table, tuple(warnings), existing, build, tuple(findings))
 
 
 @contextmanager

@@ -18,6 +18,7 @@ from scaler.engine import history
 from scaler.engine.lease import UNLOCK
 from scaler.errors import InputError, LockedError
 from scaler.plan.plan import Plan
+from scaler.plan.recipes import prepare_hosts
 from scaler.plan.recipes.hooks import AFTERWARDS
 
 if TYPE_CHECKING:
@@ -87,6 +88,7 @@ def plan_resume(session: Session, run: Run, all_runs: Sequence[Run], *, progress
     if not hosts and intended.hosts:
         later = sorted(set(others.values()))
         raise InputError(f"run {run.name} was taken over by {', '.join(later)}", hint=f"scaler runs show {later[-1]}")
+    session.prepare |= bool(prepare_hosts.planned(intended))
     replan = _REPLAN.get(intended.change)
     if replan is None:
         raise InputError(

@@ -16,7 +16,7 @@ from scaler.model.summaries import host_list
 from scaler.plan.recipes import add_node
 from scaler.plan.recipes.add_node import NodeBuild, NodeState
 from scaler.plan.refused import must_be_possible
-from scaler.preflight import Finding, as_text, refusals
+from scaler.preflight import Finding, as_text, refusals, warnings_in
 from scaler.steps.workers import kept_marks
 
 if TYPE_CHECKING:
@@ -149,10 +149,7 @@ def prepare(
 def plan_join(session: Session, state: ClusterState, hosts: Sequence[Host], examined: Examination) -> Plan:
     """Return the plan that adds ``hosts``, which passed preflight, with the warnings about them and the network."""
     existing, names = examined.existing, {host.name for host in hosts}
-    warnings = [
-        *existing.warnings,
-        *(f"{f.host}: {f.message}" for f in examined.findings if f.warning and f.host in names),
-    ]
+    warnings = [*existing.warnings, *warnings_in(f for f in examined.findings if f.host in names)]
     joining = [host for host in hosts if examined.host_states[host.name] in _JOINING]
     build = session.installer.workers.complete_build(session, state, joining, examined.build)
     if to_boot := examined.off | examined.silent:
@@ -161,6 +158,7 @@ def plan_join(session: Session, state: ClusterState, hosts: Sequence[Host], exam
     plan = add_node.plan(
         session.cluster, state, hosts, warnings=warnings, existing=existing.existing_nodes, build=build, to_boot=to_boot
     )
+    plan = preflight.with_preparation(session, plan, examined.findings, to_boot)
     return plan.model_copy(update={"marks": kept_marks.read(session.kube, joining)})
 
 

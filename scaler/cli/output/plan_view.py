@@ -14,6 +14,7 @@ from scaler.model.summaries import FEW, by_host, by_named_host, host_list, shown
 from scaler.plan import pods
 from scaler.plan.plan import Plan
 from scaler.plan.pool_plan import PoolPlan
+from scaler.plan.recipes import prepare_hosts
 from scaler.plan.recipes.hooks import AFTERWARDS
 
 if TYPE_CHECKING:
@@ -43,6 +44,7 @@ PHASES = {
     },
     "Boot": {"hosts_powered_on": "power on, wait for SSH", "preflight_passed": "run preflight"},
     "Prepare": {
+        "hosts_prepared": "prepare the host",
         "pools_idle": "wait until the cloud has ended its change",
         "pool_limits_lifted": "suspend autoscaling and limits",
         "pool_nodes_uncordoned": "uncordon its nodes",
@@ -162,6 +164,7 @@ def show(plan: AnyPlan, cluster: Cluster | CloudCluster, *, verbose: bool = Fals
         return
     _print(_notes(plan), "yellow")
     _print(_steps(plan, cluster) if verbose else _reboot_order(plan) if reboots else _phases(plan))
+    _section("Preparation, which is not rolled back:", _preparations(plan, verbose=verbose))
     _print([f"Command: {reboots.command}"] if reboots and reboots.command else [])
     if isinstance(plan, Plan) and isinstance(cluster, Cluster) and not plan.creates_cluster:
         _section("Changes on existing hosts:", _changes(plan, plan.steps, cluster, verbose=verbose))
@@ -265,6 +268,15 @@ def _hosts(plan: AnyPlan, *, verbose: bool) -> Iterator[str]:
     if sizing and reasons:
         yield from [f"  {sizing.short} more should leave, and cannot"] if sizing.short else []
         yield from (f"  {line}" for line in sizing.staying)
+
+
+def _preparations(plan: AnyPlan, *, verbose: bool) -> Iterator[str]:
+    """Yield a line for the hosts that get the same preparation."""
+    hosts = dict[str, list[str]]()
+    for name, preparation in prepare_hosts.planned(plan).items():
+        text = preparation.text if preparation else "after its boot, turn swap off and install packages, if needed"
+        hosts.setdefault(text, []).append(name)
+    yield from (f"{_names(names, verbose=verbose)}: {text}" for text, names in hosts.items())
 
 
 def _notes(plan: AnyPlan) -> Iterator[str]:

@@ -56,6 +56,7 @@ class Report:
         self.command, self.output = command, output
         self.plan_only, self.yes, self.verbose, self.commit = plan, yes, verbose, commit
         self.pipe_closed = False
+        self.prepare = False
         self.confirmed_plan: object = None
         self.warnings: list[str] = []
         # What the change means for the installer that built the cluster; any result ends with it, even an error.

@@ -37,19 +37,27 @@ def enabled(pattern: str) -> List[str]:
     return sorted(name for name in names if not is_masked(name))
 
 
+def zram_settings() -> List[str]:
+    zram = filter(os.path.lexists, (top + "/systemd/zram-generator.conf" for top in ("/etc", "/usr/lib")))
+    return [path for path in list(zram)[:1] if "[zram0]" in lines(path) and not is_masked("dev-zram0.swap")]
+
+
+def swap_units() -> List[str]:
+    patterns = ("*.swap", "zramswap.service", "zram-config.service", "dphys-swapfile.service")
+    return [name for pattern in patterns for name in enabled(pattern)]
+
+
 def swaps() -> Iterator[str]:
     """Yield what switches swap on at boot, unless a unit switches it off again."""
     for path in (*glob.glob("/etc/systemd/system/*.wants/*"), *glob.glob("/etc/systemd/system/kubelet.service.d/*")):
         if any(re.match(r"ExecStart(Pre)?=.*swapoff +(-a|--all)", line) for line in lines(path)):
             return
-    zram = filter(os.path.lexists, (top + "/systemd/zram-generator.conf" for top in ("/etc", "/usr/lib")))
-    yield from (path for path in list(zram)[:1] if "[zram0]" in lines(path) and not is_masked("dev-zram0.swap"))
+    yield from zram_settings()
     for words in [] if is_masked("swap.target") else map(str.split, lines("/etc/fstab")):
         if words[2:3] == ["swap"] and "noauto" not in "".join(words[3:4]).split(","):
             if not is_masked(output("systemd-escape", "--path", "--suffix=swap", words[0]).strip()):
                 yield "%s in /etc/fstab" % words[0]
-    for pattern in ("*.swap", "zramswap.service", "zram-config.service", "dphys-swapfile.service"):
-        yield from ("the unit " + name for name in enabled(pattern))
+    yield from ("the unit " + name for name in swap_units())
 
 
 def sysctls(names: Iterable[str]) -> Dict[str, str]:
@@ -63,7 +71,9 @@ def sysctls(names: Iterable[str]) -> Dict[str, str]:
 
 
 def blocked_modules() -> Dict[str, str]:
-    blocks = re.compile(r"blacklist\s+(overlay|br.netfilter)$|install\s+(overlay|br.netfilter)\s+\S*/(?:true|false)$")
+    blocks = re.compile(
+        r"blacklist\s+(overlay|br.netfilter)$|install\s+(overlay|br.netfilter|nf.conntrack)\s+\S*/(?:true|false)$"
+    )
     found = ((blocks.match(line), path) for path in configuration("/modprobe.d") for line in lines(path))
     return {each.group(1) or each.group(2): path for each, path in found if each}
 

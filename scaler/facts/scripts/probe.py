@@ -115,7 +115,8 @@ def kernel_modules(symbols: Dict[str, str]) -> Dict[str, str]:
         settings = file.read()
     inside = set(re.findall(r"^CONFIG_(\w+)=y$", settings, re.MULTILINE))
     listed = "/lib/modules/%s/modules." % release
-    files = text(listed + "builtin") + "\n" + text(listed + "dep")
+    loadable = "" if text("/proc/sys/kernel/modules_disabled") == "1" else text(listed + "dep")
+    files = text(listed + "builtin") + "\n" + loadable
     names = {os.path.basename(line.split(":")[0]).split(".")[0].replace("-", "_") for line in files.splitlines()}
     found = {}
     for name, symbol in symbols.items():

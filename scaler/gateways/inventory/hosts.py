@@ -23,6 +23,8 @@ _PLACE = ("pool", "failure_domain")
 # kubeasz has the name of a host's Node in k8s_nodename, kubespray its address in the cluster in ip.
 _NODE_NAME, _NODE_IP = "k8s_nodename", ("node_ip", "ip")
 _ARCH = "kubernetes_arch"
+# Variables of the cluster that may differ between hosts.
+OF_EACH_HOST = frozenset({"cgroup_driver"})
 _SAME = re.compile(r"|\{\{\s*ansible_host\s*\}\}")
 # The variables that describe one host, even where the cluster's variables are in a file of their own.
 NAMES = (*_PLACE, _NODE_NAME, *_NODE_IP, _ARCH, *connections.NAMES, *power.NAMES)
@@ -59,7 +61,9 @@ class Builder:
             connection["key"] = (self._directory / Path(connection["key"]).expanduser()).resolve()
         return {
             "connection": connection,
-            "variables": variables.validate(where, values, variables.types(), {*Settings.model_fields, *NAMES}),
+            "variables": variables.validate(
+                where, values, variables.types(), {*Settings.model_fields, *NAMES} - OF_EACH_HOST
+            ),
             "arch": values.get(_ARCH) or Settings.model_fields[_ARCH].default,
             **{field: values[field] for field in _PLACE if field in values},
         }
@@ -69,7 +73,7 @@ class Builder:
 def _shared_variables() -> set[str]:
     """Return the variables that a Host keeps, without those that say which machine it is."""
     own = {_NODE_NAME, *_NODE_IP, *connections.VARIABLES["address"], *power.NAMES}
-    return {*NAMES, *variables.types().keys() - Settings.model_fields.keys()} - own
+    return {*NAMES, *OF_EACH_HOST, *variables.types().keys() - Settings.model_fields.keys()} - own
 
 
 def validate(where: str, fields: Mapping[str, Any], names: Mapping[str, str]) -> Host:

@@ -233,7 +233,7 @@ def _build_cluster(
 def _must_agree(found: _RawInventory) -> None:
     """Refuse a variable of the whole cluster that differs between hosts: only one of its values would be used."""
     first: dict[str, tuple[str, Any]] = {}
-    cluster_wide = Settings.model_fields.keys() - hosts.NAMES
+    cluster_wide = Settings.model_fields.keys() - hosts.NAMES - hosts.OF_EACH_HOST
     for name, values in found.hosts.items():
         for variable in cluster_wide & values.keys():
             other, value = first.setdefault(variable, (name, values[variable]))
@@ -246,7 +246,9 @@ def _must_agree(found: _RawInventory) -> None:
 
 
 def _build_settings(found: _RawInventory, master: str) -> Settings:
-    directory, values = found.directory, found.hosts[master]
+    # A host without its own value gets the default, not the value of the master.
+    unshared = {name for name in hosts.OF_EACH_HOST if any(name not in each for each in found.hosts.values())}
+    directory, values = found.directory, {k: v for k, v in found.hosts[master].items() if k not in unshared}
     known = {name: values[name] for name in Settings.model_fields if name in values}
     for name, default in _PATHS.items():
         known[name] = directory / Path(str(known.get(name, default))).expanduser()

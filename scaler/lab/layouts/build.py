@@ -32,9 +32,9 @@ from scaler.pki.certificates import CertificateSubject, Pair
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping, Sequence
 
-    from scaler.lab.host import NspawnHost
     from scaler.lab.layout import Lab
     from scaler.lab.layouts.model import Layout
+    from scaler.lab.machine import LabMachine
 
 _STARTED, _COMPLETE = "layout", "layout.complete"
 _READY_SECONDS = 90
@@ -61,7 +61,7 @@ def choose_layout(lab: Lab, wanted: LabLayout | None, others: Mapping[str, objec
     return found
 
 
-def summary(lab: Lab, name: LabLayout, hosts: Sequence[NspawnHost]) -> str:
+def summary(lab: Lab, name: LabLayout, hosts: Sequence[LabMachine]) -> str:
     """Return what a user has to know about a new cluster: how to log in, and which host is not a part of it."""
     master = next(host for host in hosts if role_of(host.name) == MASTER)
     members = (lab.root / _COMPLETE).read_text(encoding="utf-8").split()
@@ -75,7 +75,7 @@ def summary(lab: Lab, name: LabLayout, hosts: Sequence[NspawnHost]) -> str:
 
 def ensure(
     lab: Lab,
-    hosts: Sequence[NspawnHost],
+    hosts: Sequence[LabMachine],
     name: LabLayout,
     store: Path,
     versions: Mapping[str, str],
@@ -159,7 +159,7 @@ def _traditional(ca: Pair) -> Pair:
     return Pair(ca.certificate, key.private_bytes(serialization.Encoding.PEM, form, plain))
 
 
-def _each(hosts: Sequence[NspawnHost], work: Callable[[NspawnHost], None]) -> None:
+def _each(hosts: Sequence[LabMachine], work: Callable[[LabMachine], None]) -> None:
     with Threads(len(hosts)) as pool:
         list(pool.map(work, hosts))
 
@@ -194,7 +194,7 @@ def _programs(store: Path, versions: Mapping[str, str]) -> dict[str, Path]:
 
 
 def _place(
-    build: Build, programs: Mapping[str, Path], issued: dict[tuple[str, CertificateSubject], Pair], host: NspawnHost
+    build: Build, programs: Mapping[str, Path], issued: dict[tuple[str, CertificateSubject], Pair], host: LabMachine
 ) -> None:
     """Write binaries, certificates and files of one host."""
     layout = build.layout
@@ -249,18 +249,18 @@ def _objects(build: Build) -> str:
     return "\n---\n".join([yaml.safe_dump_all(nodes), dns, build.filled(build.layout.objects, build.masters[0])])
 
 
-def _start_runtime(layout: Layout, archives: Iterable[str], host: NspawnHost) -> None:
+def _start_runtime(layout: Layout, archives: Iterable[str], host: LabMachine) -> None:
     _start(host, ["containerd"])
     for archive in archives:
         host.exec([f"{layout.directory_of('ctr')}/ctr", "-n", "k8s.io", "images", "import", archive], timeout=120)
 
 
-def _run(build: Build, command: str, host: NspawnHost) -> None:
+def _run(build: Build, command: str, host: LabMachine) -> None:
     if command:
         host.exec(shlex.split(build.filled(command, host)), timeout=300)
 
 
-def _start(host: NspawnHost, units: Iterable[str]) -> None:
+def _start(host: LabMachine, units: Iterable[str]) -> None:
     host.exec(["systemctl", "daemon-reload"])
     for unit in units:
         host.exec(["systemctl", "enable", "--now", f"{unit}.service"], timeout=_READY_SECONDS)
@@ -272,13 +272,13 @@ def _kubectl(build: Build, *words: str, stdin: str = "", check: bool = True) -> 
     return build.masters[0].exec(argv, stdin=stdin, check=check, timeout=_READY_SECONDS + 10).out.strip()
 
 
-def _write(host: NspawnHost, path: str, content: bytes, *, mode: int = 0o644) -> None:
+def _write(host: LabMachine, path: str, content: bytes, *, mode: int = 0o644) -> None:
     local = _local(host, path)
     local.write_bytes(content)
     local.chmod(mode)
 
 
-def _local(host: NspawnHost, path: str) -> Path:
+def _local(host: LabMachine, path: str) -> Path:
     """Return where ``path`` of a host is on this machine; its directory is created."""
     for name, target in REAL.items():
         if path.startswith(f"{target}/"):

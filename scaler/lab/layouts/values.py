@@ -19,8 +19,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
     from datetime import datetime
 
-    from scaler.lab.host import NspawnHost
     from scaler.lab.layouts.model import Group, Layout
+    from scaler.lab.machine import LabMachine
 
 DNS = str(SERVICE_NETWORK[10])
 _BESIDE_API_SERVER = 16443
@@ -44,18 +44,18 @@ class Build(NamedTuple):
     """What all hosts of a cluster share while it is set up."""
 
     layout: Layout
-    masters: tuple[NspawnHost, ...]
-    workers: tuple[NspawnHost, ...]
+    masters: tuple[LabMachine, ...]
+    workers: tuple[LabMachine, ...]
     places: dict[str, Placement]
     cas: dict[str, Pair]
     now: datetime
     on_cgroup_v1: bool
     versions: Mapping[str, str]
     secret: bytes
-    etcd: tuple[NspawnHost, ...]
-    balancers: tuple[NspawnHost, ...]
+    etcd: tuple[LabMachine, ...]
+    balancers: tuple[LabMachine, ...]
 
-    def of(self, hosts: Group) -> tuple[NspawnHost, ...]:
+    def of(self, hosts: Group) -> tuple[LabMachine, ...]:
         """Return the hosts that a data file calls ``hosts``."""
         if hosts == "nodes":
             return tuple(host for role in self.layout.nodes for host in self.of(role))
@@ -75,7 +75,7 @@ class Build(NamedTuple):
         """Return a new certificate for a server that is a client too."""
         return certificates.issue(self.cas[ca], subject, [certificates.SERVER, certificates.CLIENT], self.now)
 
-    def filled(self, text: str, host: NspawnHost) -> str:
+    def filled(self, text: str, host: LabMachine) -> str:
         """Render a template for ``host``."""
         environment = jinja2.Environment(  # noqa: S701 - unit files and YAML, no HTML
             undefined=jinja2.StrictUndefined, trim_blocks=True, lstrip_blocks=True, keep_trailing_newline=True
@@ -89,7 +89,7 @@ def address6(address: str) -> str:
     return f"fd00:213::{address.rpartition('.')[2]}"
 
 
-def _values(build: Build, host: NspawnHost) -> dict[str, Any]:
+def _values(build: Build, host: LabMachine) -> dict[str, Any]:
     """Return what the templates of ``host`` may use."""
     places = [build.places[each.name] for each in build.of("nodes")]
     masters = [build.places[each.name] for each in build.masters]

@@ -30,7 +30,7 @@ _OPTIONS = (
     apt-get install --yes --download-only -o "Dir::Cache::archives=$1{_REPOSITORY}" {_AVAILABLE} &&
     chroot "$1" sh -c 'cd {_REPOSITORY} && apt-ftparchive packages . > Packages'""",
 )
-_REMOVED = ("etc/ssh/ssh_host_*", "var/lib/dbus/machine-id", "etc/apt/sources.list.d/*", "etc/resolv.conf")
+_REMOVED = ("etc/ssh/ssh_host_*", "var/lib/dbus/machine-id", "etc/apt/sources.list.d/*")
 _FILES = {
     **base.LOGIN_FILES,
     "etc/apt/sources.list": f"deb [trusted=yes] file:{_REPOSITORY} ./\n",
@@ -49,6 +49,7 @@ def ensure(cache: Path, release: str, progress: Callable[[str], None]) -> Path:
         progress(f"building the image of the virtual machines, Debian {release} (once, about two minutes)")
         base.bootstrap(rootfs, release, _INSTALLED.split(), *_OPTIONS)
         base.configure(rootfs, _REMOVED, _FILES)
+        (rootfs / "etc/resolv.conf").unlink(missing_ok=True)
         (rootfs / "etc/resolv.conf").symlink_to("../run/systemd/resolve/stub-resolv.conf")
         # mkfs would turn zeros into holes, which swapon refuses.
         (rootfs / "swapfile").write_bytes(os.urandom(_SWAP_BYTES))

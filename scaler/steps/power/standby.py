@@ -12,7 +12,7 @@ from scaler.drivers import power
 from scaler.errors import ScalerError, StepError, UnreachableError
 from scaler.gateways.clock import wait_while
 from scaler.gateways.ssh import LostError, is_away
-from scaler.preflight import refusals
+from scaler.preflight import refusals, warnings_in
 from scaler.steps.base import Irreversible, failures_on, without
 
 if TYPE_CHECKING:
@@ -68,7 +68,7 @@ class RunPreflight(Irreversible):
         if context.preflight is None:
             raise StepError("the plan was not made in this session", hint="run the same command again")
         findings = context.preflight(hosts)
-        for warning in (f"{each.host}: {each.message}" for each in findings if each.warning):
+        for warning in warnings_in(findings):
             context.warn("" if warning in context.plan.warnings else warning)
         helpful = (each.model_copy(update={"message": f"{each.message} ({each.remedy})"}) for each in findings)
         return _unusable(context, refusals(helpful))

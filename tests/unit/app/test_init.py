@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 import pytest
 
-from scaler.app import init
+from scaler.app import init, preflight
 from scaler.errors import PreflightError
 from scaler.gateways.ssh import SshResult
 from scaler.install.installer import choose
@@ -25,8 +25,8 @@ def warnings(own: Sequence[str] = (), found: dict[str, Any] | None = None, **gro
     here = facts(addresses=("192.0.2.11", "192.0.2.51"), reach=(), time=time.time(), **(found or {}))
     ssh = SimpleNamespace(run=lambda *_, **__: SshResult(0, here.model_dump_json(), ""))
     known = cluster(workers=(), **groups)
-    session = SimpleNamespace(cluster=known, ssh=ssh, installer=choose(known.settings))
-    return list(init._run_preflight(cast("Session", session), own))
+    session = SimpleNamespace(cluster=known, ssh=ssh, installer=choose(known.settings), may_prepare=False)
+    return preflight.must_pass(init._run_preflight(cast("Session", session), own))
 
 
 def test_a_good_host_has_no_warning() -> None:

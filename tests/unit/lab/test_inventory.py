@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from ipaddress import IPv4Network
 from typing import TYPE_CHECKING, Any
 
@@ -31,10 +31,16 @@ class LabInventory:
 
     lab: Lab
     store: Path
+    vms: tuple[str, ...] = ()
 
     def write(self, shape: Shape, **given: str) -> None:
         hosts = [
-            NspawnHost(self.lab, place(name, SUBNET, number), SUBNET, Disk(self.store, 1 << 30, self.store))
+            NspawnHost(
+                self.lab,
+                replace(place(name, SUBNET, number), vm=name in self.vms),
+                SUBNET,
+                Disk(self.store, 1 << 30, self.store),
+            )
             for number, name in enumerate(shape.names())
         ]
         inventory.write(self.lab, hosts, self.store, VERSIONS, shape, given)
@@ -170,3 +176,33 @@ def test_variables_of_another_inventory_are_refused(written: LabInventory) -> No
 def test_what_is_no_variable_is_refused(word: str) -> None:
     with pytest.raises(InputError, match="not NAME=VALUE"):
         assignments([word])
+
+
+@pytest.mark.parametrize("existing", [False, True])
+def test_a_virtual_machine_gets_no_variable_for_containers(written: LabInventory, *, existing: bool) -> None:
+    if existing:
+        written.write(Shape(workers=1))
+    written.vms = ("n2",)
+    written.write(Shape(workers=2))
+    written.write(Shape(workers=3))
+    cluster = gateway.read(written.lab.inventory)
+    variables = {name: cluster.variables_of(host) for name, host in cluster.hosts().items()}
+    assert (list(variables.pop("n2")), cluster.settings.cgroup_driver) == (["cni_bin_dir"], "systemd")
+    assert [(each["cgroup_driver"], each["host_modules"]) for each in variables.values()] == [("cgroupfs", [])] * 4
+
+
+def test_a_host_without_variables_does_not_get_those_of_the_master(written: LabInventory) -> None:
+    written.vms = ("n1",)
+    written.write(Shape(workers=1))
+    path = written.lab.inventory / "group_vars" / "all.yml"
+    path.write_text(path.read_text().replace("cni_bin_dir", "# cni_bin_dir"))
+    cluster = gateway.read(written.lab.inventory)
+    assert cluster.variables_of(cluster.hosts()["n1"]) == {}
+
+
+def test_a_wrong_cgroup_driver_of_one_host_is_refused(written: LabInventory) -> None:
+    written.vms = ("n1",)
+    written.write(Shape(workers=1))
+    (written.lab.inventory / "host_vars" / "n1.yml").write_text("cgroup_driver: sytemd\n")
+    with pytest.raises(InputError, match="n1: cgroup_driver: must be cgroupfs or systemd"):
+        gateway.read(written.lab.inventory)

@@ -29,6 +29,9 @@ pod_cidr_node_mask: 24
 vip: ""
 vrrp_router_id: 117
 
+# Directories for plugins that the kubelet and containerd create. They are removed with the node if they are empty.
+_created_by_node: [/usr/libexec/kubernetes/kubelet-plugins/volume/exec, /opt/containerd/bin, /opt/containerd/lib]
+
 # Directories to which units and network daemons write. What they add is removed when the host leaves the cluster.
 _filled:
   # Not the distribution's own directory of CNI plugins, in which its packages install files.
@@ -70,6 +73,7 @@ _operating_systems:
       haproxy: [haproxy]
       nginx: [nginx-light, libnginx-mod-stream]
       keepalived: [keepalived]
+      bird: [bird2]
       ca_certificates: [ca-certificates]
     cni_dir: /usr/lib/cni
     ctr: /usr/bin/ctr
@@ -95,6 +99,7 @@ _operating_systems:
       haproxy: [haproxy]
       nginx: [nginx, nginx-mod-stream]
       keepalived: [keepalived]
+      bird: [bird]
       ca_certificates: [ca-certificates]
     cni_dir: /usr/libexec/cni
     ctr: /usr/bin/ctr
@@ -119,6 +124,7 @@ _operating_systems:
       haproxy: [haproxy]
       nginx: [nginx, nginx-mod-stream]
       keepalived: [keepalived]
+      bird: [bird]
       ca_certificates: [ca-certificates]
     cni_dir: /usr/libexec/cni
     ctr: /usr/bin/ctr
@@ -144,6 +150,7 @@ _operating_systems:
       haproxy: [haproxy]
       nginx: [nginx, nginx-mod-stream]
       keepalived: [keepalived]
+      bird: [bird]
       ca_certificates: [ca-certificates]
     cni_dir: /usr/libexec/cni
     ctr: /usr/bin/ctr

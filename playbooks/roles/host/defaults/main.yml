@@ -1,5 +1,5 @@
 ---
-host_modules: [overlay, br_netfilter]
+host_modules: [overlay, br_netfilter, nf_conntrack]
 host_sysctls: []
 
 _host_bundle:

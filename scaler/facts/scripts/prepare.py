@@ -1,0 +1,59 @@
+"""Install packages on a new host, and turn its swap off."""
+
+import os
+import re
+import shlex
+import shutil
+import subprocess
+from itertools import chain
+from typing import Iterator, List
+
+from scaler.facts.scripts.boot import swap_units, zram_settings
+from scaler.facts.scripts.common import PROGRAMS_IN, Json, read_bytes
+from scaler.facts.scripts.renewal import write
+from scaler.facts.scripts.system import state
+
+FSTAB = "/etc/fstab"
+SWAP_LINE = re.compile(rb"(?m)^(?=[ \t]*[^#\s]\S*[ \t]+\S+[ \t]+swap(?!\S))")
+# Debian's packages start these with a sample configuration. scaler starts the ones that the host needs.
+DAEMONS = ("bird.service", "haproxy.service", "nginx.service")
+# No questions, and no restarts of other services.
+UNATTENDED = {"DEBIAN_FRONTEND": "noninteractive", "NEEDRESTART_MODE": "l", "LC_ALL": "C"}
+APT_OPTIONS = ("-o", "DPkg::Lock::Timeout=600", "-o", "Dpkg::Options::=--force-confold")
+
+
+def run(argv: List[str]) -> Json:
+    """Run a program; if it fails, return the command and the end of its output."""
+    env = {**os.environ, **UNATTENDED, "PATH": PROGRAMS_IN}
+    done = subprocess.run(argv, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, env=env)
+    end = " / ".join(done.stdout.decode(errors="replace").strip().splitlines()[-3:])
+    return {"command": " ".join(map(shlex.quote, argv)), "output": end} if done.returncode else {}
+
+
+def install(packages: List[str]) -> Iterator[Json]:
+    unused = [unit for unit in DAEMONS if not any(state(unit))]
+    if shutil.which("apt-get", path=PROGRAMS_IN):
+        # A source that fails matters only if the installation fails too.
+        update = run(["apt-get", "-qq", "update"])
+        failed = run(["apt-get", "-qq", *APT_OPTIONS, "install", "--no-remove", "--no-install-recommends", *packages])
+        yield failed and (update or failed)
+    else:
+        yield run(["dnf" if shutil.which("dnf", path=PROGRAMS_IN) else "yum", "install", "--assumeyes", *packages])
+    yield from (run(["systemctl", "disable", "--now", unit]) for unit in unused if any(state(unit)))
+
+
+def turn_swap_off() -> Iterator[Json]:
+    # This comes first: it fails if the memory cannot hold what is in swap.
+    yield run(["swapoff", "--all"])
+    fstab, count = SWAP_LINE.subn(b"# disabled by scaler: ", read_bytes(FSTAB))
+    if count:
+        write(os.path.realpath(FSTAB), fstab)
+    yield from (run(["systemctl", "disable", unit]) for unit in swap_units())
+    # systemd also finds swap partitions that fstab does not name.
+    yield run(["systemctl", "mask", "swap.target", *(["dev-zram0.swap"] if zram_settings() else [])])
+
+
+def apply(*, packages: List[str], swap_off: bool) -> Json:
+    """Prepare the host; stop at the first command that fails, and return it."""
+    failures = chain(install(packages) if packages else (), turn_swap_off() if swap_off else ())
+    return next(filter(None, failures), {})

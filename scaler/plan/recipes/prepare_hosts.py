@@ -1,0 +1,32 @@
+"""Add the step that prepares new hosts to the plan of any change that adds hosts."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from scaler.plan.plan import StepSpec
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Mapping
+
+    from scaler.model.preparation import Preparation
+    from scaler.plan.plan import AnyPlan, Plan
+
+STEP = "hosts_prepared"
+# A hook may refuse the host before it is changed, and a host that is off must boot first.
+_EARLIER = {"hooks_before_add", "hosts_powered_on", "preflight_passed"}
+
+
+def add_step(plan: Plan, needed: Mapping[str, Preparation], to_boot: Collection[str] = ()) -> Plan:
+    """Return ``plan`` with the ``needed`` preparations; those of the hosts in ``to_boot`` are not known yet."""
+    names = tuple(host.name for host in plan.hosts if host.name in needed or host.name in to_boot)
+    if not names or plan.empty:
+        return plan
+    spec = StepSpec(step=STEP, hosts=names, preparations={name: needed[name] for name in names if name in needed})
+    at = next(number for number, each in enumerate(plan.steps) if each.step not in _EARLIER)
+    return plan.model_copy(update={"steps": (*plan.steps[:at], spec, *plan.steps[at:])})
+
+
+def planned(plan: AnyPlan) -> dict[str, Preparation | None]:
+    """Return the preparation of each host that ``plan`` prepares; None for a host that must boot first."""
+    return {name: spec.preparations.get(name) for spec in plan.steps if spec.step == STEP for name in spec.hosts}
