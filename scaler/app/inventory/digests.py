@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 from itertools import groupby
-from pathlib import Path
-from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.errors import InputError, IntegrityError, PartialError, ScalerError
+from scaler.errors import IntegrityError, PartialError, ScalerError
 from scaler.gateways.local import releases
 from scaler.gateways.local.files import sha256
 from scaler.gateways.local.releases import RELEASES
@@ -17,6 +15,7 @@ from scaler.install.binaries import needed_binaries
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
+    from pathlib import Path
 
     from scaler.model.inventory import Cluster, Settings
 
@@ -112,24 +111,17 @@ def _fetch_digests(binaries: Sequence[Binary], progress: Callable[[str], None]) 
 def _unpack(root: Path, binaries: Sequence[Binary], progress: Callable[[str], None]) -> dict[str, str]:
     """Put the programs of a verified archive into the store at ``root``; return their digests."""
     component, version, arch, _ = binaries[0]
-    try:
-        root.mkdir(parents=True, exist_ok=True)
-        with TemporaryDirectory(dir=root, prefix=".release.") as temporary:
-            fresh = Path(temporary) / "files"
-            fresh.mkdir()
-            releases.fetch(component, version, arch, [each.name for each in binaries], fresh, progress=progress)
-            digests = {binary: sha256(fresh / binary.name) for binary in binaries}
-            for binary, digest in digests.items():
-                place = root / binary.path
-                if place.is_file() and sha256(place) != digest:
-                    raise IntegrityError(
-                        f"{place} is not the published {binary.name} {version}",
-                        hint="delete it, or, if you built it yourself, add its digest by hand with sha256sum",
-                    )
-            for binary in binaries:
-                place = root / binary.path
-                place.parent.mkdir(parents=True, exist_ok=True)
-                (fresh / binary.name).replace(place)
-    except OSError as e:
-        raise InputError(f"{root} cannot be written: {e.strerror or e}", hint="it is the store of binaries") from e
+    with releases.unpack(component, version, arch, [each.name for each in binaries], root, progress=progress) as fresh:
+        digests = {binary: sha256(fresh / binary.name) for binary in binaries}
+        for binary, digest in digests.items():
+            place = root / binary.path
+            if place.is_file() and sha256(place) != digest:
+                raise IntegrityError(
+                    f"{place} is not the published {binary.name} {version}",
+                    hint="delete it, or, if you built it yourself, add its digest by hand with sha256sum",
+                )
+        for binary in binaries:
+            place = root / binary.path
+            place.parent.mkdir(parents=True, exist_ok=True)
+            (fresh / binary.name).replace(place)
     return {binary.path: digest for binary, digest in digests.items()}

@@ -5,9 +5,13 @@ from __future__ import annotations
 import hashlib
 import os
 import re
+import shutil
 import socket
 import tarfile
 import tempfile
+import zlib
+from contextlib import contextmanager
+from gzip import BadGzipFile
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from types import MappingProxyType
@@ -20,7 +24,7 @@ from scaler.gateways.clock import SystemClock, retry
 from scaler.gateways.local.files import BLOCK
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Mapping
+    from collections.abc import Callable, Collection, Iterator, Mapping
 
 
 _TIMEOUT = httpx.Timeout(30, connect=10)
@@ -40,6 +44,8 @@ def _with_retries(url: str, request: Callable[[], T]) -> T:
             return request()
         except httpx.HTTPError as e:
             raise _error(url, e) from e
+        except httpx.InvalidURL as e:
+            raise InputError(f"{url}: {e}", hint="check the address of the mirror") from e
 
     return retry(
         SystemClock(),
@@ -183,34 +189,55 @@ def must_be_online(hint: str = "") -> None:
 def fetch(
     name: str, version: str, arch: str, files: Collection[str], into: Path, *, progress: Callable[[str], None]
 ) -> None:
-    """Download ``files`` of a component into a directory. Raise InputError if SCALER_OFFLINE is set."""
+    """Download ``files`` of a component into a directory: all of them, or none."""
+    with unpack(name, version, arch, files, into, progress=progress) as fresh:
+        for file in files:
+            (fresh / file).replace(into / file)
+
+
+@contextmanager
+def unpack(
+    name: str, version: str, arch: str, files: Collection[str], parent: Path, *, progress: Callable[[str], None]
+) -> Iterator[Path]:
+    """Yield a temporary directory in ``parent`` with ``files`` of a component, and the rest of their archive.
+
+    Raises InputError if SCALER_OFFLINE is set, or if the archive is damaged or lacks one of the files.
+    """
     must_be_online()
     release = RELEASES.get(name)
     if release is None:
         raise InputError(f"{name} has no releases that scaler can download")
-    for file in files if release.by_file else ("",):
-        url = release.url(version, arch, file)
-        progress(f"{name} {version}: downloading {url}")
-        if file:
-            download(url, into / file, fetch_digest(url, release))
-        else:
-            _extract(url, release, files, into)
+    try:
+        parent.mkdir(parents=True, exist_ok=True)
+        with TemporaryDirectory(dir=parent, prefix=".release.") as temporary:
+            fresh = Path(temporary)
+            for url, file in {release.url(version, arch, file): file for file in files}.items():
+                progress(f"{name} {version}: downloading {url}")
+                if url.endswith((".tar.gz", ".tgz")):
+                    _extract(url, release, files, fresh)
+                else:
+                    download(url, fresh / file, fetch_digest(url, release))
+            yield fresh
+    except OSError as e:
+        raise InputError(f"{parent} cannot be written: {e.strerror or e}", hint="it is the store of binaries") from e
 
 
 def _extract(url: str, release: Release, files: Collection[str], into: Path) -> None:
-    """Extract the programs from an archive. A download that is no archive is the program itself."""
-    with TemporaryDirectory(dir=into.parent) as temporary:
-        downloaded = Path(temporary) / "download"
-        download(url, downloaded, fetch_digest(url, release))
-        if not tarfile.is_tarfile(downloaded):
-            downloaded.rename(into / next(iter(files)))
-            return
-        with tarfile.open(downloaded) as archive:
-            members = {Path(member.name).name: member for member in archive if member.isfile()}
-            for name in files:
-                if name not in members:
-                    raise InputError(f"{url} has no {name} in it")
-                archive.extract(members[name].replace(name=name, mode=0o755), into, filter="data")
+    """Download an archive, and copy its regular files into one directory. Its paths, modes and links are not used."""
+    downloaded, hint = into / ".download" / "archive", "check the address of the mirror and the version"
+    download(url, downloaded, fetch_digest(url, release))
+    try:
+        # The filters of TarFile.extract need Python 3.11.4, and Debian 12 has 3.11.2.
+        with tarfile.open(downloaded, "r:gz") as archive:
+            for member in archive:
+                if member.isfile() and (content := archive.extractfile(member)):
+                    with (into / Path(member.name).name).open("wb") as file:
+                        os.fchmod(file.fileno(), 0o755)
+                        shutil.copyfileobj(content, file, BLOCK)
+    except (tarfile.TarError, BadGzipFile, EOFError, zlib.error) as e:
+        raise InputError(f"{url} is not a valid archive: {e}", hint=hint) from e
+    if missing := [name for name in files if not (into / name).is_file()]:
+        raise InputError(f"{url} has no {missing[0]} in it", hint=hint)
 
 
 def fetch_digest(url: str, release: Release) -> str:

@@ -1,24 +1,24 @@
 """The store of binaries, by component, version and architecture; each is verified by SHA-256 before it is used.
 
 A store has the files ``<component>/v<version>/linux-<arch>/<file>``. A cluster's ``binaries`` is the directory of a
-store, or an HTTP(S) mirror, whose files are first downloaded to scaler's cache. The digests come from the inventory's
-manifest, never from the source of the binaries.
+store, or an HTTP(S) mirror, whose files are first downloaded to scaler's cache; by default they are downloaded from the
+projects' releases. The digests come from the inventory's manifest, never from the source of the binaries.
 """
 
 from __future__ import annotations
 
 import re
 import shlex
+import threading
 from functools import cached_property
 from pathlib import Path, PurePosixPath
 from typing import TYPE_CHECKING, NamedTuple
 
-from scaler.errors import InputError, IntegrityError
-from scaler.gateways.local import text
+from scaler.errors import InputError, IntegrityError, ScalerError
+from scaler.gateways.local import releases, text
 from scaler.gateways.local.digests import digest_of
-from scaler.gateways.local.files import replace, write_atomically
+from scaler.gateways.local.files import replace, sha256, write_atomically
 from scaler.gateways.local.places import CACHE_VARIABLE, cache_dir
-from scaler.gateways.local.releases import download
 from scaler.model.base import Detail
 
 if TYPE_CHECKING:
@@ -70,7 +70,9 @@ class Store:
         remote = self._source.startswith(("http://", "https://"))
         self.root = cache_dir() / "store" if remote else Path(self._source.removeprefix("file://"))
         self._remote = self._source.rstrip("/") if remote else None
+        self._from_releases = self._remote == type(settings).model_fields["binaries"].default
         self._seen: dict[Binary, Path] = {}
+        self._downloading = threading.Lock()
 
     @cached_property
     def _manifest(self) -> dict[str, str]:
@@ -98,10 +100,9 @@ class Store:
             return self._seen[binary]
         wanted = self.digest(binary)
         path = self.root / binary.path
-        if not path.is_file():
-            if self._remote is None:
-                raise InputError(f"{path} does not exist", hint="fill the store, or set 'binaries' to a mirror")
-            download(f"{self._remote}/{binary.release_path}", path, wanted)
+        with self._downloading:
+            if not path.is_file():
+                self._download(binary)
         found = digest_of(path, cache_dir() / "digests.json")
         if found != wanted:
             raise IntegrityError(
@@ -110,6 +111,39 @@ class Store:
             )
         self._seen[binary] = path
         return path
+
+    def _download(self, binary: Binary) -> None:
+        path = self.root / binary.path
+        if self._remote is None:
+            raise InputError(f"{path} does not exist", hint="fill the store, or set 'binaries' to a mirror")
+        try:
+            if self._from_releases:
+                self._download_release(binary)
+            else:
+                releases.download(f"{self._remote}/{binary.release_path}", path, self.digest(binary))
+        except ScalerError as e:
+            copy = f"copy the file from another machine's store to {path}, or set 'binaries' to a mirror that has it"
+            e.hint = f"{e.hint}; or {copy}" if e.hint else copy
+            raise
+
+    def _download_release(self, binary: Binary) -> None:
+        """Download ``binary`` from its project. Other files of its archive are kept if they match the manifest."""
+        component, version, arch, name = binary
+        path, wanted, release = self.root / binary.path, self.digest(binary), releases.RELEASES.get(component)
+        if release and release.by_file:
+            releases.must_be_online()
+            releases.download(release.url(version, arch, name), path, wanted)
+            return
+        with releases.unpack(component, version, arch, [name], self.root, progress=lambda _: None) as fresh:
+            if (found := sha256(fresh / name)) != wanted:
+                raise IntegrityError(
+                    f"the published {binary.path} has SHA-256 {found}, but {self._manifest_file} has {wanted}"
+                )
+            path.parent.mkdir(parents=True, exist_ok=True)
+            for file in list(fresh.iterdir()):
+                place, digest = path.with_name(file.name), self._manifest.get(binary._replace(name=file.name).path)
+                if digest and not place.exists() and sha256(file) == digest:
+                    file.replace(place)
 
     def verify(self, binaries: Iterable[Binary], progress: Callable[[str], None]) -> None:
         """Ensure that all ``binaries`` are on this machine and match their digests."""

@@ -12,6 +12,7 @@ from scaler.gateways.local import store
 from scaler.gateways.local.store import Binary, Store, read_manifest
 from tests.messages import naming
 from tests.unit.examples import settings
+from tests.unit.releases import archive, serve, stand_in
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -177,3 +178,56 @@ def test_the_progress_has_one_line_for_all_binaries_and_one_for_each_download(
     fill(tmp_path / "cache", CONTENT)
     binaries.verify([KUBELET, proxy, KUBELET], lines.append)
     assert lines == [naming("2 binaries"), naming("downloading", proxy.path)]
+
+
+ETCD = Binary("etcd", "3.6.17", "amd64", "etcd")
+
+
+@pytest.fixture
+def sites(httpserver: HTTPServer, monkeypatch: pytest.MonkeyPatch) -> HTTPServer:
+    """The release of etcd. A request that ignores the mirror stays on this machine."""
+    monkeypatch.setenv("https_proxy", httpserver.url_for(""))
+    folder = "/etcd-io/etcd/releases/download/v3.6.17"
+    serve(httpserver, f"{folder}/etcd-v3.6.17-linux-amd64.tar.gz", archive("etcd", "etcdctl"), f"{folder}/SHA256SUMS")
+    return stand_in(httpserver, monkeypatch)
+
+
+def pinned(tmp_path: Path, binaries: str = "https://dl.k8s.io/release/", **contents: bytes) -> Store:
+    """Return a store whose manifest has these files of etcd."""
+    found = opened(tmp_path, binaries)
+    digests = {ETCD._replace(name=name).path: hashlib.sha256(data).hexdigest() for name, data in contents.items()}
+    store.add_digests(tmp_path / "binaries.sha256", digests)
+    return found
+
+
+@pytest.mark.usefixtures("sites")
+def test_a_release_that_differs_from_the_manifest_leaves_no_file(tmp_path: Path) -> None:
+    with pytest.raises(IntegrityError) as refused:
+        pinned(tmp_path, etcd=b"built here").path(ETCD)
+    assert refused.value.message == naming(ETCD.path, hashlib.sha256(b"built here").hexdigest())
+    assert cached(tmp_path) == []
+
+
+@pytest.mark.usefixtures("sites")
+def test_own_files_in_the_manifest_do_not_stop_the_download_of_a_published_one(tmp_path: Path) -> None:
+    path = pinned(tmp_path, etcd=b"etcd", etcdctl=b"built here", benchmark=b"built here").path(ETCD)
+    assert (path.read_bytes(), list(path.parent.iterdir())) == (b"etcd", [path])
+
+
+@pytest.mark.parametrize("binary", [ETCD, KUBELET])
+def test_offline_no_release_is_requested(
+    tmp_path: Path, sites: HTTPServer, monkeypatch: pytest.MonkeyPatch, binary: Binary
+) -> None:
+    monkeypatch.setenv("SCALER_OFFLINE", "1")
+    with pytest.raises(InputError, match="SCALER_OFFLINE") as refused:
+        pinned(tmp_path, etcd=b"etcd").path(binary)
+    assert refused.value.hint == naming("copy", tmp_path / "cache" / "store" / binary.path)
+    assert not sites.log
+
+
+def test_an_own_mirror_is_the_only_source(tmp_path: Path, sites: HTTPServer) -> None:
+    sites.expect_request(f"/own/{ETCD.path}").respond_with_data("no", status=404)
+    with pytest.raises(InputError, match="HTTP status 404") as refused:
+        pinned(tmp_path, sites.url_for("/own"), etcd=b"etcd").path(ETCD)
+    assert refused.value.hint == naming("copy", tmp_path / "cache" / "store" / ETCD.path)
+    assert len(sites.log) == 1
