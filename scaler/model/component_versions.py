@@ -13,7 +13,7 @@ from scaler.model import versions
 from scaler.model.base import Value
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Callable, Mapping
 
 # The inventory's variable with the version of each component.
 VARIABLES = {
@@ -38,13 +38,13 @@ class Releases(Value):
 
 
 @cache
-def table() -> Releases:
-    """Read component_versions.yaml."""
-    text = files("scaler.model").joinpath("component_versions.yaml").read_text(encoding="utf-8")
+def table(package: str = "scaler.model") -> Releases:
+    """Read component_versions.yaml of ``package``; by default, the versions for new inventories."""
+    text = files(package).joinpath("component_versions.yaml").read_text(encoding="utf-8")
     return Releases.model_validate(yaml.safe_load(text))
 
 
-def choose(requested: Mapping[str, str]) -> dict[str, str]:
+def choose(requested: Mapping[str, str], table: Callable[[], Releases] = table) -> dict[str, str]:
     """Return a version for each component from the store. ``requested`` has the user's ("1.37", "3.6.17").
 
     Raises InputError for a component or a release that the table does not have.
@@ -53,7 +53,7 @@ def choose(requested: Mapping[str, str]) -> dict[str, str]:
     for name in requested:
         if name not in known:
             raise InputError(f"unknown component {name}", hint=f"one of {', '.join(known)}")
-    kubernetes = newest("kubernetes", requested.get("kubernetes", ""))
+    kubernetes = newest("kubernetes", requested.get("kubernetes", ""), table)
     beside = versions.newest_row(table().beside, kubernetes)
     if beside is None:
         raise InputError(f"Kubernetes before {next(iter(table().beside))} is not supported")
@@ -61,10 +61,10 @@ def choose(requested: Mapping[str, str]) -> dict[str, str]:
     without = _NETWORKS - set(requested)
     if wanted["containerd"] == DISTRIBUTION:
         without |= {"containerd", *_PACKAGED}
-    return {name: newest(name, wanted.get(name, "")) for name in known if name not in without}
+    return {name: newest(name, wanted.get(name, ""), table) for name in known if name not in without}
 
 
-def newest(component: str, requested: str) -> str:
+def newest(component: str, requested: str, table: Callable[[], Releases] = table) -> str:
     """Return the newest patch of the release ``requested``, or of the newest release.
 
     A full version is returned as it is.

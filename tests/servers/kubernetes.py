@@ -15,7 +15,7 @@ import httpx2 as httpx
 
 from scaler.gateways.local.store import cache_dir
 from scaler.lab.components.store import architecture_here, fill
-from scaler.model.component_versions import choose
+from scaler.lab.components.versions import choose
 from tests.servers.base import ApiNodes
 from tests.servers.tls import certificate, trusted
 

@@ -14,8 +14,8 @@ from scaler.errors import InputError, IntegrityError, LabError
 from scaler.gateways.local import releases
 from scaler.lab import components
 from scaler.lab.components import COMPONENTS, go_modules, store
+from scaler.lab.components.versions import choose, table
 from scaler.lab.leaf import publish
-from scaler.model.component_versions import choose, table
 from scaler.model.versions import LAST, release
 from tests.messages import naming
 from tests.unit.releases import archive, serve, stand_in
@@ -159,3 +159,26 @@ def test_the_reference_names_the_versions_that_a_lab_takes() -> None:
         chosen = choose({"kubernetes": release(kubernetes)})
         assert chosen.pop("kubernetes") == kubernetes
         assert set(chosen.values()) <= set(others.split(" | "))
+
+
+ETCD = archive("etcd", "etcdctl", "etcdutl")
+BAD_ARCHIVES = {
+    "empty": b"",
+    "a web page": b"<html>log in</html>",
+    "truncated": ETCD[:-40],
+    "corrupt": ETCD[:10] + b"\xff" * 100,
+    "a program is missing": archive("etcd", "etcdctl"),
+}
+
+
+@pytest.mark.parametrize("fault", BAD_ARCHIVES)
+def test_after_a_bad_archive_the_next_source_gets_an_empty_directory(
+    mirror: HTTPServer, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, fault: str
+) -> None:
+    folder = "/etcd-io/etcd/releases/download/v3.7.4"
+    serve(mirror, f"{folder}/etcd-v3.7.4-linux-amd64.tar.gz", BAD_ARCHIVES[fault], f"{folder}/SHA256SUMS")
+    monkeypatch.setattr(go_modules, "build", lambda *_, **__: (tmp_path / "built").touch())
+    lines = list[str]()
+    store._fill(BY_NAME["etcd"], "3.7.4", "amd64", tmp_path, tmp_path, lines.append)
+    assert [path.name for path in tmp_path.iterdir()] == ["built"]
+    assert lines[-1] == naming("not available", "etcd-v3.7.4-linux-amd64.tar.gz")

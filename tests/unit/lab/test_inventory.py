@@ -12,11 +12,11 @@ from scaler.errors import InputError
 from scaler.gateways import inventory as gateway
 from scaler.lab import inventory
 from scaler.lab.components.store import IMAGES_VERSION
+from scaler.lab.components.versions import choose
 from scaler.lab.disk import Disk
 from scaler.lab.host import NspawnHost
 from scaler.lab.layout import Lab, place
 from scaler.lab.roles import LabBalancer, Shape
-from scaler.model.component_versions import choose
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -8,10 +8,10 @@ import pytest
 import yaml
 
 from scaler.gateways.kube import manifests
+from scaler.lab.components.versions import choose
 from scaler.lab.layout import place
 from scaler.lab.networks import LabNetwork, manifest
 from scaler.lab.record import LabRecord
-from scaler.model.component_versions import choose
 
 if TYPE_CHECKING:
     from pathlib import Path
