@@ -166,16 +166,17 @@ def _variables(words: list[str]) -> dict[str, object]:
 
 def _versions(known: Mapping[str, object], *, dns: bool) -> dict[str, object]:
     """Return the versions of all components: the ``known`` ones, and others that match them; with ``dns``, CoreDNS."""
-    from scaler.model.component_versions import VARIABLES, choose
+    from scaler.model.component_versions import DISTRIBUTION, VARIABLES, choose
     from scaler.model.versions import facts, newest_row
 
     given = {name: str(known[variable]) for name, variable in VARIABLES.items() if variable in known}
-    kubernetes = choose({name: version for name, version in given.items() if name == "kubernetes"})["kubernetes"]
-    found = choose({"etcd": newest_row(facts().etcd_default, kubernetes) or "", **given, "kubernetes": kubernetes})
+    source = known.get("runtime_source", "store")
+    found = choose({"containerd": DISTRIBUTION, **given} if source == DISTRIBUTION else given)
+    kubernetes = found["kubernetes"]
     versions: dict[str, object] = {VARIABLES[name]: version for name, version in found.items() if name in VARIABLES}
     if dns:
         versions["coredns_image"] = known.get("coredns_image", newest_row(facts().coredns_image, kubernetes))
-    return {"runtime_source": "store", **versions} if "containerd" in found else versions
+    return {"runtime_source": source, **versions} if "containerd" in found else versions
 
 
 @commands.command("show", epilog="Example: scaler inventory show --cluster prod --output json")

@@ -36,7 +36,7 @@ def _verbs() -> list[str]:
 
 def _kubernetes_versions() -> list[str]:
     """Return the releases that a lab can run, for shell completion."""
-    from scaler.model.component_versions import table
+    from scaler.lab.components.versions import table
 
     return [version.rpartition(".")[0] for version in table().newest["kubernetes"]]
 

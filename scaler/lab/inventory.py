@@ -17,12 +17,13 @@ from scaler.errors import InputError
 from scaler.gateways.local.files import write_atomically
 from scaler.lab import cgroups
 from scaler.lab.components.store import IMAGES_VERSION
+from scaler.lab.components.versions import choose, newest
 from scaler.lab.leaf import SUMS
 from scaler.lab.network import POD_NETWORK
 from scaler.lab.networks import LabNetwork, manifest
 from scaler.lab.roles import ETCD, LOADBALANCER, MASTER, LabBalancer, Shape, role_of
 from scaler.lab.vm.host import has_kvm
-from scaler.model.component_versions import DISTRIBUTION, VARIABLES, choose, newest
+from scaler.model.component_versions import DISTRIBUTION, VARIABLES
 from scaler.model.versions import has_field
 
 if TYPE_CHECKING:

@@ -161,8 +161,8 @@ cluster_dns: 10.96.0.10
 # ---- Binaries --------------------------------------------------------------------------------------------------------
 
 # Where binaries come from. A directory <component>/v<version>/linux-<arch>/<file> on this machine, or an http(s) address
-# from which <address>/v<version>/bin/linux/<arch>/<file> is fetched into scaler's cache. The default
-# address has nothing but Kubernetes: etcd, containerd and runc must then be in the store of scaler's cache already.
+# from which <address>/v<version>/bin/linux/<arch>/<file> is fetched into scaler's cache. With the default
+# address, etcd, containerd, runc and the CNI plugins come from their releases on GitHub.
 # binaries: https://dl.k8s.io/release
 
 # File with the SHA-256 of every binary: lines '<sha256>  <component>/v<version>/linux-<arch>/<file>', as sha256sum
@@ -194,7 +194,7 @@ cluster_dns: 10.96.0.10
 # of containerd; preflight checks that. With distribution, containerd_version only selects the format of containerd's
 # file, which is version 3 from 2.0 on. Set it to 2.0 or later if the package is.
 containerd_version: "1.6.20"
-runc_version: "1.1.5"
+runc_version: "1.4.5"
 
 # Whether runtime_source: store installs containerd from its static archive. Set it to true if hosts have an older glibc
 # than the usual archive needs, like RHEL 8, Kylin V10 and Ubuntu 20.04; then run scaler inventory digests.

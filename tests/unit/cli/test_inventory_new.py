@@ -109,3 +109,14 @@ def test_hosts_can_have_dns_names_and_another_address_in_the_cluster(tmp_path: P
 def test_a_node_ip_of_an_unknown_host_is_refused(tmp_path: Path) -> None:
     done = invoke_cli("new", str(tmp_path / "prod"), *THREE, "--node-ip", "m4=192.0.2.14")
     assert (done.exit_code, done.stderr, list(tmp_path.iterdir())) == (3, naming("no host m4"), [])
+
+
+@pytest.mark.parametrize("version", ["1.28.15", "1.34"])
+@pytest.mark.parametrize(
+    ("options", "source"), [((), "store"), (("--set=runtime_source=distribution",), "distribution")]
+)
+def test_the_runtime_comes_from_the_store_unless_the_distribution_is_requested(
+    tmp_path: Path, version: str, options: tuple[str, ...], source: str
+) -> None:
+    invoke_cli("new", str(tmp_path / "prod"), *THREE, f"--set=kubernetes_version={version}", *options)
+    assert inventory.read(tmp_path / "prod").settings.runtime_source == source
