@@ -102,7 +102,7 @@ import scaler_zstd
 from scaler_digests import BLOCK, KNOWN, digest_of
 from scaler_edits import Written, is_plain, is_text
 from scaler_kernel import record_kernel, restore_kernel
-from scaler_module import NOT_FOUND, TIMED_OUT, Module, read, remove, run
+from scaler_module import NOT_FOUND, TIMED_OUT, Module, limit_text, read, remove, run, scaled
 from scaler_networks import remove_networks
 from scaler_pods import end_pods, mounts_below, remove_containers, unmount
 from scaler_rules import remove_chains
@@ -219,7 +219,7 @@ class Operation:
         RUNNING.mkdir(mode=0o700, exist_ok=True)
         self.lock = os.open(RUNNING, os.O_RDONLY | os.O_DIRECTORY)
         signal.signal(signal.SIGALRM, self.too_long)
-        signal.alarm(WAIT_SECONDS)
+        signal.alarm(round(scaled(WAIT_SECONDS)))
         fcntl.flock(self.lock, fcntl.LOCK_EX)
         signal.alarm(0)
         for left in RUNNING.iterdir():
@@ -231,7 +231,9 @@ class Operation:
 
     def too_long(self, *_: object) -> NoReturn:
         """End: another operation does not."""
-        self.module.fail_json(msg=f"another operation of scaler runs on this host for more than {WAIT_SECONDS} s")
+        self.module.fail_json(
+            msg=f"another operation of scaler runs on this host for more than {limit_text(WAIT_SECONDS)}"
+        )
         raise SystemExit(1)
 
     def outlive(self) -> None:
@@ -275,10 +277,10 @@ class Operation:
             # systemd has CollectMode from 236 on.
             done = run([*start, "2", *properties, "0"], timeout=30)
         why = done.stderr.strip()
-        deadline = time.monotonic() + SCOPE_SECONDS
+        deadline = time.monotonic() + scaled(SCOPE_SECONDS)
         while not why and f"/{unit}" not in read(Path("/proc/self/cgroup")):
             if time.monotonic() > deadline:
-                why = f"it is not in {unit} after {SCOPE_SECONDS:g} s"
+                why = f"it is not in {unit} after {limit_text(SCOPE_SECONDS)}"
             time.sleep(0.002)
         self.unit = "" if why else unit
         if why:

@@ -9,6 +9,8 @@ from pathlib import Path
 from typing import Any, Dict, List, NoReturn, Optional, Sequence
 
 NOT_FOUND, TIMED_OUT = 127, 124
+# The program that loads the module on a host sets it.
+TIMEOUT_FACTOR = 1.0
 
 
 class Module:
@@ -42,6 +44,16 @@ class Module:
         raise SystemExit(status)
 
 
+def scaled(seconds: float) -> float:
+    """Return a timeout, multiplied by ``timeout_factor``; ``run`` does that itself."""
+    return seconds * TIMEOUT_FACTOR
+
+
+def limit_text(seconds: float) -> str:
+    """Return the timeout that applies for ``seconds``, for messages."""
+    return f"{scaled(seconds):g} s (timeout_factor={TIMEOUT_FACTOR:g})"
+
+
 def run(argv: Sequence[str], *, timeout: Optional[float] = None, stdin: str = "") -> "subprocess.CompletedProcess[str]":
     """Run a program and return its output. One that is missing or too slow fails, with the reason in ``stderr``."""
     try:
@@ -52,13 +64,13 @@ def run(argv: Sequence[str], *, timeout: Optional[float] = None, stdin: str = ""
             stderr=subprocess.PIPE,
             encoding="utf-8",
             errors="surrogateescape",
-            timeout=timeout,
+            timeout=timeout and scaled(timeout),
             check=False,
         )
     except OSError as e:
         return subprocess.CompletedProcess(argv, NOT_FOUND, "", str(e))
-    except subprocess.TimeoutExpired as e:
-        return subprocess.CompletedProcess(argv, TIMED_OUT, "", str(e))
+    except subprocess.TimeoutExpired:
+        return subprocess.CompletedProcess(argv, TIMED_OUT, "", f"{argv[0]} timed out after {limit_text(timeout or 0)}")
 
 
 def read(path: Path) -> str:

@@ -12,7 +12,7 @@ from functools import partial
 from pathlib import Path
 from typing import Iterable, List, Set
 
-from scaler_module import read, remove, run
+from scaler_module import read, remove, run, scaled
 
 MOUNTS = Path("/proc/self/mountinfo")
 AT_ONCE = 8
@@ -49,7 +49,7 @@ def remove_docker_containers() -> Set[str]:
 
 def end_pods() -> None:
     """Kill every process in a pod's cgroup and the shims that would look after it; their networks end with them."""
-    deadline = time.monotonic() + 10
+    deadline = time.monotonic() + scaled(10)
     while of_pods() and time.monotonic() < deadline:
         for pid in of_pods():
             with contextlib.suppress(OSError):

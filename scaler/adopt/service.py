@@ -26,6 +26,7 @@ from scaler.gateways.local.places import roots
 from scaler.gateways.local.store import Binary, cache_dir
 from scaler.gateways.ssh import ParamikoSsh
 from scaler.gateways.ssh.addresses import interfaces
+from scaler.gateways.timeouts import VARIABLE, factor, set_factor
 from scaler.install.reference import stored
 from scaler.model import versions
 from scaler.model.base import input_error
@@ -102,6 +103,7 @@ def adopt(
     choices: Choices,
 ) -> Adopted:
     """Read the cluster of the master at ``address``, and write its inventory to ``target``, complete or not at all."""
+    set_factor()
     missing = [parent for parent in target.parents if not parent.exists()]
     try:
         with new_directory(target) as partial:
@@ -191,7 +193,8 @@ def _read_cluster(
         found += balancers.variables
         groups = ({"loadbalancers": balancers.hosts} if balancers.hosts else {}) | groups
         supported = commands.judge(snapshot, etcd="etcd_client" in values, model=built.model, front=balancers.refusal)
-        _write_inventory(directory, snapshot, groups, found, supported, login, kubectl)
+        slow = [Variable(name="timeout_factor", value=factor(), source=VARIABLE)] if factor() > 1 else []
+        _write_inventory(directory, snapshot, groups, (*found, *slow), supported, login, kubectl)
         return Adopted(
             directory, version, groups, found, supported, (*_warnings(snapshot, found), *built.errors), built
         )

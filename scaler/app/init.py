@@ -11,6 +11,7 @@ from scaler.errors import PreflightError, ScalerError, UnreachableError
 from scaler.facts import existing
 from scaler.gateways.kube import manifests
 from scaler.gateways.ssh import on_each, vrrp
+from scaler.gateways.timeouts import scaled
 from scaler.install.binaries import binaries_for, etcd_binaries, kubectl_binary, master_binaries, worker_binaries
 from scaler.install.credentials import check_extra_files
 from scaler.model.state import NO_CLUSTER
@@ -89,7 +90,7 @@ def build_plan(cluster: Cluster) -> Plan:
     warning = (
         f"network_manifests is not set: apply the manifests of your network (cni: {settings.cni}) yourself, once the "
         f"step 'Wait for the API' is done. {cluster.masters[0].name} is not Ready before, and is waited for "
-        f"{JOIN_SECONDS:g} s"
+        f"{scaled(JOIN_SECONDS):g} s"
     )
     return plan.model_copy(update={"warnings": (*plan.warnings, warning)})
 

@@ -12,6 +12,7 @@ from scaler.drivers.cni import CniClients
 from scaler.errors import GuardError, ScalerError
 from scaler.facts import running
 from scaler.gateways.parallel import Threads
+from scaler.gateways.timeouts import limit_text, scaled
 from scaler.model import profiles
 from scaler.model import proxy as proxies
 from scaler.model.network import Network
@@ -116,10 +117,10 @@ def _first_mode(
     kubelets: list[Sequence[str]],
 ) -> ExistingProxy | None:
     """Return the first mode that a host reports; add hosts without kube-proxy to ``silent``, errors to ``problems``."""
-    problems |= {host.name: f"{host.name}: no answer in {SECONDS:g} s" for host in hosts}
+    problems |= {host.name: f"{host.name}: no answer in {limit_text(SECONDS)}" for host in hosts}
     with Threads(_AT_ONCE, leaves=True) as pool, suppress(TimeoutError):
         pending = {pool.submit(running.inspect, session.ssh, host, etcd=False): host.name for host in hosts}
-        for future in as_completed(pending, timeout=SECONDS):
+        for future in as_completed(pending, timeout=scaled(SECONDS)):
             name = pending[future]
             try:
                 host_state = future.result()

@@ -22,6 +22,7 @@ from scaler.engine.runner import new_run_id
 from scaler.errors import InputError, PreflightError, ScalerError
 from scaler.gateways.kube import KubeError, nodes, resources
 from scaler.gateways.local.process import alive
+from scaler.gateways.timeouts import factor, scaled
 from scaler.model.base import Value
 from scaler.model.verification import NodeResult, Result
 from scaler.model.verify_pods import NAMESPACE_PREFIX, RUN_LABEL, VerifyPods
@@ -111,7 +112,7 @@ def verify(session: Session | CloudSession, wanted: Wanted, progress: Callable[[
     )
     with _cleaning_up(where, report, progress):
         if batches:
-            until = clock.now() + timedelta(seconds=wanted.seconds * len(batches)) + SLACK
+            until = clock.now() + timedelta(seconds=scaled(wanted.seconds) * len(batches)) + SLACK * factor()
             holder = NamespaceHolder(host=socket.gethostname(), pid=os.getpid(), until=until)
             verification.begin(holder.model_dump_json())
         for batch in batches:
@@ -287,5 +288,5 @@ def _is_abandoned(metadata: dict[str, Any], now: datetime) -> bool:
     try:
         holder = NamespaceHolder.model_validate_json(metadata.get("annotations", {})[HOLDER_ANNOTATION])
     except (KeyError, ValidationError):
-        return now - datetime.fromisoformat(metadata["creationTimestamp"]) > ORPHANED
+        return now - datetime.fromisoformat(metadata["creationTimestamp"]) > ORPHANED * factor()
     return now > holder.until or (holder.host == socket.gethostname() and not alive(holder.pid))

@@ -37,7 +37,12 @@ Peers = Annotated[
 Outside = Annotated[
     list[str], typer.Option("--outside", metavar="NAME", help="A name outside of the cluster that pods can resolve.")
 ]
-Timeout = Annotated[float, typer.Option(min=30, metavar="SECONDS", help="Timeout for one batch of nodes.")]
+Timeout = Annotated[
+    float | None,
+    typer.Option(
+        min=30, metavar="SECONDS", help="Timeout for one batch of nodes.", show_default="180 * timeout_factor"
+    ),
+]
 _LINT = """Examples:
 
 scaler lint --cluster prod
@@ -54,7 +59,7 @@ def verify(
     skip: Skip = "",
     peers: Peers = [],  # noqa: B006 - never changed
     outside: Outside = [],  # noqa: B006 - never changed
-    timeout: Timeout = 180,
+    timeout: Timeout = None,
     output: Format = Output.text,
 ) -> None:
     """Test that nodes run workload.
@@ -68,7 +73,11 @@ def verify(
         from scaler.app.session import any_opened, read_any
         from scaler.cli.output import verify_view
 
-        wanted = use_case.Wanted(nodes, _words(checks), _words(skip), peers, outside, timeout)
+        wanted = use_case.Wanted(nodes, _words(checks), _words(skip), peers, outside)
+        if timeout:
+            from scaler.gateways.timeouts import Exact
+
+            wanted = wanted._replace(seconds=Exact(timeout))
         with any_opened(read_any(cluster)) as session:
             done = use_case.verify(session, wanted, report.say)
             report.result(verify_view.data(done), lambda: verify_view.show(done), use_case.error(done))

@@ -14,6 +14,7 @@ import typer
 from scaler.cli.options import Cluster, Format
 from scaler.cli.output.report import Output, reporting
 from scaler.errors import InputError
+from scaler.gateways.timeouts import Exact
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
@@ -148,7 +149,7 @@ def _wait(report: Report, source: _Source, seconds: int, every: float) -> Status
         return awaited
 
     # Equal pauses, so that the last one does not end long after the timeout.
-    if wait_while(source.clock, check, timeout=seconds, every=seconds / math.ceil(seconds / every)):
+    if wait_while(source.clock, check, timeout=Exact(seconds), every=seconds / math.ceil(seconds / every)):
         report.say(f"not healthy after {as_text(seconds)}")
     return checks[-1]
 

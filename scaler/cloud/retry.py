@@ -27,6 +27,7 @@ from scaler.errors import (
     UnreachableError,
 )
 from scaler.gateways.clock import SystemClock, retry
+from scaler.gateways.timeouts import factor
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -157,7 +158,14 @@ class Calls:
         except Exception as e:
             if isinstance(e, ScalerError) or (error := self._translate(e)) is None:
                 raise
+            if _is_timeout(e):
+                error.message += f" (timeout_factor={factor():g})"
             raise error from e
+
+
+def _is_timeout(error: BaseException | None) -> bool:
+    """Return whether a socket timed out; each SDK wraps that in errors of its own."""
+    return error is not None and (isinstance(error, TimeoutError) or _is_timeout(error.__context__))
 
 
 def _is_throttled(error: ScalerError) -> bool:

@@ -15,6 +15,7 @@ from scaler.errors import InputError, ScalerError, StepError, UnreachableError
 from scaler.gateways.clock import wait_while
 from scaler.gateways.local import process
 from scaler.gateways.parallel import run_each
+from scaler.gateways.timeouts import factor, limit_text, scaled
 from scaler.model.power import PowerReading
 
 if TYPE_CHECKING:
@@ -53,12 +54,13 @@ def read(cluster: Cluster, host: Host, seconds: float | None = None) -> PowerRea
 def read_all(cluster: Cluster, hosts: Iterable[Host], seconds: float | None = None) -> dict[str, PowerReading]:
     """Return the power states of those ``hosts`` that have power settings, as far as they are known in ``seconds``."""
     by_name = {host.name: host for host in hosts if host.power}
-    deadline = time.monotonic() + (seconds or SECONDS)
+    deadline = time.monotonic() + scaled(seconds or SECONDS)
 
     def one(name: str) -> PowerReading:
         if (left := round(deadline - time.monotonic(), 1)) <= 0:
             return PowerReading(state="unknown", why="not queried: other BMCs are slow to answer", next=_ADDRESS)
-        return read(cluster, by_name[name], left)
+        # The request scales its timeout.
+        return read(cluster, by_name[name], left / factor())
 
     found = run_each(by_name, one, at_once=_AT_ONCE)
     return {name: reading for name, reading in found.items() if isinstance(reading, PowerReading)}
@@ -86,7 +88,8 @@ def wait_until_off(cluster: Cluster, host: Host, clock: Clock, seconds: float) -
 def ignored(host: Host, wanted: PowerState) -> StepError:
     """Return the error for a request that was accepted and had no effect."""
     return StepError(
-        f"{title(host)} accepted the request to power {wanted}, but does not report {wanted} after {SECONDS:g} s",
+        f"{title(host)} accepted the request to power {wanted}, but does not report {wanted} "
+        f"after {limit_text(SECONDS)}",
         hint="check the machine's power supply and the BMC's event log",
     )
 
@@ -131,7 +134,7 @@ def _redfish(power: Power, request: Request, seconds: float) -> str:
         raise InputError("Redfish needs the package sushy", hint=extras.install_command("redfish")) from e
     base = f"{power.url.scheme}://{power.url.netloc}"
     verify = str(power.power_ca) if power.power_ca else not power.power_insecure
-    limits = {"server_side_retries": 1, "connect_timeout": 10, "default_request_timeout": seconds + 1}
+    limits = {"server_side_retries": 1, "connect_timeout": scaled(10), "default_request_timeout": scaled(seconds + 1)}
     connector = sushy.connector.Connector(base, verify=verify, **limits)
     # A BMC is not behind the proxy of this machine.
     connector._session.trust_env = False  # noqa: SLF001

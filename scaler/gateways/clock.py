@@ -9,6 +9,7 @@ from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Protocol, TypeVar
 
 from scaler.errors import ScalerError
+from scaler.gateways.timeouts import scaled
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -65,9 +66,9 @@ def retry(
 ) -> T:
     """Return the result of ``work``; repeat it while it fails with an error for which ``when`` is true.
 
-    It raises the last error ``seconds`` after the first one, or after ``attempts``. ``pause`` returns the seconds to
-    wait after the attempt with that number; they are added to the error's ``retry_after``. If that ends after the
-    deadline, the error is raised at once.
+    It raises the last error ``seconds`` (scaled) after the first one, or after ``attempts``. ``pause`` returns the
+    seconds to wait after the attempt with that number; they are added to the error's ``retry_after``. If that ends
+    after the deadline, the error is raised at once.
     """
     deadline, attempt = math.inf, 0
     while True:
@@ -75,18 +76,18 @@ def retry(
             return work()
         except ScalerError as e:
             attempt, now = attempt + 1, clock.monotonic()
-            deadline = min(deadline, now + seconds)
+            deadline = min(deadline, now + scaled(seconds))
             if not when(e) or now + e.retry_after >= deadline or attempt >= attempts:
                 raise
             clock.sleep(e.retry_after + pause(attempt))
 
 
 def wait_while(clock: Clock, problem: Callable[[], T], *, timeout: float, every: float) -> T:
-    """Call ``problem`` every ``every`` seconds until it reports none, for at most ``timeout`` seconds.
+    """Call ``problem`` every ``every`` seconds until it reports none, for at most ``timeout`` seconds, scaled.
 
     Return its last result: empty, false or None if the wait succeeded, else the reason why it did not.
     """
-    deadline = clock.monotonic() + timeout
+    deadline = clock.monotonic() + scaled(timeout)
     while (reason := problem()) and clock.monotonic() < deadline:
         clock.sleep(every)
     return reason

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import InputError
 from scaler.gateways.parallel import run_each
+from scaler.gateways.timeouts import limit_text
 from scaler.model.names import node_address
 
 if TYPE_CHECKING:
@@ -38,7 +39,7 @@ def resolve(hosts: Iterable[Host], settings: Settings) -> list[Host]:
     """
     hosts = list(hosts)
     waiting = deque(host for host in hosts if host.by_dns and not host.unresolved)
-    found = {host.name: _unresolved(host, f"DNS has no answer within {SECONDS:g} s") for host in waiting}
+    found = {host.name: _unresolved(host, f"DNS has no answer within {limit_text(SECONDS)}") for host in waiting}
     version = ip_address(settings.cluster_dns).version
 
     def work(_: str) -> None:

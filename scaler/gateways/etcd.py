@@ -17,6 +17,7 @@ from pydantic import TypeAdapter, ValidationError
 from scaler.errors import ScalerError, UnreachableError
 from scaler.gateways.clock import retry
 from scaler.gateways.ssh import LostError, is_away
+from scaler.gateways.timeouts import Exact, limit_text, scaled_int
 from scaler.model.etcd import (
     Alarms,
     EndpointHash,
@@ -164,7 +165,8 @@ class Etcdctl:
         self._clock, self._retry_seconds = clock, retry_seconds
         self._answered = False
         self._ssh = ssh
-        self._timeouts = (f"--command-timeout={seconds}s", "--dial-timeout=3s")
+        self._seconds = seconds
+        self._timeouts = (f"--command-timeout={scaled_int(seconds)}s", f"--dial-timeout={scaled_int(3)}s")
         self._hosts = tuple(hosts)
         self._bin = self._client.bin_dir or bin_dir
         self._version = version
@@ -335,7 +337,7 @@ class Etcdctl:
         if self._clock is None or not self._answered:
             return call()
         try:
-            return retry(self._clock, call, when=is_transient, seconds=self._retry_seconds)
+            return retry(self._clock, call, when=is_transient, seconds=Exact(self._retry_seconds))
         except ScalerError as e:
             self._answered = not is_transient(e)
             raise
@@ -382,6 +384,8 @@ class Etcdctl:
             if endpoints == [LOCAL] and any(sign in result.err for sign in _SILENT):
                 raise SilentError(f"{host.name}: etcd does not answer there: {_reason(result.err)}")
             reason = _reason(result.err)
+            if timeouts and "deadline exceeded" in reason:
+                reason += f"; the timeout is {limit_text(self._seconds)}"
             hint = _AUTH_HINT if any(refusal in reason for refusal in _UNAUTHORIZED) else ""
             raise EtcdError(f"etcdctl {shlex.join(argv[:2])} on {host.name}: {reason}", hint=hint)
         return result.out

@@ -10,6 +10,7 @@ from queue import Empty, SimpleQueue
 from typing import TYPE_CHECKING, Any, ParamSpec, Self, TypeVar
 
 from scaler.errors import ScalerError, UnreachableError
+from scaler.gateways.timeouts import limit_text, scaled
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
@@ -100,7 +101,7 @@ def catch_error(work: Callable[[], T]) -> T | ScalerError:
 
 def timeout_error(seconds: float) -> ScalerError:
     """Return the error for something that did not answer within ``seconds``."""
-    return UnreachableError(f"no answer within {seconds:g} s")
+    return UnreachableError(f"no answer within {limit_text(seconds)}")
 
 
 def run_each(
@@ -125,5 +126,5 @@ def run_each(
         futures = {name: pool.submit(one, name) for name in names}
         if seconds is None:
             return {name: future.result() for name, future in futures.items()}
-        done, _ = wait(futures.values(), timeout=seconds)
+        done, _ = wait(futures.values(), timeout=scaled(seconds))
         return {name: future.result() if future in done else timeout_error(seconds) for name, future in futures.items()}

@@ -6,6 +6,7 @@ import socket
 from collections import Counter
 from typing import TYPE_CHECKING
 
+from scaler.gateways.timeouts import scaled
 from scaler.model.endpoints import is_loopback
 
 if TYPE_CHECKING:
@@ -42,7 +43,7 @@ class Routes:
         refused = []
         for candidate in (address, self._others[address]):
             try:
-                socket.create_connection((candidate, port), timeout=_SECONDS).close()
+                socket.create_connection((candidate, port), timeout=scaled(_SECONDS)).close()
             except ConnectionRefusedError:
                 # The host is reachable there, but its server may listen on the other address only, or start later.
                 refused.append(candidate)

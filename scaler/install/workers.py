@@ -19,6 +19,7 @@ from scaler.gateways.kube.watch import Watcher
 from scaler.gateways.local import safe_yaml
 from scaler.gateways.local.files import write_atomically
 from scaler.gateways.local.process import run
+from scaler.gateways.timeouts import Exact, limit_text, scaled_int
 from scaler.install.binaries import binaries_for, kubectl_binary, worker_binaries
 from scaler.install.node_access import role_binding
 from scaler.model import profiles, versions
@@ -259,8 +260,9 @@ class TemplateWorkers(WorkerInstaller):
         return has_cached(ssh, host, {store.digest(binary) for binary in worker_binaries(settings)})
 
 
+_CERTIFICATE_SECONDS = 60
 _RESTART = """
-for i in $(seq 600); do
+for i in $(seq %d); do
   [ -e /var/lib/kubelet/pki/kubelet-client-current.pem ] && break
   sleep 0.1
 done
@@ -289,7 +291,7 @@ class TemplateNodes(NodeInstaller):
         # Only init leaves the profile to the playbook, which keeps that of a host that is set up already.
         self._profile = {} if plan.creates_cluster else {profiles.VARIABLE: profiles.LEGACY}
         # No kubelet's request is approved before all hosts are installed.
-        self._token_minutes = TOKEN_MINUTES + len(plan.hosts) // _HOSTS_PER_MINUTE
+        self._token_minutes = scaled_int(TOKEN_MINUTES + len(plan.hosts) // _HOSTS_PER_MINUTE)
 
     def describe_credentials(self) -> list[str]:
         """Describe the token and kube-proxy's certificate."""
@@ -381,16 +383,16 @@ class TemplateNodes(NodeInstaller):
         """Restart the kubelet once it has its client certificate; client-go would notice that only after 10 s."""
 
         def restart() -> bool:
-            result = context.ssh.run(host, ["sh", "-c", _RESTART], timeout=90)
+            result = context.ssh.run(host, ["sh", "-c", _RESTART % scaled_int(10 * _CERTIFICATE_SECONDS)], timeout=90)
             if result.status == _NO_CERTIFICATE:
-                raise NoCertificateError("it got no client certificate in 60 s")
+                raise NoCertificateError(f"it got no client certificate in {limit_text(_CERTIFICATE_SECONDS)}")
             if result.status != 0:
                 raise StepError(f"the kubelet did not start with its certificate: {result.err.strip()}")
             return "serves" in result.out
 
         # A host that is shutting down refuses the restart.
         seconds = context.cluster.settings.reconnect_seconds
-        return retry(context.clock, restart, when=lambda e: isinstance(e, StepError), seconds=seconds)
+        return retry(context.clock, restart, when=lambda e: isinstance(e, StepError), seconds=Exact(seconds))
 
     def master_marks(self, settings: Settings) -> Marks:
         """Return the role labels, which a kubelet may not set itself, and the taint."""
@@ -466,7 +468,7 @@ def sign_requests(context: JoinContext, names: Collection[str], what: str) -> di
     if timed_out:
         why = {f": {c.message}" for each in csrs for c in each.status.conditions if c.type == "Failed"}
         raise StepError(
-            f"the cluster did not sign {what} in {seconds:g} s{''.join(sorted(why))}",
+            f"the cluster did not sign {what} in {limit_text(seconds)}{''.join(sorted(why))}",
             hint="the controller manager needs --cluster-signing-cert-file and --cluster-signing-key-file",
         )
     signed = bundles.certificates(b"".join(base64.b64decode(each.status.certificate) for each in csrs))

@@ -14,6 +14,7 @@ from scaler.gateways.ansible.templates import render
 from scaler.gateways.local import scaler_process, units
 from scaler.gateways.local.git import WorkTree
 from scaler.gateways.local.scaler_process import GRACE_SECONDS
+from scaler.gateways.timeouts import scaled
 from scaler.jobs import schedule
 from scaler.jobs import service as jobs
 from scaler.jobs.actions import Certs, SaveSnapshot
@@ -97,7 +98,7 @@ def _units(known: ClusterJobs, named: NamedJob, account: ServiceUser, now: datet
         own_manager=account.own_manager,
         credentials=_credentials(named),
         mails=any(isinstance(target, Mail) for target in named.notify),
-        start_seconds=int(job.limit + CLEANUP_SECONDS),
+        start_seconds=int(job.limit + scaled(CLEANUP_SECONDS)),
         stop_seconds=int(GRACE_SECONDS),
     )
     timer = render(

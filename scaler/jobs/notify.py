@@ -14,6 +14,7 @@ import httpx2 as httpx
 from scaler.errors import InputError, ScalerError, UnreachableError
 from scaler.gateways.clock import retry
 from scaler.gateways.local.process import run
+from scaler.gateways.timeouts import scaled
 from scaler.jobs import messages, secrets
 from scaler.jobs.targets import Mail
 
@@ -68,7 +69,7 @@ def _send(target: Webhook, url: str, body: bytes, headers: dict[str, str]) -> No
     """Send the request. Errors never have the address, which is a secret."""
     name = target.display_name
     try:
-        response = httpx.post(url, content=body, headers=headers, timeout=_SECONDS, follow_redirects=False)
+        response = httpx.post(url, content=body, headers=headers, timeout=scaled(_SECONDS), follow_redirects=False)
     except (httpx.HTTPError, httpx.InvalidURL) as e:
         # httpx's own message may contain the address.
         raise UnreachableError(f"{name} does not answer: {type(e).__name__}") from None

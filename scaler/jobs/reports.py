@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.engine import history
 from scaler.errors import ScalerError
+from scaler.gateways.timeouts import scaled
 from scaler.jobs import history as job_history
 
 if TYPE_CHECKING:
@@ -37,7 +38,7 @@ def keep(run: JobRun) -> None:
             "json",
         )
         try:
-            why = run.commands.run(argv, seconds=_SECONDS).message
+            why = run.commands.run(argv, seconds=scaled(_SECONDS)).message
         except ScalerError as e:
             why = e.message
         if why:

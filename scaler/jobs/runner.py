@@ -24,6 +24,7 @@ from scaler.errors import (
 from scaler.gateways.clock import wait_while
 from scaler.gateways.local.process import ProcessError
 from scaler.gateways.local.process import run as run_program
+from scaler.gateways.timeouts import Exact, scaled
 from scaler.jobs import argv as job_argv
 from scaler.jobs import certificates, schedule, shared_runs
 from scaler.jobs import guards as job_guards
@@ -182,7 +183,7 @@ def _check_guards(run: JobRun) -> None:
         return
     name = guards.no_alert[0]
     try:
-        result = run_program(guards.no_alert, timeout=guards.alert_timeout, check=False)
+        result = run_program(guards.no_alert, timeout=Exact(guards.alert_timeout), check=False)
     except ProcessError as e:
         raise GuardError(f"cannot read whether an alert fires: {e.message}", hint="see guards.no_alert") from e
     if result.status != 0:
@@ -358,7 +359,7 @@ def _wait_for_lock(run: JobRun, refused: CommandRecord) -> None:
     wait_while(
         run.clock,
         lambda: not run.interrupts.count and (not held_locally or lock.inspect(run.cluster) is not None),
-        timeout=min(LEASE_SECONDS, run.lock_deadline - now),
+        timeout=Exact(min(LEASE_SECONDS, run.lock_deadline - now)),
         every=1.0,
     )
 
@@ -367,7 +368,7 @@ def _wait_for_retry(run: JobRun, seconds: float) -> bool:
     """Wait before a retry. Return False if there is no time for it, or if the job was interrupted."""
     if run.clock.monotonic() + seconds >= run.deadline:
         return False
-    return wait_while(run.clock, lambda: not run.interrupts.count, timeout=seconds, every=1.0)
+    return wait_while(run.clock, lambda: not run.interrupts.count, timeout=Exact(seconds), every=1.0)
 
 
 def _record_changes(run: JobRun, result: CommandResult) -> None:
@@ -381,7 +382,7 @@ def _record_changes(run: JobRun, result: CommandResult) -> None:
 def _read_health(run: JobRun) -> None:
     """Read the status of the cluster. An unhealthy cluster is no failure of the job."""
     try:
-        result = run.commands.run(job_argv.status(str(run.directory)), seconds=STATUS_SECONDS)
+        result = run.commands.run(job_argv.status(str(run.directory)), seconds=scaled(STATUS_SECONDS))
         run.health, run.health_is_current = job_guards.health(result.data), True
     except (ScalerError, ValueError) as e:
         run.say(f"cannot read cluster status: {e}")

@@ -10,6 +10,7 @@ from typing import Annotated, Literal
 from pydantic import AfterValidator, Field, TypeAdapter
 
 from scaler.model.base import Value
+from scaler.model.durations import TimeoutFactor
 from scaler.model.names import ImageName, NodeName, Word
 from scaler.model.verify_pods import VerifyPods
 
@@ -55,6 +56,7 @@ class Managed(Value):
     wait_seconds: int = Field(default=1800, ge=1)
     poll_seconds: float = Field(default=10.0, gt=0)
     lease_seconds: int = Field(default=60, ge=12)
+    timeout_factor: TimeoutFactor = 1.0
     verify_image: ImageName = "docker.io/library/busybox:1.36"
     verify_pods: VerifyPods = VerifyPods()
 

@@ -48,6 +48,8 @@ def _seconds(value: Any) -> int:  # noqa: ANN401 - any YAML value
 
 Seconds = Annotated[int, BeforeValidator(_seconds), Field(ge=0)]
 """A duration, in seconds."""
+LARGEST_FACTOR = 100
+TimeoutFactor = Annotated[float, Field(ge=1, le=LARGEST_FACTOR, allow_inf_nan=False)]
 
 
 def as_text(seconds: int) -> str:

@@ -10,6 +10,7 @@ from pydantic import BeforeValidator, Field, JsonValue, SecretStr, model_validat
 
 from scaler.model import versions
 from scaler.model.base import Value
+from scaler.model.durations import TimeoutFactor
 from scaler.model.endpoints import join_host_port
 from scaler.model.hooks import Hook
 from scaler.model.machine_pools import Carried, LabelValue, MachinePool, PoolName, labels_and_taints
@@ -227,6 +228,7 @@ class Settings(Value):
     etcd_snapshots: int = Field(default=3, ge=1)
     etcd_stall_seconds: int = Field(default=300, ge=1)
     lease_seconds: int = Field(default=60, ge=12)
+    timeout_factor: TimeoutFactor = 1.0
     reconnect_seconds: int = Field(default=60, ge=0)
     pools: dict[PoolName, MachinePool] = Field(default={})
     hooks: tuple[Hook, ...] = Field(default=(), exclude_if=lambda hooks: not hooks)

@@ -31,6 +31,13 @@ def cause(log: str) -> str:
     return found[0].partition(',"stacktrace"')[0][:_LONGEST]
 
 
+def before_restart(log: str) -> str:
+    """Return the log up to the program's last exit, if the unit was started again since; else nothing."""
+    exits = list(_EXIT.finditer(log))
+    restart = _START.search(log, exits[-1].end()) if exits else None
+    return log[: restart.start()] if restart else ""
+
+
 def _lines(start: str) -> list[str]:
     """Return the program's own lines, the last one first."""
     return [line for line in reversed(start.splitlines()) if line and not _NOISE.match(line)]

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import ScalerError, StepError
 from scaler.install.installer import node_installer
-from scaler.model.logs import cause
+from scaler.model.logs import before_restart, cause
 
 if TYPE_CHECKING:
     from scaler.model.inventory import Host
@@ -61,8 +61,24 @@ def start(context: StepContext, host: Host, *units: str) -> None:
         raise StepError(f"{host.name}: {', '.join(units)} cannot be started again: {result.err.strip()}")
 
 
-# A unit that runs now counts as failing if systemd has restarted it this often.
-_RESTARTS = 3
+# A unit that runs now counts as failing if systemd has restarted it this often, the last time within these seconds.
+_RESTARTS, _RECENT_SECONDS = 3, 60
+# systemd's counter never goes down, so the age of the process decides. Arguments: the unit, and the seconds.
+RECENT_RESTARTS = """
+import subprocess, sys, time
+show = ["systemctl", "show", "--property=NRestarts,ExecMainStartTimestampMonotonic", sys.argv[1]]
+unit = dict(line.split("=") for line in subprocess.check_output(show).decode().split())
+age = time.monotonic() - int(unit["ExecMainStartTimestampMonotonic"]) / 1e6
+print(unit.get("NRestarts", 0) if age < float(sys.argv[2]) else 0)
+"""
+
+
+def _has_just_restarted(context: StepContext, host: Host, unit: str) -> bool:
+    argv = [host.connection.python, "-c", RECENT_RESTARTS, unit, str(_RECENT_SECONDS)]
+    try:
+        return int(context.ssh.run(host, argv, timeout=15).out) > 0
+    except (ScalerError, ValueError):
+        return False
 
 
 def log_excerpt(context: StepContext, host: Host, unit: str) -> str:
@@ -71,7 +87,9 @@ def log_excerpt(context: StepContext, host: Host, unit: str) -> str:
         result = context.ssh.run(host, ["journalctl", "-u", unit, "-n", "1000", "--no-pager", "-o", "cat"], timeout=15)
     except ScalerError:
         return ""
-    line = cause(result.out)
+    # A process that systemd has just restarted has not reached its error yet.
+    exited = before_restart(result.out)
+    line = cause(exited if exited and _has_just_restarted(context, host, unit) else result.out)
     return line and f"\njournalctl -u {unit} on {host.name}: {line}"
 
 
@@ -88,5 +106,5 @@ def failing_units(context: StepContext, host: Host) -> str:
         for state in states
         if state.get("ActiveState") == "failed"
         or state.get("SubState") == "auto-restart"
-        or int(state.get("NRestarts") or 0) >= _RESTARTS
+        or (int(state.get("NRestarts") or 0) >= _RESTARTS and _has_just_restarted(context, host, state["Id"]))
     )

@@ -9,6 +9,7 @@ from scaler.errors import ScalerError
 from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import resources
 from scaler.gateways.kube.watch import Watcher
+from scaler.gateways.timeouts import Exact, limit_text, scaled
 from scaler.verify.checks import is_ready
 
 if TYPE_CHECKING:
@@ -115,6 +116,8 @@ class NodeTestContext:
         self._namespace = where
         self._snapshot = snapshot
         self._deadline = deadline
+        # The limit of the last wait, for messages, if that wait timed out.
+        self.reached_limit = ""
 
     def pod(self, part: str) -> dict[str, Any] | None:
         """Return the node's pod of a part, or a pod by its name, as last read from the API."""
@@ -139,14 +142,17 @@ class NodeTestContext:
 
     def until(self, holds: Callable[[], bool], seconds: float) -> bool:
         """Repeat ``holds`` until it returns True; return whether it did in time."""
-        return self._snapshot.until(holds, min(seconds, self._seconds_left()))
+        limit = Exact(min(scaled(seconds), self._seconds_left()))
+        in_time = self._snapshot.until(holds, limit)
+        self.reached_limit = "" if in_time else limit_text(limit)
+        return in_time
 
     def run(self, part: str, script: str, container: str = "") -> str:
         """Run a script in the node's pod of a part; return its output."""
         left = self._seconds_left()
         if not left:
-            raise ScalerError("the verification timed out")
-        kube = self.kube.within(max(1.0, min(_RUN_SECONDS, left)))
+            raise ScalerError("the verification timed out: raise timeout_factor, or --timeout of scaler verify")
+        kube = self.kube.within(Exact(max(1.0, min(scaled(_RUN_SECONDS), left))))
         return kube.execute(self.namespace, self._name(part), ["sh", "-c", script], container=container)
 
     def delete_pod(self, part: str, seconds: float) -> str:
@@ -154,7 +160,7 @@ class NodeTestContext:
         name, began = self._name(part), self.clock.monotonic()
         self.kube.delete(resources.PODS, [name], namespace=self.namespace)
         if not self.until(lambda: self._snapshot.pod(name) is None, seconds):
-            return f"the pod was deleted and still exists after {self.clock.monotonic() - began:.0f} s"
+            return "the pod was deleted and still exists"
         self.stages["deleted"] = round(self.clock.monotonic() - began, 2)
         return ""
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from scaler.gateways.timeouts import scaled_int
 from scaler.model.pods import VERIFICATION
 from scaler.model.state import Taint
 from scaler.model.verify_pods import RUN_LABEL, VerifyPods
@@ -107,6 +108,9 @@ def container(place: PodPlace, name: str, script: str, *, size: Size = _SMALL, *
         "resources": within(size, place.ranges),
     }
     result = _merge_patch(_merge_patch(own, place.site.container), more)
+    for probe in {"startupProbe", "readinessProbe", "livenessProbe"} & more.keys():
+        # The kubelet's default is 1 s.
+        result[probe] = {"timeoutSeconds": scaled_int(1), **result[probe]}
     if _TMP in script:
         result["volumeMounts"] = [*result.get("volumeMounts", ()), {"name": f"tmp-{name}", "mountPath": _TMP}]
     return result
@@ -126,7 +130,7 @@ def spec(place: PodPlace, containers: Sequence[JsonObject], **more: Any) -> Json
     security: JsonObject = {"runAsNonRoot": True, "runAsUser": _NOBODY, "runAsGroup": _NOBODY, "fsGroup": _NOBODY}
     own = {
         **({"nodeName": place.node} if place.bound else {"affinity": {"nodeAffinity": wanted}}),
-        "terminationGracePeriodSeconds": 5,
+        "terminationGracePeriodSeconds": scaled_int(5),
         "automountServiceAccountToken": False,
         "enableServiceLinks": False,
         "securityContext": security | ({"seccompProfile": {"type": "RuntimeDefault"}} if place.seccomp else {}),

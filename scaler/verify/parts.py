@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from scaler.gateways.timeouts import scaled_int
 from scaler.verify.checks import HOST_PORT, MAIN_SIZE, PORT, ClusterFeatures
 from scaler.verify.manifests import (
     JsonObject,
@@ -150,9 +151,9 @@ def _late_startup(place: PodPlace, kind: str) -> JsonObject:
         place,
         f"start-{kind}",
         until_terminated(f"sleep {_LATE_SECONDS}; {_pass_probe(kind, port)}", status=TERMINATED),
-        startupProbe={**probe_handler, "periodSeconds": 1, "failureThreshold": 60},
+        startupProbe={**probe_handler, "periodSeconds": 1, "failureThreshold": scaled_int(60)},
         # It would kill the container within a second if the startup probe did not delay it.
-        livenessProbe={**probe_handler, "periodSeconds": 1, "failureThreshold": 1, "timeoutSeconds": 5},
+        livenessProbe={**probe_handler, "periodSeconds": 1, "failureThreshold": 1, "timeoutSeconds": scaled_int(5)},
     )
 
 

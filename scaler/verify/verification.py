@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from copy import copy
 from typing import TYPE_CHECKING, Any
 
 from scaler.errors import ScalerError
 from scaler.gateways.kube import nodes, resources
 from scaler.gateways.parallel import Threads, run_each
+from scaler.gateways.timeouts import limit_text, scaled
 from scaler.model.verification import NodeResult, Result
 from scaler.model.verify_pods import RUN_LABEL
 from scaler.verify import checks
@@ -63,7 +65,7 @@ class Verification:
         self._refused: dict[str, str] = {}
         self._refused_services: dict[str, str] = {}
         self._image = image
-        self._seconds = seconds
+        self._seconds = scaled(seconds)
         self._all_peers = all_peers
         self._quick = quick
         # The other nodes that run a pod, and the spec of each Service.
@@ -207,7 +209,7 @@ class Verification:
             peers_running = [self._is_ready(name) and (not hosts or self._is_ready(name, "host")) for name in peers]
             return all(running) and (not peers or enough(peers_running))
 
-        self._snapshot.watch_pods(all_run, min(START_SECONDS, self._seconds))
+        self._snapshot.watch_pods(all_run, min(scaled(START_SECONDS), self._seconds))
 
     def _is_ready(self, name: str, part: str = "main") -> bool:
         pod = self._snapshot.pod(self._places[name].name(part))
@@ -339,7 +341,8 @@ def _others(name: str, names: Sequence[str]) -> list[str]:
 
 
 def _run_api_check(check: ApiCheck, context: NodeTestContext) -> Result:
-    began = context.clock.monotonic()
+    # Checks run in parallel, and each has its own waits.
+    context, began = copy(context), context.clock.monotonic()
     try:
         result = check.inspect(context)
     except ScalerError as e:
@@ -352,13 +355,15 @@ def _run_api_check(check: ApiCheck, context: NodeTestContext) -> Result:
         return Result(check=check.name, group=check.group, outcome="not there", reason=result.what, seconds=seconds)
     outcome = "failed" if result else "passed"
     reason = " ".join(result.split())
+    if reason and context.reached_limit:
+        reason += f"; waited {context.reached_limit}"
     return Result(check=check.name, group=check.group, outcome=outcome, reason=reason, seconds=seconds)
 
 
 def _results_without_pod(chosen: Sequence[Check], why: str, seconds: float) -> list[Result]:
     """Return the results if a node's main pod does not run: all checks have failed, and one of them has the reason."""
     explained = next((check for check in chosen if check.name == "pod-life"), chosen[0] if chosen else None)
-    text = f"the pod does not run after {min(START_SECONDS, seconds):g} s: {why}"
+    text = f"the pod does not run after {limit_text(min(scaled(START_SECONDS), seconds))}: {why}"
     return [
         Result(check=each.name, group=each.group, outcome="failed", reason=text if each is explained else _NOT_TRIED)
         for each in chosen

@@ -525,7 +525,7 @@ class FakeControlPlane:
                 return self._https(machine, request_of(stdin))
             case [_, "-", "https.listen"]:
                 return self._listen(machine, request_of(stdin))
-            case [_, "-c", script, _, command] if "AF_UNIX" in script:
+            case [_, "-c", script, _, command, _] if "AF_UNIX" in script:
                 return self._socket(host.name, command)
             case ["cat", "/etc/nginx/nginx.conf"]:
                 servers = self.balancers[host.name].servers.values()
@@ -544,9 +544,9 @@ class FakeControlPlane:
                 did = {HOLD: "hold", LET_GO: "let go", SEND_ON: "send on", SEND_NOTHING_ON: "send nothing on"}[script]
                 self._did(f"{did} {host.name}")
                 return SshResult(self.no_handover, "", "no TEE target" if self.no_handover else "")
-            case [_, "-c", script] if script == leader.HOLD:
+            case [_, "-c", script, _] if script == leader.HOLD:
                 return SshResult(0, self.pause_ends, "")
-            case ["sh", "-c", _, "hold", name]:
+            case ["sh", "-c", _, "hold", name, _]:
                 if name == "held":
                     self._did(f"freeze {host.name}")
                 return SshResult(self.no_pause, "", "")

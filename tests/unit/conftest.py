@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from scaler.engine import lock
+from scaler.gateways import timeouts
 from scaler.pki import certificates
 from scaler.steps.cluster import pki
 from tests.fakes.dns import Dns
@@ -35,6 +36,13 @@ def _quick_runs() -> Iterator[None]:
         patched.setattr(pki, "new_service_account_key", _SERVICE_ACCOUNT_KEY)
         patched.setattr(lock, "orphans", SimpleNamespace(kill_orphans=list))
         yield
+
+
+@pytest.fixture(autouse=True)
+def _default_timeouts(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let no test inherit the timeout_factor of another test's inventory."""
+    monkeypatch.delenv(timeouts.VARIABLE, raising=False)
+    monkeypatch.setattr(timeouts, "_factor", 1.0)
 
 
 @pytest.fixture(autouse=True)

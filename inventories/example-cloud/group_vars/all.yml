@@ -31,6 +31,9 @@ admin_kubeconfig: admin.kubeconfig
 # Seconds that a Lease in the cluster is valid without a renewal.
 # lease_seconds: 60
 
+# Multiplies all of scaler's built-in timeouts, from 1 to 100. Raise it for slow machines or networks.
+# timeout_factor: 1.0
+
 # The image of the pods for the smoke tests of --verify: any with sh, date, nc, wc and httpd, for Linux. Use a mirror if
 # nodes cannot reach Docker Hub.
 # verify_image: docker.io/library/busybox:1.36

@@ -66,6 +66,9 @@ api_endpoint: 192.0.2.10:6443
 # Seconds that a run's Lease on the cluster is valid without a renewal. It is renewed six times within this time.
 # lease_seconds: 60
 
+# Multiplies all of scaler's built-in timeouts, from 1 to 100. Raise it for slow machines or networks.
+# timeout_factor: 1.0
+
 # Seconds to wait for a host that answered in this run and then lost its connection, by a network failure or a reboot.
 # Increase it if machines take minutes to boot. The other hosts of the step wait as well.
 # reconnect_seconds: 60

@@ -17,6 +17,7 @@ from scaler.facts import api_clients, running
 from scaler.gateways.parallel import run_each
 from scaler.gateways.ssh import on_each
 from scaler.gateways.ssh.addresses import interfaces
+from scaler.gateways.timeouts import scaled
 from scaler.plan.departure import Departure, of_one_master
 
 if TYPE_CHECKING:
@@ -102,7 +103,7 @@ def _read_hosts(session: Session, departure: Departure, needed: Collection[str])
     port = next((each.api_port for each in departure.seen.values() if each.api_port), lb.API_SERVER_PORT)
     first = [host for name, host in departure.cluster.hosts().items() if name in needed and name not in leaving]
     others = [host for host in departure.cluster.working() if host.name not in needed]
-    end = session.clock.monotonic() + SEARCH_SECONDS
+    end = session.clock.monotonic() + scaled(SEARCH_SECONDS)
 
     def read(host: Host) -> HostClients | None:
         in_time = host.name in needed or session.clock.monotonic() < end

@@ -9,6 +9,7 @@ from scaler.errors import LockedError
 from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import lease
 from scaler.gateways.kube.lease import LeaseChangedError
+from scaler.gateways.timeouts import Exact
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -53,7 +54,7 @@ def remove(session: Runner, found: Held, progress: Callable[[str], None]) -> Non
             raise _in_use(session, current)
         return current is not None
 
-    if wait_while(session.clock, unchanged, timeout=found.seconds, every=_POLL_SECONDS):
+    if wait_while(session.clock, unchanged, timeout=Exact(found.seconds), every=_POLL_SECONDS):
         try:
             lease.free(session.kube, found)
         except LeaseChangedError:

@@ -20,6 +20,7 @@ from scaler.errors import PreflightError, ScalerError, UnreachableError
 from scaler.gateways import inventory
 from scaler.gateways.kube import kubeconfig, lease
 from scaler.gateways.parallel import catch_error, run_each, timeout_error
+from scaler.gateways.timeouts import Exact, scaled
 from scaler.model.state import MASTER_ROLES
 from scaler.model.status import BackendSnapshot, BalancerSnapshot, CertificateSnapshot, Status, Unknown
 from scaler.pki import bundles
@@ -56,7 +57,7 @@ def collect(session: Session) -> Status:
     for master in cluster.masters:
         work[f"tls {master.name}"] = partial(session.certificate_at, master.address, 6443)
     work |= {f"balancer {b.name}": partial(status_hosts.read_backends, session, b) for b in queried if b.host is None}
-    end = clock.monotonic() + _CLIENTS_SECONDS
+    end = clock.monotonic() + scaled(_CLIENTS_SECONDS)
     results = run_each(work, lambda name: work[name](), seconds=SECONDS)
     if isinstance(failed := results["api"], ScalerError) and api.nodes is None:
         api.why = api.why if api.version else failed.message
@@ -64,7 +65,7 @@ def collect(session: Session) -> Status:
     seen = {
         name: snapshot.running for name, snapshot in snapshots.items() if not isinstance(snapshot.running, ScalerError)
     }
-    clients = api_clients.find_clients(session, seen, seconds=max(0.0, end - clock.monotonic()))
+    clients = api_clients.find_clients(session, seen, seconds=Exact(max(0.0, end - clock.monotonic())))
     status = _combine(session, api, snapshots, results, queried, left)
     mismatch = installer.compare(cluster, status)
     power = pools.power_states(cluster, {node.name for node in status.nodes or () if node.ready})

@@ -13,6 +13,7 @@ from scaler.cloud.retry import error_of, is_temporary, with_jitter
 from scaler.errors import AmbiguousError, CloudError, ConflictError, ScalerError, StillGoingError
 from scaler.gateways.clock import retry
 from scaler.gateways.kube import KubeError
+from scaler.gateways.timeouts import Exact
 from scaler.model.pools import Operation, Progress
 from scaler.plan import zones
 from scaler.steps.context import RunContext
@@ -141,7 +142,7 @@ def wait(context: CloudContext, poll: Callable[[], T], what: str, operation: Ope
         context.clock,
         try_poll,
         when=lambda e: isinstance(e, StillGoingError),
-        seconds=context.wait_seconds,
+        seconds=Exact(context.wait_seconds),
         pause=lambda _: with_jitter(context.poll_seconds),
     )
 

@@ -10,6 +10,7 @@ from scaler.errors import StepError
 from scaler.gateways import kube
 from scaler.gateways.clock import retry
 from scaler.gateways.kube import pods
+from scaler.gateways.timeouts import Exact
 from scaler.plan.drain import obstacles
 from scaler.plan.drain.forecast import forecast
 from scaler.plan.plan import Drain
@@ -45,7 +46,7 @@ class CapacityChecked(Irreversible):
             context.clock,
             lambda: self._check(context, hosts),
             when=lambda e: isinstance(e, _StillTaintedError),
-            seconds=seconds,
+            seconds=Exact(seconds),
             pause=lambda _: min(context.poll_seconds, 2.0),
         )
         return {}

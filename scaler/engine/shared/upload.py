@@ -19,6 +19,7 @@ from scaler.errors import ScalerError
 from scaler.gateways.clock import retry
 from scaler.gateways.kube import ForbiddenError, InvalidError, journals
 from scaler.gateways.kube.journals import InventoryChange, JournalSummary, StoredJournal
+from scaler.gateways.timeouts import scaled
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -128,7 +129,7 @@ class Uploader:
     def _is_due(self, event: Event) -> bool:
         waited = self._clock.monotonic() - self._tried_at
         if self._error and (self._context.plan.without_api or event.kind not in _UPLOADED):
-            return waited >= _PAUSE_SECONDS
+            return waited >= scaled(_PAUSE_SECONDS)
         if event.kind == "undo-intent" and len(self._form.content) > _LARGE_BYTES:
             return waited >= _LARGE_SECONDS
         return event.kind in _UPLOADED

@@ -26,6 +26,7 @@ from scaler.facts.scripts.common import (
     read_text,
     sockets,
 )
+from scaler.facts.scripts.timeouts import scaled
 
 API_PORT = 6443
 # Limits for each place that is searched.
@@ -171,9 +172,9 @@ def read(servers: List[str], port: int, places: List[str]) -> Json:
     api_port = int(flag(api.argv, "secure-port") or API_PORT) if api else None
     incoming = {(each.address, each.peer) for each in sockets(ESTABLISHED) if each.port == api_port}
     outgoing, addresses = connected(running, servers, port)
-    files, end = Kubeconfigs(), time.monotonic() + SECONDS
+    files, end = Kubeconfigs(), time.monotonic() + scaled(SECONDS)
     search = start_thread(files.search, running, places)
-    search.join(SECONDS)
+    search.join(scaled(SECONDS))
     for lookup in list(files.lookups):
         lookup.join(max(0.0, end - time.monotonic()))
     return {

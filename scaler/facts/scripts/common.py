@@ -12,6 +12,8 @@ import struct
 import subprocess
 from typing import Any, Collection, Dict, Iterable, Iterator, List, NamedTuple, Optional, Sequence, Tuple
 
+from scaler.facts.scripts.timeouts import limit_text, scaled
+
 Json = Dict[str, Any]
 
 CONTROL_PLANE = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
@@ -92,11 +94,16 @@ def output(*argv: str, seconds: float = 10, required: bool = False, with_errors:
     """
     env = {"PATH": os.environ.get("PATH", os.defpath) + ":" + PROGRAMS_IN, "LC_ALL": "C"}
     err = subprocess.STDOUT if with_errors else subprocess.DEVNULL
-    with contextlib.suppress(OSError, *(() if required else [subprocess.TimeoutExpired])):
+    try:
         done = subprocess.run(
-            argv, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=err, timeout=seconds, env=env
+            argv, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=err, timeout=scaled(seconds), env=env
         )
         return "" if with_errors and done.returncode else done.stdout.decode(errors="replace")
+    except subprocess.TimeoutExpired:
+        if required:
+            raise subprocess.SubprocessError("%s timed out after %s" % (argv[0], limit_text(seconds))) from None
+    except OSError:
+        pass
     return ""
 
 

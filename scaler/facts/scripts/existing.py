@@ -18,6 +18,7 @@ from scaler.facts.scripts.common import (
     server_version,
     trusting,
 )
+from scaler.facts.scripts.timeouts import scaled
 
 # The others are distributions that run several components in one process.
 PROGRAMS = (*COMPONENTS, "hyperkube", "k0s", "k3s", "kubelite", "rke2")
@@ -50,7 +51,7 @@ def probe_api(server: str, ca: str) -> Dict[str, bool]:
         contexts.insert(0, checked)
     for context in contexts:
         try:
-            with socket.create_connection((host.strip("[]"), int(port)), timeout=SECONDS) as raw:
+            with socket.create_connection((host.strip("[]"), int(port)), timeout=scaled(SECONDS)) as raw:
                 with context.wrap_socket(raw) as connection:
                     response = server_version(connection)
         except ssl.SSLError as e:

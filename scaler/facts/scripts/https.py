@@ -11,13 +11,14 @@ from scaler.facts.scripts.common import (
     Json,
     trusting,
 )
+from scaler.facts.scripts.timeouts import limit_text, scaled
 
 
 class NamedConnection(http.client.HTTPSConnection):
     """HTTPS to an address, under another name."""
 
     def __init__(self, request: Json, seconds: float) -> None:
-        super().__init__(request["address"], request["port"], timeout=seconds)
+        super().__init__(request["address"], request["port"], timeout=scaled(seconds))
         ca, ca_file = request["ca"] or None, request["ca_file"] or None
         self.name = request["name"] or request["address"]
         self.tls = trusting(ca, ca_file) if ca or ca_file else ssl._create_unverified_context()
@@ -35,6 +36,8 @@ def get(request: Json, seconds: float) -> Json:
         connection.request("GET", request["path"])
         status = connection.getresponse().status
         connection.close()
+    except socket.timeout:
+        return {"status": 0, "error": "timed out after " + limit_text(seconds)}
     except (OSError, ValueError, http.client.HTTPException) as e:
         return {"status": 0, "error": str(e) or type(e).__name__}
     return {"status": status, "error": "" if status == 200 else "HTTP %d" % status}
@@ -69,15 +72,15 @@ def listen(address: str, ports: List[int], files: Dict[str, str], path: str, cli
     tls = trusting(None, files["ca_file"], ssl.Purpose.CLIENT_AUTH)
     tls.load_cert_chain(files["certificate"], files["key"])
     tls.verify_mode = ssl.CERT_REQUIRED
-    free = time.time() + seconds
+    free = time.time() + scaled(seconds)
     listeners = {bind(address, port, free): port for port in ports}
-    end = time.time() + seconds
+    end = time.time() + scaled(seconds)
     reached: Set[Tuple[str, int]] = set()
     while time.time() < end and clients > len(reached):
         for listener in select.select(list(listeners), [], [], 0.2)[0]:
             try:
                 raw, peer = listener.accept()
-                raw.settimeout(5)
+                raw.settimeout(scaled(5))
                 with tls.wrap_socket(raw, server_side=True) as connection:
                     line = connection.recv(4096).decode(errors="replace").split(" ")
                     connection.sendall(b"HTTP/1.0 200 OK\r\nContent-Length: 0\r\n\r\n")

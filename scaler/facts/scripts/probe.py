@@ -27,6 +27,7 @@ from scaler.facts.scripts.common import (
 )
 from scaler.facts.scripts.services import read as read_services
 from scaler.facts.scripts.system import read as read_system
+from scaler.facts.scripts.timeouts import scaled
 
 NO_DATA = {"lost+found", ".snapshot", ".snapshots", ".zfs", ".keep", ".kubelet-keep", ".kubernetes-cni-keep"}
 # useradd copies these to the home of the user etcd, which is its data directory.
@@ -87,9 +88,9 @@ def reach(endpoint: str, ca: str) -> Dict[str, str]:
     host, _, port = endpoint.rpartition(":")
     try:
         context = trusting(ca)
-        with socket.create_connection((host.strip("[]"), int(port)), timeout=5) as raw:
+        with socket.create_connection((host.strip("[]"), int(port)), timeout=scaled(5)) as raw:
             with context.wrap_socket(raw, server_hostname=host.strip("[]")) as connection:
-                connection.settimeout(2)
+                connection.settimeout(scaled(2))
                 version = str(server_version(connection).get("gitVersion", "")).lstrip("v")
     except (OSError, ValueError) as e:
         return {"endpoint": endpoint, "error": str(e) or type(e).__name__}

@@ -18,6 +18,7 @@ from typing import Callable, Dict, List, Optional
 
 from scaler.facts.scripts.certificates import RENEWAL, fingerprint, load, rewrite, text_of
 from scaler.facts.scripts.common import LISTEN, RECORDS, Json, Process, digest, output, read_bytes, sockets
+from scaler.facts.scripts.timeouts import scaled
 
 # As for the playbooks: a file of an earlier release was renamed into place at most this long after its receipt.
 RENAME_SECONDS = 10.0
@@ -169,10 +170,10 @@ def restart(name: str, unit: str) -> Json:
     old = Process(output("systemctl", "show", "--property=MainPID", unit).strip().rpartition("=")[2] or "0")
     output("systemctl", "reset-failed", unit)
     job = subprocess.Popen(["systemctl", "restart", unit], stdin=subprocess.DEVNULL, stderr=subprocess.PIPE)
-    deadline = time.monotonic() + GRACE_SECONDS
+    deadline = time.monotonic() + scaled(GRACE_SECONDS)
     while name != "etcd" and job.poll() is None and old.read("cmdline"):
         if name == "kube-apiserver" and {each.name for each in sockets(LISTEN)} & set(old.open_files()):
-            deadline = time.monotonic() + GRACE_SECONDS
+            deadline = time.monotonic() + scaled(GRACE_SECONDS)
         if time.monotonic() > deadline:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(int(old.pid), signal.SIGKILL)

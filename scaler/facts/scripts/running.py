@@ -24,6 +24,7 @@ from scaler.facts.scripts.common import (
     small_text,
     sockets,
 )
+from scaler.facts.scripts.timeouts import scaled
 
 NAMED = re.compile(r"[:=]\s*[\"']?(/[-._/A-Za-z0-9]+\.(?:crt|pem))")
 INLINE = re.compile(r"client-certificate-data:\s*[\"']?([A-Za-z0-9+/=]+)")
@@ -75,7 +76,7 @@ def proxy_mode() -> str:
     host = "127.0.0.1" if not own else "[%s]" % own[0] if ":" in own[0] else own[0]
     with contextlib.suppress(OSError, ValueError):
         opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-        mode: bytes = opener.open("http://%s:10249/proxyMode" % host, timeout=2).read(64)
+        mode: bytes = opener.open("http://%s:10249/proxyMode" % host, timeout=scaled(2)).read(64)
         return mode.decode(errors="replace").strip()
     return ""
 

@@ -25,6 +25,7 @@ from scaler.facts.scripts.common import (
     read_text,
     trusting,
 )
+from scaler.facts.scripts.timeouts import scaled
 
 PLACES = ("/lib/systemd", "/usr/lib/systemd", "/usr/local/lib/systemd", "/run/systemd", "/etc/systemd")
 MANIFESTS = (
@@ -118,7 +119,7 @@ def fetch(url: str, variables: Variables, headers: Dict[str, str], *, verify: bo
     context = trusting() if verify else ssl._create_unverified_context()
     proxies = urllib.request.ProxyHandler({url.partition(":")[0]: proxy} if proxy else {})
     opener = urllib.request.build_opener(proxies, urllib.request.HTTPSHandler(context=context))
-    return bytes(opener.open(urllib.request.Request(url, headers=headers), timeout=SECONDS).read(LARGEST))  # noqa: S310
+    return bytes(opener.open(urllib.request.Request(url, headers=headers), timeout=scaled(SECONDS)).read(LARGEST))  # noqa: S310
 
 
 def attempt(target: str, url: str, variables: Variables, action: Callable[[], object]) -> Json:

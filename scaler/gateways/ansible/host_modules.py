@@ -35,6 +35,7 @@ sources, request = json.loads({data})
 for name, source in sources:
     module = sys.modules[name] = types.ModuleType(name)
     exec(compile(source, name + ".py", "exec"), module.__dict__)
+sys.modules["scaler_module"].TIMEOUT_FACTOR = request.get("timeout_factor", 1)
 module.main(sys.modules["scaler_module"].Module(request))
 """
 # RHEL 8 always has the second one, and the first only with the package python3.
@@ -81,6 +82,7 @@ class HostModule(ActionBase):  # type: ignore[misc]
     def act(self, args: dict[str, Any], variables: dict[str, Any]) -> dict[str, Any]:
         """Run the module on the host, and return its result."""
         called_with = request(self.module, args, check_mode=bool(self._task.check_mode), diff=bool(self._task.diff))
+        called_with["timeout_factor"] = float(self._templar.template(variables.get("timeout_factor", 1)))
         given = str(self._templar.template(variables.get("ansible_python_interpreter") or "auto"))
         python = _ANY_PYTHON if given == DEFAULT_PYTHON or given.startswith("auto") else shlex.join(shlex.split(given))
         # Python 3.6 takes the encoding of file names from the locale.

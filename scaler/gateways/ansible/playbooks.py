@@ -28,6 +28,7 @@ from scaler.gateways.ansible import orphans
 from scaler.gateways.ansible.launcher import Launcher
 from scaler.gateways.local.process import LOCALE
 from scaler.gateways.ssh import openssh
+from scaler.gateways.timeouts import factor, scaled_int
 from scaler.model.logs import cause
 
 if TYPE_CHECKING:
@@ -37,6 +38,8 @@ if TYPE_CHECKING:
 
 # With a tag Ansible would read these as none, booleans, dates or numbers in spite of quotes. None can be a template.
 _OTHER_TYPE = re.compile(r"(?i)|~|null|yes|no|on|off|true|false|[-+]?\.(inf|nan)|[-+.]?\d[\w:+-]*(\.[\w+-]*)?")
+# OpenSSH and Ansible report their timeouts only as text.
+_TIMED_OUT = re.compile(r"(via|over) ssh: .*(timed out|not responding)|Timeout \(\d+s\) waiting", re.DOTALL)
 
 # What Ansible, Python and OpenSSH need of scaler's environment. The rest may be secrets, like the keys of a cloud.
 _INHERITED = re.compile(
@@ -129,7 +132,7 @@ class RunnerPlaybooks:
         """
         import ansible_runner  # noqa: PLC0415 - only commands that change something need it
 
-        hosts = list(hosts)
+        hosts, variables = list(hosts), {**variables, "timeout_factor": factor()}
         logins = openssh.prepare(hosts, self._known_hosts, self._control, {orphans.VARIABLE: orphans.mark()})
         own = {name: {**login, **(host_variables or {}).get(name, {})} for name, login in logins.variables.items()}
         private = Path(tempfile.mkdtemp(prefix=f"{Path(playbook).stem}-", dir=self._private))
@@ -172,6 +175,8 @@ class RunnerPlaybooks:
     def _environment(self) -> dict[str, str]:
         python_path = [str(assets.PLAYBOOKS.parent), os.environ.get("PYTHONPATH", "")]
         return {
+            # For sudo. The operator's own value replaces it.
+            "ANSIBLE_TIMEOUT": str(scaled_int(10)),
             **{name: value for name, value in os.environ.items() if _INHERITED.fullmatch(name)},
             **LOCALE,
             orphans.VARIABLE: orphans.mark(),
@@ -214,6 +219,8 @@ class _Results:
                 self._progress(f"{host}: {task}")
         elif kind in {"runner_on_failed", "runner_on_unreachable"} and not data.get("ignore_errors"):
             why = f"{task}: {_message(result)}"
+            if _TIMED_OUT.search(why):
+                why += f"; {openssh.describe_timeouts()}"
             self._failures[host] = Lost(f"{UNREACHABLE}: {why}") if kind == "runner_on_unreachable" else why
         return False
 

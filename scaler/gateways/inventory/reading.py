@@ -16,6 +16,7 @@ from scaler.gateways.inventory import ansible, groups, hosts, ignored, limits, p
 from scaler.gateways.inventory.groups import GROUPS
 from scaler.gateways.inventory.sources import OWN_FILE
 from scaler.gateways.local.places import inventory_of
+from scaler.gateways.timeouts import set_factor
 from scaler.model.base import input_error
 from scaler.model.inventory import Cluster, Host, Settings
 from scaler.model.summaries import FEW, host_list, shown
@@ -216,6 +217,7 @@ def _build_cluster(
         settings = _build_settings(found, master)
     if mistakes:
         return None
+    set_factor(settings.timeout_factor)
     fields = {
         "directory": found.directory,
         "hosts_file": found.path,

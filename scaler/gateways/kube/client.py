@@ -19,6 +19,7 @@ from scaler.gateways.kube import errors, resources, streams
 from scaler.gateways.kube.connection import ApiConnection
 from scaler.gateways.kube.errors import KubeError, NotFoundError, UnknownResourceError
 from scaler.gateways.kube.resources import CSRS, NODES, PODS, Resource
+from scaler.gateways.timeouts import Exact, limit_text, scaled
 from scaler.model.state import ApiObject, ListPage
 
 if TYPE_CHECKING:
@@ -159,7 +160,7 @@ class Kube:
         """Yield each existing object as ADDED, then for ``seconds`` each that is ADDED, MODIFIED or DELETED."""
         query = {"watch": "true", "timeoutSeconds": max(1, seconds), "labelSelector": labels, "fieldSelector": fields}
         path, action = self._resolve(resource).path(namespace), f"watch {resource}"
-        with self.within(seconds + self._timeout)._open("GET", path, action, query=query) as response:  # noqa: SLF001
+        with self.within(Exact(seconds + scaled(self._timeout)))._open("GET", path, action, query=query) as response:  # noqa: SLF001
             pending = b""
             for chunk in response.iter_bytes():
                 *lines, pending = (pending + chunk).split(b"\n")
@@ -260,7 +261,7 @@ class Kube:
 
         _try_each(delete_one, names)
         if wait and uids and (left := wait_while(self._clock, remaining, timeout=self._timeout, every=0.2)):
-            raise errors.NoAnswerError(f"{resource} {', '.join(left)} not deleted within {self._timeout:g} s")
+            raise errors.NoAnswerError(f"{resource} {', '.join(left)} not deleted within {limit_text(self._timeout)}")
 
     def delete_all(
         self,
@@ -468,7 +469,7 @@ class Kube:
         params = {key: value for key, value in (query or {}).items() if value not in (None, "")}
         content = None if body is None else json.dumps(body)
         request = httpx.Request(method, path, params=params, headers=headers, content=content)
-        with self.connection.open(self.server, request, self._timeout, reuse=reuse) as response:
+        with self.connection.open(self.server, request, scaled(self._timeout), reuse=reuse) as response:
             if not (response.status_code == HTTPStatus.SWITCHING_PROTOCOLS if upgrade else response.is_success):
                 text, from_kubelet = response.read().decode(errors="replace"), bool(_FROM_KUBELET.search(path))
                 raise errors.from_response(action, response.status_code, text, from_kubelet=from_kubelet)

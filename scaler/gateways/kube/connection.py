@@ -27,6 +27,7 @@ from scaler.gateways.kube import kubeconfig, pool
 from scaler.gateways.kube.errors import ExpiredError, NoAnswerError, PluginError, SilentServerError
 from scaler.gateways.kube.kubeconfig_export import Exported, export
 from scaler.gateways.local.process import NotStartedError, ProcessError, run
+from scaler.gateways.timeouts import Exact, limit_text, scaled
 from scaler.model.endpoints import is_loopback
 
 if TYPE_CHECKING:
@@ -93,7 +94,7 @@ class Plugin:
             hint = spec.get("installHint") or "install it, or correct the kubeconfig"
             raise PluginError(f"the credential plugin {command} cannot be run on this machine", hint=hint) from e
         except ProcessError as e:
-            raise PluginError(f"{failed}: no answer within {PLUGIN_SECONDS:g} s", hint=hint) from e
+            raise PluginError(f"{failed}: no answer within {limit_text(PLUGIN_SECONDS)}", hint=hint) from e
         except (AttributeError, KeyError, TypeError, ValueError) as e:
             raise PluginError(f"{failed}: it printed no ExecCredential with credentials", hint=hint) from e
         return credentials
@@ -133,14 +134,14 @@ class ApiConnection:
         url, name = self._locate(context, server)
         request.url = url.copy_with(raw_path=url.raw_path.rstrip(b"/") + request.url.raw_path)
         request.headers["Host"] = address = url.netloc.decode()
-        timeouts = httpx.Timeout(timeout, connect=min(timeout, _CONNECT_SECONDS))
+        timeouts = httpx.Timeout(timeout, connect=min(timeout, scaled(_CONNECT_SECONDS)))
         request.extensions = {"timeout": timeouts.as_dict(), "sni_hostname": name}
         try:
             with self._send(context, request, reuse=reuse) as response:
                 yield response
         except httpx.TimeoutException as e:
             seconds = timeouts.connect if isinstance(e, httpx.ConnectTimeout) else timeout
-            raise NoAnswerError(f"no answer from {address} within {seconds:g} s") from e
+            raise NoAnswerError(f"no answer from {address} within {limit_text(Exact(seconds or 0))}") from e
         except httpx.RequestError as e:
             cause = f"the proxy answered {e}" if isinstance(e, httpx.ProxyError) else str(e).split("] ", 1)[-1]
             raise SilentServerError(f"{address}: {cause or 'the connection was closed'}") from e

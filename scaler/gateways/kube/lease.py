@@ -13,6 +13,7 @@ from pydantic import ValidationError
 
 from scaler.errors import LockedError
 from scaler.gateways.kube import AlreadyExistsError, KubeError, NotFoundError, ObjectChangedError, resources
+from scaler.gateways.timeouts import Exact, scaled
 from scaler.model.base import Value
 from scaler.model.holder import Holder
 from scaler.model.status import LeaseSnapshot
@@ -118,7 +119,9 @@ def _put(kube: Kube, version: str, annotations: dict[str, str], spec: dict[str, 
         "metadata": {"name": NAME, "namespace": NAMESPACE, "annotations": annotations},
         "spec": spec,
     }
-    client = kube.within(_REQUEST_SECONDS)
+    # Whatever timeout_factor is, a write that hangs must leave time for another one.
+    longest = max(_REQUEST_SECONDS, spec["leaseDurationSeconds"] / 3)
+    client = kube.within(Exact(min(scaled(_REQUEST_SECONDS), longest)))
     try:
         if not version:
             return client.create([lease])[0]

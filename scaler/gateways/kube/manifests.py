@@ -11,6 +11,7 @@ from scaler.gateways.kube.kubeconfig import WITHOUT_PROXY
 from scaler.gateways.local import safe_yaml, text
 from scaler.gateways.local.process import run
 from scaler.gateways.local.store import cache_dir
+from scaler.gateways.timeouts import scaled_int
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -40,7 +41,8 @@ def apply(kubectl: Path, kube: Kube, objects: Sequence[JsonObject]) -> None:
     """Apply ``objects`` server-side with kubectl, exactly as their authors expect; raises KubeError."""
     url, name = kube.connection.locate(kube.server)
     where = [f"--kubeconfig={kube.connection.path}", f"--server={url}", f"--tls-server-name={name}"]
-    how = ["--server-side", "--force-conflicts", "--request-timeout=20s", f"--cache-dir={cache_dir() / 'kubectl'}"]
+    timeout = f"--request-timeout={scaled_int(20)}s"
+    how = ["--server-side", "--force-conflicts", timeout, f"--cache-dir={cache_dir() / 'kubectl'}"]
     document = json.dumps({"apiVersion": "v1", "kind": "List", "items": objects})
     argv = [str(kubectl), "apply", *where, *how, "-f", "-"]
     done = run(argv, stdin=document, timeout=120, env=WITHOUT_PROXY, check=False)

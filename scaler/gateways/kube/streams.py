@@ -17,6 +17,7 @@ from wsproto.connection import Connection
 from wsproto.utilities import LocalProtocolError
 
 from scaler.gateways.kube.errors import CommandError, KubeError, NoAnswerError, SilentServerError
+from scaler.gateways.timeouts import limit_text, scaled
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -41,7 +42,7 @@ class Channels:
 
     def __init__(self, stream: httpcore.NetworkStream, action: str, seconds: float) -> None:
         self._stream, self._action, self._seconds = stream, action, seconds
-        self._deadline = time.monotonic() + seconds
+        self._deadline = time.monotonic() + scaled(seconds)
         self._socket = Connection(ConnectionType.CLIENT)
 
     def read_output(self) -> str:
@@ -102,14 +103,14 @@ class Channels:
         try:
             return self._stream.read(65536, max(0.001, self._deadline - time.monotonic()))
         except httpcore.TimeoutException as e:
-            raise NoAnswerError(f"{self._action}: no end within {self._seconds:g} s") from e
+            raise NoAnswerError(f"{self._action}: no end within {limit_text(self._seconds)}") from e
         except httpcore.NetworkError:
             return b""
 
     def _send(self, event: events.Event) -> None:
         # If the other side has closed the connection, its last messages say why.
         with suppress(httpcore.NetworkError, httpcore.TimeoutException, LocalProtocolError):
-            self._stream.write(self._socket.send(event), self._seconds)
+            self._stream.write(self._socket.send(event), scaled(self._seconds))
 
 
 class _Reader(io.RawIOBase):

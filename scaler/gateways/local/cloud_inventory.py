@@ -11,6 +11,7 @@ from ruamel.yaml.constructor import RoundTripConstructor
 
 from scaler.errors import InputError
 from scaler.gateways.local import safe_yaml, text
+from scaler.gateways.timeouts import set_factor
 from scaler.model.base import input_error
 from scaler.model.clouds import BINARY, KINDS, MANAGED, CloudCluster
 
@@ -47,9 +48,11 @@ def read(directory: Path) -> CloudCluster | None:
         )
     variables["admin_kubeconfig"] = str(directory / str(variables.get("admin_kubeconfig", "admin.kubeconfig")))
     try:
-        return CloudCluster(directory=directory, settings=MANAGED.validate_python(variables))
+        settings = MANAGED.validate_python(variables)
     except ValidationError as e:
         raise input_error(str(file), e, names={kind: ""}) from e
+    set_factor(settings.timeout_factor)
+    return CloudCluster(directory=directory, settings=settings)
 
 
 def is_managed(directory: Path) -> bool:

@@ -15,6 +15,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.errors import InputError, ScalerError
+from scaler.gateways.timeouts import Exact, limit_text, scaled
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
@@ -70,7 +71,7 @@ def run(
     env: Mapping[str, str] | None = None,
     cwd: Path | None = None,
 ) -> Completed:
-    """Run ``argv`` for at most ``timeout`` seconds, in a UTF-8 locale.
+    """Run ``argv`` for at most ``timeout`` seconds (scaled), in a UTF-8 locale.
 
     ``env`` adds or replaces variables of this process' environment.
     Raises ProcessError if the program is missing, times out, or (with ``check``) ends with a status other than 0.
@@ -82,7 +83,7 @@ def run(
             capture_output=True,
             encoding="utf-8",
             errors="replace",
-            timeout=timeout,
+            timeout=scaled(timeout),
             check=False,
             env={**os.environ, **LOCALE, **(env or {})},
             cwd=cwd,
@@ -95,12 +96,16 @@ def run(
     except OSError as e:
         raise NotStartedError(argv, f"cannot be run on this machine: {e.strerror}") from e
     except subprocess.TimeoutExpired as e:
-        raise ProcessError(argv, f"timed out after {timeout:g} s") from e
+        raise ProcessError(argv, _timed_out(timeout)) from e
     completed = Completed(done.returncode, done.stdout, done.stderr)
     if check and completed.status != 0:
         why = (completed.err.strip() or completed.out.strip() or "no output").splitlines()
         raise ProcessError(argv, f"exit status {completed.status}: {' / '.join(why[-5:])}", completed)
     return completed
+
+
+def _timed_out(timeout: float) -> str:
+    return "timed out after " + (f"{timeout:g} s" if isinstance(timeout, Exact) else limit_text(timeout))
 
 
 def must_exist(what: str, program: str, directory: Path) -> None:
@@ -126,9 +131,9 @@ def call(argv: Sequence[str], request: object, timeout: float, cwd: Path, **env:
             raise NotStartedError(argv[:1], f"cannot be run on this machine: {e.strerror}") from e
     with child:
         try:
-            return _wait(child, time.monotonic() + timeout)
+            return _wait(child, time.monotonic() + scaled(timeout))
         except subprocess.TimeoutExpired as e:
-            raise ProcessError(argv[:1], f"timed out after {timeout:g} s") from e
+            raise ProcessError(argv[:1], _timed_out(timeout)) from e
         finally:
             for number in (signal.SIGTERM, signal.SIGKILL) if child.poll() is None else ():
                 with suppress(ProcessLookupError, PermissionError, subprocess.TimeoutExpired):

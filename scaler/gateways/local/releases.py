@@ -22,12 +22,13 @@ import httpx2 as httpx
 from scaler.errors import InputError, IntegrityError, UnreachableError
 from scaler.gateways.clock import SystemClock, retry
 from scaler.gateways.local.files import BLOCK
+from scaler.gateways.timeouts import limit_text, scaled
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator, Mapping
 
 
-_TIMEOUT = httpx.Timeout(30, connect=10)
+_CONNECT_SECONDS, _READ_SECONDS = 10, 30
 _MAX_TEXT = 1 << 20
 # The seconds to wait before each retry.
 PAUSES = (1, 2, 4)
@@ -71,7 +72,7 @@ def _download(url: str, path: Path, wanted: str) -> None:
     try:
         with (
             os.fdopen(descriptor, "wb") as file,
-            httpx.stream("GET", url, timeout=_TIMEOUT, follow_redirects=True) as response,
+            httpx.stream("GET", url, timeout=_scaled_timeout(), follow_redirects=True) as response,
         ):
             os.fchmod(file.fileno(), 0o755)  # kubectl runs from here
             response.raise_for_status()
@@ -92,7 +93,7 @@ def read(url: str) -> str:
 
 def _read(url: str) -> str:
     content = b""
-    with httpx.stream("GET", url, timeout=_TIMEOUT, follow_redirects=True) as response:
+    with httpx.stream("GET", url, timeout=_scaled_timeout(), follow_redirects=True) as response:
         for block in response.raise_for_status().iter_bytes():
             content += block
             if len(content) > _MAX_TEXT:
@@ -106,6 +107,9 @@ def _error(url: str, e: httpx.HTTPError) -> InputError | UnreachableError:
         if e.response.is_server_error:
             return UnreachableError(message, hint="the server has an error; try again later")
         return InputError(message, hint="check the address of the mirror and the version")
+    if isinstance(e, httpx.TimeoutException):
+        seconds = _CONNECT_SECONDS if isinstance(e, httpx.ConnectTimeout) else _READ_SECONDS
+        return UnreachableError(f"{url}: timed out after {limit_text(seconds)}")
     cause: BaseException | None = e
     while cause:
         if isinstance(cause, socket.gaierror):
@@ -248,3 +252,7 @@ def fetch_digest(url: str, release: Release) -> str:
         if _SHA256.fullmatch(digest) and (not rest or rest[-1].lstrip("*").rpartition("/")[2] == name):
             return digest.lower()
     raise InputError(f"{beside} has no SHA-256 of {name}", hint="check whether a proxy answered instead of the site")
+
+
+def _scaled_timeout() -> httpx.Timeout:
+    return httpx.Timeout(scaled(_READ_SECONDS), connect=scaled(_CONNECT_SECONDS))

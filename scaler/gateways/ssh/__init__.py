@@ -22,6 +22,7 @@ from scaler.gateways.clock import retry
 from scaler.gateways.parallel import run_each
 from scaler.gateways.ssh.known_hosts import keys_of
 from scaler.gateways.ssh.shared import SharedClients, is_open, isolated
+from scaler.gateways.timeouts import HINT, Exact, limit_text, scaled
 from scaler.model.endpoints import split_host_port
 from scaler.model.inventory import DEFAULT_PYTHON
 
@@ -40,6 +41,7 @@ MANY_HOSTS = 16
 BUSY_TIMEOUT = 30.0
 _DNS = "correct the name, or add it to DNS"
 _KEY = "give a private key with --key or ansible_ssh_private_key_file; one with a passphrase through ssh-agent"
+_SLOW = f"if the host is only slow, {HINT}"
 _BLOCK = 1 << 20
 # How many connections one command tries while other threads take their sessions.
 _CONNECTIONS = 10
@@ -120,7 +122,7 @@ def fingerprint(key: paramiko.PKey) -> str:
 def host_key(address: str, port: int) -> paramiko.PKey:
     """Return the SSH host key of the server at ``address``, without verification and without a login."""
     try:
-        with socket.create_connection((address, port), timeout=CONNECT_TIMEOUT) as raw:
+        with socket.create_connection((address, port), timeout=scaled(CONNECT_TIMEOUT)) as raw:
             return _shown_key(raw)
     except socket.gaierror as e:
         raise UnreachableError(f"{address} does not resolve on this machine: {e.strerror}", hint=_DNS) from e
@@ -128,14 +130,25 @@ def host_key(address: str, port: int) -> paramiko.PKey:
         raise UnreachableError(f"{address}:{port} shows no SSH host key: {_why(e)}") from e
 
 
-def _why(error: Exception) -> str:
+def _why(error: Exception, seconds: float | None = None) -> str:
+    if isinstance(error, TimeoutError):
+        return f"no answer within {limit_text(seconds or CONNECT_TIMEOUT)}"
     return str(error) or type(error).__name__
 
 
+def _transport(raw: socket.socket | paramiko.Channel, **options: Any) -> paramiko.Transport:  # noqa: ANN401 - paramiko's
+    """Return a transport whose own timeouts do not end a login before scaler's do."""
+    transport = paramiko.Transport(raw, **options)
+    transport.banner_timeout = transport.handshake_timeout = transport.clear_to_send_timeout = scaled(BUSY_TIMEOUT)
+    return transport
+
+
 def _shown_key(raw: socket.socket | paramiko.Channel) -> paramiko.PKey:
-    transport = paramiko.Transport(raw)
+    transport = _transport(raw)
     try:
-        transport.start_client(timeout=CONNECT_TIMEOUT)
+        transport.start_client(timeout=scaled(CONNECT_TIMEOUT))
+        if transport.is_active() and not transport.initial_kex_done:
+            raise TimeoutError
         return transport.get_remote_server_key()
     finally:
         transport.close()
@@ -159,14 +172,15 @@ class _Client(paramiko.SSHClient):
         transport = self.get_transport()
         if transport is None:
             raise _NoChannelError("no connection")
-        deadline = time.monotonic() + self.seconds
+        deadline = time.monotonic() + scaled(self.seconds)
         try:
-            channel = isolated(transport.open_session(timeout=self.seconds))
+            channel = isolated(transport.open_session(timeout=scaled(self.seconds)))
         except (paramiko.SSHException, EOFError, OSError) as e:
             # Not by the type of the error: paramiko keeps one for all threads.
-            refused = transport.is_active() and time.monotonic() < deadline
-            raise (_ChannelRefusedError if refused else _NoChannelError)(_why(e)) from e
-        channel.settimeout(timeout)
+            if time.monotonic() >= deadline:
+                raise _NoChannelError(f"no answer within {limit_text(self.seconds)}") from e
+            raise (_ChannelRefusedError if transport.is_active() else _NoChannelError)(_why(e)) from e
+        channel.settimeout(timeout and scaled(timeout))
         channel.exec_command(command)
         return channel.makefile_stdin("wb", -1), channel.makefile("r", -1), channel.makefile_stderr("r", -1)
 
@@ -210,7 +224,7 @@ class ParamikoSsh:
         self._clients, self._jumps = SharedClients(), SharedClients()
 
     def run(self, host: Host, argv: Sequence[str], *, stdin: str = "", timeout: float = 60) -> SshResult:
-        """Run ``argv`` as root on ``host``; ``timeout`` is the maximum number of seconds without output.
+        """Run ``argv`` as root on ``host``; ``timeout`` is the maximum number of seconds without output, scaled.
 
         Raises LostError if the connection was lost after the command may have started: only repeat a command that can
         run twice. Raises other kinds of UnreachableError, also for host keys, login and sudo, if it did not start.
@@ -230,7 +244,11 @@ class ParamikoSsh:
         except _NoChannelError as e:
             self._forget(host)
             raise UnreachableError(f"{host.name}: no command begins there: {e}") from e
-        except (TimeoutError, paramiko.SSHException, OSError, EOFError) as e:
+        except TimeoutError as e:
+            self._forget(host)
+            why = f"{argv[0]} started, but timed out: no output for {limit_text(timeout)}"
+            raise LostError(f"{host.name}: {why}", hint=f"check its load and its network; {_SLOW}") from e
+        except (paramiko.SSHException, OSError, EOFError) as e:
             self._forget(host)
             raise LostError(f"{host.name}: lost while running {argv[0]}: {_why(e)}") from e
         if result.status < 0:
@@ -270,7 +288,7 @@ class ParamikoSsh:
             partial.replace(target)
         except (TimeoutError, paramiko.SSHException, EOFError) as e:
             self._forget(host)
-            raise UnreachableError(f"{host.name}: lost while copying {path}: {_why(e)}") from e
+            raise UnreachableError(f"{host.name}: lost while copying {path}: {_why(e, _STREAM_SECONDS)}") from e
         except OSError as e:
             raise ScalerError(f"{target} cannot be written: {e.strerror or e}") from e
         finally:
@@ -316,7 +334,8 @@ class ParamikoSsh:
         where = f"{host.name} ({connection.user}@{connection.address}:{connection.port})"
         password = connection.password.get_secret_value() if connection.password else None
         client.seconds = BUSY_TIMEOUT if len(self.answered) >= MANY_HOSTS else CONNECT_TIMEOUT
-        with _explained(client, where, target, "password" if password else "key"):
+        credential = "password" if password else "key"
+        with _explained(client, where, target, credential), _timed(client, where, client.seconds):
             client.connect(
                 connection.address,
                 port=connection.port,
@@ -333,7 +352,7 @@ class ParamikoSsh:
     def _connect_to_jump(self, connection: Connection, where: str) -> paramiko.SSHClient:
         address, port = split_host_port(connection.jump or "")
         client = _new_client(self._known_hosts, address, port, address, address)
-        with _explained(client, where, address):
+        with _explained(client, where, address), _timed(client, where, CONNECT_TIMEOUT):
             client.connect(address, port=port, username=connection.jump_user, **_login(connection, CONNECT_TIMEOUT))
             _set_options(client)
         return client
@@ -356,14 +375,16 @@ class ParamikoSsh:
         try:
             return _channel_to(connection, jump)
         except (OSError, paramiko.SSHException, EOFError) as e:
-            if time.monotonic() - began >= CONNECT_TIMEOUT:
+            why = _why(e)
+            if time.monotonic() - began >= scaled(CONNECT_TIMEOUT):
+                why = f"no answer within {limit_text(CONNECT_TIMEOUT)}"
                 # Without an answer it is unknown which of the two hosts was lost.
                 self._jumps.retire(_jump_login(connection))
             elif again and not (isinstance(e, paramiko.SSHException) and is_open(jump)):
                 jump.close()
                 return self._through(host, again=False)
             raise UnreachableError(
-                f"{host.name}: {where} does not reach {connection.address}:{connection.port}: {_why(e)}",
+                f"{host.name}: {where} does not reach {connection.address}:{connection.port}: {why}",
                 hint="check the host's name or address there, its port and sshd",
             ) from e
 
@@ -373,7 +394,7 @@ def _channel_to(connection: Connection, jump: paramiko.SSHClient) -> paramiko.Ch
     if transport is None:
         raise EOFError("the connection is closed")
     target = connection.address, connection.port
-    return isolated(transport.open_channel("direct-tcpip", target, ("127.0.0.1", 0), timeout=CONNECT_TIMEOUT))
+    return isolated(transport.open_channel("direct-tcpip", target, ("127.0.0.1", 0), timeout=scaled(CONNECT_TIMEOUT)))
 
 
 def _jump_login(connection: Connection) -> tuple[object, ...]:
@@ -418,7 +439,7 @@ def _check_sudo_password(host: Host, client: paramiko.SSHClient) -> None:
         err = errors.read().decode(errors="replace")
         status = reader.channel.recv_exit_status()
     except (TimeoutError, paramiko.SSHException, OSError, EOFError) as e:
-        raise UnreachableError(f"{host.name}: sudo does not answer: {_why(e)}") from e
+        raise UnreachableError(f"{host.name}: sudo does not answer: {_why(e, _SUDO_SECONDS)}") from e
     if status != 0:
         raise _no_root(host, err)
 
@@ -454,8 +475,32 @@ def _login(connection: Connection, seconds: float) -> dict[str, Any]:
         "key_filename": str(connection.key) if connection.key else None,
         "allow_agent": connection.key is None,
         "look_for_keys": connection.key is None,
-        **dict.fromkeys(("timeout", "banner_timeout", "auth_timeout"), seconds),
+        "transport_factory": _transport,
+        **dict.fromkeys(("timeout", "banner_timeout", "auth_timeout"), scaled(seconds)),
     }
+
+
+@contextmanager
+def _timed(client: paramiko.SSHClient, where: str, seconds: float) -> Iterator[None]:
+    """Raise an error with the limit if the login of ``client`` times out; paramiko reports that as other faults."""
+    deadline = time.monotonic() + scaled(seconds)
+    try:
+        yield
+    except (OSError, paramiko.SSHException, EOFError) as e:
+        transport = client.get_transport()
+        if transport is None and isinstance(e, TimeoutError):
+            hint = f"check address, port and sshd; {_SLOW}"
+            raise UnreachableError(f"{where}: SSH does not answer: {_why(e, seconds)}", hint=hint) from e
+        if transport and time.monotonic() >= deadline and _awaits_answer(transport):
+            why = f"it accepts connections, but the SSH login timed out after {limit_text(seconds)}"
+            raise UnreachableError(f"{where}: {why}", hint=_SLOW) from e
+        raise
+
+
+def _awaits_answer(transport: paramiko.Transport) -> bool:
+    """Return whether the host has not finished the handshake, or has neither accepted nor refused the credential."""
+    answered = transport.auth_handler.auth_event if transport.auth_handler else None
+    return not transport.initial_kex_done or (answered is not None and not answered.is_set())
 
 
 @contextmanager
@@ -490,8 +535,7 @@ def _explained(client: paramiko.SSHClient, where: str, target: str, credential: 
         client.close()
         if answered:
             raise LoginError(f"{where}: SSH answers, but there is no key to log in with: {e}", hint=_KEY) from e
-        why = "no answer" if isinstance(e, TimeoutError | socket.timeout) else _why(e)
-        raise UnreachableError(f"{where}: SSH does not answer: {why}", hint="check address, port and sshd") from e
+        raise UnreachableError(f"{where}: SSH does not answer: {_why(e)}", hint="check address, port and sshd") from e
 
 
 def _new_client(known_hosts: Path, address: str, port: int, name: str, target: str) -> _Client:
@@ -535,7 +579,7 @@ def run_with_retries(
     def run() -> SshResult:
         return ssh.run(host, argv, stdin=stdin, timeout=timeout)
 
-    return retry(clock, run, when=is_away, seconds=retry_seconds)
+    return retry(clock, run, when=is_away, seconds=Exact(retry_seconds))
 
 
 def is_away(error: ScalerError) -> bool:

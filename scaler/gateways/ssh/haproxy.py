@@ -6,6 +6,7 @@ import csv
 from typing import TYPE_CHECKING, Literal, NamedTuple
 
 from scaler.errors import StepError
+from scaler.gateways.timeouts import scaled
 
 if TYPE_CHECKING:
     from scaler.gateways.ssh import Ssh
@@ -17,7 +18,7 @@ _PASSED = "L7OK"
 _CLIENT = """
 import socket, sys
 talk = socket.socket(socket.AF_UNIX)
-talk.settimeout(5)
+talk.settimeout(float(sys.argv[3]))
 talk.connect(sys.argv[1])
 talk.sendall(sys.argv[2].encode() + b"\\n")
 for block in iter(lambda: talk.recv(65536), b""):
@@ -58,7 +59,7 @@ def set_state(ssh: Ssh, host: Host, socket: str, server: str, state: Literal["re
 
 
 def _send_command(ssh: Ssh, host: Host, socket: str, command: str) -> str:
-    result = ssh.run(host, [host.connection.python, "-c", _CLIENT, socket, command])
+    result = ssh.run(host, [host.connection.python, "-c", _CLIENT, socket, command, str(scaled(5))])
     if result.status != 0:
         why = (result.err.strip().splitlines() or ["no answer"])[-1]
         raise StepError(

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, TypeVar
 from pydantic import ValidationError
 
 from scaler.errors import PreflightError, ScalerError
+from scaler.gateways.timeouts import factor
 from scaler.model import systems
 from scaler.model.base import Value
 
@@ -35,6 +36,7 @@ import json, os, types
 for name, source in SOURCES:
     module = sys.modules["scaler.facts.scripts." + name] = types.ModuleType(name)
     exec(compile(source, name + ".py", "exec"), module.__dict__)
+    module.TIMEOUT_FACTOR = FACTOR
 result = getattr(module, sys.argv[1].partition(".")[2])(**json.loads(REQUEST))
 sys.stdout.write(json.dumps(result) + "\\n")
 sys.stdout.flush()
@@ -52,7 +54,7 @@ def _sources(script: str) -> dict[str, str]:
 def run(ssh: Ssh, host: Host, function: str, request: Mapping[str, object], *, timeout: float = 60) -> SshResult:
     """Call ``function``, like ``running.read``, with ``request`` as its keyword arguments; its result is the output."""
     sources = list(_sources(function.partition(".")[0]).items())
-    program = f"REQUEST = {json.dumps(request)!a}\nSOURCES = {sources!a}\n{_LOADER}"
+    program = f"REQUEST = {json.dumps(request)!a}\nSOURCES = {sources!a}\nFACTOR = {factor()}\n{_LOADER}"
     return ssh.run(host, [host.connection.python, "-", function], stdin=program, timeout=timeout)
 
 

@@ -9,6 +9,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple
 
 from scaler.gateways.local import process
+from scaler.gateways.timeouts import Exact, limit_text, scaled_int
 from scaler.model.endpoints import split_host_port
 
 if TYPE_CHECKING:
@@ -21,12 +22,11 @@ if TYPE_CHECKING:
 FORKS = 16
 # By default sshd drops connections once 10 are not logged in yet (MaxStartups).
 STARTUPS = 8
+_CONNECT_SECONDS, _ALIVE_SECONDS, _ALIVE_COUNT = 8, 5, 3
 _OPTIONS = (
     "StrictHostKeyChecking=yes",
     "GlobalKnownHostsFile=/dev/null",
-    "ConnectTimeout=8",
-    "ServerAliveInterval=5",
-    "ServerAliveCountMax=3",
+    f"ServerAliveInterval={_ALIVE_SECONDS}",
     # Processors have instructions for AES. ChaCha20, the default, takes twice their time for a worker's binaries.
     "Ciphers=aes256-gcm@openssh.com,aes128-gcm@openssh.com,aes256-ctr,aes192-ctr,aes128-ctr",
 )
@@ -67,8 +67,16 @@ def prepare(hosts: Sequence[Host], known_hosts: Path, control: Path, environment
     return Logins(min(len(hosts), forks), variables)
 
 
+def describe_timeouts() -> str:
+    """Return the timeouts of OpenSSH, which its errors leave out."""
+    silence = _ALIVE_SECONDS * scaled_int(_ALIVE_COUNT)
+    return f"SSH waits {limit_text(Exact(scaled_int(_CONNECT_SECONDS)))} for a login, and {silence} s for a silent host"
+
+
 def _options(known_hosts: Path, *more: str) -> list[str]:
-    return [word for option in (f'UserKnownHostsFile="{known_hosts}"', *_OPTIONS, *more) for word in ("-o", option)]
+    timeouts = f"ConnectTimeout={scaled_int(_CONNECT_SECONDS)}", f"ServerAliveCountMax={scaled_int(_ALIVE_COUNT)}"
+    options = f'UserKnownHostsFile="{known_hosts}"', *_OPTIONS, *timeouts, *more
+    return [word for option in options for word in ("-o", option)]
 
 
 def _jump_login(connection: Connection, known_hosts: Path) -> tuple[str, ...]:

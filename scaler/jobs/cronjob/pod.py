@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from scaler.engine.journal import STATE_VARIABLE
 from scaler.gateways.local.places import CACHE_VARIABLE
+from scaler.gateways.timeouts import scaled
 from scaler.jobs import secrets
 from scaler.jobs.actions import SaveSnapshot
 from scaler.jobs.cronjob.files import VAULT_VARIABLE, moves_hosts, must_be_mountable
@@ -64,7 +65,7 @@ class PodSettings(NamedTuple):
 
 def grace_seconds(job: Job) -> int:
     """Return a time that no step of ``job`` outlasts: the job ends it at its own limit."""
-    return int(job.limit + CLEANUP_SECONDS)
+    return int(job.limit + scaled(CLEANUP_SECONDS))
 
 
 def template(settings: PodSettings, named: NamedJob) -> JsonObject:

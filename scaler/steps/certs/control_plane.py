@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from scaler.errors import GuardError, ScalerError, StepError
 from scaler.gateways.clock import wait_while
 from scaler.gateways.parallel import run_each
+from scaler.gateways.timeouts import limit_text
 from scaler.plan.quorum import quorum
 from scaler.steps.base import Irreversible, failures_on, without
 from scaler.steps.certs import files
@@ -94,7 +95,7 @@ def _must_spare_member(context: StepContext, host: Host) -> int:
 
     if why := converge(context.clock, refusal, timeout=ETCD_SECONDS):
         raise GuardError(
-            f"{host.name}: a restart of etcd could cost the quorum: {why}",
+            f"{host.name}: a restart of etcd could cost the quorum: {why}; waited {limit_text(ETCD_SECONDS)}",
             hint="repair the other members first: scaler status",
         )
     return healthy
@@ -111,7 +112,7 @@ def _restart_member(context: StepContext, host: Host, restarts: Restarts, health
         return "" if len(state.healthy) >= healthy else "; ".join(state.why.values()) or "a member does not answer"
 
     if why := converge(context.clock, missing, timeout=ETCD_SECONDS):
-        raise StepError(f"{host.name}: etcd is not healthy {ETCD_SECONDS:g} s after its restart: {why}")
+        raise StepError(f"{host.name}: etcd is not healthy {limit_text(ETCD_SECONDS)} after its restart: {why}")
 
 
 class RecoverControlPlane(Irreversible):
@@ -169,7 +170,8 @@ class TakeLease(Irreversible):
         del hosts
         if why := wait_while(context.clock, context.kube.within(5).why_not_ready, timeout=API_SECONDS, every=1.0):
             raise ScalerError(
-                f"the API does not answer through {context.cluster.settings.api_endpoint}: {why}",
+                f"the API does not answer through {context.cluster.settings.api_endpoint}: {why}; "
+                f"waited {limit_text(API_SECONDS)}",
                 hint="find the cause: scaler status",
             )
         context.take_lease()

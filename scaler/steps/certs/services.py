@@ -9,6 +9,7 @@ from scaler.facts.scripts.certificates import SERVICES
 from scaler.facts.scripts.common import CONTROL_PLANE
 from scaler.gateways.clock import wait_while
 from scaler.gateways.ssh import host_script
+from scaler.gateways.timeouts import limit_text
 from scaler.model.base import Value
 from scaler.steps.certs import files
 from scaler.steps.units import log_excerpt
@@ -81,7 +82,7 @@ class Restarts:
             return {name: why for name in self._restarted if (why := self._fault(name, found))}
 
         for name, why in wait_while(self._context.clock, faults, timeout=SETTLE_SECONDS, every=1.0).items():
-            message = f"{self._host.name}: {name} {why} {SETTLE_SECONDS:g} s after its restart{self._log(name)}"
+            message = f"{self._host.name}: {name} {why} {limit_text(SETTLE_SECONDS)} after its restart{self._log(name)}"
             if not self.is_down(name):
                 raise StepError(message)
             self._context.warn(message)

@@ -9,6 +9,7 @@ from scaler.gateways import kube as api
 from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import ForbiddenError, resources
 from scaler.gateways.parallel import catch_error
+from scaler.gateways.timeouts import limit_text
 from scaler.pki import approval
 from scaler.steps.base import Irreversible, without
 from scaler.steps.workers.smoke_tests import clean_up, describe_namespace
@@ -63,6 +64,7 @@ class VerifyRenewal(Irreversible):
             nodes[:] = [node for node in candidates(context.kube, (), ()) if node.ready][:_TRIED]
             why = _move_usable_first(context, nodes) if nodes else why
         if why:
+            why = [*why, f"waited {limit_text(NODE_SECONDS)}"]
             raise StepError(f"no node can run a pod: {'; '.join(why)}", hint="find the cause: scaler status")
         if not nodes:
             context.warn("no pod was started to verify the renewal: no node is Ready")

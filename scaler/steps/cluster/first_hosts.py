@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from scaler.gateways.clock import wait_while
+from scaler.gateways.timeouts import limit_text
 from scaler.install.binaries import etcd_binaries, master_binaries
 from scaler.install.workers import roles_of
 from scaler.steps.base import Irreversible
@@ -79,7 +80,7 @@ class WaitForApi(Irreversible):
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Query /readyz until it is ok."""
         why = wait_while(context.clock, context.kube.why_not_ready, timeout=SECONDS, every=0.5)
-        return {host.name: f"timed out after {SECONDS:g} s waiting for the API: {why}" for host in hosts if why}
+        return {host.name: f"timed out after {limit_text(SECONDS)} waiting for the API: {why}" for host in hosts if why}
 
 
 WAIT_FOR_API = WaitForApi()

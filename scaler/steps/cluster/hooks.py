@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from scaler.errors import ScalerError
 from scaler.gateways.kube import nodes
 from scaler.gateways.local import process
+from scaler.gateways.timeouts import Exact
 from scaler.plan.recipes.hooks import UNDO
 from scaler.steps.base import Irreversible
 
@@ -80,7 +81,9 @@ def _run(context: StepContext, action: HookAction, hosts: Sequence[Host]) -> Ite
             context.say(f"{host.name}: hook {hook.name}")
             try:
                 if not why:
-                    status, out, err = process.call(hook.command, request, hook.timeout, context.cluster.directory)
+                    status, out, err = process.call(
+                        hook.command, request, Exact(hook.timeout), context.cluster.directory
+                    )
                     why = f"exit status {status}: {process.last_words(err.strip() or out) or 'no output'}"
             except process.ProcessError as e:
                 why, broken[hook] = e.message, f"skipped after its failure for {host.name}: {e.message}"

@@ -10,6 +10,7 @@ from scaler.errors import ScalerError
 from scaler.gateways.ansible.templates import render
 from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import manifests
+from scaler.gateways.timeouts import limit_text
 from scaler.install.binaries import kubectl_binary
 from scaler.install.node_access import KUBELET_API_BINDING, allow_renewal, role_binding
 from scaler.install.workers import bootstrap_binding
@@ -81,7 +82,7 @@ class InstallNetwork(Irreversible):
             return None
 
         error = wait_while(context.clock, apply, timeout=KINDS_SECONDS, every=2)
-        return {host.name: error.message for host in hosts} if error else {}
+        return {host.name: f"{error.message}; waited {limit_text(KINDS_SECONDS)}" for host in hosts} if error else {}
 
 
 INSTALL_NETWORK = InstallNetwork()

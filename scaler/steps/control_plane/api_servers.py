@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from scaler.errors import StepError
 from scaler.gateways.clock import wait_while
+from scaler.gateways.timeouts import limit_text
 from scaler.model.endpoints import join_host_port
 from scaler.steps.units import log_excerpt
 
@@ -47,6 +48,6 @@ def must_be_ready(context: StepContext, host: Host) -> None:
 
     if why := wait_while(context.clock, last_failure, timeout=READY_SECONDS, every=_EVERY):
         raise StepError(
-            f"{host.name}: its API server is not ready after {READY_SECONDS:g} s: {why}"
+            f"{host.name}: its API server is not ready after {limit_text(READY_SECONDS)}: {why}"
             + log_excerpt(context, host, "kube-apiserver.service")
         )

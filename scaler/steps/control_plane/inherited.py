@@ -9,6 +9,7 @@ from scaler.errors import ScalerError, StepError
 from scaler.facts.running import APISERVER, ETCD
 from scaler.gateways.clock import wait_while
 from scaler.gateways.ssh import on_each
+from scaler.gateways.timeouts import limit_text
 from scaler.preflight.parity import setups
 from scaler.preflight.parity.compare import Comparison
 from scaler.steps.etcd import health as etcd_health
@@ -38,7 +39,8 @@ def read_quota(context: StepContext) -> int:
 
     if wait_while(context.clock, is_unknown, timeout=etcd_health.TIMEOUT_SECONDS, every=1.0):
         raise StepError(
-            "no voting member of etcd reports its quota", hint="see the state of each member: scaler status"
+            f"no voting member of etcd reports its quota within {limit_text(etcd_health.TIMEOUT_SECONDS)}",
+            hint="see the state of each member: scaler status",
         )
     quota = etcd_health.largest_quota(quotas.values())
     return 0 if quota == etcd_health.QUOTA_BYTES else quota

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from scaler.errors import StepError
 from scaler.facts import running
 from scaler.gateways.clock import wait_while
+from scaler.gateways.timeouts import limit_text
 from scaler.plan import membership
 from scaler.steps.base import Irreversible
 from scaler.steps.etcd.health import client_url
@@ -100,7 +101,8 @@ class MembershipConsistent(Irreversible):
             return table.differences()
 
         if remaining := wait_while(context.clock, differences, timeout=SECONDS, every=1.0):
-            raise StepError("control-plane membership is not consistent: " + "; ".join(remaining))
+            why = "; ".join(remaining)
+            raise StepError(f"control-plane membership is not consistent: {why}; waited {limit_text(SECONDS)}")
         return {}
 
 

@@ -8,6 +8,7 @@ from scaler.errors import ScalerError, StepError
 from scaler.gateways import inventory
 from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import endpoint, lease
+from scaler.gateways.timeouts import limit_text
 from scaler.steps.control_plane.api_servers import READY_SECONDS
 
 if TYPE_CHECKING:
@@ -76,7 +77,10 @@ def failure_at(kube: Kube, server: str) -> str:
 
 def _must_answer(context: StepContext, server: str) -> None:
     if why := wait_while(context.clock, lambda: failure_at(context.kube, server), timeout=READY_SECONDS, every=1.0):
-        raise StepError(f"this machine cannot use the API at {server}: {why}", hint="check routes and firewalls")
+        raise StepError(
+            f"this machine cannot use the API at {server}: {why}; waited {limit_text(READY_SECONDS)}",
+            hint="check routes and firewalls",
+        )
 
 
 def _change(context: StepContext, setting: Setting, old: str, new: str) -> None:

@@ -9,6 +9,7 @@ from scaler.errors import ScalerError, StepError
 from scaler.gateways.clock import wait_while
 from scaler.gateways.parallel import Threads
 from scaler.gateways.ssh import https, on_each
+from scaler.gateways.timeouts import limit_text
 from scaler.install.installer import choose
 from scaler.pki import names
 from scaler.steps.base import failures_on, without
@@ -128,7 +129,7 @@ def _why_unreached(context: StepContext, other: Host, host: Host, ports: Sequenc
 
     for port in ports:
         if why := wait_while(context.clock, partial(connect, port), timeout=LISTEN_SECONDS / 2, every=0.5):
-            return f"port {port}: {why}"
+            return f"port {port}: {why}; waited {limit_text(LISTEN_SECONDS / 2)}"
     return ""
 
 

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from scaler.errors import StepError
 from scaler.gateways.clock import wait_while
 from scaler.gateways.ssh import https
+from scaler.gateways.timeouts import limit_text
 from scaler.install.masters import COMPONENTS
 from scaler.steps.base import Irreversible, failures_on, without
 from scaler.steps.control_plane import inherited
@@ -84,7 +85,10 @@ def _must_be_healthy(context: StepContext, host: Host, unit: str) -> None:
     if why := wait_while(
         context.clock, lambda: https.send(context.ssh, host, [request])[0].error, timeout=HEALTHY_SECONDS, every=0.5
     ):
-        raise StepError(f"{host.name}: {unit} is not healthy: {why}" + log_excerpt(context, host, unit))
+        raise StepError(
+            f"{host.name}: {unit} is not healthy: {why}; waited {limit_text(HEALTHY_SECONDS)}"
+            + log_excerpt(context, host, unit)
+        )
 
 
 START_CONTROL_PLANE = ControlPlaneStarted()

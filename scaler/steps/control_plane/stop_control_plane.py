@@ -8,6 +8,7 @@ from scaler.errors import ScalerError, StepError
 from scaler.facts import running
 from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import resources
+from scaler.gateways.timeouts import scaled
 from scaler.steps.base import failures_on, without
 from scaler.steps.control_plane.api_servers import must_be_ready
 from scaler.steps.control_plane.place_files import APISERVER, CONTROLLERS
@@ -35,7 +36,10 @@ class ControlPlaneStopped:
         del plan, settings
         return [
             "Stop and disable the controller manager and the scheduler, then the API server.",
-            f"Wait until the Service 'kubernetes' drops its address; after {LEAVE_SECONDS:g} s, delete its lease.",
+            (
+                f"Wait until the Service 'kubernetes' drops its address; after {scaled(LEAVE_SECONDS):g} s, "
+                "delete its lease."
+            ),
         ]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 from scaler.errors import StepError
 from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import each_node, resources
+from scaler.gateways.timeouts import limit_text
 from scaler.steps.context import Irreversible
 from scaler.steps.workers.smoke_tests import describe_namespace
 from scaler.verify.admission import Admission
@@ -95,7 +96,7 @@ def _must_start(where: ScratchNamespace) -> None:
     if wait_while(where.clock, none_started, timeout=START_SECONDS, every=0.3):
         why = "; ".join(dict.fromkeys(where.why(each) for each in seen if each["kind"] == "Pod"))
         raise StepError(
-            f"the cluster starts no new pod within {START_SECONDS:g} s: {why}",
+            f"the cluster starts no new pod within {limit_text(START_SECONDS)}: {why}",
             hint="repair that first, since evicted pods would not start again; nothing was evicted",
         )
 

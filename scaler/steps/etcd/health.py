@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from scaler.errors import GuardError, ScalerError, StepError
 from scaler.gateways.clock import wait_while
 from scaler.gateways.ssh import HostKeyError, LoginError, SudoError
+from scaler.gateways.timeouts import limit_text, scaled
 from scaler.model.endpoints import join_host_port
 from scaler.plan import quorum
 from scaler.steps.base import Irreversible
@@ -189,7 +190,7 @@ def wait_until_stable(
     alone do not count. Raises UnstableError if etcd is not stable within half a minute, or at once if waiting cannot
     help. If a host refuses the login, that error is raised.
     """
-    end, pause = clock.monotonic() + TIMEOUT_SECONDS, 0.0
+    end, pause = clock.monotonic() + scaled(TIMEOUT_SECONDS), 0.0
     stable: list[tuple[float, EtcdState]] = []  # The samples since the last refusal or election, with their times.
 
     def refusal() -> EtcdRefusal | None:
@@ -223,8 +224,9 @@ def _term(state: EtcdState) -> int:
 def _unstable_error(refused: EtcdRefusal, going: Collection[str] | None) -> UnstableError:
     state = "the state of etcd is unknown" if refused.reason is Reason.UNKNOWN else "etcd is unhealthy"
     change = "add" if going is None else "remove"
+    waited = "" if refused.reason in _PERMANENT else f"; waited {limit_text(TIMEOUT_SECONDS)}"
     return UnstableError(
-        f"{state}, cannot {change} a member: {refused.text}",
+        f"{state}, cannot {change} a member: {refused.text}{waited}",
         reason=refused.reason,
         hint=refused.hint or _HINTS[refused.reason],
     )

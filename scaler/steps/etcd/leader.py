@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 from scaler.errors import ScalerError, StepError
 from scaler.gateways.parallel import Threads
 from scaler.gateways.ssh import on_each
+from scaler.gateways.timeouts import limit_text, scaled, scaled_int
 from scaler.steps.base import Irreversible
 from scaler.steps.etcd.health import converge, peer_url
 
@@ -36,7 +37,7 @@ PLACE = "/run/scaler-hold"
 # killed, its child process resumes the API server.
 HOLD = f"""
 import os, shutil, signal, subprocess, sys, time
-place, seconds, timeout = "{PLACE}", {PAUSE_SECONDS}, {WAIT_SECONDS}
+place, seconds, timeout = "{PLACE}", {PAUSE_SECONDS}, float(sys.argv[1])
 def exists(name):
     return os.path.exists(os.path.join(place, name))
 def mark(name):
@@ -73,7 +74,7 @@ if exists("hold"):
 shutil.rmtree(place, ignore_errors=True)
 """
 AWAIT = f"""
-end=$(( $(date +%s) + {WAIT_SECONDS:.0f} ))
+end=$(( $(date +%s) + $2 ))
 until [ -e {PLACE}/$1 ]; do [ "$(date +%s)" -lt $end ] || exit 1; sleep 0.01; done
 """
 HOLD_NOW = f": > {PLACE}/hold && {AWAIT}"
@@ -100,14 +101,16 @@ def pause_api_servers(context: StepContext, hosts: Sequence[Host]) -> Iterator[N
 
 def _pause(context: StepContext, host: Host) -> str:
     try:
-        return context.ssh.run(host, [host.connection.python, "-c", HOLD], timeout=WAIT_SECONDS + 10).out.strip()
+        argv = [host.connection.python, "-c", HOLD, str(scaled(WAIT_SECONDS))]
+        return context.ssh.run(host, argv, timeout=WAIT_SECONDS + 10).out.strip()
     except ScalerError as e:
         return e.message
 
 
 def _run_on_all(context: StepContext, hosts: Sequence[Host], script: str, name: str) -> str:
     def run(host: Host) -> SshResult:
-        return context.ssh.run(host, ["sh", "-c", script, "hold", name], timeout=WAIT_SECONDS + 10)
+        argv = ["sh", "-c", script, "hold", name, str(scaled_int(WAIT_SECONDS))]
+        return context.ssh.run(host, argv, timeout=WAIT_SECONDS + 10)
 
     results = on_each(hosts, run)
     reasons = {
@@ -135,7 +138,9 @@ class MoveEtcdLeader(Irreversible):
         """Move the leadership, and verify that the leader has changed."""
         for host in hosts:
             if why := converge(context.clock, partial(_move, context, host), timeout=MOVE_SECONDS):
-                raise StepError(f"{host.name} still leads etcd, or no member does, after {MOVE_SECONDS:g} s: {why}")
+                raise StepError(
+                    f"{host.name} still leads etcd, or no member does, after {limit_text(MOVE_SECONDS)}: {why}"
+                )
         return {}
 
 

@@ -12,6 +12,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from scaler.errors import GuardError, ScalerError, StepError
+from scaler.gateways.timeouts import limit_text, scaled
 from scaler.steps.base import Irreversible
 from scaler.steps.control_plane.place_files import ETCD_UNIT, install_hosts
 from scaler.steps.etcd.health import converge, peer_url
@@ -96,6 +97,7 @@ class AddLearner:
         except ScalerError as e:
             context.say(f"{host.name} is unreachable ({e.message}); removing its learner anyway")
         if why := converge(context.clock, partial(_remove_learner, context, url), timeout=REMOVE_SECONDS):
+            why += f"; waited {limit_text(REMOVE_SECONDS)}"
             raise StepError(f"the learner at {url} is still in etcd's list: {why}; etcdctl member remove removes it")
 
 
@@ -139,7 +141,7 @@ def _add_learner(context: StepContext, url: str) -> Member:
         return "" if _find_member(context, url) else why
 
     if why := converge(context.clock, attempt, timeout=ADD_SECONDS):
-        raise StepError(f"cannot add the learner to etcd: {why}")
+        raise StepError(f"cannot add the learner to etcd: {why}; waited {limit_text(ADD_SECONDS)}")
     member = _find_member(context, url)
     if member is None or not member.learner:
         raise StepError(f"etcd's list has no learner at {url}, although it was added")
@@ -160,7 +162,7 @@ class StartLearner(Irreversible):
     def describe(self, plan: Plan, settings: Settings) -> Sequence[str]:
         """Describe what the step will do."""
         del plan, settings
-        return [f"Start etcd, and wait up to {START_SECONDS:g} s until the member list has its name."]
+        return [f"Start etcd, and wait up to {scaled(START_SECONDS):g} s until the member list has its name."]
 
     def apply(self, context: StepContext, hosts: Sequence[Host]) -> Failures:
         """Write etcd's configuration, start the unit, and wait for the member's name."""
@@ -170,7 +172,7 @@ class StartLearner(Irreversible):
                 raise StepError(f"{host.name}: {failures[host.name]}")
             if why := converge(context.clock, partial(_why_unstarted, context, host), timeout=START_SECONDS):
                 raise StepError(
-                    f"{host.name}: its etcd member has not started after {START_SECONDS:g} s: {why}"
+                    f"{host.name}: its etcd member has not started after {limit_text(START_SECONDS)}: {why}"
                     + log_excerpt(context, host, ETCD_UNIT)
                 )
         return {}

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 from scaler.errors import ScalerError, StepError
 from scaler.facts.running import ETCD
 from scaler.gateways.clock import wait_while
+from scaler.gateways.timeouts import limit_text
 from scaler.steps.base import Irreversible
 from scaler.steps.control_plane import inherited
 from scaler.steps.control_plane.place_files import ETCD_UNIT
@@ -158,7 +159,9 @@ class PromoteMember(Irreversible):
             inherited.must_equal_the_others(context, host, [ETCD])
             url = health.peer_url(host)
             if why := health.converge(context.clock, partial(_promote, context, url), timeout=PROMOTE_SECONDS):
-                raise StepError(f"etcd does not promote the learner at {url}: {why}")
+                raise StepError(
+                    f"etcd does not promote the learner at {url}: {why}; waited {limit_text(PROMOTE_SECONDS)}"
+                )
             health.time_two_voters(context)
             hold = health.AFTER_CHANGE_SECONDS
             state = health.wait_until_stable(context.etcd, context.clock, context.own_members, hold=hold)

@@ -9,6 +9,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from scaler.errors import StepError
+from scaler.gateways.timeouts import limit_text
 from scaler.plan import quorum
 from scaler.steps.base import Irreversible
 from scaler.steps.control_plane.place_files import ETCD_UNIT
@@ -52,7 +53,9 @@ class RemoveMember:
         context.etcd = context.etcd.without(hosts)
         for host in hosts:
             if why := converge(context.clock, partial(_remove, context, host), timeout=SECONDS):
-                raise StepError(f"the member at {peer_url(host)} is still in etcd's list after {SECONDS:g} s: {why}")
+                raise StepError(
+                    f"the member at {peer_url(host)} is still in etcd's list after {limit_text(SECONDS)}: {why}"
+                )
             time_two_voters(context)
             report_quorum(context, context.etcd.inspect(), {"removed": host.name})
         return {}

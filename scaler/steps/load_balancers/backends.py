@@ -11,6 +11,7 @@ from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import kubeconfig
 from scaler.gateways.parallel import run_each
 from scaler.gateways.ssh.addresses import interfaces
+from scaler.gateways.timeouts import limit_text
 from scaler.steps.base import run_playbook
 from scaler.steps.control_plane.api_servers import is_ready
 
@@ -129,6 +130,7 @@ def must_serve(context: StepContext, balancer: Balancer, masters: Sequence[Host]
             return e.message or e.kind
 
     if why := wait_while(context.clock, problem, timeout=UP_SECONDS, every=0.25):
+        why += f"; waited {limit_text(UP_SECONDS)}"
         raise StepError(f"{balancer.name} does not serve {', '.join(m.name for m in masters)}: {why}")
 
 
@@ -286,4 +288,5 @@ def must_answer(context: StepContext) -> None:
     Each probe has a new connection, so it tests the load balancer's present backends.
     """
     if why := wait_while(context.clock, context.kube.why_not_ready, timeout=UP_SECONDS, every=0.5):
+        why += f"; waited {limit_text(UP_SECONDS)}"
         raise StepError(f"the API does not answer through {context.cluster.settings.api_endpoint}: {why}")

@@ -15,6 +15,7 @@ from scaler.errors import ScalerError, StepError
 from scaler.gateways.clock import wait_while
 from scaler.gateways.ssh import on_each
 from scaler.gateways.ssh.addresses import interface_of, interfaces
+from scaler.gateways.timeouts import limit_text
 from scaler.steps.base import Irreversible, without
 from scaler.steps.load_balancers.backends import must_answer
 from scaler.steps.units import start, stop
@@ -202,7 +203,7 @@ def _must_have_moved(context: StepContext, host: Host) -> None:
 
     if why := wait_while(context.clock, problem, timeout=SECONDS, every=0.2):
         raise StepError(
-            f"the VIP {vip} did not move from {host.name}: {why}",
+            f"the VIP {vip} did not move from {host.name}: {why}; waited {limit_text(SECONDS)}",
             hint=f"systemctl status {KEEPALIVED} on {', '.join(each.name for each in others) or 'another balancer'}",
         )
 

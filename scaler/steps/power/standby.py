@@ -13,6 +13,7 @@ from scaler.errors import ScalerError, StepError, UnreachableError
 from scaler.gateways.clock import wait_while
 from scaler.gateways.ssh import LostError, is_away
 from scaler.preflight import refusals, warnings_in
+from scaler.gateways.timeouts import Exact
 from scaler.steps.base import Irreversible, failures_on, without
 
 if TYPE_CHECKING:
@@ -134,7 +135,7 @@ def _wait_for_boot(context: StepContext, host: Host, began: float) -> None:
     if wait_while(clock, stays_off, timeout=power.SECONDS, every=power.EVERY):
         raise power.ignored(host, "on")
     left = began + _timeout(host) - clock.monotonic()
-    if why := wait_while(clock, lambda: _silence(context, host), timeout=left, every=power.EVERY):
+    if why := wait_while(clock, lambda: _silence(context, host), timeout=Exact(left), every=power.EVERY):
         raise StepError(
             f"did not boot within {_timeout(host)} s: {why}",
             hint=f"see its console, and check that {power.title(host)} switches this machine; or raise power_timeout",
@@ -155,7 +156,7 @@ def _shut_down(context: StepContext, host: Host) -> None:
         if (result := context.ssh.run(host, ["systemctl", "poweroff"])).status != 0:
             raise StepError(f"systemctl poweroff failed: {result.err.strip()}", hint="run it there by hand")
     context.say(f"waiting until {host.name} is off")
-    if not power.wait_until_off(cluster, host, context.clock, _timeout(host)):
+    if not power.wait_until_off(cluster, host, context.clock, Exact(_timeout(host))):
         raise StepError(f"{power.title(host)} does not report off after {_timeout(host)} s", hint=wrong)
 
 

@@ -8,6 +8,7 @@ from scaler.drivers import power
 from scaler.errors import StepError
 from scaler.gateways.clock import retry, wait_while
 from scaler.gateways.kube import ObjectChangedError, nodes, pods, resources
+from scaler.gateways.timeouts import limit_text
 from scaler.steps.base import failures_on
 from scaler.steps.host_identity import is_same
 
@@ -52,7 +53,8 @@ def _release(context: StepContext, host: Host) -> None:
     # Kubernetes before 1.26 ignores the taint, and waits for the kubelet to report this.
     context.kube.patch(resources.NODES, host.name, {"status": {"volumesInUse": None}}, subresource="status")
     if left := wait_while(context.clock, lambda: pods.attachments(context.kube, host.name), timeout=_SECONDS, every=1):
-        context.postpone(host.name, f"{len(left)} volumes are still attached: scaler kubectl -- get volumeattachments")
+        why = f"{len(left)} volumes are still attached after {limit_text(_SECONDS)}"
+        context.postpone(host.name, f"{why}: scaler kubectl -- get volumeattachments")
 
 
 def _set_taint(context: StepContext, host: Host, *, wanted: bool) -> None:

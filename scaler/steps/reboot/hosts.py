@@ -15,6 +15,7 @@ from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import nodes
 from scaler.gateways.local.process import last_words
 from scaler.gateways.ssh import is_away
+from scaler.gateways.timeouts import Exact, limit_text, scaled
 from scaler.plan.plan import Reboots
 from scaler.plan.recipes.reboot import REPAIR, REPAIRED_ANNOTATION
 from scaler.steps.base import Irreversible, failures_on
@@ -83,7 +84,9 @@ class RunCommand:
         def run(host: Host) -> None:
             words = [_boot_id(context, host), context.run, str(how.command_timeout), how.command]
             # It may have to wait for that of a killed run first.
-            result = context.ssh.run(host, ["sh", "-c", RUN, "run", *words], timeout=2 * how.command_timeout + 90)
+            result = context.ssh.run(
+                host, ["sh", "-c", RUN, "run", *words], timeout=Exact(2 * how.command_timeout + scaled(90))
+            )
             if result.status != 0:
                 late = f"did not end within {how.command_timeout} s" if result.status in _TIMED_OUT else ""
                 last = last_words(result.out + result.err)
@@ -189,10 +192,10 @@ def _wait(context: StepContext, host: Host) -> None:
         return "its Node is deleted"
 
     context.say(f"{host.name}: waiting for a new boot ID")
-    if why := wait_while(context.clock, not_booted, timeout=how.boot_timeout, every=1.0):
+    if why := wait_while(context.clock, not_booted, timeout=Exact(how.boot_timeout), every=1.0):
         raise StepError(f"it has not booted after {how.boot_timeout} s: {why}", hint="check its console")
     if host.name in context.plan.seen and (why := converge(context.clock, not_ready, timeout=READY_SECONDS, every=1.0)):
-        why = f"it has booted, and is not Ready after {READY_SECONDS:g} s: {why}{failing_units(context, host)}"
+        why = f"it has booted, and is not Ready after {limit_text(READY_SECONDS)}: {why}{failing_units(context, host)}"
         raise StepError(why, hint=f"see journalctl --boot -u kubelet on {host.name}")
 
 

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 from scaler.errors import StepError
 from scaler.gateways.kube import nodes, pods
+from scaler.gateways.timeouts import Exact
 from scaler.plan.plan import Drain
 from scaler.steps.base import Irreversible, failures_on
 from scaler.steps.drain import replacements
@@ -67,7 +68,7 @@ class UncordonAfterReboot(Irreversible):
                 left = replacements.incomplete(context.kube, before, context.warn, allow_pending=False)
                 return ", ".join(f"{each.owner.kind} {each.namespace}/{each.owner.name}" for each in left)
 
-            if owners := converge(context.clock, missing, timeout=seconds, every=1.0):
+            if owners := converge(context.clock, missing, timeout=Exact(seconds), every=1.0):
                 why = f"{seconds} s after it was uncordoned, fewer pods are Ready than before its reboot: {owners}"
                 raise StepError(why, hint="see scaler kubectl -- get pods --all-namespaces")
 

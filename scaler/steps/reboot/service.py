@@ -6,6 +6,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from scaler.errors import GuardError, StepError
+from scaler.gateways.timeouts import limit_text
 from scaler.plan import quorum
 from scaler.steps.base import Irreversible, without
 from scaler.steps.control_plane.api_servers import why_not_ready
@@ -45,7 +46,10 @@ def why_needed(context: StepContext, host: Host) -> str:
 def must_be_spared(context: StepContext, host: Host) -> None:
     """Wait a moment until the cluster can do without ``host``; raises GuardError if it cannot."""
     if why := converge(context.clock, partial(why_needed, context, host), timeout=TIMEOUT_SECONDS, every=1.0):
-        raise GuardError(f"it cannot reboot now: {why}", hint="repair that first; see scaler status")
+        raise GuardError(
+            f"it cannot reboot now: {why}; waited {limit_text(TIMEOUT_SECONDS)}",
+            hint="repair that first; see scaler status",
+        )
 
 
 class TakeOutOfService:
@@ -95,7 +99,7 @@ class PutInService(Irreversible):
         """Wait for each of its roles."""
         for host in hosts:
             if why := converge(context.clock, partial(_put_back, context, host), timeout=BACK_SECONDS, every=1.0):
-                why = f"it does not serve after {BACK_SECONDS:g} s: {why}"
+                why = f"it does not serve after {limit_text(BACK_SECONDS)}: {why}"
                 raise StepError(why, hint=f"run systemctl --failed on {host.name}")
             MOVE_VIP.undo(context, host)
         return {}

@@ -8,6 +8,7 @@ from scaler.drivers import cni
 from scaler.errors import StepError, UnreachableError
 from scaler.gateways.clock import wait_while
 from scaler.gateways.kube import csrs, nodes, pods, resources
+from scaler.gateways.timeouts import limit_text
 from scaler.plan.drain.fates import describe_finalizers
 from scaler.steps.base import without
 from scaler.steps.host_identity import is_same, not_planned
@@ -55,7 +56,7 @@ class DeleteNodes:
 
         left = wait_while(context.clock, remaining, timeout=API_SECONDS, every=0.2)
         return {
-            name: f"its node could not be deleted in {API_SECONDS:g} s: {why}" for name, why in left.items()
+            name: f"its node could not be deleted in {limit_text(API_SECONDS)}: {why}" for name, why in left.items()
         } | failures
 
     def undo(self, context: StepContext, host: Host) -> None:

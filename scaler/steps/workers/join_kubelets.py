@@ -10,6 +10,7 @@ from scaler.gateways.kube import resources
 from scaler.gateways.kube.watch import Watcher
 from scaler.gateways.parallel import Threads
 from scaler.gateways.ssh import on_each
+from scaler.gateways.timeouts import limit_text
 from scaler.install.installer import node_installer
 from scaler.install.workers import TOKEN_GROUP, NoCertificateError
 from scaler.model.state import Csr
@@ -54,7 +55,7 @@ class JoinKubelets:
             for join in joins:
                 join.start.add_done_callback(watcher.wake)
             for join in watcher.wait_while(lambda: _advance(context, watcher, joins), timeout=JOIN_SECONDS):
-                join.failure = f"not Ready after {JOIN_SECONDS:g} s: {join.why}"
+                join.failure = f"not Ready after {limit_text(JOIN_SECONDS)}: {join.why}"
             for host in hosts:
                 delete_used_token(context, host.name)
             failures = {join.host.name: join.failure for join in joins if join.failure}

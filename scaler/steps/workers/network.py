@@ -10,6 +10,7 @@ from scaler.drivers import cni
 from scaler.drivers.cni import CniClients, Lacking
 from scaler.errors import ScalerError, UnreachableError
 from scaler.gateways.clock import retry, wait_while
+from scaler.gateways.timeouts import limit_text, scaled
 from scaler.steps.base import Irreversible
 
 if TYPE_CHECKING:
@@ -67,12 +68,12 @@ class JoinNetwork:
                 lacking.update(driver.lacking(clients, waiting))
             except UnreachableError as e:
                 lacking.update({host.name: Lacking(e.message) for host in waiting})
-            return any(each.fatal or clock.monotonic() - started < OTHERS_SECONDS for each in lacking.values())
+            return any(each.fatal or clock.monotonic() - started < scaled(OTHERS_SECONDS) for each in lacking.values())
 
         wait_while(clock, must_wait, timeout=READY_SECONDS, every=0.5)
         for name, each in lacking.items():
             if each.fatal:
-                failures[name] = f"timed out after {READY_SECONDS:g} s: {each.why}"
+                failures[name] = f"timed out after {limit_text(READY_SECONDS)}: {each.why}"
             else:
                 context.say(f"{name}: {each.why}")
         return failures

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from scaler.gateways.kube import resources
 from scaler.gateways.kube.watch import Watcher
+from scaler.gateways.timeouts import limit_text
 from scaler.model.pods import HOSTNAME
 from scaler.model.state import Node
 
@@ -51,4 +52,4 @@ def wait_until_stable(context: StepContext, names: Sequence[str]) -> Failures:
         return unstable
 
     left = watcher.wait_while(pending, timeout=WAIT_SECONDS, every=0.1) if names else {}
-    return {name: f"it does not stay Ready within {WAIT_SECONDS:g} s: {why}" for name, why in left.items()}
+    return {name: f"it does not stay Ready within {limit_text(WAIT_SECONDS)}: {why}" for name, why in left.items()}

@@ -9,6 +9,7 @@ from scaler.drivers import cni
 from scaler.gateways.clock import retry
 from scaler.gateways.kube import WebhookError, csrs, nodes, resources
 from scaler.gateways.kube.watch import Watcher
+from scaler.gateways.timeouts import limit_text
 from scaler.install import node_access
 from scaler.install.installer import node_installer
 from scaler.model.machine_pools import labels_and_taints
@@ -70,7 +71,7 @@ class RegisterNodes:
         watcher = Watcher(context.kube, context.clock)
         without = watcher.wait_while(lambda: _read_cidrs(context, watcher, names), timeout=CIDR_SECONDS)
         why = (
-            f"no pod CIDR after {CIDR_SECONDS:g} s: check for CIDRNotAvailable in the events "
+            f"no pod CIDR after {limit_text(CIDR_SECONDS)}: check for CIDRNotAvailable in the events "
             "(scaler kubectl -- get events), and whether the controller manager runs"
         )
         return dict.fromkeys(without, why)

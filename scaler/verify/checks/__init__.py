@@ -16,6 +16,7 @@ from scaler import assets
 from scaler.discovery import find_modules
 from scaler.errors import InputError
 from scaler.gateways.kube import Kube
+from scaler.gateways.timeouts import limit_text, scaled_int
 from scaler.model.verification import Outcome, Result
 
 PORT = 8080
@@ -182,26 +183,28 @@ def fetch(address: str, what: str, port: int = PORT) -> str:
     """
     get = f"printf 'GET /body HTTP/1.0\\r\\n\\r\\n' | nc -w $w {address} {port} 2>/dev/null | wc -c"
     return (
-        f"w=1; end=$(($(date +%s) + {TIMEOUT_SECONDS})); "
-        f'until n=$({get}); [ "$n" -ge {BODY_BYTES} ] && exit 0; [ "$(date +%s)" -ge $end ]; do w=3; sleep 0.1; done; '
-        f"echo {shlex.quote(what)} sent $n of {BODY_BYTES} bytes; exit 1"
+        f"w=1; end=$(($(date +%s) + {scaled_int(TIMEOUT_SECONDS)})); "
+        f'until n=$({get}); [ "$n" -ge {BODY_BYTES} ] && exit 0; [ "$(date +%s)" -ge $end ]; '
+        f"do w={scaled_int(3)}; sleep 0.1; done; "
+        f"echo {shlex.quote(what)} sent $n of {BODY_BYTES} bytes 'in {limit_text(TIMEOUT_SECONDS)}'; exit 1"
     )
 
 
 def fetch_pod_name(address: str, port: int = PORT) -> str:
     """Return a command that prints the name of the pod that responds at ``address``."""
-    return f"printf 'GET /name HTTP/1.0\\r\\n\\r\\n' | nc -w 3 {address} {port} 2>/dev/null | tail -n 1"
+    return f"printf 'GET /name HTTP/1.0\\r\\n\\r\\n' | nc -w {scaled_int(3)} {address} {port} 2>/dev/null | tail -n 1"
 
 
 def resolves(name: str, address: str = "") -> str:
     """Return a line that resolves ``name`` with the pod's own DNS server, and expects ``address`` in the response."""
     wanted = f"grep -qwF '{address}'" if address else "grep -qi '^Address.*[0-9]'"
     return (
-        f"end=$(($(date +%s) + {DNS_SECONDS})); "
+        f"end=$(($(date +%s) + {scaled_int(DNS_SECONDS)})); "
         # The first lines are about the DNS server itself.
         f'until a=$(nslookup -type=a {name} 2>&1 | sed 1,2d); echo "$a" | {wanted} && exit 0; '
         '[ "$(date +%s)" -ge $end ]; do sleep 1; done; '
-        f"echo '{name} does not resolve{f' to {address}' if address else ''}: '$a; exit 1"
+        f"echo '{name} does not resolve{f' to {address}' if address else ''} in {limit_text(DNS_SECONDS)}: '$a; "
+        "exit 1"
     )
 
 

@@ -96,7 +96,7 @@ _SIGKILLED = 137
 
 def _oom_kill(context: CheckContext) -> str:
     if not context.until(lambda: "terminated" in _state(context, "eater"), _SECONDS):
-        return f"a container with a limit of 32 MiB that takes 512 MiB was not killed within {_SECONDS:g} s"
+        return "a container with a limit of 32 MiB that takes 512 MiB was not killed in time"
     ended = _state(context, "eater")["terminated"]
     # containerd may notice the exit before the reason, and then reports "Error" (its issue 8180). The signal still
     # comes from the kernel, since nothing else kills this container.

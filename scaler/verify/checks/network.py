@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from scaler.facts.packets import full_sized
+from scaler.gateways.timeouts import Exact
 from scaler.verify.checks import (
     HOST_PORT,
     OTHER_NODE,
@@ -36,7 +37,7 @@ def _network_policy(context: CheckContext) -> str | Absent:
     if not context.until(allowed, _POLICY_SECONDS):
         return "traffic that a NetworkPolicy allows is blocked"
     engine = context.target.facts.policy_engine
-    if context.until(blocked, _POLICY_SECONDS if engine else 2.0):
+    if context.until(blocked, _POLICY_SECONDS if engine else Exact(2.0)):
         return "" if allowed() else "traffic that a NetworkPolicy allows is blocked"
     if engine:
         return f"a NetworkPolicy blocks no traffic, though {engine} is installed"

@@ -67,7 +67,7 @@ def _probe_startup(context: CheckContext) -> str:
         return f"killed before its startup probe had succeeded: {', '.join(killed)}"
     waiting = [name for name in late if not status(name).get("started")]
     if waiting:
-        return f"a startup probe that should succeed did not within {_STARTUP_SECONDS:g} s: {', '.join(waiting)}"
+        return f"a startup probe that should pass did not succeed in time: {', '.join(waiting)}"
     if "start-never" not in terminated_by_kubelet(context.pod("probed")):
         return "a container whose startup probe never succeeds was not killed for it"
     return ""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from scaler.gateways.kube import resources
+from scaler.gateways.timeouts import scaled_int
 from scaler.verify.checks import (
     NO_DNS,
     OTHER_NODE,
@@ -40,7 +41,7 @@ def _load_balancer(context: CheckContext) -> str | Absent:
     if not context.target.facts.balancer:
         return Absent("no Service of this cluster has the address of a load balancer")
     if not context.until(lambda: bool(_address(context)), _BALANCER_SECONDS):
-        return f"the Service of type LoadBalancer has no address after {_BALANCER_SECONDS} s"
+        return "the Service of type LoadBalancer got no address in time"
     address = _address(context)
     return context.run("main", f"({fetch(address, f'the load balancer at {address}')}) || true").strip()
 
@@ -60,7 +61,7 @@ def _session_affinity(target: CheckTarget) -> str | Absent:
         return Absent("only one pod to choose from, since there is no other Ready node")
     once = fetch_pod_name(target.affine_ip)
     return (
-        f"end=$(($(date +%s) + {TIMEOUT_SECONDS})); "
+        f"end=$(($(date +%s) + {scaled_int(TIMEOUT_SECONDS)})); "
         f'until n=$({once}); [ "$n" ] || [ "$(date +%s)" -ge $end ]; do sleep 0.5; done; '
         f'[ "$n" ] || {{ echo "the Service at {target.affine_ip} does not answer"; exit 1; }}; '
         f"for _ in $(seq {_TIMES - 1}); do m=$({once}); "

@@ -23,13 +23,13 @@ def _deployment_rolls(context: CheckContext) -> str:
         return result.get("observedGeneration", 0) >= generation and counts == [1, 1, 1]
 
     if not context.until(lambda: done(1), _SECONDS):
-        return f"a Deployment of one pod did not become available within {_SECONDS:g} s"
+        return "a Deployment of one pod did not become available in time"
     before = _pods(context, name)
     container = {"name": "rolled", "env": [{"name": "VERSION", "value": "2"}]}
     changes = {"spec": {"template": {"spec": {"containers": [container]}}}}
     context.kube.patch(resources.DEPLOYMENTS, name, changes, namespace=context.namespace, strategic=True)
     if not context.until(lambda: done(2), _SECONDS):
-        return f"a Deployment was not rolled to its new version within {_SECONDS:g} s"
+        return "a Deployment was not rolled to its new version in time"
     # pod-life measures how long a deletion takes, once no other check keeps the node busy.
     if not context.until(lambda: not before & _pods(context, name), _SECONDS):
         return "the old pod of a Deployment still runs after its rollout"
@@ -55,7 +55,7 @@ def _statefulset_orders(context: CheckContext) -> str:
         return pod is not None and is_ready(pod)
 
     if not context.until(lambda: first_ready() or context.pod(second) is not None, _SECONDS):
-        return f"the first pod of a StatefulSet is not Ready after {_SECONDS:g} s"
+        return "the first pod of a StatefulSet is not Ready in time"
     if not first_ready():
         return "the second pod of a StatefulSet was created before the first one was Ready"
     if why := context.ready(second):
@@ -74,7 +74,7 @@ def _statefulset_orders(context: CheckContext) -> str:
     # The new pod has the name of the old one, so it is created once that is deleted.
     seconds = DELETION_SECONDS + _SECONDS
     if not context.until(replaced, seconds):
-        return f"pod {first} of a StatefulSet was deleted, and not replaced within {seconds:g} s"
+        return f"pod {first} of a StatefulSet was deleted, and not replaced in time"
     return ""
 
 

@@ -40,6 +40,13 @@ def test_a_name_that_no_cluster_can_have_creates_nothing(home: Path, name: str) 
     assert list(home.iterdir()) == []
 
 
+def test_the_timeout_factor_comes_from_the_environment(home: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("SCALER_TIMEOUT_FACTOR", "slow")
+    code, error = adopt("127.0.0.1", "--name", "prod", "--yes")
+    assert (code, error["message"]) == (3, naming("SCALER_TIMEOUT_FACTOR"))
+    assert list(home.iterdir()) == []
+
+
 def test_an_error_leaves_no_directory(home: Path) -> None:
     code, error = adopt("127.0.0.1", "--name", "prod", "--yes")
     assert code == 3

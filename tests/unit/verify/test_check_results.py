@@ -112,7 +112,7 @@ def test_oom_kill_passes_only_if_the_kernel_killed_the_container() -> None:
     assert inspect("oom-kill", oom(state={"terminated": {"reason": "Error", "exitCode": 137}})) == ""
     ended = oom(state={"terminated": {"reason": "Completed", "exitCode": 0}})
     assert inspect("oom-kill", ended) == naming("Completed 0")
-    assert inspect("oom-kill", oom(state={"running": {}})) == naming("killed", "40 s")
+    assert inspect("oom-kill", oom(state={"running": {}})) == naming("killed", "in time")
 
 
 def test_oom_kill_fails_if_the_other_container_is_killed_too() -> None:
@@ -197,7 +197,7 @@ def test_a_startup_probe_delays_the_liveness_probe_and_kills_if_it_fails() -> No
     early = started(**{"start-tcp": {"started": True, "restartCount": 1}})
     assert inspect("probe-startup", early) == "killed before its startup probe had succeeded: start-tcp"
     never = started(**{"start-http": {"started": False}})
-    assert inspect("probe-startup", never) == naming("50 s", "start-http")
+    assert inspect("probe-startup", never) == naming("in time", "start-http")
     for other in (CRASHED, {"restartCount": 0}):
         alive = started(**{"start-never": {"started": False, **other}})
         assert inspect("probe-startup", alive) == naming("not killed")
@@ -278,7 +278,7 @@ def rolled(*, rolls: bool = True, ends: bool = True) -> FakeCheckContext:
 
 def test_a_rollout_is_complete_when_the_old_pod_is_replaced() -> None:
     assert inspect("deployment-rolls", rolled()) == ""
-    assert inspect("deployment-rolls", rolled(rolls=False)) == naming("new version", "45 s")
+    assert inspect("deployment-rolls", rolled(rolls=False)) == naming("new version", "in time")
     assert inspect("deployment-rolls", rolled(ends=False)) == naming("still runs")
 
 
@@ -305,7 +305,7 @@ def ordered(*, both_at_once: bool = False, comes_back: bool = True) -> FakeCheck
 def test_a_stateful_sets_pods_come_in_order_and_keep_their_names() -> None:
     assert inspect("statefulset-orders", ordered()) == ""
     assert inspect("statefulset-orders", ordered(both_at_once=True)) == naming("before", "Ready")
-    assert inspect("statefulset-orders", ordered(comes_back=False)) == naming("replaced", "120 s")
+    assert inspect("statefulset-orders", ordered(comes_back=False)) == naming("replaced", "in time")
 
 
 def test_a_headless_service_lists_the_nodes_own_pod() -> None:
@@ -330,7 +330,7 @@ def test_a_load_balancer_is_probed_once_it_has_an_address() -> None:
     assert inspect("load-balancer", FakeCheckContext()) == absent
     context = FakeCheckContext(facts=ClusterFeatures(balancer="web"))
     service = context.kube.add("Service", "balanced", "default", spec={}, status={"loadBalancer": {}})
-    assert inspect("load-balancer", context) == naming("LoadBalancer", "60 s")
+    assert inspect("load-balancer", context) == naming("LoadBalancer", "in time")
     service["status"]["loadBalancer"] = {"ingress": [{"ip": "192.0.2.1"}]}
     context.answers = lambda _part, _container, script: "" if " 192.0.2.1 8080 " in script else "wrong address"
     assert inspect("load-balancer", context) == ""

@@ -142,7 +142,10 @@ def test_without_pod_life_another_check_reports_why_no_pod_runs() -> None:
     rig = Rig("n1", "n2", "m1")
     rig.kube.pod_starts = lambda node: node != "n2"
     reasons = set(failed(rig.verify(["n1", "n2"], ["m1"], "join", "cgroup-limits")["n2"]).values())
-    assert reasons == {"not tried: no pod runs", "the pod does not run after 60 s: Failed: no such image"}
+    assert reasons == {
+        "not tried: no pod runs",
+        "the pod does not run after 60 s (timeout_factor=1): Failed: no such image",
+    }
 
 
 def test_verification_fails_if_no_peer_runs_a_pod() -> None:

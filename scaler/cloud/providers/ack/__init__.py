@@ -21,6 +21,7 @@ from darabonba.runtime import RuntimeOptions
 from scaler.cloud.providers.ack import errors, responses
 from scaler.cloud.read_permissions import try_read, untested
 from scaler.errors import AmbiguousError, CloudError, ConflictError, NotOfferedError, QuotaError
+from scaler.gateways.timeouts import scaled_int
 from scaler.model.pools import Operation, PoolError, Progress
 
 if TYPE_CHECKING:
@@ -63,7 +64,7 @@ class AckCloud:
         trust = context.environment.get("REQUESTS_CA_BUNDLE") or context.environment.get("SSL_CERT_FILE")
         # Set ``ca`` only if there is a path: the SDK treats an empty path as a file.
         ca = {"ca": trust} if trust else {}
-        self._runtime = RuntimeOptions(connect_timeout=CONNECT_MS, read_timeout=READ_MS, **ca)
+        self._runtime = RuntimeOptions(connect_timeout=scaled_int(CONNECT_MS), read_timeout=scaled_int(READ_MS), **ca)
         self._ambiguous: set[str] = set()
 
     def pools(self) -> tuple[Pool, ...]:

@@ -21,6 +21,7 @@ from scaler.cloud.driver_checks import must_not_be_newer
 from scaler.cloud.providers.aks import api
 from scaler.cloud.providers.aks.permissions import permissions
 from scaler.errors import AmbiguousError, CloudError, ConflictError, InputError, NotOfferedError, ScalerError
+from scaler.gateways.timeouts import scaled
 from scaler.model.clouds import Aks
 from scaler.model.pools import Operation, PoolError, Progress
 
@@ -351,8 +352,8 @@ def _client(context: DriverContext, cluster: Aks) -> ContainerServiceClient:
         api_version=cluster.api_version.isoformat(),
         retry_total=0,
         permit_redirects=False,
-        connection_timeout=CONNECT_SECONDS,
-        read_timeout=READ_SECONDS,
+        connection_timeout=scaled(CONNECT_SECONDS),
+        read_timeout=scaled(READ_SECONDS),
         **ours,
     )
 

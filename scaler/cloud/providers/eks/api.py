@@ -12,6 +12,7 @@ from botocore.config import Config
 from scaler.cloud.providers.eks import responses
 from scaler.cloud.providers.eks.errors import is_missing, translate
 from scaler.errors import CloudError
+from scaler.gateways.timeouts import scaled
 from scaler.model.clouds import Eks
 
 if TYPE_CHECKING:
@@ -212,7 +213,7 @@ def _config() -> Config:
     # Make one attempt: only scaler.cloud.retry decides how requests are repeated.
     return Config(
         retries={"total_max_attempts": 1},
-        connect_timeout=CONNECT_SECONDS,
-        read_timeout=READ_SECONDS,
+        connect_timeout=scaled(CONNECT_SECONDS),
+        read_timeout=scaled(READ_SECONDS),
         user_agent_extra="scaler",
     )

@@ -40,6 +40,7 @@ from scaler.errors import (
     ScalerError,
     UnreachableError,
 )
+from scaler.gateways.timeouts import scaled
 from scaler.model.clouds import Gke
 from scaler.model.pools import Operation, Pool, PoolError, Progress
 
@@ -64,6 +65,7 @@ class GkeCloud:
         if not isinstance(context.cluster, Gke):
             raise InputError(f"cluster {context.cluster.cluster_name} is of kind {context.cluster.kind}, not gke")
         self._context, self._cluster = context, context.cluster
+        self._timeout = scaled(TIMEOUT_SECONDS)
         self._calls = context.make_calls(translate)
         self._groups = InstanceGroups(context, self._calls)
         self._place = f"projects/{self._cluster.project}/locations/{self._cluster.region}"
@@ -72,7 +74,7 @@ class GkeCloud:
     def pools(self) -> tuple[Pool, ...]:
         """Return all pools; GKE lists them on one page."""
         request = container.ListNodePoolsRequest(parent=self._parent)
-        response = self._calls.read(lambda: self._client.list_node_pools(request, retry=None, timeout=TIMEOUT_SECONDS))
+        response = self._calls.read(lambda: self._client.list_node_pools(request, retry=None, timeout=self._timeout))
         return tuple(self._pool(each) for each in response.node_pools)
 
     def pool(self, pool_id: str) -> Pool | None:
@@ -90,7 +92,7 @@ class GkeCloud:
         count = in_each_zone(size, pool.zones)
         request = container.SetNodePoolSizeRequest(name=self._name(pool.id), node_count=count)
         response = self._calls.absolute(
-            lambda: self._client.set_node_pool_size(request, retry=None, timeout=TIMEOUT_SECONDS)
+            lambda: self._client.set_node_pool_size(request, retry=None, timeout=self._timeout)
         )
         return self._new_operation("set-size", pool.id, response.name, target=size, before=pool.actual)
 
@@ -102,7 +104,7 @@ class GkeCloud:
         autoscaling = autoscaling_of(wanted, response.autoscaling)
         request = container.SetNodePoolAutoscalingRequest(name=self._name(pool.id), autoscaling=autoscaling)
         started = self._calls.absolute(
-            lambda: self._client.set_node_pool_autoscaling(request, retry=None, timeout=TIMEOUT_SECONDS)
+            lambda: self._client.set_node_pool_autoscaling(request, retry=None, timeout=self._timeout)
         )
         return self._new_operation("set-autoscaling", pool.id, started.name)
 
@@ -113,7 +115,7 @@ class GkeCloud:
         in_each_zone(spec.size, like.zones)
         if spec.version:
             request = container.GetClusterRequest(name=self._parent)
-            cluster = self._calls.read(lambda: self._client.get_cluster(request, retry=None, timeout=TIMEOUT_SECONDS))
+            cluster = self._calls.read(lambda: self._client.get_cluster(request, retry=None, timeout=self._timeout))
             must_not_be_newer(spec.version, cluster.current_master_version)
 
     def create_like(self, like: Pool, spec: PoolSpec) -> Operation:
@@ -123,7 +125,7 @@ class GkeCloud:
             raise CloudError(f"pool {like.name} no longer exists")
         count = in_each_zone(spec.size, tuple(response.locations))
         request = container.CreateNodePoolRequest(parent=self._parent, node_pool=copy_pool(response, like, spec, count))
-        started = self._calls.once(lambda: self._client.create_node_pool(request, retry=None, timeout=TIMEOUT_SECONDS))
+        started = self._calls.once(lambda: self._client.create_node_pool(request, retry=None, timeout=self._timeout))
         return self._new_operation("create", spec.name, started.name, target=spec.size)
 
     def delete(self, pool: Pool) -> Operation:
@@ -132,7 +134,7 @@ class GkeCloud:
 
         def send() -> str:
             try:
-                return str(self._client.delete_node_pool(request, retry=None, timeout=TIMEOUT_SECONDS).name)
+                return str(self._client.delete_node_pool(request, retry=None, timeout=self._timeout).name)
             except NotFound:
                 return ""
 
@@ -281,11 +283,11 @@ class GkeCloud:
 
     def _get(self, pool_id: str) -> container.NodePool | None:
         request = container.GetNodePoolRequest(name=self._name(pool_id))
-        return self._if_found(lambda: self._client.get_node_pool(request, retry=None, timeout=TIMEOUT_SECONDS))
+        return self._if_found(lambda: self._client.get_node_pool(request, retry=None, timeout=self._timeout))
 
     def _operation(self, name: str) -> container.Operation | None:
         request = container.GetOperationRequest(name=f"{self._place}/operations/{name}")
-        return self._if_found(lambda: self._client.get_operation(request, retry=None, timeout=TIMEOUT_SECONDS))
+        return self._if_found(lambda: self._client.get_operation(request, retry=None, timeout=self._timeout))
 
     def _if_found(self, read: Callable[[], T]) -> T | None:
         def send() -> T | None:

@@ -11,6 +11,8 @@ from google.auth.transport.requests import AuthorizedSession
 from pydantic import BaseModel, ConfigDict
 from pydantic.alias_generators import to_camel
 
+from scaler.gateways.timeouts import scaled
+
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
@@ -46,7 +48,7 @@ class RestApi:
     ) -> T:
         """Send one request, and return its response as ``kind``; raises the exceptions of Google's libraries."""
         response: requests.Response = self._session.request(  # type: ignore[no-untyped-call]
-            method, self._base + path, params=params, json=body, timeout=TIMEOUT_SECONDS
+            method, self._base + path, params=params, json=body, timeout=scaled(TIMEOUT_SECONDS)
         )
         if not response.ok:
             raise from_http_response(response)  # type: ignore[no-untyped-call]

@@ -23,6 +23,7 @@ from scaler.cloud.providers.tke.removal import terminate
 from scaler.cloud.providers.tke.responses import NATIVE, REGULAR, is_native
 from scaler.cloud.read_permissions import try_read, untested
 from scaler.errors import CloudError, CredentialsError, NotOfferedError
+from scaler.gateways.timeouts import scaled_int
 from scaler.model.pools import Operation, Progress
 
 if TYPE_CHECKING:
@@ -307,7 +308,7 @@ class TkeCloud:
     def _client(self, version: type[Any]) -> Any:  # noqa: ANN401 - the SDK has no types
         if version.__module__ not in self._clients:
             where = urlsplit(self._context.endpoint("tke") or "https://tke.tencentcloudapi.com")
-            http = HttpProfile(protocol=where.scheme, endpoint=where.netloc, reqTimeout=60)
+            http = HttpProfile(protocol=where.scheme, endpoint=where.netloc, reqTimeout=scaled_int(60))
             profile = ClientProfile(httpProfile=http, language="en-US")
             # The SDK's retries treat a past failure as a lasting one, and its region breaker sends requests to other
             # endpoints.

@@ -380,7 +380,7 @@ def test_a_source_that_times_out_does_not_delay_the_others(silent: Callable[[], 
     assert clock.monotonic() - began < 5
     assert answers["well"] == "here"
     assert isinstance(answers["deaf"], ScalerError)
-    assert answers["deaf"].message == "no answer within 0.2 s"
+    assert answers["deaf"].message == "no answer within 0.2 s (timeout_factor=1)"
 
 
 def test_external_etcd_is_queried_on_its_hosts(tmp_path: Path) -> None:

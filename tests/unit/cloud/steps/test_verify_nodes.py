@@ -118,7 +118,7 @@ def test_a_pod_that_does_not_start_fails_its_node() -> None:
     rig = Rig()
     rig.kube.pod_starts = lambda node: node != "web-3"
     assert (
-        "web-3: exec-answers: the pod does not run after 60 s: Failed: no such image"
+        "web-3: exec-answers: the pod does not run after 60 s (timeout_factor=1): Failed: no such image"
         in error(rig.run(rig.plan(4))).message
     )
 

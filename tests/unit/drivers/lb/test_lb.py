@@ -73,9 +73,9 @@ class Hosts:
                 errors = [self.refuses.get(f"{ask['name'] or ask['address']}:{ask['port']}", "") for ask in asks]
                 responses = [{"status": 0 if why else 200, "error": why} for why in errors]
                 return SshResult(0, json.dumps({"responses": responses}), "")
-            case [_, "-c", _, socket, "show stat"]:
+            case [_, "-c", _, socket, "show stat", _]:
                 return SshResult(0, self.stat if socket.endswith("admin.sock") else "", "")
-            case [_, "-c", _, socket, command]:
+            case [_, "-c", _, socket, command, _]:
                 self.states.append((host.name, socket, command))
                 return SshResult(0, "\n", "")
         raise AssertionError(argv)

@@ -124,7 +124,7 @@ def test_a_connection_on_which_no_command_starts_is_replaced_once(
 
 def test_a_connection_lost_after_the_command_started_has_its_own_error(ssh: ParamikoSsh, shell: Shell) -> None:
     shell.dies = 0
-    with pytest.raises(LostError, match="m1: lost while running cat"):
+    with pytest.raises(LostError, match="m1: cat started, but timed out"):
         ssh.run(M1, ["cat", "/dev/null"])
     assert len(shell.lines) == 1
 

@@ -50,7 +50,9 @@ def test_all_files_are_applied_once_their_kinds_are_known(applying: tuple[Fakes,
 def test_a_permanent_refusal_of_the_api_is_reported(applying: tuple[Fakes, list[str], list[str]]) -> None:
     fakes, refusals, _ = applying
     refusals += ["spec.cidr: Invalid value"] * 100
-    assert object_steps.INSTALL_NETWORK.apply(fakes.context, fakes.hosts) == {"m1": "spec.cidr: Invalid value"}
+    assert object_steps.INSTALL_NETWORK.apply(fakes.context, fakes.hosts) == {
+        "m1": "spec.cidr: Invalid value; waited 60 s (timeout_factor=1)"
+    }
 
 
 def test_the_plan_of_init_applies_the_network_and_waits_for_it(tmp_path: Path) -> None:

@@ -35,7 +35,7 @@ def test_where_no_pod_starts_nothing_is_evicted_and_the_cause_is_named(tmp_path:
     fakes = leaving(tmp_path, "n1")
     fakes.kube.pod_starts = lambda _: False
     fail_image_pulls(fakes)
-    with pytest.raises(StepError, match=r"60 s: Failed: no such image"):
+    with pytest.raises(StepError, match=r"60 s .*: Failed: no such image"):
         STEP.apply(fakes.context, fakes.hosts)
     assert namespaces(fakes) == set()
 

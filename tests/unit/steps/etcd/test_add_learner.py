@@ -158,7 +158,7 @@ def test_undo_refuses_to_remove_a_voting_member(there: FakeControlPlane) -> None
 def test_a_learner_that_cannot_be_removed_is_named_with_the_way_to_remove_it(there: FakeControlPlane) -> None:
     STEP.apply(there.context, [M2])
     there.etcd.refusals = [EtcdError("etcdserver: request timed out")] * 1000
-    with pytest.raises(StepError, match=r"is still in etcd's list: etcdserver: request timed out; etcdctl member rem"):
+    with pytest.raises(StepError, match=r"still in etcd's list: etcdserver: request timed out; .*etcdctl member rem"):
         STEP.undo(there.context, M2)
 
 

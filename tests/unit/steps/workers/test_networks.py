@@ -66,7 +66,9 @@ def test_a_node_is_waited_for_until_nothing_is_lacking(tmp_path: Path, own: Own)
 def test_a_node_that_is_never_ready_fails_alone_with_its_reason(tmp_path: Path, own: Own) -> None:
     fakes = Fakes(tmp_path, hosts("n1", "n2"))
     own.looks = [{"n1": Lacking("no pod runs there")}]
-    assert network.JOIN_NETWORK.apply(fakes.context, fakes.hosts) == {"n1": "timed out after 60 s: no pod runs there"}
+    assert network.JOIN_NETWORK.apply(fakes.context, fakes.hosts) == {
+        "n1": "timed out after 60 s (timeout_factor=1): no pod runs there"
+    }
 
 
 def test_a_fault_of_another_node_is_reported_and_fails_no_host(tmp_path: Path, own: Own) -> None:
@@ -113,7 +115,7 @@ def test_an_api_that_stays_unreachable_is_reported(tmp_path: Path, own: Own, mon
 
     monkeypatch.setattr(own, "lacking", silent)
     assert network.JOIN_NETWORK.apply(fakes.context, fakes.hosts) == {
-        "n1": "timed out after 60 s: the API does not answer"
+        "n1": "timed out after 60 s (timeout_factor=1): the API does not answer"
     }
 
 

@@ -152,7 +152,7 @@ def test_a_refused_exec_is_reported_with_the_servers_message(fakes: Fakes) -> No
 def test_a_pod_that_does_not_start_fails_its_host_with_the_last_event(fakes: Fakes) -> None:
     fakes.kube.pod_starts = lambda node: node != "n2"
     fail_image_pulls(fakes)
-    why = "the pod does not run after 60 s: Failed: no such image"
+    why = "the pod does not run after 60 s (timeout_factor=1): Failed: no such image"
     assert STEP.apply(fakes.context, fakes.hosts) == {"n2": f"exec-answers: {why}"}
 
 

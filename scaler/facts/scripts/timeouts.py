@@ -1,0 +1,12 @@
+"""The timeouts of all scripts, multiplied by ``timeout_factor``."""
+
+# The program that loads the scripts on a host sets it.
+TIMEOUT_FACTOR = 1.0
+
+
+def scaled(seconds: float) -> float:
+    return seconds * TIMEOUT_FACTOR
+
+
+def limit_text(seconds: float) -> str:
+    return "%g s (timeout_factor=%g)" % (scaled(seconds), TIMEOUT_FACTOR)

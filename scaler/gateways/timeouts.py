@@ -1,0 +1,55 @@
+"""Multiply scaler's built-in timeouts by ``timeout_factor``.
+
+The gateways that wait call ``scaled`` themselves, so callers pass plain seconds, or ``Exact`` ones. A process works on
+one cluster, so it has one factor, which is set when the inventory is read.
+"""
+
+from __future__ import annotations
+
+import math
+import os
+
+from pydantic import TypeAdapter, ValidationError
+
+from scaler.errors import InputError
+from scaler.model.durations import LARGEST_FACTOR, TimeoutFactor
+
+VARIABLE = "SCALER_TIMEOUT_FACTOR"
+HINT = f"raise timeout_factor in the inventory, or set {VARIABLE}"
+_factor = 1.0
+
+
+class Exact(float):
+    """Seconds that are not multiplied: set by the user, or scaled already. Arithmetic returns plain seconds again."""
+
+    __slots__ = ()
+
+
+def set_factor(of_inventory: float = 1.0) -> None:
+    """Use the factor of the environment from now on, or else that of the inventory; raises InputError."""
+    global _factor  # noqa: PLW0603 - shared by all threads and gateways
+    text = os.environ.get(VARIABLE)
+    try:
+        _factor = TypeAdapter(TimeoutFactor).validate_python(text) if text else of_inventory
+    except ValidationError as e:
+        raise InputError(f"{VARIABLE}={text}: not a number from 1 to {LARGEST_FACTOR}") from e
+
+
+def factor() -> float:
+    """Return the factor that is in effect."""
+    return _factor
+
+
+def scaled(seconds: float) -> Exact:
+    """Return the timeout that applies for ``seconds``; a second call does not change it."""
+    return seconds if isinstance(seconds, Exact) else Exact(seconds * _factor)
+
+
+def scaled_int(amount: float) -> int:
+    """Return ``scaled``, rounded up, for programs and APIs that take whole numbers."""
+    return math.ceil(scaled(amount))
+
+
+def limit_text(seconds: float) -> str:
+    """Return the timeout that applies for ``seconds``, for messages: ``600 s (timeout_factor=10)``."""
+    return f"{round(scaled(seconds), 2):g} s (timeout_factor={_factor:g})"

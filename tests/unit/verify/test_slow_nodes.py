@@ -1,0 +1,30 @@
+from __future__ import annotations
+
+import pytest
+
+from scaler.gateways.timeouts import Exact, set_factor
+from scaler.model.verify_pods import VerifyPods
+from scaler.verify.checks import ApiCheck, ClusterFeatures
+from scaler.verify.namespace import ScratchNamespace
+from scaler.verify.verification import Verification
+from tests.fakes.clock import FakeClock
+from tests.fakes.kube import FakeKube
+
+WAITS = ApiCheck("waits", "pod", lambda context: "" if context.until(lambda: False, 40) else "nothing happened")
+
+
+@pytest.mark.parametrize(
+    ("starts", "seconds", "limit"), [(False, 180, 600), (False, Exact(90), 90), (True, 180, 400), (True, Exact(90), 90)]
+)
+def test_waits_are_scaled_up_to_the_users_own_timeout(*, starts: bool, seconds: float, limit: int) -> None:
+    set_factor(10)
+    clock = FakeClock()
+    kube = FakeKube(clock)
+    kube.add_node("n1")
+    kube.pod_starts = lambda _: starts
+    where = ScratchNamespace(kube, clock, "r", VerifyPods())
+    verification = Verification(where, ClusterFeatures(), [WAITS], image="busybox", seconds=seconds)
+    verification.begin("")
+    (result,) = verification.verify(["n1"], [], lambda _: None)
+    assert f"{limit} s (timeout_factor=10)" in result.failed[0].reason
+    assert clock.monotonic() == pytest.approx(limit, abs=2)
