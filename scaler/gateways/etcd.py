@@ -11,12 +11,13 @@ import json
 import shlex
 from contextlib import suppress
 from typing import TYPE_CHECKING, Protocol, TypeVar
+from urllib.parse import urlsplit
 
 from pydantic import TypeAdapter, ValidationError
 
 from scaler.errors import ScalerError, UnreachableError
 from scaler.gateways.clock import retry
-from scaler.gateways.ssh import LostError, is_away
+from scaler.gateways.ssh import LostError, host_script, is_away
 from scaler.gateways.timeouts import Exact, limit_text, scaled_int
 from scaler.model.etcd import (
     Alarms,
@@ -58,17 +59,6 @@ _IN_POD = r"""
 pid=$(ss -ltnp "( src $0 or src 0.0.0.0:2379 )" | sed -n 's/.*"etcd",pid=\([0-9]*\).*/\1/p' | head -n 1)
 [ -n "$pid" ] || { echo "$0: connection refused" >&2; exit 1; }
 program=/proc/$pid/root$1; shift; exec "$program" "$@"
-"""
-# Print a member's quota from its metrics. Arguments: the address, and the files of CA, certificate and key.
-_QUOTA = r"""
-import http.client, re, ssl, sys
-tls = ssl.create_default_context(cafile=sys.argv[2])
-tls.load_cert_chain(sys.argv[3], sys.argv[4])
-# Like etcd, accept an intermediate CA (X509_V_FLAG_PARTIAL_CHAIN), and one without a key usage.
-tls.verify_flags = 0x80000
-connection = http.client.HTTPSConnection(sys.argv[1], context=tls, timeout=10)
-connection.request("GET", "/metrics")
-print(int(float(re.search(rb"(?m)^etcd_server_quota_backend_bytes (\S+)", connection.getresponse().read()).group(1))))
 """
 _STATUS = TypeAdapter(tuple[EndpointStatus, ...])
 _HEALTH = TypeAdapter(tuple[EndpointHealth, ...])
@@ -203,10 +193,12 @@ class Etcdctl:
         """Return a member's quota in bytes from its metrics; 0 if they cannot be read."""
         if not self._quotas.get(member.id):
             host, own = self._hosts[0], self._client
-            address = member.client_urls[0].removeprefix("https://")
-            argv = [host.connection.python, "-c", _QUOTA, address, own.ca, own.certificate, own.key]
+            files = {"ca_file": own.ca, "certificate": own.certificate, "key": own.key}
             with suppress(UnreachableError, ValueError):
-                self._quotas[member.id] = int(self._ssh.run(host, argv, timeout=30).out)
+                url = urlsplit(member.client_urls[0])
+                request = {"address": url.hostname, "port": url.port, "files": files}
+                result = host_script.run(self._ssh, host, "https.etcd_quota", request, timeout=30)
+                self._quotas[member.id] = int(result.out)
         return self._quotas.get(member.id, 0)
 
     def hashes(self, members: Iterable[Member], revision: int) -> dict[int, HashKv]:

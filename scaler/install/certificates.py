@@ -81,7 +81,8 @@ def signer_for(ssh: Ssh, clock: Clock, cluster: Cluster, read: Survey) -> Signer
         yield from (text_of(str(path)) for path in sorted([*pki.glob("*.key"), *pki.glob("*key.pem")]))
         for host in hosts:
             found = read.found[host.name]
-            if paths := [each.entry.what for each in found.certificates if each.parsed.subject == ca.subject]:
+            copies = (each for each in found.certificates if each.entry.kind == "ca")
+            if paths := [each.entry.what for each in copies if each.parsed.subject == ca.subject]:
                 stems = [path.rpartition(".")[0] for path in paths]
                 beside = [f"{stem}{ending}" for stem in stems for ending in (".key", "-key.pem")]
                 yield from facts.read_keys(ssh, host, [*found.signing_keys, *beside])

@@ -73,8 +73,10 @@ def issue(
             addresses = [x509.IPAddress(ip_address(renamed(str(e)))) for e in value.get_values_for_type(x509.IPAddress)]
             extra = [x509.IPAddress(ip_address(each)) if is_address(each) else x509.DNSName(each) for each in more]
             value = x509.SubjectAlternativeName(dict.fromkeys([*value, *names, *addresses, *extra]))
-        if not isinstance(value, x509.SubjectKeyIdentifier):
-            builder = builder.add_extension(value, extension.critical)
+        elif isinstance(value, x509.SubjectKeyIdentifier):
+            # Without it, OpenSSL takes a certificate with the subject of its CA for self-signed.
+            value = x509.SubjectKeyIdentifier.from_public_key(private.public_key())
+        builder = builder.add_extension(value, extension.critical)
     certificate = builder.sign(_key(ca.key), hashes.SHA256()).public_bytes(serialization.Encoding.PEM)
     # What follows the first certificate is its chain.
     chain = bundles.as_pem(*bundles.certificates(like)[1:])

@@ -1,46 +1,57 @@
 """Send HTTPS requests from a host, or answer them there."""
 
 import http.client
+import re
 import select
 import socket
 import ssl
 import time
-from typing import Dict, List, Set, Tuple
+from typing import Dict, List, Sequence, Set, Tuple
 
 from scaler.facts.scripts.common import (
     Json,
     trusting,
 )
 from scaler.facts.scripts.timeouts import limit_text, scaled
+from scaler.facts.scripts.tls import connect, handshake
 
 
-class NamedConnection(http.client.HTTPSConnection):
-    """HTTPS to an address, under another name."""
+def connect_for(request: Json, seconds: float) -> ssl.SSLSocket:
+    address, port = request["address"], request["port"]
+    if request["ca"] or request["ca_file"]:
+        return connect(
+            address, port, seconds, **{key: request[key] for key in ("name", "ca", "ca_file", "certificate", "key")}
+        )
+    context = ssl._create_unverified_context()
+    if request["certificate"]:
+        context.load_cert_chain(request["certificate"], request["key"])
+    return handshake(context, address, port, request["name"] or address, seconds)
 
-    def __init__(self, request: Json, seconds: float) -> None:
-        super().__init__(request["address"], request["port"], timeout=scaled(seconds))
-        ca, ca_file = request["ca"] or None, request["ca_file"] or None
-        self.name = request["name"] or request["address"]
-        self.tls = trusting(ca, ca_file) if ca or ca_file else ssl._create_unverified_context()
-        if request["certificate"]:
-            self.tls.load_cert_chain(request["certificate"], request["key"])
 
-    def connect(self) -> None:
-        raw = socket.create_connection((self.host, self.port), self.timeout)
-        self.sock = self.tls.wrap_socket(raw, server_hostname=self.name)
+def exchange(connection: ssl.SSLSocket, address: str, port: int, path: str) -> http.client.HTTPResponse:
+    client = http.client.HTTPConnection(address, port)
+    client.sock = connection
+    client.request("GET", path)
+    return client.getresponse()
 
 
 def get(request: Json, seconds: float) -> Json:
     try:
-        connection = NamedConnection(request, seconds)
-        connection.request("GET", request["path"])
-        status = connection.getresponse().status
-        connection.close()
+        with connect_for(request, seconds) as connection:
+            pinned = bool(request["ca"] or request["ca_file"]) and connection.context.verify_mode == ssl.CERT_NONE
+            status = exchange(connection, request["address"], request["port"], request["path"]).status
     except socket.timeout:
         return {"status": 0, "error": "timed out after " + limit_text(seconds)}
     except (OSError, ValueError, http.client.HTTPException) as e:
         return {"status": 0, "error": str(e) or type(e).__name__}
-    return {"status": status, "error": "" if status == 200 else "HTTP %d" % status}
+    return {"status": status, "error": "" if status == 200 else "HTTP %d" % status, "pinned": pinned}
+
+
+def etcd_quota(address: str, port: int, files: Dict[str, str]) -> int:
+    """Return the quota of a member of etcd from its metrics."""
+    with connect(address, port, 10, **files) as connection:
+        metrics = exchange(connection, address, port, "/metrics").read()
+    return int(float(re.findall(rb"(?m)^etcd_server_quota_backend_bytes (\S+)", metrics)[0]))
 
 
 def send(requests: List[Json], seconds: float) -> Json:
@@ -64,13 +75,24 @@ def bind(address: str, port: int, end: float) -> socket.socket:
             return listener
 
 
-def listen(address: str, ports: List[int], files: Dict[str, str], path: str, clients: int, seconds: float) -> Json:
+def listen(
+    address: str,
+    ports: List[int],
+    files: Dict[str, str],
+    path: str,
+    clients: int,
+    seconds: float,
+    pinned: Sequence[str] = (),
+) -> Json:
     """Answer on every port until clients of the same CA have requested the path from each, or the time is over.
 
     Members of etcd that already know the new host connect, too, for other paths: they are answered, but not counted.
+    ``pinned`` are certificates of clients that the controller has verified.
     """
     tls = trusting(None, files["ca_file"], ssl.Purpose.CLIENT_AUTH)
     tls.load_cert_chain(files["certificate"], files["key"])
+    for each in pinned:
+        tls.load_verify_locations(cadata=each)
     tls.verify_mode = ssl.CERT_REQUIRED
     free = time.time() + scaled(seconds)
     listeners = {bind(address, port, free): port for port in ports}

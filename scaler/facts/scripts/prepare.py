@@ -12,6 +12,7 @@ from scaler.facts.scripts.boot import swap_units, zram_settings
 from scaler.facts.scripts.common import PROGRAMS_IN, Json, read_bytes
 from scaler.facts.scripts.renewal import write
 from scaler.facts.scripts.system import state
+from scaler.facts.scripts.timeouts import scaled
 
 FSTAB = "/etc/fstab"
 SWAP_LINE = re.compile(rb"(?m)^(?=[ \t]*[^#\s]\S*[ \t]+\S+[ \t]+swap(?!\S))")
@@ -19,7 +20,7 @@ SWAP_LINE = re.compile(rb"(?m)^(?=[ \t]*[^#\s]\S*[ \t]+\S+[ \t]+swap(?!\S))")
 DAEMONS = ("bird.service", "haproxy.service", "nginx.service")
 # No questions, and no restarts of other services.
 UNATTENDED = {"DEBIAN_FRONTEND": "noninteractive", "NEEDRESTART_MODE": "l", "LC_ALL": "C"}
-APT_OPTIONS = ("-o", "DPkg::Lock::Timeout=600", "-o", "Dpkg::Options::=--force-confold")
+LOCK_SECONDS = 600
 
 
 def run(argv: List[str]) -> Json:
@@ -35,7 +36,8 @@ def install(packages: List[str]) -> Iterator[Json]:
     if shutil.which("apt-get", path=PROGRAMS_IN):
         # A source that fails matters only if the installation fails too.
         update = run(["apt-get", "-qq", "update"])
-        failed = run(["apt-get", "-qq", *APT_OPTIONS, "install", "--no-remove", "--no-install-recommends", *packages])
+        options = ["-o", "DPkg::Lock::Timeout=%d" % scaled(LOCK_SECONDS), "-o", "Dpkg::Options::=--force-confold"]
+        failed = run(["apt-get", "-qq", *options, "install", "--no-remove", "--no-install-recommends", *packages])
         yield failed and (update or failed)
     else:
         yield run(["dnf" if shutil.which("dnf", path=PROGRAMS_IN) else "yum", "install", "--assumeyes", *packages])

@@ -23,11 +23,11 @@ from scaler.facts.scripts.common import (
     ports,
     read_text,
     server_version,
-    trusting,
 )
 from scaler.facts.scripts.services import read as read_services
 from scaler.facts.scripts.system import read as read_system
-from scaler.facts.scripts.timeouts import scaled
+from scaler.facts.scripts.timeouts import limit_text, scaled
+from scaler.facts.scripts.tls import connect
 
 NO_DATA = {"lost+found", ".snapshot", ".snapshots", ".zfs", ".keep", ".kubelet-keep", ".kubernetes-cni-keep"}
 # useradd copies these to the home of the user etcd, which is its data directory.
@@ -87,11 +87,11 @@ def reach(endpoint: str, ca: str) -> Dict[str, str]:
     """Return the result of a TLS handshake with endpoint, whose certificate must be from the cluster's CA."""
     host, _, port = endpoint.rpartition(":")
     try:
-        context = trusting(ca)
-        with socket.create_connection((host.strip("[]"), int(port)), timeout=scaled(5)) as raw:
-            with context.wrap_socket(raw, server_hostname=host.strip("[]")) as connection:
-                connection.settimeout(scaled(2))
-                version = str(server_version(connection).get("gitVersion", "")).lstrip("v")
+        with connect(host.strip("[]"), int(port), 5, ca=ca) as connection:
+            connection.settimeout(scaled(2))
+            version = str(server_version(connection).get("gitVersion", "")).lstrip("v")
+    except socket.timeout:
+        return {"endpoint": endpoint, "error": "timed out after " + limit_text(5)}
     except (OSError, ValueError) as e:
         return {"endpoint": endpoint, "error": str(e) or type(e).__name__}
     return {"endpoint": endpoint, "error": "", "version": version}

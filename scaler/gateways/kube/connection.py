@@ -10,7 +10,6 @@ import base64
 import ipaddress
 import json
 import ssl
-import tempfile
 import threading
 import time
 import urllib.request
@@ -26,6 +25,7 @@ from scaler.errors import InputError
 from scaler.gateways.kube import kubeconfig, pool
 from scaler.gateways.kube.errors import ExpiredError, NoAnswerError, PluginError, SilentServerError
 from scaler.gateways.kube.kubeconfig_export import Exported, export
+from scaler.gateways.kube.transport import ApiTransport, ClientTls
 from scaler.gateways.local.process import NotStartedError, ProcessError, run
 from scaler.gateways.timeouts import Exact, limit_text, scaled
 from scaler.model.endpoints import is_loopback
@@ -192,11 +192,11 @@ class _Route(NamedTuple):
     scheme: str
     address: bytes
     server_name: str
-    tls: ssl.SSLContext
+    tls: ClientTls
     proxy: str | None
 
     def transport(self) -> httpx.BaseTransport:
-        return httpx.HTTPTransport(verify=self.tls, proxy=self.proxy, trust_env=False)
+        return ApiTransport(self.address.decode(), self.tls, self.proxy)
 
 
 @contextmanager
@@ -265,24 +265,7 @@ def _plugin(spec_and_cluster: str) -> Plugin:
     return Plugin(*json.loads(spec_and_cluster))
 
 
-@lru_cache(maxsize=16)
-def _tls(ca: bytes, key_pair: bytes, *, verify: bool) -> ssl.SSLContext:
-    # Python's ssl takes only ASCII; anything else is in comments.
-    context = ssl.create_default_context(cadata=ca.decode("ascii", "ignore") or None)
-    # As Go does: accept CAs without the extensions that RFC 5280 demands, and an intermediate CA without its root.
-    context.verify_flags = context.verify_flags & ~ssl.VERIFY_X509_STRICT | ssl.VERIFY_X509_PARTIAL_CHAIN
-    # httpcore sets this for each connection. OpenSSL then frees the previous value, which another thread may be copying
-    # into its handshake.
-    context.set_alpn_protocols(["http/1.1"])
-    context.set_alpn_protocols = lambda _: None  # type: ignore[method-assign, assignment]
-    if not verify:
-        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
-    if key_pair:
-        # ssl reads keys only from files. This one has mode 0600.
-        with tempfile.NamedTemporaryFile(buffering=0) as file:
-            file.write(key_pair + b"\n")
-            context.load_cert_chain(file.name, password="")
-    return context
+_tls = lru_cache(maxsize=16)(ClientTls)
 
 
 def _proxy_for(url: httpx.URL) -> str | None:

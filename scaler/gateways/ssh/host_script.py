@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, TypeVar
 from pydantic import ValidationError
 
 from scaler.errors import PreflightError, ScalerError
+from scaler.gateways import pinning
 from scaler.gateways.timeouts import factor
 from scaler.model import systems
 from scaler.model.base import Value
@@ -37,6 +38,7 @@ for name, source in SOURCES:
     module = sys.modules["scaler.facts.scripts." + name] = types.ModuleType(name)
     exec(compile(source, name + ".py", "exec"), module.__dict__)
     module.TIMEOUT_FACTOR = FACTOR
+    getattr(module, "VERDICTS", {}).update(VERDICTS)
 result = getattr(module, sys.argv[1].partition(".")[2])(**json.loads(REQUEST))
 sys.stdout.write(json.dumps(result) + "\\n")
 sys.stdout.flush()
@@ -54,8 +56,13 @@ def _sources(script: str) -> dict[str, str]:
 def run(ssh: Ssh, host: Host, function: str, request: Mapping[str, object], *, timeout: float = 60) -> SshResult:
     """Call ``function``, like ``running.read``, with ``request`` as its keyword arguments; its result is the output."""
     sources = list(_sources(function.partition(".")[0]).items())
-    program = f"REQUEST = {json.dumps(request)!a}\nSOURCES = {sources!a}\nFACTOR = {factor()}\n{_LOADER}"
-    return ssh.run(host, [host.connection.python, "-", function], stdin=program, timeout=timeout)
+    values = f"REQUEST = {json.dumps(request)!a}\nSOURCES = {sources!a}\nFACTOR = {factor()}"
+
+    def run_with(verdicts: Mapping[str, str]) -> SshResult:
+        program = f"{values}\nVERDICTS = {verdicts!a}\n{_LOADER}"
+        return ssh.run(host, [host.connection.python, "-", function], stdin=program, timeout=timeout)
+
+    return pinning.run_with_verdicts(run_with)
 
 
 def read(

@@ -22,6 +22,7 @@ from scaler.lab.components.store import COREDNS, architecture_here
 from scaler.lab.disk import REAL
 from scaler.lab.layouts import LabLayout, registry
 from scaler.lab.layouts.model import read
+from scaler.lab.layouts.quirks import with_quirks
 from scaler.lab.layouts.values import DNS, Build, Placement, address6
 from scaler.lab.network import POD_NETWORK
 from scaler.lab.roles import ETCD, LOADBALANCER, MASTER, WORKER, role_of
@@ -211,8 +212,9 @@ def _place(
         if host in build.of(wanted.hosts):
             name, sans = filled(wanted.name), filled(wanted.sans)
             subject = CertificateSubject(name, wanted.organization, *_split(sans.split()))
+            pair = with_quirks(build.issue(wanted.ca, subject), build.cas[wanted.ca], wanted)
             # Installers copy one certificate to all hosts for which it has the same subject.
-            pair = issued.setdefault((wanted.certificate, subject), build.issue(wanted.ca, subject))
+            pair = issued.setdefault((wanted.certificate, subject), pair)
             _write(host, filled(wanted.certificate), pair.certificate)
             _write(host, filled(wanted.key), pair.key, mode=0o600)
     for path, file in layout.files.items():

@@ -18,6 +18,8 @@ certificates:
     key: /var/lib/kubernetes/kubernetes-key.pem
     name: kubernetes
     organization: Kubernetes
+    # As the guide had it from 2023 to 2025. OpenSSL refuses such a server.
+    ns_cert_type_client: true
     sans: "127.0.0.1 {{ addresses(masters) | join(' ') }} {{ api_service }} {{ api_names }}"
     hosts: masters
   - certificate: /var/lib/kubernetes/service-account.pem

@@ -17,13 +17,14 @@ programs:
     hosts: masters
 
 cas:
-  ca: {certificate: /etc/kubernetes/ssl/ca.pem, key: /etc/kubernetes/ssl/ca-key.pem, name: kubernetes-ca}
+  ca: {certificate: /etc/kubernetes/ssl/ca.pem, key: /etc/kubernetes/ssl/ca-key.pem, name: kubernetes}
 
 certificates:
   - certificate: /etc/kubernetes/ssl/kubernetes.pem
     key: /etc/kubernetes/ssl/kubernetes-key.pem
+    # As kubeasz 3.2.0 to 3.4.1 issue it: with the subject of the CA, so that OpenSSL takes it for self-signed.
     name: kubernetes
-    organization: k8s
+    authority_key_id: false
     sans: "127.0.0.1 {{ addresses(masters) | join(' ') }} {{ api_service }} {{ api_names }}"
     hosts: masters
   - certificate: /etc/kubernetes/ssl/etcd.pem

@@ -43,6 +43,8 @@ class Certificate(Value):
     organization: str = ""
     sans: str = ""
     ca: str = "ca"
+    authority_key_id: bool = True
+    ns_cert_type_client: bool = False
     hosts: Group = "nodes"
 
 

@@ -50,8 +50,8 @@ class MasterStaged:
 
         def test(host: Host) -> None:
             _must_have_all_names(context, host)
-            _must_reach_members(context, host, without(members, {each.name for each in hosts}))
-            _must_be_reached_by_members(context, host, without(members, {host.name}))
+            pinned = _must_reach_members(context, host, without(members, {each.name for each in hosts}))
+            _must_be_reached_by_members(context, host, without(members, {host.name}), pin=pinned)
 
         return failures | failures_on(without(hosts, failures), test)
 
@@ -78,34 +78,40 @@ def _must_have_all_names(context: StepContext, host: Host) -> None:
             )
 
 
-def _must_reach_members(context: StepContext, host: Host, members: Sequence[Host]) -> None:
-    """Connect to each member's client and peer port with the certificates that the host will use there."""
+def _must_reach_members(context: StepContext, host: Host, members: Sequence[Host]) -> bool:
+    """Connect to each member's client and peer port with the certificates that the host will use there.
+
+    Returns whether a member has a valid certificate that OpenSSL refuses.
+    """
     tls, requests = context.installer.masters.etcd_tls, list[https.Request]()
     for each in members:
         if _gets_member(context):
             requests.append(https.Request(address=each.address, port=2380, path="/members", **tls(peer=True)))
         if context.plan.makes == "masters":
             requests.append(https.Request(address=each.address, port=2379, path="/health", **tls(peer=False)))
-    for request, response in zip(requests, https.send(context.ssh, host, requests), strict=True):
+    responses = https.send(context.ssh, host, requests)
+    for request, response in zip(requests, responses, strict=True):
         if response.error:
             raise StepError(
                 f"{host.name} cannot connect to etcd at {request.address}:{request.port}: {response.error}",
                 hint="check firewalls between the two, and that both have certificates of the same CA",
             )
+    return any(each.pinned for each in responses)
 
 
-def _must_be_reached_by_members(context: StepContext, host: Host, others: Sequence[Host]) -> None:
+def _must_be_reached_by_members(context: StepContext, host: Host, others: Sequence[Host], *, pin: bool) -> None:
     """Listen on etcd's ports of the new host and connect from each member's host, to detect one-way firewalls."""
     if not _gets_member(context):
         return
     files = context.installer.masters.etcd_tls(peer=True)
+    pinned = https.client_certificates(context.ssh, host, others, files) if pin else []
     with Threads(1) as pool:
         # A learner that an earlier run started listens there itself; on its client port only when it has caught up.
         state = context.ssh.run(host, ["systemctl", "show", "--property=SubState", ETCD_UNIT]).out.strip()
         runs = state in {"SubState=running", "SubState=start"}
         ports = (2380,) if runs else (2379, 2380)
         clients, seconds = len(others), LISTEN_SECONDS
-        listen = partial(https.listen, context.ssh, host, ports, files=files, path=_REACH)
+        listen = partial(https.listen, context.ssh, host, ports, files=files, path=_REACH, pinned=pinned)
         listening = None if runs else pool.submit(listen, clients=clients, seconds=seconds)
         results = on_each(others, lambda other: _why_unreached(context, other, host, ports))
         if listening:

@@ -12,8 +12,8 @@ from scaler.drivers import power
 from scaler.errors import ScalerError, StepError, UnreachableError
 from scaler.gateways.clock import wait_while
 from scaler.gateways.ssh import LostError, is_away
-from scaler.preflight import refusals, warnings_in
 from scaler.gateways.timeouts import Exact
+from scaler.preflight import refusals, warnings_in
 from scaler.steps.base import Irreversible, failures_on, without
 
 if TYPE_CHECKING:

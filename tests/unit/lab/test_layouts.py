@@ -11,6 +11,10 @@ from scaler.errors import InputError
 from scaler.lab.layout import Lab
 from scaler.lab.layouts import LabLayout, build
 from scaler.lab.layouts.model import read
+from scaler.lab.layouts.quirks import with_quirks
+from scaler.pki.certificates import SERVER, CertificateSubject, issue, new_ca
+from tests.servers.certificates import ADDRESS, NOW, Case, Presenter
+from tests.unit.gateways.test_trust import client
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -45,3 +49,14 @@ def test_a_lab_keeps_its_layout(tmp_path: Path) -> None:
     (lab.inventory / "hosts.yml").unlink()
     (lab.root / "layout").write_text("kubeasz\n")
     assert build.choose_layout(lab, None, {}) is LabLayout.kubeasz
+
+
+@pytest.mark.parametrize("name", ["kubeasz", "hard-way"])
+def test_the_api_server_has_a_valid_certificate_that_openssl_refuses(tmp_path: Path, name: str) -> None:
+    layout = read(LabLayout(name))
+    ca, wanted = new_ca(layout.cas["ca"].name, NOW), layout.certificates[0]
+    subject = CertificateSubject(wanted.name, wanted.organization, addresses=(ADDRESS,))
+    pair = with_quirks(issue(ca, subject, [SERVER], NOW), ca, wanted)
+    with Presenter(tmp_path, pair) as server:
+        assert client(server, Case(pair, ca.certificate)).version()
+    assert server.connections == 2

@@ -1,0 +1,47 @@
+"""Verify the certificates that OpenSSL refuses on a host; ``facts/scripts/tls.py`` is the host's side."""
+
+from __future__ import annotations
+
+import re
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from pydantic import AwareDatetime, ValidationError
+
+from scaler.gateways import trust
+from scaler.model.base import Value
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping
+
+    from scaler.gateways.ssh import SshResult
+
+_REPORT = re.compile(r"scaler-verify: (.*)")
+# Behind a load balancer, each run may meet the certificate of another master.
+_MOST_RUNS = 10
+
+
+class _Report(Value):
+    digest: str
+    chain: tuple[str, ...]
+    cas: tuple[str, ...]
+    name: str
+    time: AwareDatetime
+
+    def verdict(self) -> str:
+        # By the host's clock, as its kubelet will.
+        fault = trust.find_fault(self.chain, self.cas, self.name, self.time)
+        return f"certificate verify failed: {fault.cause}; {fault.remedy}" if fault else ""
+
+
+def run_with_verdicts(run: Callable[[Mapping[str, str]], SshResult]) -> SshResult:
+    """Run a script, and again with the verdicts on the certificates that it reports, until it reports no new one."""
+    verdicts: dict[str, str] = {}
+    for _ in range(_MOST_RUNS):
+        result, known = run(verdicts), len(verdicts)
+        with suppress(ValidationError):
+            for report in map(_Report.model_validate_json, _REPORT.findall(result.err)):
+                verdicts[report.digest] = report.verdict()
+        if len(verdicts) == known:
+            break
+    return result

@@ -1,0 +1,175 @@
+"""Certificates of servers with kubectl's verdict on each, and a server that presents them."""
+
+from __future__ import annotations
+
+import base64
+import itertools
+import json
+import ssl
+import threading
+from contextlib import suppress
+from datetime import UTC, datetime, timedelta
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from ipaddress import ip_address, ip_network
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.x509.oid import ExtendedKeyUsageOID
+
+from scaler.pki import bundles
+from scaler.pki.certificates import CLIENT, SERVER, Pair, new_key, pem
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+NOW, ADDRESS = datetime.now(UTC), "127.0.0.1"
+IS_CA = x509.BasicConstraints(ca=True, path_length=None)
+NAMES = x509.SubjectAlternativeName([x509.IPAddress(ip_address(ADDRESS)), x509.DNSName("*.Cluster.test")])
+NS_CLIENT = x509.UnrecognizedExtension(x509.ObjectIdentifier("2.16.840.1.113730.1.1"), b"\x03\x02\x07\x80")
+CRITICAL = x509.UnrecognizedExtension(x509.ObjectIdentifier("1.2.3.4"), b"\x05\x00")
+ONLY_DATA_ENCIPHERMENT = x509.KeyUsage(*(bit == 3 for bit in range(9)))
+# The subject and the extensions of a server's certificate. Its issuer is always called kubernetes.
+STYLES: dict[str, tuple[str, list[Any]]] = {
+    "ordinary": ("apiserver", []),
+    "subject of the CA": ("kubernetes", []),
+    "nsCertType": ("apiserver", [NS_CLIENT]),
+}
+
+
+def sign(name: str, issuer: Pair | None, *extensions: Any, days: tuple[int, int] = (-9, 90)) -> Pair:
+    key, subject = new_key(), x509.Name.from_rfc4514_string(f"CN={name}")
+    signer: Any = serialization.load_pem_private_key(issuer.key, None) if issuer else key
+    above = bundles.certificates(issuer.certificate)[0].subject if issuer else subject
+    begins, ends = (NOW + timedelta(days=each) for each in days)
+    builder = x509.CertificateBuilder(above, subject, key.public_key(), x509.random_serial_number(), begins, ends)
+    for each in extensions:
+        builder = builder.add_extension(each, critical=each is CRITICAL)
+    return Pair(bundles.as_pem(builder.sign(signer, hashes.SHA256())), pem(key))
+
+
+CA = sign("kubernetes", None, IS_CA, x509.SubjectKeyIdentifier(b"ca"))
+
+
+class Case(NamedTuple):
+    """``fault`` is a part of scaler's message; it is empty if kubectl accepts ``served`` for ``name``."""
+
+    served: Pair
+    ca: bytes
+    fault: str = ""
+    name: str = ADDRESS
+
+
+def _cases(subject: str, quirks: list[Any]) -> dict[str, Case]:
+    def issued(*more: Any, by: Pair = CA, fault: str = "", name: str = ADDRESS, **dates: Any) -> Case:
+        return Case(sign(subject, by, NAMES, *quirks, *more, **dates), by.certificate, fault, name)
+
+    def of_root(*extensions: Any, fault: str = "", **dates: Any) -> Case:
+        return issued(by=sign("kubernetes", None, *extensions, **dates), fault=fault)
+
+    def chained(root: Pair, *extensions: Any, fault: str = "", **dates: Any) -> Case:
+        (leaf, key), middle, *_ = issued(by=sign("kubernetes", root, *extensions, **dates))
+        return Case(Pair(leaf + middle, key), root.certificate, fault)
+
+    def constrained(permitted: Any, excluded: Any = None, fault: str = "name constraints") -> Case:
+        return of_root(IS_CA, x509.NameConstraints(permitted, excluded), fault=fault)
+
+    root, twin, valid = sign("root", None, IS_CA), sign("kubernetes", None, IS_CA), issued()
+    unknown, no_ca = "not signed by a trusted CA", "not a CA certificate"
+    with_root = valid.served._replace(certificate=valid.served.certificate + CA.certificate)
+    return {
+        "valid": valid,
+        "wildcard": issued(name="api.cluster.test"),
+        "key usage bits": issued(ONLY_DATA_ENCIPHERMENT),
+        "both usages": issued(x509.ExtendedKeyUsage([SERVER, CLIENT])),
+        "any usage": issued(x509.ExtendedKeyUsage([ExtendedKeyUsageOID.ANY_EXTENDED_KEY_USAGE])),
+        "other key ID": issued(x509.AuthorityKeyIdentifier(b"other", None, None)),
+        "trusted leaf": valid._replace(ca=valid.served.certificate),
+        "trusted intermediate": issued(by=sign("kubernetes", root, IS_CA)),
+        "sent intermediate": chained(root, IS_CA),
+        "two CAs with one subject": valid._replace(ca=twin.certificate + CA.certificate),
+        "permitted names": constrained([x509.DNSName("test"), x509.IPAddress(ip_network("127.0.0.0/8"))], fault=""),
+        "wrong CA": Case(valid.served, root.certificate, unknown),
+        "wrong CA with the same subject": Case(valid.served, twin.certificate, unknown),
+        "wrong CA that is sent": Case(with_root, twin.certificate, unknown),
+        "other trusted leaf": Case(valid.served, issued().served.certificate, unknown),
+        "self-signed": Case(sign(subject, None, NAMES, IS_CA, *quirks), CA.certificate, unknown),
+        "wrong address": issued(name="127.0.0.2", fault="not for 127.0.0.2"),
+        "wrong name": issued(name="a.b.cluster.test", fault="not for a.b.cluster.test"),
+        "wrong name of a trusted leaf": Case(valid.served, valid.served.certificate, "not for other", "other"),
+        "wrong usage": issued(x509.ExtendedKeyUsage([CLIENT]), fault="serverAuth"),
+        "wrong usage of the issuer": chained(root, IS_CA, x509.ExtendedKeyUsage([CLIENT]), fault="serverAuth"),
+        "expired": issued(days=(-9, -1), fault="has expired"),
+        "not yet valid": issued(days=(1, 9), fault="not valid before"),
+        "expired CA": of_root(IS_CA, days=(-9, -1), fault="has expired"),
+        "expired intermediate": chained(root, IS_CA, days=(-9, -1), fault="has expired"),
+        "trusted issuer is no CA": of_root(x509.BasicConstraints(ca=False, path_length=None), fault=no_ca),
+        "sent issuer is no CA": chained(root, NAMES, fault=no_ca),
+        "issuer may not sign": of_root(IS_CA, ONLY_DATA_ENCIPHERMENT, fault=no_ca),
+        "long path": chained(sign("root", None, x509.BasicConstraints(ca=True, path_length=0)), IS_CA, fault="only 0"),
+        "name not permitted": constrained([x509.DNSName("ster.test")]),
+        "excluded address": constrained(None, [x509.IPAddress(ip_network("127.0.0.0/8"))]),
+        "critical extension": issued(CRITICAL, fault="1.2.3.4"),
+    }
+
+
+CASES = {f"{style}, {name}": case for style, how in STYLES.items() for name, case in _cases(*how).items()}
+
+
+class Presenter(ThreadingHTTPServer):
+    """A server that presents the next of ``pairs`` on each connection; ``requests`` has the paths that arrived."""
+
+    def __init__(self, directory: Path, *pairs: Pair) -> None:
+        super().__init__((ADDRESS, 0), _Handler)
+        self.directory, self.address, self.connections = directory, f"{ADDRESS}:{self.server_port}", 0
+        self.requests: list[str] = []
+        self.present(*pairs)
+        threading.Thread(target=self.serve_forever, args=(0.01,), daemon=True).start()
+
+    def present(self, *pairs: Pair) -> None:
+        contexts = [ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER) for _ in pairs]
+        for context, pair in zip(contexts, pairs, strict=True):
+            (self.directory / "served.pem").write_bytes(b"".join(pair))
+            context.load_cert_chain(self.directory / "served.pem")
+        self.contexts = itertools.cycle(contexts)
+
+    def kubeconfig(self, case: Case, proxy: str = "") -> Path:
+        cluster = {
+            "server": f"https://{self.address}",
+            "certificate-authority-data": base64.b64encode(case.ca).decode(),
+        }
+        config = {
+            "current-context": "c",
+            "contexts": [{"name": "c", "context": {"cluster": "c", "user": "u"}}],
+            "clusters": [{"name": "c", "cluster": cluster | {"tls-server-name": case.name, "proxy-url": proxy}}],
+            "users": [{"name": "u", "user": {"token": "secret"}}],
+        }
+        (self.directory / "config").write_text(json.dumps(config))
+        return self.directory / "config"
+
+    def finish_request(self, request: Any, client_address: Any) -> None:
+        self.connections += 1
+        with suppress(OSError), next(self.contexts).wrap_socket(request, server_side=True) as connection:
+            super().finish_request(connection, client_address)
+
+    def __exit__(self, *_: object) -> None:
+        self.shutdown()
+        self.server_close()
+
+
+class _Handler(BaseHTTPRequestHandler):
+    server: Presenter
+
+    def do_GET(self) -> None:
+        self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        self.server.requests.append(self.path)
+        if self.headers["Upgrade"]:
+            frames = b"".join(b"\x82%c%s" % (len(each), each) for each in (b"\x01out", b'\x03{"status": "Success"}'))
+            self.wfile.write(b"HTTP/1.1 101 OK\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n" + frames)
+            return
+        body = b'{"gitVersion": "v1.30.0", "type": "ADDED", "object": {}}\n'
+        body = b"etcd_server_quota_backend_bytes 9\n" if self.path == "/metrics" else body
+        self.wfile.write(b"HTTP/1.0 200 OK\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body))
+
+    def do_PATCH(self) -> None:
+        self.do_GET()
